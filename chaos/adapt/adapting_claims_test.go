@@ -179,7 +179,7 @@ func TestALyingOriginIsBelievedOnlyWithinBounds(t *testing.T) {
 		r := Run(s, Subak, 3, 1)
 		paused := 0
 		for _, second := range r.Seconds[:300] {
-			if second.State.Why == adapt.Paused {
+			if second.State.Reason == adapt.Paused {
 				paused++
 			}
 		}

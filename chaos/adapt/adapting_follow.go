@@ -42,7 +42,7 @@ func (f *follower) factor(now float64) float64 {
 		if r.due > now {
 			waiting = append(waiting, r)
 		} else {
-			f.follower.Hear(instant, uint64(r.from), *r.report)
+			f.follower.Receive(instant, uint64(r.from), *r.report)
 		}
 	}
 	f.inbox = waiting

@@ -100,7 +100,7 @@ func printTrace(name string, nodes, seed int) {
 		}
 		for t, x := range Run(s, Subak, nodes, uint64(seed)).Seconds {
 			fmt.Printf("%4d sent %5.0f served %5.0f factor %5.1f %-10s latency %6d ms baseline %5d ms\n", t, x.Sent, x.Served,
-				100*float64(x.State.Factor)/adapt.One, x.State.Why, x.State.Latency.Milliseconds(), x.State.Baseline.Milliseconds())
+				100*float64(x.State.Factor)/adapt.One, x.State.Reason, x.State.Latency.Milliseconds(), x.State.Baseline.Milliseconds())
 		}
 		return
 	}

@@ -56,10 +56,10 @@ func (p *process) file() *epoch.Document {
 // turnAgent tells the agent the news.
 func (p *process) turnAgent() {
 	w := p.w
-	news := lineage.News{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
+	news := lineage.Environment{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
 	for _, q := range slices.Concat(w.running, w.silent) {
 		if q != p && q.machine != p.machine && (q.process == q || q.process == nil) && p.link(q).met {
-			peer := lineage.Peer{Name: q.Name, Addr: q.Name, Greets: q.agent != nil}
+			peer := lineage.Peer{Name: q.Name, Addr: q.Name, HasAgent: q.agent != nil}
 			if q.lineage != nil {
 				peer.Lineage = q.lineage.root
 			}
@@ -137,8 +137,8 @@ func (p *process) founded(t *tally) {
 	w.logf("%s founds %v: by a group %v, must count %v as spent", p.Name, t, byGroup, t.spent)
 }
 
-// Greet carries a greeting as the engine carries rows, but also to a process without a core.
-func (s shell) Greet(peer string, packet []byte) {
+// Send carries a greeting as the engine carries rows, but also to a process without a core.
+func (s shell) Send(peer string, packet []byte) {
 	p, w := s.p, s.p.w
 	for q := range p.peers {
 		if q.Name != peer || q.agent == nil || w.faults.cut(p.ID, q.ID) || p.Rand.Int64N(1_000_000) < w.Net.Loss {

@@ -94,10 +94,10 @@ func (p *process) begin(s lineage.Start) {
 		if !p.released { // so that it adds its sizes to an epoch that has none
 			c.File.Content = must(epoch.ContentOf(p.file()))
 		}
-		c.Inc = must(c.NewLife(max(s.Above, c.Inc)))
+		c.Inc = must(c.NewIncarnation(max(s.Above, c.Inc)))
 		c.Installed = func([]*core.Budget) { p.lineage.know(p.Core.Epoch(), p.Core.Document()) }
 		if w.plan.quotas {
-			c.CarvedBefore = w.quotaLasts()
+			c.DelegatedBefore = w.quotaLasts()
 		}
 		if p.Durable {
 			c.Usage.Stored, c.Usage.Save = p.counts, p.saveCounts

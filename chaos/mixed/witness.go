@@ -56,24 +56,24 @@ func (p *process) answer(give func(now int64)) {
 	})
 }
 
-func (s shell) Look(pods bool) {
+func (s shell) ReadWitness(pods bool) {
 	p, w := s.p, s.p.w
 	p.trip(func() {
-		sight := lineage.Sight{Version: strconv.Itoa(w.store.version), Record: w.store.record}
+		sight := lineage.WitnessState{Version: strconv.Itoa(w.store.version), Record: w.store.record}
 		p.trip(func() {
 			var err error
 			if !p.reachesStore() {
-				sight, err = lineage.Sight{}, errUnreachable
+				sight, err = lineage.WitnessState{}, errUnreachable
 			} else if pods {
 				sight.Pods = w.pods()
 			}
-			p.answer(func(now int64) { p.agent.Looked(now, sight, err) })
+			p.answer(func(now int64) { p.agent.OnRead(now, sight, err) })
 		})
 	})
 }
 
-// Swap may take effect although its process has ended, or its answer is an error.
-func (s shell) Swap(version string, record []byte) {
+// SwapWitness may take effect although its process has ended, or its answer is an error.
+func (s shell) SwapWitness(version string, record []byte) {
 	p, w := s.p, s.p.w
 	covers := w.store.memory // a founding record keeps the counts that it replaces
 	if p.Up {
@@ -89,7 +89,7 @@ func (s shell) Swap(version string, record []byte) {
 			if !p.reachesStore() {
 				err = errUnreachable
 			}
-			p.answer(func(now int64) { p.agent.Swapped(now, err) })
+			p.answer(func(now int64) { p.agent.OnSwapped(now, err) })
 		})
 	})
 }

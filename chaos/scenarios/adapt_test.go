@@ -19,7 +19,7 @@ func TestTheLimitFollowsTheOriginDownAndUp(t *testing.T) {
 	t.Parallel()
 	w := newAdaptWorld(t, nil)
 	for _, h := range w.hosts {
-		if s := h.adapted(); s.Why == adapt.Unlimited || time.Duration(w.Now-s.Since) < 8*time.Second {
+		if s := h.adapted(); s.Reason == adapt.Unlimited || time.Duration(w.Now-s.Since) < 8*time.Second {
 			t.Errorf("%s says %+v at %d", h.Name, s, w.Now)
 		}
 		if cause, _ := h.refusal(); cause.String() != "origin" {

@@ -108,7 +108,7 @@ func populate(w *world, seed uint64) *population {
 		p.all = append(p.all, &envoys{h: h, rng: rand.New(rand.NewPCG(seed, uint64(i))), promised: map[promise][]enforce.Hold{}})
 	}
 	w.lenient = true // checked here, Envoys included
-	w.alter = func(c *core.Config) { c.CarvedBefore = time.Duration(envoyHold) }
+	w.alter = func(c *core.Config) { c.DelegatedBefore = time.Duration(envoyHold) }
 	w.during = func() {
 		for _, e := range p.all {
 			e.assign()
@@ -239,7 +239,7 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetUnderFaults(t *testing.T) {
 func TestAQuietNodeUsesItsBaseWhenTheEnvoysOfItsFormerLifeAreDone(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 430, func() *epoch.Document { return testDocument(10_000, 1) })
-	w.alter = func(c *core.Config) { c.CarvedBefore = time.Duration(envoyHold) }
+	w.alter = func(c *core.Config) { c.DelegatedBefore = time.Duration(envoyHold) }
 	w.start()
 	for _, h := range w.hosts {
 		clear(h.load[:])

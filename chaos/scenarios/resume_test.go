@@ -26,7 +26,7 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 			old, l := promise{"origin", 0, h.life}, h.Core.Budgets()[0].Limiter
 			holds := e.promised[old]
 			rate := min(holds[len(holds)-1].Rate, l.Lasting())
-			former := map[string]core.Former{"origin": {Carved: l.Carved(h.Reading(), nil), Own: rate}, "second": {Carved: e.spending("second")}}
+			former := map[string]core.FormerQuotas{"origin": {Delegated: l.Carved(h.Reading(), nil), Own: rate}, "second": {Delegated: e.spending("second")}}
 			h.Kill()
 			h.cut = alone
 			h.Start(false)
@@ -64,7 +64,7 @@ func TestAResumedQuotaCanBeRenewedBeforeItsDemandIsMeasured(t *testing.T) {
 	clear(h.load[:])
 	h.Start(false)
 	rate, l := h.base()*9/10, h.Core.Budgets()[0].Limiter
-	h.Core.ReserveKnown(h.Reading(), map[string]core.Former{"origin": {Carved: rate, Own: rate}}, 10*time.Second)
+	h.Core.ReserveKnown(h.Reading(), map[string]core.FormerQuotas{"origin": {Delegated: rate, Own: rate}}, 10*time.Second)
 	takes := func() bool { _, ok := l.TakeOver(h.Reading(), 0, "test", rate); return ok }
 	if takes() {
 		t.Fatal("taken over before peers confirmed the restart")

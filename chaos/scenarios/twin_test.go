@@ -56,17 +56,17 @@ func TestOfTwoProcessesOfOneNameOneYieldsAndTheOtherGetsTheBase(t *testing.T) {
 					last = w.Now
 				}
 				w.peak = 0
-				w.until(30*time.Second, "one of the two has yielded", func() bool { return old.Core.Twin().Yielded || twin.Core.Twin().Yielded })
+				w.until(30*time.Second, "one of the two has yielded", func() bool { return old.Core.Duplicate().Yielded || twin.Core.Duplicate().Yielded })
 				both, most = max(both, time.Duration(overlap)), max(most, float64(w.peak)/float64(w.limit))
 				w.loss, w.lenient = 0, false
 				stays, gone := twin, old
-				if twin.Core.Twin().Yielded {
+				if twin.Core.Duplicate().Yielded {
 					stays, gone = old, twin
 				}
 				w.until(15*time.Second, "the other one lends the base", func() bool { return w.hosts[0].percent() > 88 })
 				w.run(5 * time.Second)
-				if stays.Core.Twin().Yielded || gone.share() != 0 || old.Core.Twin().Seen+twin.Core.Twin().Seen != 3 {
-					t.Errorf("seed %d: the one that stays %+v, the other %+v, which enforces %d", 80+seed, stays.Core.Twin(), gone.Core.Twin(), gone.share())
+				if stays.Core.Duplicate().Yielded || gone.share() != 0 || old.Core.Duplicate().Seen+twin.Core.Duplicate().Seen != 3 {
+					t.Errorf("seed %d: the one that stays %+v, the other %+v, which enforces %d", 80+seed, stays.Core.Duplicate(), gone.Core.Duplicate(), gone.share())
 				}
 			}
 			t.Logf("both enforced a base for at most %s; the sum was at most %.3f of the budget", both, most)

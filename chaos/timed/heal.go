@@ -35,7 +35,7 @@ func (w *world) heal(f Fault) {
 	for _, h := range w.hosts {
 		h.Slow, h.DiskFull, h.stage, h.armed = 0, false, -1, -1
 		clear(h.targets)
-		if h.Up && h.Core.Twin().Yielded { // an operator would restart it
+		if h.Up && h.Core.Duplicate().Yielded { // an operator would restart it
 			h.kill()
 		}
 		w.restart(h)
@@ -148,7 +148,7 @@ func (w *world) logShares(i int) {
 	}
 	s := w.Budgets[i]
 	for _, h := range w.hosts {
-		h.Logf("at epoch %v, active %v, position %d, %+v, twin %+v", h.Core.Epoch().ID, h.Ledger.Active(), h.Core.Position(), h.Ledger.Standing(), h.Core.Twin())
+		h.Logf("at epoch %v, active %v, position %d, %+v, twin %+v", h.Core.Epoch().ID, h.Ledger.Active(), h.Core.Position(), h.Ledger.Standing(), h.Core.Duplicate())
 		if b := h.Budget(s.Name); b != nil && h.Core.Position() >= 0 {
 			classes := make([]allocator.Rate, b.Classes())
 			share := b.Limiter.Share(h.Reading(), classes)

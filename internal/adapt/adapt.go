@@ -8,7 +8,7 @@
 // The result only ever lowers a limit, so no bound depends on this package.
 //
 // Rates are millionths of a unit per second, fractions are millionths, and instants are
-// nanoseconds of the caller's clock. Only [Observer] and [Watch] are safe for concurrent use.
+// nanoseconds of the caller's clock. Only [Observer] and [throttleWatch] are safe for concurrent use.
 package adapt
 
 import (
@@ -26,8 +26,8 @@ const (
 	MaxPause = time.Minute
 
 	percent = One / 100
-	// most bounds every figure, so that sums of a few cannot overflow.
-	most = 1 << 58
+	// maxValue bounds every figure, so that sums of a few cannot overflow.
+	maxValue = 1 << 58
 )
 
 // Settings say what is adapted. They may change from one call to the next.
@@ -46,41 +46,41 @@ type Settings struct {
 	// A Tracker sets the rest: the least delay that is a queue, the least time before a high
 	// latency is tried, how many requests each one in the sums stands for, and whether a queue
 	// seems to begin.
-	slack, patience time.Duration
-	weight          int64
-	hurry           bool
+	slack, trialDelay time.Duration
+	weight            int64
+	hurry             bool
 }
 
-func (s Settings) least() int64 {
+func (s Settings) minFactor() int64 {
 	if s.Min <= 0 {
 		return DefaultMin
 	}
 	return min(s.Min, One)
 }
 
-// Why is the reason for a factor below One.
-type Why uint8
+// Reason is the reason for a factor below One.
+type Reason uint8
 
 // The reasons.
 const (
-	Unlimited  Why = iota // the factor is One
-	Throttling            // the origin refuses requests
-	Queueing              // its answers wait in a queue
-	Stated                // its headers say that little is left
-	Loaded                // its load reports say that it is full
-	Paused                // it refuses everything, with a Retry-After
-	Recovering            // it takes what it gets, and the factor rises
-	whys
+	Unlimited  Reason = iota // the factor is One
+	Throttling               // the origin refuses requests
+	Queueing                 // its answers wait in a queue
+	Stated                   // its headers say that little is left
+	Loaded                   // its load reports say that it is full
+	Paused                   // it refuses everything, with a Retry-After
+	Recovering               // it takes what it gets, and the factor rises
+	numReasons
 )
 
 // String returns one word, for metrics and JSON.
-func (w Why) String() string {
-	return [whys]string{"unlimited", "throttling", "queueing", "stated", "loaded", "paused", "recovering"}[w]
+func (w Reason) String() string {
+	return [numReasons]string{"unlimited", "throttling", "queueing", "stated", "loaded", "paused", "recovering"}[w]
 }
 
 // Words completes "the limit is lowered because ...".
-func (w Why) Words() string {
-	return [whys]string{
+func (w Reason) Words() string {
+	return [numReasons]string{
 		"", "the origin throttles requests", "requests queue up at the origin",
 		"the origin's rate limit headers say that it takes no more", "the origin reports full load",
 		"the origin asks for a pause with Retry-After", "the origin was overloaded, and the rate is rising again",
@@ -91,7 +91,7 @@ func (w Why) Words() string {
 type State struct {
 	// Factor is from Settings.Min to One, or 0 while Why is Paused.
 	Factor int64
-	Why    Why
+	Reason Reason
 	// Since is when the factor fell below One, if it is.
 	Since int64
 	// Until is when the pause ends while Why is Paused, and else 0.
@@ -107,7 +107,7 @@ type State struct {
 func Scale(x, fraction int64) int64 { return mulDiv(x, fraction, One) }
 
 // mulDiv returns a*b/c, or most if c is 0. Negative arguments count as 0.
-func mulDiv(a, b, c int64) int64 { return wide.MulDiv(max(a, 0), max(b, 0), max(c, 0), most) }
+func mulDiv(a, b, c int64) int64 { return wide.MulDiv(max(a, 0), max(b, 0), max(c, 0), maxValue) }
 
 // ratio returns a/b as a fraction, or 0 if b is.
 func ratio(a, b int64) int64 {

@@ -8,14 +8,14 @@ import (
 const (
 	// clockSlack is added to every interval, because an observer's clock moves only once a tick.
 	clockSlack = time.Second
-	// After a contradiction the headers are ignored for ignoreLeast. Each further one makes that
-	// four times as long, up to ignoreMost. So a quota that the origin has raised once costs little.
-	ignoreLeast, ignoreMost = 2 * time.Second, 5 * time.Minute
+	// After a contradiction the headers are ignored for minIgnore. Each further one makes that
+	// four times as long, up to maxIgnore. So a quota that the origin has raised once costs little.
+	minIgnore, maxIgnore = 2 * time.Second, 5 * time.Minute
 	// An answer is the one that others are compared with for at most compareFor.
 	compareFor = 10 * time.Second
 	// In a window of up to shortWindow, a reset could explain nearly any remainder. Such a quota
-	// counts only once it has run out, for spentAnswers in a row.
-	shortWindow, spentAnswers = 2 * time.Second, 8
+	// counts only once it has run out, for spentResponses in a row.
+	shortWindow, spentResponses = 2 * time.Second, 8
 	// unstatedWindow is the time in which a quota without a stated reset is taken to fill.
 	unstatedWindow = 10 * time.Second
 )
@@ -73,7 +73,7 @@ func (c *coverage) covers(s *statement) bool {
 		if time.Duration(now-c.ignoredUntil) > time.Minute {
 			c.ignoredFor = 0
 		}
-		c.ignoredFor = clamp(4*c.ignoredFor, ignoreLeast, ignoreMost)
+		c.ignoredFor = clamp(4*c.ignoredFor, minIgnore, maxIgnore)
 		c.ignoredUntil = now + int64(c.ignoredFor)
 		c.restart(s)
 	}
@@ -83,8 +83,8 @@ func (c *coverage) covers(s *statement) bool {
 	if c.spentRun++; !s.spent() {
 		c.spentRun = 0
 	}
-	c.ranOut = c.ranOut || c.spentRun >= spentAnswers && (s.alike || !s.served)
-	if c.contradicted(now) || c.sawRefusal && time.Duration(now-c.refusedAt) < ignoreLeast {
+	c.ranOut = c.ranOut || c.spentRun >= spentResponses && (s.alike || !s.served)
+	if c.contradicted(now) || c.sawRefusal && time.Duration(now-c.refusedAt) < minIgnore {
 		return false
 	}
 	return c.ranOut || !s.Fixed || max(c.window, s.Reset) > shortWindow

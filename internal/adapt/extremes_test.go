@@ -40,7 +40,7 @@ func TestAWindowOfRequestsCountsForABudgetInBytes(t *testing.T) {
 }
 
 // A step may last 20 s, and a peer's reports may be a minute apart.
-func TestAnOriginThatStatesPlentyLowersNothingHoweverManyAnswersAStepHas(t *testing.T) {
+func TestAmpleQuotaHeadersLowerNothingHoweverManyResponsesAStepHas(t *testing.T) {
 	plenty := Quota{Known: true, Limit: 1e9, Remaining: 1e9 - 1, Reset: time.Second, Fixed: true}
 	o := NewObserver(false)
 	peer, f := NewFollower(0, 1, o), NewFollower(0, 2, NewObserver(false))
@@ -52,7 +52,7 @@ func TestAnOriginThatStatesPlentyLowersNothingHoweverManyAnswersAStepHas(t *test
 			t.Fatal("the report is refused")
 		}
 		r.decision = decision{} // so that f takes the step
-		f.Hear(int64(now), 1, r)
+		f.Receive(int64(now), 1, r)
 		wantFactor(t, "with 100,000 answers in a step", f.Tick(int64(now), set), 100, 100)
 		for range 100_000 {
 			o.Begin()

@@ -19,21 +19,21 @@ type Origin struct {
 	pausedUntil atomic.Int64
 
 	observer atomic.Pointer[Observer] // nil without adapt
-	alarm    Watch                    // counts only without adapt
+	alarm    throttleWatch            // counts only without adapt
 
 	// calls and paid are the admitted requests that a door has followed, and their first charges.
 	calls, paid atomic.Int64
 	usualCost   atomic.Int64 // of a served request, in 1/costScale; 0 before the first
-	blind       atomic.Bool  // requests are admitted, and no door follows them
+	unobserved  atomic.Bool  // requests are admitted, and no door follows them
 
 	owner
 }
 
 const (
 	costScale = 256
-	// usualCost is the mean of about costMemory requests.
-	costMemory = 16
-	mostCost   = 1 << 40
+	// usualCost is the mean of about costWindow requests.
+	costWindow = 16
+	maxCost    = 1 << 40
 )
 
 // Adapts reports whether the budget wants to hear of every answer.
@@ -89,9 +89,9 @@ func (o *Origin) Throttled(paid int64) { o.alarm.Throttled(max(paid, 1)) }
 // NoteCost takes the true cost of a served request into [Origin.UsualCost]. Of two at the same
 // moment one may be lost, which a mean can bear.
 func (o *Origin) NoteCost(cost int64) {
-	cost = min(max(cost, 1), mostCost) * costScale
+	cost = min(max(cost, 1), maxCost) * costScale
 	if usual := o.usualCost.Load(); usual != 0 {
-		cost = usual + (cost-usual)/costMemory
+		cost = usual + (cost-usual)/costWindow
 	}
 	o.usualCost.Store(cost)
 }
@@ -102,7 +102,7 @@ func (o *Origin) UsualCost() int64 { return (o.usualCost.Load() + costScale/2) /
 // Probed counts the answer to a probe, if it has to stand in for requests. Beside real answers it
 // would mislead, because a probe is much faster.
 func (o *Origin) Probed(out Outcome) {
-	if o.blind.Load() {
+	if o.unobserved.Load() {
 		out.Cost = o.UsualCost()
 		o.Begin().End(out)
 	}

@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// blindFor is how long it counts that requests were admitted, or that a door followed one.
-const blindFor = int64(10 * time.Second)
+// unobservedWindow is how long it counts that requests were admitted, or that a door followed one.
+const unobservedWindow = int64(10 * time.Second)
 
 // owner is the part of an origin that only the core's goroutine uses.
 type owner struct {
@@ -22,7 +22,7 @@ func (o *Origin) CountBy(admitted func() int64) { o.admitted = admitted }
 // Observe has all later attempts counted by an observer, or by none.
 func (o *Origin) Observe(observer *Observer) {
 	o.observer.Store(observer)
-	o.blind.Store(false)
+	o.unobserved.Store(false)
 	o.counted.admitted, o.counted.calls, o.counted.paid = o.admitted(), o.calls.Load(), o.paid.Load()
 }
 
@@ -43,11 +43,11 @@ func (o *Origin) Tally(now int64) {
 	if is.calls > was.calls {
 		o.followed = now
 	}
-	lately := func(at int64) bool { return at != 0 && now-at < blindFor }
-	o.blind.Store(lately(o.admittedAt) && !lately(o.followed))
+	lately := func(at int64) bool { return at != 0 && now-at < unobservedWindow }
+	o.unobserved.Store(lately(o.admittedAt) && !lately(o.followed))
 }
 
-// Alarm is [Watch.Tick] for a budget without adapt.
+// Alarm is [throttleWatch.Tick] for a budget without adapt.
 func (o *Origin) Alarm(now int64) (fraction, since int64) { return o.alarm.Tick(now, o.admitted()) }
 
 // Enforce notes that the share is below the limit's because of the origin, and until when the

@@ -6,13 +6,13 @@ import (
 )
 
 const (
-	// A silent peer is taken to go on as before until lateAfter, and is forgotten after forgetAfter.
-	lateAfter, forgetAfter = 3 * time.Second, time.Minute
+	// A silent peer is taken to go on as before until lateAfter, and is forgotten after evictAfter.
+	lateAfter, evictAfter = 3 * time.Second, time.Minute
 	// A node leaves a step to the author of the last one for patience, so that steps are seldom
 	// taken twice.
-	patience = 700 * time.Millisecond
-	// leastLasts is how long a node's least latency stays in its report, at least.
-	leastLasts = 400 * time.Millisecond
+	authorGrace = 700 * time.Millisecond
+	// minLatencyWindow is how long a node's least latency stays in its report, at least.
+	minLatencyWindow = 400 * time.Millisecond
 	// stepMask makes the numbers of steps wrap, so that no number is the last.
 	stepMask = 1<<28 - 1
 )
@@ -29,38 +29,38 @@ type Follower struct {
 	self     source
 	peers    map[uint64]*source
 
-	decision decision
-	decided  int64 // when the decision was made
-	opened   int64 // when this node began to count for the next
-	leasts   [2]time.Duration
-	turned   int64 // when leasts[0] began
+	decision     decision
+	decided      int64 // when the decision was made
+	opened       int64 // when this node began to count for the next
+	minLatencies [2]time.Duration
+	turned       int64 // when leasts[0] began
 }
 
 // source is one node's reports: the newest, and the one from which the open step counts.
 type source struct {
 	from, to Report
 	// before is from of the step before. It stands in while nothing newer than from has arrived.
-	before Report
-	heard  int64
+	before     Report
+	receivedAt int64
 }
 
 // NewFollower returns a follower at factor One. life must differ between nodes, and between the
 // runs of one node: a random number will do.
-func NewFollower(now int64, life uint64, o *Observer) *Follower {
+func NewFollower(now int64, incarnation uint64, o *Observer) *Follower {
 	f := &Follower{observer: o, started: now, decided: now, opened: now, turned: now, peers: map[uint64]*source{}}
-	f.self.to.life = int64(life%math.MaxInt32) + 1
+	f.self.to.incarnation = int64(incarnation%math.MaxInt32) + 1
 	o.read(now, &f.self.to)
 	f.self.from, f.self.before = f.self.to, f.self.to
 	return f
 }
 
-// Hear takes in a peer's report. Repeated and overtaken reports do no harm.
-func (f *Follower) Hear(now int64, peer uint64, r Report) {
+// Receive takes in a peer's report. Repeated and overtaken reports do no harm.
+func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	switch s := f.peers[peer]; {
-	case s == nil || s.to.life != r.life:
-		f.peers[peer] = &source{from: r, to: r, before: r, heard: now}
+	case s == nil || s.to.incarnation != r.incarnation:
+		f.peers[peer] = &source{from: r, to: r, before: r, receivedAt: now}
 	case r.clock > s.to.clock:
-		s.to, s.heard = r, now
+		s.to, s.receivedAt = r, now
 	default:
 		return
 	}
@@ -80,7 +80,7 @@ func (d *decision) take(sums *Sums, set Settings, author int64) {
 	if e.Step(sums, set); wasCalm && e.phase == draining {
 		steps = 4
 	}
-	d.step, d.answers, d.author = (d.step+steps)&stepMask, min(sums.answers(), mostField), author
+	d.step, d.responses, d.author = (d.step+steps)&stepMask, min(sums.responses(), maxField), author
 }
 
 func (d *decision) supersedes(old *decision) bool {
@@ -89,8 +89,8 @@ func (d *decision) supersedes(old *decision) bool {
 		return d.author != 0
 	case d.step&stepMask != old.step&stepMask && ahead != stepMask/2+1:
 		return ahead <= stepMask/2
-	case d.answers != old.answers:
-		return d.answers > old.answers
+	case d.responses != old.responses:
+		return d.responses > old.responses
 	}
 	return d.author > old.author
 }
@@ -101,16 +101,16 @@ func (f *Follower) Tick(now int64, set Settings) State {
 	f.observe(now, set)
 	wait := time.Duration(0)
 	switch {
-	case f.decision.author == f.self.to.life:
+	case f.decision.author == f.self.to.incarnation:
 	case f.decision.author == 0 && len(f.peers) == 0:
-		wait = 2 * patience // a new node must not outvote peers that it has yet to hear
+		wait = 2 * authorGrace // a new node must not outvote peers that it has yet to hear
 	default:
-		wait = patience
+		wait = authorGrace
 	}
 	if age := time.Duration(now - f.opened); age >= shortestStep+wait || set.hurry {
 		sums := f.sums(now)
-		if e := &f.decision.estimator; e.Due(&sums, wait) || set.hurry && sums.counts[served] >= hurryAnswers {
-			f.decision.take(&sums, set, f.self.to.life)
+		if e := &f.decision.estimator; e.Due(&sums, wait) || set.hurry && sums.counts[served] >= hurryResponses {
+			f.decision.take(&sums, set, f.self.to.incarnation)
 			f.decided = now
 			f.open(now)
 		}
@@ -122,7 +122,7 @@ func (f *Follower) Tick(now int64, set Settings) State {
 // State returns what to enforce, without taking a step.
 func (f *Follower) State(now int64, set Settings) State {
 	s := f.decision.estimator.State(now, f.decided, set)
-	if f.decision.answers == 0 { // the estimator remembers an older one
+	if f.decision.responses == 0 { // the estimator remembers an older one
 		s.Latency = 0
 	}
 	return s
@@ -139,16 +139,16 @@ func (f *Follower) Busy() bool {
 func (f *Follower) observe(now int64, set Settings) {
 	r := &f.self.to
 	r.clock = time.Duration(now - f.started).Milliseconds()
-	if set.hurry || time.Duration(now-f.turned) >= max(leastLasts, time.Duration(now-f.opened)/2, f.decision.estimator.lastLength()/3) {
-		f.leasts, f.turned = [2]time.Duration{0, f.leasts[0]}, now
+	if set.hurry || time.Duration(now-f.turned) >= max(minLatencyWindow, time.Duration(now-f.opened)/2, f.decision.estimator.lastLength()/3) {
+		f.minLatencies, f.turned = [2]time.Duration{0, f.minLatencies[0]}, now
 	}
-	if least := f.observer.read(now, r); least > 0 && (f.leasts[0] == 0 || least < f.leasts[0]) {
-		f.leasts[0] = least
+	if minLatency := f.observer.read(now, r); minLatency > 0 && (f.minLatencies[0] == 0 || minLatency < f.minLatencies[0]) {
+		f.minLatencies[0] = minLatency
 	}
-	r.least = 0
-	for _, d := range f.leasts {
-		if d > 0 && (r.least == 0 || level(d) < r.least) {
-			r.least = level(d)
+	r.minLatency = 0
+	for _, d := range f.minLatencies {
+		if d > 0 && (r.minLatency == 0 || level(d) < r.minLatency) {
+			r.minLatency = level(d)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (f *Follower) sums(now int64) Sums {
 	for _, s := range f.peers {
 		if s.to.clock > s.from.clock {
 			sums.add(&s.from, &s.to)
-		} else if time.Duration(now-s.heard) < lateAfter {
+		} else if time.Duration(now-s.receivedAt) < lateAfter {
 			counts := sums.counts // its rates go on, but its answers were judged already
 			sums.add(&s.before, &s.to)
 			sums.counts = counts
@@ -174,7 +174,7 @@ func (f *Follower) open(now int64) {
 	f.observer.fade()
 	f.self.before, f.self.from = f.self.from, f.self.to
 	for id, s := range f.peers {
-		if time.Duration(now-s.heard) > forgetAfter {
+		if time.Duration(now-s.receivedAt) > evictAfter {
 			delete(f.peers, id)
 		} else if s.to.clock > s.from.clock {
 			s.before, s.from = s.from, s.to

@@ -17,7 +17,7 @@ type fleet struct {
 	senders   int   // the first nodes, which have all the traffic
 	demand    int64 // the part of the limit that clients ask for
 	owed      int64
-	answer    func(nth int) Outcome
+	respond   func(nth int) Outcome
 }
 
 func newFleet(nodes int) *fleet {
@@ -35,7 +35,7 @@ func (c *fleet) join() {
 
 // accepting lets the origin serve so many requests in each tick.
 func (c *fleet) accepting(n int, refusal Said) *fleet {
-	c.answer = func(nth int) Outcome {
+	c.respond = func(nth int) Outcome {
 		if nth < n {
 			return Outcome{Verdict: Served, Latency: 10 * time.Millisecond}
 		}
@@ -44,19 +44,19 @@ func (c *fleet) accepting(n int, refusal Said) *fleet {
 	return c
 }
 
-func (c *fleet) play(d time.Duration) []State {
+func (c *fleet) run(d time.Duration) []State {
 	for range d / testTick {
 		c.now += int64(testTick)
 		c.owed += Scale(c.set.Limit, min(c.states[0].Factor, c.demand)) / int64(time.Second/testTick)
 		for nth := 0; c.owed >= One; nth, c.owed = nth+1, c.owed-One {
 			o := c.followers[nth%c.senders].observer
 			o.Begin()
-			o.End(c.answer(nth))
+			o.End(c.respond(nth))
 		}
 		for i, f := range c.followers {
 			for k, peer := range c.followers {
 				if r, _, ok := Parse(peer.Report().Append(nil)); ok && k != i {
-					f.Hear(c.now, uint64(peer.self.to.life), r)
+					f.Receive(c.now, uint64(peer.self.to.incarnation), r)
 				}
 			}
 			c.states[i] = f.Tick(c.now, c.set)
@@ -72,67 +72,67 @@ func wantFactor(t *testing.T, what string, s State, low, high int64) {
 	}
 }
 
-func TestNodesThatAreNewOrSeeNoAnswersFollowTheOthers(t *testing.T) {
+func TestNodesThatAreNewOrSeeNoResponsesFollowTheOthers(t *testing.T) {
 	c := newFleet(2).accepting(8, Said{})
-	idle := c.play(10 * time.Second)[1]
+	idle := c.run(10 * time.Second)[1]
 	wantFactor(t, "an idle node", idle, 39, 43)
 	c.join()
-	fresh := c.play(testTick)[2]
+	fresh := c.run(testTick)[2]
 	wantFactor(t, "a new node after one tick", fresh, 39, 43)
-	if since := time.Duration(fresh.Since); fresh.Why != Throttling || since < time.Second || since > 4*time.Second {
-		t.Errorf("a new node says %v since %v, want throttling since the first steps", fresh.Why, since)
+	if since := time.Duration(fresh.Since); fresh.Reason != Throttling || since < time.Second || since > 4*time.Second {
+		t.Errorf("a new node says %v since %v, want throttling since the first steps", fresh.Reason, since)
 	}
 }
 
 func TestAnotherNodeStepsWhenTheAuthorStops(t *testing.T) {
 	c := newFleet(3).accepting(8, Said{})
-	c.play(10 * time.Second)
+	c.run(10 * time.Second)
 	for i, f := range c.followers {
-		if f.decision.author == f.self.to.life {
+		if f.decision.author == f.self.to.incarnation {
 			c.followers, c.states = append(c.followers[:i], c.followers[i+1:]...), c.states[:2]
 			break
 		}
 	}
-	for _, s := range c.accepting(100, Said{}).play(15 * time.Second) {
+	for _, s := range c.accepting(100, Said{}).run(15 * time.Second) {
 		wantFactor(t, "after the recovery", s, 100, 100)
 	}
 }
 
 func TestALoweredRateOutlastsAChangeOfTheLimit(t *testing.T) {
 	c := newFleet(1).accepting(8, Said{})
-	c.play(10 * time.Second)
+	c.run(10 * time.Second)
 	c.set.Limit, c.set.Written = 400*One, 400*One
-	wantFactor(t, "of four times the limit", c.play(testTick)[0], 9, 11)
+	wantFactor(t, "of four times the limit", c.run(testTick)[0], 9, 11)
 }
 
 func TestARateThatIsNotUsedGrowsSlowlyAndNeverAboveTheLimit(t *testing.T) {
 	c := newFleet(1).accepting(8, Said{})
-	c.play(10 * time.Second)
+	c.run(10 * time.Second)
 	c.demand = 10 * percent
-	wantFactor(t, "after ten quiet seconds", c.play(10 * time.Second)[0], 42, 70)
-	wantFactor(t, "after a quiet hour", c.play(time.Hour)[0], 100, 100)
+	wantFactor(t, "after ten quiet seconds", c.run(10 * time.Second)[0], 42, 70)
+	wantFactor(t, "after a quiet hour", c.run(time.Hour)[0], 100, 100)
 }
 
 func TestRetryAfterPausesAllNodesOnlyIfAllIsRefused(t *testing.T) {
 	refusal := Said{RetryAfter: 10 * time.Second}
 	c := newFleet(2).accepting(8, refusal)
-	wantFactor(t, "while some is served", c.play(10 * time.Second)[1], 39, 43)
-	if s := c.accepting(0, refusal).play(6 * time.Second)[1]; s.Factor != 0 || s.Why != Paused {
+	wantFactor(t, "while some is served", c.run(10 * time.Second)[1], 39, 43)
+	if s := c.accepting(0, refusal).run(6 * time.Second)[1]; s.Factor != 0 || s.Reason != Paused {
 		t.Errorf("got %+v, want a pause", s)
 	}
-	wantFactor(t, "afterwards", c.accepting(100, refusal).play(30 * time.Second)[1], 100, 100)
+	wantFactor(t, "afterwards", c.accepting(100, refusal).run(30 * time.Second)[1], 100, 100)
 }
 
 func TestARefusalForTokensLeavesTheBudgetOfRequestsAlone(t *testing.T) {
 	c := newFleet(1).accepting(8, Said{Requests: bucket(500, 490, 0), Tokens: bucket(9000, 3, 0)})
-	wantFactor(t, "requests", c.play(10 * time.Second)[0], 100, 100)
+	wantFactor(t, "requests", c.run(10 * time.Second)[0], 100, 100)
 }
 
-func TestAStepWithoutAnswersShowsNoLatency(t *testing.T) {
+func TestAStepWithoutResponsesShowsNoLatency(t *testing.T) {
 	c := newFleet(1).accepting(8, Said{})
-	before := c.play(5 * time.Second)[0]
-	c.answer = func(int) Outcome { return Outcome{} }
-	if after := c.play(3 * time.Second)[0]; before.Latency == 0 || after.Latency != 0 {
+	before := c.run(5 * time.Second)[0]
+	c.respond = func(int) Outcome { return Outcome{} }
+	if after := c.run(3 * time.Second)[0]; before.Latency == 0 || after.Latency != 0 {
 		t.Errorf("with answers %+v, and without %+v", before, after)
 	}
 }
@@ -140,13 +140,13 @@ func TestAStepWithoutAnswersShowsNoLatency(t *testing.T) {
 func TestMinBoundsTheFactor(t *testing.T) {
 	c := newFleet(1).accepting(0, Said{})
 	c.set.Min = 30 * percent
-	wantFactor(t, "while all is refused", c.play(20 * time.Second)[0], 30, 30)
+	wantFactor(t, "while all is refused", c.run(20 * time.Second)[0], 30, 30)
 }
 
-func TestAWatchNoticesThrottlingAndForgetsIt(t *testing.T) {
-	var w Watch
+func TestAWatchRaisesAndClearsTheThrottlingAlarm(t *testing.T) {
+	var w throttleWatch
 	var now, admitted int64
-	play := func(seconds, throttled int) (fraction int64) {
+	run := func(seconds, throttled int) (fraction int64) {
 		for range seconds {
 			for range throttled {
 				w.Throttled(1)
@@ -156,7 +156,7 @@ func TestAWatchNoticesThrottlingAndForgetsIt(t *testing.T) {
 		}
 		return fraction
 	}
-	if few, many, later := play(20, 2), play(20, 60), play(70, 0); few != 0 || many != 60*percent || later != 0 {
+	if few, many, later := run(20, 2), run(20, 60), run(70, 0); few != 0 || many != 60*percent || later != 0 {
 		t.Errorf("got %d, %d and %d, want 0, 60 %% and 0", few, many, later)
 	}
 }
@@ -172,7 +172,7 @@ func TestLevelsKeepLatenciesWithinAFewPercent(t *testing.T) {
 // A peer's bytes can do no more than an origin could.
 func FuzzReport(f *testing.F) {
 	c := newFleet(1).accepting(8, Said{})
-	c.play(5 * time.Second)
+	c.run(5 * time.Second)
 	f.Add(c.followers[0].Report().Append(nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, _, ok := Parse(data)
@@ -183,11 +183,11 @@ func FuzzReport(f *testing.F) {
 			t.Fatalf("%+v became %+v", r, again)
 		}
 		c := newFleet(1).accepting(8, Said{})
-		c.followers[0].Hear(0, 7, Report{life: r.life})
-		c.followers[0].Hear(0, 7, r)
+		c.followers[0].Receive(0, 7, Report{incarnation: r.incarnation})
+		c.followers[0].Receive(0, 7, r)
 		for range 20 {
-			s := c.play(time.Second)[0]
-			if s.Factor > One || s.Factor < DefaultMin && (s.Why != Paused || time.Duration(s.Until-c.now) > MaxPause) {
+			s := c.run(time.Second)[0]
+			if s.Factor > One || s.Factor < DefaultMin && (s.Reason != Paused || time.Duration(s.Until-c.now) > MaxPause) {
 				t.Fatalf("%+v", s)
 			}
 		}

@@ -9,9 +9,9 @@ import (
 
 const (
 	// Longer values, larger numbers and later resets are ignored.
-	mostHeaderBytes = 512
-	mostStated      = 1 << 40
-	mostReset       = 32 * 24 * time.Hour
+	maxHeaderBytes = 512
+	maxStated      = 1 << 40
+	maxReset       = 32 * 24 * time.Hour
 	// A reset above these is a Unix time, in seconds or in milliseconds.
 	unixSeconds, unixMillis = 1e9, 1e12
 )
@@ -46,7 +46,7 @@ type headers struct {
 }
 
 func (r headers) value(name string) string {
-	if v := r.all[name]; len(v) > 0 && len(v[0]) <= mostHeaderBytes {
+	if v := r.all[name]; len(v) > 0 && len(v[0]) <= maxHeaderBytes {
 		return strings.TrimSpace(v[0])
 	}
 	return ""
@@ -54,7 +54,7 @@ func (r headers) value(name string) string {
 
 // list joins the lines of a header that may be repeated.
 func (r headers) list(name string) string {
-	if v := strings.Join(r.all[name], ","); len(v) <= mostHeaderBytes {
+	if v := strings.Join(r.all[name], ","); len(v) <= maxHeaderBytes {
 		return v
 	}
 	return ""
@@ -183,7 +183,7 @@ func (r headers) reset(v string) time.Duration {
 	} else if at, err := time.Parse(time.RFC3339, v); err == nil {
 		d = r.until(at)
 	}
-	if d < 0 || d > mostReset {
+	if d < 0 || d > maxReset {
 		return 0
 	}
 	return d
@@ -197,13 +197,13 @@ func (r headers) until(at time.Time) time.Duration {
 			now = date
 		}
 	}
-	return clamp(at.Sub(now), 0, most)
+	return clamp(at.Sub(now), 0, maxValue)
 }
 
 // count refuses the -1 by which Azure says that it does not know.
 func count(v string) (int64, bool) {
 	d, ok := decimal(strings.TrimSpace(v), 1)
-	if !ok || d > mostStated {
+	if !ok || d > maxStated {
 		return 0, false
 	}
 	return int64(d), true
@@ -217,7 +217,7 @@ func decimal(v string, unit time.Duration) (time.Duration, bool) {
 		if c < '0' || c > '9' {
 			return 0, false
 		}
-		n = min(10*n+int64(c-'0'), most)
+		n = min(10*n+int64(c-'0'), maxValue)
 	}
 	d := time.Duration(mulDiv(n, int64(unit), 1))
 	for _, c := range []byte(fraction) {

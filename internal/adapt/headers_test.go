@@ -76,13 +76,13 @@ func FuzzReadHeaders(f *testing.F) {
 	f.Fuzz(func(t *testing.T, lines string) {
 		said := ReadHeaders(header(lines), wall)
 		for _, q := range []Quota{said.Requests, said.Tokens} {
-			if min(q.Limit, q.Remaining, int64(q.Reset), int64(q.Window), int64(said.RetryAfter)) < 0 || max(q.Limit, q.Remaining) > mostStated || max(q.Reset, q.Window) > mostReset {
+			if min(q.Limit, q.Remaining, int64(q.Reset), int64(q.Window), int64(said.RetryAfter)) < 0 || max(q.Limit, q.Remaining) > maxStated || max(q.Reset, q.Window) > maxReset {
 				t.Fatalf("%+v", said)
 			}
 		}
 		c := newFleet(1)
-		c.answer = func(int) Outcome { return Outcome{Verdict: Served, Latency: time.Millisecond, Said: said} }
-		if got := c.play(4 * time.Second)[0].Factor; got < DefaultMin || got > One {
+		c.respond = func(int) Outcome { return Outcome{Verdict: Served, Latency: time.Millisecond, Said: said} }
+		if got := c.run(4 * time.Second)[0].Factor; got < DefaultMin || got > One {
 			t.Fatalf("factor %d after %+v", got, said)
 		}
 	})

@@ -29,8 +29,8 @@ func latencyAt(l int64) time.Duration {
 	return time.Duration((doubling+l%doubling)<<(l>>levelBits-levelBits)) * time.Microsecond
 }
 
-// root returns the square root, rounded down.
-func root(n int64) int64 {
+// isqrt returns the square root, rounded down.
+func isqrt(n int64) int64 {
 	if n <= 0 {
 		return 0
 	}

@@ -37,21 +37,21 @@ const countMask = 1<<56 - 1
 type Observer struct {
 	tokens bool
 
-	mu       sync.Mutex // guards the rest
-	counts   counts
-	inFlight int64
-	least    time.Duration // since the last read; 0 without an answer
-	callers  callers
+	mu         sync.Mutex // guards the rest
+	counts     counts
+	inFlight   int64
+	minLatency time.Duration // since the last read; 0 without an answer
+	callers    callers
 	// refusedCost is the usual cost of a throttled request.
 	refusedCost int64
 	// fullest and longest stand in for a limit and a window that the origin does not state.
 	fullest int64
 	longest time.Duration
 
-	now      int64 // of the last tick
-	answers  Mark
-	coverage coverage
-	refusals Refusals
+	now       int64 // of the last tick
+	responses Mark
+	coverage  coverage
+	refusals  Refusals
 }
 
 // NewObserver returns an observer for a budget in requests, or in a model's tokens.
@@ -64,7 +64,7 @@ func (o *Observer) Begin() Mark {
 	defer o.mu.Unlock()
 	o.counts[begun]++
 	o.inFlight++
-	return o.answers
+	return o.responses
 }
 
 // Admitted counts requests that the budget admitted, at any door. It is needed only where some
@@ -72,12 +72,12 @@ func (o *Observer) Begin() Mark {
 func (o *Observer) Admitted(requests int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.counts[admitted] += uint64(clamp(requests, 0, mostStated))
+	o.counts[admitted] += uint64(clamp(requests, 0, maxStated))
 }
 
 // End counts how a request ended.
 func (o *Observer) End(out Outcome) {
-	cost, ours, other := clamp(out.Cost, 1, mostStated), out.Said.Requests, out.Said.Tokens
+	cost, ours, other := clamp(out.Cost, 1, maxStated), out.Said.Requests, out.Said.Tokens
 	if o.tokens {
 		ours, other = other, ours
 	}
@@ -87,7 +87,7 @@ func (o *Observer) End(out Outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.inFlight = max(0, o.inFlight-1)
-	o.answers.ended++
+	o.responses.ended++
 	switch out.Verdict {
 	case Served:
 		o.serve(&out, cost)
@@ -112,8 +112,8 @@ func (q Quota) spent() bool { return q.Known && q.Remaining <= q.Limit/10 }
 
 // covers reports whether a stated quota is one for all of the budget's traffic.
 func (o *Observer) covers(q Quota, out *Outcome) bool {
-	q.Limit, q.Remaining, q.Reset = clamp(q.Limit, 0, mostStated), clamp(q.Remaining, 0, mostStated), clamp(q.Reset, 0, mostReset)
-	after := Mark{o.answers.ended, o.answers.served + o.inFlight}
+	q.Limit, q.Remaining, q.Reset = clamp(q.Limit, 0, maxStated), clamp(q.Remaining, 0, maxStated), clamp(q.Reset, 0, maxReset)
+	after := Mark{o.responses.ended, o.responses.served + o.inFlight}
 	return o.coverage.covers(&statement{
 		reference: reference{Quota: q, sent: o.now - int64(clamp(out.Latency, 0, longest)), answered: o.now, after: after},
 		began:     out.Began, served: out.Verdict == Served, tokens: o.tokens, alike: o.refusals.alike(),
@@ -121,14 +121,14 @@ func (o *Observer) covers(q Quota, out *Outcome) bool {
 }
 
 func (o *Observer) serve(out *Outcome, cost int64) {
-	o.answers.served++
+	o.responses.served++
 	l := uint64(level(out.Latency))
 	o.counts[served]++
 	o.counts[servedCost] += uint64(cost)
 	o.counts[levels] += l
 	o.counts[levelSquares] += l * l
-	if o.least == 0 || out.Latency < o.least {
-		o.least = max(out.Latency, 1)
+	if o.minLatency == 0 || out.Latency < o.minLatency {
+		o.minLatency = max(out.Latency, 1)
 	}
 	// Small requests slip through a limit on tokens that stops large ones, whoever sends them.
 	if 2*cost >= o.refusedCost {
@@ -158,9 +158,9 @@ func (o *Observer) throttle(out *Outcome, cost int64) {
 func (o *Observer) state(q Quota, worth int64) {
 	// Far more than any step can use says no more than plenty does, and would wrap the sums.
 	const plenty = 1 << 32
-	remaining := clamp(q.Remaining, 0, mostStated)
+	remaining := clamp(q.Remaining, 0, maxStated)
 	o.fullest = max(remaining+1, o.fullest-o.fullest>>12)
-	limit := min(q.Limit, mostStated)
+	limit := min(q.Limit, maxStated)
 	if limit <= 0 || limit < remaining {
 		limit = o.fullest
 	}
@@ -170,11 +170,11 @@ func (o *Observer) state(q Quota, worth int64) {
 		o.counts[size] += uint64(min(mulDiv(limit, worth, 1), plenty))
 		return
 	}
-	reset := clamp(q.Reset, 0, mostReset)
+	reset := clamp(q.Reset, 0, maxReset)
 	if o.longest = max(o.longest, reset); remaining >= limit-1 { // a window has just begun
 		o.longest = reset
 	}
-	window := max(min(q.Window, mostReset), (o.longest + time.Second - 1).Truncate(time.Second), time.Second)
+	window := max(min(q.Window, maxReset), (o.longest + time.Second - 1).Truncate(time.Second), time.Second)
 	o.counts[paced]++
 	o.counts[pace] += uint64(min(paceOf(limit, remaining, reset, window)/1000, plenty))
 }
@@ -191,7 +191,7 @@ func paceOf(limit, remaining int64, reset, window time.Duration) int64 {
 }
 
 // read copies the figures into a report, and returns the least latency since the last read.
-func (o *Observer) read(now int64, r *Report) (least time.Duration) {
+func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.now = now
@@ -202,8 +202,8 @@ func (o *Observer) read(now int64, r *Report) (least time.Duration) {
 	if r.partial = 0; o.coverage.contradicted(now) {
 		r.partial = 1
 	}
-	least, o.least = o.least, 0
-	return least
+	minLatency, o.minLatency = o.minLatency, 0
+	return minLatency
 }
 
 // fade lets the past count less, once for each step.

@@ -19,11 +19,11 @@ const (
 	// A longer path or a pause looks like a growing queue for two steps.
 	risingSteps = 3
 	// A latency that is high for suspectSteps is tried. If it was no queue, none is tried for
-	// leastTrust, or for thirty times as long as the trial took.
-	suspectSteps, leastTrust = 4, 3 * time.Minute
+	// minTrust, or for thirty times as long as the trial took.
+	suspectSteps, minTrust = 4, 3 * time.Minute
 	// trialRate and drainRate are fractions of what the origin served. A long queue is drained
-	// faster, down to leastDrain.
-	trialRate, drainRate, leastDrain = 85 * percent, 80 * percent, 20 * percent
+	// faster, down to minDrain.
+	trialRate, drainRate, minDrain = 85 * percent, 80 * percent, 20 * percent
 	// After drainSteps, a latency that stays is accepted even if no less is served.
 	drainSteps = 30
 	// holdRate is the fraction of its capacity that an origin gets after a queue.
@@ -32,21 +32,21 @@ const (
 	holdSteps = 90
 )
 
-type queueMemory struct {
-	phase, steps      int64 // while calm or trying, steps is a time
-	latency, baseline int64
-	floor, lastLeast  int64 // the least latency without a queue, and in the last step
-	firstLeast        int64 // in the first step of high latency
-	capacity          int64 // the rate served while there was a queue
-	rising            int64 // consecutive steps in which a queue seemed to grow
-	doubts            int64 // consecutive steps of high latency
-	trusted           int64 // the time until the next trial
-	suspect           int64 // the latency that began a trial or a drain; 0 if a queue is proven
-	before            int64 // the factor when it became suspect
-	lastServed        int64
+type queueState struct {
+	phase, steps          int64 // while calm or trying, steps is a time
+	latency, baseline     int64
+	floor, lastMinLatency int64 // the least latency without a queue, and in the last step
+	firstMinLatency       int64 // in the first step of high latency
+	capacity              int64 // the rate served while there was a queue
+	rising                int64 // consecutive steps in which a queue seemed to grow
+	highSteps             int64 // consecutive steps of high latency
+	trusted               int64 // the time until the next trial
+	suspect               int64 // the latency that began a trial or a drain; 0 if a queue is proven
+	before                int64 // the factor when it became suspect
+	lastServed            int64
 }
 
-func (e *Estimator) enter(phase int64) { e.phase, e.steps, e.rising, e.doubts = phase, 0, 0, 0 }
+func (e *Estimator) enter(phase int64) { e.phase, e.steps, e.rising, e.highSteps = phase, 0, 0, 0 }
 
 // tolerated returns the delay above the baseline from which latency is high.
 func (e *Estimator) tolerated(s *step) time.Duration {
@@ -57,7 +57,7 @@ func (e *Estimator) tolerated(s *step) time.Duration {
 	return max(baseline*3/4, slack, s.slack)
 }
 
-func (e *Estimator) judgeQueue(s *step) (p proposal) {
+func (e *Estimator) queueRule(s *step) (p proposal) {
 	if s.counts[served] == 0 {
 		if e.phase != calm && s.inFlight > 0 && s.counts[throttled] == 0 {
 			return proposal{s.rate, Queueing}
@@ -65,7 +65,7 @@ func (e *Estimator) judgeQueue(s *step) (p proposal) {
 		return p
 	}
 	if e.baseline == 0 {
-		e.baseline, e.floor = s.latency().Microseconds(), s.leastLatency().Microseconds()
+		e.baseline, e.floor = s.latency().Microseconds(), s.fastestLatency().Microseconds()
 		if s.Latency > 0 && s.latency() > s.Latency { // the queue may be older than this estimator
 			e.baseline, e.floor = s.Latency.Microseconds()/2, 0
 		}
@@ -80,15 +80,15 @@ func (e *Estimator) judgeQueue(s *step) (p proposal) {
 	case holding:
 		p = e.hold(s)
 	}
-	e.latency, e.lastLeast, e.lastServed = s.latency().Microseconds(), s.leastLatency().Microseconds(), min(s.served, mostField)
+	e.latency, e.lastMinLatency, e.lastServed = s.latency().Microseconds(), s.fastestLatency().Microseconds(), min(s.served, maxField)
 	return p
 }
 
-func (s *Sums) leastLatency() time.Duration {
-	if s.least == 0 {
+func (s *Sums) fastestLatency() time.Duration {
+	if s.minLatency == 0 {
 		return s.latency()
 	}
-	return latencyAt(s.least)
+	return latencyAt(s.minLatency)
 }
 
 // high reports whether latency is high beyond chance. A queue delays the fastest answers too,
@@ -96,7 +96,7 @@ func (s *Sums) leastLatency() time.Duration {
 func (e *Estimator) high(s *step) bool {
 	floor, tolerated := duration(e.floor), e.tolerated(s)
 	atLeast, _ := s.bounds()
-	return atLeast > duration(e.baseline)+tolerated && s.leastLatency() > floor+max(min(floor, tolerated), slack, s.slack)/2
+	return atLeast > duration(e.baseline)+tolerated && s.fastestLatency() > floor+max(min(floor, tolerated), slack, s.slack)/2
 }
 
 // rose counts the consecutive steps in which a queue seems to grow: more goes in than comes out,
@@ -105,61 +105,61 @@ func (e *Estimator) rose(s *step) int64 {
 	short := One - min(ratio(s.served, s.accepted), One)
 	level := e.rising == 0 || s.served < e.lastServed+e.lastServed/8+2*s.chance()
 	if e.rising++; short < 2*percent || !level || !e.high(s) ||
-		s.leastLatency() < duration(e.lastLeast)+time.Duration(Scale(int64(s.length), max(short/4, 2*percent))) {
+		s.fastestLatency() < duration(e.lastMinLatency)+time.Duration(Scale(int64(s.length), max(short/4, 2*percent))) {
 		e.rising = 0
 	}
 	return e.rising
 }
 
 // chance returns by how much chance usually moves the rate served.
-func (s *step) chance() int64 { return s.served / max(root(s.counts[served]), 1) }
+func (s *step) chance() int64 { return s.served / max(isqrt(s.counts[served]), 1) }
 
 func (e *Estimator) watch(s *step) proposal {
 	e.trusted = max(0, e.trusted-s.length.Microseconds())
 	if !e.high(s) {
 		e.enter(calm)
-		e.learn(s)
+		e.updateBaseline(s)
 		return proposal{}
 	}
 	e.before, e.suspect, e.growth = e.factor(s.Settings), min(e.latency, s.latency().Microseconds()), 0
 	// When traffic falls, the slow answers of the past are left over.
-	if e.doubts, e.steps = e.doubts+1, min(e.steps+s.length.Microseconds(), mostField); s.accepted < s.served-s.served/8-s.chance() {
-		e.doubts, e.steps = 0, 0
+	if e.highSteps, e.steps = e.highSteps+1, min(e.steps+s.length.Microseconds(), maxField); s.accepted < s.served-s.served/8-s.chance() {
+		e.highSteps, e.steps = 0, 0
 	}
-	if e.doubts <= 1 {
-		e.firstLeast = s.leastLatency().Microseconds()
+	if e.highSteps <= 1 {
+		e.firstMinLatency = s.fastestLatency().Microseconds()
 	}
 	// One hurried step is too short to show anything, so they are judged together.
-	hurried := s.hurry && e.doubts >= risingSteps && s.leastLatency() > duration(e.firstLeast)+max(duration(e.steps)/25, slack)
+	hurried := s.hurry && e.highSteps >= risingSteps && s.fastestLatency() > duration(e.firstMinLatency)+max(duration(e.steps)/25, slack)
 	switch rising := e.rose(s); {
 	case rising >= risingSteps && !s.hurry || hurried:
 		return e.beginDrain(s)
-	case rising == 0 && e.doubts >= suspectSteps && duration(e.steps) >= s.patience && e.trusted == 0:
+	case rising == 0 && e.highSteps >= suspectSteps && duration(e.steps) >= s.trialDelay && e.trusted == 0:
 		e.enter(trying)
-		e.capacity = min((s.served+e.lastServed)/2, mostField)
+		e.capacity = min((s.served+e.lastServed)/2, maxField)
 		return proposal{Scale(e.capacity, trialRate), Queueing}
 	}
 	return proposal{}
 }
 
-// learn moves the baseline down quickly. It moves up slowly, and only while the fastest answers
+// updateBaseline moves the baseline down quickly. It moves up slowly, and only while the fastest answers
 // show that nothing waits.
-func (e *Estimator) learn(s *step) {
-	latency, least := s.latency().Microseconds(), s.leastLatency().Microseconds()
+func (e *Estimator) updateBaseline(s *step) {
+	latency, minLatency := s.latency().Microseconds(), s.fastestLatency().Microseconds()
 	switch {
 	case latency < e.baseline:
 		e.baseline -= (e.baseline - latency) / 4
-		e.floor += (least - e.floor) / 4
-	case e.phase == calm && least <= e.floor+e.floor/8:
+		e.floor += (minLatency - e.floor) / 4
+	case e.phase == calm && minLatency <= e.floor+e.floor/8:
 		e.baseline += (latency - e.baseline) / 4
-		e.floor += (least - e.floor) / 8
+		e.floor += (minLatency - e.floor) / 8
 	}
 }
 
 // try sends less for two latencies and two steps. Only then can the answers show the effect.
 func (e *Estimator) try(s *step) proposal {
 	suspect := duration(e.suspect)
-	e.steps = min(e.steps+s.length.Microseconds(), mostField)
+	e.steps = min(e.steps+s.length.Microseconds(), maxField)
 	tried := duration(e.steps)
 	if _, atMost := s.bounds(); tried > suspect+shortestStep && atMost < suspect-suspect/8 || e.rose(s) >= 2 {
 		return e.beginDrain(s)
@@ -167,19 +167,19 @@ func (e *Estimator) try(s *step) proposal {
 	if tried < 2*suspect+2*shortestStep {
 		return proposal{Scale(e.capacity, trialRate), Queueing}
 	}
-	return e.acquit(s, 30*tried)
+	return e.acceptLatency(s, 30*tried)
 }
 
-// acquit accepts the latency as natural, and returns to the rate before it was doubted.
-func (e *Estimator) acquit(s *step, trust time.Duration) proposal {
+// acceptLatency accepts the latency as natural, and returns to the rate before it was doubted.
+func (e *Estimator) acceptLatency(s *step, trust time.Duration) proposal {
 	e.enter(calm)
-	e.baseline, e.floor, e.trusted = s.latency().Microseconds(), s.leastLatency().Microseconds(), min(max(trust, leastTrust).Microseconds(), mostField)
+	e.baseline, e.floor, e.trusted = s.latency().Microseconds(), s.fastestLatency().Microseconds(), min(max(trust, minTrust).Microseconds(), maxField)
 	return proposal{Scale(s.Limit, min(e.before, One)), Recovering}
 }
 
 func (e *Estimator) beginDrain(s *step) proposal {
 	if e.phase == calm || s.accepted > s.served {
-		e.capacity = min((s.served+e.lastServed)/2, mostField)
+		e.capacity = min((s.served+e.lastServed)/2, maxField)
 	}
 	e.enter(draining)
 	return e.drainage(s)
@@ -187,7 +187,7 @@ func (e *Estimator) beginDrain(s *step) proposal {
 
 // drainage returns the rate that empties the queue in about two steps.
 func (e *Estimator) drainage(s *step) proposal {
-	return proposal{clamp(e.capacity-e.excess(s)/2, Scale(e.capacity, leastDrain), Scale(e.capacity, drainRate)), Queueing}
+	return proposal{clamp(e.capacity-e.excess(s)/2, Scale(e.capacity, minDrain), Scale(e.capacity, drainRate)), Queueing}
 }
 
 // excess returns the rate that would serve the waiting requests in one step. They are known from
@@ -202,21 +202,21 @@ func (e *Estimator) drain(s *step) proposal {
 	e.steps++
 	chance, last := s.chance(), duration(e.latency)
 	switch {
-	case e.high(s) && s.leastLatency() > duration(e.lastLeast)+s.length/10:
+	case e.high(s) && s.fastestLatency() > duration(e.lastMinLatency)+s.length/10:
 		// These answers waited longer than the last, so the origin was busy all the time.
-		e.capacity = min((e.capacity+s.served)/2, s.served+chance, mostField)
+		e.capacity = min((e.capacity+s.served)/2, s.served+chance, maxField)
 	case s.served > s.accepted+max(2*chance, s.served/8): // it works off its queue as fast as it can
 		if s.served > e.capacity-2*chance && s.latency() > duration(e.baseline)+e.tolerated(s) {
-			e.capacity = min((e.capacity+s.served)/2, mostField)
+			e.capacity = min((e.capacity+s.served)/2, maxField)
 		}
 	case e.high(s) && s.served > e.capacity-e.capacity/10 && e.steps <= drainSteps: // nothing shows that it has room
 	case e.steps > 1 && s.latency() > last-min(max(last/8, slack/4), s.length/10) || s.latency() < duration(e.baseline)+e.tolerated(s)/8:
 		if suspect := duration(e.suspect); suspect > 0 && s.latency() > suspect-suspect/8 {
-			return e.acquit(s, 0)
+			return e.acceptLatency(s, 0)
 		}
 		e.enter(holding)
 		e.suspect = 0
-		e.baseline, e.floor = s.latency().Microseconds(), s.leastLatency().Microseconds()
+		e.baseline, e.floor = s.latency().Microseconds(), s.fastestLatency().Microseconds()
 		return proposal{Scale(e.capacity, holdRate), Queueing}
 	}
 	return e.drainage(s)
@@ -227,33 +227,33 @@ func (e *Estimator) hold(s *step) proposal {
 	e.steps++
 	atLeast, _ := s.bounds()
 	delay, tolerated := s.latency()-duration(e.baseline), e.tolerated(s)
-	if s.slack > 0 && s.leastLatency() < duration(e.floor)+min(s.slack/4, slack) {
+	if s.slack > 0 && s.fastestLatency() < duration(e.floor)+min(s.slack/4, slack) {
 		atLeast, delay = 0, 0 // the typical latency of a steered backend depends on which nodes use it
 	}
-	if e.doubts++; !e.high(s) {
-		e.doubts = 0
+	if e.highSteps++; !e.high(s) {
+		e.highSteps = 0
 	}
 	switch {
-	case e.cut == 0 && e.doubts == 0:
+	case e.cut == 0 && e.highSteps == 0:
 		e.enter(calm)
 		return proposal{}
-	case e.rose(s) >= risingSteps || e.doubts >= suspectSteps && s.latency() > duration(e.latency-e.latency/8):
-		e.capacity = min((s.served+e.lastServed)/2, mostField)
+	case e.rose(s) >= risingSteps || e.highSteps >= suspectSteps && s.latency() > duration(e.latency-e.latency/8):
+		e.capacity = min((s.served+e.lastServed)/2, maxField)
 		return e.beginDrain(s)
 	case atLeast > duration(e.baseline)+tolerated/2:
 		// The origin is busy all the time, so it serves what it can.
 		weight := ratio(int64(min(s.length, time.Second)), int64(3*time.Second))
-		e.capacity = min(Scale(e.capacity, One-weight)+Scale(s.served, weight), mostField)
+		e.capacity = min(Scale(e.capacity, One-weight)+Scale(s.served, weight), maxField)
 		return proposal{max(Scale(e.capacity, holdRate+2*percent)-e.excess(s)/3, e.capacity/2), Queueing}
 	case e.steps >= holdSteps && e.growth < 4*percent:
-		e.capacity = min(max(s.served, s.rate), mostField)
+		e.capacity = min(max(s.served, s.rate), maxField)
 		return e.beginDrain(s)
 	case delay > tolerated/3 || s.rate < Scale(e.capacity, holdRate-percent):
 		return proposal{max(s.rate, Scale(e.capacity, holdRate)), Queueing}
 	}
 	if s.latency() < duration(e.baseline)*3/4 {
-		e.learn(s)
+		e.updateBaseline(s)
 	}
-	e.capacity = min(max(e.capacity, min(s.served, s.rate)), mostField)
+	e.capacity = min(max(e.capacity, min(s.served, s.rate)), maxField)
 	return proposal{}
 }

@@ -6,14 +6,14 @@ const (
 	// After each refusal, the next sampled served requests are looked at. So a request counts as
 	// spared only if it was served while others were refused, and not after a window's reset.
 	sampled = 4
-	// A value that was refused is remembered for refusedLasts, and at most valuesMost of them.
-	refusedLasts, valuesMost = 5 * time.Minute, 256
+	// A value that was refused is remembered for refusedLasts, and at most maxValues of them.
+	refusedLasts, maxValues = 5 * time.Minute, 256
 	// fewValues refused values may be all that are refused. More need statistical evidence.
 	fewValues = 4
 	// Other values matter if the attribute changes in one of minorityOf requests.
 	minorityOf = 100
-	// whole is one request in the counts that fade.
-	whole = 256
+	// requestUnit is one request in the counts that fade.
+	requestUnit = 256
 )
 
 // Refusals tells whether an origin's 429s come from the quotas of some callers, models or routes
@@ -123,10 +123,10 @@ func (r *Refusals) note(now int64, s *Scope) {
 	}
 	for i, value := range s {
 		if r.requests > 0 && value != r.previous[i] {
-			r.changes[i] += whole
+			r.changes[i] += requestUnit
 		}
 	}
-	r.previous, r.requests = *s, r.requests+whole
+	r.previous, r.requests = *s, r.requests+requestUnit
 }
 
 func (r *Refusals) varies(attribute int) bool {
@@ -147,11 +147,11 @@ func fade(n int64) int64 { return n * 15 / 16 }
 
 func (a *attribute) serve(value uint32) {
 	if _, refused := a.refusedAt[value]; refused {
-		a.refused.served += whole
+		a.refused.served += requestUnit
 		return
 	}
-	if a.spared.served += whole; len(a.servedOf) < valuesMost {
-		a.servedOf[value] += whole
+	if a.spared.served += requestUnit; len(a.servedOf) < maxValues {
+		a.servedOf[value] += requestUnit
 	}
 }
 
@@ -161,12 +161,12 @@ func (a *attribute) refuse(now int64, value uint32) {
 	}
 	if _, refused := a.refusedAt[value]; refused {
 		a.refusedAt[value] = now
-		a.refused.throttled += whole
+		a.refused.throttled += requestUnit
 		return
 	}
 	// That this value was served before no longer shows that anybody is spared.
-	a.spared.served, a.spared.throttled = max(0, a.spared.served-a.servedOf[value]), a.spared.throttled+whole
-	if delete(a.servedOf, value); len(a.refusedAt) < valuesMost {
+	a.spared.served, a.spared.throttled = max(0, a.spared.served-a.servedOf[value]), a.spared.throttled+requestUnit
+	if delete(a.servedOf, value); len(a.refusedAt) < maxValues {
 		a.refusedAt[value] = now
 	}
 }
@@ -174,7 +174,7 @@ func (a *attribute) refuse(now int64, value uint32) {
 // sparesOthers reports whether the spared values have had far fewer refusals than would be their part.
 func (a *attribute) sparesOthers() bool {
 	due := Scale(a.spared.served+a.spared.throttled, ratio(a.refused.throttled, a.refused.served+a.refused.throttled))
-	return due >= 5*whole+3*a.spared.throttled
+	return due >= 5*requestUnit+3*a.spared.throttled
 }
 
 func (a *attribute) fade(now int64) {
@@ -182,7 +182,7 @@ func (a *attribute) fade(now int64) {
 		*n = fade(*n)
 	}
 	for value, n := range a.servedOf {
-		if a.servedOf[value] = fade(n); n < whole/4 {
+		if a.servedOf[value] = fade(n); n < requestUnit/4 {
 			delete(a.servedOf, value)
 		}
 	}

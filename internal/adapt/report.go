@@ -10,13 +10,13 @@ import (
 // Report is what a node tells its peers about one origin. Its counts are totals since the node
 // started, so a lost report loses nothing.
 type Report struct {
-	life  int64 // differs after a restart
-	clock int64 // milliseconds since then
+	incarnation int64 // differs after a restart
+	clock       int64 // milliseconds since then
 
-	counts   counts
-	inFlight int64
-	least    int64 // the level of the least recent latency, or 0
-	callers  callers
+	counts     counts
+	inFlight   int64
+	minLatency int64 // the level of the least recent latency, or 0
+	callers    callers
 	// partial is 1 while the node knows that the stated quotas are not for all traffic. A node with
 	// few requests would take long to find that out by itself.
 	partial int64
@@ -29,8 +29,8 @@ type Report struct {
 type decision struct {
 	step int64
 	// Of two nodes that took the same step, the one that saw more answers is followed.
-	answers, author int64
-	estimator       Estimator
+	responses, author int64
+	estimator         Estimator
 }
 
 // reportFields bounds the numbers in a report, with room for a later release to add some.
@@ -39,7 +39,7 @@ const reportFields = 126
 // fields lists a report's numbers in their order on the wire. New ones go at the end.
 func (r *Report) fields(counts *[counters]int64, dst []*int64) []*int64 {
 	d := &r.decision
-	dst = append(dst, &r.life, &r.clock, &r.inFlight, &r.least, &r.age, &d.step, &d.answers, &d.author)
+	dst = append(dst, &r.incarnation, &r.clock, &r.inFlight, &r.minLatency, &r.age, &d.step, &d.responses, &d.author)
 	for i := range counts {
 		dst = append(dst, &counts[i])
 	}
@@ -68,22 +68,22 @@ func (r Report) Append(dst []byte) []byte {
 		}
 		if *f > 0 {
 			dst[marks] |= 1 << (i % 7)
-			dst = binary.AppendUvarint(dst, uint64(min(*f, mostAt(i))))
+			dst = binary.AppendUvarint(dst, uint64(min(*f, maxAt(i))))
 		}
 	}
 	return dst
 }
 
-// mostField bounds the numbers of a report, so that those of a thousand nodes can be added.
-const mostField = 1 << 52
+// maxField bounds the numbers of a report, so that those of a thousand nodes can be added.
+const maxField = 1 << 52
 
-// mostAt bounds the number at a place in fields. Counts may be larger, since their sums saturate.
-func mostAt(i int) int64 {
+// maxAt bounds the number at a place in fields. Counts may be larger, since their sums saturate.
+func maxAt(i int) int64 {
 	const firstCount = 8
 	if i >= firstCount && i < firstCount+counters {
 		return countMask
 	}
-	return mostField
+	return maxField
 }
 
 // Parse reads one report from the start of a peer's bytes, and returns what follows it.
@@ -99,7 +99,7 @@ func Parse(data []byte) (r Report, rest []byte, ok bool) {
 		if marks>>(i%7)&1 == 0 {
 			continue
 		}
-		if n := int64(in.Uint(uint64(mostAt(i)))); i < len(fields) {
+		if n := int64(in.Uint(uint64(maxAt(i)))); i < len(fields) {
 			*fields[i] = n
 		}
 	}

@@ -14,15 +14,15 @@ const (
 	fullLoad = 95 * percent
 )
 
-type statedMemory struct {
+type headerState struct {
 	left int64 // in the origin's bucket in the last step, plus 1; 0 if unknown
 	took int64 // the rate that was served then
 }
 
-// judgeStated follows rate limit headers, so that the origin need not refuse.
-func (e *Estimator) judgeStated(s *step) proposal {
+// headerRule follows rate limit headers, so that the origin need not refuse.
+func (e *Estimator) headerRule(s *step) proposal {
 	rate, ok := e.bucketRate(s)
-	if 2*s.counts[paced] > s.answers() && s.counts[paced] > 0 {
+	if 2*s.counts[paced] > s.responses() && s.counts[paced] > 0 {
 		rate, ok = Scale(mulDiv(s.mean(pace, paced), max(e.cost, One), 1000), One-paceMargin), true
 	}
 	if !ok || s.partial || e.cut == 0 && rate >= s.sent {
@@ -36,12 +36,12 @@ func (e *Estimator) judgeStated(s *step) proposal {
 // from the headers, because others may use the same key, and several keys may serve one budget.
 func (e *Estimator) bucketRate(s *step) (rate int64, ok bool) {
 	before, took := e.left-1, e.took
-	e.statedMemory = statedMemory{}
-	if s.counts[gauged] == 0 || 2*s.counts[gauged] < s.answers() {
+	e.headerState = headerState{}
+	if s.counts[gauged] == 0 || 2*s.counts[gauged] < s.responses() {
 		return 0, false
 	}
 	remaining, limit := s.mean(left, gauged), s.mean(size, gauged)
-	e.left, e.took = remaining+1, min(s.served, mostField)
+	e.left, e.took = remaining+1, min(s.served, maxField)
 	if before < 0 || remaining >= Scale(limit, fullAbove) {
 		return 0, false
 	}
@@ -52,8 +52,8 @@ func (e *Estimator) bucketRate(s *step) (rate int64, ok bool) {
 	return max(0, inflow+perSecond(remaining-reserve, statedSteps*lag)), true
 }
 
-// judgeLoad follows load reports half of the way, because they are averages over some time.
-func judgeLoad(s *step) proposal {
+// loadRule follows load reports half of the way, because they are averages over some time.
+func loadRule(s *step) proposal {
 	u := mulDiv(s.mean(load, loads), 1000, 1)
 	if u < fullLoad-10*percent || u <= fullLoad && s.rate >= s.Limit {
 		return proposal{}

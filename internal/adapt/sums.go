@@ -10,7 +10,7 @@ type Sums struct {
 	// They are of requests, whatever their cost.
 	sent, served, throttled, admitted int64
 	inFlight                          int64
-	least                             int64 // a level, or 0
+	minLatency                        int64 // a level, or 0
 	callers                           callers
 	partial                           bool // of any node
 }
@@ -22,24 +22,24 @@ func (s *Sums) add(from, to *Report) {
 		if n := (to.counts[i] - from.counts[i]) & countMask; n <= countMask/2 {
 			d[i] = int64(n)
 		}
-		s.counts[i] = min(s.counts[i]+d[i], most)
+		s.counts[i] = min(s.counts[i]+d[i], maxValue)
 	}
 	// A node that has just joined has too short a past to have a rate.
 	length := max(millis(to.clock-from.clock), s.length/2)
-	grow := func(sum *int64, n int64) { *sum = min(*sum+n, most) }
+	grow := func(sum *int64, n int64) { *sum = min(*sum+n, maxValue) }
 	grow(&s.sent, perSecond(d[begun], length))
 	grow(&s.served, perSecond(d[served]+d[untimed], length))
 	grow(&s.throttled, perSecond(d[throttled], length))
 	grow(&s.admitted, perSecond(d[admitted], length))
 	grow(&s.inFlight, to.inFlight)
-	if to.least > 0 && (s.least == 0 || to.least < s.least) {
-		s.least = to.least
+	if to.minLatency > 0 && (s.minLatency == 0 || to.minLatency < s.minLatency) {
+		s.minLatency = to.minLatency
 	}
 	s.callers.merge(&to.callers)
 	s.partial = s.partial || to.partial > 0
 }
 
-func (s *Sums) answers() int64 { return s.counts[served] + s.counts[throttled] }
+func (s *Sums) responses() int64 { return s.counts[served] + s.counts[throttled] }
 
 // mean returns the mean of one counter over another, or 0.
 func (s *Sums) mean(sum, count int) int64 { return s.counts[sum] / max(s.counts[count], 1) }
@@ -60,6 +60,6 @@ func (s *Sums) bounds() (atLeast, atMost time.Duration) {
 	}
 	mean := mulDiv(s.counts[levels], 16, n)
 	variance := mulDiv(s.counts[levelSquares], 16*16, n) - mulDiv(mean, mean, 1)
-	off := 3 * root(variance/(n-1))
+	off := 3 * isqrt(variance/(n-1))
 	return latencyAt((mean - off) / 16), latencyAt((mean + off) / 16)
 }

@@ -3,14 +3,14 @@ package adapt
 import "time"
 
 const (
-	// While a queue seems to begin, a tracker takes a step as soon as it has hurryAnswers.
-	hurryAnswers = 8
-	// trackPatience lets traffic move away from a slow link before its latency is tried.
-	trackPatience = 10 * time.Second
+	// While a queue seems to begin, a tracker takes a step as soon as it has hurryResponses.
+	hurryResponses = 8
+	// trackTrialDelay lets traffic move away from a slow link before its latency is tried.
+	trackTrialDelay = 10 * time.Second
 	// trackGrowth is the most that a step adds. Traffic follows a backend's rate only loosely.
 	trackGrowth = 5 * percent
-	// A tracker reports for tellsFor after the last sign of a queue.
-	tellsFor = 2 * time.Second
+	// A tracker reports for reportFor after the last sign of a queue.
+	reportFor = 2 * time.Second
 )
 
 // Tracker is a [Follower] for one of several backends. It is fed once a tick, and needs no report
@@ -19,16 +19,16 @@ const (
 // It takes no refusal into account. Those of one backend should move traffic, and not lower what
 // all are allowed.
 type Tracker struct {
-	follower *Follower
-	inFlight int64 // millionths
-	tells    int64 // until when
+	follower    *Follower
+	inFlight    int64 // millionths
+	reportUntil int64 // until when
 	// all and heard add up the loads of the open step.
-	all, heard, opened int64
+	all, reported, opened int64
 }
 
 // NewTracker returns a tracker at factor One. life is as for [NewFollower].
-func NewTracker(now int64, life uint64) *Tracker {
-	return &Tracker{follower: NewFollower(now, life, NewObserver(false)), tells: now}
+func NewTracker(now int64, incarnation uint64) *Tracker {
+	return &Tracker{follower: NewFollower(now, incarnation, NewObserver(false)), reportUntil: now}
 }
 
 // Tally is what a node saw of a backend in one tick.
@@ -38,19 +38,19 @@ type Tally struct {
 	Sent, Answered, Timed int64
 	Least, Sum            time.Duration
 	// Load is the rate from all nodes, and Heard that from this one and those whose reports count.
-	Load, Heard int64
+	Load, Reported int64
 	// Slack is the delay that the backend may have below its capacity.
 	Slack time.Duration
 }
 
-// Hear takes in a peer's report. It returns whether the peer's traffic is now in the sums, which
+// Receive takes in a peer's report. It returns whether the peer's traffic is now in the sums, which
 // takes two reports in a row.
-func (t *Tracker) Hear(now int64, peer uint64, r Report) (counts bool) {
+func (t *Tracker) Receive(now int64, peer uint64, r Report) (counts bool) {
 	s := t.follower.peers[peer]
-	if counts = s != nil && time.Duration(now-s.heard) < lateAfter; !counts {
+	if counts = s != nil && time.Duration(now-s.receivedAt) < lateAfter; !counts {
 		delete(t.follower.peers, peer)
 	}
-	t.follower.Hear(now, peer, r)
+	t.follower.Receive(now, peer, r)
 	return counts
 }
 
@@ -59,16 +59,16 @@ func (t *Tracker) Tick(now int64, y Tally, set Settings) {
 	f, e := t.follower, &t.follower.decision.estimator
 	t.count(y)
 	if t.opened != f.opened {
-		t.all, t.heard, t.opened = 0, 0, f.opened
+		t.all, t.reported, t.opened = 0, 0, f.opened
 	}
-	t.all, t.heard = min(t.all+y.Load, most), min(t.heard+y.Heard, most)
-	set.slack, set.patience, set.weight = max(y.Slack, 1), trackPatience, ratio(t.all, t.heard)
+	t.all, t.reported = min(t.all+y.Load, maxValue), min(t.reported+y.Reported, maxValue)
+	set.slack, set.trialDelay, set.weight = max(y.Slack, 1), trackTrialDelay, ratio(t.all, t.reported)
 	delay := y.Least - duration(e.floor)
-	set.hurry = y.Timed > 0 && e.phase == calm && e.baseline > 0 && delay > y.Slack/2 && e.doubts <= 2*risingSteps
+	set.hurry = y.Timed > 0 && e.phase == calm && e.baseline > 0 && delay > y.Slack/2 && e.highSteps <= 2*risingSteps
 
 	step := f.decision.step
-	if f.Tick(now, set); e.phase != calm || e.doubts > 0 || e.cut > 0 {
-		t.tells = now + int64(tellsFor)
+	if f.Tick(now, set); e.phase != calm || e.highSteps > 0 || e.cut > 0 {
+		t.reportUntil = now + int64(reportFor)
 	} else if !t.Busy(now) {
 		f.decision.step, f.self.to.decision.step = step, step
 	}
@@ -93,8 +93,8 @@ func (t *Tracker) count(y Tally) {
 	o.counts[servedCost] += uint64(y.Timed)
 	o.counts[levels] += uint64(y.Timed * mean)
 	o.counts[levelSquares] += uint64(y.Timed * (mean*mean + deviation*deviation))
-	if o.least == 0 || y.Least < o.least {
-		o.least = max(y.Least, 1)
+	if o.minLatency == 0 || y.Least < o.minLatency {
+		o.minLatency = max(y.Least, 1)
 	}
 }
 
@@ -102,7 +102,7 @@ func (t *Tracker) count(y Tally) {
 func (t *Tracker) Factor(set Settings) int64 { return t.follower.decision.estimator.factor(set) }
 
 // Busy reports whether the peers need this node's report.
-func (t *Tracker) Busy(now int64) bool { return now < t.tells }
+func (t *Tracker) Busy(now int64) bool { return now < t.reportUntil }
 
 // Report returns what to tell the peers.
 func (t *Tracker) Report() Report { return t.follower.Report() }

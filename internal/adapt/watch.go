@@ -12,9 +12,9 @@ const (
 	watchThrottles, watchAbove = 5, 5 * percent
 )
 
-// Watch notices that an origin throttles what a budget without adaptation admits. A request that
+// throttleWatch notices that an origin throttles what a budget without adaptation admits. A request that
 // is served costs it nothing. The zero value is ready. Only Throttled may be called concurrently.
-type Watch struct {
+type throttleWatch struct {
 	throttled, units atomic.Int64
 
 	started         bool
@@ -23,14 +23,14 @@ type Watch struct {
 }
 
 // Throttled counts a request whose verdict was [Throttled], and the units that it had paid.
-func (w *Watch) Throttled(units int64) {
+func (w *throttleWatch) Throttled(units int64) {
 	w.throttled.Add(1)
 	w.units.Add(units)
 }
 
 // Tick is told how many units this node has admitted so far. It returns the fraction that the
 // origin has lately throttled and since when, or 0 if that is not worth an alarm.
-func (w *Watch) Tick(now, admitted int64) (fraction, since int64) {
+func (w *throttleWatch) Tick(now, admitted int64) (fraction, since int64) {
 	if !w.started || admitted < w.admitted {
 		w.started, w.from, w.admitted = true, now, admitted
 	}

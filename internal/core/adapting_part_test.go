@@ -12,18 +12,18 @@ import (
 
 var settings = adapt.Settings{Limit: 100 * adapt.One}
 
-// newSet returns origins that have each had so many requests throttled.
-func newSet(life uint64, origins, throttled int) *adaptiveBudgets {
-	s := &adaptiveBudgets{node: &local.Node{CountDrop: func(string) {}}}
+// newTestBudgets returns origins that have each had so many requests throttled.
+func newTestBudgets(incarnation uint64, origins, throttled int) *AdaptiveBudgets {
+	s := &AdaptiveBudgets{node: &local.Node{CountDrop: func(string) {}}}
 	for id := range origins {
-		o := &origin{id: uint32(id), observer: adapt.NewObserver(false)}
-		o.follower = adapt.NewFollower(0, life, o.observer)
+		o := &adaptiveBudget{id: uint32(id), observer: adapt.NewObserver(false)}
+		o.follower = adapt.NewFollower(0, incarnation, o.observer)
 		for range throttled {
 			o.observer.Begin()
 			o.observer.End(adapt.Outcome{Verdict: adapt.Throttled})
 		}
 		o.follower.Tick(int64(3*time.Second), settings)
-		s.origins = append(s.origins, o)
+		s.budgets = append(s.budgets, o)
 	}
 	return s
 }
@@ -33,31 +33,31 @@ func rowWith(part []byte) *ledger.Row {
 }
 
 func TestManyBudgetsTakeTurnsInRowsOfABoundedSize(t *testing.T) {
-	from, to := newSet(1, 100, 200), newSet(2, 100, 0)
+	from, to := newTestBudgets(1, 100, 200), newTestBudgets(2, 100, 0)
 	if part := to.appendPart(0, nil); len(part) > 0 {
 		t.Errorf("idle budgets take %d bytes", len(part))
 	}
 	for range 20 {
 		part := from.appendPart(0, nil)
-		if to.Merged(0, rowWith(part)); len(part) > 2*partMax {
+		if to.merge(0, rowWith(part)); len(part) > 2*maxAdaptBytes {
 			t.Fatalf("a part of %d bytes", len(part))
 		}
 	}
-	if at := slices.IndexFunc(to.origins, func(o *origin) bool { return o.follower.State(0, settings).Factor == adapt.One }); at >= 0 {
+	if at := slices.IndexFunc(to.budgets, func(o *adaptiveBudget) bool { return o.follower.State(0, settings).Factor == adapt.One }); at >= 0 {
 		t.Errorf("budget %d was never reported", at)
 	}
 }
 
 func FuzzNoPartTakesAFactorOutOfItsRange(f *testing.F) {
-	part := newSet(1, 2, 200).appendPart(0, nil)
+	part := newTestBudgets(1, 2, 200).appendPart(0, nil)
 	f.Add(part)
 	f.Add(part[:len(part)-1])
 	f.Add([]byte{0})
 	f.Fuzz(func(t *testing.T, part []byte) {
-		s := newSet(2, 2, 0)
-		s.Merged(0, rowWith(part))
-		for _, o := range s.origins {
-			if state := o.follower.Tick(int64(time.Hour), settings); state.Factor < adapt.DefaultMin && state.Why != adapt.Paused || state.Factor > adapt.One {
+		s := newTestBudgets(2, 2, 0)
+		s.merge(0, rowWith(part))
+		for _, o := range s.budgets {
+			if state := o.follower.Tick(int64(time.Hour), settings); state.Factor < adapt.DefaultMin && state.Reason != adapt.Paused || state.Factor > adapt.One {
 				t.Errorf("%+v", state)
 			}
 		}

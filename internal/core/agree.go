@@ -19,12 +19,12 @@ import (
 
 // agreementTracker compares the digests of peers with this node's.
 type agreementTracker struct {
-	node     *local.Node
-	shares   *share.Set
-	trails   []trail          // by NodeID
-	content  []allocator.Rate // scratch of the hashes
-	digest   uint32
-	digestAt uint64 // shares.ViewChanges when digest was computed
+	node      *local.Node
+	shares    *share.Set
+	histories []rowHistory     // by NodeID
+	content   []allocator.Rate // scratch of the hashes
+	digest    uint32
+	digestAt  uint64 // shares.ViewChanges when digest was computed
 }
 
 // newAgreementTracker returns a tracker that has seen no row.
@@ -32,54 +32,54 @@ func newAgreementTracker(node *local.Node, shares *share.Set) *agreementTracker 
 	return &agreementTracker{node: node, shares: shares}
 }
 
-// Digest returns the digest of the present view, including this node's next row.
-func (a *agreementTracker) Digest() uint32 {
+// currentDigest returns the digest of the present view, including this node's next row.
+func (a *agreementTracker) currentDigest() uint32 {
 	if at := a.shares.ViewChanges(); at != a.digestAt {
 		a.digest, a.digestAt = a.sumViews(), at
 	}
 	return a.digest
 }
 
-// Published records this node's row and reports whether its content has changed.
-func (a *agreementTracker) Published(r *ledger.Row) (changed bool) {
-	t := a.trailOf(r.Node)
+// recordOwn records this node's row and reports whether its content has changed.
+func (a *agreementTracker) recordOwn(r *ledger.Row) (changed bool) {
+	t := a.historyOf(r.Node)
 	before := t.hash
-	t.note(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, a.rowHash(r))
+	t.add(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, a.rowHash(r))
 	return t.hash != before
 }
 
-// Merged checks the digest of a peer's row. If some rows that it lists have not
+// merge checks the digest of a peer's row. If some rows that it lists have not
 // arrived, the check is repeated with that peer's next row.
-func (a *agreementTracker) Merged(now int64, r *ledger.Row) {
-	t := a.trailOf(r.Node)
+func (a *agreementTracker) merge(now int64, r *ledger.Row) {
+	t := a.historyOf(r.Node)
 	own := a.rowHash(r)
-	t.note(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, own)
+	t.add(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, own)
 	if w := t.waiting; w.row != nil {
-		a.judge(now, w.row, w.hash)
-		t.waiting = undecided{}
+		a.compare(now, w.row, w.hash)
+		t.waiting = pendingRow{}
 	}
-	if r.Heard != nil && !a.judge(now, r, own) {
-		a.trailOf(r.Node).waiting = undecided{r, own}
+	if r.Heard != nil && !a.compare(now, r, own) {
+		a.historyOf(r.Node).waiting = pendingRow{r, own}
 	}
 }
 
-// Agrees reports whether a peer's rows matched within the last term.
-func (a *agreementTracker) Agrees(now int64, id ledger.NodeID) bool {
-	at := a.trailOf(id).agreed
+// agrees reports whether a peer's rows matched within the last term.
+func (a *agreementTracker) agrees(now int64, id ledger.NodeID) bool {
+	at := a.historyOf(id).agreed
 	return at != 0 && now-at <= a.node.Term.Nanoseconds()
 }
 
-// undecided is a row that could not be judged yet, and its content's hash.
-type undecided struct {
+// pendingRow is a row that could not be judged yet, and its content's hash.
+type pendingRow struct {
 	row  *ledger.Row
 	hash uint32
 }
 
-// judge compares a row's digest with this node's copies of the rows that it lists.
+// compare compares a row's digest with this node's copies of the rows that it lists.
 // It returns false if one is missing.
-func (a *agreementTracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
+func (a *agreementTracker) compare(now int64, r *ledger.Row, sum uint32) (decided bool) {
 	if len(a.shares.Budgets()) == 0 { // a cluster with only key limits allocates nothing
-		a.trailOf(r.Node).agreed = now
+		a.historyOf(r.Node).agreed = now
 		return true
 	}
 	live := a.shares.Budgets()[0].View.Live // as of the last pass
@@ -87,14 +87,14 @@ func (a *agreementTracker) judge(now int64, r *ledger.Row, sum uint32) (decided 
 		if m.ID == r.Node || !live[i] || int(m.ID) >= len(r.Heard) {
 			continue
 		}
-		hash, ok := a.trailOf(m.ID).find(r.Heard[m.ID])
+		hash, ok := a.historyOf(m.ID).find(r.Heard[m.ID])
 		if !ok {
 			return false // too old, or not here yet
 		}
 		sum += hash
 	}
 	if sum == r.Digest {
-		a.trailOf(r.Node).agreed = now
+		a.historyOf(r.Node).agreed = now
 	}
 	return true
 }
@@ -119,7 +119,7 @@ func (a *agreementTracker) sumViews() (sum uint32) {
 
 // rowHash is the hash of a published row's content.
 func (a *agreementTracker) rowHash(r *ledger.Row) uint32 {
-	t := a.trailOf(r.Node)
+	t := a.historyOf(r.Node)
 	if t.sections != nil && share.SameMemory(t.sections, r.Sections) {
 		return t.hash
 	}
@@ -148,43 +148,43 @@ func contentHash(name string, content []allocator.Rate) uint32 {
 	return h.Sum32()
 }
 
-// heardBack is how many rows of each node are remembered: a few seconds' worth.
-const heardBack = 64
+// rowHistoryLen is how many rows of each node are remembered: a few seconds' worth.
+const rowHistoryLen = 64
 
-// trail remembers the newest rows of one node.
-type trail struct {
-	rows [heardBack]sighting
+// rowHistory remembers the newest rows of one node.
+type rowHistory struct {
+	rows [rowHistoryLen]rowHashEntry
 	next int
 	// agreed is when a row of the node last matched, lease clock; 0 for never.
 	agreed   int64
-	waiting  undecided
+	waiting  pendingRow
 	sections []ledger.Section // of the newest row, and their hash
 	hash     uint32
 }
 
-type sighting struct {
+type rowHashEntry struct {
 	heard ledger.Heard
 	hash  uint32
 }
 
-// trailOf returns the memory of a node's rows.
-func (a *agreementTracker) trailOf(id ledger.NodeID) *trail {
-	for int(id) >= len(a.trails) {
-		a.trails = append(a.trails, trail{})
+// historyOf returns the memory of a node's rows.
+func (a *agreementTracker) historyOf(id ledger.NodeID) *rowHistory {
+	for int(id) >= len(a.histories) {
+		a.histories = append(a.histories, rowHistory{})
 	}
-	return &a.trails[id]
+	return &a.histories[id]
 }
 
-func (w *trail) note(h ledger.Heard, hash uint32) {
-	w.rows[w.next%heardBack] = sighting{h, hash}
+func (w *rowHistory) add(h ledger.Heard, hash uint32) {
+	w.rows[w.next%rowHistoryLen] = rowHashEntry{h, hash}
 	w.next++
 }
 
 // find returns the hash of a row. A row that never arrived is assumed to match its
 // two neighbours if those are equal.
-func (w *trail) find(h ledger.Heard) (uint32, bool) {
+func (w *rowHistory) find(h ledger.Heard) (uint32, bool) {
 	after := w.at(1)
-	for i := 1; i <= heardBack; i++ {
+	for i := 1; i <= rowHistoryLen; i++ {
 		s := w.at(i)
 		switch {
 		case s.heard == h:
@@ -200,4 +200,4 @@ func (w *trail) find(h ledger.Heard) (uint32, bool) {
 }
 
 // at is the i-th newest.
-func (w *trail) at(i int) *sighting { return &w.rows[(w.next-i+heardBack)%heardBack] }
+func (w *rowHistory) at(i int) *rowHashEntry { return &w.rows[(w.next-i+rowHistoryLen)%rowHistoryLen] }

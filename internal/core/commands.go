@@ -11,7 +11,7 @@ import (
 
 // Apply is [change.Tracker.Apply], followed by a row.
 func (c *Core) Apply(now int64, wallMillis uint64, ch Change) (Plan, error) {
-	c.endExpiredLife(now)
+	c.endExpiredIncarnation(now)
 	p, err := c.changes.Apply(now, ch)
 	if ch.DryRun {
 		return p, err
@@ -42,7 +42,7 @@ func (c *Core) announce(now int64, wallMillis uint64, err error) error {
 // Freeze sets the kill switch. While it is on, the node returns to its base, which
 // needs no peer.
 func (c *Core) Freeze(now int64, wallMillis uint64, on bool) {
-	c.quotas.Freeze(on)
+	c.quotas.freeze(on)
 	c.node.Urgent = true
 	c.pass(now, wallMillis, true)
 }
@@ -79,12 +79,12 @@ func (c *Core) SetFile(now int64, file epoch.File) error {
 }
 
 // ReserveKnown is [quotaGuard.ReserveKnown]. Call it before the first Turn.
-func (c *Core) ReserveKnown(now int64, former map[string]Former, ttl time.Duration) map[string]allocator.Rate {
-	return c.quotas.ReserveKnown(now, former, ttl)
+func (c *Core) ReserveKnown(now int64, former map[string]FormerQuotas, ttl time.Duration) map[string]allocator.Rate {
+	return c.quotas.reserveKnown(now, former, ttl)
 }
 
-// Parcels returns what carries values of any size to peers. The next Turn sends them.
-func (c *Core) Parcels() *chunked.Post { return c.parcels }
+// Chunked returns what carries values of any size to peers. The next Turn sends them.
+func (c *Core) Chunked() *chunked.Transport { return c.chunks }
 
 // TryDisk saves the state now and reports whether that worked.
 func (c *Core) TryDisk() bool { return c.disk.Save() }

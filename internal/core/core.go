@@ -88,11 +88,11 @@ type Config struct {
 	Stowed Stowed
 	// KeepsBase lets a node that has lost its lease use its base until it hears the others again.
 	KeepsBase bool
-	// NewLife returns an incarnation above floor that no other process of this name uses.
-	NewLife func(floor uint64) (uint64, error)
-	// CarvedBefore is how long Envoys may still spend quotas of a former life. The
+	// NewIncarnation returns an incarnation above floor that no other process of this name uses.
+	NewIncarnation func(floor uint64) (uint64, error)
+	// DelegatedBefore is how long Envoys may still spend quotas of a former life. The
 	// node does not use its base during that time.
-	CarvedBefore time.Duration
+	DelegatedBefore time.Duration
 	// Baseline replaces the protocol by one that it is compared with (baseline.go).
 	// It must be empty unless the build has the tag baseline.
 	Baseline string
@@ -117,15 +117,15 @@ type Core struct {
 	quotas    *quotaGuard
 	agreement *agreementTracker
 	steering  *steering.Set
-	adapting  *adaptiveBudgets
+	adapting  *AdaptiveBudgets
 	rows      *rows.Exchange
-	parcels   *chunked.Post
+	chunks    *chunked.Transport
 	disk      *local.Disk
 	identity  *local.Identity
 	lineage   *change.Lineage
 	changes   *change.Tracker
 	members   *membership.Manager
-	clocks    clocks
+	clocks    clockMonitor
 	accounts  *Accounts
 	timing    timing
 
@@ -159,28 +159,28 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 		return nil, err
 	}
 
-	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clocks{node, drift.New(cfg.EpsPPM)}}
-	c.quotas = newQuotaGuard(node, source, now+cfg.CarvedBefore.Nanoseconds())
+	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clockMonitor{node, drift.New(cfg.EpsPPM)}}
+	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
 	c.agreement = newAgreementTracker(node, c.shares)
 	c.steering = steering.New(node, c.shares)
 	c.adapting = newAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
 	c.rows = rows.New(node, out, c.lineage)
-	c.parcels = chunked.New(c.rows.SendParcel)
-	c.shares.SendNote = func(to string, note []byte) { c.parcels.SendNow(to, chunked.Savings, note) }
-	c.parcels.Handle(chunked.Savings, c.shares.ReceiveNote)
-	c.accounts = newAccounts(&c.cfg, node, c.shares, c.parcels)
+	c.chunks = chunked.New(c.rows.SendChunk)
+	c.shares.SendMessage = func(to string, note []byte) { c.chunks.SendNow(to, chunked.SharedBucket, note) }
+	c.chunks.Handle(chunked.SharedBucket, c.shares.ReceiveMessage)
+	c.accounts = newAccounts(&c.cfg, node, c.shares, c.chunks)
 	c.timing = timing{node: node, shares: c.shares, rows: c.rows, gapMin: cfg.GapMin, tickDue: cfg.FirstTick}
 	c.disk = local.NewDisk(node, out.Save)
-	c.identity = local.NewIdentity(node, cfg.NewLife)
+	c.identity = local.NewIdentity(node, cfg.NewIncarnation)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
-	c.members = membership.New(now, node, c.changes, membership.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.accounts.allowances.MayBeRemoved})
+	c.members = membership.New(now, node, c.changes, membership.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayLeave: c.accounts.allowances.MayBeRemoved})
 
 	budgets, err := c.shares.Draft(now, rec)
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Stored != nil && cfg.Stored.Incarnation == cfg.Stowed.Life {
+	if cfg.Stored != nil && cfg.Stored.Incarnation == cfg.Stowed.Incarnation {
 		c.shares.Unstow(budgets, cfg.Stowed)
 	}
 	if cfg.Stored != nil {
@@ -189,12 +189,12 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	}
 	node.Ledger.Control(now)
 	c.replaceBudgets(now, rec, budgets)
-	c.timing.stage = c.timing.presentStage()
+	c.timing.stage = c.timing.currentStage()
 	return c, nil
 }
 
 func (c *Core) replaceBudgets(now int64, rec *epoch.Record, budgets []*Budget) {
-	c.adapting.Replace(now, rec, budgets, func() { c.accounts.replaceBudgets(now, rec.Doc, budgets) })
+	c.adapting.replace(now, rec, budgets, func() { c.accounts.replaceBudgets(now, rec.Doc, budgets) })
 }
 
 // prepare is the core's [change.Prepare].

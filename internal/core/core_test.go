@@ -41,7 +41,7 @@ func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testin
 	}
 }
 
-func TestAQuietNodeLooksAgainOnlyAtBudgetsInWhichALoanIsWanted(t *testing.T) {
+func TestANodeWithoutLoansSettlesOnlyBudgetsThatNeedALoan(t *testing.T) {
 	t.Parallel()
 	p, b := threeNodes(t)
 	p.ticks(10)
@@ -61,7 +61,7 @@ func TestAQuietNodeLooksAgainOnlyAtBudgetsInWhichALoanIsWanted(t *testing.T) {
 	}
 }
 
-func TestAStatusRequestHidesNoDeathFromABudgetAtRest(t *testing.T) {
+func TestAStatusRequestDoesNotHideAFailedPeerFromAnIdleBudget(t *testing.T) {
 	t.Parallel()
 	p, b := threeNodes(t)
 	p.ticks(30)
@@ -75,9 +75,9 @@ func TestAStatusRequestHidesNoDeathFromABudgetAtRest(t *testing.T) {
 	}
 }
 
-func TestPoisonedPacketsChangeNothing(t *testing.T) {
+func TestMalformedPacketsChangeNothing(t *testing.T) {
 	t.Parallel()
-	p := newPost(t, many(5, 1))
+	p := newTestNetwork(t, documentWith(5, 1))
 	p.demand(0, 0, 4000)
 	p.ticks(15)
 	rng := rand.New(rand.NewPCG(9, 9))

@@ -26,8 +26,8 @@ import (
 
 const (
 	// A balance is the time in which the whole budget earns it. It is sent in steps of grain.
-	grain   = 100 * time.Microsecond
-	codeMax = 1 << 34
+	creditGrain   = 100 * time.Microsecond
+	maxCreditCode = 1 << 34
 
 	// A class asks for its balance within repayTicks. That is slow beside the delay of rows
 	// and loans, so repayment ends without overshoot.
@@ -38,14 +38,14 @@ const (
 type classCredits struct {
 	node      *local.Node
 	shares    *share.Set
-	accounts  []account
+	accounts  []creditAccount
 	countedAt int64
 	// A node that has just started publishes nothing until it has copied a peer or waited.
-	informed bool
-	waited   time.Duration
+	initialized bool
+	waited      time.Duration
 }
 
-type account struct {
+type creditAccount struct {
 	budget   *share.Budget
 	balances []time.Duration // by class; positive for a lender
 }
@@ -55,8 +55,8 @@ func newClassCredits(node *local.Node, shares *share.Set) *classCredits {
 	return &classCredits{node: node, shares: shares}
 }
 
-// Replace follows a replacement of the budgets. Classes keep their balances by name.
-func (b *classCredits) Replace(now int64, budgets []*share.Budget) {
+// replace follows a replacement of the budgets. Classes keep their balances by name.
+func (b *classCredits) replace(now int64, budgets []*share.Budget) {
 	kept := map[[2]string]time.Duration{}
 	for _, a := range b.accounts {
 		for k, class := range a.budget.Doc.Spec.Classes {
@@ -66,7 +66,7 @@ func (b *classCredits) Replace(now int64, budgets []*share.Budget) {
 	b.accounts, b.countedAt = nil, now
 	for _, budget := range budgets {
 		if budget.Doc.Credits > 0 {
-			a := account{budget: budget}
+			a := creditAccount{budget: budget}
 			for _, class := range budget.Doc.Spec.Classes {
 				a.balances = append(a.balances, kept[[2]string{budget.Name, class.Name}])
 			}
@@ -76,25 +76,25 @@ func (b *classCredits) Replace(now int64, budgets []*share.Budget) {
 	b.apply()
 }
 
-// Tick counts what was lent since the last tick, unless a peer does that.
-func (b *classCredits) Tick(now int64) {
+// tick counts what was lent since the last tick, unless a peer does that.
+func (b *classCredits) tick(now int64) {
 	if len(b.accounts) == 0 {
 		return
 	}
 	elapsed := min(time.Duration(now-b.countedAt), b.node.Live)
 	b.countedAt = now
-	if !b.informed {
+	if !b.initialized {
 		b.waited += elapsed
-		b.informed = b.waited > b.node.Term
+		b.initialized = b.waited > b.node.Term
 	}
-	if !b.informed || b.source(now) != nil {
+	if !b.initialized || b.source(now) != nil {
 		return
 	}
 	for _, a := range b.accounts {
 		doc := a.budget.Doc
 		for k, was := range a.balances {
-			lent := scale(elapsed, a.budget.Alloc.Lent(k), doc.Spec.Budget)
-			a.balances[k] = scale(doc.Credits, was+lent, doc.Credits+elapsed)
+			lent := scaleSigned(elapsed, a.budget.Alloc.Lent(k), doc.Spec.Budget)
+			a.balances[k] = scaleSigned(doc.Credits, was+lent, doc.Credits+elapsed)
 		}
 		b.node.Urgent = b.node.Urgent || a.budget.Alloc.Repaid()
 	}
@@ -105,7 +105,7 @@ func (b *classCredits) Tick(now int64) {
 func (b *classCredits) source(now int64) *ledger.Row {
 	for _, m := range b.node.Epoch.Roster {
 		if m.ID == b.node.ID {
-			if b.informed {
+			if b.initialized {
 				break
 			}
 		} else if row, part := b.node.PeerPart(m.ID, ledger.TagCredits); part != nil && row.Epoch == b.node.Epoch.ID && b.node.Ledger.Live(now, m.ID) {
@@ -115,8 +115,8 @@ func (b *classCredits) source(now int64) *ledger.Row {
 	return nil
 }
 
-// Merged copies the balances of a peer's row, if this node follows that peer.
-func (b *classCredits) Merged(now int64, row *ledger.Row) {
+// merge copies the balances of a peer's row, if this node follows that peer.
+func (b *classCredits) merge(now int64, row *ledger.Row) {
 	if len(b.accounts) == 0 {
 		return
 	}
@@ -127,7 +127,7 @@ func (b *classCredits) Merged(now int64, row *ledger.Row) {
 		b.node.CountDrop("credits-malformed")
 		return
 	}
-	b.informed = true
+	b.initialized = true
 	b.apply()
 }
 
@@ -138,8 +138,8 @@ func (b *classCredits) read(part []byte) bool {
 		a := &accounts[i]
 		a.balances = make([]time.Duration, len(a.balances))
 		for k := range a.balances {
-			code := time.Duration(r.Uint(codeMax))
-			a.balances[k] = (code>>1 ^ -(code & 1)) * grain
+			code := time.Duration(r.Uint(maxCreditCode))
+			a.balances[k] = (code>>1 ^ -(code & 1)) * creditGrain
 		}
 	}
 	if !r.Failed {
@@ -148,12 +148,12 @@ func (b *classCredits) read(part []byte) bool {
 	return !r.Failed
 }
 
-// AppendPart appends the balances to a row's part.
-func (b *classCredits) AppendPart(_ int64, dst []byte) []byte {
-	if b.informed {
+// appendPart appends the balances to a row's part.
+func (b *classCredits) appendPart(_ int64, dst []byte) []byte {
+	if b.initialized {
 		for _, a := range b.accounts {
 			for _, balance := range a.balances {
-				dst = binary.AppendVarint(dst, int64(balance/grain))
+				dst = binary.AppendVarint(dst, int64(balance/creditGrain))
 			}
 		}
 	}
@@ -165,16 +165,16 @@ func (b *classCredits) apply() {
 	for _, a := range b.accounts {
 		rates := make([]allocator.Rate, len(a.balances))
 		for k, balance := range a.balances {
-			rates[k] = scale(a.budget.Doc.Spec.Budget, balance.Truncate(grain), repayTicks*b.node.Tick)
+			rates[k] = scaleSigned(a.budget.Doc.Spec.Budget, balance.Truncate(creditGrain), repayTicks*b.node.Tick)
 		}
 		b.shares.SetCredits(a.budget, rates)
 	}
 }
 
-// scale returns x*part/whole, rounded toward zero. Only part may be negative.
-func scale[X, P ~int64](x X, part, whole P) X {
+// scaleSigned returns x*part/whole, rounded toward zero. Only part may be negative.
+func scaleSigned[X, P ~int64](x X, part, whole P) X {
 	if part < 0 {
-		return -scale(x, -part, whole)
+		return -scaleSigned(x, -part, whole)
 	}
 	return X(wide.MulDiv(int64(x), int64(part), int64(whole), 1<<62))
 }

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-func FuzzAPartIsReadWholeOrNotAtAll(f *testing.F) {
-	first := []time.Duration{24 * time.Hour, -24 * time.Hour, -grain}
+func FuzzCreditsAreDecodedAtomically(f *testing.F) {
+	first := []time.Duration{24 * time.Hour, -24 * time.Hour, -creditGrain}
 	book := func() *classCredits {
-		return &classCredits{informed: true, accounts: []account{{balances: slices.Clone(first)}}}
+		return &classCredits{initialized: true, accounts: []creditAccount{{balances: slices.Clone(first)}}}
 	}
-	f.Add(book().AppendPart(0, nil))
+	f.Add(book().appendPart(0, nil))
 	f.Add([]byte{1, 2, 3})
 	f.Add([]byte{1, 2})
 	f.Add([]byte("\x01\x02\xff\xff\xff\xff\xff\x7f"))
@@ -20,7 +20,7 @@ func FuzzAPartIsReadWholeOrNotAtAll(f *testing.F) {
 		if !b.read(part) && !slices.Equal(b.accounts[0].balances, first) {
 			t.Fatalf("a damaged part left %v", b.accounts)
 		}
-		if !peer.read(b.AppendPart(0, nil)) || !slices.Equal(peer.accounts[0].balances, b.accounts[0].balances) {
+		if !peer.read(b.appendPart(0, nil)) || !slices.Equal(peer.accounts[0].balances, b.accounts[0].balances) {
 			t.Fatalf("%v arrived as %v", b.accounts, peer.accounts)
 		}
 	})

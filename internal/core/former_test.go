@@ -10,7 +10,7 @@ import (
 // A node without memory whose clock was set back meets one former life after the
 // other, each higher than its own (timed adversary, seed 1110); one of them had met
 // another and had gone above it as this one does (seeds 1224, 1695).
-func TestSeveralFormerLivesAreNoSecondProcess(t *testing.T) {
+func TestEarlierIncarnationsAreNotMistakenForADuplicateNode(t *testing.T) {
 	t.Parallel()
 	const step = time.Hour // how far a new life begins above the one seen
 	for _, c := range []struct {
@@ -22,7 +22,7 @@ func TestSeveralFormerLivesAreNoSecondProcess(t *testing.T) {
 		{"a little above the next life", []time.Duration{time.Minute, time.Minute + step + 5*time.Minute}, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := newPost(t, many(5, 1))
+			p := newTestNetwork(t, documentWith(5, 1))
 			p.ticks(3)
 			h := p.boxes[0]
 			first := h.core.Ledger().HighestOwn()
@@ -34,7 +34,7 @@ func TestSeveralFormerLivesAreNoSecondProcess(t *testing.T) {
 					h.core.overtaken(p.now)
 				}
 			}
-			if h.core.Twin().Yielded {
+			if h.core.Duplicate().Yielded {
 				t.Error("gave way to lives that are over")
 			}
 			if got := h.drops["own-name-higher"]; got != c.lives {

@@ -44,24 +44,24 @@ func (c *Core) Accounts() *Accounts { return c.accounts }
 func (c *Core) Steering() *steering.Set { return c.steering }
 
 // Adapting returns what is known of the budgets' origins.
-func (c *Core) Adapting() *adaptiveBudgets { return c.adapting }
+func (c *Core) Adapting() *AdaptiveBudgets { return c.adapting }
 
 // Frozen reports whether the kill switch is on.
-func (c *Core) Frozen() bool { return c.quotas.Frozen() }
+func (c *Core) Frozen() bool { return c.quotas.isFrozen() }
 
 // Clock returns what is known of the rate of a peer's lease clock.
 func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds {
 	return c.clocks.drift.Bounds(now, int(id))
 }
 
-// Twin returns what is known of another process of this name.
-func (c *Core) Twin() local.Twin { return c.identity.Twin() }
+// Duplicate returns what is known of another process of this name.
+func (c *Core) Duplicate() local.Duplicate { return c.identity.Duplicate() }
 
 // Record returns an epoch that is remembered here, in force or not, or else nil.
 func (c *Core) Record(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) }
 
-// MemoryOld is [local.Identity.MemoryOld].
-func (c *Core) MemoryOld(now int64) bool { return c.identity.MemoryOld(now) }
+// StateOutdated is [local.Identity.MemoryOld].
+func (c *Core) StateOutdated(now int64) bool { return c.identity.StateOutdated(now) }
 
 // Unsaved reports whether saving fails, and whether that keeps rows from being sent.
 func (c *Core) Unsaved() (failing, silent bool) {
@@ -72,7 +72,7 @@ func (c *Core) Unsaved() (failing, silent bool) {
 func (c *Core) State() []byte { return c.rows.State() }
 
 // Agrees is [agree.agreementTracker.Agrees].
-func (c *Core) Agrees(now int64, id ledger.NodeID) bool { return c.agreement.Agrees(now, id) }
+func (c *Core) Agrees(now int64, id ledger.NodeID) bool { return c.agreement.agrees(now, id) }
 
 // Progress is [change.Tracker.Progress].
 func (c *Core) Progress(now int64) change.Progress { return c.changes.Progress(now) }

@@ -5,15 +5,15 @@ import (
 	"github.com/subak-io/subak/internal/core/membership"
 )
 
-// endExpiredLife begins a new life if this one's lease has run out. It comes before anything
+// endExpiredIncarnation begins a new life if this one's lease has run out. It comes before anything
 // else that the core does, because the peers may have declared the old life dead
 // (rule "lease-is-final").
-func (c *Core) endExpiredLife(now int64) {
+func (c *Core) endExpiredIncarnation(now int64) {
 	led := c.node.Ledger
 	if now < c.node.Until || led.Standing().Superseded || c.members.Outlives(now) {
 		return
 	}
-	inc, err := c.cfg.NewLife(led.HighestOwn())
+	inc, err := c.cfg.NewIncarnation(led.HighestOwn())
 	if err == nil {
 		//mutant:lease-is-final drop
 		err = led.Renew(now, inc)
@@ -67,8 +67,8 @@ func (c *Core) Retire(now int64) {
 // Majority is [membership.Manager.Majority].
 func (c *Core) Majority(now int64) bool { return c.members.Majority(now) }
 
-// Remembers is [membership.Manager.Remembers].
-func (c *Core) Remembers(id ledger.NodeID) bool { return c.members.Remembers(id) }
+// HasState is [membership.Manager.HasState].
+func (c *Core) HasState(id ledger.NodeID) bool { return c.members.HasState(id) }
 
 // EpochForJoiner is [change.Tracker.ForJoiner].
 func (c *Core) EpochForJoiner() *ledger.Epoch { return c.changes.ForJoiner() }

@@ -20,7 +20,7 @@ const (
 	Aside                  // its lineage has no majority, and another one serves
 	Fenced                 // it has lost its lease
 	Outside                // the roster does not list it, or the change that does is pending
-	MemoryOld              // its state file was an old copy
+	StateOutdated          // its state file was an old copy
 	Quarantined            // its former life's loans may still run
 	Unproved               // too few witnesses know of its start
 	Returning              // with takeover: no majority has voted for it since its start
@@ -56,7 +56,7 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 		return Leaving
 	case c.HasCapacity(now):
 		return NoObstacle
-	case c.Twin().Yielded:
+	case c.Duplicate().Yielded:
 		return Yielded
 	case standing.Superseded:
 		return Superseded
@@ -67,7 +67,7 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 	case c.node.Pos < 0 || pending && e.Auto && !slices.Contains(e.ParentRoster, c.node.ID):
 		return Outside
 	case led.MemoryOld():
-		return MemoryOld
+		return StateOutdated
 	case standing.Quarantine:
 		return Quarantined
 	case !standing.Proved:

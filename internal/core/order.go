@@ -5,22 +5,22 @@ package core
 
 // Turn does the work that is due and returns the latest instant for the next call.
 // news says that a packet or a command has arrived since the last turn.
-func (c *Core) Turn(now int64, wallMillis uint64, news bool) (next int64) {
+func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	tick := c.timing.takeTick(now)
 	c.node.WallMillis = wallMillis
 
 	// 1. Measure demand. It comes first so that this turn's row carries it.
 	jumped := c.timing.sampleIfDue(now, tick, c.leaving)
 
-	if tick || news || jumped || now >= min(c.wakeDue, c.node.Until) {
+	if tick || hasInput || jumped || now >= min(c.wakeDue, c.node.Until) {
 		c.wakeDue = c.pass(now, wallMillis, tick)
 	}
-	return min(c.timing.sampleDue, c.timing.tickDue, c.wakeDue, c.parcels.Flush(now))
+	return min(c.timing.sampleDue, c.timing.tickDue, c.wakeDue, c.chunks.Flush(now))
 }
 
 // pass brings every decision up to date and returns when the next pass is due.
 func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
-	c.endExpiredLife(now)
+	c.endExpiredIncarnation(now)
 
 	// 2. Retry what had to wait: an epoch, a distrusted peer, the disk, rows that
 	// were delayed for quotas. All of these are inputs of step 3.
@@ -33,10 +33,10 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 		c.clocks.check(now)
 		c.disk.Retry(now)
 		c.steering.Tick(now, c.leaving)             // the backends' health is an input of step 4
-		c.adapting.Tick(now)                        // and so is what the origins take
+		c.adapting.tick(now)                        // and so is what the origins take
 		c.accounts.tick(now, wallMillis, c.leaving) // the curves of tenants are an input of step 4
 	}
-	c.quotas.Advance(now, c.shares, c.merge)
+	c.quotas.advance(now, c.shares, c.merge)
 
 	// 3. Advance proof, quarantine, votes and activation. They set the ceiling that
 	// step 4 shares out.
@@ -48,7 +48,7 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	// decides whether a row is due.
 	c.shares.Settle(now)
 
-	due, wake := c.timing.rowDue(now, tick, c.reports())
+	due, wake := c.timing.rowDue(now, tick, c.hasReports())
 	if due {
 		c.publish(now, wallMillis)
 	} else {
@@ -70,7 +70,7 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 
 	// 6. Build the row. The ledger counts its loans as given only from here on, so
 	// an earlier step 7 would miss them.
-	led.SetDigest(c.agreement.Digest())
+	led.SetDigest(c.agreement.currentDigest())
 	row := led.Publish(now, wallMillis/uint64(c.cfg.Tick.Milliseconds()))
 	quiet := led.Quiet()
 	if !quiet {
@@ -85,7 +85,7 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 		return // a later life of this node exists
 	}
 	c.node.WriteParts(now, row)
-	if c.agreement.Published(row) {
+	if c.agreement.recordOwn(row) {
 		c.rows.Wake(now)
 	}
 
@@ -97,8 +97,8 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	}
 
 	// 9. Send the row. It comes last because it cannot be undone.
-	c.rows.Send(now, row, urgent, quiet && !c.reports())
+	c.rows.Send(now, row, urgent, quiet && !c.hasReports())
 }
 
-// reports says that rows carry measurements which all peers need every tick.
-func (c *Core) reports() bool { return c.steering.Busy() || c.adapting.Busy() }
+// hasReports says that rows carry measurements which all peers need every tick.
+func (c *Core) hasReports() bool { return c.steering.Busy() || c.adapting.busy() }

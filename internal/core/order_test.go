@@ -8,8 +8,8 @@ import (
 
 // The numbers in the messages are those of the steps in order.go.
 
-func threeNodes(t *testing.T) (*post, *postbox) {
-	p := newPost(t, many(3, 2), func(c *Config) { c.Durable = true })
+func threeNodes(t *testing.T) (*testNetwork, *testNode) {
+	p := newTestNetwork(t, documentWith(3, 2), func(c *Config) { c.Durable = true })
 	return p, p.boxes[0]
 }
 
@@ -32,7 +32,7 @@ func TestOrderAPostponedEpochIsAcknowledgedInThePassThatAdoptsIt(t *testing.T) {
 	p, b := threeNodes(t)
 	p.ticks(10)
 	b.full = true
-	plan, err := p.boxes[1].core.Apply(p.now, uint64(p.now/1e6), Change{Document: many(3, 1)()})
+	plan, err := p.boxes[1].core.Apply(p.now, uint64(p.now/1e6), Change{Document: documentWith(3, 1)()})
 	if p.ticks(2); err != nil || b.core.Epoch().ID == plan.Epoch {
 		t.Fatalf("the epoch was not postponed: %v", err)
 	}
@@ -65,7 +65,7 @@ func TestOrderTheFirstRowAfterAPeersDemandLends(t *testing.T) {
 	}
 }
 
-func TestOrderAFullDiskCostsALoanButNoRow(t *testing.T) {
+func TestOrderAFullDiskPreventsALoanButNotTheRow(t *testing.T) {
 	t.Parallel()
 	p, b := threeNodes(t)
 	p.ticks(5)
@@ -84,8 +84,8 @@ func TestOrderARowLeavesAfterTheLimitersAreLoweredAndTheStateIsSaved(t *testing.
 	b.sending = func() {
 		for i, budget := range b.core.Budgets() {
 			lent = lent || led.Lent(p.now, i, 1) > 0
-			if got, most := budget.Limiter.Share(p.now, nil), led.Steps(p.now, i, nil)[0].Rate; got > most {
-				t.Fatalf("the limiter enforces %d of %d: step 7 must come between steps 6 and 9", got, most)
+			if got, maxRate := budget.Limiter.Share(p.now, nil), led.Steps(p.now, i, nil)[0].Rate; got > maxRate {
+				t.Fatalf("the limiter enforces %d of %d: step 7 must come between steps 6 and 9", got, maxRate)
 			}
 		}
 		if b.saved != led.StoredVersion() {

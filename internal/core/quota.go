@@ -17,7 +17,7 @@ import (
 // be stopped sooner, so everything that would lower the share below it waits:
 //
 //   - The node neither lends nor releases carved capacity ([quotaGuard.Floor]).
-//   - A row that recalls it is merged later, as if the network were slow ([quotaGuard.Delay]).
+//   - A row that recalls it is merged later, as if the network were slow ([quotaGuard.shouldDelay]).
 //     The loan still ends with its term, and no quota outlasts that.
 //   - An epoch that lowers the base or drops the budget is adopted at once, but
 //     acknowledged only when the quotas have expired ([quotaGuard.Replace]).
@@ -40,7 +40,7 @@ type quotaGuard struct {
 	frozen    bool  // the kill switch is on
 	freezing  bool  // but not yet in the ledger
 	formerEnd int64 // when the former life's quotas have expired
-	resumed   resumed
+	resumed   resumedQuotas
 }
 
 // newQuotaGuard returns the guard of a node whose former life's quotas last until formerEnd.
@@ -75,27 +75,27 @@ func (g *quotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
 	steps := g.allowed(now, b)
 	ceiling, _ := g.node.Ledger.Fallback(b.Index)
 	if borrowed := steps[0].Rate - steps[len(steps)-1].Rate; borrowed > 0 { // only a target above the ceiling keeps loans
-		keep = ceiling + borrowed - spare(now, steps, b.Limiter.CarvedProfile(now))
+		keep = ceiling + borrowed - spareAboveQuotas(now, steps, b.Limiter.CarvedProfile(now))
 	}
-	return keep + rounding(b, ceiling)
+	return keep + roundingMargin(b, ceiling)
 }
 
-// rounding covers the grain of loans and releases, a millionth of the budget.
-func rounding(b *share.Budget, ceiling allocator.Rate) allocator.Rate {
+// roundingMargin covers the grain of loans and releases, a millionth of the budget.
+func roundingMargin(b *share.Budget, ceiling allocator.Rate) allocator.Rate {
 	return max(ceiling>>16, b.Doc.Spec.Budget>>20) + 1
 }
 
-// spare returns how far all steps could fall and still cover the quotas.
-func spare(now int64, steps []ledger.Step, profile []enforce.Hold) allocator.Rate {
-	least, from := allocator.Rate(math.MaxInt64), now
+// spareAboveQuotas returns how far all steps could fall and still cover the quotas.
+func spareAboveQuotas(now int64, steps []ledger.Step, profile []enforce.Hold) allocator.Rate {
+	minSpare, from := allocator.Rate(math.MaxInt64), now
 	for _, s := range steps { // a step is tightest where it begins
-		least = min(least, s.Rate-carvedAt(profile, from))
+		minSpare = min(minSpare, s.Rate-delegatedAt(profile, from))
 		from = s.Until
 	}
-	return max(0, least)
+	return max(0, minSpare)
 }
 
-func carvedAt(profile []enforce.Hold, t int64) allocator.Rate {
+func delegatedAt(profile []enforce.Hold, t int64) allocator.Rate {
 	for _, h := range profile {
 		if t < h.Until {
 			return h.Rate
@@ -112,27 +112,27 @@ func (g *quotaGuard) Entitle(now int64, b *share.Budget, plan []enforce.Step) {
 		}
 		return
 	}
-	most := b.Total[g.node.Pos]
+	maxRate := b.Total[g.node.Pos]
 	if g.frozen {
-		most = min(plan[len(plan)-1].Total, b.Lowered(g.own(now, b))) // without loans
+		maxRate = min(plan[len(plan)-1].Total, b.Lowered(g.own(now, b))) // without loans
 	}
 	if b.Paused() || b.ShedTo() > 0 && !g.frozen {
-		most = b.ShedTarget(g.node.Pos)
+		maxRate = b.ShedTarget(g.node.Pos)
 	}
-	most = max(0, min(most, plan[0].Total-g.recalled(now, b)))
+	maxRate = max(0, min(maxRate, plan[0].Total-g.recalled(now, b)))
 	for i := range plan {
 		st := &plan[i]
 		if len(st.Carvable) != b.Classes() {
 			st.Carvable = make([]allocator.Rate, b.Classes())
 		}
-		carvable := min(most, st.Total)
+		delegable := min(maxRate, st.Total)
 		if g.hasVotes(now, b) {
-			carvable = g.carvableWithVotes(now, b, st, most)
+			delegable = g.delegableWithVotes(now, b, st, maxRate)
 		}
-		b.Split(st.Carvable, carvable, g.node.Pos)
+		b.Split(st.Carvable, delegable, g.node.Pos)
 	}
 	if now < g.resumed.measuredAt {
-		keepCarved(now, b, plan)
+		keepDelegated(now, b, plan)
 	}
 }
 
@@ -158,10 +158,10 @@ func (g *quotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 // deferAck delays acknowledging the epoch until the quotas fit into rate
 // (rule "recall-before-ack").
 func (g *quotaGuard) deferAck(now int64, l *enforce.Limiter, rate allocator.Rate) {
-	for _, carved := range slices.Backward(l.CarvedProfile(now)) {
-		if carved.Rate > rate {
-			g.node.Ledger.DeferAck(carved.Until)
-			l.Cover(carved.Until)
+	for _, delegated := range slices.Backward(l.CarvedProfile(now)) {
+		if delegated.Rate > rate {
+			g.node.Ledger.DeferAck(delegated.Until)
+			l.Cover(delegated.Until)
 			return
 		}
 	}

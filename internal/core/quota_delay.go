@@ -14,18 +14,18 @@ type delayedRow struct {
 	packet []byte
 }
 
-// Delay reports whether a row must not be merged yet, because it recalls carved
+// shouldDelay reports whether a row must not be merged yet, because it recalls carved
 // capacity. The newest such row of each peer is kept for Advance.
-func (g *quotaGuard) Delay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
-	if before := g.node.Ledger.PeerRow(row.Node); before == nil || !newer(row, before) {
+func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
+	if before := g.node.Ledger.PeerRow(row.Node); before == nil || !isNewerRow(row, before) {
 		return false // it recalls nothing
 	}
-	if x, ok := g.delayed[row.Node]; ok && !newer(row, x.row) {
+	if x, ok := g.delayed[row.Node]; ok && !isNewerRow(row, x.row) {
 		return true
 	}
 	delete(g.delayed, row.Node)
 	for i, b := range g.budgets {
-		if b.Limiter.Carving() && g.takesCarved(now, b, row) {
+		if b.Limiter.Carving() && g.recallsDelegated(now, b, row) {
 			g.delayed[row.Node] = delayedRow{row, slices.Clone(packet)}
 			set.Mark(i)
 			return true
@@ -34,22 +34,22 @@ func (g *quotaGuard) Delay(now int64, row *ledger.Row, packet []byte, set *share
 	return false
 }
 
-func newer(a, b *ledger.Row) bool { return a.Inc > b.Inc || a.Inc == b.Inc && a.Seq > b.Seq }
+func isNewerRow(a, b *ledger.Row) bool { return a.Inc > b.Inc || a.Inc == b.Inc && a.Seq > b.Seq }
 
-// Freeze sets the kill switch. Turning it on reaches the ledger through Advance.
-func (g *quotaGuard) Freeze(on bool) {
+// freeze sets the kill switch. Turning it on reaches the ledger through Advance.
+func (g *quotaGuard) freeze(on bool) {
 	g.frozen, g.freezing = on, on
 	if !on {
 		g.node.Ledger.Freeze(false)
 	}
 }
 
-// Frozen reports whether the kill switch is on.
-func (g *quotaGuard) Frozen() bool { return g.frozen }
+// isFrozen reports whether the kill switch is on.
+func (g *quotaGuard) isFrozen() bool { return g.frozen }
 
-// Advance retries the delayed rows and the kill switch. It also marks the budgets
+// advance retries the delayed rows and the kill switch. It also marks the budgets
 // that have quotas, because those change without any row.
-func (g *quotaGuard) Advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
+func (g *quotaGuard) advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
 	if len(g.delayed) > 0 { // sorting allocates
 		for _, id := range slices.Sorted(maps.Keys(g.delayed)) {
 			merge(now, g.delayed[id].row, g.delayed[id].packet)
@@ -80,8 +80,8 @@ func (g *quotaGuard) needsLoans(now int64) bool {
 	})
 }
 
-// takesCarved reports whether merging row would leave less than is carved.
-func (g *quotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bool {
+// recallsDelegated reports whether merging row would leave less than is carved.
+func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Row) bool {
 	before, after := g.node.Ledger.Foresee(b.Index, row)
 	if before.Amount == 0 || now >= before.End {
 		return false
@@ -97,7 +97,7 @@ func (g *quotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bo
 	check := func(t int64) bool {
 		for _, s := range steps {
 			if t < s.Until {
-				return s.Rate-lessAt(t, before, after) < carvedAt(profile, t)
+				return s.Rate-loanReductionAt(t, before, after) < delegatedAt(profile, t)
 			}
 		}
 		return false
@@ -118,13 +118,13 @@ func (g *quotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bo
 func (g *quotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
 	for _, x := range g.delayed {
 		before, after := g.node.Ledger.Foresee(b.Index, x.row)
-		sum += lessAt(now, before, after)
+		sum += loanReductionAt(now, before, after)
 	}
 	return sum
 }
 
-// lessAt returns by how much a loan has shrunk at t.
-func lessAt(t int64, before, after ledger.Leased) allocator.Rate {
+// loanReductionAt returns by how much a loan has shrunk at t.
+func loanReductionAt(t int64, before, after ledger.Leased) allocator.Rate {
 	at := func(x ledger.Leased) allocator.Rate {
 		if t < x.End {
 			return x.Amount

@@ -14,17 +14,17 @@ import (
 // Envoys renew them. That is safe even in quarantine: the quarantine waits for capacity
 // that the former life lent, and capacity that it assigned from its base was not lent.
 
-// Former is what the former life is known to have carved of a budget when it ended.
-type Former struct {
-	Carved allocator.Rate // at most
+// FormerQuotas is what the former life is known to have carved of a budget when it ended.
+type FormerQuotas struct {
+	Delegated allocator.Rate // at most
 	// Own is the part of it that was still being renewed and rested on no loan, at least.
 	// Carvers must not take over more.
 	Own allocator.Rate
 }
 
-// resumed records the call of ReserveKnown.
-type resumed struct {
-	former map[string]Former // by budget, within the base
+// resumedQuotas records the call of ReserveKnown.
+type resumedQuotas struct {
+	former map[string]FormerQuotas // by budget, within the base
 	epoch  ledger.EpochID
 	inc    uint64
 	until  int64 // of the reserve
@@ -32,20 +32,20 @@ type resumed struct {
 	measuredAt int64
 }
 
-// ReserveKnown reserves the former life's quotas for ttl, instead of the whole base.
+// reserveKnown reserves the former life's quotas for ttl, instead of the whole base.
 // It returns how much of each budget the Envoys may take over.
-func (g *quotaGuard) ReserveKnown(now int64, former map[string]Former, ttl time.Duration) map[string]allocator.Rate {
+func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl time.Duration) map[string]allocator.Rate {
 	own := map[string]allocator.Rate{}
 	if g.node.Pos < 0 {
 		return own
 	}
-	r := resumed{map[string]Former{}, g.node.Epoch.ID, g.node.Ledger.Incarnation(), now + int64(ttl), now + int64(ttl)*3/2}
+	r := resumedQuotas{map[string]FormerQuotas{}, g.node.Epoch.ID, g.node.Ledger.Incarnation(), now + int64(ttl), now + int64(ttl)*3/2}
 	for _, b := range g.budgets {
 		f := former[b.Name]
-		f.Carved = max(0, min(f.Carved, g.node.Base(b.Index)))
-		f.Own = max(0, min(f.Own, f.Carved))
+		f.Delegated = max(0, min(f.Delegated, g.node.Base(b.Index)))
+		f.Own = max(0, min(f.Own, f.Delegated))
 		r.former[b.Name], own[b.Name] = f, f.Own
-		b.Limiter.Reserve(now, f.Carved, r.until)
+		b.Limiter.Reserve(now, f.Delegated, r.until)
 	}
 	g.resumed = r
 	g.node.Ledger.DeferPortions(r.until)
@@ -70,7 +70,7 @@ func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []l
 	}
 	for i := range steps {
 		if steps[i].Until <= r.until {
-			steps[i].Rate += f.Carved
+			steps[i].Rate += f.Delegated
 		} else {
 			steps[i].Rate += f.Own
 		}
@@ -78,12 +78,12 @@ func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []l
 	return steps
 }
 
-// keepCarved lets Envoys renew their quotas, up to the node's share without loans.
-func keepCarved(now int64, b *share.Budget, plan []enforce.Step) {
-	carved := make([]allocator.Rate, b.Classes())
-	b.Limiter.Carved(now, carved)
+// keepDelegated lets Envoys renew their quotas, up to the node's share without loans.
+func keepDelegated(now int64, b *share.Budget, plan []enforce.Step) {
+	delegated := make([]allocator.Rate, b.Classes())
+	b.Limiter.Carved(now, delegated)
 	own := plan[len(plan)-1].Total
-	for k, rate := range carved {
+	for k, rate := range delegated {
 		rate = min(rate, own)
 		own -= rate
 		for i := range plan {

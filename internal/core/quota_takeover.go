@@ -28,8 +28,8 @@ func (g *quotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	}
 	if g.handsOver(now, b) {
 		b.Limiter.Pin(now)
-		for _, carved := range b.Limiter.CarvedProfile(now) {
-			led.DeferHandover(carved.Until)
+		for _, delegated := range b.Limiter.CarvedProfile(now) {
+			led.DeferHandover(delegated.Until)
 		}
 	}
 }
@@ -46,8 +46,8 @@ func (g *quotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
 	if borrowed := steps[0].Rate - keep; borrowed > 0 {
 		keep = ceiling + borrowed
 	}
-	last := slices.IndexFunc(steps, func(s ledger.Step) bool { return carvedAt(profile, s.Until) == 0 })
-	return keep - spare(now, steps[:last+1], profile) + rounding(b, ceiling)
+	last := slices.IndexFunc(steps, func(s ledger.Step) bool { return delegatedAt(profile, s.Until) == 0 })
+	return keep - spareAboveQuotas(now, steps[:last+1], profile) + roundingMargin(b, ceiling)
 }
 
 // frozenShare is what the node could enforce at the given time without loans and portions.
@@ -64,14 +64,14 @@ func (g *quotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
 	})
 }
 
-// carvableWithVotes is how much of a step may go to quotas, of at most most. Each step
+// delegableWithVotes is how much of a step may go to quotas, of at most most. Each step
 // leaves room for what the node should still lend, or long quotas would block that forever.
-func (g *quotaGuard) carvableWithVotes(now int64, b *share.Budget, st *enforce.Step, most allocator.Rate) allocator.Rate {
+func (g *quotaGuard) delegableWithVotes(now int64, b *share.Budget, st *enforce.Step, maxRate allocator.Rate) allocator.Rate {
 	switch {
 	case g.handsOver(now, b):
 		return 0
 	case g.frozen:
 		return g.frozenShare(now, st.Until-1, b)
 	}
-	return max(0, min(most, st.Total-max(0, g.allowed(now, b)[0].Rate-most)))
+	return max(0, min(maxRate, st.Total-max(0, g.allowed(now, b)[0].Rate-maxRate)))
 }

@@ -11,7 +11,7 @@ import (
 // Receive takes one packet from a peer; the next Turn acts on it. An unusable packet
 // is counted and treated as lost, which is always safe.
 func (c *Core) Receive(now int64, from string, packet []byte) {
-	c.endExpiredLife(now)
+	c.endExpiredIncarnation(now)
 	m, ok := c.rows.Decode(now, from, packet)
 	if !ok {
 		return
@@ -24,15 +24,15 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 			c.changes.Receive(now, m.Epoch)
 		}
 	case wire.KindRowWanted:
-		c.rows.AnswerRow(now, from, m.Inc, m.Have)
+		c.rows.ServeRow(now, from, m.Inc, m.Have)
 	case wire.KindVectorWanted:
-		c.rows.AnswerVector(now, from, m.Digest)
+		c.rows.ServeVector(now, from, m.Digest)
 	case wire.KindEpochWanted:
-		c.rows.AnswerEpoch(now, from, c.lineage.Epoch(m.ID))
+		c.rows.ServeEpoch(now, from, c.lineage.Epoch(m.ID))
 	case wire.KindLineageWanted:
-		c.rows.AnswerEpoch(now, from, c.changes.ForJoiner())
+		c.rows.ServeEpoch(now, from, c.changes.ForJoiner())
 	case wire.KindParcel:
-		c.parcels.Receive(now, from, m.Parcel)
+		c.chunks.Receive(now, from, m.Parcel)
 	case wire.KindVector, wire.KindUnknown:
 	}
 }
@@ -50,7 +50,7 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 
 // merge gives a row to the ledger and, if the ledger accepts it, to each part that reads rows.
 func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
-	if c.members.Ignores(row) || c.quotas.Delay(now, row, packet, c.shares) {
+	if c.members.Ignores(row) || c.quotas.shouldDelay(now, row, packet, c.shares) {
 		return
 	}
 	underWay := c.node.Ledger.Active() != c.node.Epoch.ID
@@ -70,9 +70,9 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 	case ledger.Applied:
 		c.shares.MarkRow(before, row)
 		c.rows.Keep(now, row, packet)
-		c.agreement.Merged(now, row)
+		c.agreement.merge(now, row)
 		c.accounts.merge(now, row)
-		c.adapting.Merged(now, row)
+		c.adapting.merge(now, row)
 		c.clocks.observe(now, row)
 		if underWay && c.node.Ledger.HeldFrom(row.Node) < borrowed {
 			c.node.Urgent = true // the lender cannot acknowledge before it hears this
@@ -95,20 +95,20 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 }
 
 func (c *Core) overtaken(now int64) {
-	if !c.Twin().Yielded {
+	if !c.Duplicate().Yielded {
 		c.identity.Overtaken(now)
 		c.shares.InstallAll(now) // the base is unusable from now on
 	}
 }
 
-// clocks watches the rates of the peers' clocks.
-type clocks struct {
+// clockMonitor watches the rates of the peers' clocks.
+type clockMonitor struct {
 	node  *local.Node
 	drift *drift.Detector
 }
 
 // observe feeds a merged row to the drift detector.
-func (c clocks) observe(now int64, row *ledger.Row) {
+func (c clockMonitor) observe(now int64, row *ledger.Row) {
 	if sent, ok := c.node.Ledger.EchoOf(row); ok && c.drift.Observe(drift.Observation{
 		Peer: int(row.Node), Inc: row.Inc, Clock: row.Clock, Sent: sent, Merged: now,
 	}) {
@@ -118,7 +118,7 @@ func (c clocks) observe(now int64, row *ledger.Row) {
 
 // check stops loans with peers whose clocks drift by more than
 // rule "drift-margin" allows, until the evidence is a minute old. They stay members.
-func (c clocks) check(now int64) {
+func (c clockMonitor) check(now int64) {
 	for _, m := range c.node.Epoch.Roster {
 		bad := c.drift.Verdict(now, int(m.ID)) != drift.Within
 		if m.ID != c.node.ID && bad != c.node.Ledger.Distrusted(m.ID) {

@@ -16,25 +16,25 @@ import (
 // The intervals of package rows, in ticks.
 const fullEvery, quietEvery = 12, 5
 
-// post carries packets between cores at the end of each tick, to those they are
+// testNetwork carries packets between cores at the end of each tick, to those they are
 // meant for.
-type post struct {
+type testNetwork struct {
 	lossy bool // what every outbox says of every peer
 	t     *testing.T
 	doc   func() *epoch.Document
 	alter []func(*Config)
 	now   int64
-	boxes []*postbox
+	boxes []*testNode
 	log   [][]byte // the packets for node 0
 	lost  func(from, to int, kind wire.Kind) bool
 }
 
-// postbox is one core and its outbox.
-type postbox struct {
-	p       *post
+// testNode is one core and its outbox.
+type testNode struct {
+	p       *testNetwork
 	index   int
 	core    *Core
-	sent    []letter
+	sent    []sentPacket
 	kinds   map[wire.Kind]int
 	drops   map[string]int
 	saves   int
@@ -43,24 +43,24 @@ type postbox struct {
 	sending func() // called as a packet leaves; may be nil
 }
 
-type letter struct {
+type sentPacket struct {
 	to     int
 	packet []byte
 }
 
-func newPost(t *testing.T, doc func() *epoch.Document, alter ...func(*Config)) *post {
-	p := &post{t: t, doc: doc, alter: alter}
+func newTestNetwork(t *testing.T, doc func() *epoch.Document, alter ...func(*Config)) *testNetwork {
+	p := &testNetwork{t: t, doc: doc, alter: alter}
 	for i := range doc().Nodes {
-		p.boxes = append(p.boxes, &postbox{p: p, index: i})
+		p.boxes = append(p.boxes, &testNode{p: p, index: i})
 		p.boxes[i].start(uint64(i)+1, true)
 	}
 	p.now = (3200 * time.Millisecond).Nanoseconds()
 	return p
 }
 
-func (b *postbox) name() string { return fmt.Sprintf("n%03d", b.index) }
+func (b *testNode) name() string { return fmt.Sprintf("n%03d", b.index) }
 
-func (b *postbox) start(inc uint64, bootstrap bool) {
+func (b *testNode) start(inc uint64, bootstrap bool) {
 	b.p.t.Helper()
 	b.kinds, b.drops = map[wire.Kind]int{}, map[string]int{}
 	dir, doc := ledger.NewDirectory(), b.p.doc()
@@ -72,7 +72,7 @@ func (b *postbox) start(inc uint64, bootstrap bool) {
 	cfg := Config{
 		Self: b.name(), Inc: inc, Tick: testTick, GapMin: 40 * time.Millisecond, Term: 3 * time.Second, Live: 3 * time.Second,
 		EpsPPM: 10_000, Guard: 25 * time.Millisecond, Bootstrap: bootstrap, CountDrop: func(reason string) { b.drops[reason]++ },
-		NewLife: func(floor uint64) (uint64, error) { return floor + 1, nil },
+		NewIncarnation: func(floor uint64) (uint64, error) { return floor + 1, nil },
 	}
 	for _, alter := range b.p.alter {
 		alter(&cfg)
@@ -83,19 +83,19 @@ func (b *postbox) start(inc uint64, bootstrap bool) {
 	}
 }
 
-func (b *postbox) put(to int, packet []byte) {
+func (b *testNode) put(to int, packet []byte) {
 	if b.sending != nil {
 		b.sending()
 	}
 	if h, err := wire.Peek(packet); err == nil {
 		b.kinds[h.Kind]++
 	}
-	b.sent = append(b.sent, letter{to, append([]byte(nil), packet...)})
+	b.sent = append(b.sent, sentPacket{to, append([]byte(nil), packet...)})
 }
 
-func (b *postbox) Publish(packet []byte, _ bool) { b.Spread(packet) }
+func (b *testNode) Publish(packet []byte, _ bool) { b.Spread(packet) }
 
-func (b *postbox) PublishEach(_ bool, packet func(name string, lossy bool) []byte) {
+func (b *testNode) PublishEach(_ bool, packet func(name string, lossy bool) []byte) {
 	for i, to := range b.p.boxes {
 		if i != b.index {
 			if p := packet(to.name(), b.p.lossy); p != nil {
@@ -105,9 +105,9 @@ func (b *postbox) PublishEach(_ bool, packet func(name string, lossy bool) []byt
 	}
 }
 
-func (b *postbox) Lossy() bool { return b.p.lossy }
+func (b *testNode) Lossy() bool { return b.p.lossy }
 
-func (b *postbox) Spread(packet []byte) {
+func (b *testNode) Spread(packet []byte) {
 	for i := range b.p.boxes {
 		if i != b.index {
 			b.put(i, packet)
@@ -115,7 +115,7 @@ func (b *postbox) Spread(packet []byte) {
 	}
 }
 
-func (b *postbox) SendTo(name string, packet []byte) error {
+func (b *testNode) SendTo(name string, packet []byte) error {
 	for i, to := range b.p.boxes {
 		if to.name() == name {
 			b.put(i, packet)
@@ -124,7 +124,7 @@ func (b *postbox) SendTo(name string, packet []byte) error {
 	return nil
 }
 
-func (b *postbox) Save(ledger.Stored) error {
+func (b *testNode) Save(ledger.Stored) error {
 	if b.full {
 		return errors.New("disk full")
 	}
@@ -133,7 +133,7 @@ func (b *postbox) Save(ledger.Stored) error {
 }
 
 // ticks lets all publish and delivers, some times over.
-func (p *post) ticks(times int) {
+func (p *testNetwork) ticks(times int) {
 	for range times {
 		p.now += testTick.Nanoseconds()
 		for _, b := range p.boxes {
@@ -143,7 +143,7 @@ func (p *post) ticks(times int) {
 	}
 }
 
-func (p *post) deliver() {
+func (p *testNetwork) deliver() {
 	for i, b := range p.boxes {
 		letters := b.sent
 		b.sent = nil
@@ -158,19 +158,19 @@ func (p *post) deliver() {
 	}
 }
 
-func (p *post) demand(node, budget int, rate allocator.Rate) {
+func (p *testNetwork) demand(node, budget int, rate allocator.Rate) {
 	p.boxes[node].core.rows.Wake(p.now) // as its meters say
 	p.boxes[node].core.Ledger().SetDemand(budget, []allocator.Rate{rate * allocator.Unit, 0})
 }
 
-func (p *post) clear() {
+func (p *testNetwork) clear() {
 	for _, b := range p.boxes {
 		clear(b.kinds)
 		clear(b.drops)
 	}
 }
 
-func many(nodes, budgets int) func() *epoch.Document {
+func documentWith(nodes, budgets int) func() *epoch.Document {
 	return func() *epoch.Document {
 		d := largeCluster(nodes, 2)
 		one := d.Budgets[0]
@@ -183,10 +183,10 @@ func many(nodes, budgets int) func() *epoch.Document {
 	}
 }
 
-func TestALargeClusterSendsCopiesAndSpendsLess(t *testing.T) {
+func TestALargeClusterSavesBandwidthWithPerPeerCopies(t *testing.T) {
 	t.Parallel()
 	const nodes = 65
-	p := newPost(t, many(nodes, 1))
+	p := newTestNetwork(t, documentWith(nodes, 1))
 	p.ticks(3)
 	if n := p.boxes[0].kinds[wire.KindCopy]; n > 0 {
 		t.Errorf("%d copies while all peers are young", n)
@@ -206,8 +206,8 @@ func TestALargeClusterSendsCopiesAndSpendsLess(t *testing.T) {
 	if want := 2 * nodes * (nodes - 1); rows != want {
 		t.Errorf("%d full rows, want %d: two to everybody", rows, want)
 	}
-	if most := 2 * (fullEvery - 1) * nodes * (nodes - 1) * 6 / 10; copies == 0 || copies > most {
-		t.Errorf("%d copies, want at most %d", copies, most)
+	if maxRate := 2 * (fullEvery - 1) * nodes * (nodes - 1) * 6 / 10; copies == 0 || copies > maxRate {
+		t.Errorf("%d copies, want at most %d", copies, maxRate)
 	}
 	var in allocator.Rate
 	for i := range nodes {
@@ -226,17 +226,17 @@ func TestALargeClusterSendsCopiesAndSpendsLess(t *testing.T) {
 	}
 }
 
-func TestAStillNodeSendsEveryFifthRowAndAllWhenItTrades(t *testing.T) {
+func TestAnIdleNodeSendsEveryFifthRowAndEveryRowWhileItHasLoans(t *testing.T) {
 	t.Parallel()
 	const nodes = 6
-	rows := func(p *post, index int) int {
+	rows := func(p *testNetwork, index int) int {
 		p.clear()
 		p.ticks(fullEvery)
 		return p.boxes[index].kinds[wire.KindRow]
 	}
-	p := newPost(t, many(nodes, 1))
+	p := newTestNetwork(t, documentWith(nodes, 1))
 	p.ticks(40)
-	if got, most := rows(p, 0), (nodes-1)*(1+fullEvery/quietEvery); got < most-(nodes-1) || got > most {
+	if got, maxRate := rows(p, 0), (nodes-1)*(1+fullEvery/quietEvery); got < maxRate-(nodes-1) || got > maxRate {
 		t.Errorf("a still node sends %d rows in %d ticks, want one to each peer every %d", got, fullEvery, quietEvery)
 	}
 	for i := range nodes {
@@ -283,10 +283,10 @@ func TestAStillNodeSendsEveryFifthRowAndAllWhenItTrades(t *testing.T) {
 
 // What it says a little differently each time reaches each peer within five ticks, and
 // the first of them at the next.
-func TestAQuietNodeThatMovesSendsEachRowToAFifth(t *testing.T) {
+func TestANodeWithoutLoansSendsEachChangedRowToAFifthOfItsPeers(t *testing.T) {
 	t.Parallel()
 	const nodes = 6
-	p := newPost(t, many(nodes, 1))
+	p := newTestNetwork(t, documentWith(nodes, 1))
 	p.ticks(40)
 	p.clear()
 	for i := range fullEvery {
@@ -302,9 +302,9 @@ func TestAQuietNodeThatMovesSendsEachRowToAFifth(t *testing.T) {
 	}
 }
 
-func TestANodeWithoutMemoryIsProvedAmongCopies(t *testing.T) {
+func TestANodeWithoutPersistedStateIsConfirmedInALargeCluster(t *testing.T) {
 	t.Parallel()
-	p := newPost(t, many(65, 1))
+	p := newTestNetwork(t, documentWith(65, 1))
 	p.ticks(40)
 	if p.boxes[0].kinds[wire.KindCopy] == 0 {
 		t.Fatal("no copies: the test does not test")
@@ -320,9 +320,9 @@ func TestANodeWithoutMemoryIsProvedAmongCopies(t *testing.T) {
 	}
 }
 
-func TestALostDeltaIsRepairedByOneQuestion(t *testing.T) {
+func TestALostDeltaIsRepairedByOneRequest(t *testing.T) {
 	t.Parallel()
-	p := newPost(t, many(4, 300))
+	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
 	p.clear()
 	spread := func(step int) {
@@ -358,7 +358,7 @@ func TestALostDeltaIsRepairedByOneQuestion(t *testing.T) {
 
 func TestADeltaThatOvertakesItsBaseIsHeldBack(t *testing.T) {
 	t.Parallel()
-	p := newPost(t, many(4, 300))
+	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
 	var late [][]byte
 	take := func() []byte { // no time passes, so the row has no room to repeat older changes
@@ -384,9 +384,9 @@ func TestADeltaThatOvertakesItsBaseIsHeldBack(t *testing.T) {
 	}
 }
 
-func TestAPushPullOfDeltasIsOfWholeRows(t *testing.T) {
+func TestPushPullSendsFullRowsInsteadOfDeltas(t *testing.T) {
 	t.Parallel()
-	p := newPost(t, many(4, 300))
+	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
 	newcomer := p.boxes[3]
 	newcomer.start(1<<40, false)
@@ -398,9 +398,9 @@ func TestAPushPullOfDeltasIsOfWholeRows(t *testing.T) {
 	}
 }
 
-func TestChangesOfManyBudgetsDoNotWriteTheMemoryEachTick(t *testing.T) {
+func TestChangesOfManyBudgetsDoNotSaveTheStateEachTick(t *testing.T) {
 	t.Parallel()
-	p := newPost(t, many(4, 300))
+	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
 	before, listed := 0, 0
 	for _, b := range p.boxes {

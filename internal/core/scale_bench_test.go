@@ -13,15 +13,15 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// crowd is whole cores that exchange their rows at the end of each tick.
-type crowd struct {
+// benchCluster is whole cores that exchange their rows at the end of each tick.
+type benchCluster struct {
 	now   int64
 	cores []*Core
 	sent  [][2]any
 	sizes []int // of the packets of the last ticks
 }
 
-func newCrowd(b *testing.B, nodes, budgets int) *crowd {
+func newBenchCluster(b *testing.B, nodes, budgets int) *benchCluster {
 	doc := func() *epoch.Document {
 		weights := make([]int64, nodes)
 		for i := range weights {
@@ -36,7 +36,7 @@ func newCrowd(b *testing.B, nodes, budgets int) *crowd {
 		}
 		return d
 	}
-	c := &crowd{}
+	c := &benchCluster{}
 	for i := range nodes {
 		dir, d := ledger.NewDirectory(), doc()
 		e, err := epoch.Root(d, dir)
@@ -62,7 +62,7 @@ func newCrowd(b *testing.B, nodes, budgets int) *crowd {
 }
 
 // tick lets all publish, after the demand that rate gives for node and budget.
-func (c *crowd) tick(rate func(node, budget int) int64) {
+func (c *benchCluster) tick(rate func(node, budget int) int64) {
 	c.now += testTick.Nanoseconds()
 	for i, one := range c.cores {
 		for k := range one.Budgets() {
@@ -81,7 +81,7 @@ func (c *crowd) tick(rate func(node, budget int) int64) {
 	c.sent = c.sent[:0]
 }
 
-func (c *crowd) demand(node, budget int, rate int64) {
+func (c *benchCluster) demand(node, budget int, rate int64) {
 	r := allocator.Rate(rate) * allocator.Unit
 	c.cores[node].Ledger().SetDemand(budget, []allocator.Rate{r, r})
 }
@@ -89,7 +89,7 @@ func (c *crowd) demand(node, budget int, rate int64) {
 // BenchmarkManyBudgets is what one row of a peer costs a node, by the share of the
 // 1,000 budgets that it changes: reading and merging it, and the pass after it.
 func BenchmarkManyBudgets(b *testing.B) {
-	c := newCrowd(b, 22, 1000)
+	c := newBenchCluster(b, 22, 1000)
 	for _, changed := range []int{0, 10, 50} {
 		b.Run(fmt.Sprintf("changed=%d", changed), func(b *testing.B) {
 			peer, self := c.cores[1], c.cores[0]
@@ -128,7 +128,7 @@ func BenchmarkManyBudgets(b *testing.B) {
 func BenchmarkScaleBytes(b *testing.B) {
 	for _, share := range []int{1, 5} {
 		b.Run(fmt.Sprintf("changing=%d%%", share), func(b *testing.B) {
-			c := newCrowd(b, 22, 1000)
+			c := newBenchCluster(b, 22, 1000)
 			rates := make([][]int64, 22)
 			for i := range rates {
 				rates[i] = make([]int64, 1000)
@@ -151,10 +151,10 @@ func BenchmarkScaleBytes(b *testing.B) {
 			for b.Loop() {
 				tick()
 			}
-			sum, most, streams := 0, 0, 0
+			sum, maxRate, streams := 0, 0, 0
 			for _, n := range c.sizes {
 				sum += n + rows.Overhead
-				most = max(most, n+rows.Overhead)
+				maxRate = max(maxRate, n+rows.Overhead)
 				if n > wire.MaxPacket {
 					streams++
 				}
@@ -164,7 +164,7 @@ func BenchmarkScaleBytes(b *testing.B) {
 				b.Errorf("%.0f bytes per row and tick, claimed at most 1000", mean)
 			}
 			b.ReportMetric(mean, "B/row-and-tick")
-			b.ReportMetric(float64(most), "B-largest")
+			b.ReportMetric(float64(maxRate), "B-largest")
 			b.ReportMetric(float64(streams)/float64(len(c.sizes)), "by-stream")
 			b.ReportMetric(0, "ns/op")
 		})

@@ -29,14 +29,14 @@ type timing struct {
 	rows   *rows.Exchange
 	gapMin time.Duration
 
-	stage    stage           // as of the last pass
+	stage    epochStage      // as of the last pass
 	standing ledger.Standing // likewise
 
 	sampleDue, tickDue int64
 	busyAt             int64 // when there was last any demand
 	published          int64 // when the last row was built
 	listenEnd          int64 // see listening
-	pulse              demand.Pulse
+	starvation         demand.StarvationDetector
 }
 
 // takeTick reports whether a tick is due, and if so schedules the next one.
@@ -57,7 +57,7 @@ func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
 }
 
 func (t *timing) sample(now int64, leaving bool) (jumped bool) {
-	s := t.shares.Sample(now, leaving, t.pulse.Beat(now, time.Duration(now-t.sampleDue)))
+	s := t.shares.Sample(now, leaving, t.starvation.Observe(now, time.Duration(now-t.sampleDue)))
 	if s.Busy {
 		t.busyAt = now
 	}
@@ -100,21 +100,21 @@ func (t *timing) listening(now int64) bool {
 	return t.published == 0 && now < t.listenEnd && t.node.Ledger.Unconfirmed()
 }
 
-// stage is how far the node is in a change of epoch. Peers wait for it.
-type stage struct {
+// epochStage is how far the node is in a change of epoch. Peers wait for it.
+type epochStage struct {
 	epoch, active ledger.EpochID
 	acked         bool
 }
 
-func (t *timing) presentStage() stage {
-	return stage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID)}
+func (t *timing) currentStage() epochStage {
+	return epochStage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID)}
 }
 
 // noteStanding reacts to changes in the ledger that affect all budgets.
 func (t *timing) noteStanding() {
-	if s := t.presentStage(); s != t.stage {
+	if s := t.currentStage(); s != t.stage {
 		if s.active != t.stage.active {
-			t.rows.ForgetLeavers()
+			t.rows.DropLeavers()
 		}
 		t.stage, t.node.Urgent = s, true
 		t.shares.MarkAll()

@@ -40,17 +40,17 @@ type Accounts struct {
 	shares     *share.Set
 	credits    *classCredits
 	tenants    *tenants.Tracker
-	allowances *allowance.Book
+	allowances *allowance.Tracker
 
-	tellCalendar func(calendar.Calendar) // or nil
+	onCalendar func(calendar.Calendar) // or nil
 }
 
-func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *chunked.Post) *Accounts {
-	a, u := &Accounts{node: node, shares: shares, tellCalendar: cfg.Usage.Calendar}, cfg.Usage
+func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunked.Transport) *Accounts {
+	a, u := &Accounts{node: node, shares: shares, onCalendar: cfg.Usage.Calendar}, cfg.Usage
 	a.tenants = tenants.New(a.node, a.shares, u.Record)
 	a.allowances = allowance.New(allowance.Config{
-		Self: cfg.Self, Root: a.node.Epoch.Root, Life: a.node.Ledger.Incarnation,
-		Send:   func(peer string, sheet []byte) { parcels.Send(peer, chunked.Allowances, sheet) },
+		Self: cfg.Self, Root: a.node.Epoch.Root, Incarnation: a.node.Ledger.Incarnation,
+		Send:   func(peer string, sheet []byte) { chunks.Send(peer, chunked.Allowances, sheet) },
 		Stored: u.Stored, Save: u.Save, SetAside: u.SetAside,
 		First: cfg.Bootstrap && cfg.Stored == nil && u.Save != nil && u.Inherited == nil,
 	})
@@ -60,13 +60,13 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *chun
 		}
 	}
 	cfg.Usage.Inherited = nil
-	parcels.Handle(chunked.Allowances, func(now int64, from string, sheet []byte) {
-		if !a.allowances.ReadSheet(now, from, sheet) {
+	chunks.Handle(chunked.Allowances, func(now int64, from string, sheet []byte) {
+		if !a.allowances.ReadSync(now, from, sheet) {
 			a.node.CountDrop("allowances-malformed")
 		}
 	})
 	a.credits = newClassCredits(a.node, a.shares)
-	a.node.Attach(ledger.TagCredits, a.credits.AppendPart)
+	a.node.Attach(ledger.TagCredits, a.credits.appendPart)
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)
 	a.node.Attach(ledger.TagTurns, a.shares.AppendTurns)
@@ -79,16 +79,16 @@ func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Bud
 	a.tenants.Collect(now)         // a class may be about to go
 	days, _ := doc.Calendar.Load() // the epoch was validated
 	a.allowances.SetCalendar(days)
-	a.noteCalendar()
-	a.credits.Replace(now, budgets)
+	a.notifyCalendar()
+	a.credits.replace(now, budgets)
 	a.shares.Replace(now, budgets)
 	a.tenants.Replace(now)
 	var limited []allowance.Budget
 	for _, b := range budgets {
 		if b.Allowance() != nil {
-			most := float64(b.Doc.Spec.Budget) / float64(allocator.Unit) * (allowance.Lookahead + b.Pace().Saved()).Seconds()
+			maxRate := float64(b.Doc.Spec.Budget) / float64(allocator.Unit) * (allowance.Lookahead + b.Pace().Saved()).Seconds()
 			limited = append(limited, allowance.Budget{
-				Name: b.Name, Allowances: b.Doc.Allowances, Enforced: b.Allowance(), Cost: b.LargestCost(), Most: int64(min(most, epoch.MaxAllowance)),
+				Name: b.Name, Allowances: b.Doc.Allowances, Enforced: b.Allowance(), Cost: b.LargestCost(), MaxUnits: int64(min(maxRate, epoch.MaxAllowance)),
 			})
 		}
 	}
@@ -99,15 +99,15 @@ func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Bud
 	a.allowances.Configure(limited, allowance.Roster{Names: roster, Auto: a.node.Epoch.Auto})
 }
 
-func (a *Accounts) noteCalendar() {
-	if a.tellCalendar != nil {
-		a.tellCalendar(a.allowances.Calendar())
+func (a *Accounts) notifyCalendar() {
+	if a.onCalendar != nil {
+		a.onCalendar(a.allowances.Calendar())
 	}
 }
 
 func (a *Accounts) tick(now int64, wallMillis uint64, leaving bool) {
 	a.tenants.Tick(now)
-	a.credits.Tick(now)
+	a.credits.tick(now)
 	if leaving {
 		a.allowances.Leave()
 	}
@@ -116,13 +116,13 @@ func (a *Accounts) tick(now int64, wallMillis uint64, leaving bool) {
 		a.node.Urgent = true
 	}
 	if a.allowances.Calendar().Spec() != before {
-		a.noteCalendar()
+		a.notifyCalendar()
 	}
 }
 
 func (a *Accounts) merge(now int64, row *ledger.Row) {
 	a.tenants.Merged(now, row)
-	a.credits.Merged(now, row)
+	a.credits.merge(now, row)
 	if part := row.Tagged.Part(ledger.TagWindows); part != nil &&
 		!a.allowances.Read(now, a.node.Dir.Name(row.Node), row.Inc, a.node.Ledger.Live(now, row.Node), part) {
 		a.node.CountDrop("allowances-malformed")
@@ -145,25 +145,25 @@ func (a *Accounts) Tenants() []tenants.Class { return a.tenants.Classes() }
 // TenantName is [tenants.Tracker.Name].
 func (a *Accounts) TenantName(id epoch.TenantID) string { return a.tenants.Name(id) }
 
-// Allowances is [allowance.Book.Status].
+// Allowances is [allowance.Tracker.Status].
 func (a *Accounts) Allowances(now int64) []allowance.Status { return a.allowances.Status(now) }
 
-// Counts is [allowance.Book.Counts]. After [Core.Retire] it has exactly what this node spent.
+// Counts is [allowance.Tracker.Counts]. After [Core.Retire] it has exactly what this node spent.
 func (a *Accounts) Counts() []byte { return a.allowances.Counts() }
 
-// Facts is [allowance.Book.Facts].
+// Facts is [allowance.Tracker.Facts].
 func (a *Accounts) Facts(now int64, wall time.Time) [][]byte { return a.allowances.Facts(now, wall) }
 
-// MergeFacts is [allowance.Book.MergeFacts].
+// MergeFacts is [allowance.Tracker.MergeFacts].
 func (a *Accounts) MergeFacts(wall time.Time, chunk []byte) (unused []allowance.Status, err error) {
 	return a.allowances.MergeFacts(wall, chunk)
 }
 
-// HandedOver is [allowance.Book.HandedOver]. Ask it after [Core.Leave], and with
+// HandedOver is [allowance.Tracker.HandedOver]. Ask it after [Core.Leave], and with
 // "nodes: auto" after the node was released.
 func (a *Accounts) HandedOver() bool { return a.allowances.HandedOver() }
 
-// CopiedTo is [allowance.Book.CopiedTo].
+// CopiedTo is [allowance.Tracker.CopiedTo].
 func (a *Accounts) CopiedTo(members int) bool { return a.allowances.CopiedTo(members) }
 
 // missing reports whether the node should not be ready, because it has yet to get its
@@ -173,9 +173,9 @@ func (a *Accounts) CopiedTo(members int) bool { return a.allowances.CopiedTo(mem
 func (a *Accounts) missing(now int64) bool {
 	unlimited := func(b *Budget) bool { return b.Allowance() == nil && b.Doc.Tenant == nil }
 	if slices.ContainsFunc(a.shares.Budgets(), unlimited) {
-		return !a.allowances.Stocked() && !a.allowances.Unheard(now)
+		return !a.allowances.Initialized() && !a.allowances.MemberUnreachable(now)
 	}
-	return !a.allowances.Stocked() || a.allPursesDry(now)
+	return !a.allowances.Initialized() || a.allPursesDry(now)
 }
 
 func (a *Accounts) allPursesDry(now int64) (dry bool) {
@@ -193,12 +193,12 @@ func (a *Accounts) allPursesDry(now int64) (dry bool) {
 	return dry
 }
 
-// Correct is [allowance.Book.Correct].
+// Correct is [allowance.Tracker.Correct].
 func (a *Accounts) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
 	return a.allowances.Correct(now, budget, per, used)
 }
 
-// Correcting is [allowance.Book.Correcting].
+// Correcting is [allowance.Tracker.Correcting].
 func (a *Accounts) Correcting(budget string, per calendar.Period) bool {
 	return a.allowances.Correcting(budget, per)
 }

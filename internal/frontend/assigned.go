@@ -51,7 +51,7 @@ func (a *assigned) fresh(now int64, wall time.Time) bool {
 
 // former sums the note up for the core. The node may have lent more after it wrote the
 // note, but nothing of what it was renewing.
-func (a *assigned) former() map[string]core.Former {
+func (a *assigned) former() map[string]core.FormerQuotas {
 	renewed := map[string]allocator.Rate{}
 	for _, list := range a.Doors {
 		for _, x := range list {
@@ -60,9 +60,9 @@ func (a *assigned) former() map[string]core.Former {
 			}
 		}
 	}
-	all := map[string]core.Former{}
+	all := map[string]core.FormerQuotas{}
 	for budget, carved := range a.Carved {
-		all[budget] = core.Former{Carved: carved, Own: min(renewed[budget], a.Own[budget])}
+		all[budget] = core.FormerQuotas{Delegated: carved, Own: min(renewed[budget], a.Own[budget])}
 	}
 	return all
 }

@@ -71,7 +71,7 @@ func (n *Node) Healthy() (bool, string) {
 // Freeze implements web.Backend: the kill switch returns the node to its own
 // base with no peer's help.
 func (n *Node) Freeze(on bool) error {
-	if !n.calls.Ask(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.snapshot(t) }) {
+	if !n.calls.Do(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.snapshot(t) }) {
 		return loop.ErrBusy
 	}
 	return nil
@@ -79,7 +79,7 @@ func (n *Node) Freeze(on bool) error {
 
 // Sums implements web.Backend. A loop that does not answer leaves a gap in the history.
 func (n *Node) Sums() []api.Sum {
-	sums, _ := loop.Answer(n.calls, func(t loop.Turn) ([]api.Sum, error) { return n.board.Sums(t), nil })
+	sums, _ := loop.Query(n.calls, func(t loop.Turn) ([]api.Sum, error) { return n.board.Sums(t), nil })
 	return sums
 }
 
@@ -88,12 +88,12 @@ func (n *Node) Shares() api.Shares { return status.Shares(n.clock.Now(), n.force
 
 // Explain implements web.Backend.
 func (n *Node) Explain(budget, class, node string) (api.Explanation, error) {
-	return loop.Answer(n.calls, func(t loop.Turn) (api.Explanation, error) { return n.board.Explain(n.facts(t), budget, class, node) })
+	return loop.Query(n.calls, func(t loop.Turn) (api.Explanation, error) { return n.board.Explain(n.facts(t), budget, class, node) })
 }
 
 // Steering implements web.Backend.
 func (n *Node) Steering() (api.Steering, error) {
-	return loop.Answer(n.calls, func(t loop.Turn) (api.Steering, error) {
+	return loop.Query(n.calls, func(t loop.Turn) (api.Steering, error) {
 		return api.Steering{Node: n.cfg.Node.Name, Listeners: append([]api.SteeredListener{}, t.Core.Steering().Status(t.Now, true)...)}, nil
 	})
 }

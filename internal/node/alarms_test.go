@@ -70,7 +70,7 @@ func TestOfTwoProcessesOfOneNameOneGivesWayAndBothSaySo(t *testing.T) {
 
 // yielded asks the loop.
 func (n *Node) yielded() bool {
-	return n.calls.Is(func(t loop.Turn) bool { return t.Core.Twin().Yielded })
+	return n.calls.Is(func(t loop.Turn) bool { return t.Core.Duplicate().Yielded })
 }
 
 // A flag that is left on must not begin a second history.

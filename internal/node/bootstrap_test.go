@@ -19,7 +19,7 @@ func beginWithBootstrapFile(t *testing.T, s setup) (*live, func(string)) {
 		if err := os.WriteFile(s.bootstrapFile, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the loop answers", func() bool { return l.node.calls.Ask(func(loop.Turn) { l.node.joining.BootstrapIfRequested() }) })
+		eventually(t, "the loop answers", func() bool { return l.node.calls.Do(func(loop.Turn) { l.node.joining.BootstrapIfRequested() }) })
 	}
 }
 

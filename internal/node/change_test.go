@@ -184,7 +184,7 @@ func TestOfTwoEditsAtOnceOneWinsEverywhereAndTheOtherIsTold(t *testing.T) {
 		doc.Budgets[0].Spec.Classes[1].Reservation = limit - limit/2
 		done.Go(func() {
 			var err error
-			made[i], err = loop.Answer(l.node.calls, func(turn loop.Turn) (api.Change, error) {
+			made[i], err = loop.Query(l.node.calls, func(turn loop.Turn) (api.Change, error) {
 				both.Done()
 				both.Wait()
 				return l.node.changes.Apply(turn, core.Change{Document: doc}, 0)

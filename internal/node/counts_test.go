@@ -32,7 +32,7 @@ func (l *live) admit(requests int) {
 }
 
 func (l *live) used() int64 {
-	used, _ := loop.Answer(l.node.calls, func(t loop.Turn) (int64, error) { return t.Core.Accounts().Allowances(t.Now)[0].Used, nil })
+	used, _ := loop.Query(l.node.calls, func(t loop.Turn) (int64, error) { return t.Core.Accounts().Allowances(t.Now)[0].Used, nil })
 	return used
 }
 

@@ -59,7 +59,7 @@ func (n *Node) newKeeper() *snapshot.Keeper {
 		Secret: client.Snapshot(), Manifest: client.Manifest(), Room: witness.SnapshotMax, Resumed: n.resumed, Leaving: n.leaving.Load,
 		Restored: func() {
 			n.keys.Suspend(false)
-			n.calls.Ask(n.snapshot) // the node may be ready now
+			n.calls.Do(n.snapshot) // the node may be ready now
 		},
 	})
 }
@@ -108,7 +108,7 @@ func (l losses) Accept(r api.AcceptLosses) (api.Losses, error) {
 		}
 	}
 	accepted := l.node.durable.Accept(r.IDs)
-	l.node.calls.Ask(l.node.snapshot) // the next status must not show the alarm any more
+	l.node.calls.Do(l.node.snapshot) // the next status must not show the alarm any more
 	return lossesOf(accepted), nil
 }
 

@@ -32,7 +32,7 @@ type fileDigests struct {
 
 // followFileDigests connects a core. The handler runs on the loop.
 func (n *Node) followFileDigests(t loop.Turn) {
-	t.Core.Parcels().Handle(chunked.FileDigests, func(_ int64, from string, message []byte) {
+	t.Core.Chunked().Handle(chunked.FileDigests, func(_ int64, from string, message []byte) {
 		n.digests.mu.Lock()
 		defer n.digests.mu.Unlock()
 		if !n.digests.comparison.hear(time.Now(), from, message) {
@@ -63,7 +63,7 @@ func (n *Node) compareFiles(ctx context.Context) error {
 			sent, sentTo, sentAt = message, peers, now
 			n.calls.Send(ctx, func(t loop.Turn) {
 				for _, peer := range peers {
-					t.Core.Parcels().SendNow(peer, chunked.FileDigests, message)
+					t.Core.Chunked().SendNow(peer, chunked.FileDigests, message)
 				}
 			})
 		}

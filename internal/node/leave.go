@@ -75,7 +75,7 @@ func (n *Node) leave() {
 func (n *Node) returnCapacity() {
 	n.log.Info("leaving: returning borrowed capacity")
 	var takeover atomic.Bool
-	if !n.calls.Ask(func(t loop.Turn) {
+	if !n.calls.Do(func(t loop.Turn) {
 		t.Core.Leave(t.Now, loop.WallMillis())
 		takeover.Store(t.Core.Ledger().Tenure(t.Now).On)
 	}) {
@@ -100,7 +100,7 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	linger := n.cfg.Membership.WaitForSuccessor
 	n.log.Info("leaving: waiting for the members to remove this node", "at_most", most)
 	for start := time.Now(); time.Since(start) < most; time.Sleep(loop.PollEvery) {
-		switch d, _ := loop.Answer(n.calls, func(t loop.Turn) (membership.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
+		switch d, _ := loop.Query(n.calls, func(t loop.Turn) (membership.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
 		case d == membership.Released:
 			return false
 		case d == membership.Last && time.Since(start) >= linger:

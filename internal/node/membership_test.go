@@ -86,7 +86,7 @@ func TestAListBecomesAutomaticAndFollowsItsFile(t *testing.T) {
 	awaitCeiling(t, 50, a, d)
 
 	eventually(t, "d drops the names of former nodes", func() bool {
-		d.node.calls.Ask(func(t loop.Turn) { d.node.namesMost = 0; d.node.shedNames(t) })
+		d.node.calls.Do(func(t loop.Turn) { d.node.namesMost = 0; d.node.shedNames(t) })
 		return strings.Contains(d.logged.String(), "dropped the names")
 	})
 	a.end()

@@ -82,7 +82,7 @@ func TestAStateThatCannotBeSavedIsSaidOnce(t *testing.T) {
 	a := begin(t, setup{name: "a", dir: dir})
 	eventually(t, "it is ready", func() bool { return strings.Contains(a.logged.String(), "ready=true") })
 	save := func() {
-		eventually(t, "the loop tries the disk", func() bool { return a.node.calls.Ask(func(loop.Turn) { a.node.core.TryDisk() }) })
+		eventually(t, "the loop tries the disk", func() bool { return a.node.calls.Do(func(loop.Turn) { a.node.core.TryDisk() }) })
 	}
 	save() // the end of quarantine changed the state, which is otherwise saved only with the next row
 	away := dir + ".away"

@@ -11,7 +11,7 @@ func TestSharesAreToldWithoutTheLoop(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	held, release := make(chan struct{}), make(chan struct{})
-	go nodes[0].node.calls.Ask(func(loop.Turn) { close(held); <-release })
+	go nodes[0].node.calls.Do(func(loop.Turn) { close(held); <-release })
 	<-held
 	got := nodes[0].node.Shares()
 	close(release)

@@ -83,7 +83,7 @@ func (n *Node) brief(budget string) api.Status {
 	}
 	switch age := time.Since(last.Time); {
 	case age >= time.Second || lacking || moved:
-		n.calls.Ask(n.snapshot)
+		n.calls.Do(n.snapshot)
 	case age >= statusEvery/2:
 		n.wanted.Store(true)
 	}

@@ -21,7 +21,7 @@ func (n *Node) stow() {
 	if n.state == nil {
 		return
 	}
-	stowed, err := loop.Answer(n.calls, func(t loop.Turn) (core.Stowed, error) { return t.Core.Stow(t.Now), nil })
+	stowed, err := loop.Query(n.calls, func(t loop.Turn) (core.Stowed, error) { return t.Core.Stow(t.Now), nil })
 	if err == nil && len(stowed.Tokens) > 0 {
 		text, _ := json.Marshal(stowed) // only numbers and names
 		err = atomicfile.Replace(atomicfile.File{Path: filepath.Join(n.cfg.Cluster.DataDir, stowedFile), Data: text})

@@ -13,7 +13,7 @@ func TestTheHistorysSumsAreThoseOfTheStatus(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	both := func(l *live) [2][]api.Sum {
-		sums, err := loop.Answer(l.node.calls, func(t loop.Turn) (both [2][]api.Sum, _ error) {
+		sums, err := loop.Query(l.node.calls, func(t loop.Turn) (both [2][]api.Sum, _ error) {
 			l.node.snapshot(t)
 			st := l.node.last.Load()
 			return [2][]api.Sum{l.node.board.Sums(t), st.Sums()}, nil

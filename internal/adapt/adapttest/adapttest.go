@@ -9,7 +9,7 @@ import (
 
 // Adapt gives an origin adapt, as the core does. judge returns the state after one step over all
 // that was reported since; call it once.
-func Adapt(o *adapt.Origin) (judge func() adapt.State) {
+func Adapt(o *adapt.Origin) (step func() adapt.State) {
 	observer := adapt.NewObserver(false)
 	o.Observe(observer)
 	f := adapt.NewFollower(0, 1, observer)

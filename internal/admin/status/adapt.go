@@ -35,7 +35,7 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 	}
 	limit, unit := Units(b.Doc.Spec.Budget), v.shownUnit(b)
 	a := &api.Adapt{
-		Factor: fractionOf(s.Factor), Rate: limit * fractionOf(s.Factor), Why: s.Why.String(), Throttled: fractionOf(s.Throttled),
+		Factor: fractionOf(s.Factor), Rate: limit * fractionOf(s.Factor), Why: s.Reason.String(), Throttled: fractionOf(s.Throttled),
 		LatencyMillis: 1000 * s.Latency.Seconds(), BaselineMillis: 1000 * s.Baseline.Seconds(), Seen: seenWords(&s),
 	}
 	if s.Factor >= adapt.One {
@@ -44,17 +44,17 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 	}
 	a.Since = v.wallTime(s.Since)
 	since := api.TimeWords(a.Since, time.Now())
-	if s.Why == adapt.Paused {
+	if s.Reason == adapt.Paused {
 		a.Until = v.wallTime(s.Until)
 		a.Words = fmt.Sprintf("nothing is admitted for another %v s, because %s; lowered since %s",
-			math.Ceil(max(time.Duration(s.Until-v.Now), 1).Seconds()), s.Why.Words(), since) + v.unloweredWords(b)
+			math.Ceil(max(time.Duration(s.Until-v.Now), 1).Seconds()), s.Reason.Words(), since) + v.unloweredWords(b)
 		return a
 	}
 	least := ""
 	if s.Factor <= b.Adapt.MinPPM {
 		least = ", which is adapt.min"
 	}
-	a.Words = fmt.Sprintf("lowered to %s (%s of the limit%s) since %s, because %s", api.RateWords(a.Rate, unit), percentWords(s.Factor), least, since, s.Why.Words()) +
+	a.Words = fmt.Sprintf("lowered to %s (%s of the limit%s) since %s, because %s", api.RateWords(a.Rate, unit), percentWords(s.Factor), least, since, s.Reason.Words()) +
 		v.unloweredWords(b)
 	if a.Seen == "" {
 		a.Seen = "no door has lately seen the origin serve or throttle a request"
@@ -123,7 +123,7 @@ func (b *Board) logLowered(v *view) {
 			b.lowered = append(b.lowered, budget.Name)
 		case s.Factor < adapt.One*9/10:
 			b.lowered = append(b.lowered, budget.Name)
-			b.log.Warn("adapt lowers a limit", "budget", budget.Name, "factor", fractionOf(s.Factor), "because", s.Why.Words())
+			b.log.Warn("adapt lowers a limit", "budget", budget.Name, "factor", fractionOf(s.Factor), "because", s.Reason.Words())
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (v *view) alarms() (list []api.Alarm) {
 
 // twinWords says that another process uses this node's name.
 func (v *view) twinWords() string {
-	t := v.Core.Twin()
+	t := v.Core.Duplicate()
 	if !t.Yielded && !t.Recent(v.Now) {
 		return ""
 	}
@@ -54,7 +54,7 @@ func (v *view) twinWords() string {
 
 // memoryWords says that the data directory held an old copy.
 func (v *view) memoryWords() string {
-	if !v.Core.MemoryOld(v.Now) {
+	if !v.Core.StateOutdated(v.Now) {
 		return ""
 	}
 	return fmt.Sprintf("the durable state in %s was an old copy: peers know of a later start of this node. The copy is ignored; the node has its part of the limit again once most other nodes have heard from it; fix: do not restore backups of cluster.data_dir", v.Config.Cluster.DataDir)
@@ -120,7 +120,7 @@ func (b *Board) logAlarms(v *view) {
 		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
 			continue // the outbox does, with the system's error; and so does the watch of the replicas
 		}
-		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Twin().Yielded}
+		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Duplicate().Yielded}
 		at, known := b.alarmed[key]
 		if !known || v.Now-at >= alarmEvery {
 			at = v.Now

@@ -52,7 +52,7 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 		return fmt.Sprintf("fenced: most members have not heard this node for %v, and may have removed it, so it admits nothing", v.removeAfter()) + v.silentWords()
 	case core.Outside:
 		return v.outsideWords()
-	case core.MemoryOld:
+	case core.StateOutdated:
 		return v.memoryWords()
 	case core.Quarantined:
 		if v.diskWords() != "" {

@@ -14,7 +14,7 @@
 // # Driving an agent
 //
 // The shell calls [Agent.Turn] every [Agent.Interval], and passes on greetings
-// ([Agent.Receive]) and the witness's answers ([Agent.Looked], [Agent.Swapped]). While the
+// ([Agent.Receive]) and the witness's answers ([Agent.OnRead], [Agent.OnSwapped]). While the
 // process is stopped, it fetches an epoch from a running peer whose lineage the agent
 // [Agent.Accepts], and gives it to [Agent.Join]. The agent acts through [Process].
 //
@@ -66,12 +66,12 @@ type Process interface {
 	Stop(now int64)
 	// Begin makes the core of a new life.
 	Begin(now int64, s Start) error
-	// Greet sends a packet to a peer of any lineage. It may be lost.
-	Greet(peer string, packet []byte)
-	// Look reads the witness's record, and then its list of pods if asked to. Swap replaces the
+	// Send sends a packet to a peer of any lineage. It may be lost.
+	Send(peer string, packet []byte)
+	// ReadWitness reads the witness's record, and then its list of pods if asked to. Swap replaces the
 	// record if it still has that version. Exactly one answer must follow each, if only an error.
-	Look(pods bool)
-	Swap(version string, record []byte)
+	ReadWitness(pods bool)
+	SwapWitness(version string, record []byte)
 }
 
 // Start is what a life begins with.
@@ -93,11 +93,11 @@ type Start struct {
 type Peer struct {
 	Name, Addr string
 	Lineage    uint64 // as announced; 0 while it is stopped
-	Greets     bool   // false for a release that has no agent
+	HasAgent   bool   // false for a release that has no agent
 }
 
-// News is what the shell knows at a turn.
-type News struct {
+// Environment is what the shell knows at a turn.
+type Environment struct {
 	WallMillis uint64 // only orders lineages by age
 	Addr       string // of this process
 	Peers      []Peer
@@ -106,8 +106,8 @@ type News struct {
 	Services [][]string
 	// Founder says that the operator has asked this process to found a cluster.
 	Founder bool
-	// Overheard says that a packet of some lineage has arrived since the process began.
-	Overheard bool
+	// SawPacket says that a packet of some lineage has arrived since the process began.
+	SawPacket bool
 	// Leaving says that the process is about to end.
 	Leaving bool
 }
@@ -116,10 +116,10 @@ type News struct {
 type Agent struct {
 	cfg        Config
 	process    Process
-	news       News
+	env        Environment
 	neighbours neighbours
 	majority   majority
-	kept       kept
+	retained   retained
 	founder    founder
 	rival      rival
 	group      group
@@ -127,9 +127,9 @@ type Agent struct {
 	events     Events
 }
 
-// kept is what a stopped process remembers of its last life.
-type kept struct {
-	memory   *ledger.Stored
+// retained is what a stopped process remembers of its last life.
+type retained struct {
+	state    *ledger.Stored
 	snapshot snapshot
 	document *epoch.Document
 	at       int64 // when it stopped
@@ -145,7 +145,7 @@ func New(now int64, cfg Config, p Process) *Agent {
 	//mutant:witness-disk set false
 	if c := p.Core(); c != nil && cfg.Mode == Witness && c.Document().Auto != nil {
 		a.stop(now)
-		a.kept.held = true
+		a.retained.held = true
 	}
 	return a
 }
@@ -154,17 +154,17 @@ func New(now int64, cfg Config, p Process) *Agent {
 func (a *Agent) Interval() time.Duration { return a.cfg.Term / 6 }
 
 // Turn asks the peers for their state, and acts on the answers so far.
-func (a *Agent) Turn(now int64, news News) {
-	a.news = news
+func (a *Agent) Turn(now int64, env Environment) {
+	a.env = env
 	a.neighbours.expire(now - int64(a.cfg.Term))
 	a.followMajority(now)
-	a.founder.look(&news)
+	a.founder.observe(&env)
 	a.merge(now)
 	a.standAside(now)
 	a.regroup(now)
-	a.foundIfAsked(now)
+	a.foundIfRequested(now)
 	a.keepRecord(now)
-	a.askPeers(now)
+	a.pollPeers(now)
 }
 
 // lineage is that of the running core, or 0.
@@ -181,40 +181,40 @@ func (a *Agent) stop(now int64) {
 	if c == nil {
 		return
 	}
-	memory := c.Ledger().Stored()
+	state := c.Ledger().Stored()
 	c.Retire(now)
-	a.kept = kept{memory: &memory, snapshot: a.snapshotOf(c), document: c.Document(), at: now}
+	a.retained = retained{state: &state, snapshot: a.snapshotOf(c), document: c.Document(), at: now}
 	a.majority.since = 0
 	a.process.Stop(now)
 }
 
 // begin starts a life, which counts all that the last one knew to be spent (rule "counts-follow").
 func (a *Agent) begin(now int64, s Start) error {
-	if a.kept.memory != nil {
+	if a.retained.state != nil {
 		//mutant:counts-follow drop
-		s.Inherited = append(s.Inherited, a.kept.snapshot.Counts)
-		s.Above = a.kept.memory.Incarnation
+		s.Inherited = append(s.Inherited, a.retained.snapshot.Counts)
+		s.Above = a.retained.state.Incarnation
 	}
 	if err := a.process.Begin(now, s); err != nil {
 		return err
 	}
-	a.kept, a.rival, a.group, a.founder = kept{}, rival{}, group{}, founder{met: true}
+	a.retained, a.rival, a.group, a.founder = retained{}, rival{}, group{}, founder{met: true}
 	return nil
 }
 
 // resume continues in the kept lineage, as after a restart with memory.
 func (a *Agent) resume(now int64) error {
 	dir := ledger.NewDirectory()
-	r, err := epoch.Load(a.kept.memory, dir)
+	r, err := epoch.Load(a.retained.state, dir)
 	if err != nil {
 		return err
 	}
-	return a.begin(now, Start{Record: r, Directory: dir, Stored: a.kept.memory})
+	return a.begin(now, Start{Record: r, Directory: dir, Stored: a.retained.state})
 }
 
 // Accepts reports whether the stopped process may join a lineage now.
 func (a *Agent) Accepts(now int64, lineage uint64) bool {
-	if a.news.Leaving || a.witness.founding != nil {
+	if a.env.Leaving || a.witness.founding != nil {
 		return false
 	}
 	a.neighbours.expire(now - int64(a.cfg.Term))
@@ -227,7 +227,7 @@ func (a *Agent) Accepts(now int64, lineage uint64) bool {
 	case a.rival.yielded != 0 && a.rival.yielded == lineage:
 		return true
 	}
-	return a.kept.memory == nil || a.kept.snapshot.Lineage == lineage
+	return a.retained.state == nil || a.retained.snapshot.Lineage == lineage
 }
 
 // Join begins a life under the epoch of a running peer. It does nothing unless the agent
@@ -237,7 +237,7 @@ func (a *Agent) Join(now int64, r *epoch.Record, dir *ledger.Directory) error {
 	if !a.Accepts(now, root) {
 		return nil
 	}
-	if a.kept.memory != nil && a.kept.snapshot.Lineage == root {
+	if a.retained.state != nil && a.retained.snapshot.Lineage == root {
 		return a.resume(now)
 	}
 	pledge, yielded := a.group.pledge, a.rival.yielded

@@ -18,18 +18,18 @@ import (
 // stopped is a process that never gets a core.
 type stopped struct{ begun []Start }
 
-func (*stopped) Core() *core.Core     { return nil }
-func (*stopped) Stop(int64)           {}
-func (*stopped) Greet(string, []byte) {}
-func (*stopped) Look(bool)            {}
-func (*stopped) Swap(string, []byte)  {}
+func (*stopped) Core() *core.Core           { return nil }
+func (*stopped) Stop(int64)                 {}
+func (*stopped) Send(string, []byte)        {}
+func (*stopped) ReadWitness(bool)           {}
+func (*stopped) SwapWitness(string, []byte) {}
 
 func (p *stopped) Begin(_ int64, s Start) error {
 	p.begun = append(p.begun, s)
 	return nil
 }
 
-const asker = 5
+const requester = 5
 
 func regrouping() (*Agent, *stopped) {
 	class := allocator.ClassSpec{Name: "c", Reservation: allocator.Unit, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole}
@@ -40,23 +40,23 @@ func regrouping() (*Agent, *stopped) {
 	p := &stopped{}
 	return New(0, Config{
 		Name: "a", Mode: Regroup, Term: 3 * time.Second, Wait: 3 * time.Second, RemoveAfter: 10 * time.Second,
-		File: func() *epoch.Document { return doc }, Random: func() uint64 { return asker },
+		File: func() *epoch.Document { return doc }, Random: func() uint64 { return requester },
 	}, p), p
 }
 
 func TestAMinorityOfAServicesAddressesDoesNotRegroup(t *testing.T) {
 	a, p := regrouping()
-	now, news := int64(0), News{Addr: "a:1", Services: [][]string{{"a:1", "b:1"}}}
+	now, env := int64(0), Environment{Addr: "a:1", Services: [][]string{{"a:1", "b:1"}}}
 	run := func(d time.Duration) {
 		for end := now + int64(d); now < end && p.begun == nil; now += int64(a.Interval()) {
-			a.Turn(now, news)
+			a.Turn(now, env)
 		}
 	}
 	run(time.Minute)
 	if s := a.Status(now); p.begun != nil || s.Pledged || s.Obstacle.Kind != Outnumbered || !slices.Equal(s.Obstacle.Names, []string{"b:1"}) {
 		t.Fatalf("half of the addresses went ahead: %+v", s)
 	}
-	news.Services = nil // the other pod has ended
+	env.Services = nil // the other pod has ended
 	if run(4 * time.Second); len(p.begun) != 1 {
 		t.Errorf("the only living process founded nothing: %+v", a.Status(now))
 	}
@@ -65,7 +65,7 @@ func TestAMinorityOfAServicesAddressesDoesNotRegroup(t *testing.T) {
 func TestARecordOfALaterFormatIsNeverReplaced(t *testing.T) {
 	a, _ := regrouping()
 	a.witness.withPods = true
-	if a.Looked(0, Sight{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil); a.witness.sight != nil || a.Status(0).WitnessErr == nil {
+	if a.OnRead(0, WitnessState{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil); a.witness.observation != nil || a.Status(0).WitnessErr == nil {
 		t.Error("the look counts")
 	}
 }
@@ -86,7 +86,7 @@ func TestTheWitnessRecordOfAReleaseOpens(t *testing.T) {
 }
 
 // A leader survives any greeting and any snapshot, and founds only a valid epoch.
-func FuzzGreeting(f *testing.F) {
+func FuzzMessage(f *testing.F) {
 	empty := (&snapshot{}).encode()
 	f.Add([]byte{0x80}, empty)
 	f.Add([]byte{0x81, 0xa1, 'w', 0x81, 0xa1, 'o', 0xff}, (&snapshot{Lineage: 3, Version: 1, Body: []byte{1, 2}, Counts: []byte{1}}).encode())
@@ -94,9 +94,9 @@ func FuzzGreeting(f *testing.F) {
 		a, p := regrouping()
 		for now := int64(9 * time.Second); now < int64(17*time.Second) && p.begun == nil; now += int64(time.Second) {
 			a.Receive(now, "c", packet)
-			pledge, _ := msgpack.Marshal(&greeting{Asker: asker, Asked: now, State: &answer{Mode: Regroup, Leader: "a", Pledge: 1, Size: len(part), Part: part}})
+			pledge, _ := msgpack.Marshal(&message{Requester: requester, RequestedAt: now, State: &peerState{Mode: Regroup, Leader: "a", Pledge: 1, Size: len(part), Part: part}})
 			a.Receive(now, "b", pledge)
-			a.Turn(now, News{})
+			a.Turn(now, Environment{})
 		}
 		for _, s := range p.begun {
 			if err := s.Record.Epoch.Validate(s.Directory); err != nil {

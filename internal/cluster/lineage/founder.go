@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// lookAtLeast is three times the longest interval at which peers call a seed that is missing.
-const lookAtLeast = 6 * time.Second
+// minFounderWait is three times the longest interval at which peers call a seed that is missing.
+const minFounderWait = 6 * time.Second
 
 // founder is what a process has seen of a cluster since it began.
 type founder struct {
@@ -17,19 +17,19 @@ type founder struct {
 	met   bool // some lineage
 }
 
-func (f *founder) look(news *News) {
-	f.met = f.met || news.Overheard || slices.ContainsFunc(news.Peers, func(p Peer) bool { return p.Lineage != 0 })
+func (f *founder) observe(env *Environment) {
+	f.met = f.met || env.SawPacket || slices.ContainsFunc(env.Peers, func(p Peer) bool { return p.Lineage != 0 })
 }
 
-// foundIfAsked starts a cluster at the operator's request. The request may be left over from
+// foundIfRequested starts a cluster at the operator's request. The request may be left over from
 // an earlier start, so the process first waits for that cluster's calls, and for as long as a
 // former life's loans can run (rule "founder-looks").
-func (a *Agent) foundIfAsked(now int64) {
-	if !a.news.Founder || a.news.Leaving || a.cfg.Mode == Witness || a.process.Core() != nil || a.kept.memory != nil || a.group.pledge != 0 {
+func (a *Agent) foundIfRequested(now int64) {
+	if !a.env.Founder || a.env.Leaving || a.cfg.Mode == Witness || a.process.Core() != nil || a.retained.state != nil || a.group.pledge != 0 {
 		return
 	}
 	//mutant:founder-looks set false
-	if a.founder.met || now-a.founder.since < int64(max(a.cfg.Term*3/2, lookAtLeast)) {
+	if a.founder.met || now-a.founder.since < int64(max(a.cfg.Term*3/2, minFounderWait)) {
 		return
 	}
 	s, err := a.firstEpoch(a.cfg.File().Clone(), nil)

@@ -14,9 +14,9 @@ type majority struct {
 
 func (a *Agent) followMajority(now int64) {
 	m, c := &a.majority, a.process.Core()
-	for _, n := range a.neighbours.heard {
+	for _, n := range a.neighbours.byName {
 		if n.Since != 0 && n.Welcome {
-			m.lostAt = max(m.lostAt, n.Asked)
+			m.lostAt = max(m.lostAt, n.RequestedAt)
 		}
 	}
 	if c == nil || !c.Majority(now) {
@@ -28,8 +28,8 @@ func (a *Agent) followMajority(now int64) {
 		}
 		return
 	}
-	m.since = earliest(earliest(m.before, max(a.news.WallMillis, 1)), a.neighbours.since(c.Epoch().Root))
-	m.before, m.lastAt, m.seenAt, m.lostAt = m.since, a.news.WallMillis, now, max(m.lostAt, now)
+	m.since = earliest(earliest(m.before, max(a.env.WallMillis, 1)), a.neighbours.since(c.Epoch().Root))
+	m.before, m.lastAt, m.seenAt, m.lostAt = m.since, a.env.WallMillis, now, max(m.lostAt, now)
 }
 
 // without returns for how long the process has known of no majority.

@@ -32,7 +32,7 @@ const yieldTerms = 4
 func (a *Agent) merge(now int64) {
 	r := &a.rival
 	if a.process.Core() == nil {
-		if r.yielded != 0 && a.group.pledge == 0 && !a.news.Leaving && a.neighbours.best(0) == nil && now-a.kept.at > yieldTerms*int64(a.cfg.Term) {
+		if r.yielded != 0 && a.group.pledge == 0 && !a.env.Leaving && a.neighbours.best(0) == nil && now-a.retained.at > yieldTerms*int64(a.cfg.Term) {
 			a.events.Err = a.resume(now)
 		}
 		return
@@ -43,7 +43,7 @@ func (a *Agent) merge(now int64) {
 	}
 	// The wait lets the processes of each lineage agree on its rank.
 	//mutant:one-yields set false
-	if winner != 0 && now-r.from >= int64(a.cfg.Term/2) && !a.news.Leaving {
+	if winner != 0 && now-r.from >= int64(a.cfg.Term/2) && !a.env.Leaving {
 		a.stop(now)
 		r.yielded = winner
 	}
@@ -59,8 +59,8 @@ func (a *Agent) winner(now int64) uint64 {
 	if best := a.neighbours.best(0); best != nil && best.Lineage != own.lineage && (rank{best.Since, best.Lineage}).beats(own) {
 		return best.Lineage
 	}
-	for _, p := range a.news.Peers { // a release without an agent can neither yield nor tell its rank
-		if !p.Greets && p.Lineage != 0 && p.Lineage != own.lineage && now < a.rival.unsureUntil {
+	for _, p := range a.env.Peers { // a release without an agent can neither yield nor tell its rank
+		if !p.HasAgent && p.Lineage != 0 && p.Lineage != own.lineage && now < a.rival.unsureUntil {
 			return p.Lineage
 		}
 	}
@@ -77,7 +77,7 @@ func (a *Agent) standAside(now int64) {
 	}
 	own, aside := rank{lineage: a.lineage()}, false
 	lost := a.majority.since == 0 && a.majority.without(now) >= int64(a.cfg.RemoveAfter)
-	for _, n := range a.neighbours.heard {
+	for _, n := range a.neighbours.byName {
 		if n.Serves && n.Lineage != own.lineage { // once aside, it waits for the other to stop
 			aside = aside || a.rival.aside || lost && (rank{n.Since, n.Lineage}).beats(own)
 		}

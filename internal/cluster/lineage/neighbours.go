@@ -15,22 +15,22 @@ import (
 // sends no greetings. An answer repeats the question's time, so it shows a state that the peer
 // had after that time.
 
-// greeting is a question or an answer. Peers skip fields that they do not know.
-type greeting struct {
-	Asker uint64  `msgpack:"a"` // names the asking process
-	Asked int64   `msgpack:"t"` // on its clock
-	Want  *want   `msgpack:"w,omitempty"`
-	State *answer `msgpack:"s,omitempty"` // nil in a question
+// message is a question or an answer. Peers skip fields that they do not know.
+type message struct {
+	Requester   uint64        `msgpack:"a"` // names the asking process
+	RequestedAt int64         `msgpack:"t"` // on its clock
+	Want        *chunkRequest `msgpack:"w,omitempty"`
+	State       *peerState    `msgpack:"s,omitempty"` // nil in a question
 }
 
-// want asks for the snapshot behind a pledge, from an offset on.
-type want struct {
+// chunkRequest asks for the snapshot behind a pledge, from an offset on.
+type chunkRequest struct {
 	Pledge uint64 `msgpack:"p"`
 	Offset int    `msgpack:"o"`
 }
 
-// answer is the state of a process.
-type answer struct {
+// peerState is the state of a process.
+type peerState struct {
 	Mode    Mode   `msgpack:"m"`
 	Pod     string `msgpack:"pod,omitempty"`
 	Leaving bool   `msgpack:"x,omitempty"`
@@ -59,40 +59,40 @@ type answer struct {
 const (
 	partMax       = 48 << 10 // fits one message of gossip
 	neighboursMax = 4096
-	namesTold     = 8
+	maxNamesSent  = 8
 )
 
 // neighbour is the newest answer of a peer.
 type neighbour struct {
-	answer
-	Name  string
-	Asked int64
+	peerState
+	Name        string
+	RequestedAt int64
 }
 
 // neighbours holds the answers to the questions of the last term.
 type neighbours struct {
-	asker    uint64
-	heard    map[string]*neighbour
-	askUntil int64
-	next     int // the peer that was last asked in turn
+	requester uint64
+	byName    map[string]*neighbour
+	pollUntil int64
+	next      int // the peer that was last asked in turn
 }
 
-func newNeighbours(asker uint64) neighbours {
-	return neighbours{asker: asker, heard: map[string]*neighbour{}}
+func newNeighbours(requester uint64) neighbours {
+	return neighbours{requester: requester, byName: map[string]*neighbour{}}
 }
 
 func (ns *neighbours) expire(before int64) {
-	maps.DeleteFunc(ns.heard, func(_ string, n *neighbour) bool { return n.Asked < before })
+	maps.DeleteFunc(ns.byName, func(_ string, n *neighbour) bool { return n.RequestedAt < before })
 }
 
 // sorted lists the neighbours by name.
 func (ns *neighbours) sorted() []*neighbour {
-	return slices.SortedFunc(maps.Values(ns.heard), func(a, b *neighbour) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(maps.Values(ns.byName), func(a, b *neighbour) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // since returns the earliest majority.since that the peers of a lineage report.
 func (ns *neighbours) since(lineage uint64) (since uint64) {
-	for _, n := range ns.heard {
+	for _, n := range ns.byName {
 		if n.Lineage == lineage {
 			since = earliest(since, n.Since)
 		}
@@ -124,66 +124,66 @@ func (ns *neighbours) invites(lineage, pledge uint64) bool {
 	return pledge != 0 && best != nil && best.Lineage == lineage && best.Invites == pledge
 }
 
-func (a *Agent) askPeers(now int64) {
-	own, ns, peers := a.lineage(), &a.neighbours, a.news.Peers
+func (a *Agent) pollPeers(now int64) {
+	own, ns, peers := a.lineage(), &a.neighbours, a.env.Peers
 	if a.majority.since == 0 {
-		ns.askUntil = now + int64(a.cfg.Term)
+		ns.pollUntil = now + int64(a.cfg.Term)
 	}
 	switch {
 	case slices.ContainsFunc(peers, func(p Peer) bool { return p.Lineage != 0 && p.Lineage != own }):
 	case a.majority.since == 0 && a.cfg.Mode != Refuse:
-	case a.majority.since != 0 && now < ns.askUntil && len(peers) > 0:
+	case a.majority.since != 0 && now < ns.pollUntil && len(peers) > 0:
 		ns.next = (ns.next + 1) % len(peers)
 		peers = peers[ns.next : ns.next+1]
 	default:
 		return
 	}
 	for _, p := range peers {
-		if p.Greets {
-			a.greet(p.Name, &greeting{Asker: ns.asker, Asked: now, Want: a.group.want(p.Name)})
+		if p.HasAgent {
+			a.send(p.Name, &message{Requester: ns.requester, RequestedAt: now, Want: a.group.want(p.Name)})
 		}
 	}
 }
 
-func (a *Agent) greet(peer string, g *greeting) {
+func (a *Agent) send(peer string, g *message) {
 	if packet, err := msgpack.Marshal(g); err == nil {
-		a.process.Greet(peer, packet)
+		a.process.Send(peer, packet)
 	}
 }
 
 // Receive takes a greeting, and reports whether it was well-formed.
 func (a *Agent) Receive(now int64, from string, packet []byte) bool {
-	var g greeting
+	var g message
 	if decode.Msgpack(packet, &g) != nil {
 		return false
 	}
 	ns := &a.neighbours
-	switch before := ns.heard[from]; {
+	switch before := ns.byName[from]; {
 	case from == a.cfg.Name:
 	case g.State == nil:
-		a.greet(from, &greeting{Asker: g.Asker, Asked: g.Asked, State: a.answer(now, from, g.Want)})
-	case g.Asker != ns.asker || g.Asked > now || g.Asked < now-int64(a.cfg.Term):
-	case before == nil && len(ns.heard) < neighboursMax || before != nil && before.Asked <= g.Asked:
+		a.send(from, &message{Requester: g.Requester, RequestedAt: g.RequestedAt, State: a.stateFor(now, from, g.Want)})
+	case g.Requester != ns.requester || g.RequestedAt > now || g.RequestedAt < now-int64(a.cfg.Term):
+	case before == nil && len(ns.byName) < neighboursMax || before != nil && before.RequestedAt <= g.RequestedAt:
 		a.group.collect(from, g.State)
 		g.State.Part = nil
-		ns.heard[from] = &neighbour{*g.State, from, g.Asked}
+		ns.byName[from] = &neighbour{*g.State, from, g.RequestedAt}
 	}
 	return true
 }
 
-func (a *Agent) answer(now int64, asker string, w *want) *answer {
-	s := &answer{
-		Mode: a.cfg.Mode, Pod: a.cfg.Pod, Leaving: a.news.Leaving, Without: a.majority.without(now),
+func (a *Agent) stateFor(now int64, requester string, w *chunkRequest) *peerState {
+	s := &peerState{
+		Mode: a.cfg.Mode, Pod: a.cfg.Pod, Leaving: a.env.Leaving, Without: a.majority.without(now),
 		Leader: a.group.leader, Calling: a.group.calling,
 	}
 	if o := a.group.obstacle; o.Kind != NoObstacle {
-		s.Obstacle = &Obstacle{o.Kind, o.Names[:min(len(o.Names), namesTold)]}
+		s.Obstacle = &Obstacle{o.Kind, o.Names[:min(len(o.Names), maxNamesSent)]}
 	}
 	if c := a.process.Core(); c != nil {
 		s.Lineage, s.Since, s.Serves = c.Epoch().Root, a.majority.since, c.HasCapacity(now)
-		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || slices.Contains(c.Document().NodeNames(), asker))
+		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || slices.Contains(c.Document().NodeNames(), requester))
 		if now < a.group.inviteUntil && c.Epoch().Parent.Version == 0 {
-			s.Invites, s.FromFile = a.group.invited[asker], a.events.FromFile
+			s.Invites, s.FromFile = a.group.invited[requester], a.events.FromFile
 		}
 		return s
 	}

@@ -42,7 +42,7 @@ type collected struct {
 	bytes  []byte
 }
 
-func (c *collected) whole() bool { return c.size > 0 && len(c.bytes) == c.size }
+func (c *collected) complete() bool { return c.size > 0 && len(c.bytes) == c.size }
 
 // attempt is a set of pledges that has stood since from.
 type attempt struct {
@@ -54,14 +54,14 @@ type attempt struct {
 // without a majority.
 const inviteTerms = 4
 
-func (g *group) want(peer string) *want {
-	if c := g.pledged[peer]; c != nil && !c.whole() {
-		return &want{c.pledge, len(c.bytes)}
+func (g *group) want(peer string) *chunkRequest {
+	if c := g.pledged[peer]; c != nil && !c.complete() {
+		return &chunkRequest{c.pledge, len(c.bytes)}
 	}
 	return nil
 }
 
-func (g *group) collect(peer string, s *answer) {
+func (g *group) collect(peer string, s *peerState) {
 	if !g.calling || s.Pledge == 0 {
 		return
 	}
@@ -94,10 +94,10 @@ func (a *Agent) regroup(now int64) {
 	} else if g.pledged == nil {
 		g.pledged = map[string]*collected{}
 	}
-	if leader := a.neighbours.heard[g.leader]; g.pledge == 0 && (g.calling || leader != nil && leader.Calling && leader.Mode == a.cfg.Mode) {
+	if leader := a.neighbours.byName[g.leader]; g.pledge == 0 && (g.calling || leader != nil && leader.Calling && leader.Mode == a.cfg.Mode) {
 		//mutant:stop-first/runs-on drop
 		a.stop(now)
-		g.pledge, g.own = max(a.cfg.Random(), 1), a.kept.snapshot.encode()
+		g.pledge, g.own = max(a.cfg.Random(), 1), a.retained.snapshot.encode()
 	}
 	if g.calling && a.pledgesStand(now, peers) {
 		a.events.Err = a.found(now, peers)
@@ -108,7 +108,7 @@ func (a *Agent) regroup(now int64) {
 // restarted from its disk before it could join.
 func (a *Agent) pledgeBroken() bool {
 	for name := range a.group.invited {
-		if n := a.neighbours.heard[name]; n != nil && n.Lineage != 0 && n.Lineage != a.lineage() {
+		if n := a.neighbours.byName[name]; n != nil && n.Lineage != 0 && n.Lineage != a.lineage() {
 			return true
 		}
 	}
@@ -120,7 +120,7 @@ func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 	if i := slices.IndexFunc(peers, func(n *neighbour) bool { return !n.Leaving }); i >= 0 {
 		leader = peers[i].Name
 	}
-	if !a.news.Leaving && (leader == "" || a.cfg.Name < leader) {
+	if !a.env.Leaving && (leader == "" || a.cfg.Name < leader) {
 		return a.cfg.Name
 	}
 	return leader
@@ -129,23 +129,23 @@ func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 // obstacle returns why the leader cannot call its group now.
 func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 	longest, running := a.majority.without(now), a.process.Core() != nil
-	var unlike []string
+	var incompatible []string
 	for _, n := range peers {
 		longest, running = max(longest, n.Without), running || n.Lineage != 0
 		if n.Mode != a.cfg.Mode {
-			unlike = append(unlike, n.Name)
+			incompatible = append(incompatible, n.Name)
 		}
 	}
-	for _, p := range a.news.Peers {
-		if !p.Greets {
-			unlike = append(unlike, p.Name)
+	for _, p := range a.env.Peers {
+		if !p.HasAgent {
+			incompatible = append(incompatible, p.Name)
 		}
 	}
 	// Where nothing runs, the witness's word is enough, and waiting would protect nothing.
 	patient := a.group.pledge == 0 && (running || a.cfg.Mode != Witness)
 	switch absent := a.absent(a.document(), peers); {
-	case unlike != nil:
-		return Obstacle{Unlike, unlike}
+	case incompatible != nil:
+		return Obstacle{Incompatible, incompatible}
 	case absent != nil:
 		return Obstacle{Absent, absent}
 	case patient && (longest < int64(a.cfg.RemoveAfter) || a.majority.without(now) < int64(a.cfg.Term)):
@@ -163,7 +163,7 @@ func (a *Agent) document() *epoch.Document {
 	if c := a.process.Core(); c != nil {
 		return c.Document()
 	}
-	return cmp.Or(a.kept.document, a.cfg.File())
+	return cmp.Or(a.retained.document, a.cfg.File())
 }
 
 // absent returns the listed nodes that are not in the group. They may run anywhere, and keep
@@ -182,13 +182,13 @@ func (a *Agent) absent(d *epoch.Document, peers []*neighbour) (names []string) {
 // outnumbered requires that the group has most addresses of each seed that stands for the
 // living processes. So only one side of a partition regroups.
 func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
-	here := map[string]bool{a.news.Addr: true}
-	for _, p := range a.news.Peers {
+	here := map[string]bool{a.env.Addr: true}
+	for _, p := range a.env.Peers {
 		if slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Name == p.Name }) {
 			here[p.Addr] = true
 		}
 	}
-	for _, addrs := range a.news.Services {
+	for _, addrs := range a.env.Services {
 		if missing := slices.DeleteFunc(slices.Clone(addrs), func(addr string) bool { return here[addr] }); 2*len(missing) >= len(addrs) {
 			return Obstacle{Outnumbered, missing}
 		}
@@ -203,11 +203,11 @@ func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
 	for _, n := range peers {
 		c := g.pledged[n.Name]
 		//mutant:stop-first set false
-		if n.Pledge == 0 || n.Leader != a.cfg.Name || c == nil || c.pledge != n.Pledge || !c.whole() {
+		if n.Pledge == 0 || n.Leader != a.cfg.Name || c == nil || c.pledge != n.Pledge || !c.complete() {
 			g.attempt = nil
 			return false
 		}
-		pledges[n.Name], heard = n.Pledge, min(heard, n.Asked)
+		pledges[n.Name], heard = n.Pledge, min(heard, n.RequestedAt)
 	}
 	if g.attempt == nil || !maps.Equal(g.attempt.pledges, pledges) {
 		g.attempt = &attempt{pledges, now}
@@ -231,7 +231,7 @@ type founding struct {
 const headStartMax = 60_000
 
 func (a *Agent) found(now int64, peers []*neighbour) error {
-	all, recorded := []snapshot{a.kept.snapshot}, snapshot{}
+	all, recorded := []snapshot{a.retained.snapshot}, snapshot{}
 	for _, n := range peers {
 		if c := a.group.pledged[n.Name]; c != nil {
 			s, err := decodeSnapshot(c.bytes)
@@ -242,7 +242,7 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 		}
 	}
 	if a.cfg.Mode == Witness {
-		recorded = a.witness.sight.record
+		recorded = a.witness.observation.record
 		all = append(all, recorded)
 	}
 	former, err := newest(all, recorded.Lineage)
@@ -252,7 +252,7 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	f := &founding{pledges: a.group.attempt.pledges, fromFile: former == nil}
 	doc := a.successor(former)
 	if a.absent(doc, peers) != nil {
-		a.kept.document = doc // so that the next turn names them
+		a.retained.document = doc // so that the next turn names them
 		return nil
 	}
 	if f.start, err = a.firstEpoch(doc, former); err != nil {
@@ -295,7 +295,7 @@ func (a *Agent) beginFounded(now int64, f *founding) error {
 	// The survivors know the applied changes. So their lineage dates from the loss, and beats one
 	// that a replacement has meanwhile begun from the file.
 	if f.served != 0 {
-		a.majority.before, a.majority.seenAt = max(f.served, a.news.WallMillis-min(a.news.WallMillis, headStartMax)), now
+		a.majority.before, a.majority.seenAt = max(f.served, a.env.WallMillis-min(a.env.WallMillis, headStartMax)), now
 	}
 	a.group.invited, a.group.inviteUntil = f.pledges, a.majority.lostAt
 	return nil

@@ -7,13 +7,13 @@ type ObstacleKind uint8
 
 // The obstacles, and what their names are.
 const (
-	NoObstacle  ObstacleKind = iota
-	Waiting                  // the majority may come back
-	Unlike                   // nodes with another mode, or of a release without one
-	Absent                   // listed nodes that are not in the group
-	Outnumbered              // addresses of a seed that are not in the group
-	NoWitness                // the witness has not answered
-	PodsRun                  // pods that may run, and are not in the group
+	NoObstacle   ObstacleKind = iota
+	Waiting                   // the majority may come back
+	Incompatible              // nodes with another mode, or of a release without one
+	Absent                    // listed nodes that are not in the group
+	Outnumbered               // addresses of a seed that are not in the group
+	NoWitness                 // the witness has not answered
+	PodsRun                   // pods that may run, and are not in the group
 )
 
 // Obstacle is what a group's leader waits for.
@@ -55,20 +55,20 @@ type Status struct {
 func (a *Agent) Status(now int64) Status {
 	s := Status{
 		Events: a.events, Leader: a.group.leader, Obstacle: a.group.obstacle, Pledged: a.group.pledge != 0,
-		Yielded: a.rival.yielded != 0, Held: a.kept.held, MetCluster: a.founder.met,
+		Yielded: a.rival.yielded != 0, Held: a.retained.held, MetCluster: a.founder.met,
 	}
-	if n := a.neighbours.heard[s.Leader]; n != nil && n.Obstacle != nil {
+	if n := a.neighbours.byName[s.Leader]; n != nil && n.Obstacle != nil {
 		s.Obstacle = *n.Obstacle
 	}
 	if w := &a.witness; w.err != nil {
 		s.WitnessErr, s.WitnessFor = w.err, time.Duration(now-w.failingFrom)
 	}
 	own := a.lineage()
-	for _, p := range a.news.Peers {
+	for _, p := range a.env.Peers {
 		lineage := p.Lineage
-		if n := a.neighbours.heard[p.Name]; n != nil {
+		if n := a.neighbours.byName[p.Name]; n != nil {
 			lineage = n.Lineage
-		} else if p.Greets {
+		} else if p.HasAgent {
 			continue // it does not answer, so it may have ended
 		}
 		if own != 0 && lineage != 0 && lineage != own {

@@ -23,30 +23,30 @@ import (
 // ErrChanged is the answer to a swap that another writer has preceded.
 var ErrChanged = errors.New("the record has changed")
 
-// Sight is what a look at the witness shows.
-type Sight struct {
+// WitnessState is what a look at the witness shows.
+type WitnessState struct {
 	Version string
 	Record  []byte   // empty at first
 	Pods    []string // that may run a process
 }
 
-// sight is a Sight with the times between which it was true.
-type sight struct {
-	version      string
-	record       snapshot
-	pods         []string
-	asked, heard int64
+// observation is a Sight with the times between which it was true.
+type observation struct {
+	version                 string
+	record                  snapshot
+	pods                    []string
+	requestedAt, receivedAt int64
 }
 
 // witness is a process's exchange with the witness. One request is under way at a time.
 type witness struct {
-	busy     bool
-	asked    int64 // when the last look began
-	next     int64 // no look begins before then
-	withPods bool  // it asked for them
-	sight    *sight
-	recorded uint64 // the lineage that the last look showed
-	err      error  // of the last request
+	busy        bool
+	requestedAt int64 // when the last look began
+	next        int64 // no look begins before then
+	withPods    bool  // it asked for them
+	observation *observation
+	recorded    uint64 // the lineage that the last look showed
+	err         error  // of the last request
 	// swapErr is that of the last swap. A look that works does not show that a swap would.
 	swapErr error
 	// failingFrom is when requests began to fail.
@@ -58,25 +58,25 @@ type witness struct {
 	savedOf  uint64 // the hash of the epoch in saved
 }
 
-// look asks the witness, unless that was done within two turns.
-func (a *Agent) look(now int64) {
+// readWitness asks the witness, unless that was done within two turns.
+func (a *Agent) readWitness(now int64) {
 	if w := &a.witness; !w.busy && now >= w.next {
-		w.busy, w.asked, w.next = true, now, now+2*int64(a.Interval())
+		w.busy, w.requestedAt, w.next = true, now, now+2*int64(a.Interval())
 		// A save needs the pods only to replace the record of another lineage.
 		w.withPods = w.saving == nil || w.recorded != a.lineage()
-		a.process.Look(w.withPods)
+		a.process.ReadWitness(w.withPods)
 	}
 }
 
-func (w *witness) answered(now int64, err error) {
+func (w *witness) finishRequest(now int64, err error) {
 	if w.err == nil {
 		w.failingFrom = now
 	}
 	w.busy, w.err = false, cmp.Or(err, w.swapErr)
 }
 
-// Looked takes the answer to [Process.Look].
-func (a *Agent) Looked(now int64, s Sight, err error) {
+// OnRead takes the answer to [Process.ReadWitness].
+func (a *Agent) OnRead(now int64, s WitnessState, err error) {
 	w := &a.witness
 	record, damage := decodeSnapshot(s.Record)
 	switch {
@@ -88,31 +88,31 @@ func (a *Agent) Looked(now int64, s Sight, err error) {
 	case damage != nil:
 		a.events.RecordsLost++
 	}
-	if w.sight = nil; err != nil {
-		w.answered(now, err)
+	if w.observation = nil; err != nil {
+		w.finishRequest(now, err)
 		w.saving = nil
 		return
 	}
 	if w.recorded = record.Lineage; w.withPods {
-		w.sight = &sight{s.Version, record, s.Pods, w.asked, now}
+		w.observation = &observation{s.Version, record, s.Pods, w.requestedAt, now}
 	}
 	if w.saving == nil || !a.saves(now) || !w.withPods && w.recorded != a.lineage() {
-		w.answered(now, nil)
+		w.finishRequest(now, nil)
 		w.saving = nil
 		return
 	}
-	a.process.Swap(s.Version, w.saving)
+	a.process.SwapWitness(s.Version, w.saving)
 }
 
-// Swapped takes the answer to [Process.Swap].
-func (a *Agent) Swapped(now int64, err error) {
+// OnSwapped takes the answer to [Process.SwapWitness].
+func (a *Agent) OnSwapped(now int64, err error) {
 	w := &a.witness
 	if w.swapErr = err; errors.Is(err, ErrChanged) {
 		w.swapErr = nil
 	}
-	w.answered(now, nil)
+	w.finishRequest(now, nil)
 	f, saved := w.founding, w.saving
-	w.founding, w.saving, w.sight = nil, nil, nil
+	w.founding, w.saving, w.observation = nil, nil, nil
 	//mutant:witness-swap set nil
 	failure := err
 	switch {
@@ -129,14 +129,14 @@ func (a *Agent) Swapped(now int64, err error) {
 func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	w := &a.witness
 	// An attempt needs one look of its own. Otherwise the pods are followed as they change.
-	if at := a.group.attempt; at == nil || w.sight == nil || w.sight.asked < at.from {
-		a.look(now)
+	if at := a.group.attempt; at == nil || w.observation == nil || w.observation.requestedAt < at.from {
+		a.readWitness(now)
 	}
-	if w.sight == nil || a.group.attempt == nil && now-w.sight.heard > int64(a.cfg.Term) {
+	if w.observation == nil || a.group.attempt == nil && now-w.observation.receivedAt > int64(a.cfg.Term) {
 		return Obstacle{Kind: NoWitness}
 	}
 	var others []string
-	for _, pod := range w.sight.pods {
+	for _, pod := range w.observation.pods {
 		//mutant:witness-all set false
 		if pod != a.cfg.Pod && !slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Pod == pod }) {
 			others = append(others, pod)
@@ -151,10 +151,10 @@ func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 // witnessed returns when the witness confirmed the pledges that have stood since from. The
 // turn has already checked its pods.
 func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
-	if w := &a.witness; !w.busy && w.sight != nil && w.sight.asked >= from {
-		return w.sight.heard, true
+	if w := &a.witness; !w.busy && w.observation != nil && w.observation.requestedAt >= from {
+		return w.observation.receivedAt, true
 	}
-	a.look(now)
+	a.readWitness(now)
 	return 0, false
 }
 
@@ -163,7 +163,7 @@ func (a *Agent) swapFor(f *founding, counts []byte) {
 	w, e := &a.witness, f.start.Record.Epoch
 	w.busy, w.founding, w.saved = true, f, nil
 	record := snapshot{Lineage: e.Root, Version: e.ID.Version, Hash: e.ID.Hash, Body: e.Body, Counts: counts}
-	a.process.Swap(w.sight.version, record.encode())
+	a.process.SwapWitness(w.observation.version, record.encode())
 }
 
 // saves reports whether this process keeps the record: it is the first live member of a
@@ -174,7 +174,7 @@ func (a *Agent) saves(now int64) bool {
 		return false
 	}
 	for i, m := range c.Epoch().Roster {
-		if c.Ledger().Live(now, m.ID) && (i == c.Position() || c.Remembers(m.ID)) {
+		if c.Ledger().Live(now, m.ID) && (i == c.Position() || c.HasState(m.ID)) {
 			return i == c.Position() && c.Ledger().Standing().Proved
 		}
 	}
@@ -197,12 +197,12 @@ func (a *Agent) keepRecord(now int64) {
 		return
 	}
 	hash := a.process.Core().Epoch().ID.Hash
-	if w.busy || now < w.next || hash == w.savedOf && now-w.asked < saveTurns*int64(a.Interval()) {
+	if w.busy || now < w.next || hash == w.savedOf && now-w.requestedAt < saveTurns*int64(a.Interval()) {
 		return
 	}
-	if record := a.Record(now); !bytes.Equal(record, w.saved) || now-w.asked > saveAgain {
+	if record := a.Record(now); !bytes.Equal(record, w.saved) || now-w.requestedAt > saveAgain {
 		w.saving, w.savedOf = record, hash
-		a.look(now)
+		a.readWitness(now)
 	}
 }
 

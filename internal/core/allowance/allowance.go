@@ -40,10 +40,10 @@ import (
 type Config struct {
 	Self string
 	Root uint64 // of the lineage
-	// Life returns the node's present incarnation.
-	Life func() uint64
-	// Send carries a sheet to a peer's [Book.ReadSheet], best effort.
-	Send func(peer string, sheet []byte)
+	// Incarnation returns the node's present incarnation.
+	Incarnation func() uint64
+	// Send carries a sheet to a peer's [Tracker.ReadSync], best effort.
+	Send func(peer string, syncMsg []byte)
 	// Stored is what Save was given last, or nil.
 	Stored *Stored
 	// Save returns when the state is durable. It is nil for a node without a disk.
@@ -69,11 +69,11 @@ type Budget struct {
 	Allowances []epoch.Allowance
 	Enforced   *enforce.Allowance
 	Cost       int64 // of a large request
-	Most       int64 // what the budget's rate admits within Lookahead
+	MaxUnits   int64 // what the budget's rate admits within Lookahead
 }
 
-// Book is the allowances of one node.
-type Book struct {
+// Tracker is the allowances of one node.
+type Tracker struct {
 	cfg     Config
 	budgets []Budget
 	membership
@@ -88,7 +88,7 @@ type Book struct {
 	disk    Disk
 	retryAt int64
 
-	stocked, tidied bool
+	initialized, pruned bool
 
 	steps               uint64
 	part                []byte
@@ -98,9 +98,9 @@ type Book struct {
 }
 
 // New returns a book without budgets.
-func New(cfg Config) *Book {
-	b := &Book{cfg: cfg, membership: membership{self: xxhash.Sum64String(cfg.Self)}, tables: map[uint64]*table{}}
-	b.peers.heard = map[uint64]*peer{}
+func New(cfg Config) *Tracker {
+	b := &Tracker{cfg: cfg, membership: membership{self: xxhash.Sum64String(cfg.Self)}, tables: map[uint64]*table{}}
+	b.peers.byNode = map[uint64]*peer{}
 	if cfg.Stored != nil {
 		b.restore(*cfg.Stored)
 	}
@@ -108,14 +108,14 @@ func New(cfg Config) *Book {
 }
 
 // Configure sets the budgets and the roster. The next Step puts them in force.
-func (b *Book) Configure(budgets []Budget, roster Roster) {
+func (b *Tracker) Configure(budgets []Budget, roster Roster) {
 	b.budgets, b.day, b.auto = budgets, time.Time{}, roster.Auto
 	b.open, b.part = nil, nil
 	// A change may wait long for a node that has crashed, and claims must rise meanwhile.
 	stays := b.peers.members[b.self] && slices.Contains(roster.Names, b.cfg.Self)
 	if stays && b.sinceUnder == b.roster && roster.hash() != b.roster {
 		b.adopted, b.peers.staying = &roster, setOf(roster.Names)
-		b.forgetVotes()
+		b.clearVotes()
 		return
 	}
 	b.enter(roster)
@@ -125,14 +125,14 @@ func (b *Book) Configure(budgets []Budget, roster Roster) {
 }
 
 // enter makes the roster's nodes the members.
-func (b *Book) enter(roster Roster) {
+func (b *Tracker) enter(roster Roster) {
 	b.roster, b.adopted = roster.hash(), nil
 	b.peers.members = setOf(roster.Names)
 	b.peers.staying = b.peers.members
-	b.forgetVotes()
+	b.clearVotes()
 }
 
-func (b *Book) forgetVotes() {
+func (b *Tracker) clearVotes() {
 	for _, t := range b.tables {
 		clear(t.votes)
 		clear(t.matched)
@@ -143,7 +143,7 @@ func (b *Book) forgetVotes() {
 // Step does one round: it confirms, raises and lowers claims, saves them, fills the purses,
 // prepares the row's part and sends sheets. active says that the epoch is in force. Step
 // reports whether peers are waiting for the part.
-func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
+func (b *Tracker) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	if b.adopted != nil && active {
 		b.enter(*b.adopted)
 	}
@@ -151,8 +151,8 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 		b.day, b.unsaved = time.Time{}, true
 	}
 	if len(b.budgets) == 0 {
-		b.stocked = b.stocked || b.peers.members[b.self]
-		clear(b.peers.heard)
+		b.initialized = b.initialized || b.peers.members[b.self]
+		clear(b.peers.byNode)
 		return false
 	}
 	b.steps++
@@ -171,16 +171,16 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 		b.noteHandover(t)
 		b.noteShared(t, wall)
 	}
-	b.forgetEndedOnce()
+	b.pruneEndedOnce()
 	b.part = b.part[:0]
 	if b.saveIfDue(now) {
 		for _, t := range b.open {
 			t.fund()
 		}
-		b.noteStocked()
+		b.noteInitialized()
 		var full bool
 		urgent, full = b.writePart()
-		b.sendSheets(now, full)
+		b.sendSyncs(now, full)
 	}
 	b.install(now, wall)
 	return urgent
@@ -188,7 +188,7 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 
 // followRoster distrusts all tables after a change of the roster, because a majority of
 // the new one need not overlap a majority of the old one.
-func (b *Book) followRoster(wall time.Time, active bool) {
+func (b *Tracker) followRoster(wall time.Time, active bool) {
 	if b.sinceUnder == b.roster {
 		return
 	}
@@ -202,11 +202,11 @@ func (b *Book) followRoster(wall time.Time, active bool) {
 	}
 }
 
-func (b *Book) openWindows(wall time.Time) {
+func (b *Tracker) openWindows(wall time.Time) {
 	if !b.day.IsZero() && !wall.Before(b.day) && wall.Before(b.dayEnd) {
 		return
 	}
-	b.forgetEnded()
+	b.pruneEnded()
 	b.day, b.dayEnd = b.calendar.Window(calendar.Day, wall)
 	b.open = b.open[:0]
 	for _, t := range b.tables {
@@ -218,11 +218,11 @@ func (b *Book) openWindows(wall time.Time) {
 			b.open = append(b.open, present, b.openTable(&b.budgets[i], a, present.end()))
 		}
 	}
-	b.carryStrays(wall)
+	b.migrateWindows(wall)
 }
 
 // openTable opens the window that holds a time.
-func (b *Book) openTable(budget *Budget, a epoch.Allowance, at time.Time) *table {
+func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *table {
 	start, end := b.calendar.Window(a.Per, at)
 	former, _ := b.calendar.Window(a.Per, start.Add(-1))
 	s := StoredTable{Budget: budget.Name, Per: a.Per, Start: start}
@@ -236,49 +236,49 @@ func (b *Book) openTable(budget *Budget, a epoch.Allowance, at time.Time) *table
 		t.Amount = before.Amount // a change may be under way for longer than a window
 	}
 	t.setEnd(end)
-	t.budget, t.wish = budget, a.Amount
+	t.budget, t.adoptedAmount = budget, a.Amount
 	return t
 }
 
 // followAmount keeps the smaller amount until the epoch is in force, because a change may
 // be abandoned, and what is spent stays spent (rule "amount-rises-last").
-func (b *Book) followAmount(t *table, active bool) {
-	if t.wish < t.Amount {
+func (b *Tracker) followAmount(t *table, active bool) {
+	if t.adoptedAmount < t.Amount {
 		t.lower(0) // the claim was confirmed against the higher amount
-		t.Amount, t.withdraw, b.unsaved = t.wish, true, true
+		t.Amount, t.withdraw, b.unsaved = t.adoptedAmount, true, true
 	}
 	//mutant:amount-rises-last set true at 2
-	if t.wish > t.Amount && active {
-		t.Amount, b.unsaved = t.wish, true
+	if t.adoptedAmount > t.Amount && active {
+		t.Amount, b.unsaved = t.adoptedAmount, true
 	}
 }
 
-// forgetEnded drops the windows that ended before the last day on which a majority agreed
+// pruneEnded drops the windows that ended before the last day on which a majority agreed
 // with this node. So a clock that jumps ahead erases nothing.
-func (b *Book) forgetEnded() {
+func (b *Tracker) pruneEnded() {
 	if slices.ContainsFunc(b.open, func(t *table) bool { return t.synced }) {
 		maps.DeleteFunc(b.tables, func(_ uint64, t *table) bool { return t.end().Before(b.day) })
 	}
 }
 
-// forgetEndedOnce is for lives that never see a midnight, and would pass on every window
+// pruneEndedOnce is for lives that never see a midnight, and would pass on every window
 // for ever. It takes a peer's word for the date, because a node alone agrees with any clock.
-func (b *Book) forgetEndedOnce() {
-	if !b.tidied && slices.ContainsFunc(b.open, func(t *table) bool { return t.agreed.majority && t.agreed.others > 0 }) {
-		b.tidied = true
-		b.forgetEnded()
+func (b *Tracker) pruneEndedOnce() {
+	if !b.pruned && slices.ContainsFunc(b.open, func(t *table) bool { return t.agreed.majority && t.agreed.others > 0 }) {
+		b.pruned = true
+		b.pruneEnded()
 	}
 }
 
 // install tells the limiters when the windows end on the lease clock.
-func (b *Book) install(now int64, wall time.Time) {
+func (b *Tracker) install(now int64, wall time.Time) {
 	open := b.open
 	for _, budget := range b.budgets {
 		windows := make([]enforce.Window, len(budget.Allowances))
 		for i := range windows {
 			for n, t := range open[:2] {
 				windows[i][n].Purse, windows[i][n].Until = &t.purse, now+int64(t.end().Sub(wall))
-				b.describe(t)
+				b.updatePurseTotals(t)
 			}
 			open = open[2:]
 		}

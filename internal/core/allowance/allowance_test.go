@@ -12,49 +12,49 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// lab runs books under a schedule that delays and loses parts at will.
-type lab struct {
+// testCluster runs books under a schedule that delays and loses parts at will.
+type testCluster struct {
 	*rand.Rand
 	now           int64
 	amount, spent int64
 	nodes         []*member
 	roster        []string
 	root          uint64
-	sheets        bool // are delivered, at once
+	syncs         bool // are delivered, at once
 }
 
 type member struct {
-	*Book
+	*Tracker
 	name     string
 	inc      uint64
 	disk     *Stored
 	diskFull bool
 	pending  bool // its epoch is not in force
 	calendar calendar.Calendar
-	inbox    map[string][]letter
+	inbox    map[string][]sentPart
 }
 
-type letter struct {
+type sentPart struct {
 	from, to uint64 // incarnations
 	part     []byte
 }
 
-func newLab(seed uint64, nodes int, amount int64) *lab {
-	l := &lab{Rand: rand.New(rand.NewPCG(seed, 1)), now: 1, root: seed<<32 | 1<<62, amount: amount}
+func newTestCluster(seed uint64, nodes int, amount int64) *testCluster {
+	l := &testCluster{Rand: rand.New(rand.NewPCG(seed, 1)), now: 1, root: seed<<32 | 1<<62, amount: amount}
 	for i := range nodes {
 		l.roster = append(l.roster, fmt.Sprint("n", i))
 	}
 	for _, name := range l.roster {
-		m := &member{name: name, inbox: map[string][]letter{}}
+		m := &member{name: name, inbox: map[string][]sentPart{}}
 		l.nodes = append(l.nodes, m)
 		l.start(m)
 	}
 	return l
 }
 
-func (l *lab) start(m *member) {
+func (l *testCluster) start(m *member) {
 	m.inc++
-	m.Book = New(Config{Self: m.name, Root: l.root, Life: func() uint64 { return m.inc }, Send: l.post(m), Stored: m.disk, First: m.inc == 1, Save: func(s Stored) error {
+	m.Tracker = New(Config{Self: m.name, Root: l.root, Incarnation: func() uint64 { return m.inc }, Send: l.post(m), Stored: m.disk, First: m.inc == 1, Save: func(s Stored) error {
 		if m.diskFull {
 			return errors.New("disk full")
 		}
@@ -64,25 +64,25 @@ func (l *lab) start(m *member) {
 	l.configure(m)
 }
 
-func (l *lab) configure(m *member) {
+func (l *testCluster) configure(m *member) {
 	m.SetCalendar(m.calendar)
 	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6}}, Roster{Names: l.roster})
 	l.step(m)
 }
 
-func (l *lab) step(m *member) {
+func (l *testCluster) step(m *member) {
 	l.now += int64(200*time.Millisecond) / int64(len(l.nodes))
 	m.Step(l.now, time.Unix(1_800_000_000, l.now), !m.pending)
 	part := m.AppendPart(0, nil)
 	for _, o := range l.nodes {
 		if o != m {
-			o.inbox[m.name] = append(o.inbox[m.name], letter{m.inc, o.inc, part})
+			o.inbox[m.name] = append(o.inbox[m.name], sentPart{m.inc, o.inc, part})
 		}
 	}
 }
 
 // deliver loses up to skip parts and reads the next.
-func (l *lab) deliver(from, to *member, skip int) {
+func (l *testCluster) deliver(from, to *member, skip int) {
 	if q := to.inbox[from.name]; len(q) > 0 {
 		q = q[min(skip, len(q)-1):]
 		to.Read(l.now, from.name, q[0].from, q[0].to == to.inc, q[0].part)
@@ -90,14 +90,14 @@ func (l *lab) deliver(from, to *member, skip int) {
 	}
 }
 
-func (l *lab) spend(m *member, cost int64) {
+func (l *testCluster) spend(m *member, cost int64) {
 	if m.open[0].purse.Take(cost) {
 		l.spent += cost
 	}
 }
 
 // rounds runs a group of nodes without loss. The first busy ones get requests.
-func (l *lab) rounds(n int, group []*member, busy int) {
+func (l *testCluster) rounds(n int, group []*member, busy int) {
 	for range n {
 		for i, m := range group {
 			for k := 0; i < busy && k < 50; k++ {
@@ -117,7 +117,7 @@ func TestNoScheduleExceedsTheAllowance(t *testing.T) {
 		seeds = 30
 	}
 	for seed := range seeds {
-		l := newLab(seed, 2+int(seed%4), 1000)
+		l := newTestCluster(seed, 2+int(seed%4), 1000)
 		side := 0
 		for range 2000 {
 			i, j := l.IntN(len(l.nodes)), l.IntN(len(l.nodes))
@@ -158,7 +158,7 @@ func TestTheLastUnitIsSpentWhereverRequestsArrive(t *testing.T) {
 		nodes, busy int
 		amount      int64
 	}{{1, 1, 1000}, {3, 1, 1}, {3, 3, 1}, {5, 1, 3000}, {5, 5, 3000}, {22, 7, 10_000}} {
-		l := newLab(1, c.nodes, c.amount)
+		l := newTestCluster(1, c.nodes, c.amount)
 		l.rounds(150, l.nodes, c.busy)
 		if s := l.nodes[0].Status(l.now)[0]; l.spent != c.amount || s.Used != c.amount || !s.Spent {
 			t.Errorf("%+v: spent %d, status %+v", c, l.spent, s)
@@ -166,8 +166,8 @@ func TestTheLastUnitIsSpentWhereverRequestsArrive(t *testing.T) {
 	}
 }
 
-func TestAForgetfulNodeMakesNoMajority(t *testing.T) {
-	l := newLab(1, 3, 1000)
+func TestANodeThatLostItsStateDoesNotCountTowardsAMajority(t *testing.T) {
+	l := newTestCluster(1, 3, 1000)
 	l.rounds(60, l.nodes[:2], 1)
 	l.nodes[1].disk = nil
 	l.start(l.nodes[1])
@@ -178,7 +178,7 @@ func TestAForgetfulNodeMakesNoMajority(t *testing.T) {
 }
 
 func TestAMajorityOfANewRosterLearnsTheOldClaimsFirst(t *testing.T) {
-	l := newLab(1, 5, 1000)
+	l := newTestCluster(1, 5, 1000)
 	l.rounds(60, l.nodes[2:], 3)
 	l.roster = l.roster[:3]
 	for _, m := range l.nodes {
@@ -192,7 +192,7 @@ func TestAMajorityOfANewRosterLearnsTheOldClaimsFirst(t *testing.T) {
 }
 
 func TestAChangedAmountCountsWhatWasSpent(t *testing.T) {
-	l := newLab(1, 3, 1_000_000)
+	l := newTestCluster(1, 3, 1_000_000)
 	l.rounds(10, l.nodes, 1)
 	for _, l.amount = range []int64{1000, 1500} {
 		for _, m := range l.nodes {
@@ -206,7 +206,7 @@ func TestAChangedAmountCountsWhatWasSpent(t *testing.T) {
 
 func TestACleanRestartLosesNothingAndACrashLittle(t *testing.T) {
 	for clean, lost := range map[bool]int64{true: 0, false: 500} { // two seconds of requests
-		l := newLab(1, 3, 5000)
+		l := newTestCluster(1, 3, 5000)
 		l.rounds(30, l.nodes, 1)
 		if clean {
 			l.nodes[0].Close()
@@ -220,7 +220,7 @@ func TestACleanRestartLosesNothingAndACrashLittle(t *testing.T) {
 
 func TestAnIdleClusterStopsSaving(t *testing.T) {
 	for _, amount := range []int64{1, 7, 100, 1e9} {
-		l := newLab(1, 5, amount)
+		l := newTestCluster(1, 5, amount)
 		l.rounds(40, l.nodes, 0)
 		disk := l.nodes[0].disk
 		if l.rounds(40, l.nodes, 0); disk != l.nodes[0].disk {
@@ -231,7 +231,7 @@ func TestAnIdleClusterStopsSaving(t *testing.T) {
 
 func TestDamagedPartsDoNotPanic(t *testing.T) {
 	for seed := range uint64(100) {
-		l := newLab(seed, 3, 1000)
+		l := newTestCluster(seed, 3, 1000)
 		for range 10 {
 			l.rounds(1, l.nodes, 3)
 			part := l.nodes[1].AppendPart(0, nil)
@@ -239,13 +239,13 @@ func TestDamagedPartsDoNotPanic(t *testing.T) {
 			l.nodes[0].Read(l.now, "n1", 1, true, part[:l.IntN(len(part)+1)])
 		}
 	}
-	if newLab(1, 2, 1).nodes[0].Read(1, "n1", 1, true, []byte{1, 2, 3}) {
+	if newTestCluster(1, 2, 1).nodes[0].Read(1, "n1", 1, true, []byte{1, 2, 3}) {
 		t.Error("three bytes passed as a table")
 	}
 }
 
 func TestANodeThatCannotSaveSpendsNothingTwice(t *testing.T) {
-	l := newLab(1, 1, 1000)
+	l := newTestCluster(1, 1, 1000)
 	l.nodes[0].diskFull = true
 	l.rounds(40, l.nodes, 1)
 	l.nodes[0].diskFull = false
@@ -255,8 +255,8 @@ func TestANodeThatCannotSaveSpendsNothingTwice(t *testing.T) {
 	}
 }
 
-func TestAnOldRowDoesNotVouchForAForgetfulNode(t *testing.T) {
-	l := newLab(1, 2, 1000)
+func TestAnOldRowIsNoVoteForANodeThatLostItsState(t *testing.T) {
+	l := newTestCluster(1, 2, 1000)
 	old, m := l.nodes[1].AppendPart(0, nil), l.nodes[0]
 	l.rounds(60, l.nodes, 1)
 	m.disk = nil
@@ -268,13 +268,13 @@ func TestAnOldRowDoesNotVouchForAForgetfulNode(t *testing.T) {
 }
 
 func TestTheCountOutlivesAllNodesThatAreReplacedInTurn(t *testing.T) {
-	l := newLab(1, 3, 20_000)
+	l := newTestCluster(1, 3, 20_000)
 	for i := range 20 {
 		l.rounds(10, l.nodes, 1)
 		l.nodes[0].cfg.Save = nil // as without a disk
 		l.nodes[0].Leave()
 		l.rounds(1, l.nodes, 0)
-		fresh := &member{name: fmt.Sprint("pod", i), inc: 1, inbox: map[string][]letter{}}
+		fresh := &member{name: fmt.Sprint("pod", i), inc: 1, inbox: map[string][]sentPart{}}
 		l.nodes, l.roster = append(l.nodes[1:], fresh), append(l.roster[1:], fresh.name)
 		l.start(fresh)
 		for _, m := range l.nodes {
@@ -288,7 +288,7 @@ func TestTheCountOutlivesAllNodesThatAreReplacedInTurn(t *testing.T) {
 
 func TestNodesThatClaimTheLastUnitsTogetherDoNotCollideForEver(t *testing.T) {
 	for seed := range uint64(20) {
-		l := newLab(seed, 3, 1000)
+		l := newTestCluster(seed, 3, 1000)
 		for round := 0; l.spent < l.amount; round++ {
 			if round == 300 {
 				t.Fatalf("seed %d: only %d were spent", seed, l.spent)
@@ -310,7 +310,7 @@ func TestNodesThatClaimTheLastUnitsTogetherDoNotCollideForEver(t *testing.T) {
 }
 
 func TestClaimsRiseWhileAChangeOfTheRosterIsPending(t *testing.T) {
-	l := newLab(1, 3, 100_000)
+	l := newTestCluster(1, 3, 100_000)
 	l.rounds(10, l.nodes, 0)
 	l.roster = l.roster[:2]
 	for _, m := range l.nodes[:2] {
@@ -324,7 +324,7 @@ func TestClaimsRiseWhileAChangeOfTheRosterIsPending(t *testing.T) {
 }
 
 func TestAMemberThatIsBeingRemovedConfirmsNothing(t *testing.T) {
-	l := newLab(1, 3, 10_000)
+	l := newTestCluster(1, 3, 10_000)
 	l.rounds(10, l.nodes, 0)
 	m := l.nodes[0]
 	l.roster, m.pending = []string{"n0", "n2"}, true

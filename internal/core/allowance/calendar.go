@@ -16,14 +16,14 @@ import (
 
 // calendars are the one in force and the one of the adopted epoch.
 type calendars struct {
-	calendar, wished calendar.Calendar
-	known            bool
+	calendar, adoptedCalendar calendar.Calendar
+	known                     bool
 }
 
 // SetCalendar gives the calendar of the adopted epoch. It counts once that is in force: until
 // then the change may be abandoned, and a member may be of a version without calendars.
 func (c *calendars) SetCalendar(adopted calendar.Calendar) {
-	if c.wished = adopted; !c.known {
+	if c.adoptedCalendar = adopted; !c.known {
 		c.calendar, c.known = adopted, true
 	}
 }
@@ -33,8 +33,8 @@ func (c *calendars) Calendar() calendar.Calendar { return c.calendar }
 
 func (c *calendars) followCalendar(active bool) (changed bool) {
 	//mutant:calendar-changes-last set true at 1
-	if active && c.wished.Spec() != c.calendar.Spec() {
-		c.calendar, changed = c.wished, true
+	if active && c.adoptedCalendar.Spec() != c.calendar.Spec() {
+		c.calendar, changed = c.adoptedCalendar, true
 	}
 	return changed
 }
@@ -61,9 +61,9 @@ func (s *StoredTable) in(c calendar.Calendar) bool {
 	return start.Equal(s.Start) && end.Equal(s.end())
 }
 
-// carryStrays empties the tables of other calendars that have not ended. They come from a change,
+// migrateWindows empties the tables of other calendars that have not ended. They come from a change,
 // from another lineage, or from new rules for the same zone.
-func (b *Book) carryStrays(wall time.Time) {
+func (b *Tracker) migrateWindows(wall time.Time) {
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		from := b.tables[key]
 		if from.budget != nil || !from.end().After(wall) || from.in(b.calendar) {
@@ -80,12 +80,12 @@ func (b *Book) carryStrays(wall time.Time) {
 		// others have carried its claims into the window of that time.
 		//mutant:count-follows-calendar set false
 		if from.Shared.IsZero() || !from.Shared.Before(to.Start) {
-			b.carry(from, to)
+			b.migrate(from, to)
 		}
 	}
 }
 
-func (b *Book) carry(from, to *table) {
+func (b *Tracker) migrate(from, to *table) {
 	if own := from.claimOf(b.self); own.Units != from.spent() {
 		from.merge(Claim{Node: b.self, Version: own.Version + 1, Units: from.spent()})
 	}
@@ -95,9 +95,9 @@ func (b *Book) carry(from, to *table) {
 			claims = append(claims, c.moved(b.cfg.Root^from.id, b.cfg.Root^to.id))
 		}
 	}
-	b.learn(to, claims)
+	b.mergeClaims(to, claims)
 	to.Complete = to.Complete && from.Complete
-	for _, p := range b.peers.heard {
+	for _, p := range b.peers.byNode {
 		p.due = true // only a sheet has room for such claims
 	}
 }

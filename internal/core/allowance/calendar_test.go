@@ -10,7 +10,7 @@ import (
 // The lab's clock starts on 15 January 2027, at 08:00 UTC.
 var otherCalendars = []calendar.Spec{{Zone: "Pacific/Kiritimati"}, {Zone: "Pacific/Honolulu", FirstDay: 15}, {FirstDay: 15}, {FirstDay: 31}, {}}
 
-func (l *lab) useCalendar(t *testing.T, s calendar.Spec, group ...*member) {
+func (l *testCluster) useCalendar(t *testing.T, s calendar.Spec, group ...*member) {
 	t.Helper()
 	c, err := s.Load()
 	if err != nil {
@@ -23,8 +23,8 @@ func (l *lab) useCalendar(t *testing.T, s calendar.Spec, group ...*member) {
 }
 
 func TestAChangeOfCalendarKeepsTheCountExactly(t *testing.T) {
-	l := newLab(1, 3, 20_000)
-	l.sheets = true
+	l := newTestCluster(1, 3, 20_000)
+	l.syncs = true
 	for _, s := range otherCalendars {
 		l.rounds(20, l.nodes, 2)
 		l.useCalendar(t, s, l.nodes...)
@@ -43,7 +43,7 @@ func TestRuleCountFollowsCalendar_NoChangeGivesAnAllowanceTwice(t *testing.T) {
 	var used int64
 	const seeds = 60
 	for seed := range uint64(seeds) {
-		l := newLab(seed, 2+int(seed%4), 1000)
+		l := newTestCluster(seed, 2+int(seed%4), 1000)
 		next := otherCalendars[0]
 		for range 2000 {
 			switch m, x := l.nodes[l.IntN(len(l.nodes))], l.IntN(1000); {
@@ -52,7 +52,7 @@ func TestRuleCountFollowsCalendar_NoChangeGivesAnAllowanceTwice(t *testing.T) {
 			case x < 6:
 				next = otherCalendars[l.IntN(len(otherCalendars))]
 			case x < 12:
-				l.sheets = l.IntN(4) > 0
+				l.syncs = l.IntN(4) > 0
 			case x < 40:
 				l.useCalendar(t, next, m) // each node in its own time
 			case x < 140:
@@ -78,7 +78,7 @@ func TestRuleCountFollowsCalendar_NoChangeGivesAnAllowanceTwice(t *testing.T) {
 }
 
 func TestRuleCalendarChangesLast_ItWaitsUntilItsEpochIsInForce(t *testing.T) {
-	l := newLab(1, 3, 5000)
+	l := newTestCluster(1, 3, 5000)
 	l.rounds(10, l.nodes, 1)
 	m := l.nodes[0]
 	m.pending = true // as when the other two are of a version that refuses the epoch
@@ -91,8 +91,8 @@ func TestRuleCalendarChangesLast_ItWaitsUntilItsEpochIsInForce(t *testing.T) {
 }
 
 func TestANodeThatMissedTheChangeBringsNoOldCountIntoALaterMonth(t *testing.T) {
-	l := newLab(1, 3, 5000)
-	l.sheets = true
+	l := newTestCluster(1, 3, 5000)
+	l.syncs = true
 	l.rounds(40, l.nodes, 3)
 	l.nodes[2].Close()
 	l.useCalendar(t, calendar.Spec{FirstDay: 20}, l.nodes[:2]...)
@@ -109,7 +109,7 @@ func TestANodeThatMissedTheChangeBringsNoOldCountIntoALaterMonth(t *testing.T) {
 }
 
 func TestCountsOfAnotherLineageWithAnotherCalendarStillCount(t *testing.T) {
-	old, fresh := newLab(1, 1, 1000), newLab(2, 1, 1000)
+	old, fresh := newTestCluster(1, 1, 1000), newTestCluster(2, 1, 1000)
 	old.useCalendar(t, otherCalendars[1], old.nodes...)
 	old.rounds(10, old.nodes, 1)
 	old.nodes[0].Retire()

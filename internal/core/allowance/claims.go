@@ -54,8 +54,8 @@ func (c Claim) append(dst []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, c.Version), uint64(c.Units))
 }
 
-// appendWhole adds the lineage of a foreign claim.
-func (c Claim) appendWhole(dst []byte) []byte {
+// appendWithLineage adds the lineage of a foreign claim.
+func (c Claim) appendWithLineage(dst []byte) []byte {
 	if dst = c.append(dst); c.foreign() {
 		dst = binary.BigEndian.AppendUint64(dst, c.Lineage)
 	}
@@ -63,11 +63,11 @@ func (c Claim) appendWhole(dst []byte) []byte {
 }
 
 // readClaims reads a number and that many claims into the room of claims.
-func readClaims(r *decode.VarintReader, claims []Claim, whole bool) []Claim {
+func readClaims(r *decode.VarintReader, claims []Claim, withLineage bool) []Claim {
 	claims = claims[:0]
 	for n := r.Uint(claimsMax); n > 0 && !r.Failed; n-- {
 		c := Claim{Node: r.Fixed(8), Version: r.Uint(1<<62 - 1), Units: int64(r.Uint(unitsMax))}
-		if whole && c.foreign() {
+		if withLineage && c.foreign() {
 			c.Lineage = r.Fixed(8)
 		}
 		claims = append(claims, c)

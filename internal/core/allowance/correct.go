@@ -27,7 +27,7 @@ func (t *table) corrected(sum int64) int64 {
 	return max(sum-int64(min(t.claimOf(removedID).Version, unitsMax)), 0)
 }
 
-func (b *Book) present(budget string, per calendar.Period) *table {
+func (b *Tracker) present(budget string, per calendar.Period) *table {
 	for i := 0; i < len(b.open); i += 2 {
 		if t := b.open[i]; t.Budget == budget && t.Per == per {
 			return t
@@ -37,7 +37,7 @@ func (b *Book) present(budget string, per calendar.Period) *table {
 }
 
 // Correct sets [Status].Used of an allowance's present window, and returns what it was.
-func (b *Book) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
+func (b *Tracker) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
 	t := b.present(budget, per)
 	if t == nil {
 		return 0, ErrUnknown
@@ -49,7 +49,7 @@ func (b *Book) Correct(now int64, budget string, per calendar.Period, used int64
 	switch {
 	case used < 0 || used > unitsMax/2 || sum >= unitsMax || change > unitsMax-sum:
 		return before, ErrOutOfRange
-	case !t.synced || !b.hearsMajority(now):
+	case !t.synced || !b.reachesMajority(now):
 		return before, ErrNoMajority
 	case change < 0 && b.peers.mixed:
 		return before, ErrMixed
@@ -70,7 +70,7 @@ func (b *Book) Correct(now int64, budget string, per calendar.Period, used int64
 }
 
 // Correcting reports whether a correction that was made here has yet to reach a majority.
-func (b *Book) Correcting(budget string, per calendar.Period) bool {
+func (b *Tracker) Correcting(budget string, per calendar.Period) bool {
 	t := b.present(budget, per)
 	return t == nil || t.correcting || b.disk == Blocking
 }
@@ -86,10 +86,10 @@ func (m *membership) allReported(t *table) bool {
 	return true
 }
 
-func (m *membership) hearsMajority(now int64) bool {
+func (m *membership) reachesMajority(now int64) bool {
 	heard := 0
 	for node := range m.peers.members {
-		if node == m.self || m.peers.heard[node].live(now) {
+		if node == m.self || m.peers.byNode[node].live(now) {
 			heard++
 		}
 	}

@@ -33,7 +33,7 @@ const (
 
 // Counts returns all that was or may have been spent, or nil if that is nothing. Equal
 // tables give equal bytes.
-func (b *Book) Counts() []byte {
+func (b *Tracker) Counts() []byte {
 	p := beginCounts(b.cfg.Root)
 	head := len(p)
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
@@ -64,7 +64,7 @@ func (s *StoredTable) appendCounts(p []byte, claims []Claim) []byte {
 	p = binary.AppendUvarint(s.appendWindow(p), uint64(len(s.Budget)))
 	p = binary.AppendUvarint(append(p, s.Budget...), uint64(len(claims)))
 	for _, c := range claims {
-		p = c.appendWhole(p)
+		p = c.appendWithLineage(p)
 	}
 	return p
 }
@@ -93,7 +93,7 @@ func readWindow(r *decode.VarintReader) (t StoredTable, ok bool) {
 
 // Inherit joins the result of any book's Counts to the tables. It reports false, and
 // changes nothing, if the bytes are damaged.
-func (b *Book) Inherit(counts []byte) bool {
+func (b *Tracker) Inherit(counts []byte) bool {
 	s, ok := readCounts(counts)
 	if ok {
 		b.join(&s)
@@ -122,7 +122,7 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 }
 
 // join takes the claims of s and nothing else, so this node's own count as spent.
-func (b *Book) join(s *Stored) {
+func (b *Tracker) join(s *Stored) {
 	for _, from := range s.Tables {
 		t := b.tables[from.key()]
 		if t == nil && len(b.tables) >= tablesMax {
@@ -139,7 +139,7 @@ func (b *Book) join(s *Stored) {
 				claims = append(claims, c.moved(s.Root, b.cfg.Root))
 			}
 		}
-		b.learn(t, claims)
+		b.mergeClaims(t, claims)
 	}
 }
 
@@ -159,7 +159,7 @@ func (c Claim) moved(from, to uint64) Claim {
 
 // Retire empties the purses for good, and lowers the node's claims to what it has spent.
 // The claims stay if the disk still says that the node may spend them.
-func (b *Book) Retire() {
+func (b *Tracker) Retire() {
 	b.budgets, b.open, b.part = nil, nil, nil
 	for _, t := range b.tables {
 		t.lower(0)

@@ -7,19 +7,19 @@ import (
 	"testing"
 )
 
-func (l *lab) post(from *member) func(string, []byte) {
-	return func(to string, sheet []byte) {
+func (l *testCluster) post(from *member) func(string, []byte) {
+	return func(to string, syncMsg []byte) {
 		for _, m := range l.nodes {
-			if l.sheets && m.name == to {
-				m.ReadSheet(l.now, from.name, sheet)
+			if l.syncs && m.name == to {
+				m.ReadSync(l.now, from.name, syncMsg)
 			}
 		}
 	}
 }
 
 // replace removes the oldest node, and starts one with a new name and no disk.
-func (l *lab) replace(name string) {
-	fresh := &member{name: name, inc: 1, inbox: map[string][]letter{}}
+func (l *testCluster) replace(name string) {
+	fresh := &member{name: name, inc: 1, inbox: map[string][]sentPart{}}
 	l.nodes, l.roster = append(l.nodes[1:], fresh), append(l.roster[1:], name)
 	l.start(fresh)
 	fresh.cfg.Save = nil
@@ -28,7 +28,7 @@ func (l *lab) replace(name string) {
 	}
 }
 
-func (l *lab) retire() (counts [][]byte) {
+func (l *testCluster) retire() (counts [][]byte) {
 	for _, m := range l.nodes {
 		m.Retire()
 		counts = append(counts, m.Counts())
@@ -37,8 +37,8 @@ func (l *lab) retire() (counts [][]byte) {
 }
 
 func TestANewNodeServesWithinTwoSecondsAfterThreeThousandNames(t *testing.T) {
-	l := newLab(1, 3, 1e9)
-	l.sheets = true
+	l := newTestCluster(1, 3, 1e9)
+	l.syncs = true
 	l.rounds(10, l.nodes, 0)
 	for i := range 3000 {
 		l.nodes[0].Leave()
@@ -46,8 +46,8 @@ func TestANewNodeServesWithinTwoSecondsAfterThreeThousandNames(t *testing.T) {
 		l.rounds(3, l.nodes, 0)
 		l.replace(fmt.Sprint("pod", i))
 		l.rounds(10, l.nodes, 1)
-		if m := l.nodes[2]; !m.Stocked() || m.open[0].purse.Left() == 0 || len(m.open[0].Claims) > 50 {
-			t.Fatalf("name %d: stocked %v with %d claims", i, m.Stocked(), len(m.open[0].Claims))
+		if m := l.nodes[2]; !m.Initialized() || m.open[0].purse.Left() == 0 || len(m.open[0].Claims) > 50 {
+			t.Fatalf("name %d: stocked %v with %d claims", i, m.Initialized(), len(m.open[0].Claims))
 		}
 	}
 	l.rounds(10, l.nodes, 0) // for the last reports
@@ -56,10 +56,10 @@ func TestANewNodeServesWithinTwoSecondsAfterThreeThousandNames(t *testing.T) {
 	}
 }
 
-func TestJoinedCountsHaveASharedHistoryOnceAndTheRestInFull(t *testing.T) {
-	heir := func(seed uint64, counts [][]byte) *lab {
-		l := newLab(seed, 3, 1e6)
-		l.sheets = true
+func TestMergedCountsIncludeSharedHistoryOnlyOnce(t *testing.T) {
+	heir := func(seed uint64, counts [][]byte) *testCluster {
+		l := newTestCluster(seed, 3, 1e6)
+		l.syncs = true
 		for _, c := range counts {
 			if !l.nodes[0].Inherit(c) || l.nodes[0].Inherit(c[1:]) {
 				t.Fatal("whole counts were refused, or cut ones accepted")
@@ -86,7 +86,7 @@ func TestJoinedCountsHaveASharedHistoryOnceAndTheRestInFull(t *testing.T) {
 }
 
 func TestANodeThatWentOnUnsavedSpendsNothingTwice(t *testing.T) {
-	l := newLab(1, 3, 3000)
+	l := newTestCluster(1, 3, 3000)
 	l.rounds(10, l.nodes, 0)
 	m := l.nodes[0]
 	m.diskFull, m.cfg.SetAside = true, func() error { m.disk.Outdated = true; return nil }

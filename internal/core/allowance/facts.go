@@ -35,12 +35,12 @@ var (
 )
 
 // writeOrigin gives a table its origin, once a majority agrees that it has none.
-func (b *Book) writeOrigin(t *table, now int64, wall time.Time) {
-	if b.auto || !t.agreed.majority || t.Start.Sub(wall) >= advance || t.claimOf(originID).Version != 0 {
+func (b *Tracker) writeOrigin(t *table, now int64, wall time.Time) {
+	if b.auto || !t.agreed.majority || t.Start.Sub(wall) >= claimAhead || t.claimOf(originID).Version != 0 {
 		return
 	}
-	if b.peers.members[b.self] && b.hearsMajority(now) {
-		unique := millis(wall)<<16 | (b.self^b.cfg.Life())&0xffff
+	if b.peers.members[b.self] && b.reachesMajority(now) {
+		unique := millis(wall)<<16 | (b.self^b.cfg.Incarnation())&0xffff
 		b.write(t, Claim{Node: originID, Version: originBit | unique&(originBit-1)})
 	}
 }
@@ -49,7 +49,7 @@ func (b *Book) writeOrigin(t *table, now int64, wall time.Time) {
 func (c Claim) isOrigin() bool { return c.Node == originID^c.Lineage && c.Version&originBit != 0 }
 
 // source returns the name that a snapshot has for one of the table's lineages, where 0 is the book's own.
-func (b *Book) source(t *table, lineage uint64) uint64 {
+func (b *Tracker) source(t *table, lineage uint64) uint64 {
 	//mutant:restore-by-origin set false
 	if origin := t.claimOf(originID ^ lineage); origin.isOrigin() {
 		return scrambled(origin.Version &^ foreignBit)
@@ -62,28 +62,28 @@ func (b *Book) source(t *table, lineage uint64) uint64 {
 
 func scrambled(x uint64) uint64 { return xxhash.Sum64(binary.BigEndian.AppendUint64(nil, x)) }
 
-// under returns the claim as a foreign one of another lineage.
-func (c Claim) under(lineage uint64) Claim {
+// withLineageID returns the claim as a foreign one of another lineage.
+func (c Claim) withLineageID(lineage uint64) Claim {
 	return Claim{Node: c.Node ^ c.Lineage ^ lineage, Version: c.Version | foreignBit, Units: c.Units, Lineage: lineage}
 }
 
-// Facts returns what was spent in each window that has not ended, for [Book.MergeFacts]. A member that
+// Facts returns what was spent in each window that has not ended, for [Tracker.MergeFacts]. A member that
 // does not report may have spent its whole claim, so that counts.
-func (b *Book) Facts(now int64, wall time.Time) (chunks [][]byte) {
+func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		t := b.tables[key]
 		var facts []Claim
 		for _, c := range t.Claims {
 			if v, reported := t.votes[c.Node]; c.Node == b.self {
 				c.Units = t.spent()
-			} else if reported && b.peers.heard[c.Node].live(now) {
+			} else if reported && b.peers.byNode[c.Node].live(now) {
 				c.Units = v.spent
 			}
 			switch {
 			case c.correction() || c.foreign() && c.Lineage == 0 && c.Units > 0:
 				facts = append(facts, c)
 			case c.Units > 0:
-				facts = append(facts, c.under(b.source(t, c.Lineage)))
+				facts = append(facts, c.withLineageID(b.source(t, c.Lineage)))
 			}
 		}
 		if len(facts) > 0 && t.end().After(wall) {
@@ -97,7 +97,7 @@ func (b *Book) Facts(now int64, wall time.Time) (chunks [][]byte) {
 // MergeFacts adds what a chunk of any book's Facts has beyond this book's tables, and saves it. It
 // returns the windows that got counts although no allowance is configured for them. They are kept, and
 // count if the allowance is added.
-func (b *Book) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err error) {
+func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err error) {
 	s, ok := readCounts(chunk)
 	grants := func(c Claim) bool { return !c.foreign() && !c.correction() }
 	if !ok || slices.ContainsFunc(s.Tables, func(t StoredTable) bool { return slices.ContainsFunc(t.Claims, grants) }) {
@@ -115,17 +115,17 @@ func (b *Book) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err er
 		if b.present(from.Budget, from.Per) == nil {
 			unused = append(unused, Status{Budget: from.Budget, Per: from.Per, Ends: from.end()})
 		}
-		for _, p := range b.peers.heard {
+		for _, p := range b.peers.byNode {
 			p.due = true // only a sheet has room for foreign claims
 		}
 	}
-	b.save() // a Step saves nothing while there are no budgets; a failure shows in [Book.Disk]
+	b.save() // a Step saves nothing while there are no budgets; a failure shows in [Tracker.Disk]
 	return unused, nil
 }
 
 // newFacts returns the claims of a snapshot's table without those that this cluster has counted
 // itself, and under the lineage by which the book knows them.
-func (b *Book) newFacts(from *StoredTable) (claims []Claim) {
+func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 	const own = 0
 	known := map[uint64]uint64{b.cfg.Root: own}
 	if !b.auto {
@@ -150,7 +150,7 @@ func (b *Book) newFacts(from *StoredTable) (claims []Claim) {
 		case !ok:
 			claims = append(claims, c)
 		case lineage != own:
-			claims = append(claims, c.under(lineage))
+			claims = append(claims, c.withLineageID(lineage))
 		}
 	}
 	return claims

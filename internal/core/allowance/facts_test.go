@@ -10,16 +10,16 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-func (l *lab) wall() time.Time { return time.Unix(1_800_000_000, l.now) }
+func (l *testCluster) wall() time.Time { return time.Unix(1_800_000_000, l.now) }
 
-func (l *lab) snapshot() (chunks [][]byte) {
+func (l *testCluster) snapshot() (chunks [][]byte) {
 	for _, m := range l.nodes {
 		chunks = append(chunks, m.Facts(l.now, l.wall())...)
 	}
 	return chunks
 }
 
-func (l *lab) restoreSnapshot(t *testing.T, chunks [][]byte) {
+func (l *testCluster) restoreSnapshot(t *testing.T, chunks [][]byte) {
 	t.Helper()
 	for _, chunk := range chunks {
 		for _, m := range l.nodes {
@@ -31,21 +31,21 @@ func (l *lab) restoreSnapshot(t *testing.T, chunks [][]byte) {
 }
 
 // foundAgain returns a cluster with the same names and the same lineage, but without any state.
-func (l *lab) foundAgain() *lab {
-	next := newLab(l.root>>32&0xffff, len(l.nodes), l.amount)
-	next.now, next.sheets = l.now+int64(time.Minute), true
+func (l *testCluster) foundAgain() *testCluster {
+	next := newTestCluster(l.root>>32&0xffff, len(l.nodes), l.amount)
+	next.now, next.syncs = l.now+int64(time.Minute), true
 	return next
 }
 
-func busyLab(amount int64) *lab {
-	l := newLab(1, 3, amount)
-	l.sheets = true
+func busyCluster(amount int64) *testCluster {
+	l := newTestCluster(1, 3, amount)
+	l.syncs = true
 	l.rounds(20, l.nodes, 2)
 	return l
 }
 
 func TestRuleRestoreByOrigin_AClusterThatIsFoundedAgainAddsTheSnapshotOnce(t *testing.T) {
-	lost := busyLab(10_000)
+	lost := busyCluster(10_000)
 	early := lost.snapshot()
 	lost.rounds(10, lost.nodes, 3)
 	late := lost.snapshot()
@@ -63,7 +63,7 @@ func TestRuleRestoreByOrigin_AClusterThatIsFoundedAgainAddsTheSnapshotOnce(t *te
 	third.rounds(10, third.nodes, 0)
 	third.restoreSnapshot(t, slices.Concat(l.snapshot(), late))
 	third.spent = l.spent
-	for _, l := range []*lab{l, third} {
+	for _, l := range []*testCluster{l, third} {
 		if l.spendAll(t); l.spent != l.amount {
 			t.Errorf("spent %d of %d", l.spent, l.amount)
 		}
@@ -71,15 +71,15 @@ func TestRuleRestoreByOrigin_AClusterThatIsFoundedAgainAddsTheSnapshotOnce(t *te
 }
 
 func TestARestoreIntoTheClusterThatMadeTheSnapshotChangesNothing(t *testing.T) {
-	for name, since := range map[string]func(*lab){
-		"nothing has happened": func(*lab) {},
-		"it has spent more":    func(l *lab) { l.rounds(10, l.nodes, 3) },
-		"a node has lost its disk": func(l *lab) {
+	for name, since := range map[string]func(*testCluster){
+		"nothing has happened": func(*testCluster) {},
+		"it has spent more":    func(l *testCluster) { l.rounds(10, l.nodes, 3) },
+		"a node has lost its disk": func(l *testCluster) {
 			l.nodes[0].disk = nil
 			l.start(l.nodes[0])
 			l.rounds(20, l.nodes, 1)
 		},
-		"the calendar has changed": func(l *lab) {
+		"the calendar has changed": func(l *testCluster) {
 			for _, m := range l.nodes {
 				m.calendar, _ = calendar.SpecOf("Asia/Tokyo", 1).Load()
 				l.configure(m)
@@ -87,7 +87,7 @@ func TestARestoreIntoTheClusterThatMadeTheSnapshotChangesNothing(t *testing.T) {
 			l.rounds(20, l.nodes, 1)
 		},
 	} {
-		l := busyLab(100_000)
+		l := busyCluster(100_000)
 		chunks := l.snapshot()
 		since(l)
 		before := l.nodes[0].Counts()
@@ -99,16 +99,16 @@ func TestARestoreIntoTheClusterThatMadeTheSnapshotChangesNothing(t *testing.T) {
 
 func TestARestoreAddsNothingToALineageThatHasInheritedTheCounts(t *testing.T) {
 	for _, auto := range []bool{false, true} {
-		former := newLab(1, 3, 10_000)
+		former := newTestCluster(1, 3, 10_000)
 		for _, m := range former.nodes {
 			m.auto = auto
 		}
 		former.rounds(20, former.nodes, 2)
-		chunks, l := former.snapshot(), newLab(2, 3, former.amount)
+		chunks, l := former.snapshot(), newTestCluster(2, 3, former.amount)
 		for _, counts := range former.retire() {
 			l.nodes[0].Inherit(counts)
 		}
-		l.sheets, l.spent = true, former.spent
+		l.syncs, l.spent = true, former.spent
 		l.rounds(20, l.nodes, 0)
 		l.restoreSnapshot(t, chunks)
 		if l.spendAll(t); l.spent != l.amount {
@@ -117,8 +117,8 @@ func TestARestoreAddsNothingToALineageThatHasInheritedTheCounts(t *testing.T) {
 	}
 }
 
-func TestASnapshotHasTheWholeClaimOfASilentMember(t *testing.T) {
-	lost := busyLab(10_000)
+func TestASnapshotCountsTheEntireClaimOfAnUnreachableMember(t *testing.T) {
+	lost := busyCluster(10_000)
 	lost.rounds(30, lost.nodes[:2], 0)
 	chunks := lost.nodes[0].Facts(lost.now, lost.wall())
 	lost.rounds(100, lost.nodes[2:], 1)
@@ -131,7 +131,7 @@ func TestASnapshotHasTheWholeClaimOfASilentMember(t *testing.T) {
 }
 
 func TestFactsAreRefusedUntilTheNodeKnowsItsClustersTables(t *testing.T) {
-	l := busyLab(10_000)
+	l := busyCluster(10_000)
 	chunk, m := l.snapshot()[1], l.nodes[0]
 	for _, bad := range [][]byte{chunk[:len(chunk)-1], m.Counts()} { // the latter has claims that entitle to spend
 		if _, err := m.MergeFacts(l.wall(), bad); !errors.Is(err, ErrNotFacts) {
@@ -146,7 +146,7 @@ func TestFactsAreRefusedUntilTheNodeKnowsItsClustersTables(t *testing.T) {
 }
 
 func TestFactsWaitForAnAllowanceThatIsAddedLater(t *testing.T) {
-	lost := busyLab(10_000)
+	lost := busyCluster(10_000)
 	l := lost.foundAgain()
 	for _, m := range l.nodes {
 		m.Configure(nil, Roster{Names: l.roster})

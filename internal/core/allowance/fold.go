@@ -27,7 +27,7 @@ func (t *table) folded(c Claim) bool {
 }
 
 // fold does the next round if one is due.
-func (b *Book) fold(t *table, now int64, wall time.Time) {
+func (b *Tracker) fold(t *table, now int64, wall time.Time) {
 	//mutant:fold-agreed set false at 1
 	if !t.agreed.all || b.peers.mixed || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
 		return
@@ -57,7 +57,7 @@ func (b *Book) fold(t *table, now int64, wall time.Time) {
 	}
 }
 
-func (b *Book) dropFolded(t *table) {
+func (b *Tracker) dropFolded(t *table) {
 	if b.peers.mixed || !slices.ContainsFunc(t.Claims, t.folded) {
 		return
 	}

@@ -9,17 +9,17 @@ import (
 )
 
 // busyPair has spent something, and has foreign claims.
-func busyPair() *lab {
-	former, l := newLab(2, 2, 1000), newLab(1, 2, 1000)
+func busyPair() *testCluster {
+	former, l := newTestCluster(2, 2, 1000), newTestCluster(1, 2, 1000)
 	former.rounds(5, former.nodes, 1)
-	l.sheets = true
+	l.syncs = true
 	l.nodes[1].Inherit(former.retire()[0])
 	l.rounds(5, l.nodes, 2)
 	return l
 }
 
 // checkTables runs on, and requires tables that the node's own parser accepts.
-func (l *lab) checkTables(t *testing.T) {
+func (l *testCluster) checkTables(t *testing.T) {
 	l.rounds(3, l.nodes, 2)
 	for _, m := range l.nodes {
 		for _, table := range m.tables {
@@ -37,7 +37,7 @@ func (l *lab) checkTables(t *testing.T) {
 	}
 }
 
-func FuzzCountsAreTakenWholeOrNotAtAll(f *testing.F) {
+func FuzzCountsAreMergedAtomically(f *testing.F) {
 	counts := busyPair().nodes[0].Counts()
 	f.Add(counts[:len(counts)-8])
 	f.Add(counts[:len(counts)-9])
@@ -53,12 +53,12 @@ func FuzzCountsAreTakenWholeOrNotAtAll(f *testing.F) {
 	})
 }
 
-func FuzzNoSheetOrPartBreaksATable(f *testing.F) {
+func FuzzNoSyncOrPartBreaksATable(f *testing.F) {
 	m := busyPair().nodes[1]
-	f.Add(m.sheetFor(&peer{name: "new", inc: 1}), m.AppendPart(0, nil))
-	f.Fuzz(func(t *testing.T, sheet, part []byte) {
+	f.Add(m.syncFor(&peer{name: "new", inc: 1}), m.AppendPart(0, nil))
+	f.Fuzz(func(t *testing.T, syncMsg, part []byte) {
 		l := busyPair()
-		l.nodes[0].ReadSheet(l.now, "n1", sheet)
+		l.nodes[0].ReadSync(l.now, "n1", syncMsg)
 		l.nodes[0].Read(l.now, "n1", 1, true, part)
 		l.checkTables(t)
 	})

@@ -5,20 +5,20 @@ package allowance
 
 // handover is how far a table is in both.
 type handover struct {
-	stocked bool // the node has had its first claim confirmed, or found nothing to claim
-	shared  bool // all members of this roster have had the table since the node withdrew
-	left    bool // most other members have had the node's present claim since it began to leave
-	leftAs  Claim
+	initialized bool // the node has had its first claim confirmed, or found nothing to claim
+	shared      bool // all members of this roster have had the table since the node withdrew
+	left        bool // most other members have had the node's present claim since it began to leave
+	leftAs      Claim
 }
 
-// Stocked reports whether the node has had the tables, and its first claim of each. It stays
+// Initialized reports whether the node has had the tables, and its first claim of each. It stays
 // true, so that an allowance that is added later does not make all nodes unready at once.
-func (b *Book) Stocked() bool { return b.stocked || len(b.budgets) == 0 }
+func (b *Tracker) Initialized() bool { return b.initialized || len(b.budgets) == 0 }
 
-// Unheard reports whether some member has sent nothing lately, so that waiting may not help.
-func (b *Book) Unheard(now int64) bool {
+// MemberUnreachable reports whether some member has sent nothing lately, so that waiting may not help.
+func (b *Tracker) MemberUnreachable(now int64) bool {
 	for node := range b.peers.members {
-		if node != b.self && !b.peers.heard[node].live(now) && b.peers.since != 0 && now-b.peers.since >= patience {
+		if node != b.self && !b.peers.byNode[node].live(now) && b.peers.since != 0 && now-b.peers.since >= peerTimeout {
 			return true
 		}
 	}
@@ -27,21 +27,21 @@ func (b *Book) Unheard(now int64) bool {
 
 // Leave returns most of the unspent claims, from the next Step on. A member of a roster
 // that changes by itself keeps them, and serves, until it is removed.
-func (b *Book) Leave() { b.leaving = true }
+func (b *Tracker) Leave() { b.leaving = true }
 
 // Withdraw says that the node wants to be removed from the roster.
-func (b *Book) Withdraw() { b.leaving, b.withdrawing = true, true }
+func (b *Tracker) Withdraw() { b.leaving, b.withdrawing = true, true }
 
 // MayBeRemoved reports whether every member has all claims that this node may spend or has
 // to remember, so that any of them may be the one who stays (rule "tables-before-removal").
-func (b *Book) MayBeRemoved() bool {
+func (b *Tracker) MayBeRemoved() bool {
 	//mutant:tables-before-removal set true at 1
 	return !b.peers.members[b.self] || b.everyOpen(func(t *table) bool { return t.shared })
 }
 
 // HandedOver reports whether a leaving node may stop without the loss of a unit: most of
 // the others have its last claims.
-func (b *Book) HandedOver() bool {
+func (b *Tracker) HandedOver() bool {
 	return b.peers.others(b.self) == 0 || b.everyOpen(func(t *table) bool {
 		own := t.claimOf(b.self)
 		return t.left && t.leftAs == own && own.Units >= t.spent()
@@ -50,13 +50,13 @@ func (b *Book) HandedOver() bool {
 
 // CopiedTo reports whether so many other members have the node's last claims. It serves a node that
 // stops while most members are down.
-func (b *Book) CopiedTo(members int) bool {
+func (b *Tracker) CopiedTo(members int) bool {
 	return b.everyOpen(func(t *table) bool { return t.agreed.others >= members && t.claimOf(b.self).Units >= t.spent() })
 }
 
 // everyOpen reports whether done holds for all open tables that have claims. Between Configure
 // and Step none is open, and nothing is known.
-func (b *Book) everyOpen(done func(*table) bool) bool {
+func (b *Tracker) everyOpen(done func(*table) bool) bool {
 	for _, t := range b.open {
 		if len(t.Claims) > 0 && !done(t) {
 			return false
@@ -72,7 +72,7 @@ func (m *membership) handingOver(t *table) bool {
 // noteHandover must follow the step's changes of the table.
 func (m *membership) noteHandover(t *table) {
 	member, own := m.peers.members[m.self], t.claimOf(m.self)
-	t.stocked = t.stocked || member && t.Amount > 0 && !m.unconfirmed(t)
+	t.initialized = t.initialized || member && t.Amount > 0 && !m.unconfirmed(t)
 	t.shared = t.shared || m.withdrawing && t.agreed.all
 	if m.leaving && (2*t.agreed.others > m.peers.others(m.self) || m.peers.others(m.self) == 0) {
 		t.left, t.leftAs = true, own
@@ -80,11 +80,11 @@ func (m *membership) noteHandover(t *table) {
 	t.left = t.left && t.leftAs == own
 }
 
-func (b *Book) noteStocked() {
+func (b *Tracker) noteInitialized() {
 	for i := 0; i < len(b.open); i += 2 {
-		if !b.open[i].stocked {
+		if !b.open[i].initialized {
 			return
 		}
 	}
-	b.stocked = b.stocked || b.peers.members[b.self]
+	b.initialized = b.initialized || b.peers.members[b.self]
 }

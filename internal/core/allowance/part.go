@@ -18,7 +18,7 @@ import (
 // its digest covers all tables, and it has the number of the step in place of the units.
 const (
 	flagComplete = 1 << iota
-	flagAsking   // answer with your digest
+	flagRequest  // answer with your digest
 	flagShort    // lower your claim to what you need
 
 	summaryKey = 0
@@ -39,11 +39,11 @@ func (e entry) appendHead(dst []byte) []byte {
 }
 
 // read replaces e by the next entry, and reports whether there was one.
-func (e *entry) read(r *decode.VarintReader, whole bool) bool {
+func (e *entry) read(r *decode.VarintReader, withLineage bool) bool {
 	if len(r.Rest) == 0 {
 		return false
 	}
-	*e = entry{r.Fixed(8), r.Fixed(8), r.Uint(1 << 32), r.Uint(unitsMax), readClaims(r, e.claims, whole)}
+	*e = entry{r.Fixed(8), r.Fixed(8), r.Uint(1 << 32), r.Uint(unitsMax), readClaims(r, e.claims, withLineage)}
 	return !r.Failed
 }
 
@@ -52,8 +52,8 @@ func (m *membership) entryOf(t *table) entry {
 	if t.Complete {
 		e.flags |= flagComplete
 	}
-	if m.asking(t) {
-		e.flags |= flagAsking
+	if m.awaitsPeers(t) {
+		e.flags |= flagRequest
 	}
 	if t.short {
 		e.flags |= flagShort
@@ -62,23 +62,23 @@ func (m *membership) entryOf(t *table) entry {
 }
 
 // AppendPart appends the part that the last Step prepared. It names only saved tables.
-func (b *Book) AppendPart(_ int64, dst []byte) []byte {
+func (b *Tracker) AppendPart(_ int64, dst []byte) []byte {
 	b.nextRotate++
 	return append(dst, b.part...)
 }
 
-// asking reports whether the node waits for its peers' digests of a table.
-func (m *membership) asking(t *table) bool {
+// awaitsPeers reports whether the node waits for its peers' digests of a table.
+func (m *membership) awaitsPeers(t *table) bool {
 	if !m.peers.members[m.self] && !m.leaving {
 		return false // an observer could wait for ever, and learns from sheets
 	}
 	return !t.Complete && m.peers.members[m.self] || m.unconfirmed(t) || t.correcting || m.handingOver(t)
 }
 
-func (m *membership) pressing(t *table) bool { return t.due || t.short || m.asking(t) }
+func (m *membership) needsSending(t *table) bool { return t.due || t.short || m.awaitsPeers(t) }
 
 // writePart reports whether peers wait for the part, and for more than it holds.
-func (b *Book) writePart() (urgent, full bool) {
+func (b *Tracker) writePart() (urgent, full bool) {
 	b.summary = 0
 	for _, t := range b.open {
 		b.summary += b.digest(t) * (t.id | 1)
@@ -87,7 +87,7 @@ func (b *Book) writePart() (urgent, full bool) {
 	from := b.nextDue
 	for i := range b.open {
 		at := (from + 1 + i) % len(b.open)
-		if !b.pressing(b.open[at]) {
+		if !b.needsSending(b.open[at]) {
 			continue
 		}
 		if len(b.part) >= partBytes {
@@ -102,7 +102,7 @@ func (b *Book) writePart() (urgent, full bool) {
 	return urgent, false
 }
 
-func (b *Book) writeTable(t *table) {
+func (b *Tracker) writeTable(t *table) {
 	p := append(b.entryOf(t).appendHead(b.part), 0)
 	count := len(p) - 1
 	if i, ok := t.find(b.self); ok {
@@ -123,16 +123,16 @@ func (b *Book) writeTable(t *table) {
 // Read takes the part of a row of life inc of a peer. Rows of one peer must come in order.
 // live says that the row was made after its publisher had heard this life; only then is
 // it a vote. Read reports whether the part was well-formed.
-func (b *Book) Read(now int64, name string, inc uint64, live bool, part []byte) bool {
+func (b *Tracker) Read(now int64, name string, inc uint64, live bool, part []byte) bool {
 	if len(part) == 0 {
 		return true
 	}
-	node, p := b.hear(now, name, inc)
+	node, p := b.recordPeer(now, name, inc)
 	p.older = true
 	r := decode.VarintReader{Rest: part}
 	for e := &b.scratch; e.read(&r, false); {
 		if e.key != summaryKey {
-			b.take(now, node, live, e)
+			b.mergeEntry(now, node, live, e)
 			continue
 		}
 		p.older, p.step = false, e.spent
@@ -141,13 +141,13 @@ func (b *Book) Read(now int64, name string, inc uint64, live bool, part []byte) 
 	return !r.Failed
 }
 
-// take learns the claims of a peer's entry, and counts it as a vote if it is one.
-func (b *Book) take(now int64, node uint64, isVote bool, e *entry) {
+// mergeEntry learns the claims of a peer's entry, and counts it as a vote if it is one.
+func (b *Tracker) mergeEntry(now int64, node uint64, isVote bool, e *entry) {
 	t := b.tables[e.key]
 	if t == nil || t.budget == nil {
 		return
 	}
-	b.learn(t, e.claims)
+	b.mergeClaims(t, e.claims)
 	if isVote {
 		t.voted = true
 		t.votes[node] = vote{e.digest, e.flags&flagComplete != 0, int64(e.spent)}
@@ -156,8 +156,8 @@ func (b *Book) take(now int64, node uint64, isVote bool, e *entry) {
 		}
 	}
 	if e.flags&flagShort != 0 {
-		t.yieldUntil = now + memory
+		t.yieldUntil = now + policyWindow
 	}
 	t.differs = t.differs || e.digest != b.digest(t)
-	t.due = t.due || t.differs || e.flags&flagAsking != 0
+	t.due = t.due || t.differs || e.flags&flagRequest != 0
 }

@@ -30,22 +30,22 @@ type membership struct {
 type peers struct {
 	members map[uint64]bool
 	staying map[uint64]bool // the roster of the adopted epoch; a member that it lacks has no vote
-	heard   map[uint64]*peer
+	byNode  map[uint64]*peer
 	since   int64 // the first step
 	mixed   bool  // a member has an older version
 }
 
 // peer is what its rows say of a node, and what it is owed.
 type peer struct {
-	name    string
-	inc     uint64
-	step    uint64 // at which it made its newest row
-	heardAt int64
-	older   bool // its version knows neither sheets nor folds
+	name       string
+	inc        uint64
+	step       uint64 // at which it made its newest row
+	receivedAt int64
+	older      bool // its version knows neither sheets nor folds
 
 	due          bool  // a sheet
 	sentAt       int64 // the last sheet
-	restUntil    int64 // no sheet before this
+	backoffUntil int64 // no sheet before this
 	differsSince int64 // 0 unless its tables differ from this node's
 }
 
@@ -66,24 +66,24 @@ func (p *peers) others(node uint64) int {
 }
 
 func (p *peers) gone(now int64, node uint64) bool {
-	return !p.members[node] && p.heard[node] == nil && now-p.since >= goneAfter
+	return !p.members[node] && p.byNode[node] == nil && now-p.since >= goneAfter
 }
 
-func (p *peer) live(now int64) bool { return p != nil && now-p.heardAt < patience }
+func (p *peer) live(now int64) bool { return p != nil && now-p.receivedAt < peerTimeout }
 
-// hear notes a row of a peer. A new life has none of the votes of the former one.
-func (b *Book) hear(now int64, name string, inc uint64) (node uint64, p *peer) {
+// recordPeer notes a row of a peer. A new life has none of the votes of the former one.
+func (b *Tracker) recordPeer(now int64, name string, inc uint64) (node uint64, p *peer) {
 	node = xxhash.Sum64String(name)
-	if p = b.peers.heard[node]; p == nil || p.inc != inc {
+	if p = b.peers.byNode[node]; p == nil || p.inc != inc {
 		p = &peer{name: name, inc: inc, due: true}
-		b.peers.heard[node] = p
+		b.peers.byNode[node] = p
 		b.dropVotes(node)
 	}
-	p.heardAt = now
+	p.receivedAt = now
 	return node, p
 }
 
-func (b *Book) dropVotes(node uint64) {
+func (b *Tracker) dropVotes(node uint64) {
 	for _, t := range b.tables {
 		delete(t.votes, node)
 		if b.peers.members[node] { // it may have passed a claim to a member that was matched before
@@ -93,14 +93,14 @@ func (b *Book) dropVotes(node uint64) {
 }
 
 // followPeers forgets departed nodes, and notes whether an older version is a member.
-func (b *Book) followPeers(now int64) {
+func (b *Tracker) followPeers(now int64) {
 	p, mixed := &b.peers, false
 	if p.since == 0 {
 		p.since = now
 	}
-	maps.DeleteFunc(p.heard, func(node uint64, x *peer) bool {
+	maps.DeleteFunc(p.byNode, func(node uint64, x *peer) bool {
 		mixed = mixed || x.older && p.members[node]
-		gone := !p.members[node] && now-x.heardAt >= goneAfter
+		gone := !p.members[node] && now-x.receivedAt >= goneAfter
 		if gone {
 			b.dropVotes(node)
 		}

@@ -9,7 +9,7 @@ import (
 
 // spendAll lets all nodes spend what they can, and requires that the allowance holds and is
 // not wasted. chaos/mutants reads the objection.
-func (l *lab) spendAll(t *testing.T) {
+func (l *testCluster) spendAll(t *testing.T) {
 	t.Helper()
 	l.rounds(200, l.nodes, len(l.nodes))
 	if l.spent > l.amount {
@@ -20,15 +20,15 @@ func (l *lab) spendAll(t *testing.T) {
 	}
 }
 
-// loseMail drops the parts that wait for delivery.
-func (l *lab) loseMail() {
+// dropParts drops the parts that wait for delivery.
+func (l *testCluster) dropParts() {
 	for _, m := range l.nodes {
 		clear(m.inbox)
 	}
 }
 
 func TestRuleAmountRisesLast_AnAbandonedRiseAdmitsNothing(t *testing.T) {
-	l := newLab(1, 3, 1000)
+	l := newTestCluster(1, 3, 1000)
 	l.rounds(10, l.nodes, 0)
 	l.amount = 30_000
 	for _, m := range l.nodes {
@@ -40,10 +40,10 @@ func TestRuleAmountRisesLast_AnAbandonedRiseAdmitsNothing(t *testing.T) {
 }
 
 func TestRuleCountOnce_OneNameInTwoLineagesCountsTwice(t *testing.T) {
-	heir := newLab(1, 3, 5000)
-	heir.sheets = true
+	heir := newTestCluster(1, 3, 5000)
+	heir.syncs = true
 	for seed := range uint64(2) {
-		l := newLab(2+seed, 3, heir.amount)
+		l := newTestCluster(2+seed, 3, heir.amount)
 		l.rounds(30, l.nodes, 1)
 		heir.spent += l.spent
 		for _, counts := range l.retire() {
@@ -56,38 +56,38 @@ func TestRuleCountOnce_OneNameInTwoLineagesCountsTwice(t *testing.T) {
 }
 
 func TestRuleFoldAgreed_ACutOffNodeFoldsNothing(t *testing.T) {
-	l := newLab(1, 3, 3000)
-	l.sheets = true
+	l := newTestCluster(1, 3, 3000)
+	l.syncs = true
 	l.rounds(30, l.nodes[:2], 1)
 	alone := l.nodes[2]
 	for i := range uint64(foldFrom) {
-		alone.learn(alone.open[0], []Claim{{Node: 100 + i, Version: 1, Units: 1}})
+		alone.mergeClaims(alone.open[0], []Claim{{Node: 100 + i, Version: 1, Units: 1}})
 		l.spent++
 	}
-	l.sheets = false
+	l.syncs = false
 	l.rounds(150, l.nodes[2:], 0)
-	l.sheets = true
+	l.syncs = true
 	if l.spendAll(t); alone.open[0].claimOf(foldID).Units != foldFrom {
 		t.Errorf("the departed were not folded in the end: %v", alone.open[0].Claims)
 	}
 }
 
-func TestRuleSheetNamesLives_AnOldSheetDoesNotVouchForAForgetfulNode(t *testing.T) {
-	l := newLab(1, 2, 3000)
+func TestRuleSheetNamesLives_AnOldSyncIsNoVoteForANodeThatLostItsState(t *testing.T) {
+	l := newTestCluster(1, 2, 3000)
 	m, other := l.nodes[0], l.nodes[1]
-	row, sheet := other.AppendPart(0, nil), other.sheetFor(&peer{name: m.name, inc: m.inc})
+	row, syncMsg := other.AppendPart(0, nil), other.syncFor(&peer{name: m.name, inc: m.inc})
 	l.rounds(30, l.nodes, 1)
 	m.disk = nil
 	l.start(m)
 	m.Read(l.now, other.name, other.inc, false, row)
-	m.ReadSheet(l.now, other.name, sheet)
+	m.ReadSync(l.now, other.name, syncMsg)
 	l.spendAll(t)
 }
 
 func TestRuleSetAsideFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testing.T) {
-	l := newLab(1, 3, 30_000)
+	l := newTestCluster(1, 3, 30_000)
 	l.rounds(10, l.nodes, 0)
-	l.loseMail()
+	l.dropParts()
 	m := l.nodes[0]
 	m.diskFull, m.cfg.SetAside = true, func() error { return errors.New("read-only") }
 	l.rounds(30, l.nodes[:1], 1)
@@ -100,7 +100,7 @@ func TestRuleSetAsideFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testing.T) {
 }
 
 func TestRuleSetAsideFirst_ANodeWithoutPeersStopsAtItsMark(t *testing.T) {
-	l := newLab(1, 1, 5000)
+	l := newTestCluster(1, 1, 5000)
 	l.rounds(10, l.nodes, 0)
 	m := l.nodes[0]
 	m.diskFull, m.cfg.SetAside = true, func() error { m.disk.Outdated = true; return nil }
@@ -112,7 +112,7 @@ func TestRuleSetAsideFirst_ANodeWithoutPeersStopsAtItsMark(t *testing.T) {
 
 // leaveOne lets two of three nodes serve while the third is cut off, removes them as soon as
 // they may go, and lets the third spend the rest.
-func (l *lab) leaveOne(t *testing.T) {
+func (l *testCluster) leaveOne(t *testing.T) {
 	t.Helper()
 	two := l.nodes[:2]
 	l.rounds(30, two, 2)
@@ -120,7 +120,7 @@ func (l *lab) leaveOne(t *testing.T) {
 		m.Withdraw()
 	}
 	l.rounds(10, two, 0)
-	l.loseMail()
+	l.dropParts()
 	for i := 0; !two[0].MayBeRemoved() || !two[1].MayBeRemoved(); i++ {
 		if l.rounds(1, l.nodes, 0); i == 50 {
 			t.Fatal("the two may never go")
@@ -132,11 +132,11 @@ func (l *lab) leaveOne(t *testing.T) {
 }
 
 func TestRuleTablesBeforeRemoval_AMajorityWaitsForTheOneWhoStays(t *testing.T) {
-	newLab(1, 3, 5000).leaveOne(t)
+	newTestCluster(1, 3, 5000).leaveOne(t)
 }
 
 func TestRuleTablesBeforeRemoval_NoClaimRisesUnknownToTheOneWhoStays(t *testing.T) {
-	l := newLab(1, 3, 5000)
+	l := newTestCluster(1, 3, 5000)
 	for _, m := range l.nodes[:2] {
 		m.auto = true
 		m.Withdraw()
@@ -146,7 +146,7 @@ func TestRuleTablesBeforeRemoval_NoClaimRisesUnknownToTheOneWhoStays(t *testing.
 }
 
 func TestACorrectionGivesNoReserveAwayASecondTime(t *testing.T) {
-	l := newLab(1, 3, 10_000)
+	l := newTestCluster(1, 3, 10_000)
 	l.rounds(20, l.nodes, 1)
 	m := l.nodes[0]
 	l.start(m) // it no longer knows how much of its claim the third has spent

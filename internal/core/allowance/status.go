@@ -26,12 +26,12 @@ type Status struct {
 }
 
 // Status lists the allowances.
-func (b *Book) Status(now int64) (all []Status) {
+func (b *Tracker) Status(now int64) (all []Status) {
 	for i := 0; i < len(b.open); i += 2 {
 		t := b.open[i]
 		s := Status{
-			Budget: t.Budget, Per: t.Per, Ends: t.end(), Amount: cmp.Or(t.Amount, t.wish), Here: max(t.Granted-t.spent(), 0),
-			Waiting: t.askingSince != 0 && now-t.askingSince >= patience, Unsaved: b.disk != Working, Used: t.corrected(b.reported(t)),
+			Budget: t.Budget, Per: t.Per, Ends: t.end(), Amount: cmp.Or(t.Amount, t.adoptedAmount), Here: max(t.Granted-t.spent(), 0),
+			Waiting: t.unconfirmedSince != 0 && now-t.unconfirmedSince >= peerTimeout, Unsaved: b.disk != Working, Used: t.corrected(b.reported(t)),
 		}
 		s.Spent = t.final(now) || s.Used >= s.Amount
 		all = append(all, s)
@@ -50,12 +50,12 @@ func (m *membership) reported(t *table) (sum int64) {
 	return sum
 }
 
-// describe tells a purse what is left of its allowance at all nodes, so that clients can be told
+// updatePurseTotals tells a purse what is left of its allowance at all nodes, so that clients can be told
 // that. Once every node has reported it all as spent, they need not wait for [table.final].
-func (b *Book) describe(t *table) {
+func (b *Tracker) updatePurseTotals(t *table) {
 	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued) // the purse counts as spent here
 	t.purse.SetWhole(enforce.Whole{
-		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.wish), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),
-		Sure: t.synced && t.Amount == t.wish && b.settled() && b.allReported(t),
+		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.adoptedAmount), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),
+		Sure: t.synced && t.Amount == t.adoptedAmount && b.settled() && b.allReported(t),
 	})
 }

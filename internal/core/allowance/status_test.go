@@ -10,17 +10,17 @@ import (
 )
 
 func TestEveryNodeNamesTheEndOfTheWindowSoonAfterTheLastUnitIsSpent(t *testing.T) {
-	const roundsMost = 2 // one to report, and one to hear it
+	const maxRounds = 2 // one to report, and one to hear it
 	for _, c := range []struct {
 		nodes, busy int
 		amount      int64
 	}{{3, 1, 10}, {3, 3, 10}, {3, 1, 1000}, {3, 2, 1000}, {5, 5, 3000}} {
-		l := newLab(1, c.nodes, c.amount)
+		l := newTestCluster(1, c.nodes, c.amount)
 		l.rounds(10, l.nodes, 0)
 		for n := 0; l.spent < c.amount && n < 150; n++ {
 			l.rounds(1, l.nodes, c.busy)
 		}
-		l.rounds(roundsMost, l.nodes, 0)
+		l.rounds(maxRounds, l.nodes, 0)
 		for _, m := range l.nodes {
 			limiter := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Allowance: m.budgets[0].Enforced}, 0)
 			limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 100 * allocator.Unit, Classes: []allocator.Rate{100 * allocator.Unit}}})

@@ -54,7 +54,7 @@ const (
 // retryEvery is the time between two attempts to use a bypassed disk.
 const retryEvery = int64(time.Second)
 
-func (b *Book) restore(s Stored) {
+func (b *Tracker) restore(s Stored) {
 	b.unsaved = s.Root != b.cfg.Root
 	if s.Root = cmp.Or(s.Root, b.cfg.Root); s.Outdated || s.Root != b.cfg.Root {
 		b.cfg.First = false
@@ -72,10 +72,10 @@ func (b *Book) restore(s Stored) {
 }
 
 // durable reports whether a restart would remember what the node has spent.
-func (b *Book) durable() bool { return b.cfg.Save != nil && b.disk != Bypassed }
+func (b *Tracker) durable() bool { return b.cfg.Save != nil && b.disk != Bypassed }
 
 // saveIfDue is save, but spares a bypassed disk.
-func (b *Book) saveIfDue(now int64) bool {
+func (b *Tracker) saveIfDue(now int64) bool {
 	if b.disk == Bypassed && now < b.retryAt {
 		return true
 	}
@@ -86,7 +86,7 @@ func (b *Book) saveIfDue(now int64) bool {
 // save reports whether the node may act on its state: it is durable, or no restart will
 // trust an older one (rule "set-aside-first"). A node without peers never goes on unsaved,
 // because nobody else would remember what it spends.
-func (b *Book) save() bool {
+func (b *Tracker) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
 		return true
 	}
@@ -109,13 +109,13 @@ func (b *Book) save() bool {
 	return b.disk != Blocking
 }
 
-func (b *Book) setAside() bool { return b.cfg.SetAside != nil && b.cfg.SetAside() == nil }
+func (b *Tracker) setAside() bool { return b.cfg.SetAside != nil && b.cfg.SetAside() == nil }
 
 // Disk returns the state of the disk.
-func (b *Book) Disk() Disk { return b.disk }
+func (b *Tracker) Disk() Disk { return b.disk }
 
 // Close empties the purses and saves exactly what was spent, so that a restart loses nothing.
-func (b *Book) Close() {
+func (b *Tracker) Close() {
 	for _, t := range b.open {
 		t.issued -= t.purse.Trim(0)
 		t.Mark, b.unsaved = t.spent(), true

@@ -12,10 +12,10 @@ import (
 // table is one window of one allowance.
 type table struct {
 	StoredTable
-	id     uint64
-	budget *Budget // nil unless the window is open
-	wish   int64   // the amount of the adopted epoch, which Amount follows
-	totals totals
+	id            uint64
+	budget        *Budget // nil unless the window is open
+	adoptedAmount int64   // the amount of the adopted epoch, which Amount follows
+	totals        totals
 
 	purse     enforce.Purse
 	issued    int64 // spent, plus the content of the purse
@@ -29,7 +29,7 @@ type table struct {
 	voted    bool            // a peer has spoken of it since the last step
 	withdraw bool            // the claim is to be lowered to Granted
 
-	appetite
+	demandState
 	handover
 	correcting   bool // no majority has the correction that was made here
 	due, differs bool // a peer waits for this node's digest; and for its claims
@@ -52,7 +52,7 @@ type agreement struct {
 
 func newTable(s StoredTable) *table {
 	t := &table{StoredTable: s, id: s.key(), issued: s.Mark, inherited: s.Mark, votes: map[uint64]vote{}, matched: map[uint64]bool{}}
-	t.counted, t.stocked = s.Mark, s.Granted > 0
+	t.counted, t.initialized = s.Mark, s.Granted > 0
 	return t
 }
 
@@ -107,7 +107,7 @@ func (m *membership) hasAllTables(t *table) bool {
 }
 
 // confirm grants the node's claim if enough members have the same table.
-func (b *Book) confirm(t *table) {
+func (b *Tracker) confirm(t *table) {
 	t.agreed = b.countVotes(t)
 	if !t.Complete && b.hasAllTables(t) {
 		t.Complete, t.due, b.unsaved = true, true, true
@@ -130,7 +130,7 @@ func (b *Book) confirm(t *table) {
 // claim changes the node's own claim, or renews one that is below the floor. A life's first
 // version follows the wall clock, so that it also exceeds those that a forgotten life has
 // sent to only a few peers.
-func (b *Book) claim(t *table, units int64, wall time.Time) {
+func (b *Tracker) claim(t *table, units int64, wall time.Time) {
 	own := t.claimOf(b.self)
 	old := own.Version != 0 && own.Version < t.floor()
 	if old && !t.agreed.majority || !old && units == own.Units {
@@ -145,7 +145,7 @@ func (b *Book) claim(t *table, units int64, wall time.Time) {
 }
 
 // write adds a claim that was made here.
-func (b *Book) write(t *table, c Claim) {
+func (b *Tracker) write(t *table, c Claim) {
 	if t.merge(c) {
 		t.agreed, t.due, b.unsaved = agreement{}, true, true
 		t.differs = t.differs || c.Node != b.self
@@ -154,8 +154,8 @@ func (b *Book) write(t *table, c Claim) {
 
 func millis(wall time.Time) uint64 { return uint64(max(wall.UnixMilli(), 0)) }
 
-// learn adds claims that were made elsewhere, or by a former life.
-func (b *Book) learn(t *table, claims []Claim) {
+// mergeClaims adds claims that were made elsewhere, or by a former life.
+func (b *Tracker) mergeClaims(t *table, claims []Claim) {
 	var sums bool // more than the claims of nodes have changed
 	for _, c := range claims {
 		if !b.peers.mixed && t.folded(c) || !t.merge(c) {

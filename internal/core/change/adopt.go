@@ -16,9 +16,9 @@ type Tracker struct {
 	disk    *local.Disk
 	peers   Peers
 	prepare Prepare
-	lag     map[ledger.NodeID]lag // neighbours under an older epoch
-	edited  ledger.EpochID        // the newest epoch made here
-	watch   watch
+	lag     map[ledger.NodeID]backoff // neighbours under an older epoch
+	edited  ledger.EpochID            // the newest epoch made here
+	watch   trialWatch
 	stalled stalled
 	offered bool // an epoch has had the sizes of this node's file; see offerSizes
 }
@@ -35,7 +35,7 @@ type Prepare func(now int64, r *epoch.Record) (install func(), err error)
 
 // New returns the tracker of a node.
 func New(node *local.Node, lineage *Lineage, disk *local.Disk, peers Peers, prepare Prepare) *Tracker {
-	c := &Tracker{node: node, lineage: lineage, disk: disk, peers: peers, prepare: prepare, lag: map[ledger.NodeID]lag{}}
+	c := &Tracker{node: node, lineage: lineage, disk: disk, peers: peers, prepare: prepare, lag: map[ledger.NodeID]backoff{}}
 	node.Attach(ledger.TagTrial, c.appendRole)
 	return c
 }
@@ -164,8 +164,8 @@ func (c *Tracker) Tick(now int64) {
 			c.adopt(now, top, install)
 		}
 	}
-	c.endStrayTrial(now)
+	c.endOrphanedTrial(now)
 	c.repeatIfStalled(now)
 	c.offerSizes(now)
-	c.remind(now)
+	c.resend(now)
 }

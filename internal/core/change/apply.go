@@ -42,12 +42,12 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		return p, err
 	}
 	p.Differences = epoch.Diff(c.sized(c.Document()), doc)
-	same := c.has(c.lineage.cur, doc, content) || c.has(top, doc, content)
+	same := c.hasContent(c.lineage.cur, doc, content) || c.hasContent(top, doc, content)
 	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) { // other nodes may have other files
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
-		if !c.has(top, doc, content) { // top is on trial elsewhere
+		if !c.hasContent(top, doc, content) { // top is on trial elsewhere
 			p.Parent = c.node.Epoch.ID
 		}
 		p.Epoch = p.Parent
@@ -163,7 +163,9 @@ func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
 		delete(dead, n.Name)
 	}
 	if c.node.Epoch.Auto { // a node that is back must not count towards the half that can be forced out
-		maps.DeleteFunc(dead, func(name string, life uint64) bool { return c.node.Ledger.HighestOf(c.node.Dir.Intern(name)) > life })
+		maps.DeleteFunc(dead, func(name string, incarnation uint64) bool {
+			return c.node.Ledger.HighestOf(c.node.Dir.Intern(name)) > incarnation
+		})
 	}
 	maps.Copy(dead, e.Forced)
 	return dead
@@ -243,7 +245,7 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
 	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.sized(c.Document()), c.sized(doc))}
 	// From a node that is behind, the end would be the child of an older roster, which may have no majority.
-	if name := c.judgeElsewhere(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
+	if name := c.remoteEvaluator(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
 		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
 	}
 	r, err := c.derive(now, epoch.Edit{Document: doc.Clone()}, true)

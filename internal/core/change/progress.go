@@ -97,7 +97,7 @@ func (c *Tracker) nodeProgress(now int64, r *epoch.Record, id ledger.NodeID) Nod
 	}
 	n.Deferred = n.Adopted && !n.Acked && c.awaitsAdoption(r)
 	if !n.InForce {
-		n.Why = c.why(now, r, id, &n)
+		n.Why = c.pendingReason(now, r, id, &n)
 	}
 	return n
 }
@@ -117,8 +117,8 @@ func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 	return true
 }
 
-// why explains what keeps r from being in force at a node.
-func (c *Tracker) why(now int64, r *epoch.Record, id ledger.NodeID, n *NodeProgress) string {
+// pendingReason explains what keeps r from being in force at a node.
+func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n *NodeProgress) string {
 	silent := ""
 	if n.Heard > c.node.Live {
 		silent = "; not heard for " + rounded(int64(n.Heard))

@@ -36,7 +36,7 @@ func (c *Tracker) repeatIfStalled(now int64) {
 
 // proofStalls reports whether a member has no memory, under an active change of the roster.
 func (c *Tracker) proofStalls(now int64) bool {
-	if heard, recovering := c.allHeard(now); !heard || !recovering || c.lineage.cur.IsRoot() {
+	if heard, recovering := c.allLive(now); !heard || !recovering || c.lineage.cur.IsRoot() {
 		return false
 	}
 	e := c.node.Epoch
@@ -44,9 +44,9 @@ func (c *Tracker) proofStalls(now int64) bool {
 		slices.ContainsFunc(e.Roster, func(m ledger.Member) bool { return !slices.Contains(e.ParentRoster, m.ID) })
 }
 
-// allHeard reports whether no change is under way and all members are heard, so that another
+// allLive reports whether no change is under way and all members are heard, so that another
 // epoch could be activated. If so, it also reports whether any of them has no memory.
-func (c *Tracker) allHeard(now int64) (heard, recovering bool) {
+func (c *Tracker) allLive(now int64) (heard, recovering bool) {
 	e, led := c.node.Epoch, c.node.Ledger
 	if !led.MayEdit() || c.lineage.top != c.lineage.cur {
 		return false, false

@@ -29,7 +29,7 @@ func (c *Tracker) offerSizes(now int64) {
 
 // maySize reports whether an epoch that only adds sizes is of use, and would be active at once.
 func (c *Tracker) maySize(now int64) bool {
-	heard, recovering := c.allHeard(now)
+	heard, recovering := c.allLive(now)
 	return heard && !recovering && len(c.node.Epoch.Roster) > 1
 }
 
@@ -41,8 +41,8 @@ func (c *Tracker) sized(d *epoch.Document) *epoch.Document {
 	return d.WithSizes(c.node.File.Sizes.Raised(nil))
 }
 
-// has reports whether an epoch has a document, whose hash is content, at this node.
-func (c *Tracker) has(r *epoch.Record, d *epoch.Document, content uint64) bool {
+// hasContent reports whether an epoch has a document, whose hash is content, at this node.
+func (c *Tracker) hasContent(r *epoch.Record, d *epoch.Document, content uint64) bool {
 	return r.Content == content && (d.Sizes == nil || maps.Equal(d.Sizes, c.sized(r.Doc).Sizes))
 }
 

@@ -18,18 +18,18 @@ const (
 	// before it is sent the newest again.
 	lagTicks = 3
 	// lagMax bounds the time between two such reminders of one peer, and
-	// remindersMax their number in one tick.
-	lagMax       = 30 * time.Second
-	remindersMax = 8
+	// maxResends their number in one tick.
+	lagMax     = 30 * time.Second
+	maxResends = 8
 )
 
-// lag is the backoff for one peer.
-type lag struct{ due, gap int64 }
+// backoff is the backoff for one peer.
+type backoff struct{ due, gap int64 }
 
 // forward sends a newly adopted epoch to this node's neighbours.
 func (c *Tracker) forward(now int64, r *epoch.Record) {
 	for _, id := range c.neighbours(r) {
-		c.lag[id] = lag{now + lagTicks*c.node.Tick.Nanoseconds(), c.node.Tick.Nanoseconds()}
+		c.lag[id] = backoff{now + lagTicks*c.node.Tick.Nanoseconds(), c.node.Tick.Nanoseconds()}
 		if row := c.node.Ledger.PeerRow(id); row == nil || row.Epoch.Less(r.Epoch.ID) {
 			c.peers.SendEpoch(id, r.Epoch)
 		}
@@ -60,9 +60,9 @@ func (c *Tracker) neighbours(r *epoch.Record) []ledger.NodeID {
 	return some
 }
 
-// remind sends the newest epoch again to neighbours that go on under an older
+// resend sends the newest epoch again to neighbours that go on under an older
 // one. An epoch on trial is for its canary only.
-func (c *Tracker) remind(now int64) {
+func (c *Tracker) resend(now int64) {
 	sent := 0
 	for _, id := range c.neighbours(c.lineage.top) {
 		r := c.lineage.top
@@ -77,11 +77,11 @@ func (c *Tracker) remind(now int64) {
 		l, behind := c.lag[id]
 		switch {
 		case !behind:
-			c.lag[id] = lag{now + lagTicks*c.node.Tick.Nanoseconds(), c.node.Tick.Nanoseconds()}
-		case now >= l.due && sent < remindersMax:
+			c.lag[id] = backoff{now + lagTicks*c.node.Tick.Nanoseconds(), c.node.Tick.Nanoseconds()}
+		case now >= l.due && sent < maxResends:
 			sent++
 			gap := min(2*l.gap, lagMax.Nanoseconds())
-			c.lag[id] = lag{now + gap, gap}
+			c.lag[id] = backoff{now + gap, gap}
 			c.peers.SendEpoch(id, r.Epoch)
 		}
 	}

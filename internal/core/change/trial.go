@@ -26,13 +26,13 @@ const (
 // The part of a row during a trial.
 const (
 	bystander = 1 + iota
-	judge
+	evaluator
 )
 
-// watch is what a member has seen of the trial under way.
-type watch struct {
-	trial           ledger.EpochID
-	since, judgedAt int64 // when it was first seen, and when it may last have had a judge
+// trialWatch is what a member has seen of the trial under way.
+type trialWatch struct {
+	trial                  ledger.EpochID
+	since, evaluatorSeenAt int64 // when it was first seen, and when it may last have had a judge
 }
 
 func (c *Tracker) appendRole(_ int64, dst []byte) []byte {
@@ -40,13 +40,13 @@ func (c *Tracker) appendRole(_ int64, dst []byte) []byte {
 	case r == nil:
 		return dst
 	case r.Epoch.ID == c.edited:
-		return append(dst, judge)
+		return append(dst, evaluator)
 	}
 	return append(dst, bystander)
 }
 
-// endStrayTrial ends a trial that nobody else will end. An error is retried at the next tick.
-func (c *Tracker) endStrayTrial(now int64) {
+// endOrphanedTrial ends a trial that nobody else will end. An error is retried at the next tick.
+func (c *Tracker) endOrphanedTrial(now int64) {
 	top := c.lineage.top
 	if top.Canary == "" {
 		return
@@ -56,17 +56,17 @@ func (c *Tracker) endStrayTrial(now int64) {
 		return
 	}
 	if c.watch.trial != top.Epoch.ID {
-		c.watch = watch{top.Epoch.ID, now, now}
+		c.watch = trialWatch{top.Epoch.ID, now, now}
 	}
-	if c.mayHaveJudge(now) {
-		c.watch.judgedAt = now
+	if c.mayHaveEvaluator(now) {
+		c.watch.evaluatorSeenAt = now
 	}
-	if now-c.watch.judgedAt >= orphanTerms*int64(c.node.Term) || now-c.watch.since >= int64(trialDeadline) {
+	if now-c.watch.evaluatorSeenAt >= orphanTerms*int64(c.node.Term) || now-c.watch.since >= int64(trialDeadline) {
 		_, _ = c.Abandon(now)
 	}
 }
 
-func (c *Tracker) mayHaveJudge(now int64) bool {
+func (c *Tracker) mayHaveEvaluator(now int64) bool {
 	trial := c.lineage.top.Epoch
 	for _, id := range trial.ParentRoster {
 		if id == c.node.ID {
@@ -95,10 +95,10 @@ func dropsAllowance(before, after *epoch.Document) bool {
 	return false
 }
 
-// judgeElsewhere returns the live peer that began the trial, or "".
-func (c *Tracker) judgeElsewhere(now int64) string {
+// remoteEvaluator returns the live peer that began the trial, or "".
+func (c *Tracker) remoteEvaluator(now int64) string {
 	for _, id := range c.lineage.top.Epoch.ParentRoster {
-		if _, role := c.node.PeerPart(id, ledger.TagTrial); id != c.node.ID && c.node.Ledger.Live(now, id) && len(role) > 0 && role[0] == judge {
+		if _, role := c.node.PeerPart(id, ledger.TagTrial); id != c.node.ID && c.node.Ledger.Live(now, id) && len(role) > 0 && role[0] == evaluator {
 			return c.node.Dir.Name(id)
 		}
 	}

@@ -23,11 +23,11 @@ type Tag uint8
 const (
 	Allowances Tag = 1 + iota
 	Usage
-	NameQuestions
-	NameAnswers
-	BillQuestions
-	BillAnswers
-	Savings
+	NameRequests
+	NameResponses
+	BillRequests
+	BillResponses
+	SharedBucket
 	FileDigests
 )
 
@@ -37,16 +37,16 @@ const (
 	burst = 4
 	gap   = int64(20 * time.Millisecond)
 
-	// Unfinished values are dropped after patience without a part, and take at most heldMax bytes.
-	patience = int64(30 * time.Second)
-	heldMax  = 2 * wire.MaxParcel
+	// Unfinished values are dropped after patience without a part, and take at most maxBuffered bytes.
+	reassemblyTimeout = int64(30 * time.Second)
+	maxBuffered       = 2 * wire.MaxParcel
 )
 
 // Handler takes a whole value, which it may keep. The bytes are not to be trusted.
 type Handler func(now int64, from string, value []byte)
 
-// Post is the parcels of one node.
-type Post struct {
+// Transport is the parcels of one node.
+type Transport struct {
 	send     func(to string, part wire.Parcel)
 	handlers map[Tag]Handler
 
@@ -54,7 +54,7 @@ type Post struct {
 	sendAt int64
 
 	arriving map[route]*incoming
-	held     int
+	buffered int
 }
 
 type route struct {
@@ -73,21 +73,21 @@ type incoming struct {
 	digest      uint64
 	total, have int
 	parts       map[int][]byte // by offset
-	fedAt       int64
+	lastChunkAt int64
 }
 
 // New returns a post that gives its parts to send.
-func New(send func(to string, part wire.Parcel)) *Post {
-	return &Post{send: send, handlers: map[Tag]Handler{}, arriving: map[route]*incoming{}}
+func New(send func(to string, part wire.Parcel)) *Transport {
+	return &Transport{send: send, handlers: map[Tag]Handler{}, arriving: map[route]*incoming{}}
 }
 
 // Handle has h called for each value with the tag. Values of other tags are dropped.
-func (p *Post) Handle(tag Tag, h Handler) { p.handlers[tag] = h }
+func (p *Transport) Handle(tag Tag, h Handler) { p.handlers[tag] = h }
 
 // Send queues a value of 1 to wire.MaxParcel bytes, and reports false for another size. It
 // replaces a value with that peer and tag whose sending has not begun. The caller must not
 // change the value afterwards.
-func (p *Post) Send(to string, tag Tag, value []byte) bool {
+func (p *Transport) Send(to string, tag Tag, value []byte) bool {
 	if len(value) == 0 || len(value) > wire.MaxParcel {
 		return false
 	}
@@ -101,17 +101,17 @@ func (p *Post) Send(to string, tag Tag, value []byte) bool {
 }
 
 // SendNow sends a value of 1 to wire.PartSize bytes, ahead of those that are queued.
-func (p *Post) SendNow(to string, tag Tag, value []byte) {
+func (p *Transport) SendNow(to string, tag Tag, value []byte) {
 	p.send(to, wire.Parcel{Tag: uint8(tag), Digest: xxhash.Sum64(value), Total: len(value), Part: value})
 }
 
 // Flush sends the parts that are due, and returns when to call it again.
-func (p *Post) Flush(now int64) (next int64) {
+func (p *Transport) Flush(now int64) (next int64) {
 	if len(p.arriving) > 0 {
 		maps.DeleteFunc(p.arriving, func(_ route, in *incoming) bool {
-			old := now-in.fedAt > patience
+			old := now-in.lastChunkAt > reassemblyTimeout
 			if old {
-				p.held -= in.have
+				p.buffered -= in.have
 			}
 			return old
 		})
@@ -130,7 +130,7 @@ func (p *Post) Flush(now int64) (next int64) {
 	return p.sendAt
 }
 
-func (p *Post) sendPart() (size int) {
+func (p *Transport) sendPart() (size int) {
 	o := &p.queue[0]
 	part := o.value[o.offset:min(o.offset+wire.ParcelPart, len(o.value))]
 	p.send(o.peer, wire.Parcel{Tag: uint8(o.tag), Digest: o.digest, Total: len(o.value), Offset: o.offset, Part: part})
@@ -141,43 +141,43 @@ func (p *Post) sendPart() (size int) {
 }
 
 // Receive takes a decoded part, and calls the handler if it was the last one missing.
-func (p *Post) Receive(now int64, from string, part *wire.Parcel) {
+func (p *Transport) Receive(now int64, from string, part *wire.Parcel) {
 	handle, value := p.handlers[Tag(part.Tag)], part.Part
 	if handle == nil {
 		return
 	}
 	if len(value) < part.Total {
-		value = p.join(now, route{from, Tag(part.Tag)}, part)
+		value = p.reassemble(now, route{from, Tag(part.Tag)}, part)
 	}
 	if value != nil && xxhash.Sum64(value) == part.Digest {
 		handle(now, from, value)
 	}
 }
 
-// join returns the value once it is whole. Only one value of a route is joined at a time.
-func (p *Post) join(now int64, r route, part *wire.Parcel) []byte {
+// reassemble returns the value once it is whole. Only one value of a route is joined at a time.
+func (p *Transport) reassemble(now int64, r route, part *wire.Parcel) []byte {
 	in := p.arriving[r]
 	if in != nil && (in.digest != part.Digest || in.total != part.Total) {
-		p.held -= in.have
+		p.buffered -= in.have
 		delete(p.arriving, r)
 		in = nil
 	}
-	if p.held+len(part.Part) > heldMax || in == nil && len(p.arriving) >= wire.MaxNodes {
+	if p.buffered+len(part.Part) > maxBuffered || in == nil && len(p.arriving) >= wire.MaxNodes {
 		return nil
 	}
 	if in == nil {
 		in = &incoming{digest: part.Digest, total: part.Total, parts: map[int][]byte{}}
 		p.arriving[r] = in
 	}
-	if in.fedAt = now; in.parts[part.Offset] == nil {
+	if in.lastChunkAt = now; in.parts[part.Offset] == nil {
 		in.parts[part.Offset] = part.Part
 		in.have += len(part.Part)
-		p.held += len(part.Part)
+		p.buffered += len(part.Part)
 	}
 	if in.have < in.total {
 		return nil
 	}
-	p.held -= in.have
+	p.buffered -= in.have
 	delete(p.arriving, r)
 	value := make([]byte, 0, in.total)
 	for len(value) < in.total {

@@ -14,7 +14,7 @@ import (
 
 // link is a sender and a receiver with the real codec between them.
 type link struct {
-	from, to *Post
+	from, to *Transport
 	dec      *wire.Decoder
 	packets  [][]byte
 	got      [][]byte
@@ -43,7 +43,7 @@ func (l *link) deliver(packet []byte) {
 	}
 }
 
-func TestARepeatedValueArrivesWholeOverALossyLink(t *testing.T) {
+func TestAResentValueArrivesIntactOverALossyLink(t *testing.T) {
 	for _, size := range []int{1, wire.ParcelPart, wire.ParcelPart + 1, 2 << 20} {
 		l, r, value := newLink(), rand.New(rand.NewPCG(1, uint64(size))), make([]byte, size)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(value)
@@ -65,8 +65,8 @@ func TestAnUnfinishedValueIsDropped(t *testing.T) {
 	l := newLink()
 	l.send(make([]byte, 2*wire.ParcelPart))
 	l.deliver(l.packets[0])
-	if l.to.Flush(l.now + 2*patience); l.to.held != 0 || len(l.to.arriving) != 0 || l.got != nil {
-		t.Errorf("%d bytes are held, %d values arrived", l.to.held, len(l.got))
+	if l.to.Flush(l.now + 2*reassemblyTimeout); l.to.buffered != 0 || len(l.to.arriving) != 0 || l.got != nil {
+		t.Errorf("%d bytes are held, %d values arrived", l.to.buffered, len(l.got))
 	}
 }
 
@@ -95,7 +95,7 @@ func FuzzPartsInAnyOrderGiveOnlyValuesThatWereSent(f *testing.F) {
 			value, other, offset := values[s[0]&1], values[(s[0]^s[0]>>1)&1], int(s[1]%8)*wire.ParcelPart/(1+int(s[1]>>7))
 			part := other[min(offset, len(other)):min(offset+wire.ParcelPart, len(other))]
 			l.deliver(enc.Parcel(wire.Parcel{Tag: uint8(Usage), Digest: xxhash.Sum64(value), Total: len(value), Offset: offset, Part: part}))
-			l.now += int64(s[2]) * patience / 200
+			l.now += int64(s[2]) * reassemblyTimeout / 200
 			l.to.Flush(l.now)
 		}
 		for _, got := range l.got {
@@ -103,8 +103,8 @@ func FuzzPartsInAnyOrderGiveOnlyValuesThatWereSent(f *testing.F) {
 				t.Errorf("%d bytes arrived that were not sent", len(got))
 			}
 		}
-		if l.to.Flush(l.now + 2*patience); l.to.held != 0 {
-			t.Errorf("%d bytes are still held", l.to.held)
+		if l.to.Flush(l.now + 2*reassemblyTimeout); l.to.buffered != 0 {
+			t.Errorf("%d bytes are still held", l.to.buffered)
 		}
 	})
 }

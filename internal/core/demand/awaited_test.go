@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-func TestANodeAsksForItsBaseWhileARequestWaitsForTheFirstShare(t *testing.T) {
+func TestANodeDemandsItsBaseWhileARequestWaitsForTheFirstShare(t *testing.T) {
 	const limit = 1000 * allocator.Unit
 	alloc, err := allocator.New(allocator.Spec{Budget: limit, Weights: []int64{1, 3}, Classes: []allocator.ClassSpec{{Name: "c", Reservation: limit}}})
 	if err != nil {

@@ -9,27 +9,27 @@ import (
 
 // class estimates the rates of one class.
 type class struct {
-	fresh     *gauge
-	again     *gauge // of repeats; nil while there are none
-	freshRate allocator.Rate
-	fedRate   allocator.Rate // freshRate before the node was starved, as long as requests come
-	againRate allocator.Rate
-	debtRate  allocator.Rate // that would pay its booked debt in a second
-	queueRate allocator.Rate // that would serve its waiting requests soon
-	repeats   int64          // the limiter's count at the last reading
-	readAt    int64
-	claiming  bool // the class claims the base after a refusal
-	cold      bool // its requests wait for the first share, and hide those behind them
-	refills   bool // its demand follows its bucket; see refill.go
-	full      bool // its bucket is
+	fresh             *gauge
+	repeat            *gauge // of repeats; nil while there are none
+	freshRate         allocator.Rate
+	rateBeforeStarved allocator.Rate // freshRate before the node was starved, as long as requests come
+	repeatRate        allocator.Rate
+	debtRate          allocator.Rate // that would pay its booked debt in a second
+	queueRate         allocator.Rate // that would serve its waiting requests soon
+	repeats           int64          // the limiter's count at the last reading
+	readAt            int64
+	claiming          bool // the class claims the base after a refusal
+	cold              bool // its requests wait for the first share, and hide those behind them
+	refills           bool // its demand follows its bucket; see refill.go
+	full              bool // its bucket is
 
 	// When each was seen last, lease clock; 0 for never.
 	offeredAt, repeatedAt, refusedAt, tenantAt int64
 }
 
-// repeatsMemory is for how many ticks, or intervals of a slow budget, repeats count
+// repeatsWindow is for how many ticks, or intervals of a slow budget, repeats count
 // after the last one.
-const repeatsMemory = 10
+const repeatsWindow = 10
 
 // readClass feeds class k the difference between the last two readings.
 func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
@@ -43,7 +43,7 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		c.offeredAt = now
 	}
 	if !m.Starved || !within(now, c.offeredAt, starvedFor) {
-		c.fedRate = c.freshRate
+		c.rateBeforeStarved = c.freshRate
 	}
 	if is.Refused-is.Excess > was.Refused-was.Excess {
 		c.refusedAt = now
@@ -57,21 +57,21 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	}
 	if repeats > 0 {
 		c.repeats, c.repeatedAt = c.repeats+repeats, now
-		if c.again == nil {
-			c.again = newGauge(m.cfg.Tick, m.cfg.Pace)
-			c.again.update(c.readAt, 0)
+		if c.repeat == nil {
+			c.repeat = newGauge(m.cfg.Tick, m.cfg.Pace)
+			c.repeat.update(c.readAt, 0)
 		}
 	}
 	c.readAt = now
-	if c.again == nil || !within(now, c.repeatedAt, repeatsMemory*max(m.cfg.Tick, m.cfg.Pace.interval)) {
-		c.again, c.againRate = nil, 0
+	if c.repeat == nil || !within(now, c.repeatedAt, repeatsWindow*max(m.cfg.Tick, m.cfg.Pace.interval)) {
+		c.repeat, c.repeatRate = nil, 0
 		return jumped
 	}
 	// More than the limit buys nothing, so a flood's ups and downs are no news.
-	rate, jump := c.again.update(now, repeats)
+	rate, jump := c.repeat.update(now, repeats)
 	rate = min(rate, m.cfg.Limit)
-	jumped = jumped || jump && rate != c.againRate
-	c.againRate = rate
+	jumped = jumped || jump && rate != c.repeatRate
+	c.repeatRate = rate
 	return jumped
 }
 
@@ -93,8 +93,8 @@ func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	return c.queueRate > 2*was
 }
 
-// awaited reports whether requests wait in some class.
-func (m *Meter) awaited(now int64, l *enforce.Limiter) bool {
+// hasQueue reports whether requests wait in some class.
+func (m *Meter) hasQueue(now int64, l *enforce.Limiter) bool {
 	for k := range m.classes {
 		if q := l.Awaited(now, k); q.Units > 0 || q.ByTenant || q.Cold {
 			return true
@@ -126,7 +126,7 @@ func (g *gauge) setPace(p Pace) {
 	g.pace = p
 	g.slow, g.units, g.due = nil, 0, 0
 	if p.slow() {
-		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.interval, SmoothTicks: slowMemory})
+		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.interval, SmoothTicks: slowWindow})
 	}
 }
 

@@ -30,14 +30,14 @@ type Meter struct {
 	RepeatsHold bool
 	// Eased is set by the caller: a joint bucket has enough for its own calls, and peers are short.
 	Eased bool
-	// Starved is set by the caller: see [Pulse].
+	// Starved is set by the caller: see [StarvationDetector].
 	Starved bool
 
 	cfg            Config
 	classes        []*class
 	counts, before []enforce.Counts // the last two readings
 	recent         recent
-	rest           rest
+	idle           idleRun
 	stalls         stalls
 	first, second  []allocator.Rate // scratch of Claim
 }
@@ -85,7 +85,7 @@ func (m *Meter) Fresh(k int) allocator.Rate { return m.classes[k].freshRate }
 
 // Decided returns the units that the first class was asked for and has admitted, as of the last
 // Read. What a tenant's own bound refused is left out.
-func (m *Meter) Decided() (asked, admitted int64) {
+func (m *Meter) Decided() (requested, admitted int64) {
 	c := &m.counts[0]
 	return c.Admitted + c.Refused - c.Excess, c.Admitted
 }
@@ -94,14 +94,14 @@ func (m *Meter) Decided() (asked, admitted int64) {
 // target is below its ceiling. Read reports whether peers should hear the result at
 // once, and whether there is any demand.
 func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt, lending bool) (jumped, busy bool) {
-	if m.stalls.skip(now, m.cfg.Tick) && !m.Resting() {
+	if m.stalls.skip(now, m.cfg.Tick) && !m.Idle() {
 		return false, true
 	}
 	m.counts, m.before = m.before, m.counts
 	l.Counts(m.counts)
 	m.recent.note(now, m.counts, m.cfg.Pace)
-	if m.Resting() && slices.Equal(m.counts, m.before) && !m.awaited(now, l) {
-		m.rest.to, m.rest.readings = now, m.rest.readings+1
+	if m.Idle() && slices.Equal(m.counts, m.before) && !m.hasQueue(now, l) {
+		m.idle.to, m.idle.readings = now, m.idle.readings+1
 		return false, false
 	}
 	m.wake()
@@ -111,9 +111,9 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 		jump = m.readQueue(now, l, k) || jump
 		span := m.claimSpan(cluster, claimed)
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
-		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillMemory*m.cfg.Pace.interval)
+		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillWindow*m.cfg.Pace.interval)
 		jumped = m.readBucket(now, l, k) || jumped || jump || c.claiming && !claimed && lending
-		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.queueRate != 0 || c.again != nil
+		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.queueRate != 0 || c.repeat != nil
 	}
 	return jumped, busy
 }
@@ -129,7 +129,7 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 		m.repay(alloc, pos)
 		p = m.pressureAt(now)
 	}
-	m.restIfSettled(now)
+	m.idleIfSettled(now)
 	if p.Equal(m.Pressure) && slices.Equal(m.first, m.Demand) {
 		return false
 	}
@@ -149,11 +149,11 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 		if pos >= 0 {
 			base = alloc.BaseInForce(k, pos)
 		}
-		m.first[k] = max(c.freshRate, min(c.freshRate+c.againRate, base))
+		m.first[k] = max(c.freshRate, min(c.freshRate+c.repeatRate, base))
 		if c.claiming {
 			m.first[k] = max(m.first[k], base)
 		}
-		m.first[k] = max(m.first[k], min(c.fedRate, base))
+		m.first[k] = max(m.first[k], min(c.rateBeforeStarved, base))
 		if c.queueRate > 0 {
 			m.first[k] = max(m.first[k], min(c.freshRate+c.queueRate, m.cfg.Limit))
 		}
@@ -163,7 +163,7 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 		unused += base - m.first[k]
 	}
 	for k, c := range m.classes {
-		rest := max(0, min(c.freshRate+c.againRate, m.cfg.Limit)-m.first[k])
+		rest := max(0, min(c.freshRate+c.repeatRate, m.cfg.Limit)-m.first[k])
 		more := min(rest, max(unused, 0))
 		if c.claiming {
 			more = max(unused, 0)
@@ -189,9 +189,9 @@ func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration
 	return m.cfg.Pace.claim
 }
 
-// tenantMemory is for how long a tenant counts as wanting more after its bucket
+// tenantWindow is for how long a tenant counts as wanting more after its bucket
 // refused it. A tenant that has enough is refused nothing, so this must be long.
-const tenantMemory = time.Minute
+const tenantWindow = time.Minute
 
 // pressureAt returns the node's pressure. Its Repeats share memory with m.second.
 func (m *Meter) pressureAt(now int64) ledger.Pressure {
@@ -200,7 +200,7 @@ func (m *Meter) pressureAt(now int64) ledger.Pressure {
 		if m.second[k] > 0 {
 			p.Repeats = m.second
 		}
-		if within(now, c.tenantAt, max(tenantMemory, slowMemory*m.cfg.Pace.interval)) && m.cfg.Tenants != nil && m.cfg.Tenants[k].Share > 0 {
+		if within(now, c.tenantAt, max(tenantWindow, slowWindow*m.cfg.Pace.interval)) && m.cfg.Tenants != nil && m.cfg.Tenants[k].Share > 0 {
 			p.Tenants |= 1 << k
 		}
 		p.Refusing = p.Refusing || m.cfg.Pace.refusing > 0 && within(now, c.refusedAt, m.cfg.Pace.refusing)
@@ -213,7 +213,7 @@ func (m *Meter) pressureAt(now int64) ledger.Pressure {
 // pause at all nodes saves up no burst.
 func (m *Meter) Deep(now int64, cluster []ledger.PressureAt) bool {
 	return m.refillsAmong(cluster) || m.cfg.Pace.refusing > 0 && someRefuse(cluster) &&
-		slices.ContainsFunc(m.classes, func(c *class) bool { return within(now, c.refusedAt, slowMemory*m.cfg.Pace.interval) })
+		slices.ContainsFunc(m.classes, func(c *class) bool { return within(now, c.refusedAt, slowWindow*m.cfg.Pace.interval) })
 }
 
 func (m *Meter) refillsAmong(cluster []ledger.PressureAt) bool {

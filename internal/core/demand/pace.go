@@ -19,8 +19,8 @@ type Pace struct {
 	// nodes take turns; else 0. Pooled says that the node whose turn it is gets the whole rate.
 	Turn   time.Duration
 	Pooled bool
-	// Joint says that the buckets of all nodes act as one of a period; see package joint.
-	Joint bool
+	// Shared says that the buckets of all nodes act as one of a period; see package joint.
+	Shared bool
 	// The rest is 0 unless the budget is slow: a node earns few requests a second.
 	interval time.Duration  // between two readings of the slow estimate
 	busy     allocator.Rate // from here on the fast estimate has enough to go by
@@ -34,7 +34,7 @@ type Pace struct {
 
 const (
 	slowBelow      = 5  // requests a second at an average node
-	slowMemory     = 30 // intervals
+	slowWindow     = 30 // intervals
 	claimRequests  = 4  // claim is the time in which an average node earns these
 	recentRequests = 24 // recent is the time in which the cluster earns these
 	pauseRequests  = 16 // refusing is the time in which the cluster earns these
@@ -50,9 +50,9 @@ const (
 // turnTicks is the fewest ticks in a turn.
 const turnTicks = 25
 
-// Ticking returns the pace of a node with that tick. Handing a turn on takes about a tick, in
+// WithTick returns the pace of a node with that tick. Handing a turn on takes about a tick, in
 // which the rate is lost.
-func (p Pace) Ticking(tick time.Duration) Pace {
+func (p Pace) WithTick(tick time.Duration) Pace {
 	p.Pooled = p.Pooled && p.Turn >= turnTicks*tick
 	return p
 }

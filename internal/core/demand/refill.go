@@ -18,23 +18,23 @@ import (
 // A slow budget with a fair class does the same while some node refuses. Otherwise the node of
 // a small tenant would lend all but its mean to a greedy one, and refuse a third of its calls.
 
-// Refilling returns the pace of a budget whose requests have charges. It differs only for a
+// WithRefill returns the pace of a budget whose requests have charges. It differs only for a
 // slow budget with the default burst, whose bound already allows deep buckets.
-func (p Pace) Refilling() Pace {
+func (p Pace) WithRefill() Pace {
 	p.refills = p.refusing > 0
 	p.Pooled = p.Pooled && !p.refills
 	return p
 }
 
-// Joined returns the pace of a joint budget. Its nodes take no turns, since they pass tokens on.
-func (p Pace) Joined() Pace {
-	p.Joint, p.refills, p.Turn, p.Pooled = true, true, 0, false
+// WithSharedBucket returns the pace of a joint budget. Its nodes take no turns, since they pass tokens on.
+func (p Pace) WithSharedBucket() Pace {
+	p.Shared, p.refills, p.Turn, p.Pooled = true, true, 0, false
 	return p
 }
 
 // Saved returns how much time's worth of the limit all buckets together can store.
 func (p Pace) Saved() time.Duration {
-	if p.Joint {
+	if p.Shared {
 		return sharedbucket.Depth(p.Period)
 	}
 	return p.Burst
@@ -52,9 +52,9 @@ const trickle = 256
 // easedMargin is the part by which an eased node asks for more than its mean.
 const easedMargin = 8
 
-// refillMemory is for how many intervals after its last request a class of a fair budget
+// refillWindow is for how many intervals after its last request a class of a fair budget
 // refills. Idle nodes would only keep their bases from the busy ones.
-const refillMemory = 4 * slowMemory
+const refillWindow = 4 * slowWindow
 
 // readBucket reports whether class k's bucket has become full or ceased to be.
 func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) {
@@ -81,14 +81,14 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 			continue
 		}
 		base := alloc.BaseInForce(k, pos)
-		least := max(base/trickle, ledger.DemandGrain)
+		minRate := max(base/trickle, ledger.DemandGrain)
 		switch {
 		case c.full && base > 0:
-			m.first[k], m.second[k] = min(base, least), 0
+			m.first[k], m.second[k] = min(base, minRate), 0
 		case m.Eased:
-			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, least))
-		case m.cfg.Pace.Joint && base == 0 && k == 0: // without a rate, the node could not keep a peer's tokens
-			m.first[k] = max(m.first[k], least)
+			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, minRate))
+		case m.cfg.Pace.Shared && base == 0 && k == 0: // without a rate, the node could not keep a peer's tokens
+			m.first[k] = max(m.first[k], minRate)
 		default:
 			m.first[k] = max(m.first[k], base)
 		}

@@ -5,30 +5,30 @@ import "slices"
 // Most budgets of a node have no traffic most of the time. Their meters rest: they only compare
 // the counters, and tell the estimates of the silence when it ends.
 
-// rest is a run of readings without news. The zero value is none.
-type rest struct{ from, to, readings int64 }
+// idleRun is a run of readings without news. The zero value is none.
+type idleRun struct{ from, to, readings int64 }
 
 // replayed is how many of a rest's last readings an estimate gets one by one. It judges a jump
 // by that many.
 const replayed = 16
 
-// Resting reports whether the last Read found no news, so that Claim can be skipped.
-func (m *Meter) Resting() bool { return m.rest != rest{} }
+// Idle reports whether the last Read found no news, so that Claim can be skipped.
+func (m *Meter) Idle() bool { return m.idle != idleRun{} }
 
-// restIfSettled begins a rest if time alone will change no figure. In a slow budget it can.
-func (m *Meter) restIfSettled(now int64) {
+// idleIfSettled begins a rest if time alone will change no figure. In a slow budget it can.
+func (m *Meter) idleIfSettled(now int64) {
 	unsettled := func(c *class) bool {
-		return c.freshRate != 0 || c.debtRate != 0 || c.again != nil || within(now, max(c.offeredAt, c.refusedAt, c.tenantAt), tenantMemory)
+		return c.freshRate != 0 || c.debtRate != 0 || c.repeat != nil || within(now, max(c.offeredAt, c.refusedAt, c.tenantAt), tenantWindow)
 	}
-	if !m.cfg.Pace.slow() && !m.cfg.Pace.Joint && !slices.ContainsFunc(m.classes, unsettled) {
-		m.rest = rest{from: now, to: now}
+	if !m.cfg.Pace.slow() && !m.cfg.Pace.Shared && !slices.ContainsFunc(m.classes, unsettled) {
+		m.idle = idleRun{from: now, to: now}
 	}
 }
 
 // wake ends a rest, if there is one.
 func (m *Meter) wake() {
-	r := m.rest
-	m.rest = rest{}
+	r := m.idle
+	m.idle = idleRun{}
 	for ago := min(r.readings-1, replayed); ago >= 0; ago-- {
 		for _, c := range m.classes {
 			c.readAt = r.to - (r.to-r.from)/r.readings*ago

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-func TestARestChangesNoFigure(t *testing.T) {
+func TestSkippingIdleReadingsChangesNoEstimate(t *testing.T) {
 	const limit, step = 100 * allocator.Unit, int64(100 * time.Millisecond)
 	alloc, err := allocator.New(allocator.Spec{Budget: limit, Weights: []int64{1}, Classes: []allocator.ClassSpec{{Name: "c", Reservation: limit}}})
 	if err != nil {
@@ -31,9 +31,9 @@ func TestARestChangesNoFigure(t *testing.T) {
 				}
 				wantJump, wantBusy := awake.Read(now, l, nil, false)
 				awake.Claim(now, alloc, 0, false)
-				awake.rest = rest{}
+				awake.idle = idleRun{}
 				jump, busy := m.Read(now, l, nil, false)
-				if m.Resting() {
+				if m.Idle() {
 					rested++
 				} else {
 					m.Claim(now, alloc, 0, false)

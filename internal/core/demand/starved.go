@@ -2,9 +2,9 @@ package demand
 
 import "time"
 
-// Pulse tells from late readings that the process has too little CPU for its requests. They then
+// StarvationDetector tells from late readings that the process has too little CPU for its requests. They then
 // wait in its sockets, uncounted, and its demand seems to fall although they will all come.
-type Pulse struct {
+type StarvationDetector struct {
 	late  time.Duration // the moving average
 	until int64         // lease clock; 0 if it was never starved
 }
@@ -17,8 +17,8 @@ const (
 	starvedFor = time.Second
 )
 
-// Beat notes how late a reading is, and reports whether the node is starved.
-func (p *Pulse) Beat(now int64, late time.Duration) (starved bool) {
+// Observe notes how late a reading is, and reports whether the node is starved.
+func (p *StarvationDetector) Observe(now int64, late time.Duration) (starved bool) {
 	if p.late += (min(max(late, 0), 2*starvedLate) - p.late) / 4; p.late > starvedLate {
 		p.until = now + int64(starvedFor)
 	}

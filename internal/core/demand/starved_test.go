@@ -9,11 +9,11 @@ import (
 )
 
 func TestOnlyReadingsThatStayLateMeanStarvation(t *testing.T) {
-	var p Pulse
+	var p StarvationDetector
 	now := int64(time.Hour)
 	beat := func(late time.Duration) bool {
 		now += int64(20*time.Millisecond + late)
-		return p.Beat(now, late)
+		return p.Observe(now, late)
 	}
 	for i := range 100 {
 		if late := [...]time.Duration{10 * time.Second, 0, 0, 0, 0}[i%5]; beat(late) {

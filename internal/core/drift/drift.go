@@ -159,21 +159,21 @@ func (d *Detector) Observe(o Observation) (changed bool) {
 	p.clock += int64(int32(o.Clock-p.last)) * million
 	p.last, p.newest = o.Clock, o.Merged
 	after, before := point{o.Sent, p.clock}, point{o.Merged, p.clock}
-	d.judge(p, o.Merged, after, before)
+	d.check(p, o.Merged, after, before)
 	p.keep(o.Merged, after, before)
 	p.final = slot{o.Merged, after, before}
 	return p.verdictAt(o.Merged) != was
 }
 
-// judge compares a new observation with the ones kept.
-func (d *Detector) judge(p *peer, now int64, after, before point) {
+// check compares a new observation with the ones kept.
+func (d *Detector) check(p *peer, now int64, after, before point) {
 	for i := range p.used {
 		s := &p.slots[i]
 		v := Within
-		if gained, span := least(s.after, before); gained*million > span*d.epsPPM {
+		if gained, span := minGain(s.after, before); gained*million > span*d.epsPPM {
 			v = Fast
 		}
-		if gained, span := most(s.before, after); span > 0 && (gained+span)*(million+d.epsPPM) < span*million {
+		if gained, span := maxGain(s.before, after); span > 0 && (gained+span)*(million+d.epsPPM) < span*million {
 			v = Slow
 		}
 		if v == Within {
@@ -186,17 +186,17 @@ func (d *Detector) judge(p *peer, now int64, after, before point) {
 	}
 }
 
-// least returns the least that the peer's clock gained on ours, over the
+// minGain returns the least that the peer's clock gained on ours, over the
 // longest own time, between an instant at or after from and one at or before to.
-func least(from, to point) (gained, span int64) {
+func minGain(from, to point) (gained, span int64) {
 	span = to.at - from.at
 	return clamp(to.clock-from.clock-slack) - span, span
 }
 
-// most returns the most that it gained, over the shortest own time, between an
+// maxGain returns the most that it gained, over the shortest own time, between an
 // instant at or before from and one at or after to. Without a positive span it
 // says nothing.
-func most(from, to point) (gained, span int64) {
+func maxGain(from, to point) (gained, span int64) {
 	span = to.at - from.at
 	return clamp(to.clock-from.clock+slack) - span, span
 }
@@ -257,10 +257,10 @@ func (d *Detector) Bounds(now int64, id int) Bounds {
 			if j < p.used {
 				to = &p.slots[j]
 			}
-			if gained, span := least(from.after, to.before); span > 0 {
+			if gained, span := minGain(from.after, to.before); span > 0 {
 				b.LowPPM = max(b.LowPPM, floor(gained*million, span))
 			}
-			if gained, span := most(from.before, to.after); span > 0 {
+			if gained, span := maxGain(from.before, to.after); span > 0 {
 				b.HighPPM = min(b.HighPPM, -floor(-gained*million, span))
 			}
 		}

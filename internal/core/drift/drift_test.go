@@ -202,7 +202,7 @@ func TestAClockThatMissedAPauseIsProvenByTheFirstRowAfterIt(t *testing.T) {
 	}
 }
 
-func TestAnAlarmEndsAMinuteAfterTheLastProofAndANewLifeStartsAfresh(t *testing.T) {
+func TestAnAlarmEndsAMinuteAfterTheLastProofOrWithANewIncarnation(t *testing.T) {
 	row := func(inc uint64, clock uint32, at int64) Observation {
 		return Observation{Peer: 2, Inc: inc, Clock: clock, Sent: at - 1e8, Merged: at}
 	}
@@ -225,7 +225,7 @@ func TestAnAlarmEndsAMinuteAfterTheLastProofAndANewLifeStartsAfresh(t *testing.T
 	}
 }
 
-func TestAnAlarmForAMissedPauseEndsOnceItIsForgotten(t *testing.T) {
+func TestAnAlarmForAMissedPauseEndsWhenItLeavesTheHistory(t *testing.T) {
 	d := New(10_000)
 	clock, ended := uint32(1000), int64(0)
 	for at := int64(1e9); at < int64(20*time.Minute); at += 1e9 {

@@ -2,9 +2,9 @@ package local
 
 import "testing"
 
-func TestASightingOfLongAgoIsNoReasonToYield(t *testing.T) {
-	twin := Twin{Seen: 1, Last: 5}
-	if !twin.Recent(5+twinWindow-1) || twin.Recent(5+twinWindow) || (Twin{}).Recent(1) {
+func TestADuplicateSeenLongAgoIsNoReasonToYield(t *testing.T) {
+	duplicate := Duplicate{Seen: 1, Last: 5}
+	if !duplicate.Recent(5+duplicateWindow-1) || duplicate.Recent(5+duplicateWindow) || (Duplicate{}).Recent(1) {
 		t.Error("a sighting counts for ten minutes")
 	}
 }

@@ -33,8 +33,8 @@ func (t Turn) Fenced() bool { return t.Automatic() && t.Core.Membership(t.Now).F
 type Calls chan func(Turn)
 
 const (
-	// patience bounds how long a caller waits for the loop.
-	patience = 2 * time.Second
+	// callTimeout bounds how long a caller waits for the loop.
+	callTimeout = 2 * time.Second
 	// PollEvery is how often a caller that waits for the roster asks the loop.
 	PollEvery = 50 * time.Millisecond
 	// HandoverPoll is the same for what takes only a round trip or two.
@@ -44,11 +44,11 @@ const (
 // ErrBusy says that the decision loop did not take a call in time. The call has no effect.
 var ErrBusy = errors.New("the decision loop does not answer, and nothing was changed; try again, and look at /healthz")
 
-// Ask runs f on the loop, and reports whether it did. It waits at most patience for the loop to
+// Do runs f on the loop, and reports whether it did. It waits at most patience for the loop to
 // begin, and then until f has ended: what has begun takes effect, so false would be a lie.
-func (c Calls) Ask(f func(Turn)) bool {
+func (c Calls) Do(f func(Turn)) bool {
 	done := make(chan struct{})
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(callTimeout)
 	defer limit.Stop()
 	select {
 	case c <- func(t Turn) { f(t); close(done) }:
@@ -60,8 +60,8 @@ func (c Calls) Ask(f func(Turn)) bool {
 }
 
 // Is returns the loop's answer to a question, or false if there is none.
-func (c Calls) Is(question func(Turn) bool) bool {
-	yes, _ := Answer(c, func(t Turn) (bool, error) { return question(t), nil })
+func (c Calls) Is(predicate func(Turn) bool) bool {
+	yes, _ := Query(c, func(t Turn) (bool, error) { return predicate(t), nil })
 	return yes
 }
 
@@ -73,11 +73,11 @@ func (c Calls) Send(ctx context.Context, f func(Turn)) {
 	}
 }
 
-// Answer runs f on the loop and returns what it returns, or ErrBusy.
-func Answer[T any](c Calls, f func(Turn) (T, error)) (T, error) {
+// Query runs f on the loop and returns what it returns, or ErrBusy.
+func Query[T any](c Calls, f func(Turn) (T, error)) (T, error) {
 	var v T
 	var err error
-	if !c.Ask(func(t Turn) { v, err = f(t) }) {
+	if !c.Do(func(t Turn) { v, err = f(t) }) {
 		return v, ErrBusy
 	}
 	return v, err

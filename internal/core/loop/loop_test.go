@@ -10,9 +10,9 @@ import (
 func TestACallIsRefusedOnlyIfItHasNoEffect(t *testing.T) {
 	for name, c := range map[string]struct{ busy, work time.Duration }{
 		"a quick call":              {0, 0},
-		"a slow call":               {0, 5 * patience},
-		"a call that begins late":   {patience - time.Millisecond, time.Second},
-		"a loop that is never free": {5 * patience, 0},
+		"a slow call":               {0, 5 * callTimeout},
+		"a call that begins late":   {callTimeout - time.Millisecond, time.Second},
+		"a loop that is never free": {5 * callTimeout, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			calls, took := make(Calls), false
@@ -22,10 +22,10 @@ func TestACallIsRefusedOnlyIfItHasNoEffect(t *testing.T) {
 					f(Turn{})
 				}
 			}()
-			_, err := Answer(calls, func(Turn) (int, error) { time.Sleep(c.work); took = true; return 0, nil })
-			time.Sleep(10 * patience)
+			_, err := Query(calls, func(Turn) (int, error) { time.Sleep(c.work); took = true; return 0, nil })
+			time.Sleep(10 * callTimeout)
 			synctest.Wait()
-			if close(calls); took == errors.Is(err, ErrBusy) || took != (c.busy < patience) {
+			if close(calls); took == errors.Is(err, ErrBusy) || took != (c.busy < callTimeout) {
 				t.Errorf("%s: took effect %v, with the answer %v", name, took, err)
 			}
 		})

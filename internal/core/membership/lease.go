@@ -89,7 +89,7 @@ func (m *Manager) noteActive(now int64) {
 
 func (m *Manager) activatedAnywhere(now int64) bool {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
-		if n, _ := m.noteOf(now, id); n.has(activated) {
+		if n, _ := m.stateOf(now, id); n.has(activated) {
 			return true
 		}
 	}
@@ -109,14 +109,14 @@ func (m *Manager) Expired(now int64) {
 		m.fenced = true
 		m.expired++
 	}
-	m.beginLife(now)
+	m.beginIncarnation(now)
 }
 
-// beginLife grants the first lease. It needs no peer, because a life is declared dead no
+// beginIncarnation grants the first lease. It needs no peer, because a life is declared dead no
 // sooner than remove_after from when it was first heard of.
-func (m *Manager) beginLife(now int64) {
-	m.life = m.node.Ledger.Incarnation()
-	m.heardAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
+func (m *Manager) beginIncarnation(now int64) {
+	m.incarnation = m.node.Ledger.Incarnation()
+	m.echoedAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
 	if m.node.Until <= now || m.leaseFrom(now) == math.MaxInt64 {
 		m.node.Until = m.leaseFrom(now)
 	}
@@ -129,11 +129,11 @@ func (m *Manager) renew(now int64) (moved bool) {
 	proved := led.Standing().Proved
 	for _, r := range m.rosters {
 		for _, id := range r.members {
-			n, _ := m.noteOf(now, id)
+			n, _ := m.stateOf(now, id)
 			if row := led.PeerRow(id); row != nil && (proved || n.has(usable)) {
 				if sent, ok := led.EchoOf(row); ok {
 					//mutant:life-lease/arrival set $1
-					m.heardAt[id] = sent
+					m.echoedAt[id] = sent
 				}
 			}
 		}
@@ -149,7 +149,7 @@ func (m *Manager) renew(now int64) (moved bool) {
 
 // grantedBy returns when a member last granted the lease.
 func (m *Manager) grantedBy(id ledger.NodeID) int64 {
-	if sent, ok := m.heardAt[id]; ok {
+	if sent, ok := m.echoedAt[id]; ok {
 		return sent
 	}
 	return math.MinInt64

@@ -23,9 +23,9 @@ type Config struct {
 	Weight int64 // that this node asks for; 0 keeps the present one, or is 1
 	EpsPPM int64
 	Guard  time.Duration
-	// MayGo reports whether the others can do without what this node knows. Until then a
+	// MayLeave reports whether the others can do without what this node knows. Until then a
 	// node that has withdrawn does not say so.
-	MayGo func() bool
+	MayLeave func() bool
 }
 
 // Manager is one node's part in automatic membership. With a listed roster it is idle.
@@ -43,11 +43,11 @@ type Manager struct {
 	first      ledger.EpochID // this process knows nothing of the epochs adopted before it
 	turningOn  bool           // see turnOn
 
-	life    uint64
-	heardAt map[ledger.NodeID]int64 // when this life sent the newest row that a peer has heard
-	silent  map[ledger.NodeID]*silence
-	expired int  // lives that have lost their lease
-	fenced  bool // the last one did, and this one is not proved yet
+	incarnation uint64
+	echoedAt    map[ledger.NodeID]int64 // when this life sent the newest row that a peer has heard
+	silent      map[ledger.NodeID]*silence
+	expired     int  // lives that have lost their lease
+	fenced      bool // the last one did, and this one is not proved yet
 	// lapsedUnder is the epoch under which this life lost its lease and went on; see Outlives.
 	lapsedUnder ledger.EpochID
 
@@ -64,8 +64,8 @@ func New(now int64, node *local.Node, changes *change.Tracker, cfg Config) *Mana
 	node.Until = math.MaxInt64
 	m.Adopted(now)
 	m.noteActive(now)
-	m.beginLife(now)
-	node.Attach(ledger.TagMembership, m.appendNote)
+	m.beginIncarnation(now)
+	node.Attach(ledger.TagMembership, m.appendState)
 	return m
 }
 
@@ -76,8 +76,8 @@ func (m *Manager) Tick(now int64) (moved bool) {
 	if !m.node.Epoch.Auto && m.node.Until == math.MaxInt64 {
 		return false
 	}
-	if m.life != m.node.Ledger.Incarnation() {
-		m.beginLife(now)
+	if m.incarnation != m.node.Ledger.Incarnation() {
+		m.beginIncarnation(now)
 	}
 	moved = m.turningOn && m.turnOn(now)
 	moved = m.renew(now) || moved
@@ -102,9 +102,9 @@ type Status struct {
 
 // Status returns the present state.
 func (m *Manager) Status(now int64) Status {
-	s := Status{Fenced: m.fenced, Expired: m.expired, NeedForget: m.undeclared, Majority: m.hearsMajority(now)}
+	s := Status{Fenced: m.fenced, Expired: m.expired, NeedForget: m.undeclared, Majority: m.reachesMajority(now)}
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
-		n, ok := m.noteOf(now, id)
+		n, ok := m.stateOf(now, id)
 		switch listed := m.node.Epoch.Position(id) >= 0; {
 		case ok && listed && n.has(leaving):
 			s.Leaving = append(s.Leaving, m.node.Dir.Name(id))
@@ -128,12 +128,12 @@ func (m *Manager) Majority(now int64) bool {
 		if row := led.PeerRow(id); id != m.node.ID && row != nil && row.Epoch != m.node.Epoch.ID && !led.Standing().Proved {
 			return false
 		}
-		return led.Live(now, id) && m.Remembers(id)
+		return led.Live(now, id) && m.HasState(id)
 	})
 }
 
-// Remembers reports whether a node has its memory or is proved, as far as this one has heard.
-func (m *Manager) Remembers(id ledger.NodeID) bool {
+// HasState reports whether a node has its memory or is proved, as far as this one has heard.
+func (m *Manager) HasState(id ledger.NodeID) bool {
 	if id == m.node.ID {
 		return !m.node.Ledger.Standing().Recovering
 	}

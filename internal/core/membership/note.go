@@ -6,9 +6,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// note is what a row says about its node's membership. On the wire it is a byte of flags
+// nodeState is what a row says about its node's membership. On the wire it is a byte of flags
 // and the weight as a varint. Further flags and bytes are left to later versions.
-type note struct {
+type nodeState struct {
 	flags  byte
 	weight int64
 }
@@ -23,25 +23,25 @@ const (
 
 const weightMax = 1_000_000_000
 
-func (n note) has(flags byte) bool { return n.flags&flags == flags }
+func (n nodeState) has(flags byte) bool { return n.flags&flags == flags }
 
-func (n note) append(dst []byte) []byte {
+func (n nodeState) append(dst []byte) []byte {
 	return binary.AppendUvarint(append(dst, n.flags), uint64(n.weight))
 }
 
-func parseNote(b []byte) (note, bool) {
+func parseState(b []byte) (nodeState, bool) {
 	if len(b) == 0 {
-		return note{}, false
+		return nodeState{}, false
 	}
 	weight, size := binary.Uvarint(b[1:])
 	if size <= 0 || weight > weightMax {
-		return note{}, false
+		return nodeState{}, false
 	}
-	return note{b[0], int64(weight)}, true
+	return nodeState{b[0], int64(weight)}, true
 }
 
-func (m *Manager) ownNote() note {
-	n, led := note{weight: m.cfg.Weight}, m.node.Ledger
+func (m *Manager) ownState() nodeState {
+	n, led := nodeState{weight: m.cfg.Weight}, m.node.Ledger
 	if led.Active() == m.node.Epoch.ID {
 		n.flags |= activated
 	}
@@ -54,30 +54,30 @@ func (m *Manager) ownNote() note {
 	if m.fenced || m.outliving() {
 		n.flags |= fenced
 	}
-	if m.leaving && m.cfg.MayGo() {
+	if m.leaving && m.cfg.MayLeave() {
 		n.flags |= leaving
 	}
 	return n
 }
 
-func (m *Manager) appendNote(_ int64, dst []byte) []byte {
+func (m *Manager) appendState(_ int64, dst []byte) []byte {
 	if !m.node.Epoch.Auto {
 		return dst
 	}
-	return m.ownNote().append(dst)
+	return m.ownState().append(dst)
 }
 
-// noteOf returns the note of a node that was recently heard. Under another epoch, only its
+// stateOf returns the note of a node that was recently heard. Under another epoch, only its
 // wishes count.
-func (m *Manager) noteOf(now int64, id ledger.NodeID) (note, bool) {
+func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	if id == m.node.ID {
-		return m.ownNote(), true
+		return m.ownState(), true
 	}
 	row := m.node.Ledger.PeerRow(id)
 	if row == nil || m.node.Ledger.Age(now, id) > int64(m.node.Live) {
-		return note{}, false
+		return nodeState{}, false
 	}
-	n, ok := parseNote(row.Tagged.Part(ledger.TagMembership))
+	n, ok := parseState(row.Tagged.Part(ledger.TagMembership))
 	if row.Epoch != m.node.Epoch.ID {
 		n.flags &= leaving
 	}
@@ -87,7 +87,7 @@ func (m *Manager) noteOf(now int64, id ledger.NodeID) (note, bool) {
 // someMember reports whether the note of any member has all the flags.
 func (m *Manager) someMember(now int64, flags byte) bool {
 	for _, x := range m.node.Epoch.Roster {
-		if n, _ := m.noteOf(now, x.ID); n.has(flags) {
+		if n, _ := m.stateOf(now, x.ID); n.has(flags) {
 			return true
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func TestAnyBytesGiveAValidNoteOrNone(t *testing.T) {
+func TestAnyBytesDecodeToAValidStateOrNone(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{})
 	for i := range 100_000 {
 		b := make([]byte, i%14)
 		_, _ = source.Read(b)
-		n, ok := parseNote(b)
-		if again, _ := parseNote(n.append(nil)); again != n || n.weight < 0 || n.weight > weightMax || !ok && n != (note{}) {
+		n, ok := parseState(b)
+		if again, _ := parseState(n.append(nil)); again != n || n.weight < 0 || n.weight > weightMax || !ok && n != (nodeState{}) {
 			t.Fatalf("%x is read as %+v, then as %+v", b, n, again)
 		}
 	}

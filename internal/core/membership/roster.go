@@ -38,7 +38,7 @@ func (m *Manager) changeRoster(now int64) {
 	}
 	var nodes []epoch.Node
 	if len(dead) == 0 {
-		nodes = m.wanted(now)
+		nodes = m.nextRoster(now)
 	} else if m.node.Ledger.MayForce() && !m.mayDeclare() && !m.someMember(now, mayForce) {
 		m.undeclared = slices.Sorted(maps.Keys(dead))
 	}
@@ -78,9 +78,9 @@ func (m *Manager) changeRoster(now int64) {
 
 // rank is the number of members whose turn comes before this node's.
 func (m *Manager) rank(now int64) (before int) {
-	own := m.ownNote().flags & (activated | mayForce)
+	own := m.ownState().flags & (activated | mayForce)
 	for _, x := range m.node.Epoch.Roster[:m.node.Pos] {
-		if n, _ := m.noteOf(now, x.ID); n.has(own) {
+		if n, _ := m.stateOf(now, x.ID); n.has(own) {
 			before++
 		}
 	}
@@ -92,22 +92,22 @@ func (m *Manager) rank(now int64) (before int) {
 // which is likely of one that missed its own turn.
 func (m *Manager) allPresent(now, turn int64) bool {
 	return !slices.ContainsFunc(m.node.Epoch.Roster, func(x ledger.Member) bool {
-		n, _ := m.noteOf(now, x.ID)
-		return !n.has(activated|usable) || x.ID != m.node.ID && m.heardAt[x.ID] < max(turn, now-int64(m.node.Live))
+		n, _ := m.stateOf(now, x.ID)
+		return !n.has(activated|usable) || x.ID != m.node.ID && m.echoedAt[x.ID] < max(turn, now-int64(m.node.Live))
 	})
 }
 
-// wanted returns the next roster, or nil if the present one should stay. Stopping nodes
+// nextRoster returns the next roster, or nil if the present one should stay. Stopping nodes
 // cannot wait long, so they leave before others join, unless too few would remain to
 // survive a crash. The last member stays.
-func (m *Manager) wanted(now int64) []epoch.Node {
+func (m *Manager) nextRoster(now int64) []epoch.Node {
 	present := m.changes.Document().Nodes
 	if m.node.Ledger.Active() != m.node.Epoch.ID {
 		return nil
 	}
 	nodes := make([]epoch.Node, 0, len(present))
 	for i, x := range m.node.Epoch.Roster {
-		if n, _ := m.noteOf(now, x.ID); !n.has(leaving) {
+		if n, _ := m.stateOf(now, x.ID); !n.has(leaving) {
 			nodes = append(nodes, epoch.Node{Name: present[i].Name, Weight: cmp.Or(n.weight, x.Weight)})
 		}
 	}
@@ -133,7 +133,7 @@ func (m *Manager) wanted(now int64) []epoch.Node {
 // than the members, who can therefore remove them again if they all crash.
 func (m *Manager) joining(now int64) (nodes []epoch.Node) {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
-		n, _ := m.noteOf(now, id)
+		n, _ := m.stateOf(now, id)
 		if n.has(activated|usable) && !n.has(leaving) && m.node.Epoch.Position(id) < 0 && m.node.Ledger.Live(now, id) {
 			nodes = append(nodes, epoch.Node{Name: m.node.Dir.Name(id), Weight: cmp.Or(n.weight, 1)})
 		}
@@ -166,7 +166,7 @@ func (m *Manager) Departure(now int64) Departure {
 	switch {
 	case !e.Auto:
 		return Released
-	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasGuests(now):
+	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasJoiners(now):
 		return Last
 	case m.node.Pos >= 0 || slices.Contains(e.ParentRoster, m.node.ID) && m.base != e.ID:
 		return Needed
@@ -176,11 +176,11 @@ func (m *Manager) Departure(now int64) Departure {
 			continue
 		}
 		// A member that has not heard of the withdrawal may be about to add this node.
-		if row := led.PeerRow(x.ID); row.Epoch != e.ID || m.heardAt[x.ID] < m.leaveAt || slices.Contains(row.Extra, m.node.ID) {
+		if row := led.PeerRow(x.ID); row.Epoch != e.ID || m.echoedAt[x.ID] < m.leaveAt || slices.Contains(row.Extra, m.node.ID) {
 			return Needed
 		}
 	}
 	return Released
 }
 
-func (m *Manager) hasGuests(now int64) bool { return len(m.Status(now).Joining) > 0 }
+func (m *Manager) hasJoiners(now int64) bool { return len(m.Status(now).Joining) > 0 }

@@ -13,17 +13,17 @@ import (
 
 // silence is the evidence against one life of a node.
 type silence struct {
-	life    uint64
-	own     *ledger.Row // its newest row here
-	since   int64       // neither has changed since then
-	reports map[ledger.NodeID]report
+	incarnation uint64
+	own         *ledger.Row // its newest row here
+	since       int64       // neither has changed since then
+	reports     map[ledger.NodeID]report
 }
 
 // report is what one life of a member has heard of the silent node, and since when.
 type report struct {
-	life  uint64
-	heard ledger.Heard
-	since int64
+	incarnation uint64
+	heard       ledger.Heard
+	since       int64
 }
 
 // Ignores reports whether a row should count as lost, because its node is fenced and does
@@ -33,7 +33,7 @@ func (m *Manager) Ignores(row *ledger.Row) bool {
 	if !m.node.Epoch.Auto || row.Node == m.node.ID {
 		return false
 	}
-	if n, _ := parseNote(row.Tagged.Part(ledger.TagMembership)); !n.has(fenced) {
+	if n, _ := parseState(row.Tagged.Part(ledger.TagMembership)); !n.has(fenced) {
 		return false
 	}
 	_, hears := m.node.Ledger.EchoOf(row)
@@ -55,16 +55,16 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 		if led.Active() == m.node.Epoch.ID && m.node.Epoch.Position(id) < 0 {
 			continue // a peer that is behind still names it, but the next epoch cannot
 		}
-		life, s := max(led.HighestOf(id), 1), before[id]
-		if m.node.Epoch.Forced[id] >= life {
+		incarnation, s := max(led.HighestOf(id), 1), before[id]
+		if m.node.Epoch.Forced[id] >= incarnation {
 			continue
 		}
-		if s == nil || s.life != life || s.own != led.PeerRow(id) {
-			s = &silence{life, led.PeerRow(id), now, map[ledger.NodeID]report{}}
+		if s == nil || s.incarnation != incarnation || s.own != led.PeerRow(id) {
+			s = &silence{incarnation, led.PeerRow(id), now, map[ledger.NodeID]report{}}
 		}
 		m.silent[id] = s
 		if m.gather(now, id, s); m.ended(now, s) {
-			dead[m.node.Dir.Name(id)] = life
+			dead[m.node.Dir.Name(id)] = incarnation
 		}
 	}
 	return dead
@@ -76,13 +76,13 @@ func (m *Manager) missesMember(now int64) bool {
 	limit := int64(m.changes.Document().Auto.RemoveAfter)
 	for _, s := range m.silent {
 		if limit > 0 && now-s.since >= limit {
-			return m.hearsMajority(now)
+			return m.reachesMajority(now)
 		}
 	}
 	return false
 }
 
-func (m *Manager) hearsMajority(now int64) bool {
+func (m *Manager) reachesMajority(now int64) bool {
 	return m.majority(func(id ledger.NodeID) bool { return m.node.Ledger.Live(now, id) })
 }
 
@@ -98,7 +98,7 @@ func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
 				heard = row.Heard[silent]
 			}
 			//mutant:silence-proved set false at 2
-			if was := s.reports[id]; was.life != row.Inc || was.heard != heard {
+			if was := s.reports[id]; was.incarnation != row.Inc || was.heard != heard {
 				s.reports[id] = report{row.Inc, heard, now}
 			}
 		}
@@ -120,7 +120,7 @@ func (m *Manager) ended(now int64, s *silence) bool {
 
 	// A report is true at least until this node sent the row that it acknowledges.
 	instant, from := now, map[ledger.NodeID]int64{m.node.ID: s.since + wait}
-	if s.own == nil || s.own.Inc != s.life || s.own.Epoch.Less(m.base) {
+	if s.own == nil || s.own.Inc != s.incarnation || s.own.Epoch.Less(m.base) {
 		from[m.node.ID] = max(s.since, m.baseAt) + wait // it may have a lease from an earlier roster
 	}
 	for id, r := range s.reports {

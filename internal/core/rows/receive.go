@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	askedMax   = 256                           // vectors asked for at a time
-	askGap     = int64(time.Second)            // before the same one is asked for again
-	epochGap   = 3 * askGap / 10               // likewise for an epoch, which many can answer for
-	answerGap  = 8 * int64(time.Millisecond)   // between two answers that cost many packets
-	repairGap  = 300 * int64(time.Millisecond) // before a peer is asked for its row again
-	repairRest = 100 * int64(time.Millisecond) // between two repairs for one peer
+	maxRequested = 256                           // vectors asked for at a time
+	requestGap   = int64(time.Second)            // before the same one is asked for again
+	epochGap     = 3 * requestGap / 10           // likewise for an epoch, which many can answer for
+	responseGap  = 8 * int64(time.Millisecond)   // between two answers that cost many packets
+	repairGap    = 300 * int64(time.Millisecond) // before a peer is asked for its row again
+	repairRest   = 100 * int64(time.Millisecond) // between two repairs for one peer
 )
 
 // Decode reads a packet. If it cannot, it counts a drop and asks the sender for the
@@ -24,12 +24,12 @@ func (x *Exchange) Decode(now int64, from string, packet []byte) (m wire.Message
 	m, err := x.dec.Decode(packet)
 	if err != nil && wire.ReasonOf(err) != wire.ReasonStale {
 		x.node.CountDrop(wire.ReasonOf(err).String())
-		x.askFor(now, from, packet, err)
+		x.requestMissing(now, from, packet, err)
 	}
 	return m, err == nil
 }
 
-func (x *Exchange) askFor(now int64, from string, packet []byte, err error) {
+func (x *Exchange) requestMissing(now int64, from string, packet []byte, err error) {
 	var lost *wire.LostBaseError
 	var vector *wire.UnknownVectorError
 	var unknown *wire.UnknownEpochError
@@ -38,25 +38,25 @@ func (x *Exchange) askFor(now int64, from string, packet []byte, err error) {
 		x.awaitBase(now, packet, lost)
 	case errors.As(err, &vector):
 		// After a restart, rows can arrive before gossip knows where to send. The next one asks again.
-		if x.mayAsk(now, vector.Digest, askGap) && !x.sendTo(from, x.enc.VectorWanted(vector.Digest)) {
-			delete(x.asked, vector.Digest)
+		if x.mayRequest(now, vector.Digest, requestGap) && !x.sendTo(from, x.enc.VectorWanted(vector.Digest)) {
+			delete(x.requestedAt, vector.Digest)
 		}
 	case errors.As(err, &unknown):
-		if !x.epochs.Refuses(now, unknown.ID) && x.mayAsk(now, unknown.ID.Hash, epochGap) {
+		if !x.epochs.Refuses(now, unknown.ID) && x.mayRequest(now, unknown.ID.Hash, epochGap) {
 			x.sendTo(from, x.enc.EpochWanted(unknown.ID))
 		}
 	}
 }
 
-// mayAsk limits how often the same question is asked.
-func (x *Exchange) mayAsk(now int64, what uint64, gap int64) bool {
-	if at, ok := x.asked[what]; ok && now-at < gap {
+// mayRequest limits how often the same question is asked.
+func (x *Exchange) mayRequest(now int64, what uint64, gap int64) bool {
+	if at, ok := x.requestedAt[what]; ok && now-at < gap {
 		return false
 	}
-	if len(x.asked) >= askedMax {
-		clear(x.asked)
+	if len(x.requestedAt) >= maxRequested {
+		clear(x.requestedAt)
 	}
-	x.asked[what] = now
+	x.requestedAt[what] = now
 	return true
 }
 
@@ -68,10 +68,10 @@ func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	if h, ok := x.early[e.Node]; !ok || e.Inc > h.inc || e.Inc == h.inc && e.Seq > h.seq {
 		x.early[e.Node] = earlyDelta{e.Inc, e.Base, e.Seq, slices.Clone(packet)}
 	}
-	if at, ok := x.rowAsked[e.Node]; ok && now-at < repairGap {
+	if at, ok := x.rowRequestedAt[e.Node]; ok && now-at < repairGap {
 		return
 	}
-	x.rowAsked[e.Node] = now
+	x.rowRequestedAt[e.Node] = now
 	x.sendTo(x.node.Dir.Name(e.Node), x.enc.RowWanted(e.Inc, e.Have))
 }
 
@@ -88,15 +88,15 @@ func (x *Exchange) Unblocked(row *ledger.Row) []byte {
 	return nil
 }
 
-// AnswerRow updates a peer whose newest row of this node is number have of life inc.
-func (x *Exchange) AnswerRow(now int64, from string, inc, have uint64) {
-	if at, ok := x.rowAnswered[from]; x.own == nil || ok && now-at < repairRest {
+// ServeRow updates a peer whose newest row of this node is number have of life inc.
+func (x *Exchange) ServeRow(now int64, from string, inc, have uint64) {
+	if at, ok := x.rowServedAt[from]; x.own == nil || ok && now-at < repairRest {
 		return
 	}
-	if len(x.rowAnswered) >= wire.MaxNodes {
-		clear(x.rowAnswered)
+	if len(x.rowServedAt) >= wire.MaxNodes {
+		clear(x.rowServedAt)
 	}
-	x.rowAnswered[from] = now
+	x.rowServedAt[from] = now
 	packet, err := x.enc.Repair(x.epochs.Epoch(x.own.Epoch), inc, have)
 	if err != nil {
 		x.node.CountDrop("row-" + wire.ReasonOf(err).String())
@@ -106,28 +106,28 @@ func (x *Exchange) AnswerRow(now int64, from string, inc, have uint64) {
 	}
 }
 
-// AnswerVector sends a peer the vector that it asked for.
-func (x *Exchange) AnswerVector(now int64, to string, digest uint64) {
-	x.answer(now, to, x.enc.Vector(digest))
+// ServeVector sends a peer the vector that it asked for.
+func (x *Exchange) ServeVector(now int64, to string, digest uint64) {
+	x.respond(now, to, x.enc.Vector(digest))
 }
 
-// AnswerEpoch sends a peer the epoch that it asked for, unless that is nil.
-func (x *Exchange) AnswerEpoch(now int64, to string, e *ledger.Epoch) {
+// ServeEpoch sends a peer the epoch that it asked for, unless that is nil.
+func (x *Exchange) ServeEpoch(now int64, to string, e *ledger.Epoch) {
 	if e == nil {
 		return
 	}
 	if packets, err := x.enc.Epoch(e); err == nil {
-		x.answer(now, to, packets)
+		x.respond(now, to, packets)
 	}
 }
 
-// answer sends packets that a peer asked for, but not faster than answerGap, so
+// respond sends packets that a peer asked for, but not faster than responseGap, so
 // that forged questions cannot make a node flood its peers.
-func (x *Exchange) answer(now int64, to string, packets [][]byte) {
-	if len(packets) == 0 || now-x.answered < answerGap {
+func (x *Exchange) respond(now int64, to string, packets [][]byte) {
+	if len(packets) == 0 || now-x.respondedAt < responseGap {
 		return
 	}
-	x.answered = now
+	x.respondedAt = now
 	for _, p := range packets {
 		x.sendTo(to, p)
 	}

@@ -52,18 +52,18 @@ type Exchange struct {
 	size           int         // bytes of its packet, or of its copies
 	at             int64       // when it was sent
 	toAll, relayed int64       // when a row last went to every peer, and by relay too
-	moved          int64       // when the node last had news or loans
-	lives          map[ledger.NodeID]life
+	activeAt       int64       // when the node last had news or loans
+	incarnations   map[ledger.NodeID]incarnation
 
 	packets map[ledger.NodeID][]byte      // each node's newest whole row
 	rebuilt map[ledger.NodeID]*ledger.Row // newer rows that came as deltas, not yet encoded
 	early   map[ledger.NodeID]earlyDelta
 
 	// When questions were last asked and answered.
-	asked       map[uint64]int64 // for vectors and epochs; at most askedMax
-	answered    int64
-	rowAsked    map[ledger.NodeID]int64
-	rowAnswered map[string]int64 // at most wire.MaxNodes
+	requestedAt    map[uint64]int64 // for vectors and epochs; at most maxRequested
+	respondedAt    int64
+	rowRequestedAt map[ledger.NodeID]int64
+	rowServedAt    map[string]int64 // at most wire.MaxNodes
 }
 
 // earlyDelta is a delta whose base is not here yet.
@@ -72,8 +72,8 @@ type earlyDelta struct {
 	packet         []byte
 }
 
-// life records when an incarnation of a peer was first heard.
-type life struct {
+// incarnation records when an incarnation of a peer was first heard.
+type incarnation struct {
 	inc uint64
 	at  int64
 }
@@ -83,11 +83,11 @@ func New(node *local.Node, out Network, epochs Epochs) *Exchange {
 	vectors := wire.NewVectors()
 	x := &Exchange{
 		node: node, out: out, epochs: epochs,
-		enc:   wire.NewEncoder(node.Epoch.Root, node.Dir, vectors),
-		dec:   wire.NewDecoder(node.Epoch.Root, node.Dir, vectors, epochs.Epoch),
-		lives: map[ledger.NodeID]life{}, early: map[ledger.NodeID]earlyDelta{},
+		enc:          wire.NewEncoder(node.Epoch.Root, node.Dir, vectors),
+		dec:          wire.NewDecoder(node.Epoch.Root, node.Dir, vectors, epochs.Epoch),
+		incarnations: map[ledger.NodeID]incarnation{}, early: map[ledger.NodeID]earlyDelta{},
 		packets: map[ledger.NodeID][]byte{}, rebuilt: map[ledger.NodeID]*ledger.Row{},
-		asked: map[uint64]int64{}, rowAsked: map[ledger.NodeID]int64{}, rowAnswered: map[string]int64{},
+		requestedAt: map[uint64]int64{}, rowRequestedAt: map[ledger.NodeID]int64{}, rowServedAt: map[string]int64{},
 	}
 	x.dec.SetMerged(node.Ledger.PeerRow)
 	return x

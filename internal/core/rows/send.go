@@ -62,7 +62,7 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 		x.out.Spread(p)
 	}
 	if changed || !quiet {
-		x.moved = now
+		x.activeAt = now
 	}
 	each, ok := x.out.(EachNetwork)
 	copies, idle := len(ep.Roster) >= copiesFrom, x.idle(now)
@@ -70,7 +70,7 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	if idle && !copies {
 		inTurn = x.ticksSince(now, x.relayed) >= relayEvery
 	}
-	if !ok || inTurn || x.changing(now) || !copies && (changed || !quiet || !x.sparing()) {
+	if !ok || inTurn || x.changing(now) || !copies && (changed || !quiet || !x.maySendLess()) {
 		x.toAll, x.relayed = now, now
 		x.out.Publish(packet, changed)
 		return
@@ -86,7 +86,7 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	}
 	each.PublishEach(changed, func(name string, lossy bool) []byte {
 		id, ok := x.node.Dir.Lookup(name)
-		if !ok || x.young(now, id) {
+		if !ok || x.recentlyStarted(now, id) {
 			return full
 		}
 		turn := row.Seq + uint64(id)
@@ -110,25 +110,25 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 func (x *Exchange) Last() *ledger.Row { return x.own }
 
 // Wake records that the node has news, so that it does not count as idle.
-func (x *Exchange) Wake(now int64) { x.moved = now }
+func (x *Exchange) Wake(now int64) { x.activeAt = now }
 
 // MaySkip reports whether a tick needs no row: the node is idle and no peer is due one.
 func (x *Exchange) MaySkip(now int64) bool {
 	each, ok := x.out.(EachNetwork)
-	if !ok || x.node.Urgent || len(x.node.Epoch.Roster) >= copiesFrom || !x.sparing() || !x.idle(now) ||
+	if !ok || x.node.Urgent || len(x.node.Epoch.Roster) >= copiesFrom || !x.maySendLess() || !x.idle(now) ||
 		each.Lossy() || x.ticksSince(now, x.toAll) >= quietEvery || x.changing(now) || !x.node.Ledger.Quiet() {
 		return false
 	}
 	return !slices.ContainsFunc(x.node.Epoch.Roster, func(m ledger.Member) bool {
-		return m.ID != x.node.ID && x.node.Ledger.Live(now, m.ID) && x.young(now, m.ID)
+		return m.ID != x.node.ID && x.node.Ledger.Live(now, m.ID) && x.recentlyStarted(now, m.ID)
 	})
 }
 
 // idle reports whether there was nothing new to say for a live window.
-func (x *Exchange) idle(now int64) bool { return now-x.moved >= x.node.Live.Nanoseconds() }
+func (x *Exchange) idle(now int64) bool { return now-x.activeAt >= x.node.Live.Nanoseconds() }
 
-// sparing reports whether the live window is long enough for a quiet node to send less.
-func (x *Exchange) sparing() bool { return x.node.Live >= 3*quietEvery*x.node.Tick }
+// maySendLess reports whether the live window is long enough for a quiet node to send less.
+func (x *Exchange) maySendLess() bool { return x.node.Live >= 3*quietEvery*x.node.Tick }
 
 // ticksSince rounds to the nearest tick.
 func (x *Exchange) ticksSince(now, at int64) int64 {
@@ -157,9 +157,9 @@ func (x *Exchange) changing(now int64) bool {
 	return false
 }
 
-// young reports whether a peer may still be waiting for proof.
-func (x *Exchange) young(now int64, id ledger.NodeID) bool {
-	l, ok := x.lives[id]
+// recentlyStarted reports whether a peer may still be waiting for proof.
+func (x *Exchange) recentlyStarted(now int64, id ledger.NodeID) bool {
+	l, ok := x.incarnations[id]
 	r := x.node.Ledger.PeerRow(id)
 	return !ok || r == nil || !r.Acked || now-l.at < 2*x.node.Live.Nanoseconds()
 }
@@ -178,8 +178,8 @@ func (x *Exchange) SendEpoch(to ledger.NodeID, e *ledger.Epoch) {
 	}
 }
 
-// SendParcel sends a part of a value to one peer.
-func (x *Exchange) SendParcel(to string, p wire.Parcel) { x.sendTo(to, x.enc.Parcel(p)) }
+// SendChunk sends a part of a value to one peer.
+func (x *Exchange) SendChunk(to string, p wire.Parcel) { x.sendTo(to, x.enc.Parcel(p)) }
 
 func (x *Exchange) encodeEpoch(e *ledger.Epoch) [][]byte {
 	packets, err := x.enc.Epoch(e)

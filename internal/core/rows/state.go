@@ -11,8 +11,8 @@ import (
 
 // Keep records a merged row.
 func (x *Exchange) Keep(now int64, row *ledger.Row, packet []byte) {
-	if l := x.lives[row.Node]; l.inc != row.Inc {
-		x.lives[row.Node] = life{row.Inc, now}
+	if l := x.incarnations[row.Node]; l.inc != row.Inc {
+		x.incarnations[row.Node] = incarnation{row.Inc, now}
 	}
 	if row.Only != nil {
 		return // a copy for this node is useless to others
@@ -25,9 +25,9 @@ func (x *Exchange) Keep(now int64, row *ledger.Row, packet []byte) {
 	x.rebuilt[row.Node] = row
 }
 
-// ForgetLeavers drops the rows of nodes outside the roster. Call it when an epoch is
+// DropLeavers drops the rows of nodes outside the roster. Call it when an epoch is
 // activated: until then peers need their acknowledgements.
-func (x *Exchange) ForgetLeavers() {
+func (x *Exchange) DropLeavers() {
 	left := func(id ledger.NodeID) bool { return id != x.node.ID && x.node.Epoch.Position(id) < 0 }
 	maps.DeleteFunc(x.packets, func(id ledger.NodeID, _ []byte) bool { return left(id) })
 	maps.DeleteFunc(x.rebuilt, func(id ledger.NodeID, _ *ledger.Row) bool { return left(id) })
@@ -37,11 +37,11 @@ func (x *Exchange) ForgetLeavers() {
 // are left out. The list starts at this node, so every node leaves out different ones.
 func (x *Exchange) State() []byte {
 	for id, row := range x.rebuilt {
-		x.packets[id] = x.whole(row)
+		x.packets[id] = x.encodeFull(row)
 	}
 	clear(x.rebuilt)
 	if x.own != nil {
-		x.packets[x.node.ID] = x.whole(x.own)
+		x.packets[x.node.ID] = x.encodeFull(x.own)
 	}
 	var blob []byte
 	ids := slices.SortedFunc(maps.Keys(x.packets), cmp.Compare[ledger.NodeID])
@@ -60,8 +60,8 @@ func (x *Exchange) State() []byte {
 	return blob
 }
 
-// whole encodes a row with all its sections. It returns nil on failure.
-func (x *Exchange) whole(row *ledger.Row) []byte {
+// encodeFull encodes a row with all its sections. It returns nil on failure.
+func (x *Exchange) encodeFull(row *ledger.Row) []byte {
 	ep := x.epochs.Epoch(row.Epoch)
 	if ep == nil {
 		return nil

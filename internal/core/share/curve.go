@@ -39,15 +39,15 @@ type Division struct {
 
 // cell bounds what the division gives one node.
 type cell struct {
-	least, most allocator.Rate
-	capped      bool // most is its cap
+	floor, ceiling allocator.Rate
+	capped         bool // most is its cap
 }
 
 // OverCap returns the parts of a node's tenants as a multiple of its cap, or 0 if its demand
 // is within the cap.
 func (d *Division) OverCap(position int) float64 {
 	if c := d.cells[position]; c.capped {
-		return float64(d.Curves[position].at(d.Level)) / float64(max(c.most, 1))
+		return float64(d.Curves[position].at(d.Level)) / float64(max(c.ceiling, 1))
 	}
 	return 0
 }
@@ -102,17 +102,17 @@ func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 		}
 		target := b.Target[k*n : k*n+n]
 		for i := range d.cells {
-			c := cell{most: min(demand[k*n+i], spec.Budget) + min(repeats[k*n+i], spec.Budget)}
+			c := cell{ceiling: min(demand[k*n+i], spec.Budget) + min(repeats[k*n+i], spec.Budget)}
 			if demand[k*n+i] > spec.Budget {
-				c.most++ // a node that has the whole budget and wants more is overloaded too
+				c.ceiling++ // a node that has the whole budget and wants more is overloaded too
 			}
 			if spec.Caps != nil && spec.Caps[k] != nil && spec.Caps[k][i] >= 0 {
-				c.most, c.capped = min(c.most, spec.Caps[k][i]), c.most > spec.Caps[k][i]
+				c.ceiling, c.capped = min(c.ceiling, spec.Caps[k][i]), c.ceiling > spec.Caps[k][i]
 			}
 			if spec.Floors != nil && spec.Floors[k] != nil {
-				c.least = min(spec.Floors[k][i], target[i]) // a node that is not live has none
+				c.floor = min(spec.Floors[k][i], target[i]) // a node that is not live has none
 			}
-			d.cells[i] = cell{c.least, max(c.most, c.least), c.capped}
+			d.cells[i] = cell{c.floor, max(c.ceiling, c.floor), c.capped}
 		}
 		d.divide(target)
 		if b.shed.alloc != nil { // tenants then get the lower level
@@ -124,7 +124,7 @@ func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 }
 
 func (d *Division) use(i int, level allocator.Rate) allocator.Rate {
-	return min(max(d.Curves[i].at(level), d.cells[i].least), d.cells[i].most)
+	return min(max(d.Curves[i].at(level), d.cells[i].floor), d.cells[i].ceiling)
 }
 
 // left returns what remains of a pool at a level; it is negative if the pool is too small.
@@ -140,8 +140,8 @@ func (d *Division) divide(target []allocator.Rate) {
 	d.Level = 0
 	var pool allocator.Rate
 	for i, c := range d.cells {
-		d.cells[i].least = min(c.least, target[i])
-		pool += min(target[i], c.most)
+		d.cells[i].floor = min(c.floor, target[i])
+		pool += min(target[i], c.ceiling)
 	}
 	low, high := allocator.Rate(0), allocator.Rate(1<<62)
 	if pool == 0 || d.left(pool, high) >= 0 {
@@ -159,7 +159,7 @@ func (d *Division) divide(target []allocator.Rate) {
 	for i, c := range d.cells {
 		use := min(d.use(i, low)+rest, d.use(i, high))
 		rest -= use - d.use(i, low)
-		d.Moved[i] = use - min(target[i], c.most)
+		d.Moved[i] = use - min(target[i], c.ceiling)
 		target[i] += d.Moved[i]
 	}
 }

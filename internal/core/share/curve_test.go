@@ -16,8 +16,8 @@ func TestAnyCurvesKeepTheSumAndTheBoundsOfCells(t *testing.T) {
 		target := make([]allocator.Rate, 1+r.IntN(6))
 		d := newDivisions([]*enforce.FairConfig{{}}, len(target))[0]
 		for i := range target {
-			d.cells[i].least = some(30)
-			d.cells[i].most, target[i] = d.cells[i].least+some(56), d.cells[i].least+some(50)
+			d.cells[i].floor = some(30)
+			d.cells[i].ceiling, target[i] = d.cells[i].floor+some(56), d.cells[i].floor+some(50)
 			for range r.IntN(7) {
 				d.Curves[i] = append(d.Curves[i], Group{some(63), int64(some(63))})
 			}
@@ -26,7 +26,7 @@ func TestAnyCurvesKeepTheSumAndTheBoundsOfCells(t *testing.T) {
 		d.divide(target)
 		var sum allocator.Rate
 		for i, c := range d.cells {
-			if sum += target[i] - before[i]; target[i] < c.least || target[i] > max(c.most, before[i]) {
+			if sum += target[i] - before[i]; target[i] < c.floor || target[i] > max(c.ceiling, before[i]) {
 				t.Fatalf("%+v: %v became %v", d, before, target)
 			}
 		}

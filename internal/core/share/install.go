@@ -29,10 +29,10 @@ func (s *Set) InstallAll(now int64) {
 
 func (s *Set) installOne(now int64, b *Budget) {
 	s.schedule(now, b)
-	succeeds := b.origins != nil
+	succeeds := b.oldClassIndex != nil
 	if succeeds {
-		b.Limiter = b.Plane.renew(now, b.shape, b.origins, b.plan)
-		b.origins = nil
+		b.Limiter = b.Plane.renew(now, b.shape, b.oldClassIndex, b.plan)
+		b.oldClassIndex = nil
 	}
 	s.fallBack(now, b)
 	b.Limiter.Origin().Enforce(b.ShedTo() > 0 || b.Paused(), b.shed.pausedUntil)
@@ -47,7 +47,7 @@ func (s *Set) installOne(now int64, b *Budget) {
 	if changed {
 		b.plan, b.applied = b.applied, b.plan
 	}
-	s.sizeJoint(now, b)
+	s.sizeShared(now, b)
 }
 
 // fallBack records the share that the watchdog uses if the loop stalls.

@@ -10,31 +10,31 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// jointState connects a joint budget to its account.
-type jointState struct {
-	account *sharedbucket.Account // nil unless the budget is or was joint; it outlasts epochs
-	least   int64                 // units of the most expensive rule
-	fills   bool                  // the budget is new, and this node's room has yet to be filled
-	stowed  []int64               // by class: the most that it is filled with; nil for no bound
-	offered int64                 // the limiter's count at the last step
-	counts  []enforce.Counts
+// sharedState connects a joint budget to its account.
+type sharedState struct {
+	account     *sharedbucket.Account // nil unless the budget is or was joint; it outlasts epochs
+	maxRuleCost int64                 // units of the most expensive rule
+	fills       bool                  // the budget is new, and this node's room has yet to be filled
+	stowed      []int64               // by class: the most that it is filled with; nil for no bound
+	offered     int64                 // the limiter's count at the last step
+	counts      []enforce.Counts
 }
 
 // Stowed is the saved tokens that a life leaves to the next one when it stops.
 type Stowed struct {
-	Life   uint64             `json:"life"`
-	Epoch  string             `json:"epoch"`
-	Tokens map[string][]int64 `json:"tokens"` // micro-units, by budget and class
+	Incarnation uint64             `json:"life"`
+	Epoch       string             `json:"epoch"`
+	Tokens      map[string][]int64 `json:"tokens"` // micro-units, by budget and class
 }
 
 // Stow takes the saved tokens out of the joint budgets. It leaves those of a node that is about to
 // be removed from the roster, whose room goes to others.
 func (s *Set) Stow(now int64) Stowed {
 	e := s.node.Epoch
-	out := Stowed{Life: s.node.Ledger.Incarnation(), Epoch: e.ID.String(), Tokens: map[string][]int64{}}
+	out := Stowed{Incarnation: s.node.Ledger.Incarnation(), Epoch: e.ID.String(), Tokens: map[string][]int64{}}
 	for _, b := range s.budgets {
-		if b.joint.account != nil && (!e.Auto || len(e.Roster) == 1) {
-			out.Tokens[b.Name] = b.joint.account.Stow(now)
+		if b.shared.account != nil && (!e.Auto || len(e.Roster) == 1) {
+			out.Tokens[b.Name] = b.shared.account.Stow(now)
 		}
 	}
 	return out
@@ -44,34 +44,34 @@ func (s *Set) Stow(now int64) Stowed {
 func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 	for _, b := range budgets {
 		if tokens := left.Tokens[b.Name]; left.Epoch == s.node.Epoch.ID.String() && len(tokens) == b.Classes() {
-			b.joint.fills, b.joint.stowed = b.Pace().Joint, slices.Clone(tokens)
+			b.shared.fills, b.shared.stowed = b.Pace().Shared, slices.Clone(tokens)
 		}
 	}
 }
 
-// draftJoint gives a drafted budget its account. After a restart, a budget is only new to the
+// draftShared gives a drafted budget its account. After a restart, a budget is only new to the
 // node, whose former life may just have spent its tokens (rule "full-once").
-func (s *Set) draftJoint(rec *epoch.Record, b, old *Budget) {
-	j := &b.joint
+func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
+	j := &b.shared
 	if old != nil {
-		*j = old.joint
+		*j = old.shared
 		j.fills = j.fills && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights) // or a peer may have had the room
 		j.fills = j.fills && (j.stowed == nil || len(j.stowed) == b.Classes())
 	} else {
 		//mutant:full-once set true
 		j.fills = s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
 	}
-	if j.fills = j.fills && b.Pace().Joint; b.Pace().Joint && j.account == nil {
+	if j.fills = j.fills && b.Pace().Shared; b.Pace().Shared && j.account == nil {
 		j.account = &sharedbucket.Account{}
 	}
-	j.least, j.counts = max(s.node.File.SizeOf(rec.Doc, b.Doc).Largest, 1), make([]enforce.Counts, b.Classes())
+	j.maxRuleCost, j.counts = max(s.node.File.SizeOf(rec.Doc, b.Doc).Largest, 1), make([]enforce.Counts, b.Classes())
 }
 
-// sizeJoint gives a budget's buckets their room. That follows the node's base, and not its loans
+// sizeShared gives a budget's buckets their room. That follows the node's base, and not its loans
 // or what it has taken over: a paused node still has its tokens when those have moved on.
-func (s *Set) sizeJoint(now int64, b *Budget) {
-	j, pos := &b.joint, s.node.Pos
-	if !b.Pace().Joint {
+func (s *Set) sizeShared(now int64, b *Budget) {
+	j, pos := &b.shared, s.node.Pos
+	if !b.Pace().Shared {
 		if j.account != nil {
 			b.Limiter.Savings().SetRoom(now, nil)
 			j.account = nil
@@ -83,7 +83,7 @@ func (s *Set) sizeJoint(now int64, b *Budget) {
 	t := sharedbucket.Terms{
 		Buckets: b.Limiter.Savings(), Self: s.node.Name, Life: s.node.Ledger.Incarnation(), Budget: b.Name, Period: period,
 		Whole: min(whole, enforce.MaxCost) * int64(allocator.Unit), All: int64(b.scaledDown(limit)),
-		Least: j.least * int64(allocator.Unit), Peers: s.jointPeers(now, b),
+		Least: j.maxRuleCost * int64(allocator.Unit), Peers: s.sharedPeers(now, b),
 	}
 	if len(b.Divisions) > 0 {
 		t.Reserve = sharedbucket.ReserveRequests * b.LargestCost() * int64(allocator.Unit)
@@ -103,7 +103,7 @@ func (s *Set) sizeJoint(now int64, b *Budget) {
 	}
 }
 
-func (s *Set) jointPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
+func (s *Set) sharedPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
 	led := s.node.Ledger
 	if s.node.Pos < 0 || led.Frozen() {
 		return nil
@@ -116,9 +116,9 @@ func (s *Set) jointPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
 	return peers
 }
 
-// stepJoint reports whether the budget's account should soon have another step.
-func (s *Set) stepJoint(now int64, b *Budget) (busy bool) {
-	j := &b.joint
+// stepShared reports whether the budget's account should soon have another step.
+func (s *Set) stepShared(now int64, b *Budget) (busy bool) {
+	j := &b.shared
 	if j.account == nil {
 		return false
 	}
@@ -128,19 +128,19 @@ func (s *Set) stepJoint(now int64, b *Budget) (busy bool) {
 	for _, c := range j.counts {
 		j.offered += c.Offered
 	}
-	busy = j.account.Step(now, s.node.WallMillis, j.offered != before, s.sendNote)
+	busy = j.account.Step(now, s.node.WallMillis, j.offered != before, s.sendMessage)
 	b.Eased = j.account.Eased() && (b.Classes() > 1 || len(b.Divisions) > 0) // otherwise gifts divide as well as loans
 	return busy
 }
 
-func (s *Set) sendNote(to string, n sharedbucket.Note) { s.SendNote(to, n.Append(nil)) }
+func (s *Set) sendMessage(to string, n sharedbucket.Note) { s.SendMessage(to, n.Append(nil)) }
 
-// ReceiveNote takes a peer's note about a joint budget.
-func (s *Set) ReceiveNote(now int64, from string, value []byte) {
+// ReceiveMessage takes a peer's note about a joint budget.
+func (s *Set) ReceiveMessage(now int64, from string, value []byte) {
 	n, ok := sharedbucket.Parse(value)
 	if !ok {
 		s.node.CountDrop("savings-malformed")
-	} else if b := Named(s.budgets, n.Budget); b != nil && b.joint.account != nil {
-		b.joint.account.Receive(now, from, &n, s.sendNote)
+	} else if b := Named(s.budgets, n.Budget); b != nil && b.shared.account != nil {
+		b.shared.account.Receive(now, from, &n, s.sendMessage)
 	}
 }

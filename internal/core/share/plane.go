@@ -18,7 +18,7 @@ type Plane struct {
 	static      []allocator.Rate
 	staticTotal allocator.Rate
 	staticFrom  int64
-	lifeEnd     int64 // see cut
+	leaseEnd    int64 // see cut
 	byWatchdog  bool  // the static share is in force
 	retired     bool  // nothing is admitted any more
 }
@@ -49,10 +49,10 @@ func (p *Plane) retire(now int64) {
 	p.retired = true
 }
 
-func (p *Plane) fallBack(total allocator.Rate, classes []allocator.Rate, from, lifeEnd int64) {
+func (p *Plane) fallBack(total allocator.Rate, classes []allocator.Rate, from, leaseEnd int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.staticTotal, p.staticFrom, p.lifeEnd = total, from, lifeEnd
+	p.staticTotal, p.staticFrom, p.leaseEnd = total, from, leaseEnd
 	p.static = append(p.static[:0], classes...)
 }
 
@@ -74,7 +74,7 @@ func (p *Plane) TakeOver(now int64, stalled func() bool) {
 	}
 	p.limiter.SetLeeway(enforce.Leeway{})
 	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0) // nobody would end a pause
-	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.lifeEnd))
+	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.leaseEnd))
 	p.byWatchdog = true
 }
 

@@ -27,7 +27,7 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 		} else if s.beginsHere(rec) {
 			b.turn.first = firstRequest{had: true, due: true, mine: true}
 		}
-		s.draftJoint(rec, b, old)
+		s.draftShared(rec, b, old)
 		budgets[i] = b
 	}
 	return budgets, nil
@@ -79,13 +79,13 @@ func (s *Set) Resized(present *epoch.Document) bool {
 
 func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace demand.Pace) {
 	largestCost = max(size.Largest, size.Typical, 1)
-	pace = demand.PaceOf(doc, size.Period, largestCost).Ticking(s.node.Tick)
+	pace = demand.PaceOf(doc, size.Period, largestCost).WithTick(s.node.Tick)
 	if size.Typical > 0 {
-		pace = pace.Refilling()
+		pace = pace.WithRefill()
 	}
 	// Tokens that move would pass the cap of a class at one node.
 	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
-		pace = pace.Joined()
+		pace = pace.WithSharedBucket()
 	}
 	return largestCost, pace
 }
@@ -149,7 +149,7 @@ func (b *Budget) follow(old *Budget) {
 	}
 	b.Continue(&old.Meter, from, fits)
 	if !fits {
-		b.origins = from
+		b.oldClassIndex = from
 	}
 }
 

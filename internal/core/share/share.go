@@ -24,8 +24,8 @@ type Set struct {
 	source  Source
 	quotas  Quotas
 	budgets []*Budget
-	// SendNote carries a note of package joint to a peer. Set it before the first Sample.
-	SendNote func(to string, note []byte)
+	// SendMessage carries a note of package joint to a peer. Set it before the first Sample.
+	SendMessage func(to string, note []byte)
 
 	allStale    bool
 	stale       []bool // by budget
@@ -53,18 +53,18 @@ type Budget struct {
 
 	Divisions []*Division // by class, nil unless that is fair; empty if none is
 
-	Alloc   *allocator.Allocator
-	View    ledger.View      // as of the last Settle or Explain
-	Target  []allocator.Rate // class-major, by roster position
-	Total   []allocator.Rate // node totals of Target
-	former  ledger.View      // the view before
-	due     bool             // View has changed since Target was computed
-	content bool             // no target is above its ceiling
-	reach   []allocator.Rate // for Leeway; replaced, never modified
-	shed    shed
-	turn    turn
-	joint   jointState
-	heard   queue // scratch of takeTurns
+	Alloc        *allocator.Allocator
+	View         ledger.View      // as of the last Settle or Explain
+	Target       []allocator.Rate // class-major, by roster position
+	Total        []allocator.Rate // node totals of Target
+	previousView ledger.View      // the view before
+	due          bool             // View has changed since Target was computed
+	satisfied    bool             // no target is above its ceiling
+	reach        []allocator.Rate // for Leeway; replaced, never modified
+	shed         shed
+	turn         turn
+	shared       sharedState
+	peerQueue    queue // scratch of takeTurns
 
 	Credits []allocator.Rate // by class, as given to Alloc
 
@@ -76,7 +76,7 @@ type Budget struct {
 	shape         enforce.LimiterConfig
 	written       enforce.Written
 	firstTried    bool  // see triesFirstLimit
-	origins       []int // each class's index in the old limiter, while that awaits its successor
+	oldClassIndex []int // each class's index in the old limiter, while that awaits its successor
 	steps         []ledger.Step
 	plan, applied []enforce.Step
 	leeway        enforce.Leeway   // in force
@@ -112,10 +112,10 @@ type Sampled struct {
 func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 	pos := s.node.Pos
 	for _, b := range s.budgets {
-		r.Busy = s.stepJoint(now, b) || r.Busy
+		r.Busy = s.stepShared(now, b) || r.Busy
 		b.Starved = starved
 		jumped, busy := b.Read(now, b.Limiter, b.View.Pressures, pos >= 0 && b.Total[pos] < b.View.Ceilings[pos])
-		if b.Resting() {
+		if b.Idle() {
 			continue
 		}
 		r.Jumped, r.Busy = r.Jumped || jumped && !leaving, r.Busy || busy

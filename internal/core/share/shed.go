@@ -180,13 +180,13 @@ func (s *Set) lowerPlan(now int64, b *Budget) {
 		return
 	}
 	// Quotas cannot be taken back. They are renewed within the lower target.
-	most, carved := b.ShedTarget(pos), b.Limiter.Pin(now)
+	maxRate, carved := b.ShedTarget(pos), b.Limiter.Pin(now)
 	for i := range b.plan {
 		step := &b.plan[i]
 		if b.Total[pos] == 0 { // a frozen node has a share without a target
-			most = b.Lowered(step.Total)
+			maxRate = b.Lowered(step.Total)
 		}
-		step.Total = min(step.Total, max(most, carved))
+		step.Total = min(step.Total, max(maxRate, carved))
 		if b.sharesTokens() && !b.shedAlloc().Repaid() {
 			b.shedAlloc().SplitRevocable(step.Classes, step.Total, pos, b.ShedTargets())
 		} else {

@@ -11,15 +11,15 @@ import (
 // peer's row costs little however many budgets there are. A renewed loan is no reason
 // for a mark: it need not reach the limiter before the next tick.
 
-// quietSettle is how often a node without loans renews all schedules.
-const quietSettle = int64(time.Second)
+// idleSettleInterval is how often a node without loans renews all schedules.
+const idleSettleInterval = int64(time.Second)
 
 // Tick marks all budgets while there are loans, because those expire by time alone.
 func (s *Set) Tick(now int64) {
 	quiet := s.node.Ledger.Quiet()
 	if !quiet || !s.wasQuiet {
 		s.allStale, s.agedAt = true, now
-	} else if now-s.agedAt >= quietSettle {
+	} else if now-s.agedAt >= idleSettleInterval {
 		s.aged, s.agedAt = true, now
 	}
 	s.wasQuiet = quiet
@@ -29,7 +29,7 @@ func (s *Set) Tick(now int64) {
 // node wants more than it has, and the own ceiling is as it was.
 func (s *Set) atRest(now int64, b *Budget) bool {
 	v := &b.View
-	return b.content && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == s.node.Ledger.Ceiling(now, b.Index)
+	return b.satisfied && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == s.node.Ledger.Ceiling(now, b.Index)
 }
 
 // MarkAll marks all budgets as stale.

@@ -17,7 +17,7 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	s.ceilings = append(s.ceilings[:0], view.Ceilings...)
 	c, base, from := s.ceilings, s.node.Epoch.Budgets[b.Index].Base, 0
 	if len(b.Returning) > 0 {
-		advance(c, base, b.Returning)
+		advanceToReturning(c, base, b.Returning)
 	}
 	for to := range c {
 		for c[to] < base[to] && from < len(c) && demands(view, to) {
@@ -33,10 +33,10 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	return c
 }
 
-// advance moves to the returning nodes what they lack, from the nodes that have their
+// advanceToReturning moves to the returning nodes what they lack, from the nodes that have their
 // bases, and at most half of a ceiling. Portions end a round trip and a tick before a
 // returning node has its base. These amounts stay the same then, so no loan is recalled.
-func advance(c, base []allocator.Rate, returning []int) {
+func advanceToReturning(c, base []allocator.Rate, returning []int) {
 	lenders, borrowers := make([]int64, len(c)), make([]int64, len(c))
 	var lacking, given allocator.Rate
 	for i := range c {

@@ -38,9 +38,9 @@ func (s *Set) settleOne(now int64, b *Budget) {
 
 // refreshView updates b.View. Usually nothing has changed, and the targets stay valid.
 func (s *Set) refreshView(now int64, b *Budget) {
-	b.View, b.former = b.former, b.View
+	b.View, b.previousView = b.previousView, b.View
 	s.node.Ledger.View(now, b.Index, &b.View)
-	if !sameView(&b.View, &b.former) {
+	if !sameView(&b.View, &b.previousView) {
 		b.due = true
 		s.viewChanges++
 	}
@@ -79,13 +79,13 @@ func (s *Set) allocate(b *Budget) bool {
 	b.poolForTurn()
 	b.shedTurn()
 	n := len(b.Total)
-	b.content = true
+	b.satisfied = true
 	for i := range b.Total {
 		b.Total[i] = 0
 		for k := range b.Classes() {
 			b.Total[i] += b.Target[k*n+i]
 		}
-		b.content = b.content && b.Total[i] <= b.View.Ceilings[i]
+		b.satisfied = b.satisfied && b.Total[i] <= b.View.Ceilings[i]
 	}
 	b.due = false
 	return true

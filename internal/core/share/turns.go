@@ -37,10 +37,10 @@ const (
 
 // turn is one node's state in the queue of a budget.
 type turn struct {
-	ticket, last    uint64 // 0 for none; last is the one before
-	asked, admitted int64  // the limiter's counts at the last sample
-	wants           bool   // it was asked since its bucket last had a request
-	since           int64  // when its turn began; 0 if it is another's
+	ticket, last        uint64 // 0 for none; last is the one before
+	requested, admitted int64  // the limiter's counts at the last sample
+	wants               bool   // it was asked since its bucket last had a request
+	since               int64  // when its turn began; 0 if it is another's
 
 	queue queue
 	first firstRequest
@@ -49,16 +49,16 @@ type turn struct {
 // queue is the tickets of the live nodes.
 type queue struct {
 	length, ahead int // ahead of this node
-	head          life
+	head          incarnation
 	ticket        uint64 // of head
 }
 
-type life struct {
+type incarnation struct {
 	pos int
 	inc uint64
 }
 
-func (q *queue) add(l life, ticket uint64) {
+func (q *queue) add(l incarnation, ticket uint64) {
 	if q.length++; q.length == 1 || ticket < q.ticket || ticket == q.ticket && l.pos < q.head.pos {
 		q.head, q.ticket = l, ticket
 	}
@@ -66,11 +66,11 @@ func (q *queue) add(l life, ticket uint64) {
 
 // firstRequest is what this node has to do with the request that a budget starts with.
 type firstRequest struct {
-	had   bool  // it was here, and cannot come again
-	due   bool  // it is here, and not in the bucket yet
-	mine  bool  // it began here, and is not spent
-	to    life  // who it was handed to
-	until int64 // rows say so until then
+	had   bool        // it was here, and cannot come again
+	due   bool        // it is here, and not in the bucket yet
+	mine  bool        // it began here, and is not spent
+	to    incarnation // who it was handed to
+	until int64       // rows say so until then
 }
 
 // beginsHere reports whether this node has the first request of a budget that it did not know.
@@ -82,8 +82,8 @@ func (s *Set) beginsHere(rec *epoch.Record) bool {
 }
 
 // takeTurns brings the queues up to date, and reports whether peers should hear of it at once.
-func (s *Set) takeTurns(now int64, leaving bool) (news bool) {
-	tickets, heard := 0, false
+func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
+	tickets, peersRead := 0, false
 	for _, b := range s.budgets {
 		if b.turn.ticket != 0 {
 			tickets++
@@ -95,12 +95,12 @@ func (s *Set) takeTurns(now int64, leaving bool) (news bool) {
 			*t = turn{}
 			continue
 		}
-		if !heard {
-			heard = true
-			s.hearTurns(now)
+		if !peersRead {
+			peersRead = true
+			s.readPeerTickets(now)
 		}
 		before := *t
-		t.queue = b.heard
+		t.queue = b.peerQueue
 		s.passFirstRequest(now, b)
 		s.drawTicket(now, b, !leaving && !s.node.Ledger.Frozen() && (t.ticket != 0 || tickets < ticketsMax))
 		if t.ticket != 0 && before.ticket == 0 {
@@ -110,15 +110,15 @@ func (s *Set) takeTurns(now int64, leaving bool) (news bool) {
 			b.due = true
 			s.Mark(b.Index)
 		}
-		news = news || t.ticket != before.ticket || t.first.to != before.first.to || t.queue.head != before.queue.head
+		changed = changed || t.ticket != before.ticket || t.first.to != before.first.to || t.queue.head != before.queue.head
 	}
-	return news
+	return changed
 }
 
-// hearTurns reads the live peers' tickets into Budget.heard, and takes a first request.
-func (s *Set) hearTurns(now int64) {
+// readPeerTickets reads the live peers' tickets into Budget.heard, and takes a first request.
+func (s *Set) readPeerTickets(now int64) {
 	for _, b := range s.budgets {
-		b.heard = queue{}
+		b.peerQueue = queue{}
 	}
 	for pos, m := range s.node.Epoch.Roster {
 		row, part := s.node.PeerPart(m.ID, ledger.TagTurns)
@@ -127,34 +127,36 @@ func (s *Set) hearTurns(now int64) {
 		}
 		for r := (decode.VarintReader{Rest: part}); len(r.Rest) > 0; {
 			index, ticket := r.Uint(uint64(len(s.budgets)-1)), r.Uint(ticketMax)
-			to := life{int(r.Uint(uint64(len(s.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
+			to := incarnation{int(r.Uint(uint64(len(s.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
 			if r.Failed || len(s.budgets) == 0 {
 				s.node.CountDrop("turns-malformed")
 				break
 			}
 			b := s.budgets[index]
 			if ticket != 0 {
-				b.heard.add(life{pos, row.Inc}, ticket)
+				b.peerQueue.add(incarnation{pos, row.Inc}, ticket)
 				if own := b.turn.ticket; own == 0 || ticket < own || ticket == own && pos < s.node.Pos {
-					b.heard.ahead++
+					b.peerQueue.ahead++
 				}
 			}
-			if first := &b.turn.first; to == s.life() && !first.had && b.turn.admitted == 0 {
+			if first := &b.turn.first; to == s.ownIncarnation() && !first.had && b.turn.admitted == 0 {
 				first.had, first.due = true, true
 			}
 		}
 	}
 }
 
-func (s *Set) life() life { return life{s.node.Pos, s.node.Ledger.Incarnation()} }
+func (s *Set) ownIncarnation() incarnation {
+	return incarnation{s.node.Pos, s.node.Ledger.Incarnation()}
+}
 
 // passFirstRequest puts the first request into the bucket, or hands it to a peer that waits. It
 // is out of the bucket before a row says so, and only the life that the row names takes it.
 func (s *Set) passFirstRequest(now int64, b *Budget) {
 	t, cost := &b.turn, b.LargestCost()
 	first := &t.first
-	asked, _ := b.Decided()
-	first.mine = first.mine && (first.due || asked == t.asked)
+	requested, _ := b.Decided()
+	first.mine = first.mine && (first.due || requested == t.requested)
 	switch {
 	case first.mine && !t.wants && t.queue.length > 0:
 		if first.due || b.Limiter.Transfer(now, 0, -cost) {
@@ -169,21 +171,21 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 // drawTicket keeps, renews or gives up this node's ticket, and adds it to the queue.
 func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	t := &b.turn
-	asked, admitted := b.Decided()
+	requested, admitted := b.Decided()
 	// A turn also ends by time: the bucket never fills while proxies have its rate.
 	done := b.Limiter.Quota(now, 0).Tokens >= b.LargestCost() || t.since != 0 && now-t.since > 2*b.Pace().Turn.Nanoseconds()
-	t.wants = may && !done && (t.wants || asked != t.asked)
+	t.wants = may && !done && (t.wants || requested != t.requested)
 	if t.ticket != 0 && (!t.wants || admitted != t.admitted) {
 		t.ticket, t.last, t.since = 0, t.ticket, 0
 	}
-	t.asked, t.admitted = asked, admitted
+	t.requested, t.admitted = requested, admitted
 	if t.wants && t.ticket == 0 {
 		step := turnSteps * uint64(b.Doc.Spec.Budget) / uint64(max(s.node.Base(b.Index), 1))
 		// Behind the head, so that no turn is cut short, and at most one round behind it.
 		t.ticket = min(max(t.last+step, t.queue.ticket+1), t.queue.ticket+step, ticketMax)
 	}
 	if t.ticket != 0 {
-		t.queue.add(s.life(), t.ticket)
+		t.queue.add(s.ownIncarnation(), t.ticket)
 	}
 	switch {
 	case t.ticket == 0 || t.queue.head.pos != s.node.Pos:
@@ -204,12 +206,12 @@ func (b *Budget) poolForTurn() {
 	}
 	affordable := b.Doc.Spec.Budget >= keepAliveWithin*keepAlive*allocator.Rate(len(b.Target))
 	for i, target := range b.Target {
-		var least allocator.Rate
+		var minRate allocator.Rate
 		if affordable {
-			least = min(keepAlive, b.View.Ceilings[i])
+			minRate = min(keepAlive, b.View.Ceilings[i])
 		}
-		if i != to && (b.InTurn >= 0 || target < least) {
-			moved := max(target-least, -b.Target[to])
+		if i != to && (b.InTurn >= 0 || target < minRate) {
+			moved := max(target-minRate, -b.Target[to])
 			b.Target[i], b.Target[to] = target-moved, b.Target[to]+moved
 		}
 	}
@@ -227,12 +229,12 @@ func (b *Budget) waitForTurn() time.Duration {
 func (s *Set) AppendTurns(now int64, dst []byte) []byte {
 	handovers := 0
 	for _, b := range s.budgets {
-		var to life
-		if first := &b.turn.first; first.to != (life{}) && now < first.until && handovers < ticketsMax/4 {
+		var to incarnation
+		if first := &b.turn.first; first.to != (incarnation{}) && now < first.until && handovers < ticketsMax/4 {
 			to = first.to
 			handovers++
 		}
-		if b.turn.ticket != 0 || to != (life{}) {
+		if b.turn.ticket != 0 || to != (incarnation{}) {
 			for _, x := range [...]uint64{uint64(b.Index), b.turn.ticket, uint64(to.pos), to.inc} {
 				dst = binary.AppendUvarint(dst, x)
 			}

@@ -20,11 +20,11 @@ func writtenOf(file epoch.File, all *epoch.Document, doc *epoch.Budget) enforce.
 		w.Limit = 0
 	}
 	for _, class := range doc.Spec.Classes {
-		most := w.Limit
+		maxRate := w.Limit
 		if class.Borrow != allocator.Unlimited {
-			most = allocator.Rate(wide.MulDiv(int64(class.Reservation), allocator.Whole+class.Borrow, allocator.Whole, int64(most)))
+			maxRate = allocator.Rate(wide.MulDiv(int64(class.Reservation), allocator.Whole+class.Borrow, allocator.Whole, int64(maxRate)))
 		}
-		w.Most = append(w.Most, most)
+		w.Most = append(w.Most, maxRate)
 	}
 	return w
 }

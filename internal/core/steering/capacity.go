@@ -20,15 +20,15 @@ import (
 const (
 	// A queue counts from longQueue times the delay at half load.
 	longQueue = 20
-	// Without a configured capacity, a backend's ceiling is roomyLimits times the budget's limit,
+	// Without a configured capacity, a backend's ceiling is defaultCeilingFactor times the budget's limit,
 	// so that its price is low until it queues. Without such a budget it is unlimited.
-	roomyLimits, unlimited = 4, 1e6
-	// No estimate is below leastRate, or below leastPart of a ceiling that is small itself.
-	leastRate, leastPart = 1, 0.02
-	// leastCapacity is the lowest fraction that the one byte of a peer's opinion is taken for.
-	leastCapacity = 0.25
-	// mostRate keeps rates within the integers of package adapt.
-	mostRate = 1e9
+	defaultCeilingFactor, unlimited = 4, 1e6
+	// No estimate is below minRate, or below minFraction of a ceiling that is small itself.
+	minRate, minFraction = 1, 0.02
+	// minCapacity is the lowest fraction that the one byte of a peer's opinion is taken for.
+	minCapacity = 0.25
+	// maxAdaptRate keeps rates within the integers of package adapt.
+	maxAdaptRate = 1e9
 	// From trackedMax bytes on, a row takes no further report, and the backends take turns.
 	trackedMax = 512
 	// A peer's traffic is in a tracker's sums for countsFor after its report.
@@ -41,7 +41,7 @@ func (p *pool) ceiling(j int) float64 {
 	case p.Backends[j].Capacity > 0:
 		return p.Backends[j].Capacity
 	case p.budget != nil && p.budget.Doc.Spec.Budget > 0:
-		return roomyLimits * perSecond(p.budget.Doc.Spec.Budget)
+		return defaultCeilingFactor * perSecond(p.budget.Doc.Spec.Budget)
 	}
 	return unlimited
 }
@@ -52,25 +52,25 @@ func (p *pool) newTracker(now int64, j int) *adapt.Tracker {
 
 // settings are about the rate that nodes admit, which is a little below the capacity.
 func (p *pool) settings(j int) adapt.Settings {
-	most := steer.MaxUtilization * p.ceiling(j)
-	return adapt.Settings{Limit: millionths(p.part * most), Written: millionths(most), Min: max(1, millionths(min(leastRate/most, leastPart)))}
+	maxAdmitted := steer.MaxUtilization * p.ceiling(j)
+	return adapt.Settings{Limit: millionths(p.part * maxAdmitted), Written: millionths(maxAdmitted), Min: max(1, millionths(min(minRate/maxAdmitted, minFraction)))}
 }
 
-// found returns the part of its ceiling that a backend takes.
-func (p *pool) found(j int) float64 {
+// estimatedFraction returns the part of its ceiling that a backend takes.
+func (p *pool) estimatedFraction(j int) float64 {
 	return float64(p.meters[j].capacity.Factor(p.settings(j))) / adapt.One
 }
 
 func (p *pool) track(now int64, j int, elapsed float64, s *route.Sample) {
-	m, heard := &p.meters[j], 0.0
+	m, reportedLoad := &p.meters[j], 0.0
 	for i := range p.peers {
 		if x := &p.peers[i]; x.standing == reporting && (x.id == p.node.ID || x.counts[j].active(now)) {
-			heard += x.load[j]
+			reportedLoad += x.load[j]
 		}
 	}
 	m.capacity.Tick(now, adapt.Tally{
 		Length: duration(elapsed), Sent: int64(s.Sent), Answered: int64(s.Answered), Timed: int64(s.Timed), Least: s.Least, Sum: s.Sum,
-		Load: millionths(p.load[j]), Heard: millionths(heard), Slack: duration(longQueue * m.queue.delay(p.ceiling(j))),
+		Load: millionths(p.load[j]), Reported: millionths(reportedLoad), Slack: duration(longQueue * m.queue.delay(p.ceiling(j))),
 	}, p.settings(j))
 }
 
@@ -96,8 +96,8 @@ func (s *Set) appendTracked(now int64, dst []byte) []byte {
 	return dst
 }
 
-// hearTracked takes in a peer's reports about this listener's backends.
-func (p *pool) hearTracked(now int64, x *peer, part []byte) {
+// readTracked takes in a peer's reports about this listener's backends.
+func (p *pool) readTracked(now int64, x *peer, part []byte) {
 	for len(part) > 0 {
 		r := decode.VarintReader{Rest: part}
 		listener, backend := uint32(r.Fixed(4)), r.Fixed(3)
@@ -107,12 +107,12 @@ func (p *pool) hearTracked(now int64, x *peer, part []byte) {
 			return
 		}
 		j := slices.Index(p.layout.backends, [3]byte{byte(backend >> 16), byte(backend >> 8), byte(backend)})
-		if listener == p.layout.id && j >= 0 && p.meters[j].capacity.Hear(now, uint64(x.id), report) {
+		if listener == p.layout.id && j >= 0 && p.meters[j].capacity.Receive(now, uint64(x.id), report) {
 			x.counts[j].raise(now, countsFor)
 		}
 		part = rest
 	}
 }
 
-func millionths(x float64) int64             { return int64(min(x, mostRate) * adapt.One) }
+func millionths(x float64) int64             { return int64(min(x, maxAdaptRate) * adapt.One) }
 func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }

@@ -14,9 +14,9 @@ import (
 // meter is what a node has measured of its route to one backend.
 type meter struct {
 	route.Health
-	answers, probes recent
-	unanswered      int   // requests since the last response
-	stuckSince      int64 // when unanswered reached stuckAfter
+	responses, probes latencyWindow
+	unanswered        int   // requests since the last response
+	stuckSince        int64 // when unanswered reached stuckAfter
 	// drift is the rate sent beyond the plan, for example because of a busy sticky key.
 	drift float64
 	sent  uint64
@@ -28,20 +28,20 @@ type meter struct {
 
 	// utilization is that of the last load report, and gap how far reports lie above the model.
 	utilization, gap   float64
-	reported           notice
-	badReport          notice
+	reported           timedFlag
+	badReport          timedFlag
 	reportError        string
 	unreported         int // successful responses since the last report
-	noReport, strained notice
-	looped, erring     notice
+	noReport, strained timedFlag
+	looped, erring     timedFlag
 	overloaded         float64 // for how many seconds
 }
 
-// notice is a fact that expires.
-type notice struct{ until int64 }
+// timedFlag is a fact that expires.
+type timedFlag struct{ until int64 }
 
-func (n *notice) raise(now int64, d time.Duration) { n.until = now + int64(d) }
-func (n notice) active(now int64) bool             { return now < n.until }
+func (n *timedFlag) raise(now int64, d time.Duration) { n.until = now + int64(d) }
+func (n timedFlag) active(now int64) bool             { return now < n.until }
 
 const (
 	// stuckAfter requests without any response make their waiting time count as latency.
@@ -60,7 +60,7 @@ func (m *meter) observe(now int64, elapsed float64, s *route.Sample) {
 	m.Health = s.Health
 	m.sent += uint64(s.Sent)
 	if s.Timed > 0 {
-		m.answers.add(now, s.Last)
+		m.responses.add(now, s.Last)
 	}
 	if s.Probe > 0 {
 		m.probes.add(now, s.Probe)
@@ -82,11 +82,11 @@ func (m *meter) observe(now int64, elapsed float64, s *route.Sample) {
 // latency returns the route's latency without load. service stands in for the backend's own
 // time while only probes have measured the route.
 func (m *meter) latency(now int64, service float64) float64 {
-	least := m.answers.least()
-	if m.answers.count == 0 {
-		least = m.probes.least() + service
+	minimum := m.responses.minimum()
+	if m.responses.count == 0 {
+		minimum = m.probes.minimum() + service
 	}
-	return max(least, time.Duration(now-m.stuckSince).Seconds())
+	return max(minimum, time.Duration(now-m.stuckSince).Seconds())
 }
 
 // readReport compares a load report with the utilization that the nodes' loads explain.
@@ -98,7 +98,7 @@ func (m *meter) readReport(now int64, metric orca.Metric, s *route.Sample, model
 		}
 		return
 	}
-	m.unreported, m.noReport = 0, notice{}
+	m.unreported, m.noReport = 0, timedFlag{}
 	switch u, err := metric.Utilization(s.Report); {
 	case errors.Is(err, orca.ErrAbsent):
 	case err != nil:
@@ -115,18 +115,18 @@ func (m *meter) readReport(now int64, metric orca.Metric, s *route.Sample, model
 // fade returns the weight of a new value in an exponential average over the given time.
 func fade(elapsed float64, over time.Duration) float64 { return elapsed / (elapsed + over.Seconds()) }
 
-// recent keeps a route's last latencies. Every route has equally many, because the least of
+// latencyWindow keeps a route's last latencies. Every route has equally many, because the least of
 // all responses would favor the route that is in use.
-type recent struct {
+type latencyWindow struct {
 	values [16]float64
 	count  int
-	paused notice
+	paused timedFlag
 }
 
 // sampleGap spreads the values over about five seconds, which outlasts a passing queue.
 const sampleGap = 300 * time.Millisecond
 
-func (r *recent) add(now int64, latency time.Duration) {
+func (r *latencyWindow) add(now int64, latency time.Duration) {
 	if !r.paused.active(now) {
 		r.values[r.count%len(r.values)] = latency.Seconds()
 		r.count++
@@ -134,18 +134,20 @@ func (r *recent) add(now int64, latency time.Duration) {
 	}
 }
 
-func (r *recent) least() float64 { return slices.Min(r.values[:min(max(r.count, 1), len(r.values))]) }
+func (r *latencyWindow) minimum() float64 {
+	return slices.Min(r.values[:min(max(r.count, 1), len(r.values))])
+}
 
 // smoothRate averages a rate over about 200 requests, but follows a change at once if chance
 // cannot explain it.
 func smoothRate(rate, count, elapsed float64) float64 {
-	const requests, deviations, longest, least = 200, 3.5, 2 * time.Second, 0.01
+	const requests, deviations, longest, minimum = 200, 3.5, 2 * time.Second, 0.01
 	expected := rate * elapsed
 	weight := clamp(expected/requests, fade(elapsed, longest), 1)
 	if math.Abs(count-expected) > deviations*math.Sqrt(expected+1) {
 		weight = 1
 	}
-	if rate += weight * (count/elapsed - rate); rate < least {
+	if rate += weight * (count/elapsed - rate); rate < minimum {
 		return 0
 	}
 	return rate

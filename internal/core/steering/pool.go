@@ -38,7 +38,7 @@ type pool struct {
 	own      report
 	admitted int64 // by the budget until then; -1 if unknown
 	refused  uint64
-	refusing notice
+	refusing timedFlag
 
 	epoch *ledger.Epoch
 	peers []peer // by source
@@ -201,7 +201,7 @@ func (p *pool) measureBackends(now int64, elapsed float64) {
 func (p *pool) describeRoutes(now int64) {
 	service := 0.0
 	for j := range p.meters {
-		service = max(service, p.meters[j].answers.least()-p.meters[j].probes.least())
+		service = max(service, p.meters[j].responses.minimum()-p.meters[j].probes.minimum())
 	}
 	for j, b := range p.Backends {
 		m := &p.meters[j]
@@ -212,7 +212,7 @@ func (p *pool) describeRoutes(now int64) {
 		if m.reported.active(now) {
 			p.own.gap[j] = m.gap
 		}
-		p.own.queue[j], p.own.capacity[j] = m.queue.delay(p.ceiling(j)), p.found(j)
+		p.own.queue[j], p.own.capacity[j] = m.queue.delay(p.ceiling(j)), p.estimatedFraction(j)
 	}
 }
 
@@ -220,7 +220,7 @@ func (p *pool) describeRoutes(now int64) {
 func (p *pool) moveWeights(elapsed float64) {
 	split := p.plan.Split
 	if p.weights == nil {
-		if !slices.ContainsFunc(p.meters, func(m meter) bool { return m.Usable() && m.probes.count+m.answers.count == 0 }) {
+		if !slices.ContainsFunc(p.meters, func(m meter) bool { return m.Usable() && m.probes.count+m.responses.count == 0 }) {
 			p.average, p.weights = slices.Clone(split), slices.Clone(split)
 		}
 		return
@@ -243,7 +243,7 @@ func (p *pool) install(now int64) {
 	plan := route.Plan{Split: p.scratch, Weights: p.levelled(), Allotment: p.plan.Allotment, Order: p.plan.Order, Burst: time.Second}
 	copy(plan.Split, p.plan.Split)
 	for _, j := range plan.Order {
-		if m := &p.meters[j]; m.answers.count < warmAfter && m.errors < manyErrors && m.unanswered < stuckAfter {
+		if m := &p.meters[j]; m.responses.count < warmAfter && m.errors < manyErrors && m.unanswered < stuckAfter {
 			plan.Split[j] += warmUp / float64(len(plan.Order))
 		}
 	}
@@ -264,11 +264,11 @@ func (p *pool) admissible() (total float64) {
 				using += s.Rate
 			}
 		}
-		room := steer.MaxUtilization*b.Capacity - p.view.Other[j]
+		free := steer.MaxUtilization*b.Capacity - p.view.Other[j]
 		if avoiding > using { // idle nodes have not noticed that it fails
-			room = min(room, using)
+			free = min(free, using)
 		}
-		total += room
+		total += free
 	}
 	return total / p.part
 }

@@ -12,7 +12,7 @@ import (
 type queueFit struct{ weight, x, y, xx, xy float64 }
 
 const (
-	fitMemory = time.Minute
+	fitWindow = time.Minute
 	// fitPrior is the variance of x at which data and default count equally.
 	fitPrior = 0.5
 	// Above fitBelow, a small error in the load is a large one in x.
@@ -24,7 +24,7 @@ func (f *queueFit) observe(elapsed float64, s *route.Sample, u float64) {
 	if s.Timed == 0 || u > fitBelow {
 		return
 	}
-	x, y, w := u/(1-u), s.Sum.Seconds()/float64(s.Timed), fade(elapsed, fitMemory)
+	x, y, w := u/(1-u), s.Sum.Seconds()/float64(s.Timed), fade(elapsed, fitWindow)
 	f.weight += w * (1 - f.weight)
 	f.x, f.y = f.x+w*(x-f.x), f.y+w*(y-f.y)
 	f.xx, f.xy = f.xx+w*(x*x-f.xx), f.xy+w*(x*y-f.xy)
@@ -45,16 +45,16 @@ func (f *queueFit) delay(capacity float64) float64 {
 type errorRate float64
 
 const (
-	// The rate is an average over errorAnswers responses. It also fades with time, so that an
+	// The rate is an average over errorResponses responses. It also fades with time, so that an
 	// avoided backend gets another chance.
-	errorAnswers, errorMemory = 50, 20 * time.Second
+	errorResponses, errorWindow = 50, 20 * time.Second
 	// Each failure beyond manyErrors counts as errorCost seconds.
 	manyErrors, errorCost = 0.1, 2
 )
 
 func (e *errorRate) observe(elapsed float64, s *route.Sample) {
-	past := float64(*e) * (1 - fade(elapsed, errorMemory))
-	*e = errorRate((past*errorAnswers + float64(s.Failed)) / float64(errorAnswers+max(s.Answered, s.Timed+s.Failed)))
+	past := float64(*e) * (1 - fade(elapsed, errorWindow))
+	*e = errorRate((past*errorResponses + float64(s.Failed)) / float64(errorResponses+max(s.Answered, s.Timed+s.Failed)))
 }
 
 func (e errorRate) penalty() float64 { return errorCost * max(0, float64(e)-manyErrors) }

@@ -34,7 +34,7 @@ func (p *pool) findReplicas(now int64) (replicas route.Set) {
 			m.strained.raise(now, strainLasts)
 		}
 		if distance[j] = math.Inf(1); m.Usable() && !m.strained.active(now) {
-			distance[j] = m.probes.least() + b.Penalty.Seconds()
+			distance[j] = m.probes.minimum() + b.Penalty.Seconds()
 		}
 		nearest = min(nearest, distance[j])
 	}
@@ -50,21 +50,21 @@ func (m *meter) isStrained(now int64) bool {
 	silence := time.Duration(now - m.stuckSince).Seconds()
 	return m.overloaded > 0 || m.lowered || m.errors > manyErrors ||
 		m.reported.active(now) && m.utilization >= strainedUtilization ||
-		silence > strainedSilence.Seconds()+10*m.answers.least()
+		silence > strainedSilence.Seconds()+10*m.responses.minimum()
 }
 
 // levelLatencies gives all replicas the least of their latencies, so that the market plans, and
 // allots, what their keys will bring.
 func (p *pool) levelLatencies() {
-	least := math.Inf(1)
+	minLatency := math.Inf(1)
 	for j, latency := range p.own.latency {
 		if p.replicas.Has(j) {
-			least = min(least, latency)
+			minLatency = min(minLatency, latency)
 		}
 	}
 	for j := range p.own.latency {
 		if p.replicas.Has(j) {
-			p.own.latency[j] = least
+			p.own.latency[j] = minLatency
 		}
 	}
 }

@@ -118,7 +118,7 @@ func (l *layout) decode(data []byte, r *report) {
 			continue
 		}
 		r.load[j], r.latency[j] = load, delays[b[5]]
-		r.queue[j], r.capacity[j] = delays[min(b[6], math.MaxUint8-1)], max(float64(b[7])/255, leastCapacity)
+		r.queue[j], r.capacity[j] = delays[min(b[6], math.MaxUint8-1)], max(float64(b[7])/255, minCapacity)
 		if gap := int8(b[8]); gap != noGap {
 			r.gap[j] = float64(gap) / 100
 		}

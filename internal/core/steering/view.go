@@ -26,8 +26,8 @@ type peer struct {
 	id       ledger.NodeID
 	standing standing
 	row      *ledger.Row // the last one read
-	fresh    notice      // the report is
-	counts   []notice    // by backend: its traffic is in the tracker's sums
+	fresh    timedFlag   // the report is
+	counts   []timedFlag // by backend: its traffic is in the tracker's sums
 }
 
 const (
@@ -37,9 +37,9 @@ const (
 	transitTicks = 0.5
 	// A node that sends this fraction of a backend's load is among the first to see it fail.
 	mainUser = 0.1
-	// mostOther leaves a trickle for a backend that reports full load, so that its reports
+	// maxOtherLoad leaves a trickle for a backend that reports full load, so that its reports
 	// keep coming.
-	mostOther = 0.85
+	maxOtherLoad = 0.85
 )
 
 // followRoster gives the view one source for each node. An observer adds itself at the end.
@@ -56,7 +56,7 @@ func (p *pool) followRoster() {
 	add := func(id ledger.NodeID) {
 		x, ok := known[id]
 		if !ok {
-			x = peer{id: id, report: newReport(len(p.Backends)), counts: make([]notice, len(p.Backends))}
+			x = peer{id: id, report: newReport(len(p.Backends)), counts: make([]timedFlag, len(p.Backends))}
 		}
 		p.peers = append(p.peers, x)
 	}
@@ -77,7 +77,7 @@ func (p *pool) readSources(now int64) {
 	p.ages = p.ages[:0]
 	for i := range p.peers {
 		x, source := &p.peers[i], &p.view.Sources[i]
-		age := p.hear(now, x)
+		age := p.readPeer(now, x)
 		*source = steer.Source{Silent: true}
 		switch x.standing {
 		case reporting:
@@ -95,8 +95,8 @@ func (p *pool) readSources(now int64) {
 	}
 }
 
-// hear updates a peer and returns the age of its row in ticks.
-func (p *pool) hear(now int64, x *peer) (age float64) {
+// readPeer updates a peer and returns the age of its row in ticks.
+func (p *pool) readPeer(now int64, x *peer) (age float64) {
 	if x.id == p.node.ID { // rounded as the peers see it, so that all solve the same problem
 		p.encoded = p.layout.append(p.encoded[:0], &p.own)
 		p.layout.read(p.encoded, &x.report)
@@ -108,7 +108,7 @@ func (p *pool) hear(now int64, x *peer) (age float64) {
 		if x.row, x.leaving = row, false; p.layout.read(part, &x.report) {
 			x.fresh.raise(now, p.node.Live)
 			p.followEjections(x, p.scratch)
-			p.hearTracked(now, x, row.Tagged.Part(ledger.TagBackends))
+			p.readTracked(now, x, row.Tagged.Part(ledger.TagBackends))
 		}
 	}
 	switch live := p.node.Ledger.Live(now, x.id); {
@@ -190,25 +190,25 @@ func (p *pool) agreeOnBackends() {
 			continue // no node reaches it
 		}
 		// The opinions are what earlier releases go by, and theirs count unless we know better.
-		if found := p.found(j); found < 1 {
+		if found := p.estimatedFraction(j); found < 1 {
 			fraction = found
 		}
 		p.meters[j].lowered, b.Capacity = configured.Capacity > 0 && fraction < lowCapacity, fraction*p.part*p.ceiling(j)
 		b.Queue, _ = p.median(j, func(r *report) float64 { return r.queue[j] })
 		if gap, ok := p.median(j, func(r *report) float64 { return r.gap[j] }); ok {
-			p.view.Other[j] = believe(b, load, gap)
+			p.view.Other[j] = applyLoadReport(b, load, gap)
 		}
 	}
 }
 
-// believe gives a backend the price of the utilization that it reports. If that is above the
+// applyLoadReport gives a backend the price of the utilization that it reports. If that is above the
 // model's, it returns the difference as load from elsewhere. If it is below, the price curve
 // gets flatter, and the capacity stays the limit.
-func believe(b *steer.Backend, load, gap float64) (other float64) {
+func applyLoadReport(b *steer.Backend, load, gap float64) (other float64) {
 	if gap < 0 && load > 0 {
 		b.Queue *= max(b.Price(load+gap*b.Capacity)/b.Price(load), 1.0/fitRange)
 	}
-	return clamp(gap, 0, mostOther) * b.Capacity
+	return clamp(gap, 0, maxOtherLoad) * b.Capacity
 }
 
 type vote struct{ value, weight float64 }

@@ -19,7 +19,7 @@ import (
 // balance is how a tenant has fared over all nodes. Service is in units for each unit of
 // weight, counted by dominant resource.
 type balance struct {
-	owed   float64 // service; negative if it got more than its part
+	credit float64 // service; negative if it got more than its part
 	served float64 // the rate of service at the last update
 	left   float64 // its demand at the nodes that it has left since then
 	wasted float64 // the rate of service that its moves leave unused
@@ -42,9 +42,9 @@ func (c *class) updateBalances(now int64, tick time.Duration) {
 func (c *class) noteMoves(x *tenant, elapsed, level float64, tick time.Duration) {
 	waste := 0.0
 	if x.moving = max(x.moving-elapsed, 0); x.move() > slightMove {
-		x.moving, waste = movingFor*c.memory, min(x.move().demand(x.left, false)/x.weight, level)*wastedTicks*tick.Seconds()
+		x.moving, waste = movingFor*c.window, min(x.move().demand(x.left, false)/x.weight, level)*wastedTicks*tick.Seconds()
 	}
-	x.left, x.wasted = 0, (x.wasted*c.memory+waste)/(c.memory+elapsed)
+	x.left, x.wasted = 0, (x.wasted*c.window+waste)/(c.window+elapsed)
 }
 
 func (c *class) updateBalance(x *tenant, elapsed, level float64) {
@@ -53,37 +53,37 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 		served, refused = served+r.counted(r.used)/x.weight, refused+r.counted(r.refused)/x.weight
 	}
 	// The last term undoes the averaging, whose delay would make the weight overshoot.
-	got := served*elapsed + (served-x.served)*c.memory
+	got := served*elapsed + (served-x.served)*c.window
 	x.served = served
-	full, due := ramp*c.memory*level, max(level-x.wasted, 0)
+	full, due := ramp*c.window*level, max(level-x.wasted, 0)
 	if c.credits.span == 0 {
 		due = min(due, served+refused)
-		x.owed /= 1 + elapsed/(balanceMemory*c.memory)
+		x.credit /= 1 + elapsed/(balanceWindows*c.window)
 	}
 	if level == 0 {
 		x.boost = 0
 		return
 	}
-	least, most := -full, c.credits.most
+	least, most := -full, c.credits.maxCredit
 	if x.moving > 0 {
 		most = max(most, full)
 	}
-	x.owed = min(max(x.owed+due*elapsed-got, least), most)
-	if x.boost = min(max(x.owed/full, 0), 1); x.moving > 0 && x.owed < 0 {
-		x.boost = debtCut * x.owed / full
+	x.credit = min(max(x.credit+due*elapsed-got, least), most)
+	if x.boost = min(max(x.credit/full, 0), 1); x.moving > 0 && x.credit < 0 {
+		x.boost = debtCut * x.credit / full
 	}
 }
 
 // credits is what a class with credits remembers beyond the balances of its known tenants.
 type credits struct {
-	span   float64 // seconds; 0 without credits
-	total  float64 // the service of a tenant that was always busy
-	most   float64 // the part of that within about the last span
-	absent map[epoch.TenantID]absence
+	span      float64 // seconds; 0 without credits
+	total     float64 // the service of a tenant that was always busy
+	maxCredit float64 // the part of that within about the last span
+	absent    map[epoch.TenantID]absence
 }
 
 // absence is a tenant's balance and credits.total when the tenant was last known.
-type absence struct{ owed, total float64 }
+type absence struct{ credit, total float64 }
 
 func (c *credits) configure(span time.Duration) {
 	if span == 0 {
@@ -96,13 +96,13 @@ func (c *credits) configure(span time.Duration) {
 func (c *credits) advance(elapsed, level float64) {
 	if c.span > 0 {
 		c.total += level * elapsed
-		c.most = (c.most + level*elapsed) / (1 + elapsed/c.span)
+		c.maxCredit = (c.maxCredit + level*elapsed) / (1 + elapsed/c.span)
 	}
 }
 
-func (c *credits) save(id epoch.TenantID, owed float64) {
+func (c *credits) save(id epoch.TenantID, credit float64) {
 	if c.span > 0 {
-		c.absent[id] = absence{owed, c.total}
+		c.absent[id] = absence{credit, c.total}
 	}
 }
 
@@ -113,18 +113,18 @@ func (c *credits) restore(id epoch.TenantID) float64 {
 		return 0
 	}
 	delete(c.absent, id)
-	return min(a.owed+c.total-a.total, c.most)
+	return min(a.credit+c.total-a.total, c.maxCredit)
 }
 
 // trim forgets the unnamed tenants that have been absent longest, once there are too many.
 func (c *credits) trim(named map[epoch.TenantID]float64) {
-	if len(c.absent) <= knownMax {
+	if len(c.absent) <= maxKnown {
 		return
 	}
 	ids := slices.SortedFunc(maps.Keys(c.absent), func(a, b epoch.TenantID) int {
 		return cmp.Or(cmp.Compare(c.absent[b].total, c.absent[a].total), cmp.Compare(a, b))
 	})
-	for _, id := range ids[knownMax/2:] {
+	for _, id := range ids[maxKnown/2:] {
 		if named[id] == 0 {
 			delete(c.absent, id)
 		}

@@ -13,11 +13,11 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A class remembers the heaviest hereMax tenants of this node, and at most knownMax with those
+// A class remembers the heaviest maxLocal tenants of this node, and at most maxKnown with those
 // of its peers.
 const (
-	hereMax  = 4096
-	knownMax = 4 * hereMax
+	maxLocal = 4096
+	maxKnown = 4 * maxLocal
 )
 
 // class is one fair class.
@@ -28,26 +28,26 @@ type class struct {
 	fair     *enforce.Fair
 	limits   map[string]*share.Budget // by tenant
 	rules    map[string]enforce.TenantRule
-	memory   float64                    // seconds
+	window   float64                    // seconds
 	weights  map[epoch.TenantID]float64 // of the named tenants
 	credits  credits
 	self     ledger.NodeID
 	crowding crowding
 
 	known              map[epoch.TenantID]*tenant
-	here               []*tenant // those with requests at this node, heaviest first
+	local              []*tenant // those with requests at this node, heaviest first
 	rest               tenant    // all that the limiter did not tell apart
 	readAt, balancedAt int64
-	curves             map[ledger.NodeID]heardCurve
+	curves             map[ledger.NodeID]reportedCurve
 }
 
-type heardCurve struct {
+type reportedCurve struct {
 	curve share.Curve
 	until int64
 }
 
 // rates are in units per second.
-type rates struct{ asked, used, refused float64 }
+type rates struct{ requested, used, refused float64 }
 
 // detail is what few tenants have at a node.
 type detail struct {
@@ -82,12 +82,12 @@ type report struct {
 }
 
 func newClass(name string, now int64) *class {
-	return &class{name: name, readAt: now, balancedAt: now, known: map[epoch.TenantID]*tenant{}, curves: map[ledger.NodeID]heardCurve{}}
+	return &class{name: name, readAt: now, balancedAt: now, known: map[epoch.TenantID]*tenant{}, curves: map[ledger.NodeID]reportedCurve{}}
 }
 
 func (c *class) bind(b *share.Budget, k int, all []*share.Budget) {
 	c.budget, c.index, c.fair, c.rules = b, k, b.Limiter.Fair(k), nil
-	c.memory = min(max(memoryRequests*float64(b.LargestCost())/units(b.Doc.Spec.Budget), memoryMin.Seconds()), memoryMax.Seconds())
+	c.window = min(max(windowRequests*float64(b.LargestCost())/units(b.Doc.Spec.Budget), minWindow.Seconds()), maxWindow.Seconds())
 	c.limits = map[string]*share.Budget{}
 	for _, o := range all {
 		if of := o.Doc.Tenant; of != nil && of.Budget == b.Name && slices.Contains(of.Classes, c.name) {
@@ -115,12 +115,12 @@ func (c *class) level() float64 { return units(c.budget.Divisions[c.index].Level
 // collect adds the limiter's new counts to the rates.
 func (c *class) collect(now int64, record Recorder) {
 	elapsed := time.Duration(now - c.readAt).Seconds()
-	span := c.memory + elapsed
+	span := c.window + elapsed
 	c.readAt = now
-	c.rest.fade(c.memory / span)
-	for _, x := range c.here {
-		x.wait(elapsed, x.requests/c.memory)
-		x.fade(c.memory / span)
+	c.rest.fade(c.window / span)
+	for _, x := range c.local {
+		x.wait(elapsed, x.requests/c.window)
+		x.fade(c.window / span)
 	}
 	c.fair.Collect(func(u enforce.TenantUse) {
 		x := &c.rest
@@ -134,26 +134,26 @@ func (c *class) collect(now int64, record Recorder) {
 		}
 	})
 	level := c.level()
-	for _, x := range c.here {
+	for _, x := range c.local {
 		if x.stopped() && !x.silent {
-			x.left += x.counted(x.asked)
+			x.left += x.counted(x.requested)
 		}
 		if x.silent = x.stopped(); level > 0 {
-			x.asked = min(x.asked, askedMax*max(x.present()*level/x.counted(1), askedRequests*float64(c.budget.LargestCost())/span))
+			x.requested = min(x.requested, maxDemandParts*max(x.effectiveWeight()*level/x.counted(1), minPartRequests*float64(c.budget.LargestCost())/span))
 		}
 	}
 	for name, limit := range c.limits {
 		if x := c.known[epoch.IDOf(name)]; x != nil {
-			x.asked = min(x.asked, units(limit.Limiter.Share(now, nil)))
+			x.requested = min(x.requested, units(limit.Limiter.Share(now, nil)))
 			if limit.Allowance().Spent(now) {
-				x.asked = 0
+				x.requested = 0
 			}
 		}
 	}
 }
 
 func (x *tenant) fade(keep float64) {
-	x.rates, x.requests = rates{x.asked * keep, x.used * keep, x.refused * keep}, x.requests*keep
+	x.rates, x.requests = rates{x.requested * keep, x.used * keep, x.refused * keep}, x.requests*keep
 	x.blocked, x.dominant = x.blocked*keep, x.dominant*keep
 }
 
@@ -163,7 +163,7 @@ func (x *tenant) add(u enforce.TenantUse, span float64) {
 	x.used = max(0, x.used+float64(u.Used)/span)
 	x.refused += float64(u.Refused) / span
 	x.blocked += float64(u.Blocked) / span
-	x.asked = max(0, x.asked+float64(max(u.Used+u.Refused, u.Demand))/span)
+	x.requested = max(0, x.requested+float64(max(u.Used+u.Refused, u.Demand))/span)
 	x.dominant = max(0, x.dominant+(float64(u.Used)+units(allocator.Rate(u.Surcharge)))/span)
 	if x.used > 0 {
 		x.surcharge = min(max(x.dominant/x.used-1, 0), surchargeMax)
@@ -174,7 +174,7 @@ func (c *class) arrive(name string) *tenant {
 	x := c.tenant(epoch.IDOf(name))
 	if x.requests == 0 {
 		x.name = name
-		c.here = append(c.here, x)
+		c.local = append(c.local, x)
 	}
 	return x
 }
@@ -182,7 +182,7 @@ func (c *class) arrive(name string) *tenant {
 func (c *class) tenant(id epoch.TenantID) *tenant {
 	x := c.known[id]
 	if x == nil {
-		x = &tenant{id: id, weight: c.weightOf(id), balance: balance{owed: c.credits.restore(id)}}
+		x = &tenant{id: id, weight: c.weightOf(id), balance: balance{credit: c.credits.restore(id)}}
 		c.known[id] = x
 	}
 	return x
@@ -190,30 +190,30 @@ func (c *class) tenant(id epoch.TenantID) *tenant {
 
 // expire sorts the tenants and forgets what is too old or too light.
 func (c *class) expire(now int64) {
-	slices.SortFunc(c.here, func(a, b *tenant) int {
+	slices.SortFunc(c.local, func(a, b *tenant) int {
 		return cmp.Or(cmp.Compare(b.used+b.refused, a.used+a.refused), cmp.Compare(a.id, b.id))
 	})
-	for i, x := range c.here {
-		if i >= hereMax {
-			c.rest.asked, c.rest.requests = c.rest.asked+x.asked, c.rest.requests+x.requests
+	for i, x := range c.local {
+		if i >= maxLocal {
+			c.rest.requested, c.rest.requests = c.rest.requested+x.requested, c.rest.requests+x.requests
 		}
-		if i >= hereMax || x.requests < faint {
+		if i >= maxLocal || x.requests < minRequestWeight {
 			x.fade(0)
 			x.detail, x.presence = detail{}, presence{}
 		}
 	}
-	c.here = slices.DeleteFunc(c.here, func(x *tenant) bool { return x.requests == 0 })
-	if c.rest.requests < faint {
+	c.local = slices.DeleteFunc(c.local, func(x *tenant) bool { return x.requests == 0 })
+	if c.rest.requests < minRequestWeight {
 		c.rest = tenant{}
 	}
 	maps.DeleteFunc(c.known, func(_ epoch.TenantID, x *tenant) bool {
 		x.reports = slices.DeleteFunc(x.reports, func(r report) bool { return now >= r.until })
 		gone := x.requests == 0 && len(x.reports) == 0
 		if gone {
-			c.credits.save(x.id, x.owed)
+			c.credits.save(x.id, x.credit)
 		}
 		return gone
 	})
 	c.credits.trim(c.weights)
-	maps.DeleteFunc(c.curves, func(_ ledger.NodeID, h heardCurve) bool { return now >= h.until })
+	maps.DeleteFunc(c.curves, func(_ ledger.NodeID, h reportedCurve) bool { return now >= h.until })
 }

@@ -20,13 +20,13 @@ type Tenant struct {
 	LimitName string  // of the budget that is the limit
 	Blocked   bool
 	Refusal   enforce.TenantRefusal // its last one at this node, if any
-	Places    []Place
+	Nodes     []NodeRates
 	Credits   float64 // units
 	Boost     float64 // its weight counts 1+Boost times, because of credits or moves
 }
 
-// Place is a tenant's rates at one node.
-type Place struct {
+// NodeRates is a tenant's rates at one node.
+type NodeRates struct {
 	Node          string
 	Used, Refused float64
 	Counted       float64 // Used by dominant resource
@@ -38,7 +38,7 @@ func (t *Tracker) Classes() []Class {
 	for i, c := range t.classes {
 		tenants := make(map[epoch.TenantID]Tenant, len(c.known))
 		for id, x := range c.known {
-			tenants[id] = Tenant{Name: x.name, Weight: x.weight, Places: t.places(x), Boost: x.boost, Credits: min(max(x.owed, 0), c.credits.most) * x.weight}
+			tenants[id] = Tenant{Name: x.name, Weight: x.weight, Nodes: t.nodeRates(x), Boost: x.boost, Credits: min(max(x.credit, 0), c.credits.maxCredit) * x.weight}
 		}
 		for _, named := range c.budget.Doc.TenantsOf(c.name).Fair.Named {
 			id := epoch.IDOf(named.Name)
@@ -81,12 +81,12 @@ func (c *class) shownLevel() float64 {
 	return c.level()
 }
 
-func (t *Tracker) places(x *tenant) (places []Place) {
+func (t *Tracker) nodeRates(x *tenant) (nodeRates []NodeRates) {
 	if x.requests > 0 {
-		places = append(places, Place{t.node.Name, x.used, x.refused, x.counted(x.used)})
+		nodeRates = append(nodeRates, NodeRates{t.node.Name, x.used, x.refused, x.counted(x.used)})
 	}
 	for _, r := range x.reports {
-		places = append(places, Place{t.node.Dir.Name(r.from), r.used, r.refused, r.counted(r.used)})
+		nodeRates = append(nodeRates, NodeRates{t.node.Dir.Name(r.from), r.used, r.refused, r.counted(r.used)})
 	}
-	return places
+	return nodeRates
 }

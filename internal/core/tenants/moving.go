@@ -37,16 +37,16 @@ type move float64
 
 func (x *tenant) move() move {
 	var left, staying float64
-	add := func(asked float64, silent bool) {
+	add := func(requested float64, silent bool) {
 		if silent {
-			left += asked
+			left += requested
 		} else {
-			staying += asked
+			staying += requested
 		}
 	}
-	add(x.asked, x.silent)
+	add(x.requested, x.silent)
 	for _, r := range x.reports {
-		add(r.asked, r.silent)
+		add(r.requested, r.silent)
 	}
 	if staying == 0 {
 		return 0
@@ -55,9 +55,9 @@ func (x *tenant) move() move {
 }
 
 // demand returns the demand that counts at one node.
-func (m move) demand(asked float64, silent bool) float64 {
+func (m move) demand(requested float64, silent bool) float64 {
 	if silent && m > 0 {
 		return 0
 	}
-	return asked * float64(1+m)
+	return requested * float64(1+m)
 }

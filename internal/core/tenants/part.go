@@ -56,7 +56,7 @@ func (t *Tracker) writePart(now int64) {
 	t.part = t.part[:0]
 	var busy []int
 	for n := range t.classes {
-		if i := (t.next + n) % len(t.classes); len(t.classes[i].here) > 0 {
+		if i := (t.next + n) % len(t.classes); len(t.classes[i].local) > 0 {
 			busy = append(busy, i)
 		}
 	}
@@ -67,7 +67,7 @@ func (t *Tracker) writePart(now int64) {
 		chosen, rounds := c.choose(now, tenantsPerRow/len(busy), len(t.node.Epoch.Roster))
 		rounds = min(rounds*turns, roundsMax)
 		curve := c.curve()
-		c.curves[t.node.ID] = heardCurve{curve, t.validUntil(now, rounds)}
+		c.curves[t.node.ID] = reportedCurve{curve, t.validUntil(now, rounds)}
 		t.part = appendClass(binary.AppendUvarint(binary.AppendUvarint(t.part, uint64(i)), uint64(rounds)), curve, chosen)
 		t.next = i + 1
 	}
@@ -86,7 +86,7 @@ func appendClass(p []byte, curve share.Curve, chosen []*tenant) []byte {
 	}
 	for _, x := range chosen {
 		p = binary.BigEndian.AppendUint64(p, uint64(x.id))
-		p = put(put(put(p, shortRate(x.asked)), shortRate(x.used)), shortRate(x.refused))
+		p = put(put(put(p, shortRate(x.requested)), shortRate(x.used)), shortRate(x.refused))
 		if details {
 			p = put(p, x.code())
 		}
@@ -112,23 +112,23 @@ func (t *Tracker) validUntil(now int64, rounds int) int64 {
 }
 
 // choose returns the tenants for one row, and the number of rows that all take.
-func (c *class) choose(now int64, room, nodes int) (chosen []*tenant, rounds int) {
+func (c *class) choose(now int64, limit, nodes int) (chosen []*tenant, rounds int) {
 	level := c.level()
-	for i, x := range c.here {
-		if i < room || level > 0 && x.counted(x.asked)*float64(nodes)*negligible >= x.weight*level {
+	for i, x := range c.local {
+		if i < limit || level > 0 && x.counted(x.requested)*float64(nodes)*negligible >= x.weight*level {
 			chosen = append(chosen, x)
 		}
 	}
-	if len(chosen) <= room {
+	if len(chosen) <= limit {
 		return chosen, 1
 	}
-	always := room / 3
+	always := limit / 3
 	others := chosen[always:]
 	slices.SortStableFunc(others, func(a, b *tenant) int { return cmp.Compare(a.sentAt, b.sentAt) })
-	for _, x := range chosen[:room] {
+	for _, x := range chosen[:limit] {
 		x.sentAt = now
 	}
-	return chosen[:room], (len(others)-1)/(room-always) + 1
+	return chosen[:limit], (len(others)-1)/(limit-always) + 1
 }
 
 // Merged reads the part of a peer's row. Its curves apply at once, because capacity goes
@@ -147,8 +147,8 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 			t.shares.SetCurve(c.budget, c.index, i, c.curves[row.Node].curve)
 		}
 	}
-	if movedHere && !t.hurried {
-		t.hurried = true
+	if movedHere && !t.updatedEarly {
+		t.updatedEarly = true
 		t.update(now)
 	}
 	if r.Failed {
@@ -165,7 +165,7 @@ func (c *class) read(r *decode.VarintReader, from ledger.NodeID, until int64) (m
 		curve[g] = share.Group{Demand: allocator.Rate(number()), Weight: number()}
 	}
 	if !r.Failed {
-		c.curves[from] = heardCurve{curve, until}
+		c.curves[from] = reportedCurve{curve, until}
 	}
 	count := r.Uint(withDetails + tenantsPerRow)
 	for range count % withDetails {
@@ -173,13 +173,13 @@ func (c *class) read(r *decode.VarintReader, from ledger.NodeID, until int64) (m
 		if count >= withDetails {
 			heard.detail = detailOf(uint16(r.Fixed(2)))
 		}
-		if r.Failed || c.known[id] == nil && len(c.known) >= knownMax-hereMax {
+		if r.Failed || c.known[id] == nil && len(c.known) >= maxKnown-maxLocal {
 			continue
 		}
 		x := c.tenant(id)
 		if i := slices.IndexFunc(x.reports, func(o report) bool { return o.from == from }); i >= 0 {
 			if heard.silent && !x.reports[i].silent {
-				x.left += heard.counted(heard.asked)
+				x.left += heard.counted(heard.requested)
 				movedHere = movedHere || x.requests > 0 && !x.silent
 			}
 			x.reports[i] = heard

@@ -32,7 +32,7 @@ func TestDamagedPartsLeaveABoundedValidState(t *testing.T) {
 			}
 		}
 	}
-	if len(c.known) != knownMax-hereMax {
+	if len(c.known) != maxKnown-maxLocal {
 		t.Errorf("%d tenants of peers are known", len(c.known))
 	}
 	if c.expire(1); len(c.known)+len(c.curves) > 0 {

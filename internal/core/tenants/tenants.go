@@ -26,13 +26,13 @@ type Recorder func(budget, class string, id epoch.TenantID, use enforce.TenantUs
 
 // Tracker is the fair classes of one node.
 type Tracker struct {
-	node    *local.Node
-	shares  *share.Set
-	record  Recorder // may be nil
-	classes []*class // in the epoch's order
-	next    int      // the class whose turn in the rows is next
-	part    []byte
-	hurried bool // there has been an update since the last tick
+	node         *local.Node
+	shares       *share.Set
+	record       Recorder // may be nil
+	classes      []*class // in the epoch's order
+	next         int      // the class whose turn in the rows is next
+	part         []byte
+	updatedEarly bool // there has been an update since the last tick
 }
 
 // New returns a tracker without classes.
@@ -76,7 +76,7 @@ func (t *Tracker) Tick(now int64) {
 		c.updateBalances(now, t.node.Tick)
 		c.updateCrowding(t.node.Epoch.Roster)
 	}
-	t.hurried = false
+	t.updatedEarly = false
 	t.update(now)
 }
 

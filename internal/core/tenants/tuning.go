@@ -7,17 +7,17 @@ import "time"
 
 // Measuring.
 const (
-	// Rates are averaged over the time in which the budget earns memoryRequests, so that their
+	// Rates are averaged over the time in which the budget earns windowRequests, so that their
 	// random error is about an eighth. That time is the class's memory.
-	memoryRequests       = 64
-	memoryMin, memoryMax = 2 * time.Second, time.Hour
-	// askedMax bounds a tenant's demand, as a multiple of its part. More changes nothing,
+	windowRequests       = 64
+	minWindow, maxWindow = 2 * time.Second, time.Hour
+	// maxDemandParts bounds a tenant's demand, as a multiple of its part. More changes nothing,
 	// and would take long to fade.
-	askedMax = 2
-	// A part counts as at least askedRequests in a memory, so that single requests are not cut.
-	askedRequests = 2
-	// faint is the weight of past requests below which a tenant counts as gone.
-	faint = 0.02
+	maxDemandParts = 2
+	// A part counts as at least minPartRequests in a memory, so that single requests are not cut.
+	minPartRequests = 2
+	// minRequestWeight is the weight of past requests below which a tenant counts as gone.
+	minRequestWeight = 0.02
 )
 
 // Tenants that move.
@@ -48,7 +48,7 @@ const (
 	// A moving tenant that owes as much loses debtCut of its weight. The rest keeps it served.
 	debtCut = 0.75
 	// Without credits, a balance fades over so many memories, so that small errors do not add up.
-	balanceMemory = 16
+	balanceWindows = 16
 )
 
 // Nodes at their cap.

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// present returns the weight that a tenant has over all nodes now.
-func (x *tenant) present() float64 {
+// effectiveWeight returns the weight that a tenant has over all nodes now.
+func (x *tenant) effectiveWeight() float64 {
 	return min(x.weight*(1+x.boost), float64(enforce.MaxWeight/enforce.UnitWeight))
 }
 
@@ -19,15 +19,15 @@ func (x *tenant) present() float64 {
 // gets at the others. No node counts for more than the tenant's part, so the split of its
 // weight does not follow a flood's ups and downs.
 func (c *class) localWeight(x *tenant, m move) float64 {
-	part, elsewhere := x.present()*c.level(), 0.0
+	part, elsewhere := x.effectiveWeight()*c.level(), 0.0
 	for _, r := range x.reports {
-		elsewhere += min(r.counted(m.demand(r.asked, r.silent)), part) * c.crowding.discount(r.from)
+		elsewhere += min(r.counted(m.demand(r.requested, r.silent)), part) * c.crowding.discount(r.from)
 	}
 	if elsewhere == 0 {
-		return x.present()
+		return x.effectiveWeight()
 	}
-	here := min(x.counted(m.demand(x.asked, x.silent)), part) * c.crowding.discount(c.self)
-	return x.present() * (1 - elsewhere/max(here+elsewhere, part))
+	here := min(x.counted(m.demand(x.requested, x.silent)), part) * c.crowding.discount(c.self)
+	return x.effectiveWeight() * (1 - elsewhere/max(here+elsewhere, part))
 }
 
 func (c *class) setRules() error {
@@ -35,10 +35,10 @@ func (c *class) setRules() error {
 	for name, limit := range c.limits {
 		rules[name] = enforce.TenantRule{Limit: limit.Limiter}
 	}
-	for _, x := range c.here {
+	for _, x := range c.local {
 		w := c.localWeight(x, x.move())
 		if x.silent {
-			w = max(w, x.present()/returning)
+			w = max(w, x.effectiveWeight()/returning)
 		}
 		if w != x.weight && len(rules) < enforce.MaxRules {
 			rule := rules[x.name]
@@ -59,7 +59,7 @@ func (c *class) usable(x *tenant) float64 {
 	if x.blocked <= x.refused/2 {
 		return math.Inf(1)
 	}
-	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.memory, x.used/usableErrorParts)
+	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.window, x.used/usableErrorParts)
 }
 
 // curve groups the tenants by their demand for their weight. One edge between groups is
@@ -68,8 +68,8 @@ func (c *class) usable(x *tenant) float64 {
 func (c *class) curve() (curve share.Curve) {
 	level := c.level()
 	around := level
-	if level == 0 && len(c.here) > 0 {
-		around = c.here[0].asked / c.here[0].weight / edgeFar
+	if level == 0 && len(c.local) > 0 {
+		around = c.local[0].requested / c.local[0].weight / edgeFar
 	}
 	edges := edgesAround(around)
 	var demand, weight [groupsMax]float64
@@ -79,17 +79,17 @@ func (c *class) curve() (curve share.Curve) {
 			demand[g], weight[g] = demand[g]+d, weight[g]+w
 		}
 	}
-	for _, x := range c.here {
+	for _, x := range c.local {
 		m := x.move()
-		asked, w := m.demand(x.asked, x.silent), c.localWeight(x, m)/x.counted(1)
-		if usable := c.usable(x); usable < asked {
-			asked = usable
+		requested, w := m.demand(x.requested, x.silent), c.localWeight(x, m)/x.counted(1)
+		if usable := c.usable(x); usable < requested {
+			requested = usable
 			demand[groupsMax-1] += x.blocked
 			weight[groupsMax-1] += w / blockedMargin
 		}
-		add(asked, w)
+		add(requested, w)
 	}
-	add(c.rest.asked, max(c.rest.requests, 1)) // as if each request had a tenant of its own
+	add(c.rest.requested, max(c.rest.requests, 1)) // as if each request had a tenant of its own
 	for g, d := range demand {
 		if d > 0 {
 			curve = append(curve, share.Group{

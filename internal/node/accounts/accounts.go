@@ -106,7 +106,7 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 
 // Follow takes note of a new core, or of its new budgets.
 func (a *Accounts) Follow(t loop.Turn) {
-	t.Core.Parcels().Handle(chunked.Usage, a.courier.receive)
+	t.Core.Chunked().Handle(chunked.Usage, a.courier.receive)
 	a.names.listen(t)
 	a.bounded = slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return boundsTenants(t.Now, b) })
 	fair := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return len(b.Divisions) > 0 })

@@ -104,7 +104,7 @@ func pause(ctx context.Context, d time.Duration) error {
 // Export ignores the scope. The counts are small, and a peer may be of a release without snapshots.
 func (k allowanceKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		chunks, err := loop.Answer(k.deps.Calls, func(t loop.Turn) ([][]byte, error) {
+		chunks, err := loop.Query(k.deps.Calls, func(t loop.Turn) ([][]byte, error) {
 			if t.Provisional {
 				return nil, nil // it has admitted nothing
 			}
@@ -125,7 +125,7 @@ func (k allowanceKind) Merge(ctx context.Context, chunk []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, syncPatience)
 	defer cancel()
 	for {
-		unused, err := loop.Answer(k.deps.Calls, func(t loop.Turn) ([]allowance.Status, error) {
+		unused, err := loop.Query(k.deps.Calls, func(t loop.Turn) ([]allowance.Status, error) {
 			if t.Provisional {
 				return nil, allowance.ErrUnsynced
 			}

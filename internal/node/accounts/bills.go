@@ -77,7 +77,7 @@ func (b *Bills) Load() (durable.Loaded, error) {
 
 // Follow takes note of a new core, or of its new epoch.
 func (b *Bills) Follow(t loop.Turn) {
-	b.post.listen(t.Core.Parcels())
+	b.post.listen(t.Core.Chunked())
 	var names []string
 	for _, n := range t.Core.Document().Nodes {
 		names = append(names, n.Name)

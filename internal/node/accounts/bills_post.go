@@ -44,10 +44,10 @@ type billRequest struct {
 func newPost(deps BillsDeps, respond func(*parts.Question) *parts.Answer) *post {
 	p := &post{deps: deps, respond: respond, questions: make(chan billRequest, questionsMax)}
 	p.send = func(to string, tag chunked.Tag, data []byte) {
-		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, tag, data) })
+		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, tag, data) })
 	}
 	p.call = peer.Fallback{Method: exchangeMethod, Send: func(to string, number uint64, question []byte) {
-		p.send(to, chunked.BillQuestions, append(binary.BigEndian.AppendUint64(nil, number), question...))
+		p.send(to, chunked.BillRequests, append(binary.BigEndian.AppendUint64(nil, number), question...))
 	}}
 	deps.RPC.Handle(exchangeMethod, p.handle)
 	return p
@@ -85,8 +85,8 @@ func (p *post) handle(_ context.Context, _ string, question []byte) ([]byte, err
 }
 
 // listen connects a core's parcels. Their handlers run on the loop, so they only pass the bytes on.
-func (p *post) listen(parcels *chunked.Post) {
-	for _, tag := range []chunked.Tag{chunked.BillQuestions, chunked.BillAnswers} {
+func (p *post) listen(parcels *chunked.Transport) {
+	for _, tag := range []chunked.Tag{chunked.BillRequests, chunked.BillResponses} {
 		parcels.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })
 	}
 }
@@ -95,7 +95,7 @@ func (p *post) receive(from string, tag chunked.Tag, data []byte) {
 	switch {
 	case len(data) < numberBytes:
 		p.deps.Drops.Count("bills-malformed")
-	case tag == chunked.BillAnswers:
+	case tag == chunked.BillResponses:
 		p.call.Deliver(from, peer.Whole(binary.BigEndian.Uint64(data), data[numberBytes:]))
 	default:
 		select {
@@ -113,7 +113,7 @@ func (p *post) answer(ctx context.Context) {
 			return
 		case l := <-p.questions:
 			if a, err := p.handle(ctx, l.from, l.data[numberBytes:]); err == nil {
-				p.send(l.from, chunked.BillAnswers, append(l.data[:numberBytes:numberBytes], a...))
+				p.send(l.from, chunked.BillResponses, append(l.data[:numberBytes:numberBytes], a...))
 			}
 		}
 	}

@@ -114,7 +114,7 @@ const correctionPatience = 3 * time.Second
 // Correct implements web.Backend.
 func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected, error) {
 	var budget string
-	done, err := loop.Answer(a.deps.Calls, func(t loop.Turn) (api.Corrected, error) {
+	done, err := loop.Query(a.deps.Calls, func(t loop.Turn) (api.Corrected, error) {
 		fits := slices.DeleteFunc(a.allowances(t), func(x api.Allowance) bool {
 			return c.Budget != "" && x.Budget != c.Budget || c.Per != "" && x.Per != c.Per ||
 				x.Tenant != c.Tenant && (c.Tenant == "" || x.Tenant != epoch.IDOf(c.Tenant).String())

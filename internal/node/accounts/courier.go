@@ -49,7 +49,7 @@ func newCourier(deps Deps, t *totals, u *usageKind) *courier {
 }
 
 func (c *courier) send(to string, data []byte) {
-	c.deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, chunked.Usage, data) })
+	c.deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.Usage, data) })
 }
 
 // receive is called on the loop.

@@ -49,10 +49,10 @@ type askedName struct {
 func newNames(deps Deps) *names {
 	n := &names{deps: deps}
 	n.call = peer.Fallback{Method: namesMethod, Numbering: peer.Unnumbered, Send: func(to string, _ uint64, question []byte) {
-		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, chunked.NameQuestions, question) })
+		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.NameRequests, question) })
 	}}
 	deps.RPC.Handle(namesMethod, func(_ context.Context, _ string, question []byte) ([]byte, error) {
-		return loop.Answer(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.answer(t.Core, question) })
+		return loop.Query(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.answer(t.Core, question) })
 	})
 	return n
 }
@@ -63,13 +63,13 @@ func (n *names) listen(t loop.Turn) {
 		return
 	}
 	c := t.Core
-	c.Parcels().Handle(chunked.NameAnswers, func(_ int64, from string, answer []byte) {
+	c.Chunked().Handle(chunked.NameResponses, func(_ int64, from string, answer []byte) {
 		n.hear(answer) // an answer that is too late for its call still serves the next look
 		n.call.Deliver(from, peer.Whole(0, answer))
 	})
-	c.Parcels().Handle(chunked.NameQuestions, func(_ int64, from string, question []byte) {
+	c.Chunked().Handle(chunked.NameRequests, func(_ int64, from string, question []byte) {
 		if answer, err := n.answer(c, question); err == nil {
-			c.Parcels().Send(from, chunked.NameAnswers, answer)
+			c.Chunked().Send(from, chunked.NameResponses, answer)
 		}
 	})
 }

@@ -20,7 +20,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
 	var refused []api.TenantClass
 	periods := map[string]int64{}
-	allowances, err := loop.Answer(a.deps.Calls, func(t loop.Turn) ([]api.Allowance, error) {
+	allowances, err := loop.Query(a.deps.Calls, func(t loop.Turn) ([]api.Allowance, error) {
 		classes, refused = t.Core.Accounts().Tenants(), a.refusedTenants(t, q)
 		for _, b := range t.Core.Budgets() {
 			periods[b.Name] = a.periods.Seconds(a.deps.File(), b)
@@ -46,8 +46,8 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 			t := &shown.Tenants[i]
 			id, _ := epoch.ParseID(t.ID)
 			x := c.Tenants[id]
-			if t.LimitPeriodSeconds = periods[x.LimitName]; all.Names && t.Name == "" && len(x.Places) > 0 {
-				unnamed[id] = x.Places[0].Node
+			if t.LimitPeriodSeconds = periods[x.LimitName]; all.Names && t.Name == "" && len(x.Nodes) > 0 {
+				unnamed[id] = x.Nodes[0].Node
 			}
 		}
 		if id, one := epoch.ParseID(q.ID); one {
@@ -107,8 +107,8 @@ func (a *Accounts) tenantClass(c *tenants.Class, accounts usage.Accounts, q api.
 	}
 	out.Known = len(c.Tenants)
 	for id, y := range c.Tenants {
-		t := api.Tenant{ID: id.String(), Name: cmp.Or(y.Name, accounts[id].Name), Weight: y.Weight, Limit: y.Limit, Blocked: y.Blocked, Nodes: len(y.Places), Total: addTotals(api.Totals{}, accounts[id])}
-		for _, p := range y.Places {
+		t := api.Tenant{ID: id.String(), Name: cmp.Or(y.Name, accounts[id].Name), Weight: y.Weight, Limit: y.Limit, Blocked: y.Blocked, Nodes: len(y.Nodes), Total: addTotals(api.Totals{}, accounts[id])}
+		for _, p := range y.Nodes {
 			t.Rate, t.RefusedRate = t.Rate+p.Used, t.RefusedRate+p.Refused
 		}
 		if selects(q.ID, t.ID) {

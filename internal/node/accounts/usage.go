@@ -179,6 +179,6 @@ func (k *usageKind) HandOver(ctx context.Context) error {
 // collect records the requests so far, without waiting for a tick.
 func (a *Accounts) collect() {
 	if a.InUse() {
-		a.deps.Calls.Ask(func(t loop.Turn) { t.Core.Accounts().Collect(t.Now) })
+		a.deps.Calls.Do(func(t loop.Turn) { t.Core.Accounts().Collect(t.Now) })
 	}
 }

@@ -17,9 +17,9 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	t := &c.Tenants[0]
 	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
 	rate := c.RateWords
-	slices.SortFunc(x.Places, func(a, b tenants.Place) int { return cmp.Compare(b.Used, a.Used) })
+	slices.SortFunc(x.Nodes, func(a, b tenants.NodeRates) int { return cmp.Compare(b.Used, a.Used) })
 	var places, elsewhere []string
-	for _, p := range x.Places {
+	for _, p := range x.Nodes {
 		places = append(places, rate(p.Used)+" at "+p.Node)
 	}
 	if len(places) == 0 {
@@ -45,7 +45,7 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	if last := x.Refusal; last.Cause != 0 {
 		say("%s last refused it %v ago, because %s (%v).", all.Node, last.Ago.Round(time.Second), last.Cause.Words(), last.Cause)
 	}
-	for _, p := range x.Places {
+	for _, p := range x.Nodes {
 		if p.Node != all.Node && p.Refused > t.Rate/100 {
 			elsewhere = append(elsewhere, p.Node)
 		}
@@ -73,7 +73,7 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 	} else if math.Abs(x.Boost) > slight {
 		say("It moves between nodes, which makes its part %s for now.", c.RateWords(part))
 	}
-	for _, p := range x.Places {
+	for _, p := range x.Nodes {
 		counted += p.Counted
 	}
 	if counted > (1+slight)*t.Rate {

@@ -10,7 +10,7 @@ import (
 
 func TestATenantsExplanationNamesWhatChangesItsPart(t *testing.T) {
 	for want, x := range map[string]tenants.Tenant{
-		"count 2 times their cost here, so that part gives it 15/s.": {Places: []tenants.Place{{Used: 15, Counted: 30}}},
+		"count 2 times their cost here, so that part gives it 15/s.": {Nodes: []tenants.NodeRates{{Used: 15, Counted: 30}}},
 		"has credits of 900.":                  {Credits: 900, Boost: 1},
 		"Credits make its part 60/s":           {Credits: 900, Boost: 1},
 		"moves between nodes, which makes its": {Boost: -0.5},

@@ -101,7 +101,7 @@ var errMoved = errors.New("what is in force has changed meanwhile")
 // change reads the file of a request against the document in force, and hands it
 // to the core if that is still in force then.
 func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) (api.Change, error) {
-	present, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (*epoch.Document, error) {
+	present, err := loop.Query(d.deps.Calls, func(t loop.Turn) (*epoch.Document, error) {
 		if t.Provisional {
 			return nil, change.ErrNotReady
 		}
@@ -121,7 +121,7 @@ func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) 
 			return api.Change{}, fmt.Errorf("%w: the change leaves no limit at all; fix: keep a budget or a key limit", web.ErrInvalid)
 		}
 	}
-	out, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
+	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
 		if t.Core.Document() != present {
 			return api.Change{}, errMoved
 		}

@@ -25,7 +25,7 @@ func (d *Desk) Progress(text string) (api.Change, error) {
 			return api.Change{}, err
 		}
 	}
-	out, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
+	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
 		switch {
 		case t.Provisional:
 			return api.Change{}, change.ErrNotReady

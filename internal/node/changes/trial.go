@@ -128,7 +128,7 @@ func (d *Desk) WatchTrial(t loop.Turn) {
 
 // EndTrial implements web.Backend.
 func (d *Desk) EndTrial(promote bool) (api.Change, error) {
-	out, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (api.Change, error) { return d.endTrial(t, promote) })
+	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) { return d.endTrial(t, promote) })
 	if err != nil {
 		return api.Change{}, changeError(err)
 	}

@@ -46,10 +46,10 @@ func (l *Shell) runAgent(now int64) (next int64) {
 	}
 	l.due = max(l.due+interval, now+interval-slack)
 	g := l.gossip
-	news := lineage.News{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, Overheard: g.Overheard(), Leaving: l.deps.Leaving()}
+	news := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
 	for _, m := range g.Members() {
 		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) || m.Refused != "" && time.Since(m.RefusedAt) < strangerFor {
-			news.Peers = append(news.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, Greets: m.Greets})
+			news.Peers = append(news.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, HasAgent: m.Greets})
 		}
 	}
 	for _, addrs := range g.SeedAddrs() {
@@ -88,11 +88,11 @@ func (l process) Stop(now int64) {
 
 func (l process) Begin(_ int64, s lineage.Start) error { return l.adopt(s) }
 
-func (l process) Greet(peer string, packet []byte) { l.gossip.Greet(peer, packet) }
+func (l process) Send(peer string, packet []byte) { l.gossip.Greet(peer, packet) }
 
-func (l process) Look(pods bool) { l.witness.look(l.agent, pods) }
+func (l process) ReadWitness(pods bool) { l.witness.look(l.agent, pods) }
 
-func (l process) Swap(version string, record []byte) { l.witness.swap(l.agent, version, record) }
+func (l process) SwapWitness(version string, record []byte) { l.witness.swap(l.agent, version, record) }
 
 // acceptable returns the members that a provisional node may ask for the epoch.
 func (l *Shell) acceptable(now int64) (members []gossip.Member) {

@@ -57,7 +57,7 @@ func (w *witnessCalls) look(agent *lineage.Agent, pods bool) {
 	}
 	w.call(func() func(loop.Turn) {
 		s, err := read(w.ctx)
-		return func(t loop.Turn) { agent.Looked(t.Now, lineage.Sight(s), err) }
+		return func(t loop.Turn) { agent.OnRead(t.Now, lineage.WitnessState(s), err) }
 	})
 }
 
@@ -67,7 +67,7 @@ func (w *witnessCalls) swap(agent *lineage.Agent, version string, record []byte)
 		if errors.Is(err, witness.ErrChanged) {
 			err = lineage.ErrChanged
 		}
-		return func(t loop.Turn) { agent.Swapped(t.Now, err) }
+		return func(t loop.Turn) { agent.OnSwapped(t.Now, err) }
 	})
 }
 

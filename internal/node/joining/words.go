@@ -69,7 +69,7 @@ func (l *Shell) regroupWords(now int64) string {
 		return begin + "once the witness works: " + s.WitnessErr.Error()
 	case s.Err != nil:
 		return "a new lineage cannot begin: " + s.Err.Error()
-	case s.Obstacle.Kind == lineage.Unlike:
+	case s.Obstacle.Kind == lineage.Incompatible:
 		return begin + "once all have this release and the same membership.without_majority; these do not: " + names
 	case s.Obstacle.Kind == lineage.Absent:
 		return begin + "once all listed nodes run; start these: " + names

@@ -92,9 +92,9 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 		Self: h.Name, Tick: w.Setup.Tick, GapMin: w.Setup.GapMin, FirstTick: now + h.Rand.Int64N(int64(w.Setup.Tick)),
 		Term: w.Setup.Term, Live: w.Setup.Term, EpsPPM: w.Setup.EpsPPM, Guard: w.Setup.Guard,
 		Bootstrap: bootstrap, Durable: h.Durable, Stored: h.Disk,
-		NewLife:   h.newLife,
-		File:      epoch.File{Sizes: w.sizes},
-		CountDrop: func(reason string) { h.Logf("drops: %s", reason) },
+		NewIncarnation: h.newLife,
+		File:           epoch.File{Sizes: w.sizes},
+		CountDrop:      func(reason string) { h.Logf("drops: %s", reason) },
 	}
 	cfg.Installed = func([]*core.Budget) { w.know(h.Core.Epoch(), h.Core.Document()) }
 	var above uint64
