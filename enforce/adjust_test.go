@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-func TestADebtIsPaidFirstAlsoByASuccessor(t *testing.T) {
+func TestDebtIsRepaidFirstEvenByASuccessor(t *testing.T) {
 	old, r := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100)), enforce.Request{Cost: 10}
 	v := old.DecideRequest(1e9, r)
 	old.Adjust(5e9, r, v, 200) // what overflowed meanwhile pays nothing

@@ -32,7 +32,7 @@ func newPair(revocable, shadow bool) (p pair) {
 		// what new ones begin with is not the matter here.
 		for _, key := range []uint64{7, 9} {
 			var who tenant.Tenant
-			p[i].way.Tenants(1).Find(&who, &admit.Request{Class: 1, Cost: 1, Tenant: key}, false)
+			p[i].admitter.Tenants(1).Find(&who, &admit.Request{Class: 1, Cost: 1, Tenant: key}, false)
 			who.Take(0)
 		}
 	}
@@ -58,8 +58,8 @@ func (p pair) sequence(now int64, charges []Charge, at []int) (verdicts []Verdic
 	return verdicts, ok
 }
 
-// words are what all buckets hold at now, to the micro-unit.
-func (p pair) words(now int64) (w [2][3]int64) {
+// tokens are what all buckets hold at now, to the micro-unit.
+func (p pair) tokens(now int64) (w [2][3]int64) {
 	for i, l := range p {
 		for b := range w[i] {
 			w[i][b] = l.buckets.At(now).Tokens(b - 1)
@@ -94,7 +94,7 @@ func drawCall(t *rapid.T, p pair) (charges []Charge, at []int) {
 	return charges, at
 }
 
-func TestACallPassesWhenItsChargesWouldOneAfterTheOtherAndElseTakesNothing(t *testing.T) {
+func TestDecideAllMatchesSequentialChargesOrTakesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		revocable, shadow := rapid.Bool().Draw(t, "revocable"), rapid.Bool().Draw(t, "shadow")
 		real := newPair(revocable, shadow)
@@ -156,7 +156,7 @@ func TestACallPassesWhenItsChargesWouldOneAfterTheOtherAndElseTakesNothing(t *te
 					})
 					before = model
 				}
-				if g, w := real.words(now), before.words(now); g != w {
+				if g, w := real.tokens(now), before.tokens(now); g != w {
 					t.Fatalf("after %+v (passes: %v) buckets hold %v, want %v", charges, wantOK, g, w)
 				}
 			}
@@ -175,7 +175,7 @@ func checkVerdicts(t *rapid.T, got, want []Verdict, charges []Charge, ok bool) {
 	}
 }
 
-func TestPeekLeavesALendersHalfInTheBudgetToo(t *testing.T) {
+func TestPeekKeepsTheLendersHalfInTheBudgetBucket(t *testing.T) {
 	p := newPair(true, false)
 	r := allocator.Unit
 	p[0].SetSchedule(0, []Step{{Until: math.MaxInt64, Total: 8 * r, Classes: []allocator.Rate{0, 10 * r}}})
@@ -192,7 +192,7 @@ func TestPeekLeavesALendersHalfInTheBudgetToo(t *testing.T) {
 	}
 }
 
-func TestEveryChargeIsDemandOnceWhateverBecomesOfItsCall(t *testing.T) {
+func TestEveryChargeCountsAsDemandOnceRegardlessOfOutcome(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPair(rapid.Bool().Draw(t, "revocable"), rapid.Bool().Draw(t, "shadow"))
 		var want [2][2]int64
@@ -254,7 +254,7 @@ func TestPeekTakesAndCountsNothing(t *testing.T) {
 	p[0].SetSchedule(0, steady(30))
 	now := 2 * int64(time.Second)
 	p[0].Decide(now, 0, 5)
-	words := p.words(now)
+	words := p.tokens(now)
 	for _, tc := range []struct {
 		r    Request
 		want Verdict
@@ -270,7 +270,7 @@ func TestPeekTakesAndCountsNothing(t *testing.T) {
 			t.Errorf("%+v: %+v, want %+v", tc.r, got, tc.want)
 		}
 	}
-	if p.words(now) != words {
+	if p.tokens(now) != words {
 		t.Error("peeks took something")
 	}
 	var c [2]Counts
@@ -339,7 +339,7 @@ func TestCallsOfManyGoroutinesTakeWhatTheyAreGrantedAndNoMore(t *testing.T) {
 	}
 }
 
-func TestACallFindsWhatLiesInTheLeasesOfOtherCores(t *testing.T) {
+func TestACallCanUseTokensLeasedToOtherCores(t *testing.T) {
 	l := NewLimiter(LimiterConfig{Classes: 2}, 0)
 	r := 1e9 * allocator.Unit
 	l.SetSchedule(0, []Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})

@@ -49,10 +49,10 @@ func (l *Limiter) SetWritten(w Written) {
 // RefusedSince returns the causes for which a class has refused requests since an instant, or
 // would have in shadow mode. It is exact to a second.
 func (l *Limiter) RefusedSince(since int64, class int) []Cause {
-	if !l.way.Has(class) {
+	if !l.admitter.Has(class) {
 		return nil
 	}
-	return l.way.RefusedSince(since, class)
+	return l.admitter.RefusedSince(since, class)
 }
 
 // TenantRefusal has the Cause of a tenant's last refusal at this node, and how long Ago that was.

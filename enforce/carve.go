@@ -23,22 +23,22 @@ const HoldsMax = delegation.HoldsMax
 // guarantees, is out of order or longer than HoldsMax, or if the class is unknown. The
 // caller must not drop a rate that a data plane may still spend: that breaks the bound.
 func (l *Limiter) Carve(now int64, class int, carver string, profile []Hold) bool {
-	return l.schedule.Carve(now, class, carver, convert(profile, func(h Hold) delegation.Hold { return delegation.Hold(h) }))
+	return l.schedule.Delegate(now, class, carver, convert(profile, func(h Hold) delegation.Hold { return delegation.Hold(h) }))
 }
 
 // Carvable returns the highest rate of a class that the carver may have from now to until,
 // given the schedule and the other carvers.
 func (l *Limiter) Carvable(now int64, class int, carver string, until int64) allocator.Rate {
-	return l.schedule.Carvable(now, class, carver, until)
+	return l.schedule.Delegable(now, class, carver, until)
 }
 
 // Carving reports whether carving is in use. Schedules should then set Step.Carvable.
-func (l *Limiter) Carving() bool { return l.schedule.Carving() }
+func (l *Limiter) Carving() bool { return l.schedule.Delegating() }
 
 // Carved fills dst with each class's carved rate and returns the total, which includes
 // removed classes.
 func (l *Limiter) Carved(now int64, dst []allocator.Rate) (total allocator.Rate) {
-	return l.schedule.Carved(now, dst)
+	return l.schedule.Delegated(now, dst)
 }
 
 // Pin returns the total carved rate and stops it from growing until the next SetSchedule or
@@ -54,7 +54,7 @@ func (l *Limiter) Lapsed(now int64) bool { return l.schedule.Lapsed(now) }
 
 // CarvedProfile returns the sum of all carvers' profiles.
 func (l *Limiter) CarvedProfile(now int64) []Hold {
-	return convert(l.schedule.CarvedProfile(now), func(h delegation.Hold) Hold { return Hold(h) })
+	return convert(l.schedule.DelegatedProfile(now), func(h delegation.Hold) Hold { return Hold(h) })
 }
 
 // Cover allows schedules below the carved rate until the given time, because the node owns
@@ -85,22 +85,22 @@ func (l *Limiter) Lasting() allocator.Rate { return l.schedule.Lasting() }
 // ShareWithCarved is [Limiter.Share] plus the rates that other data planes enforce for the
 // node. A rate that is only reserved for a former life is left out.
 func (l *Limiter) ShareWithCarved(now int64, dst []allocator.Rate) allocator.Rate {
-	return l.schedule.ShareWithCarved(now, dst)
+	return l.schedule.ShareWithDelegated(now, dst)
 }
 
-// reported keeps a figure of another data plane from overflowing the counters.
-func reported(units int64) int64 { return min(max(units, 0), 1<<40) }
+// clampReported keeps a figure of another data plane from overflowing the counters.
+func clampReported(units int64) int64 { return min(max(units, 0), 1<<40) }
 
 // Report counts the units that another data plane admitted and refused as demand. Each
 // figure is clamped to [0, 2^40]. An unknown class is ignored.
 func (l *Limiter) Report(class int, admitted, refused int64) {
-	if l.way.Has(class) {
-		l.buckets.Report(class, reported(admitted), reported(refused))
+	if l.admitter.Has(class) {
+		l.buckets.Report(class, clampReported(admitted), clampReported(refused))
 	}
 }
 
 // ReportExcess counts the units that another data plane refused because of a tenant's own
 // limit. They are not demand. A class without such a limit ignores them.
 func (l *Limiter) ReportExcess(class int, refused int64) {
-	l.way.Tenants(class).ReportExcess(reported(refused))
+	l.admitter.Tenants(class).ReportExcess(clampReported(refused))
 }

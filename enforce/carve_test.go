@@ -29,7 +29,7 @@ func wantShare(t *testing.T, l *enforce.Limiter, now int64, total allocator.Rate
 	}
 }
 
-func TestWhatIsCarvedIsOutOfTheOwnBucketsUntilItsEndUnderEverySchedule(t *testing.T) {
+func TestDelegatedRateStaysOutOfLocalBucketsUntilItExpires(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(100, 50))
 	if !l.Carve(sec, 0, "a", until(3*sec, 60*u)) {
 		t.Fatal("refused")
@@ -46,7 +46,7 @@ func TestWhatIsCarvedIsOutOfTheOwnBucketsUntilItsEndUnderEverySchedule(t *testin
 	}
 }
 
-func TestWhatRanOutComesBackWithTheNextCallAndNotByTheClock(t *testing.T) {
+func TestExpiredDelegationReturnsOnTheNextCallNotByTheClock(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100))
 	l.Carve(sec, 0, "a", until(2*sec, 60*u))
 	wantShare(t, l, 5*sec, 40*u, 40*u)
@@ -54,7 +54,7 @@ func TestWhatRanOutComesBackWithTheNextCallAndNotByTheClock(t *testing.T) {
 	wantShare(t, l, 5*sec, 100*u, 100*u)
 }
 
-func TestALimiterSaysThatWhatRanOutCanComeBack(t *testing.T) {
+func TestLapsedReportsAnExpiredDelegation(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(100, 50))
 	if l.Lapsed(9 * sec) {
 		t.Error("something lapsed though nothing was carved")
@@ -81,7 +81,7 @@ func TestALimiterSaysThatWhatRanOutCanComeBack(t *testing.T) {
 	}
 }
 
-func TestACarverGrowsOnlyWithinWhatTheScheduleKeepsForTheWholeTime(t *testing.T) {
+func TestDelegationGrowsOnlyWithinTheGuaranteedSchedule(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, nil)
 	l.SetSchedule(sec, []enforce.Step{
 		{Until: 3 * sec, Total: 100 * u, Classes: []allocator.Rate{80 * u, 20 * u}},
@@ -113,7 +113,7 @@ func TestACarverGrowsOnlyWithinWhatTheScheduleKeepsForTheWholeTime(t *testing.T)
 	}
 }
 
-func TestCarvableSaysHowMuchOfAClassMayBeCarved(t *testing.T) {
+func TestCarvableLimitsTheDelegatedRateOfAClass(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, nil)
 	l.SetSchedule(sec, []enforce.Step{{Until: math.MaxInt64, Total: 100 * u, Classes: []allocator.Rate{60 * u, 40 * u}, Carvable: []allocator.Rate{10 * u, 90 * u}}})
 	if got := []allocator.Rate{l.Carvable(sec, 0, "a", 2*sec), l.Carvable(sec, 1, "a", 2*sec)}; !slices.Equal(got, []allocator.Rate{10 * u, 90 * u}) {
@@ -123,7 +123,7 @@ func TestCarvableSaysHowMuchOfAClassMayBeCarved(t *testing.T) {
 	wantShare(t, l, sec, 10*u, 10*u, 0)
 }
 
-func TestNobodyGrowsWhilePinned(t *testing.T) {
+func TestNoDelegationGrowsWhilePinned(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100))
 	l.Carvable(sec, 0, "a", 2*sec)
 	l.Carve(sec, 0, "a", until(2*sec, 10*u))
@@ -164,7 +164,7 @@ func TestBadProfilesChangeNothing(t *testing.T) {
 	wantShare(t, l, sec, 100*u, 100*u)
 }
 
-func TestASuccessorKeepsWhatIsCarvedOutOfClassesThatStayAndOfTheTotal(t *testing.T) {
+func TestSuccessorSubtractsDelegatedRatesFromClassesAndTotal(t *testing.T) {
 	old := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(100, 50))
 	old.Carve(sec, 0, "a", until(3*sec, 60*u))
 	old.Carve(sec, 1, "a", until(3*sec, 20*u))
@@ -180,7 +180,7 @@ func TestASuccessorKeepsWhatIsCarvedOutOfClassesThatStayAndOfTheTotal(t *testing
 	wantShare(t, next, 3*sec, 150*u, 50*u, 100*u)
 }
 
-func TestWhatAFormerLifeMayHaveCarvedIsKeptOut(t *testing.T) {
+func TestRateDelegatedByAPreviousIncarnationIsReserved(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, sec)
 	l.Reserve(sec, 80*u, 3*sec)
 	l.SetSchedule(sec, perSecond(100))
@@ -212,7 +212,7 @@ func TestReportedDemandCountsAndIsBounded(t *testing.T) {
 }
 
 // The model keeps what was promised by itself: a promise stands until its end.
-func TestPromisesAndOwnShareNeverExceedTheTotal(t *testing.T) {
+func TestDelegatedAndLocalRatesNeverExceedTheTotal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const classes = 3
 		now := sec
@@ -262,16 +262,16 @@ func TestPromisesAndOwnShareNeverExceedTheTotal(t *testing.T) {
 				l = l.Succeed(now, enforce.LimiterConfig{Classes: classes}, from, totals)
 			default:
 				end := now + rapid.Int64Range(1, 3*sec).Draw(t, "hold")
-				most := l.Carvable(now, k, who, end)
-				rate := most
+				maximum := l.Carvable(now, k, who, end)
+				rate := maximum
 				if rapid.Bool().Draw(t, "any") {
 					rate = allocator.Rate(rapid.Int64Range(0, 1200).Draw(t, "rate")) * u
 				}
 				p := promise(promised[key], now, enforce.Hold{Until: end, Rate: rate})
 				if l.Carve(now, k, who, p) {
 					promised[key] = p
-				} else if rate <= most {
-					t.Fatalf("%v was carvable until %d, and was refused", most, end)
+				} else if rate <= maximum {
+					t.Fatalf("%v was carvable until %d, and was refused", maximum, end)
 				}
 			}
 			own := make([]allocator.Rate, classes)
@@ -343,7 +343,7 @@ func splitRandomly(t *rapid.T, total allocator.Rate, n int) []allocator.Rate {
 
 // A crowd decides while a part is carved out and given back: what it admits and
 // what the carver had add up to no more than the whole.
-func TestACrowdGainsNothingFromWhatIsCarved(t *testing.T) {
+func TestConcurrentDecisionsGainNothingFromDelegation(t *testing.T) {
 	const limit = 20_000
 	burst := 50 * time.Millisecond
 	l := limiter(enforce.LimiterConfig{Classes: 1, Burst: burst}, perSecond(limit))
@@ -378,8 +378,8 @@ func TestACrowdGainsNothingFromWhatIsCarved(t *testing.T) {
 	}
 	crowd.Wait()
 	took := float64(clock.Load()-sec) / 1e9
-	most := took*limit - carved + limit*burst.Seconds() + 1
-	if got := float64(admitted.Load()); got > most || got < most/4 {
+	maximum := took*limit - carved + limit*burst.Seconds() + 1
+	if got := float64(admitted.Load()); got > maximum || got < maximum/4 {
 		t.Errorf("%.0f admitted and %.0f carved of %.0f in %.3fs", got, carved, took*limit, took)
 	}
 }
@@ -393,7 +393,7 @@ func yield(rng *rand.Rand) {
 	}
 }
 
-func TestAnOwnerThatPinsNeverLowersBelowWhatIsCarved(t *testing.T) {
+func TestPinnedScheduleNeverFallsBelowTheDelegatedRate(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
 	l.Carvable(sec, 0, "a", sec) // the owner knows
 	var clock, grown atomic.Int64
@@ -403,9 +403,9 @@ func TestAnOwnerThatPinsNeverLowersBelowWhatIsCarved(t *testing.T) {
 		rng := rand.New(rand.NewPCG(4, 1))
 		for range 5000 {
 			now := clock.Add(int64(time.Millisecond))
-			least := l.Pin(now)
+			minimum := l.Pin(now)
 			runtime.Gosched()
-			l.SetSchedule(now, perSecond(max(int64(least/u)+1, rng.Int64N(1000))))
+			l.SetSchedule(now, perSecond(max(int64(minimum/u)+1, rng.Int64N(1000))))
 			yield(rng) // or the other, in step, comes only while this one pins
 		}
 	})
@@ -415,7 +415,7 @@ func TestAnOwnerThatPinsNeverLowersBelowWhatIsCarved(t *testing.T) {
 			yield(rng)
 			now := clock.Load()
 			end := now + rng.Int64N(sec)
-			if most := l.Carvable(now, 0, "a", end); l.Carve(now, 0, "a", until(end, most)) {
+			if maximum := l.Carvable(now, 0, "a", end); l.Carve(now, 0, "a", until(end, maximum)) {
 				grown.Add(1)
 			}
 		}

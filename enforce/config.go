@@ -171,7 +171,7 @@ func (c *LimiterConfig) buckets() bucket.Config {
 	}
 	for k := range c.Classes {
 		t, fair := entry(c.Tenants, k), entry(c.Fair, k) != nil
-		b.Parts = append(b.Parts, bucket.PartConfig{Share: t.Share, Base: t.Base, Rate: t.Rate, Burst: t.Burst, Period: t.Period, Fair: fair})
+		b.TenantRates = append(b.TenantRates, bucket.TenantRateConfig{Share: t.Share, Base: t.Base, Rate: t.Rate, Burst: t.Burst, Period: t.Period, Fair: fair})
 		b.Coarse = b.Coarse && !fair // Prepaid would admit without charging a tenant
 		if c.Revocable {
 			b.Lends, b.Borrows = append(b.Lends, c.Lends == nil || c.Lends[k]), append(b.Borrows, c.Borrows == nil || c.Borrows[k])

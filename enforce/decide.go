@@ -37,7 +37,7 @@ func (r *Request) copyTo(to *admit.Request) *admit.Request {
 
 func (l *Limiter) ticket(r *Request) *admit.Ticket {
 	t := new(admit.Ticket)
-	t.Limiter = l.way
+	t.Limiter = l.admitter
 	r.copyTo(&t.Request)
 	return t
 }
@@ -58,26 +58,26 @@ func verdict(v admit.Verdict) Verdict { return Verdict{v.OK, Reason(v.Cause.Reas
 // or at the start of the current segment if that is later. So a goroutine that pauses after
 // reading the clock neither gains nor loses.
 func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
-	return verdict(l.way.Decide(now, class, cost))
+	return verdict(l.admitter.Decide(now, class, cost))
 }
 
 // Prepaid admits a request from this core's leased tokens without reading the clock. False
 // is not a refusal: call Decide next. It always returns false without
 // LimiterConfig.CoarseClock.
-func (l *Limiter) Prepaid(class int, cost int64) bool { return l.way.Prepaid(class, cost) }
+func (l *Limiter) Prepaid(class int, cost int64) bool { return l.admitter.Prepaid(class, cost) }
 
 // DecideClient is Decide with detection of repeats. client is a hash of the sender and the
 // request, or 0 if unknown. A refused request that returns before its Retry-After is a
 // repeat: it is counted separately and gets only the tokens that new requests leave. The
 // table of refusals is bounded, and a forgotten client counts as new.
 func (l *Limiter) DecideClient(now int64, class int, cost int64, client uint64) Verdict {
-	return verdict(l.way.DecideRequest(now, &admit.Request{Class: class, Cost: cost, Client: client}, nil))
+	return verdict(l.admitter.DecideRequest(now, &admit.Request{Class: class, Cost: cost, Client: client}, nil))
 }
 
 // DecideRequest is DecideClient for a request that may have a tenant: tenant,
 // class and budget are charged, or none of them.
 func (l *Limiter) DecideRequest(now int64, r Request) Verdict {
-	return verdict(l.way.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
+	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
 
 // Place caches the location of a tenant's bucket. It is only a hint: with another tenant,
@@ -90,41 +90,41 @@ func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
 
 // Fetch prefetches the bucket of a request's tenant, if it has one. Call it just before reading
 // the clock.
-func (l *Limiter) Fetch(r *Request) { l.way.Tenants(r.Class).Fetch(r.Tenant) }
+func (l *Limiter) Fetch(r *Request) { l.admitter.Tenants(r.Class).Fetch(r.Tenant) }
 
 // DecideAt is DecideRequest for the tenant of p, and faster. p may be nil.
 func (l *Limiter) DecideAt(now int64, r Request, p *Place) Verdict {
-	return verdict(l.way.DecideRequest(now, r.copyTo(new(admit.Request)), (*keyed.Place)(p)))
+	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), (*keyed.Place)(p)))
 }
 
 // TryAt admits a request in the usual case of DecideAt: p is up to date, the tenant has the
 // tokens, and this core has a lease. False is not a refusal: call DecideAt next.
 func (l *Limiter) TryAt(now int64, class int, cost int64, tenant uint64, p *Place) bool {
-	return l.way.Tenants(class).TryAt(now, cost, tenant, (*keyed.Place)(p))
+	return l.admitter.Tenants(class).TryAt(now, cost, tenant, (*keyed.Place)(p))
 }
 
 // Handle is one tenant of one class, looked up once: its decisions are faster.
 // Safe for concurrent use. It is small, so that many fit into a cache.
 type Handle struct {
-	way    *admit.Limiter
-	tenant uint64
-	class  int32
-	place  keyed.Place
+	admitter *admit.Limiter
+	tenant   uint64
+	class    int32
+	place    keyed.Place
 }
 
 // Hold returns a handle on a tenant of class k. It does not keep the tenant's
 // bucket from being forgotten. It ends with the limiter: after Succeed everything
 // is refused, and the successor must be asked.
 func (l *Limiter) Hold(class int, tenant uint64) *Handle {
-	if !l.way.Has(class) {
+	if !l.admitter.Has(class) {
 		class = -1
 	}
-	return &Handle{way: l.way, tenant: tenant, class: int32(class)}
+	return &Handle{admitter: l.admitter, tenant: tenant, class: int32(class)}
 }
 
 // Decide is DecideRequest for the handle's tenant.
 func (h *Handle) Decide(now int64, cost int64) Verdict {
-	return verdict(h.way.DecideRequest(now, &admit.Request{Class: int(h.class), Cost: cost, Tenant: h.tenant}, &h.place))
+	return verdict(h.admitter.DecideRequest(now, &admit.Request{Class: int(h.class), Cost: cost, Tenant: h.tenant}, &h.place))
 }
 
 // Peek judges a request as DecideRequest would. It takes nothing and counts
@@ -157,8 +157,8 @@ type Charge struct {
 	Peek bool
 }
 
-// roomFor returns n tickets. It is inlined, so that up to eight are on the caller's stack.
-func roomFor(n int) []admit.Ticket {
+// newTickets returns n tickets. It is inlined, so that up to eight are on the caller's stack.
+func newTickets(n int) []admit.Ticket {
 	switch {
 	case n <= 2:
 		return make([]admit.Ticket, n, 2)
@@ -172,7 +172,7 @@ func roomFor(n int) []admit.Ticket {
 func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ticket {
 	for i := range charges {
 		c, t := &charges[i], &ts[i]
-		t.Limiter, t.Peek = c.Limiter.way, c.Peek
+		t.Limiter, t.Peek = c.Limiter.admitter, c.Peek
 		c.Request.copyTo(&t.Request)
 		if verdicts != nil {
 			t.Restore(cause.Cause(verdicts[i].Reason), int(verdicts[i].From))
@@ -195,7 +195,7 @@ func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ti
 //
 // Up to eight charges allocate nothing, here and in [AdjustAll] and [RefundAll].
 func DecideAll(now int64, charges []Charge, verdicts []Verdict) bool {
-	ts := tickets(roomFor(len(charges)), charges, nil)
+	ts := tickets(newTickets(len(charges)), charges, nil)
 	ok := admit.DecideAll(now, ts)
 	for i := range ts {
 		verdicts[i] = verdict(ts[i].Verdict())
@@ -206,7 +206,7 @@ func DecideAll(now int64, charges []Charge, verdicts []Verdict) bool {
 // Refund returns an admitted request's tokens to the buckets that paid. Call it at most
 // once. Counts do not change.
 func (l *Limiter) Refund(v Verdict, cost int64) {
-	if v.Reason == Admitted && l.way.Has(int(v.From)) && bucket.ValidCost(cost) {
+	if v.Reason == Admitted && l.admitter.Has(int(v.From)) && bucket.ValidCost(cost) {
 		l.buckets.Refund(int(v.From), cost)
 	}
 }
@@ -220,7 +220,7 @@ func (l *Limiter) RefundRequest(v Verdict, r Request) {
 // RefundAll returns the tokens of an admitted call. Call it at most once. Counts do not
 // change.
 func RefundAll(charges []Charge, verdicts []Verdict) {
-	admit.RefundAll(tickets(roomFor(len(charges)), charges, verdicts))
+	admit.RefundAll(tickets(newTickets(len(charges)), charges, verdicts))
 }
 
 // Adjust corrects the cost of a request that was admitted with v. A positive delta is taken
@@ -237,7 +237,7 @@ func (l *Limiter) Adjust(now int64, r Request, v Verdict, delta int64) {
 // dominant resource. costs[i] is the true cost of charges[i] so far, 0..MaxCost. It becomes
 // that charge's cost, so a stream can call AdjustAll as it goes.
 func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
-	admit.AdjustAll(now, tickets(roomFor(len(charges)), charges, verdicts), costs)
+	admit.AdjustAll(now, tickets(newTickets(len(charges)), charges, verdicts), costs)
 	for i := range charges {
 		charges[i].Request.Cost = bucket.BoundCost(costs[i])
 	}
@@ -245,7 +245,7 @@ func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
 
 // Debt returns the units that a class owes at this node. It is 0 until a door has booked a cost
 // that was reported afterwards.
-func (l *Limiter) Debt(now int64, class int) int64 { return l.way.Debt(now, class) }
+func (l *Limiter) Debt(now int64, class int) int64 { return l.admitter.Debt(now, class) }
 
 // NoToken is the result of RetryAfter when the share is 0 or the cost exceeds the bucket.
 // It is finite because shares follow demand within about a second.
@@ -256,7 +256,7 @@ const NoToken = bucket.NoToken
 // both hold enough, by the schedule in force. At most one hour; NoToken when
 // there is no such instant.
 func (l *Limiter) RetryAfter(now int64, class int, cost int64) time.Duration {
-	if !l.way.Has(class) || !bucket.ValidCost(cost) {
+	if !l.admitter.Has(class) || !bucket.ValidCost(cost) {
 		return NoToken
 	}
 	if left, paused := l.Origin().Pause(now); paused {
@@ -287,7 +287,7 @@ type Quota struct {
 
 // Quota returns the state of class k's bucket at now; the zero Quota for an
 // unknown class.
-func (l *Limiter) Quota(now int64, class int) Quota { return Quota(l.way.Quota(now, class)) }
+func (l *Limiter) Quota(now int64, class int) Quota { return Quota(l.admitter.Quota(now, class)) }
 
 // QuotaRequest is Quota as r's tenant sees it: its own bucket, and what the class
 // and the budget leave of it.

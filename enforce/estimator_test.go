@@ -133,7 +133,7 @@ func TestFallToNothingIsFollowedOnceASecondIntervalConfirmsIt(t *testing.T) {
 	}
 }
 
-func TestALumpIsPublishedAsPartOfTheAverageOnly(t *testing.T) {
+func TestASpikeOnlyAffectsThePublishedAverage(t *testing.T) {
 	e := enforce.NewEstimator(enforce.EstimatorConfig{})
 	now := int64(0)
 	e.Update(now, 0)
@@ -153,12 +153,12 @@ func TestALumpIsPublishedAsPartOfTheAverageOnly(t *testing.T) {
 
 func TestSteadyNoiseHardlyChangesWhatIsPublished(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		draw  func(*arrivals, int64) int64
-		most  int // changes in 30 s after settling
-		jumps int
-		off   float64
-		want  float64
+		name    string
+		draw    func(*arrivals, int64) int64
+		maximum int // changes in 30 s after settling
+		jumps   int
+		off     float64
+		want    float64
 	}{
 		{"1 % noise", func(a *arrivals, _ int64) int64 { return int64(1000 * (1 + 0.01*a.rng.NormFloat64())) }, 3, 0, 0.021, 20_000},
 		{"Poisson at 20000/s", func(a *arrivals, now int64) int64 { return a.until(now, 20_000, 1) }, 12, 1, 0.04, 20_000},
@@ -188,7 +188,7 @@ func TestSteadyNoiseHardlyChangesWhatIsPublished(t *testing.T) {
 				worst = max(worst, offBy(got, tc.want))
 				last = got
 			}
-			if changes > tc.most || jumps > tc.jumps || worst > tc.off {
+			if changes > tc.maximum || jumps > tc.jumps || worst > tc.off {
 				t.Errorf("%d changes, %d jumps, off by %.3f at worst", changes, jumps, worst)
 			}
 		})
@@ -218,7 +218,7 @@ func TestExpensiveRequestsDoNotLookLikeJumps(t *testing.T) {
 
 // Bytes and expensive requests come in lumps, fewer than intervals: the size of a lump
 // is no rate, and neither is the silence after it.
-func TestLumpsFewerThanIntervalsAreMeteredByTheirMean(t *testing.T) {
+func TestSparseLargeRequestsAreMeteredByTheirMean(t *testing.T) {
 	for _, tc := range []struct {
 		perSecond float64
 		cost      int64
@@ -287,7 +287,7 @@ func TestAStepThatIsInterruptedIsFollowedAllTheSame(t *testing.T) {
 // much of the step the first interval holds, and whether the step shows in one
 // interval or only in several: nothing of the time before stays in what is asked for,
 // nor is it a request too little.
-func TestAStepIsAskedForInFullSoonThoughReadingsComeLate(t *testing.T) {
+func TestAStepIsPublishedInFullDespiteLateUpdates(t *testing.T) {
 	const trials, full = 1000, 340
 	rng := rand.New(rand.NewPCG(1, 2))
 	late := func() time.Duration {
@@ -297,7 +297,7 @@ func TestAStepIsAskedForInFullSoonThoughReadingsComeLate(t *testing.T) {
 		}
 		return time.Duration(d)
 	}
-	var took, most []int64
+	var took, maximum []int64
 	for range trials {
 		step := 3*time.Second + time.Duration(rng.Int64N(int64(100*time.Millisecond)))
 		var arrivals []time.Duration
@@ -321,15 +321,15 @@ func TestAStepIsAskedForInFullSoonThoughReadingsComeLate(t *testing.T) {
 			}
 			top = max(top, int64(got))
 		}
-		took, most = append(took, after.Milliseconds()), append(most, top/int64(allocator.Unit))
+		took, maximum = append(took, after.Milliseconds()), append(maximum, top/int64(allocator.Unit))
 	}
 	slices.Sort(took)
-	slices.Sort(most)
+	slices.Sort(maximum)
 	if took[trials/2] > 130 || took[trials*95/100] > 205 || took[trials*98/100] > 300 {
 		t.Errorf("asked for in full after %d ms in one half, %d in 95 %%, %d in 98 %%", took[trials/2], took[trials*95/100], took[trials*98/100])
 	}
-	if most[trials/2] > full*115/100 || most[trials*99/100] > full*160/100 {
-		t.Errorf("of %d/s asked for %d in one half, %d in 99 %%", full, most[trials/2], most[trials*99/100])
+	if maximum[trials/2] > full*115/100 || maximum[trials*99/100] > full*160/100 {
+		t.Errorf("of %d/s asked for %d in one half, %d in 99 %%", full, maximum[trials/2], maximum[trials*99/100])
 	}
 }
 
@@ -352,7 +352,7 @@ func TestModerateStepIsFollowedWithinASecond(t *testing.T) {
 }
 
 // Silence is not zero.
-func TestSilenceDecaysByHalvesAndIsToldApartFromZero(t *testing.T) {
+func TestMissingReportsDecayAndDifferFromZeroDemand(t *testing.T) {
 	e := enforce.NewEstimator(enforce.EstimatorConfig{})
 	if got, why := e.Demand(0); got != 0 || why != enforce.NoReport {
 		t.Fatalf("before any report: %d, %v", got, why)

@@ -96,8 +96,8 @@ func (c *FairConfig) withDefaults(burst time.Duration) *tenant.FairConfig {
 // Fair is the tenants of one fair class at this node. They share its tokens by weighted
 // max-min, without a queue. It is safe for concurrent use.
 type Fair struct {
-	way     *admit.Limiter
-	tenants *tenant.Table
+	admitter *admit.Limiter
+	tenants  *tenant.Table
 }
 
 // Fair returns the tenants of a class, or nil unless the class is fair.
@@ -113,7 +113,7 @@ func (f *Fair) Weight(name string) Weight { return Weight(f.tenants.Fair().Weigh
 
 // Decide is [Limiter.DecideRequest].
 func (f *Fair) Decide(now int64, r *Request) Verdict {
-	return verdict(f.way.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
+	return verdict(f.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
 
 // Fetch prefetches a tenant's tag. Call it just before reading the clock.
@@ -122,7 +122,7 @@ func (f *Fair) Fetch(tenant uint64) { f.tenants.Fetch(tenant) }
 // TenantOf returns the hash of the tenant that a request counts for. That is r.Tenant, unless
 // FairConfig.Together merges it with others.
 func (l *Limiter) TenantOf(r *Request) uint64 {
-	return l.way.Tenants(r.Class).Identify(r.copyTo(new(admit.Request)))
+	return l.admitter.Tenants(r.Class).Identify(r.copyTo(new(admit.Request)))
 }
 
 // TenantLabel returns the name by which a tenant is reported. A name over 64 bytes is cut,

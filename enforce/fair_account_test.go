@@ -34,7 +34,7 @@ func TestFairCollectCountsEveryKindOfDecision(t *testing.T) {
 }
 
 func TestFairRulesApplyAtOnceAndSurviveASuccessor(t *testing.T) {
-	g, s := hundred(t, enforce.FairConfig{}), honest()
+	g, s := hundred(t, enforce.FairConfig{}), moderateTenants()
 	s[0].rate = 200
 	g.run(10, s...)
 	limit := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
@@ -79,9 +79,9 @@ func TestFairHeavyTenantsKeepTheirNamesInAFloodOfNames(t *testing.T) {
 	}
 }
 
-func TestFairBusyTenantIsNotForgottenInAFullTable(t *testing.T) {
+func TestFairBusyTenantIsNotEvictedFromAFullTable(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{Keys: 16})
-	busy := append(honest(), &sender{name: "e", rate: 400})
+	busy := append(moderateTenants(), &sender{name: "e", rate: 400})
 	visitors := &sender{name: "visitors", rate: 25, decide: func(now int64, _ enforce.Request) bool {
 		return g.l.DecideRequest(now, requestOf(fmt.Sprint(now), 1)).OK
 	}}

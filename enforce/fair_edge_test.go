@@ -13,7 +13,7 @@ import (
 )
 
 // batch sends n requests at once every few seconds, and returns the part that passes.
-func (g *rig) batch(r enforce.Request, n, times int, every int64, others ...*sender) float64 {
+func (g *harness) batch(r enforce.Request, n, times int, every int64, others ...*sender) float64 {
 	passed := 0
 	for range times {
 		g.run(every, others...)
@@ -26,8 +26,8 @@ func (g *rig) batch(r enforce.Request, n, times int, every int64, others ...*sen
 	return float64(passed) / float64(n*times)
 }
 
-func TestFairForgetsLargeRequestsThatHaveStopped(t *testing.T) {
-	g, others, idle := hundred(t, enforce.FairConfig{}), honest(), &sender{name: "idle", rate: 2000}
+func TestFairStrideDecaysAfterLargeRequestsStop(t *testing.T) {
+	g, others, idle := hundred(t, enforce.FairConfig{}), moderateTenants(), &sender{name: "idle", rate: 2000}
 	g.run(20, append(others, &sender{name: "large", rate: 10, cost: 40})...)
 	g.run(100, others...)
 	g.run(10, append(others, idle)...)
@@ -53,16 +53,16 @@ func TestFairTenantKeepsItsNameInAFullTable(t *testing.T) {
 	g.between("part counted by name", float64(named)/float64(sent), 0.9, 1)
 }
 
-func TestFairTokensKeptInVainCountAgainstTheTenant(t *testing.T) {
-	g := newRig(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
+func TestFairUnusedHoldIsChargedToTheTenant(t *testing.T) {
+	g := newHarness(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
 	greedy, fickle := &sender{name: "greedy", rate: 20}, &sender{name: "fickle", rate: 1, flow: func(n int) enforce.Flow { return at(uint64(n), 0)(n) }}
 	g.measure(3000, greedy, fickle)
 	g.between("greedy, of its part", 6*greedy.got, 1.2, 2)
 }
 
-func TestFairSendersTakeOnePlaceEachInTheirTenantsLine(t *testing.T) {
+func TestFairEachSenderTakesOneRetrySlot(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{})
-	g.run(20, honest()...)
+	g.run(20, moderateTenants()...)
 	told := func(key uint64) float64 {
 		r := requestOf("e", 1)
 		for r.Flow = at(key, 0)(0); g.l.DecideRequest(g.now, r).OK; {
@@ -82,12 +82,12 @@ func TestFairSendersTakeOnePlaceEachInTheirTenantsLine(t *testing.T) {
 
 func TestFairRepeatsYieldToNewRequests(t *testing.T) {
 	// In a tenant with several keys, a repeat may yield only a little, or it would yield to them too.
-	for keys, least := range map[int]float64{1: 0.99, 2: 0.3} {
+	for keys, minimum := range map[int]float64{1: 0.99, 2: 0.3} {
 		g := hundred(t, enforce.FairConfig{})
 		fresh := &sender{name: "e", rate: 4}
-		all := append(honest(), fresh, &sender{name: "e", rate: 400, client: 7}, &sender{name: "e", rate: 40, flow: at(1, 0)})
+		all := append(moderateTenants(), fresh, &sender{name: "e", rate: 400, client: 7}, &sender{name: "e", rate: 40, flow: at(1, 0)})
 		g.measure(100, all[:5+keys]...)
-		g.passes(least, fresh)
+		g.passes(minimum, fresh)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestFairPriorityCountsInATenantWithoutAnAccount(t *testing.T) {
 		g.l.DecideRequest(0, requestOf(fmt.Sprint(i), 1))
 	}
 	urgent := &sender{name: "e", rate: 12, flow: fixedFlow(0, enforce.High)}
-	g.measure(100, append(honest(), urgent, &sender{name: "e", rate: 400})...)
+	g.measure(100, append(moderateTenants(), urgent, &sender{name: "e", rate: 400})...)
 	g.passes(0.95, urgent)
 }
 
@@ -107,21 +107,21 @@ func TestFairSmallTenantIsShownTokensBesideAGreedyOne(t *testing.T) {
 	g.between("tokens shown", float64(g.l.QuotaRequest(g.now, requestOf("small", 1)).Tokens), 3, 100)
 }
 
-func TestFairSmallTenantsThatWereAloneStandLikeNewOnes(t *testing.T) {
+func TestFairUncontendedSmallTenantsRankLikeNewOnes(t *testing.T) {
 	passed, sent := 0, 0
-	forPaces(t, func(t *testing.T, p pace) {
-		g, small := p.rig(t), &sender{name: "small", rate: p.rate / 5}
+	forLimits(t, func(t *testing.T, p limitCase) {
+		g, small := p.harness(t), &sender{name: "small", rate: p.rate / 5}
 		for i := range 10 {
 			g.run(int64(300/p.rate)+1, small)
 			g.run(int64(30/p.rate)+1, small, &sender{name: fmt.Sprint(i), rate: 10 * p.rate})
 			passed, sent = passed+small.served, sent+small.sent
 		}
 	})
-	(&rig{T: t}).between("part admitted while a new flood begins", float64(passed)/float64(sent), 0.9, 1)
+	(&harness{T: t}).between("part admitted while a new flood begins", float64(passed)/float64(sent), 0.9, 1)
 }
 
 func TestFairFirstBatchOfASmallTenantPassesInALargeClass(t *testing.T) {
-	g := newRig(t, fairClass(enforce.FairConfig{}), perSecond(5000))
+	g := newHarness(t, fairClass(enforce.FairConfig{}), perSecond(5000))
 	g.between("part of the batch", g.batch(requestOf("small", 1), 100, 1, 5, &sender{name: "greedy", rate: 10_000}), 1, 1)
 }
 
@@ -147,10 +147,10 @@ func TestFairPartsAreEqualBesideRequestsThatTurnOutHuge(t *testing.T) {
 	g.gets(50, 5, small)
 }
 
-func TestFairTokensAreKeptNoLongerThanTheyTakeToEarn(t *testing.T) {
+func TestFairHoldGraceIsAtMostTheRefillTime(t *testing.T) {
 	cfg := fairClass(enforce.FairConfig{})
 	cfg.Burst = 10 * time.Millisecond
-	g, all := newRig(t, cfg, perSecond(100)), []*sender{{name: "greedy", rate: 1000}, {name: "rare", rate: 0.5}}
+	g, all := newHarness(t, cfg, perSecond(100)), []*sender{{name: "greedy", rate: 1000}, {name: "rare", rate: 0.5}}
 	g.measure(40, all...)
 	g.between("total", total(all...), 85, 101)
 }
@@ -166,7 +166,7 @@ func TestFairReserveComesBackForATenantBesideClientsThatWait(t *testing.T) {
 }
 
 func TestFairSlowRetriesAreSpreadOverFourRequests(t *testing.T) {
-	g, r := pace{0.1, time.Minute, 0}.rig(t), requestOf("a", 1)
+	g, r := limitCase{0.1, time.Minute, 0}.harness(t), requestOf("a", 1)
 	var told []float64
 	for len(told) < 4 {
 		if !g.l.DecideRequest(0, r).OK {

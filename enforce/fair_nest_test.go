@@ -18,22 +18,22 @@ func together() enforce.FairConfig {
 	return enforce.FairConfig{Together: true, Weights: map[string]enforce.Weight{"a": 1000, "b": 1000, "c": 1000, "d": 1000}}
 }
 
-func withEach(t *testing.T, fair enforce.FairConfig, percent int64) *rig {
+func withEach(t *testing.T, fair enforce.FairConfig, percent int64) *harness {
 	cfg := fairClass(fair)
 	cfg.Tenants = []enforce.TenantConfig{{Share: percent * 10_000, Keys: 100}}
-	return newRig(t, cfg, perSecond(100))
+	return newHarness(t, cfg, perSecond(100))
 }
 
 // Tenant e gets 20/s, for a different reason in each case.
 func TestFairTenantOverKeyOverAddress(t *testing.T) {
-	for name, setUp := range map[string]func(*testing.T) (*rig, []*sender){
-		"the class": func(t *testing.T) (*rig, []*sender) {
-			return newRig(t, fairClass(enforce.FairConfig{}), perSecond(20)), nil
+	for name, setUp := range map[string]func(*testing.T) (*harness, []*sender){
+		"the class": func(t *testing.T) (*harness, []*sender) {
+			return newHarness(t, fairClass(enforce.FairConfig{}), perSecond(20)), nil
 		},
-		"rivals":   func(t *testing.T) (*rig, []*sender) { return hundred(t, enforce.FairConfig{}), honest() },
-		"together": func(t *testing.T) (*rig, []*sender) { return hundred(t, together()), honest() },
-		"each":     func(t *testing.T) (*rig, []*sender) { return withEach(t, enforce.FairConfig{}, 20), nil },
-		"its limit": func(t *testing.T) (*rig, []*sender) {
+		"rivals":   func(t *testing.T) (*harness, []*sender) { return hundred(t, enforce.FairConfig{}), moderateTenants() },
+		"together": func(t *testing.T) (*harness, []*sender) { return hundred(t, together()), moderateTenants() },
+		"each":     func(t *testing.T) (*harness, []*sender) { return withEach(t, enforce.FairConfig{}, 20), nil },
+		"its limit": func(t *testing.T) (*harness, []*sender) {
 			g := hundred(t, enforce.FairConfig{})
 			setRules(t, g.l, map[string]enforce.TenantRule{"e": {Limit: limiter(enforce.LimiterConfig{Classes: 1}, perSecond(20))}})
 			return g, nil
@@ -55,7 +55,7 @@ func TestFairTenantOverKeyOverAddress(t *testing.T) {
 	}
 }
 
-func TestFairStrangersGainNothingByKeysOrPriority(t *testing.T) {
+func TestFairAnonymousClientsGainNothingByKeysOrPriority(t *testing.T) {
 	for _, names := range [][2]string{{"", ""}, {"x", "y"}, {"", "y"}} {
 		g := hundred(t, together())
 		modest := &sender{name: names[0], rate: 100, flow: at(0, 1)}
@@ -65,7 +65,7 @@ func TestFairStrangersGainNothingByKeysOrPriority(t *testing.T) {
 	}
 }
 
-func TestFairNamesThatAreTogetherHaveOneBound(t *testing.T) {
+func TestFairMergedNamesShareOneBucket(t *testing.T) {
 	g := withEach(t, together(), 10)
 	second := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
 	all := []*sender{
@@ -91,7 +91,7 @@ func TestFairRetryBudgetHitsOnlyTheSender(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := together()
 			cfg.RetryBudget, hammer.rate = 2e6, 400
-			g, all, neighbour := hundred(t, cfg), append(honest(), hammer), &sender{name: "y", rate: 12}
+			g, all, neighbour := hundred(t, cfg), append(moderateTenants(), hammer), &sender{name: "y", rate: 12}
 			g.measure(60, all...)
 			g.between("hammer", hammer.got, 0, 2)
 			g.measure(60, append(all, neighbour)...)

@@ -37,8 +37,8 @@ func fixedFlow(key uint64, p enforce.Priority) func(int) enforce.Flow {
 	return func(int) enforce.Flow { return enforce.FlowOf(key, p) }
 }
 
-// rig plays senders against one limiter.
-type rig struct {
+// harness plays senders against one limiter.
+type harness struct {
 	*testing.T
 	l   *enforce.Limiter
 	rng *rand.Rand
@@ -52,22 +52,22 @@ func fairClass(cfg enforce.FairConfig) enforce.LimiterConfig {
 	return enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{&cfg}}
 }
 
-func newRig(t *testing.T, cfg enforce.LimiterConfig, steps []enforce.Step) *rig {
-	return &rig{T: t, l: limiter(cfg, steps), rng: rand.New(rand.NewPCG(1, 2))}
+func newHarness(t *testing.T, cfg enforce.LimiterConfig, steps []enforce.Step) *harness {
+	return &harness{T: t, l: limiter(cfg, steps), rng: rand.New(rand.NewPCG(1, 2))}
 }
 
 // hundred returns a rig with a fair class of 100/s.
-func hundred(t *testing.T, cfg enforce.FairConfig) *rig {
-	return newRig(t, fairClass(cfg), perSecond(100))
+func hundred(t *testing.T, cfg enforce.FairConfig) *harness {
+	return newHarness(t, fairClass(cfg), perSecond(100))
 }
 
 // measure runs for a tenth of the time, and then for the time that counts.
-func (g *rig) measure(seconds int64, senders ...*sender) {
+func (g *harness) measure(seconds int64, senders ...*sender) {
 	g.run(seconds/10, senders...)
 	g.run(seconds, senders...)
 }
 
-func (g *rig) run(seconds int64, senders ...*sender) {
+func (g *harness) run(seconds int64, senders ...*sender) {
 	end := g.now + seconds*int64(time.Second)
 	for _, s := range senders {
 		s.sent, s.served, s.next = 0, 0, max(s.next, g.now)
@@ -92,7 +92,7 @@ func (g *rig) run(seconds int64, senders ...*sender) {
 	}
 }
 
-func (g *rig) send(s *sender) {
+func (g *harness) send(s *sender) {
 	r := requestOf(s.name, max(s.cost, 1))
 	r.Class, r.Client = s.class, s.client
 	if s.sent++; s.flow != nil {
@@ -105,15 +105,15 @@ func (g *rig) send(s *sender) {
 	}
 }
 
-func (g *rig) between(what string, got, least, most float64) {
+func (g *harness) between(what string, got, minimum, maximum float64) {
 	g.Helper()
-	if g.Logf("%s: %.3f", what, got); !(got >= least && got <= most) {
-		g.Errorf("%s: %.3f, want %.3f to %.3f", what, got, least, most)
+	if g.Logf("%s: %.3f", what, got); !(got >= minimum && got <= maximum) {
+		g.Errorf("%s: %.3f, want %.3f to %.3f", what, got, minimum, maximum)
 	}
 }
 
 // gets requires that each sender was served a rate, within some percent of it.
-func (g *rig) gets(rate, percent float64, senders ...*sender) {
+func (g *harness) gets(rate, percent float64, senders ...*sender) {
 	g.Helper()
 	for _, s := range senders {
 		g.between(s.name, s.got, rate*(1-percent/100), rate*(1+percent/100))
@@ -121,7 +121,7 @@ func (g *rig) gets(rate, percent float64, senders ...*sender) {
 }
 
 // passes requires that at least a part of each sender's requests were admitted.
-func (g *rig) passes(part float64, senders ...*sender) {
+func (g *harness) passes(part float64, senders ...*sender) {
 	g.Helper()
 	for _, s := range senders {
 		g.between("part admitted of "+s.name, float64(s.served)/float64(s.sent), part, 1)
@@ -135,8 +135,8 @@ func total(senders ...*sender) (sum float64) {
 	return sum
 }
 
-// honest returns four tenants that each want 40/s.
-func honest() []*sender {
+// moderateTenants returns four tenants that each want 40/s.
+func moderateTenants() []*sender {
 	return []*sender{{name: "a", rate: 40}, {name: "b", rate: 40}, {name: "c", rate: 40}, {name: "d", rate: 40}}
 }
 

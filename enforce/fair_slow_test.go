@@ -15,32 +15,32 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// pace is a limit, with the bucket that an overloaded node gives it by default.
-type pace struct {
+// limitCase is a limit, with the bucket that an overloaded node gives it by default.
+type limitCase struct {
 	rate   float64 // a second
 	period time.Duration
 	seed   uint64
 }
 
-// forPaces checks a law for seeded limits: 1/min to 1,000/min, and 10/s to 200/s.
-func forPaces(t *testing.T, law func(*testing.T, pace)) {
+// forLimits checks a law for seeded limits: 1/min to 1,000/min, and 10/s to 200/s.
+func forLimits(t *testing.T, property func(*testing.T, limitCase)) {
 	for seed := range uint64(24) {
 		x := rand.New(rand.NewPCG(seed, 0)).Float64()
-		p := pace{math.Pow(1000, x) / 60, time.Minute, seed}
+		p := limitCase{math.Pow(1000, x) / 60, time.Minute, seed}
 		if seed < 2 {
 			p.rate = math.Pow(60, float64(seed)) / 60
 		} else if seed%4 == 0 {
 			p.rate, p.period = 10*math.Pow(20, x), time.Second
 		}
-		t.Run(fmt.Sprintf("seed %d, %.0f in %v", seed, p.rate*p.period.Seconds(), p.period), func(t *testing.T) { law(t, p) })
+		t.Run(fmt.Sprintf("seed %d, %.0f in %v", seed, p.rate*p.period.Seconds(), p.period), func(t *testing.T) { property(t, p) })
 	}
 }
 
-func (p pace) rig(t *testing.T) *rig {
+func (p limitCase) harness(t *testing.T) *harness {
 	rate := allocator.Rate(p.rate * 1e6)
 	cfg := fairClass(enforce.FairConfig{Capacity: rate})
 	cfg.Burst = enforce.DefaultBurstFor(p.period)
-	g := newRig(t, cfg, nil)
+	g := newHarness(t, cfg, nil)
 	g.rng = rand.New(rand.NewPCG(p.seed, 1))
 	g.l.SetLeeway(enforce.Leeway{Deep: p.rate < 5})
 	g.l.SetSchedule(0, forever(rate))
@@ -48,12 +48,12 @@ func (p pace) rig(t *testing.T) *rig {
 }
 
 // secondsFor returns the time in which the limit earns some requests, at least 100 s.
-func (p pace) secondsFor(requests float64) int64 { return max(int64(requests/p.rate), 100) }
+func (p limitCase) secondsFor(requests float64) int64 { return max(int64(requests/p.rate), 100) }
 
 func TestFairSmallClientsPassAtAnyRate(t *testing.T) {
-	forPaces(t, func(t *testing.T, p pace) {
+	forLimits(t, func(t *testing.T, p limitCase) {
 		for _, small := range []*sender{{name: "tenant"}, {name: "flood", flow: at(1, 0)}, {name: "flood", flow: at(0, 1)}} {
-			g := p.rig(t)
+			g := p.harness(t)
 			flood := &sender{name: "flood", rate: p.rate * (2 + 4*g.rng.Float64()), client: p.seed % 2}
 			small.rate, small.client = p.rate*(0.05+0.15*g.rng.Float64()), 2
 			g.measure(p.secondsFor(1500), flood, small)
@@ -64,14 +64,14 @@ func TestFairSmallClientsPassAtAnyRate(t *testing.T) {
 }
 
 func TestFairWaitingPaysAtAnyRate(t *testing.T) {
-	forPaces(t, func(t *testing.T, p pace) {
+	forLimits(t, func(t *testing.T, p limitCase) {
 		workers := 1 + int(p.seed%3*p.seed%7)
-		play := func(waits bool) (g *rig, polite, other float64) {
+		play := func(waits bool) (g *harness, polite, other float64) {
 			var all []*sender
 			for i := range 2 * workers {
 				all = append(all, &sender{name: fmt.Sprint(i / workers), rate: 10 * p.rate / float64(workers), client: uint64(1 + i), polite: i < workers || waits})
 			}
-			g = p.rig(t)
+			g = p.harness(t)
 			g.measure(p.secondsFor(1500), all...)
 			return g, 2 * total(all[:workers]...) / p.rate, 2 * total(all[workers:]...) / p.rate
 		}
@@ -85,8 +85,8 @@ func TestFairWaitingPaysAtAnyRate(t *testing.T) {
 // After any history, a request waits for its tokens, and for the requests of its own tenant
 // that are still waiting. The first refusals after a quiet time are the hard case.
 func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
-	forPaces(t, func(t *testing.T, p pace) {
-		g, r := p.rig(t), requestOf("a", 1)
+	forLimits(t, func(t *testing.T, p limitCase) {
+		g, r := p.harness(t), requestOf("a", 1)
 		for range 10 {
 			g.run(p.secondsFor(100), &sender{name: "a", rate: p.rate / 100})
 			for range 5 {
@@ -109,7 +109,7 @@ func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
 }
 
 func TestFairParallelCallsToOneURLPassWithTwoRetries(t *testing.T) {
-	g, r := pace{1, time.Minute, 0}.rig(t), requestOf("a", 1)
+	g, r := limitCase{1, time.Minute, 0}.harness(t), requestOf("a", 1)
 	r.Client = 7
 	var due, refusals [10]int64
 	for second := range int64(60) {
@@ -126,8 +126,8 @@ func TestFairParallelCallsToOneURLPassWithTwoRetries(t *testing.T) {
 }
 
 func TestFairParallelCallsThatWaitPayNoFeeAtAnyRate(t *testing.T) {
-	forPaces(t, func(t *testing.T, p pace) {
-		g, all := p.rig(t), []*sender{{name: "one", rate: 10 * p.rate, client: 1, polite: true}}
+	forLimits(t, func(t *testing.T, p limitCase) {
+		g, all := p.harness(t), []*sender{{name: "one", rate: 10 * p.rate, client: 1, polite: true}}
 		for range 5 {
 			all = append(all, &sender{name: "five", rate: 2 * p.rate, client: 1, polite: true})
 		}

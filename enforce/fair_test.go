@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce/drf"
 )
 
-func TestFairTenantsGetEqualPartsWhateverOneOfThemTries(t *testing.T) {
+func TestFairTenantsGetEqualSharesUnderAnyClientStrategy(t *testing.T) {
 	for _, s := range []*sender{
 		{name: "more requests"},
 		{name: "ten keys", flow: func(n int) enforce.Flow { return enforce.FlowOf(uint64(1+n%10), enforce.Normal) }},
@@ -27,7 +27,7 @@ func TestFairTenantsGetEqualPartsWhateverOneOfThemTries(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			s.rate = 400
-			g, all := hundred(t, enforce.FairConfig{}), append(honest(), s)
+			g, all := hundred(t, enforce.FairConfig{}), append(moderateTenants(), s)
 			g.measure(100, all...)
 			g.gets(20, 1, all...)
 		})
@@ -35,7 +35,7 @@ func TestFairTenantsGetEqualPartsWhateverOneOfThemTries(t *testing.T) {
 }
 
 func TestFairPartsFollowWeights(t *testing.T) {
-	g, s := hundred(t, enforce.FairConfig{Weights: map[string]enforce.Weight{"a": 500, "c": 2500, "d": 6000}}), honest()
+	g, s := hundred(t, enforce.FairConfig{Weights: map[string]enforce.Weight{"a": 500, "c": 2500, "d": 6000}}), moderateTenants()
 	s[0].rate, s[3].rate = 500, 120
 	g.measure(100, s...)
 	for i, part := range []float64{5, 10, 25, 60} {
@@ -43,7 +43,7 @@ func TestFairPartsFollowWeights(t *testing.T) {
 	}
 }
 
-func TestFairClassIsUsedWholeAndSmallTenantsPass(t *testing.T) {
+func TestFairClassIsFullyUsedAndSmallTenantsPass(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{})
 	greedy, small, rare := &sender{name: "greedy", rate: 500}, &sender{name: "small", rate: 20}, &sender{name: "rare", rate: 0.2}
 	g.measure(200, greedy)
@@ -54,7 +54,7 @@ func TestFairClassIsUsedWholeAndSmallTenantsPass(t *testing.T) {
 }
 
 func TestFairAmongMoreTenantsThanTheBucketHasTokens(t *testing.T) {
-	g, all := newRig(t, fairClass(enforce.FairConfig{}), perSecond(20)), []*sender{{name: "small", rate: 0.05}}
+	g, all := newHarness(t, fairClass(enforce.FairConfig{}), perSecond(20)), []*sender{{name: "small", rate: 0.05}}
 	for i := range 100 {
 		all = append(all, &sender{name: fmt.Sprint(i), rate: float64(1 + i%4)})
 	}
@@ -63,8 +63,8 @@ func TestFairAmongMoreTenantsThanTheBucketHasTokens(t *testing.T) {
 	g.gets(0.2, 3, all[1:9]...)
 }
 
-func TestFairIdleTimeCannotBeDumped(t *testing.T) {
-	g, others, idle := hundred(t, enforce.FairConfig{}), honest(), &sender{name: "idle", rate: 2000}
+func TestFairIdleTimeEarnsNoLargeBurst(t *testing.T) {
+	g, others, idle := hundred(t, enforce.FairConfig{}), moderateTenants(), &sender{name: "idle", rate: 2000}
 	g.run(1, append(others, idle)...)
 	g.run(100, others...)
 	g.run(10, append(others, idle)...)
@@ -72,7 +72,7 @@ func TestFairIdleTimeCannotBeDumped(t *testing.T) {
 }
 
 func TestFairKeysShareTheirTenantsPart(t *testing.T) {
-	for part, others := range map[float64][]*sender{20: honest(), 100: nil} {
+	for part, others := range map[float64][]*sender{20: moderateTenants(), 100: nil} {
 		g := hundred(t, enforce.FairConfig{})
 		keys := []*sender{{name: "e", rate: 400}, {name: "e", rate: part}, {name: "e", rate: 2}}
 		for i, s := range keys {
@@ -86,7 +86,7 @@ func TestFairKeysShareTheirTenantsPart(t *testing.T) {
 
 func TestFairPriorityCountsOnlyInsideTheTenant(t *testing.T) {
 	for _, pair := range [][2]enforce.Priority{{enforce.High, enforce.Normal}, {enforce.Normal, enforce.Low}} {
-		g, others := hundred(t, enforce.FairConfig{}), honest()
+		g, others := hundred(t, enforce.FairConfig{}), moderateTenants()
 		urgent, bulk := &sender{name: "e", rate: 12, flow: fixedFlow(0, pair[0])}, &sender{name: "e", rate: 400, flow: fixedFlow(0, pair[1])}
 		g.measure(100, append(others, urgent, bulk)...)
 		g.passes(0.99, urgent)
@@ -96,7 +96,7 @@ func TestFairPriorityCountsOnlyInsideTheTenant(t *testing.T) {
 
 func TestFairInventedNamesAreOneTenant(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{Together: true, Weights: map[string]enforce.Weight{"a": 1000, "b": 1000, "c": 1000, "d": 1000}})
-	all := append(honest(), &sender{name: "inventor", rate: 400, decide: func(now int64, _ enforce.Request) bool {
+	all := append(moderateTenants(), &sender{name: "inventor", rate: 400, decide: func(now int64, _ enforce.Request) bool {
 		return g.l.DecideRequest(now, requestOf(fmt.Sprint(now), 1)).OK
 	}})
 	g.measure(100, all...)
@@ -105,7 +105,7 @@ func TestFairInventedNamesAreOneTenant(t *testing.T) {
 
 func TestFairRequestsWithoutATenantAreOneTenant(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{})
-	all := append(honest(), &sender{name: "nobody", rate: 400, decide: func(now int64, _ enforce.Request) bool {
+	all := append(moderateTenants(), &sender{name: "nobody", rate: 400, decide: func(now int64, _ enforce.Request) bool {
 		return g.l.Decide(now, 0, 1).OK || g.l.DecideClient(now, 0, 1, 7).OK
 	}})
 	g.measure(100, all...)
@@ -114,7 +114,7 @@ func TestFairRequestsWithoutATenantAreOneTenant(t *testing.T) {
 
 func TestFairPoliteClientBesideAnImpatientOne(t *testing.T) {
 	for _, workers := range []int{1, 50} {
-		play := func(budget int64, waits bool) (g *rig, polite, other float64) {
+		play := func(budget int64, waits bool) (g *harness, polite, other float64) {
 			g = hundred(t, enforce.FairConfig{RetryBudget: budget})
 			var all []*sender
 			for i := range 2 * workers {
@@ -137,11 +137,11 @@ func TestFairPoliteClientBesideAnImpatientOne(t *testing.T) {
 	}
 }
 
-func TestFairRetryBudgetWastesNothingAndForgives(t *testing.T) {
+func TestFairRetryPenaltyWastesNothingAndExpires(t *testing.T) {
 	g, hammer := hundred(t, enforce.FairConfig{RetryBudget: 2e6}), &sender{name: "hammer", rate: 1000}
 	g.measure(100, hammer)
 	g.gets(100, 1, hammer)
-	all := append(honest(), hammer)
+	all := append(moderateTenants(), hammer)
 	g.run(20, all...)
 	hammer.rate = 40
 	g.measure(60, all...)
@@ -153,7 +153,7 @@ func TestFairRetryBudgetWastesNothingAndForgives(t *testing.T) {
 
 func TestFairRetryAfterIsStaggeredAndSufficient(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{})
-	g.run(20, honest()...)
+	g.run(20, moderateTenants()...)
 	r, bySecond := requestOf("e", 1), map[float64]float64{}
 	for range 250 {
 		if !g.l.DecideRequest(g.now, r).OK {
@@ -177,7 +177,7 @@ func TestFairByDominantResource(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := fairClass(enforce.FairConfig{})
 			cfg.Burst = 4 * time.Second
-			g, memory := newRig(t, cfg, perSecond(9)), limiter(cfg, perSecond(18))
+			g, memory := newHarness(t, cfg, perSecond(9)), limiter(cfg, perSecond(18))
 			a := &sender{name: "a", rate: 30, decide: twoBudgets(g.l, memory, declared, func() []int64 { return []int64{1, 4} })}
 			b := &sender{name: "b", rate: 10, decide: twoBudgets(g.l, memory, [2]int64{3, 1}, func() []int64 { return []int64{3, 1} })}
 			g.measure(300, a, b)
@@ -215,7 +215,7 @@ func TestFairAtSlowRatesWithLargeCosts(t *testing.T) {
 }
 
 func TestFairWithABucketOfOneRequest(t *testing.T) {
-	g := newRig(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
+	g := newHarness(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
 	greedy, polite := &sender{name: "greedy", rate: 20}, &sender{name: "polite", rate: 20, polite: true}
 	g.measure(3000, greedy, polite)
 	g.between("polite to greedy", polite.got/greedy.got, 0.98, 1.02)
@@ -223,8 +223,8 @@ func TestFairWithABucketOfOneRequest(t *testing.T) {
 }
 
 func TestFairClassKeepsItsReservationAndBorrows(t *testing.T) {
-	g := newRig(t, enforce.LimiterConfig{Classes: 2, Revocable: true, Fair: []*enforce.FairConfig{{Keys: 10}, nil}}, perSecond(100, 50))
-	all, other := append(honest(), &sender{name: "e", rate: 400}), &sender{name: "other class", class: 1, rate: 400}
+	g := newHarness(t, enforce.LimiterConfig{Classes: 2, Revocable: true, Fair: []*enforce.FairConfig{{Keys: 10}, nil}}, perSecond(100, 50))
+	all, other := append(moderateTenants(), &sender{name: "e", rate: 400}), &sender{name: "other class", class: 1, rate: 400}
 	g.measure(100, append(all, other)...)
 	g.gets(20, 1, all...)
 	g.measure(100, all...)
@@ -236,10 +236,10 @@ func TestFairClassKeepsItsReservationAndBorrows(t *testing.T) {
 func TestFairWithABoundOnEachTenant(t *testing.T) {
 	cfg := fairClass(enforce.FairConfig{})
 	cfg.Tenants = []enforce.TenantConfig{{Share: 500_000, Keys: 10}}
-	g, greedy := newRig(t, cfg, perSecond(100)), &sender{name: "greedy", rate: 400}
+	g, greedy := newHarness(t, cfg, perSecond(100)), &sender{name: "greedy", rate: 400}
 	g.measure(30, greedy)
 	g.gets(50, 1, greedy)
-	g.measure(100, append(honest(), greedy)...)
+	g.measure(100, append(moderateTenants(), greedy)...)
 	g.gets(20, 1, greedy)
 }
 
@@ -257,7 +257,7 @@ func TestFairAdmissionConvergesToDivisibleDRF(t *testing.T) {
 			t.Fatal(err)
 		}
 		cfg := fairClass(enforce.FairConfig{Weights: weights})
-		g, second := newRig(t, cfg, perSecond(capacity[0])), limiter(cfg, perSecond(capacity[1]))
+		g, second := newHarness(t, cfg, perSecond(capacity[0])), limiter(cfg, perSecond(capacity[1]))
 		all, want := make([]*sender, len(tenants)), make([]float64, len(tenants))
 		for i, tenant := range tenants {
 			want[i], _ = exact[i].Float64()

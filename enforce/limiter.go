@@ -19,7 +19,7 @@ import (
 // Limiter enforces one budget on one node. The zero value is unusable.
 type Limiter struct {
 	front
-	way      *admit.Limiter
+	admitter *admit.Limiter
 	buckets  *bucket.Group
 	schedule *delegation.Schedule
 	fair     []*Fair // by class; nil for one that is not fair
@@ -52,11 +52,11 @@ func NewLimiter(cfg LimiterConfig, now int64) *Limiter {
 	if cfg.Clients >= 0 {
 		repeats = repeat.NewTable(cmp.Or(cfg.Clients, DefaultClients))
 	}
-	l.way = admit.New(buckets, tenants, repeats, cfg.Shadow)
-	l.front = l.way.Front()
+	l.admitter = admit.New(buckets, tenants, repeats, cfg.Shadow)
+	l.front = l.admitter.Front()
 	for k, table := range tenants {
 		if table.Fair() != nil {
-			l.fair[k] = &Fair{way: l.way, tenants: table}
+			l.fair[k] = &Fair{admitter: l.admitter, tenants: table}
 		}
 	}
 	return l
@@ -73,15 +73,15 @@ func NewLimiter(cfg LimiterConfig, now int64) *Limiter {
 // It panics if cfg is invalid, or unless from has one entry for each class of cfg and names
 // no class of l twice.
 func (l *Limiter) Succeed(now int64, cfg LimiterConfig, from []int, steps []Step) *Limiter {
-	checkOrigins(l.Classes(), cfg.Classes, from)
+	checkClassMapping(l.Classes(), cfg.Classes, from)
 	remains := l.schedule.Retire(now)
 	n := NewLimiter(cfg, remains.At)
 	n.schedule.Inherit(l.schedule, remains, from, bucketSteps(steps))
-	n.way.Inherit(l.way, from)
+	n.admitter.Inherit(l.admitter, from)
 	return n
 }
 
-func checkOrigins(before, after int, from []int) {
+func checkClassMapping(before, after int, from []int) {
 	ok := len(from) == after
 	for k, old := range from {
 		ok = ok && (old < 0 || old < before && slices.Index(from, old) == k)
@@ -167,7 +167,7 @@ func (l *Limiter) Transfer(now int64, class int, units int64) bool {
 }
 
 // Savings is for the node, which moves the saved tokens of a joint budget between its peers.
-func (l *Limiter) Savings() sharedbucket.Buckets { return l.way.Savings() }
+func (l *Limiter) Savings() sharedbucket.Buckets { return l.admitter.SharedBuckets() }
 
 // Share returns the total rate enforced at now and puts the class rates in dst.
 func (l *Limiter) Share(now int64, dst []allocator.Rate) allocator.Rate {
@@ -176,7 +176,7 @@ func (l *Limiter) Share(now int64, dst []allocator.Rate) allocator.Rate {
 
 // Origin is for the node: it connects the doors that see the origin's answers with the owner
 // of the schedule.
-func (l *Limiter) Origin() *adapt.Origin { return l.way.Origin() }
+func (l *Limiter) Origin() *adapt.Origin { return l.admitter.Origin() }
 
 // Classes returns the number of classes.
 func (l *Limiter) Classes() int { return l.buckets.Classes() }
@@ -185,7 +185,7 @@ func (l *Limiter) Classes() int { return l.buckets.Classes() }
 func (l *Limiter) Burst() time.Duration { return l.buckets.Burst() }
 
 // Shadow reports whether the limiter lets everything pass.
-func (l *Limiter) Shadow() bool { return l.way.Shadow() }
+func (l *Limiter) Shadow() bool { return l.admitter.Shadow() }
 
 // LargestCost returns the cost that every bucket with a rate has room for.
 func (l *Limiter) LargestCost() int64 { return l.buckets.Largest() }
@@ -219,15 +219,15 @@ type TenantCounts struct {
 
 // TenantCounts returns the figures of class k's tenants; zero where it has none.
 func (l *Limiter) TenantCounts(class int) TenantCounts {
-	refused, evicted := l.way.Tenants(class).Counts()
+	refused, evicted := l.admitter.Tenants(class).Counts()
 	return TenantCounts{refused, evicted}
 }
 
 // Repeats returns the units of all repeats of a class so far, admitted or not. It
 // is Counts.Retries without the work that waited for its turn (Again), and may be
 // too low by such work that is being admitted right now.
-func (l *Limiter) Repeats(class int) (sum int64) { return l.way.Repeats(class) }
+func (l *Limiter) Repeats(class int) (sum int64) { return l.admitter.Repeats(class) }
 
 // Awaited returns what waits for a class at a reverse proxy, or just did. It is not in the counts
 // until its wait ends.
-func (l *Limiter) Awaited(now int64, class int) admit.Queue { return l.way.Awaited(now, class) }
+func (l *Limiter) Awaited(now int64, class int) admit.Queue { return l.admitter.Awaited(now, class) }

@@ -192,7 +192,7 @@ func TestClockStepNeitherGrantsNorLocksOut(t *testing.T) {
 }
 
 // The control loop and the watchdog may both wake up with old readings.
-func TestSharesSetWithOldReadingsTopNothingUp(t *testing.T) {
+func TestSharesSetWithStaleTimestampsAddNoTokens(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
 	for _, now := range []int64{10, 4, 5, 11, 7, 12} {
 		l.SetSchedule(now*sec, perSecond(10))
@@ -203,7 +203,7 @@ func TestSharesSetWithOldReadingsTopNothingUp(t *testing.T) {
 	wantDrain(t, l, 12*sec+500*ms, 0, 5)
 }
 
-func TestSlightlyOldReadingsNeitherGainNorLose(t *testing.T) {
+func TestSlightlyStaleTimestampsNeitherGainNorLose(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
 	l.SetSchedule(10*sec, perSecond(1000))
 	var n int64
@@ -505,7 +505,7 @@ func TestIdleNeverMisreadsTheWrappingCredit(t *testing.T) {
 	})
 }
 
-func TestLastInstantOfTheClockIsSafe(t *testing.T) {
+func TestMaximumTimestampIsSafe(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, math.MaxInt64-10*sec)
 	l.SetSchedule(math.MaxInt64-10*sec, perSecond(10))
 	wantDrain(t, l, math.MaxInt64, 0, 10)
@@ -515,7 +515,7 @@ func TestLastInstantOfTheClockIsSafe(t *testing.T) {
 
 // At RetryAfter the request passes, and a little before it does not: a
 // microsecond, and the time the slowest rate takes for a few micro-units.
-func TestRetryAfterIsTheFirstInstantThatAdmits(t *testing.T) {
+func TestRetryAfterIsTheEarliestTimeThatAdmits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const classes = 2
 		steps := drawSteps(t, 0, classes)
@@ -561,7 +561,7 @@ func TestRetryAfterLooksThroughTheSchedule(t *testing.T) {
 	}
 }
 
-func TestShareAndQuotaTellTheShareInForce(t *testing.T) {
+func TestShareAndQuotaReportTheCurrentShare(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(30, 10))
 	dst := make([]allocator.Rate, 2)
 	if total := l.Share(0, dst); total != 40*allocator.Unit || dst[0] != 30*allocator.Unit || dst[1] != 10*allocator.Unit {

@@ -22,7 +22,7 @@ func allocatedBy(f func()) uint64 {
 func TestTheMemoryOfTenantsFollowsUse(t *testing.T) {
 	cfg := fairClass(enforce.FairConfig{RetryBudget: 2e6})
 	cfg.Tenants, cfg.Cores = []enforce.TenantConfig{{Rate: perSecond(10)[0].Total}}, 1
-	for _, c := range []struct{ tenants, mostKiB uint64 }{{0, 16}, {3, 128}, {100, 3 << 10}, {200_000, 13 << 10}} {
+	for _, c := range []struct{ tenants, maxKiB uint64 }{{0, 16}, {3, 128}, {100, 3 << 10}, {200_000, 13 << 10}} {
 		requests := make([]enforce.Request, c.tenants)
 		for i := range requests {
 			requests[i] = requestOf(fmt.Sprint("tenant-", i), 1)
@@ -34,8 +34,8 @@ func TestTheMemoryOfTenantsFollowsUse(t *testing.T) {
 				l.DecideRequest(1e9, requests[i/2])
 			}
 		})
-		if t.Logf("%d tenants: %d KiB", c.tenants, got>>10); got>>10 > c.mostKiB {
-			t.Errorf("%d tenants take %d KiB, want at most %d", c.tenants, got>>10, c.mostKiB)
+		if t.Logf("%d tenants: %d KiB", c.tenants, got>>10); got>>10 > c.maxKiB {
+			t.Errorf("%d tenants take %d KiB, want at most %d", c.tenants, got>>10, c.maxKiB)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (m *model) cap(b int) *big.Rat {
 	}
 	c := big.NewRat(int64(r), 1e6)
 	c.Mul(c, big.NewRat(int64(m.burst), 1e9))
-	least := big.NewRat(1, 1)
+	minimum := big.NewRat(1, 1)
 	active := 0
 	for k := range len(m.tokens) - 1 {
 		if m.rate(1+k) > 0 {
@@ -61,10 +61,10 @@ func (m *model) cap(b int) *big.Rat {
 		}
 	}
 	if m.revocable && (b > 0 || active >= 2) {
-		least = big.NewRat(2, 1)
+		minimum = big.NewRat(2, 1)
 	}
-	if c.Cmp(least) < 0 {
-		return least
+	if c.Cmp(minimum) < 0 {
+		return minimum
 	}
 	return c
 }
@@ -188,7 +188,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 				class := rapid.IntRange(0, classes-1).Draw(t, "class")
 				cost := rapid.SampledFrom([]int64{1, 1, 1, 2, 9, 1000, 1e6}).Draw(t, "cost")
 				v := l.Decide(now, class, cost)
-				m.judge(t, now, class, cost, v, true)
+				m.check(t, now, class, cost, v, true)
 				if v.OK {
 					admitted = append(admitted, paid{v, cost})
 				}
@@ -198,7 +198,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 				age := rapid.Int64Range(0, 1e10).Draw(t, "age")
 				l.Share(now, nil) // others have been here with the newer reading
 				v := l.Decide(now-age, class, 1)
-				m.judge(t, now, class, 1, v, false)
+				m.check(t, now, class, 1, v, false)
 				if v.OK {
 					m.backdate(age, int(v.From))
 				}
@@ -220,8 +220,8 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 	})
 }
 
-// judge checks one verdict against the model, and follows it.
-func (m *model) judge(t *rapid.T, now int64, class int, cost int64, v enforce.Verdict, exact bool) {
+// check checks one verdict against the model, and follows it.
+func (m *model) check(t *rapid.T, now int64, class int, cost int64, v enforce.Verdict, exact bool) {
 	m.advance(now)
 	m.loss.Add(m.loss, big.NewRat(2, 1e6))
 	none := new(big.Rat)

@@ -12,10 +12,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// crowd runs goroutines that decide as fast as they can on a shared clock that
+// runConcurrently runs goroutines that decide as fast as they can on a shared clock that
 // moves with every reading, and returns what they admitted and the most
 // that the clock moved between a reading and the end of its decision.
-func crowd(l *enforce.Limiter, clock *atomic.Int64, goroutines, each int, step int64) (all []bound.Admission, skew int64) {
+func runConcurrently(l *enforce.Limiter, clock *atomic.Int64, goroutines, each int, step int64) (all []bound.Admission, skew int64) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for g := range goroutines {
@@ -40,11 +40,11 @@ func crowd(l *enforce.Limiter, clock *atomic.Int64, goroutines, each int, step i
 	return all, skew
 }
 
-func TestCrowdNeverExceedsTheBoundInAnyWindow(t *testing.T) {
+func TestConcurrentDecisionsKeepTheBoundInAnyWindow(t *testing.T) {
 	const limit = 20_000
 	l := limiter(enforce.LimiterConfig{Classes: 2, Burst: 50 * time.Millisecond, Revocable: true}, perSecond(limit*3/4, limit/4))
 	var clock atomic.Int64
-	all, _ := crowd(l, &clock, 8, 20_000, 7*int64(time.Microsecond))
+	all, _ := runConcurrently(l, &clock, 8, 20_000, 7*int64(time.Microsecond))
 	r, err := bound.Check(bound.Config{
 		Limit: limit * allocator.Unit, Burst: 50 * time.Millisecond,
 		Windows: []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second},
@@ -61,7 +61,7 @@ func TestCrowdNeverExceedsTheBoundInAnyWindow(t *testing.T) {
 // Shares change all the time, up and down, while the crowd decides. A reading
 // can be older than the change that its decision meets; the bound allows for
 // exactly that skew.
-func TestCrowdNeverExceedsTheBoundWhileSharesChange(t *testing.T) {
+func TestConcurrentDecisionsKeepTheBoundWhileSharesChange(t *testing.T) {
 	const limit = 20_000
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(limit/2, limit/2))
 	var clock atomic.Int64
@@ -84,7 +84,7 @@ func TestCrowdNeverExceedsTheBoundWhileSharesChange(t *testing.T) {
 			l.SetSchedule(now, steps)
 		}
 	})
-	all, skew := crowd(l, &clock, 6, 10_000, 7*int64(time.Microsecond))
+	all, skew := runConcurrently(l, &clock, 6, 10_000, 7*int64(time.Microsecond))
 	close(stop)
 	control.Wait()
 	r, err := bound.Check(bound.Config{
@@ -136,10 +136,10 @@ func TestLoweringIsInForceWhenSetScheduleReturns(t *testing.T) {
 	}
 }
 
-func TestCountsAddUpAfterACrowd(t *testing.T) {
+func TestCountsAddUpAfterConcurrentDecisions(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 3, Revocable: true}, perSecond(100, 200, 300))
 	var clock atomic.Int64
-	all, _ := crowd(l, &clock, 4, 5_000, 20*int64(time.Microsecond))
+	all, _ := runConcurrently(l, &clock, 4, 5_000, 20*int64(time.Microsecond))
 	var admitted int64
 	for _, a := range all {
 		admitted += a.Cost

@@ -11,7 +11,7 @@ type RefusedTenant struct {
 // was displaced counts from 0 again. counted is false for a fair class, which has [Fair.Collect],
 // and for one without tenants.
 func (l *Limiter) MostRefused(now int64, class int) (list []RefusedTenant, counted bool) {
-	all, counted := l.way.Tenants(class).MostRefused(now)
+	all, counted := l.admitter.Tenants(class).MostRefused(now)
 	for _, x := range all {
 		list = append(list, RefusedTenant(x))
 	}

@@ -59,7 +59,7 @@ func TestAdmittedRetryUsesTheMarkUp(t *testing.T) {
 	}
 }
 
-func TestForgottenClientCountsAsNewAndMemoryIsBounded(t *testing.T) {
+func TestEvictedClientCountsAsNewAndMemoryIsBounded(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Clients: 64}, perSecond(0))
 	for client := range uint64(100_000) {
 		l.DecideClient(0, 0, 1, client+1)
@@ -77,7 +77,7 @@ func TestForgottenClientCountsAsNewAndMemoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestTableOfTheConfiguredSizeRemembersMostOfAsManyClients(t *testing.T) {
+func TestRepeatTableRetainsMostClientsAtItsConfiguredSize(t *testing.T) {
 	const clients = 1 << 12
 	l := limiter(enforce.LimiterConfig{Classes: 1, Clients: 2 * clients}, perSecond(0))
 	for range 2 {

@@ -23,7 +23,7 @@ func TestASuccessorHasWhatWasLeftAndNothingMore(t *testing.T) {
 	wantDrain(t, next, 2*sec+20_000, 0, 100)
 }
 
-func TestWhatWasSpentByALaterReadingIsADebtOfTheSuccessor(t *testing.T) {
+func TestTokensSpentAtALaterTimestampBecomeTheSuccessorsDebt(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Burst: 50 * time.Millisecond}, perSecond(1000))
 	wantDrain(t, l, sec+10*ms, 0, 50)
 	next := l.Succeed(sec, enforce.LimiterConfig{Classes: 1, Burst: 50 * time.Millisecond}, []int{0}, perSecond(1000))
@@ -40,7 +40,7 @@ func TestThePredecessorRefusesEverything(t *testing.T) {
 	wantDrain(t, l, 100*sec, 0, 0)
 }
 
-func TestClassesKeepTheirTokensByOriginAndNewOnesBeginEmpty(t *testing.T) {
+func TestMappedClassesKeepTheirTokensAndNewOnesBeginEmpty(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(100, 50))
 	drain(l, sec+10_000, 1)
 	next := l.Succeed(sec+10_000, enforce.LimiterConfig{Classes: 3}, []int{1, -1, 0}, perSecond(50, 20, 100))
@@ -70,7 +70,7 @@ func TestCountsGoOnInTheSuccessor(t *testing.T) {
 	}
 }
 
-func TestOriginsThatWouldDoubleTokensPanic(t *testing.T) {
+func TestClassMappingThatWouldDuplicateTokensPanics(t *testing.T) {
 	for what, from := range map[string][]int{"one class twice": {0, 0}, "no such class": {0, 2}, "too few": {0}} {
 		func() {
 			defer func() {
@@ -116,7 +116,7 @@ func TestAnyChainOfSuccessorsStaysWithinRateAndBurst(t *testing.T) {
 
 // Requests are decided on whatever limiter is in place while one succeeds the
 // other; between two, readings may be older than the change they meet.
-func TestACrowdGainsNothingWhileLimitersSucceedOneAnother(t *testing.T) {
+func TestConcurrentDecisionsGainNothingAcrossSuccessors(t *testing.T) {
 	const limit = 20_000
 	var current atomic.Pointer[enforce.Limiter]
 	current.Store(limiter(enforce.LimiterConfig{Classes: 2, Burst: 50 * time.Millisecond}, perSecond(limit/2, limit/2)))
@@ -138,10 +138,10 @@ func TestACrowdGainsNothingWhileLimitersSucceedOneAnother(t *testing.T) {
 		})
 	}
 	crowd.Wait()
-	most := clock.Load()*limit/sec + limit/20 + 1
-	if got := admitted.Load(); got > most {
-		t.Errorf("%d admitted in %v, at most %d allowed", got, time.Duration(clock.Load()), most)
-	} else if got < most/10 {
-		t.Errorf("%d admitted of %d: the test does not test", got, most)
+	maximum := clock.Load()*limit/sec + limit/20 + 1
+	if got := admitted.Load(); got > maximum {
+		t.Errorf("%d admitted in %v, at most %d allowed", got, time.Duration(clock.Load()), maximum)
+	} else if got < maximum/10 {
+		t.Errorf("%d admitted of %d: the test does not test", got, maximum)
 	}
 }

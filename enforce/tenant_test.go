@@ -59,8 +59,8 @@ func (m *tenantModel) pass(class allocator.Rate, ns int64) {
 func (m *tenantModel) holds(class allocator.Rate, burst time.Duration) *big.Rat {
 	cap := m.rate(class)
 	cap.Mul(cap, big.NewRat(int64(burst), 1e9))
-	if least := big.NewRat(6, 1); cap.Cmp(least) < 0 { // two of the largest cost
-		cap = least
+	if minimum := big.NewRat(6, 1); cap.Cmp(minimum) < 0 { // two of the largest cost
+		cap = minimum
 	}
 	if m.tokens.Cmp(cap) > 0 {
 		return cap
@@ -68,7 +68,7 @@ func (m *tenantModel) holds(class allocator.Rate, burst time.Duration) *big.Rat 
 	return m.tokens
 }
 
-func TestATenantGetsWhatASlowModelOfItsBucketSays(t *testing.T) {
+func TestTenantBucketMatchesTheReferenceModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := rapid.SampledFrom([]enforce.TenantConfig{
 			{Share: 100_000}, {Share: 333_333, Burst: 3 * time.Second}, {Share: 1_000_000, Burst: 100 * time.Millisecond},
@@ -159,7 +159,7 @@ func TestAHandleDecidesAsItsTenantDoes(t *testing.T) {
 	})
 }
 
-func TestADecisionAtWhateverPlaceIsThatOfItsTenant(t *testing.T) {
+func TestDecideAtChargesTheRightTenantWithAnyPlace(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := enforce.LimiterConfig{Classes: 2, Revocable: rapid.Bool().Draw(t, "revocable"), Cores: rapid.IntRange(1, 2).Draw(t, "cores"), Tenants: tenths(2)}
 		a, b := limiter(cfg, perSecond(90_000, 40_000)), limiter(cfg, perSecond(90_000, 40_000))
@@ -278,7 +278,7 @@ func TestTheRetryAfterOfATenantIsKeptAndNotTooLong(t *testing.T) {
 	}
 }
 
-func TestTenantsLiveOnThroughAChangeOfTheLimiter(t *testing.T) {
+func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 	for name, tenants := range map[string]enforce.TenantConfig{"part": {Share: 100_000}, "rate": {Rate: 10 * allocator.Unit}} {
 		t.Run(name, func(t *testing.T) {
 			cfg := enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{tenants, {}}}
@@ -349,15 +349,15 @@ func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 	}
 }
 
-func TestACrowdOfTenantsKeepsEachToItsBound(t *testing.T) {
+func TestConcurrentTenantsEachKeepTheirLimit(t *testing.T) {
 	const goroutines, largest = 8, 3
-	t.Run("the class is full", func(t *testing.T) { crowdOfTenants(t, sec, goroutines, largest, 0) })
+	t.Run("the class is full", func(t *testing.T) { runConcurrentTenants(t, sec, goroutines, largest, 0) })
 	// A request that the class refuses has its tenant's tokens until it gives them back. If it is
 	// paused in between, they come on top of a bucket that has filled up meanwhile.
-	t.Run("the class refuses at first", func(t *testing.T) { crowdOfTenants(t, 0, goroutines, largest, (goroutines-1)*largest) })
+	t.Run("the class refuses at first", func(t *testing.T) { runConcurrentTenants(t, 0, goroutines, largest, (goroutines-1)*largest) })
 }
 
-func crowdOfTenants(t *testing.T, start int64, goroutines int, largest, returned int64) {
+func runConcurrentTenants(t *testing.T, start int64, goroutines int, largest, returned int64) {
 	const limit, each, tenants = 100_000, 10_000, 5
 	cfg := enforce.LimiterConfig{Classes: 2, Burst: 50 * time.Millisecond, Revocable: true, Tenants: tenths(2)}
 	l := limiter(cfg, perSecond(limit, limit))

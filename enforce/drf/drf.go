@@ -29,13 +29,13 @@ func steps(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 		if len(t.Cost) != len(capacity) || slices.Min(t.Cost) < 0 || slices.Max(t.Cost) == 0 || t.Weight < 0 || t.Wants < 0 {
 			return nil, fmt.Errorf("drf: tenant %d: want %d costs that are not all 0, and no negative number", i, len(capacity))
 		}
-		most := new(big.Rat)
+		maximum := new(big.Rat)
 		for r, cost := range t.Cost {
-			if part := big.NewRat(cost, capacity[r]); part.Cmp(most) > 0 {
-				most = part
+			if part := big.NewRat(cost, capacity[r]); part.Cmp(maximum) > 0 {
+				maximum = part
 			}
 		}
-		out[i] = most.Quo(most, rat(max(t.Weight, 1)))
+		out[i] = maximum.Quo(maximum, rat(max(t.Weight, 1)))
 	}
 	return out, nil
 }
@@ -86,14 +86,16 @@ func Divisible(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 // Whole hands out whole requests, each to the tenant with the lowest dominant share whose
 // request still fits; the earlier tenant wins a tie. A tenant can gain by misstating its
 // costs. The time taken grows with the number of requests.
-func Whole(capacity []int64, tenants []Tenant) ([]int64, error) { return deal(capacity, tenants, 0) }
+func Whole(capacity []int64, tenants []Tenant) ([]int64, error) {
+	return allocateWhole(capacity, tenants, 0)
+}
 
 // WholeMinMax is Whole, but compares the shares that tenants would have after the request.
 func WholeMinMax(capacity []int64, tenants []Tenant) ([]int64, error) {
-	return deal(capacity, tenants, 1)
+	return allocateWhole(capacity, tenants, 1)
 }
 
-func deal(capacity []int64, tenants []Tenant, ahead int64) ([]int64, error) {
+func allocateWhole(capacity []int64, tenants []Tenant, ahead int64) ([]int64, error) {
 	step, err := steps(capacity, tenants)
 	if err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func (s *Service) chargeReported(c *call) {
 			t.CountCheck(c.now)
 		}
 	}
-	admit.BookAll(c.now, c.reported, s.cfg.Shadow)
+	admit.ChargeCompleted(c.now, c.reported, s.cfg.Shadow)
 	c.keyHold.Book()
 }
 

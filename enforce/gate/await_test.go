@@ -103,11 +103,11 @@ func TestNoRequestWaitsAtACheckOrInAFullOrClosedQueue(t *testing.T) {
 		c := newCold(t)
 		c.send(1, "/v1/check")
 		c.want(t, "a check", 0, 1, 1)
-		c.send(queue.Places+1, "/")
+		c.send(queue.MaxWaiters+1, "/")
 		c.want(t, "a full room", 0, 2, 2)
 		c.room.SetCold(false)
 		c.clients.Wait()
 		c.send(1, "/")
-		c.want(t, "a closed room", 0, queue.Places+3, queue.Places+3)
+		c.want(t, "a closed room", 0, queue.MaxWaiters+3, queue.MaxWaiters+3)
 	})
 }

@@ -49,12 +49,12 @@ type waitCounters struct {
 	ended   [len(waitEndings)]atomic.Int64
 }
 
-// waitEndings names a queue.Ending, and last an admission. queue.Hopeless counts as queue.Done.
+// waitEndings names a queue.Ending, and last an admission. queue.Infeasible counts as queue.Done.
 var waitEndings = [...]string{ //nolint:gochecknoglobals // never changes
-	queue.Done: "refused", queue.Late: "late", queue.Full: "full", queue.Gone: "gone", queue.Stopped: "stopped", waitAdmitted: "admitted",
+	queue.Done: "refused", queue.TimedOut: "late", queue.Full: "full", queue.Canceled: "gone", queue.Stopped: "stopped", waitAdmitted: "admitted",
 }
 
-const waitAdmitted = queue.Hopeless + 1
+const waitAdmitted = queue.Infeasible + 1
 
 // waitOf returns how long a request may wait: the least that its rules allow.
 func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
@@ -131,10 +131,10 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 	switch {
 	case c.verdict == http.StatusOK:
 		ending = waitAdmitted
-	case ending == queue.Hopeless:
+	case ending == queue.Infeasible:
 		g.counters.waits.ended[queue.Done].Add(1)
 		return !c.refuseFor(g, short)
-	case ending == queue.Gone:
+	case ending == queue.Canceled:
 		c.verdict, c.problem = 0, errLeftQueue
 	case ending == queue.Stopped:
 		c.verdict, c.problem = 0, errStopping

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestACrowdOnOneKeyTakesNoMoreThanWasGranted(t *testing.T) {
+func TestConcurrentTakesOnOneKeyStayWithinTheCredit(t *testing.T) {
 	const goroutines, each, keys = 8, 20_000, 3
 	table := New(100)
 	var credit atomic.Uint64
@@ -51,7 +51,7 @@ func TestACrowdOnOneKeyTakesNoMoreThanWasGranted(t *testing.T) {
 }
 
 // Far more keys than buckets, all of one set, handed over all the time.
-func TestACrowdOfKeysInOneSetLeavesNoKeyTwiceAndSpendsNoCreditOfTheFuture(t *testing.T) {
+func TestConcurrentKeysInOneSetAreNotDuplicatedOrOverdrawn(t *testing.T) {
 	const goroutines, each = 8, 20_000
 	table := New(1)
 	var credit atomic.Uint64
@@ -138,7 +138,7 @@ func TestANewKeyHasItsStartUpToTheCap(t *testing.T) {
 	}
 }
 
-func TestANewKeyBeginsWithItsFirstRequestAndSoDoesAForgottenOne(t *testing.T) {
+func TestNewAndEvictedKeysCanPayTheirFirstRequest(t *testing.T) {
 	table := New(1) // one set
 	c := Terms{Credit: 1000, Cap: 50, Need: 3}
 	for range 2 {
@@ -166,22 +166,22 @@ func TestABucketThatHasGoneToAnotherKeyIsNotTouched(t *testing.T) {
 	for key := range uint64(ways) {
 		table.Take(10+key, c)
 	}
-	used, asked := b.used.Load(), b.asked.Load()
+	used, asked := b.used.Load(), b.offered.Load()
 	c.Credit += 20
 	if out := b.Take(2, c); out != Gone {
 		t.Errorf("Take of a bucket that is another key's: %v, want Gone", out)
 	}
 	b.Return(2, 2)
-	if !b.ask(2, c) || !table.Ask(2, c) {
+	if !b.offer(2, c) || !table.Ask(2, c) {
 		t.Error("a forgotten key must ask as a new one")
 	}
-	if u, a := b.used.Load(), b.asked.Load(); u != used || a != asked {
+	if u, a := b.used.Load(), b.offered.Load(); u != used || a != asked {
 		t.Errorf("the other key's words went from %d, %d to %d, %d", used, asked, u, a)
 	}
 }
 
 // What a bucket may ask for beyond what it gets is what it would have got.
-func TestAKeyAsksForNoMoreThanItsBucketGives(t *testing.T) {
+func TestDemandOfAKeyIsCappedByItsBucket(t *testing.T) {
 	table := New(10)
 	c := Terms{Cap: 10, Need: 1}
 	asked, taken := 0, 0
@@ -203,7 +203,7 @@ func TestAKeyAsksForNoMoreThanItsBucketGives(t *testing.T) {
 	}
 }
 
-func TestABucketLeftAloneUntilTheCreditHasGoneAroundIsFull(t *testing.T) {
+func TestABucketIdleUntilTheCreditWrapsIsFull(t *testing.T) {
 	for _, gone := range []uint64{51, 1 << 40, 1 << 62, 1 << 63, 1<<63 + 1, 1<<64 - 100} {
 		table := New(1)
 		c := Terms{Credit: 77, Cap: 50, Need: 1}
@@ -218,7 +218,7 @@ func TestABucketLeftAloneUntilTheCreditHasGoneAroundIsFull(t *testing.T) {
 	}
 }
 
-func TestACallerThatWasPausedWithItsReadingFindsNoFullBucket(t *testing.T) {
+func TestAStaleCallerDoesNotSeeAFullBucket(t *testing.T) {
 	for _, late := range []uint64{1, 50, 51, 1000} {
 		table := New(1)
 		c := Terms{Credit: 5000, Cap: 50, Late: 1000, Need: 1}
@@ -231,10 +231,10 @@ func TestACallerThatWasPausedWithItsReadingFindsNoFullBucket(t *testing.T) {
 }
 
 func TestAMillionKeysStayInTheTableOfAHundredThousand(t *testing.T) {
-	const keys, most = 100_000, 64*100_000 + 256
+	const keys, maximum = 100_000, 64*100_000 + 256
 	table := New(keys)
-	if got := table.Bytes(); got > most {
-		t.Errorf("%d bytes, want at most %d", got, most)
+	if got := table.Bytes(); got > maximum {
+		t.Errorf("%d bytes, want at most %d", got, maximum)
 	}
 	seed := maphash.MakeSeed()
 	held := Terms{Credit: 1 << 40, Cap: 100, Need: 1}
@@ -250,24 +250,24 @@ func TestAMillionKeysStayInTheTableOfAHundredThousand(t *testing.T) {
 		t.Errorf("%d of %d keys forgotten that it is made for", lost, keys)
 	}
 	i := keys
-	allocs := testing.AllocsPerRun(strangers, func() {
+	allocs := testing.AllocsPerRun(newKeys, func() {
 		take(i)
 		i++
 	})
 	if allocs != 0 {
 		t.Errorf("%v allocations for a new key", allocs)
 	}
-	if got := table.Bytes(); got > most {
-		t.Errorf("%d bytes after all of them, want at most %d", got, most)
+	if got := table.Bytes(); got > maximum {
+		t.Errorf("%d bytes after all of them, want at most %d", got, maximum)
 	}
-	if table.Evicted() < strangers-2*keys {
-		t.Errorf("%d of %d keys evicted: the test tested nothing", table.Evicted(), strangers)
+	if table.Evicted() < newKeys-2*keys {
+		t.Errorf("%d of %d keys evicted: the test tested nothing", table.Evicted(), newKeys)
 	}
 }
 
 func TestOfTwoBucketsOfOneKeyTheOneThatLookupsFindStays(t *testing.T) {
 	table := New(1)
-	_, at := table.home(2)
+	_, at := table.locate(2)
 	s := &table.pages.At(0)[0]
 	first, second := (at+3)%ways, (at+5)%ways // two have found it new at once
 	s[second].key.Store(2)

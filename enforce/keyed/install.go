@@ -3,14 +3,14 @@ package keyed
 // install gives a key a bucket that contains what a new key starts with. It returns nil if it
 // loses a race.
 func (t *Table) install(key uint64, c Terms) *Bucket {
-	s, at := t.home(key)
+	s, at := t.locate(key)
 	b, old := s.victim(at, c)
 	if b == nil || !b.key.CompareAndSwap(old, busy) {
 		return nil
 	}
 	// The bucket now matches no key. Earlier readers will find the word or the key changed.
 	b.used.Store(c.Credit - c.first())
-	b.asked.Store(c.Credit - c.first())
+	b.offered.Store(c.Credit - c.first())
 	b.key.Store(key)
 	if old != 0 {
 		t.evicted.Add(1)
@@ -22,7 +22,7 @@ func (t *Table) install(key uint64, c Terms) *Bucket {
 // one, or else the one that was idle for longest; nil when all are being handed
 // over.
 func (s *set) victim(at int, c Terms) (victim *Bucket, key uint64) {
-	var most uint64
+	var maximum uint64
 	for i := range ways {
 		b := &s[(at+i)%ways]
 		k := b.key.Load()
@@ -30,8 +30,8 @@ func (s *set) victim(at int, c Terms) (victim *Bucket, key uint64) {
 		case k == 0:
 			return b, 0
 		case k == busy:
-		case victim == nil || idle > most:
-			victim, key, most = b, k, idle
+		case victim == nil || idle > maximum:
+			victim, key, maximum = b, k, idle
 		}
 	}
 	return victim, key

@@ -2,5 +2,5 @@
 
 package keyed
 
-// strangers is how many new keys come to a table of a hundred thousand.
-const strangers = 1_000_000
+// newKeys is how many new keys come to a table of a hundred thousand.
+const newKeys = 1_000_000

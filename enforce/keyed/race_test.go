@@ -3,4 +3,4 @@
 package keyed
 
 // strangers is how many new keys come: the race detector makes each word expensive.
-const strangers = 250_000
+const newKeys = 250_000

@@ -54,10 +54,10 @@ type set [ways]Bucket
 type Bucket struct {
 	key  atomic.Uint64 // 0 is none
 	used atomic.Uint64 // credit spent
-	// asked is what used would be if the work passed to Ask had been admitted. It is
+	// offered is what used would be if the work passed to Ask had been admitted. It is
 	// meaningful only while it is ahead of used.
-	asked atomic.Uint64
-	table uint64 // Table.id
+	offered atomic.Uint64
+	table   uint64 // Table.id
 }
 
 // New returns a table for a number of keys, at least one.
@@ -109,8 +109,8 @@ func (c Terms) idle(used uint64) uint64 {
 // inDebt reports whether a bucket has spent more than was granted.
 func (c Terms) inDebt(have uint64) bool { return -have-1 < max(c.Cap, c.Late) }
 
-// home returns the set of a key, and the way at which to look first.
-func (t *Table) home(key uint64) (*set, int) {
+// locate returns the set of a key, and the way at which to look first.
+func (t *Table) locate(key uint64) (*set, int) {
 	hi, lo := bits.Mul64(key, t.sets)
 	return &t.pages.At(hi / pageSets)[hi%pageSets], int(lo >> (64 - 3))
 }
@@ -158,7 +158,7 @@ func (t *Table) At(p *Place) *Bucket {
 
 // First returns the first bucket to probe for a key. Bucket.Take checks the key.
 func (t *Table) First(key uint64) *Bucket {
-	s, at := t.home(key)
+	s, at := t.locate(key)
 	return &s[at]
 }
 
@@ -196,7 +196,7 @@ func (b *Bucket) Take(key uint64, c Terms) Outcome {
 		return Gone
 	}
 	for {
-		u, a := b.used.Load(), b.asked.Load()
+		u, a := b.used.Load(), b.offered.Load()
 		if b.key.Load() != key {
 			return Gone
 		}
@@ -209,7 +209,7 @@ func (b *Bucket) Take(key uint64, c Terms) Outcome {
 		}
 		// While asked is ahead, it must include admitted work too.
 		if ahead(a, after-c.Need) {
-			b.asked.CompareAndSwap(a, a+c.Need)
+			b.offered.CompareAndSwap(a, a+c.Need)
 		}
 		return Taken
 	}
@@ -221,7 +221,7 @@ func (b *Bucket) TryTake(key, credit, size, need uint64) bool {
 	u := b.used.Load()
 	have := min(int64(credit-u), int64(size))
 	credit -= uint64(have)
-	return have >= int64(need) && int64(b.asked.Load()-credit) <= 0 && b.key.Load() == key && b.used.CompareAndSwap(u, credit+need)
+	return have >= int64(need) && int64(b.offered.Load()-credit) <= 0 && b.key.Load() == key && b.used.CompareAndSwap(u, credit+need)
 }
 
 // Return gives a key back what a Take of the same Need took, once, if the bucket
@@ -231,13 +231,13 @@ func (b *Bucket) Return(key, need uint64) {
 		return
 	}
 	for {
-		u, a := b.used.Load(), b.asked.Load()
+		u, a := b.used.Load(), b.offered.Load()
 		if b.key.Load() != key {
 			return
 		}
 		if b.used.CompareAndSwap(u, u-need) {
 			if ahead(a, u) {
-				b.asked.CompareAndSwap(a, a-need)
+				b.offered.CompareAndSwap(a, a-need)
 			}
 			return
 		}
@@ -256,18 +256,18 @@ func (t *Table) Return(key, need uint64) { t.find(key).Return(key, need) }
 // demand at its limit. It is true for an unknown key, and does not affect Take.
 func (t *Table) Ask(key uint64, c Terms) bool {
 	b := t.find(key)
-	return b == nil || b.ask(key, c)
+	return b == nil || b.offer(key, c)
 }
 
-func (b *Bucket) ask(key uint64, c Terms) bool {
+func (b *Bucket) offer(key uint64, c Terms) bool {
 	for {
-		a, u := b.asked.Load(), b.used.Load()
+		a, u := b.offered.Load(), b.used.Load()
 		if b.key.Load() != key {
 			return true
 		}
-		most := c.Credit - uint64(min(c.level(a), c.level(u)))
-		after, ok := c.spend(most)
-		if !ok || b.asked.CompareAndSwap(a, after) {
+		maximum := c.Credit - uint64(min(c.level(a), c.level(u)))
+		after, ok := c.spend(maximum)
+		if !ok || b.offered.CompareAndSwap(a, after) {
 			return ok
 		}
 	}

@@ -40,7 +40,7 @@ func (m *model) grant(credit, cap uint64) {
 func (m *model) recap(cap uint64) { m.grant(0, cap) }
 
 func (m *model) find(key uint64) *entry {
-	s, _ := m.table.home(key)
+	s, _ := m.table.locate(key)
 	for i, e := range m.sets[s] {
 		if e.key == key {
 			return &m.sets[s][i]
@@ -68,21 +68,21 @@ func (m *model) take(key, need uint64) Outcome {
 }
 
 func (m *model) begin(key, need uint64) *entry {
-	s, _ := m.table.home(key)
+	s, _ := m.table.locate(key)
 	fresh := entry{key: key, tokens: int64(need), virtual: int64(need), idle: need}
 	if len(m.sets[s]) < ways {
 		m.sets[s] = append(m.sets[s], fresh)
 		return &m.sets[s][len(m.sets[s])-1]
 	}
 	m.evicted++
-	most := uint64(0)
+	maximum := uint64(0)
 	for _, e := range m.sets[s] {
-		most = max(most, e.idle)
+		maximum = max(maximum, e.idle)
 	}
 	// Of several that were idle for equally long, the model forgets the one that
 	// the table forgot.
 	for i, e := range m.sets[s] {
-		if e.idle == most && m.table.find(e.key) == nil {
+		if e.idle == maximum && m.table.find(e.key) == nil {
 			m.sets[s][i] = fresh
 			return &m.sets[s][i]
 		}
@@ -103,9 +103,9 @@ func (m *model) ask(key, need uint64) bool {
 	return true
 }
 
-// takeSomehow is Take, or what decisions do first where they know a place, or
+// takeByAnyPath is Take, or what decisions do first where they know a place, or
 // none.
-func takeSomehow(table *Table, p *Place, how int, key uint64, c Terms) Outcome {
+func takeByAnyPath(table *Table, p *Place, how int, key uint64, c Terms) Outcome {
 	out := Gone
 	switch how {
 	case 0:
@@ -122,7 +122,7 @@ func takeSomehow(table *Table, p *Place, how int, key uint64, c Terms) Outcome {
 	return out
 }
 
-func TestTableDoesWhatASlowModelDoes(t *testing.T) {
+func TestTableMatchesTheReferenceModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		table := New(rapid.SampledFrom([]int{1, 4, 40}).Draw(t, "keys"))
 		m := &model{sets: map[*set][]entry{}, table: table}
@@ -153,7 +153,7 @@ func TestTableDoesWhatASlowModelDoes(t *testing.T) {
 					b, _ := other.Take(key, c)
 					p.Remember(b)
 				}
-				got := takeSomehow(table, p, rapid.IntRange(0, 2).Draw(t, "how"), key, c)
+				got := takeByAnyPath(table, p, rapid.IntRange(0, 2).Draw(t, "how"), key, c)
 				if want := m.take(key, c.Need); got != want {
 					t.Fatalf("take %+v of %x: %v, want %v", c, key, got, want)
 				}

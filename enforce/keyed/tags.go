@@ -37,7 +37,7 @@ func NewTags(keys int) *Tags {
 // Evicted returns how many keys were forgotten for others.
 func (t *Tags) Evicted() int64 { return t.evicted.Load() }
 
-func (t *Tags) home(key uint64) (set, first, fingerprint uint64) {
+func (t *Tags) locate(key uint64) (set, first, fingerprint uint64) {
 	key *= 0x9e3779b97f4a7c15 // spreads keys that are small numbers
 	hi, lo := bits.Mul64(key, t.sets)
 	return hi, lo >> (64 - 3), uint64(uint32(key) | 1<<31)
@@ -45,7 +45,7 @@ func (t *Tags) home(key uint64) (set, first, fingerprint uint64) {
 
 // Fetch prefetches the first slot that Find will read.
 func (t *Tags) Fetch(key uint64) {
-	set, first, _ := t.home(key)
+	set, first, _ := t.locate(key)
 	if page := t.pages.Peek(set / pageTagSets); page != nil {
 		prefetch.Line(unsafe.Pointer(&page[set%pageTagSets][first]))
 	}
@@ -53,7 +53,7 @@ func (t *Tags) Fetch(key uint64) {
 
 // Find returns the slot of a key, or nil.
 func (t *Tags) Find(key uint64) *Tag {
-	set, first, fingerprint := t.home(key)
+	set, first, fingerprint := t.locate(key)
 	page := t.pages.Peek(set / pageTagSets)
 	if page == nil {
 		return nil
@@ -69,12 +69,12 @@ func (t *Tags) Find(key uint64) *Tag {
 // Insert returns the slot of a key. A new key starts with the given value and note 0. In a
 // full set it replaces the key of least worth.
 func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
-	at, first, fingerprint := t.home(key)
+	at, first, fingerprint := t.locate(key)
 	set := &t.pages.At(at / pageTagSets)[at%pageTagSets]
 	for {
 		var victim *Tag
 		var was uint64
-		var least int64
+		var minimum int64
 		for i := range uint64(ways) {
 			slot := &set[(first+i)%ways]
 			id := slot.id.Load()
@@ -85,8 +85,8 @@ func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
 				victim, was = slot, 0
 				break
 			}
-			if w := worth(slot); victim == nil || w < least {
-				victim, was, least = slot, id, w
+			if w := worth(slot); victim == nil || w < minimum {
+				victim, was, minimum = slot, id, w
 			}
 		}
 		if victim.id.CompareAndSwap(was, fingerprint<<32) {
@@ -104,7 +104,7 @@ func (s *Tag) Note() uint32 { return uint32(s.id.Load()) }
 
 // SetNote replaces the note of a key's slot, unless the slot has passed to another key.
 func (t *Tags) SetNote(s *Tag, key uint64, note uint32) {
-	_, _, fingerprint := t.home(key)
+	_, _, fingerprint := t.locate(key)
 	if id := s.id.Load(); id>>32 == fingerprint && uint32(id) != note {
 		s.id.CompareAndSwap(id, fingerprint<<32|uint64(note))
 	}

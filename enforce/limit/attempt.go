@@ -12,12 +12,12 @@ import (
 // Attempt is an admitted call on its way to the origin. A budget with adapt finds its rate from
 // how attempts end.
 type Attempt struct {
-	call  adapt.Call
-	class *Class // nil unless the budget adapts
-	began int64
-	cost  int64
-	who   uint64
-	scope adapt.Scope
+	call   adapt.Call
+	class  *Class // nil unless the budget adapts
+	began  int64
+	cost   int64
+	caller uint64
+	scope  adapt.Scope
 }
 
 // Request has the parts of a call by which an origin may keep separate quotas. Any field may be
@@ -46,7 +46,7 @@ type Answer struct {
 }
 
 // Adapts reports whether the budget has adapt at present.
-func (c *Class) Adapts() bool { return c.bound.Load().way.Origin().Adapts() }
+func (c *Class) Adapts() bool { return c.target.Load().admitter.Origin().Adapts() }
 
 // Begin notes that an admitted call goes to the origin now. It charges nothing. Call
 // [Attempt.End] exactly once afterwards. Of call, only Cost, Tenant and Key count: the limit is
@@ -56,11 +56,11 @@ func (c *Class) Begin(call Call) Attempt { return c.BeginRequest(call, Request{}
 // BeginRequest is Begin for an origin that may have a quota for each credential, route or the
 // like. The limit is not lowered while the origin answers 429 to some of those only.
 func (c *Class) BeginRequest(call Call, r Request) Attempt {
-	origin := c.bound.Load().way.Origin()
+	origin := c.target.Load().admitter.Origin()
 	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)
-		a.class, a.began, a.who = c, c.now(), adapt.Who(call.Tenant, call.Key)
+		a.class, a.began, a.caller = c, c.now(), adapt.Who(call.Tenant, call.Key)
 		a.scope = (&adapt.Request{
 			Tenant: call.Tenant, Key: call.Key, Method: r.Method, Host: r.Host, Path: r.Path, Query: r.Query, Header: r.Header,
 		}).Scope()
@@ -71,7 +71,7 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 // End reports the answer. Without adapt it only counts throttled calls, so that the node can
 // suggest it.
 func (a Attempt) End(answer Answer) {
-	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), Who: a.who, Latency: answer.Latency}
+	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), Who: a.caller, Latency: answer.Latency}
 	if timedOut(answer.Err) {
 		out.Verdict = adapt.Throttled
 	} else if answer.Status > 0 {

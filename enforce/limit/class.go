@@ -13,13 +13,13 @@ import (
 
 // Class is the handle of one class of one budget.
 type Class struct {
-	bound  atomic.Pointer[bound]
-	now    func() int64
-	waited atomic.Bool // a caller has waited for one of its tenants
-	line   line
-	set    *Set
-	budget string
-	name   string
+	target  atomic.Pointer[target]
+	now     func() int64
+	waited  atomic.Bool // a caller has waited for one of its tenants
+	waiters waitQueue
+	set     *Set
+	budget  string
+	name    string
 }
 
 // Budget returns the name of the budget.
@@ -30,18 +30,18 @@ func (c *Class) Name() string { return c.name }
 
 // Err returns [ErrUnknown] while the configuration lacks the class, [ErrClosed] once the
 // node is closed, and nil otherwise.
-func (c *Class) Err() error { return c.bound.Load().gone }
+func (c *Class) Err() error { return c.target.Load().err }
 
 // Fair reports whether the class's tenants share it by weight.
 func (c *Class) Fair() bool {
-	b := c.bound.Load()
-	return b.way.Fair(b.class)
+	b := c.target.Load()
+	return b.admitter.Fair(b.class)
 }
 
 // Quota says what the class may spend on this node now.
 func (c *Class) Quota() enforce.Quota {
-	b := c.bound.Load()
-	return enforce.Quota(b.way.Quota(c.now(), b.class))
+	b := c.target.Load()
+	return enforce.Quota(b.admitter.Quota(c.now(), b.class))
 }
 
 // Allow reports whether one unit of work may be done now, and charges it if so.
@@ -50,16 +50,16 @@ func (c *Class) Allow() bool { return c.AllowN(1) }
 // AllowN is Allow for work of cost n. It returns false while other callers wait for this
 // class.
 func (c *Class) AllowN(n int64) bool {
-	if c.line.busy() {
+	if c.waiters.busy() {
 		offer(c, n)
 		return false
 	}
-	b := c.bound.Load()
-	return b.way.Prepaid(b.class, n) || b.way.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
+	b := c.target.Load()
+	return b.admitter.Prepaid(b.class, n) || b.admitter.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
 }
 
 // moved reports whether b has been replaced. Its refusal must then be decided again.
-func (c *Class) moved(b *bound) bool { return c.bound.Load() != b }
+func (c *Class) moved(b *target) bool { return c.target.Load() != b }
 
 // Wait blocks until one unit of work may be done, and charges it.
 func (c *Class) Wait(ctx context.Context) error { return c.WaitN(ctx, 1) }
@@ -76,7 +76,7 @@ func (c *Class) WaitN(ctx context.Context, n int64) error { return wait(ctx, c, 
 // Reserve takes n tokens that [Reservation.Cancel] can give back. Unlike
 // golang.org/x/time/rate, it never reserves future tokens. If too few are available, it
 // takes none, and Delay says when to try again.
-func (c *Class) Reserve(n int64) *Reservation { return reserve(c, n, c.line.busy()) }
+func (c *Class) Reserve(n int64) *Reservation { return reserve(c, n, c.waiters.busy()) }
 
 // Call describes one piece of work for [Class.Decide].
 type Call struct {
@@ -104,10 +104,10 @@ func (c *Class) Address(a netip.Addr) uint64 { return keyed.HashAddress(c.set.cf
 type Decision struct {
 	enforce.Verdict
 	// A ticket is too large to return by value on the fast path, and few callers need one.
-	way     *admit.Limiter
-	request admit.Request
-	now     int64
-	why     enforce.Cause
+	admitter *admit.Limiter
+	request  admit.Request
+	now      int64
+	why      enforce.Cause
 }
 
 // fill writes a call into an empty request, all but its class. Returning a copy is slower.
@@ -132,11 +132,11 @@ func (c *Class) Decide(call Call) (d Decision) {
 	r := &d.request
 	c.fill(r, &call)
 	for {
-		b := c.bound.Load()
+		b := c.target.Load()
 		r.Class = b.class
-		b.way.Tenants(b.class).Fetch(r.Tenant)
-		d.way, d.now = b.way, c.now()
-		v := b.way.DecideRequest(d.now, r, nil)
+		b.admitter.Tenants(b.class).Fetch(r.Tenant)
+		d.admitter, d.now = b.admitter, c.now()
+		v := b.admitter.DecideRequest(d.now, r, nil)
 		if v.OK || !c.moved(b) {
 			d.Verdict, d.why = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Cause.Reason()), From: v.From}, v.Cause
 			return d
@@ -148,10 +148,10 @@ func (c *Class) Decide(call Call) (d Decision) {
 // longest wait. It charges nothing and is no demand. The node's share follows demand, so a share that is
 // 0 or too small for the cost does not count as a refusal.
 func (c *Class) Probe(call Call) (d Decision) {
-	b := c.bound.Load()
+	b := c.target.Load()
 	c.fill(&d.request, &call)
-	d.request.Class, d.way, d.now = b.class, b.way, c.now()
-	t := admit.Ticket{Limiter: d.way, Request: d.request}
+	d.request.Class, d.admitter, d.now = b.class, b.admitter, c.now()
+	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
 	t.Probe(d.now, nil)
 	d.Verdict, d.why = enforce.Verdict{OK: t.OK(), Reason: enforce.Reason(t.Cause().Reason()), From: -1}, t.Cause()
 	return d
@@ -161,7 +161,7 @@ func (c *Class) Probe(call Call) (d Decision) {
 // the tokens; enforce.NoToken if the current share never allows it. In a fair class, the
 // refused calls of a tenant get successive times.
 func (d Decision) RetryAfter() time.Duration {
-	return (&admit.Ticket{Limiter: d.way, Request: d.request}).StaggeredRetryAfter(d.now)
+	return (&admit.Ticket{Limiter: d.admitter, Request: d.request}).StaggeredRetryAfter(d.now)
 }
 
 // Cause returns which limit refused the call, or would have in shadow mode.
@@ -170,21 +170,23 @@ func (d Decision) Cause() enforce.Cause { return d.why }
 // Binding returns what to tell the caller: the limit that refused it and when to come back, or
 // else the limit that it will run into first and what it has left of that.
 func (d Decision) Binding() enforce.Binding {
-	t := admit.Ticket{Limiter: d.way, Request: d.request}
+	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
 	t.Restore(d.why, int(d.From))
 	return t.Binding(d.now)
 }
 
 // Quota returns what the whole class has on this node just after the decision.
-func (d Decision) Quota() enforce.Quota { return enforce.Quota(d.way.Quota(d.now, d.request.Class)) }
+func (d Decision) Quota() enforce.Quota {
+	return enforce.Quota(d.admitter.Quota(d.now, d.request.Class))
+}
 
-func (c *Class) at() (*bound, admit.Request) {
-	b := c.bound.Load()
+func (c *Class) at() (*target, admit.Request) {
+	b := c.target.Load()
 	return b, admit.Request{Class: b.class}
 }
 
-func (c *Class) reading() int64 { return c.now() }
+func (c *Class) readClock() int64 { return c.now() }
 
-func (c *Class) waiting() *line { return &c.line }
+func (c *Class) waiting() *waitQueue { return &c.waiters }
 
-func (c *Class) queue() *line { return &c.line }
+func (c *Class) queue() *waitQueue { return &c.waiters }

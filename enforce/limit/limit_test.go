@@ -124,7 +124,7 @@ func TestWaitersAreServedInTheirOrderAtTheRate(t *testing.T) {
 
 // What waits is demand before it is served: otherwise a node whose callers all
 // wait would never ask its peers for more.
-func TestWhoWaitsIsDemandAtOnce(t *testing.T) {
+func TestAWaiterCountsAsDemandImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, _ := steady(1, time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -141,7 +141,7 @@ func TestWhoWaitsIsDemandAtOnce(t *testing.T) {
 		}
 		cancel()
 		synctest.Wait()
-		if c.line.length.Load() != 0 {
+		if c.waiters.length.Load() != 0 {
 			t.Error("somebody stayed in line")
 		}
 	})
@@ -176,7 +176,7 @@ func TestADeadlineThatIsTooEarlyIsAnErrorAtOnce(t *testing.T) {
 	})
 }
 
-func TestTheTokensOfThoseBeforeCountForADeadline(t *testing.T) {
+func TestEarlierWaitersCountTowardsADeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, _ := steady(10, time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -219,7 +219,7 @@ func TestACallerThatGivesUpLetsTheNextOneThrough(t *testing.T) {
 	})
 }
 
-func TestWhileSomebodyWaitsNobodyStepsInBetween(t *testing.T) {
+func TestNoCallerOvertakesAWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, _ := steady(10, time.Second)
 		served := make(chan error, 1)
@@ -245,7 +245,7 @@ func TestWhileSomebodyWaitsNobodyStepsInBetween(t *testing.T) {
 	})
 }
 
-func TestNoMoreCallersWaitThanMay(t *testing.T) {
+func TestTheNumberOfWaitersIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, _ := steady(1, time.Second, func(cfg *Config) { cfg.Waiters = 3 })
 		ctx, cancel := context.WithCancel(t.Context())
@@ -271,7 +271,7 @@ func TestACostThatNoBucketHoldsIsAnErrorAtOnce(t *testing.T) {
 	})
 }
 
-func TestAShareThatRisesIsNoticedByWhoWaits(t *testing.T) {
+func TestAWaiterNoticesARisingShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, o, _ := steady(0, time.Second)
 		served := make(chan error, 1)
@@ -282,7 +282,7 @@ func TestAShareThatRisesIsNoticedByWhoWaits(t *testing.T) {
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(start) - 5*time.Second; took > 100*time.Millisecond+restMax {
+		if took := time.Since(start) - 5*time.Second; took > 100*time.Millisecond+pollMax {
 			t.Errorf("served %v after the share came, want its 100 ms and a rest at most", took)
 		}
 	})
@@ -308,8 +308,8 @@ func TestNoMixOfCallersAdmitsMoreThanTheBound(t *testing.T) {
 			}
 			all.Wait()
 			took = time.Since(start)
-			if c.line.length.Load() != 0 || c.line.cost != 0 {
-				rt.Errorf("%d of cost %d stayed in line", c.line.length.Load(), c.line.cost)
+			if c.waiters.length.Load() != 0 || c.waiters.cost != 0 {
+				rt.Errorf("%d of cost %d stayed in line", c.waiters.length.Load(), c.waiters.cost)
 			}
 		})
 		bound := float64(perSecond)*took.Seconds() + float64(max(perSecond, 1))
@@ -416,7 +416,7 @@ func TestHandlesFollowASuccessorWhileCallersWait(t *testing.T) {
 		}
 		succeed(100)
 		start := time.Now()
-		if err := <-served; err != nil || time.Since(start) > restMax {
+		if err := <-served; err != nil || time.Since(start) > pollMax {
 			t.Errorf("%v after %v, want it served at the new rate", err, time.Since(start))
 		}
 		time.Sleep(time.Second)
@@ -576,7 +576,7 @@ func TestAHandleFindsItsTenantsBucketAfterEveryChangeOfTheLimiter(t *testing.T) 
 	})
 }
 
-func TestCallersOfOneHandleWaitInOneLine(t *testing.T) {
+func TestCallersOfOneHandleWaitInOneQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, o, s := steady(1_000_000, time.Second)
 		cfg, steps := tenanted(10)
@@ -616,7 +616,7 @@ func TestCallersOfOneHandleWaitInOneLine(t *testing.T) {
 	})
 }
 
-func TestWhoComesToAHandleLaterTakesNothingFromWhoWaits(t *testing.T) {
+func TestALaterCallerOfAHandleDoesNotOvertakeAWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, o, s := steady(1_000_000, time.Second)
 		cfg, steps := tenanted(10)
@@ -642,7 +642,7 @@ func TestWhoComesToAHandleLaterTakesNothingFromWhoWaits(t *testing.T) {
 	})
 }
 
-func TestAHandleIsHalfALineOfTheCache(t *testing.T) {
+func TestAHandleIsHalfACacheLine(t *testing.T) {
 	if tenant, handle := unsafe.Sizeof(Tenant{}), unsafe.Sizeof(enforce.Handle{}); tenant > 32 || handle > 32 {
 		t.Errorf("%d and %d bytes, want at most 32", tenant, handle)
 	}

@@ -16,12 +16,12 @@ type Reservation struct {
 }
 
 // reserve takes n units, unless others are waiting.
-func reserve(t taker, n int64, others bool) *Reservation {
+func reserve(t handle, n int64, others bool) *Reservation {
 	r := &Reservation{}
 	ticket, now := &r.ticket[0], int64(0)
 	if others {
 		ticketOf(ticket, t, n)
-		now = t.reading()
+		now = t.readClock()
 		ticket.Offer(now)
 	} else {
 		_, now = decide(ticket, t, n)

@@ -64,13 +64,13 @@ func (s *Set) Class(budget, class string) (*Class, error) {
 	defer s.mu.Unlock()
 	key := [2]string{budget, class}
 	b := s.find(key)
-	if b.gone != nil {
-		return nil, fmt.Errorf("%w: %s/%s", b.gone, budget, class)
+	if b.err != nil {
+		return nil, fmt.Errorf("%w: %s/%s", b.err, budget, class)
 	}
 	c := s.classes[key]
 	if c == nil {
-		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class, line: line{limit: s.cfg.Waiters}}
-		c.bound.Store(b)
+		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class, waiters: waitQueue{limit: s.cfg.Waiters}}
+		c.target.Store(b)
 		s.classes[key] = c
 	}
 	return c, nil
@@ -102,32 +102,32 @@ func (s *Set) Close() {
 func (s *Set) rebind() {
 	for key, c := range s.classes {
 		b := s.find(key)
-		if *c.bound.Load() != *b {
-			c.bound.Store(b)
+		if *c.target.Load() != *b {
+			c.target.Store(b)
 		}
 	}
 }
 
 // find looks a class up among the limiters in force; s.mu is held.
-func (s *Set) find(key [2]string) *bound {
+func (s *Set) find(key [2]string) *target {
 	if s.limits == nil {
-		return &bound{way: closed(), gone: ErrClosed}
+		return &target{admitter: refuseAll(), err: ErrClosed}
 	}
 	if l, k, ok := s.limits.Limiter(key[0], key[1]); ok && l != nil {
-		return &bound{way: admit.Of(l), class: k, typical: l.LargestCost()}
+		return &target{admitter: admit.Of(l), class: k, typical: l.LargestCost()}
 	}
-	return &bound{way: closed(), gone: ErrUnknown}
+	return &target{admitter: refuseAll(), err: ErrUnknown}
 }
 
-// bound is a handle's current limiter and class. It is immutable.
-type bound struct {
-	way     *admit.Limiter
-	class   int
-	typical int64 // the cost that every bucket has room for
-	gone    error // why there is no such class; way then refuses
+// target is a handle's current limiter and class. It is immutable.
+type target struct {
+	admitter *admit.Limiter
+	class    int
+	typical  int64 // the cost that every bucket has room for
+	err      error // why there is no such class; way then refuses
 }
 
-// closed is a limiter that refuses everything: one without a schedule.
-func closed() *admit.Limiter {
+// refuseAll is a limiter that refuses everything: one without a schedule.
+func refuseAll() *admit.Limiter {
 	return admit.Of(enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, 0))
 }

@@ -22,8 +22,8 @@ type Tenant struct {
 
 // tenantRest is what most decisions do not read. It is apart so that handles stay in the cache.
 type tenantRest struct {
-	name  string
-	lined atomic.Pointer[line] // nil until a caller waits
+	name    string
+	waiters atomic.Pointer[waitQueue] // nil until a caller waits
 }
 
 // For returns a new handle of a tenant of this class. "" is a tenant like others.
@@ -40,23 +40,23 @@ func (t *Tenant) Allow() bool { return t.AllowN(1) }
 // AllowN is [Class.AllowN] for the tenant. It returns false while callers wait for this
 // handle or for the whole class.
 func (t *Tenant) AllowN(n int64) bool {
-	if t.crowded() {
+	if t.hasWaiters() {
 		offer(t, n)
 		return false
 	}
 	t.place.Fetch()
 	now := t.class.now()
-	b := t.class.bound.Load()
-	return b.way.Tenants(b.class).TryAt(now, n, t.key, &t.place) || t.decide(b, now, n)
+	b := t.class.target.Load()
+	return b.admitter.Tenants(b.class).TryAt(now, n, t.key, &t.place) || t.decide(b, now, n)
 }
 
-func (t *Tenant) decide(b *bound, now, n int64) bool {
-	v := b.way.DecideRequest(now, &admit.Request{Class: b.class, Cost: n, Tenant: t.key, Name: t.name}, &t.place)
+func (t *Tenant) decide(b *target, now, n int64) bool {
+	v := b.admitter.DecideRequest(now, &admit.Request{Class: b.class, Cost: n, Tenant: t.key, Name: t.name}, &t.place)
 	return v.OK || t.class.moved(b) && t.AllowN(n)
 }
 
-func (t *Tenant) crowded() bool {
-	return t.class.waited.Load() && t.lined.Load().busy() || t.class.line.busy()
+func (t *Tenant) hasWaiters() bool {
+	return t.class.waited.Load() && t.waiters.Load().busy() || t.class.waiters.busy()
 }
 
 // Wait is [Class.Wait] for the tenant.
@@ -67,22 +67,22 @@ func (t *Tenant) Wait(ctx context.Context) error { return t.WaitN(ctx, 1) }
 func (t *Tenant) WaitN(ctx context.Context, n int64) error { return wait(ctx, t, n) }
 
 // Reserve is [Class.Reserve] for the tenant.
-func (t *Tenant) Reserve(n int64) *Reservation { return reserve(t, n, t.crowded()) }
+func (t *Tenant) Reserve(n int64) *Reservation { return reserve(t, n, t.hasWaiters()) }
 
-func (t *Tenant) at() (*bound, admit.Request) {
-	b := t.class.bound.Load()
+func (t *Tenant) at() (*target, admit.Request) {
+	b := t.class.target.Load()
 	return b, admit.Request{Class: b.class, Tenant: t.key, Name: t.name}
 }
 
-func (t *Tenant) reading() int64 { return t.class.now() }
+func (t *Tenant) readClock() int64 { return t.class.now() }
 
-func (t *Tenant) waiting() *line { return t.lined.Load() }
+func (t *Tenant) waiting() *waitQueue { return t.waiters.Load() }
 
 // queue creates the line on first use.
-func (t *Tenant) queue() *line {
+func (t *Tenant) queue() *waitQueue {
 	t.class.waited.Store(true)
-	if t.lined.Load() == nil {
-		t.lined.CompareAndSwap(nil, &line{limit: t.class.set.cfg.Waiters})
+	if t.waiters.Load() == nil {
+		t.waiters.CompareAndSwap(nil, &waitQueue{limit: t.class.set.cfg.Waiters})
 	}
-	return t.lined.Load()
+	return t.waiters.Load()
 }

@@ -31,34 +31,34 @@ var (
 )
 
 const (
-	// restMin keeps the first waiter from spinning on a fast bucket that others empty.
-	restMin = 100 * time.Microsecond
-	// restMax bounds its sleep, because a share can rise without notice.
-	restMax = 100 * time.Millisecond
+	// pollMin keeps the first waiter from spinning on a fast bucket that others empty.
+	pollMin = 100 * time.Microsecond
+	// pollMax bounds its sleep, because a share can rise without notice.
+	pollMax = 100 * time.Millisecond
 )
 
-// taker is a Class or a Tenant.
-type taker interface {
+// handle is a Class or a Tenant.
+type handle interface {
 	// at returns the limiter in force, and the request without its cost.
-	at() (*bound, admit.Request)
-	reading() int64
+	at() (*target, admit.Request)
+	readClock() int64
 	// waiting is the line, nil if there is none yet; queue makes it.
-	waiting() *line
-	queue() *line
+	waiting() *waitQueue
+	queue() *waitQueue
 }
 
 // ticketOf fills in a ticket for work of cost n, with the limiter in force.
-func ticketOf(ticket *admit.Ticket, t taker, n int64) *bound {
+func ticketOf(ticket *admit.Ticket, t handle, n int64) *target {
 	b, r := t.at()
 	r.Cost = n
-	ticket.Limiter, ticket.Request = b.way, r
+	ticket.Limiter, ticket.Request = b.admitter, r
 	return b
 }
 
 // decide judges new work with the current limiter.
-func decide(ticket *admit.Ticket, t taker, n int64) (b *bound, now int64) {
+func decide(ticket *admit.Ticket, t handle, n int64) (b *target, now int64) {
 	for {
-		b, now = ticketOf(ticket, t, n), t.reading()
+		b, now = ticketOf(ticket, t, n), t.readClock()
 		if ok := ticket.Decide(now); ok {
 			return b, now
 		}
@@ -69,19 +69,19 @@ func decide(ticket *admit.Ticket, t taker, n int64) (b *bound, now int64) {
 }
 
 // offer counts new work as demand without judging it.
-func offer(t taker, n int64) (counted bool) {
+func offer(t handle, n int64) (counted bool) {
 	var ticket admit.Ticket
 	ticketOf(&ticket, t, n)
-	return ticket.Offer(t.reading())
+	return ticket.Offer(t.readClock())
 }
 
 // permanentError returns an error if waiting cannot help a ticket.
-func (b *bound) permanentError(t *admit.Ticket) error {
+func (b *target) permanentError(t *admit.Ticket) error {
 	switch why := t.Cause(); {
 	case t.OK():
 		return nil
-	case b.gone != nil:
-		return b.gone
+	case b.err != nil:
+		return b.err
 	case why == cause.Blocked:
 		return ErrBlocked
 	case why.Final():
@@ -90,16 +90,16 @@ func (b *bound) permanentError(t *admit.Ticket) error {
 	return nil
 }
 
-// due estimates the wait for n units behind ahead queued units. It is exact for a class at
+// estimateWait estimates the wait for n units behind ahead queued units. It is exact for a class at
 // a constant rate, and too short for a tenant.
-func due(t taker, n, ahead int64) time.Duration {
+func estimateWait(t handle, n, ahead int64) time.Duration {
 	var ticket admit.Ticket
-	b, now := ticketOf(&ticket, t, n), t.reading()
+	b, now := ticketOf(&ticket, t, n), t.readClock()
 	own := ticket.RetryAfter(now)
 	if ahead == 0 {
 		return own
 	}
-	q := b.way.Quota(now, b.class)
+	q := b.admitter.Quota(now, b.class)
 	if q.Rate <= 0 {
 		return max(own, enforce.NoToken)
 	}
@@ -108,8 +108,8 @@ func due(t taker, n, ahead int64) time.Duration {
 	return max(own, time.Duration(min(max(ns, 0), math.MaxInt64/2)))
 }
 
-// line is a queue of callers. Only the first of them asks for tokens.
-type line struct {
+// waitQueue is a queue of callers. Only the first of them asks for tokens.
+type waitQueue struct {
 	length atomic.Int64 // of queue
 	limit  int
 
@@ -126,10 +126,10 @@ type waiter struct {
 }
 
 // busy reports whether somebody is in line. l may be nil.
-func (l *line) busy() bool { return l != nil && l.length.Load() != 0 }
+func (l *waitQueue) busy() bool { return l != nil && l.length.Load() != 0 }
 
 // wait waits in t's line for work of cost n.
-func wait(ctx context.Context, t taker, n int64) error {
+func wait(ctx context.Context, t handle, n int64) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func wait(ctx context.Context, t taker, n int64) error {
 		return err
 	}
 	defer l.leave(w)
-	if end, ok := ctx.Deadline(); ok && time.Until(end) < due(t, n, ahead) {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) < estimateWait(t, n, ahead) {
 		return ErrDeadline
 	}
 	select {
@@ -166,13 +166,13 @@ func wait(ctx context.Context, t taker, n int64) error {
 }
 
 // take polls for tokens. Only the first waiter calls it.
-func (w *waiter) take(ctx context.Context, t taker) error {
+func (w *waiter) take(ctx context.Context, t handle) error {
 	for {
 		if ok, err := w.try(t); ok || err != nil {
 			return err
 		}
 		select {
-		case <-time.After(min(max(due(t, w.cost, 0), restMin), restMax)):
+		case <-time.After(min(max(estimateWait(t, w.cost, 0), pollMin), pollMax)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -180,21 +180,21 @@ func (w *waiter) take(ctx context.Context, t taker) error {
 }
 
 // try asks once for tokens. Only what was counted as demand is charged.
-func (w *waiter) try(t taker) (ok bool, err error) {
+func (w *waiter) try(t handle) (ok bool, err error) {
 	var ticket admit.Ticket
 	b := ticketOf(&ticket, t, w.cost)
-	if w.counted = w.counted || ticket.Offer(t.reading()); !w.counted {
-		if ticket.Check(t.reading(), nil); !ticket.OK() && ticket.Cause() == cause.Blocked {
+	if w.counted = w.counted || ticket.Offer(t.readClock()); !w.counted {
+		if ticket.Check(t.readClock(), nil); !ticket.OK() && ticket.Cause() == cause.Blocked {
 			return false, ErrBlocked
 		}
-		return false, b.gone
+		return false, b.err
 	}
-	ok = ticket.Again(t.reading())
+	ok = ticket.Again(t.readClock())
 	return ok, b.permanentError(&ticket)
 }
 
 // join puts a caller at the end and returns the cost before it.
-func (l *line) join(w *waiter) (ahead int64, err error) {
+func (l *waitQueue) join(w *waiter) (ahead int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.queue.Len() >= l.limit {
@@ -211,7 +211,7 @@ func (l *line) join(w *waiter) (ahead int64, err error) {
 }
 
 // leave takes a caller out, wherever it stands, and lets the next one begin.
-func (l *line) leave(w *waiter) {
+func (l *waitQueue) leave(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	wasFirst := w.place == l.queue.Front()

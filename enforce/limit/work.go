@@ -35,10 +35,10 @@ type Work struct {
 func Try(call Call, uses ...Use) *Work {
 	n := len(uses)
 	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
-	bounds, now := make([]*bound, n), int64(0)
+	bounds, now := make([]*target, n), int64(0)
 	for i, u := range uses {
-		bounds[i], now, call.Cost = u.Class.bound.Load(), u.Class.now(), u.Estimate
-		w.tickets[i].Limiter = bounds[i].way
+		bounds[i], now, call.Cost = u.Class.target.Load(), u.Class.now(), u.Estimate
+		w.tickets[i].Limiter = bounds[i].admitter
 		r := &w.tickets[i].Request
 		u.Class.fill(r, &call)
 		r.Class, w.costs[i] = bounds[i].class, r.Cost

@@ -53,7 +53,7 @@ func TestWorkPaysAllBudgetsOrNoneAndThenItsTrueCost(t *testing.T) {
 	})
 }
 
-func TestWorkAboveTheTypicalCostPassesAndOwesTheRest(t *testing.T) {
+func TestWorkAboveTheTypicalCostPassesAndLeavesADebt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tokens, node, set := steady(1000, time.Second)
 		node.limiter.Store(node.limiter.Load().Succeed(0, enforce.LimiterConfig{Classes: 1, LargestCost: 1000}, []int{0}, rate(1000)))

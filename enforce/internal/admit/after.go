@@ -14,9 +14,9 @@ func (t *Ticket) valid() bool {
 	return t.Limiter.Has(t.Request.Class) && bucket.ValidCost(t.Request.Cost)
 }
 
-// follow brings the tenant of a valid request up to date. again says that it is a repeat.
-func (t *Ticket) follow(again bool) {
-	t.Limiter.tenants[t.Request.Class].Follow(&t.tenant, &t.Request, again)
+// refreshTenant brings the tenant of a valid request up to date. again says that it is a repeat.
+func (t *Ticket) refreshTenant(again bool) {
+	t.Limiter.tenants[t.Request.Class].Refresh(&t.tenant, &t.Request, again)
 }
 
 // RetryAfter returns how long after now the request could pass if nobody else took the tokens:
@@ -36,13 +36,13 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 	if left, paused := t.Limiter.origin.Pause(now); paused { // the buckets have no rate to go by
 		return max(left, time.Second)
 	}
-	t.follow(false) // by then the request is no repeat
-	if t.Limiter.Fetches() {
+	t.refreshTenant(false) // by then the request is no repeat
+	if t.Limiter.HasSharedBucket() {
 		n := t.need(now)
-		wait = max(t.jointWait(v, &n), v.AllowanceWait(t.Request.Cost))
+		wait = max(t.sharedWait(v, &n), v.AllowanceWait(t.Request.Cost))
 	}
 	if wait = t.tenant.RetryAfter(v, wait); staggered {
-		wait = max(wait, t.tenant.Booked(now))
+		wait = max(wait, t.tenant.ScheduledRetry(now))
 	}
 	return wait
 }
@@ -55,8 +55,8 @@ func (t *Ticket) Quota(now int64) bucket.Quota {
 		return l.Quota(now, r.Class)
 	}
 	v := l.buckets.At(now)
-	table.KeepTime(now)
-	t.follow(l.markOf(now, r).Repeat())
+	table.AdvanceRound(now)
+	t.refreshTenant(l.markOf(now, r).Repeat())
 	return t.tenant.Quota(v, v.Quota(r.Class))
 }
 
@@ -74,7 +74,7 @@ func (t *Ticket) paid() bool {
 func RefundAll(ts []Ticket) {
 	for i := range ts {
 		if t := &ts[i]; t.paid() && t.valid() {
-			t.follow(false)
+			t.refreshTenant(false)
 			t.giveBack()
 			t.tenant.Recount(-t.Request.Cost, dominant(ts, nil, i), 0)
 		}
@@ -109,7 +109,7 @@ func (t *Ticket) adjust(now, delta, was, is int64) {
 	t.ahead = 0
 	l, r.Class = l.Latest(r.Class)
 	if r.Cost = max(r.Cost, 1); l.Tenants(r.Class) != nil && bucket.ValidCost(r.Cost) {
-		l.tenants[r.Class].Follow(&t.tenant, &r, false)
+		l.tenants[r.Class].Refresh(&t.tenant, &r, false)
 		t.tenant.Adjust(now, delta)
 		t.tenant.Recount(delta, was, is)
 	}

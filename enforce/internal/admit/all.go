@@ -33,7 +33,7 @@ func DecideAll(now int64, ts []Ticket) bool {
 		// measured a repeat as if it were new.
 		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
 			t.mark = t.Limiter.markOf(now, &t.Request)
-			t.follow(t.mark.Repeat())
+			t.refreshTenant(t.mark.Repeat())
 		}
 		t.count(now, dominant(ts, nil, i), wait)
 	}
@@ -55,7 +55,7 @@ func (t *Ticket) Probe(now int64, earlier []Ticket) {
 	t.Check(now, earlier)
 	t.probing = false
 	byShare := t.why == cause.NoShare || t.why == cause.TooLarge
-	if t.why = t.Limiter.blame(now, t.why); byShare && t.why != cause.Paused {
+	if t.why = t.Limiter.attributeToOrigin(now, t.why); byShare && t.why != cause.Paused {
 		t.why = cause.None
 	}
 }
@@ -147,17 +147,17 @@ func dominant(ts []Ticket, costs []int64, i int) int64 {
 		}
 		return bucket.BoundCost(ts[j].Request.Cost) * bucket.Unit
 	}
-	own, most := &ts[i], costOf(i)
+	own, maximum := &ts[i], costOf(i)
 	for j := range ts {
 		t := &ts[j]
 		if t.Limiter == own.Limiter || t.Peek || t.Limiter.shadow || t.Request.Tenant != own.Request.Tenant {
 			continue
 		}
 		if capacity := t.capacity(); capacity > 0 {
-			most = max(most, wide.MulDiv(costOf(j), own.capacity(), capacity, keyed.MaxCap))
+			maximum = max(maximum, wide.MulDiv(costOf(j), own.capacity(), capacity, keyed.MaxCap))
 		}
 	}
-	return most
+	return maximum
 }
 
 func (t *Ticket) capacity() int64 { return t.Limiter.Tenants(t.Request.Class).Fair().Capacity() }

@@ -11,11 +11,11 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-func TestWhatWasTakenIsGivenBackWhereATokenWentSinceTheCheck(t *testing.T) {
+func TestChargesAreRefundedIfTokensVanishAfterTheCheck(t *testing.T) {
 	const now = 2 * int64(time.Second)
 	var ls [2]*Limiter
 	for i := range ls {
-		g := bucket.New(bucket.Config{Classes: 2, Burst: time.Second, Largest: 1, Parts: []bucket.PartConfig{{}, {Share: 800_000}}}, 0)
+		g := bucket.New(bucket.Config{Classes: 2, Burst: time.Second, Largest: 1, TenantRates: []bucket.TenantRateConfig{{}, {Share: 800_000}}}, 0)
 		g.SetSchedule(0, []bucket.Step{{Until: math.MaxInt64, Total: 30e6, Classes: []allocator.Rate{20e6, 10e6}}})
 		ls[i] = New(g, []*tenant.Table{nil, tenant.NewTable(g, 1, 10, nil, 0)}, nil, false)
 	}

@@ -28,10 +28,10 @@ func (t *Ticket) Left(now int64) binding.Limit {
 		return binding.Limit{Window: time.Second}
 	}
 	if table := l.tenants[r.Class]; table != nil && t.valid() {
-		table.KeepTime(now)
-		t.follow(l.markOf(now, r).Repeat())
+		table.AdvanceRound(now)
+		t.refreshTenant(l.markOf(now, r).Repeat())
 	} else {
-		t.tenant.Forget()
+		t.tenant.Reset()
 	}
 	return t.tightest(l.buckets.At(now))
 }
@@ -66,15 +66,15 @@ func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
 		l.Reset, l.Renews = 0, false
 	}
 	if l.Cause = why; !why.Final() {
-		t.preferSpent(&l, v.Allowance(t.Request.Cost), cause.Allowance)
-		t.preferSpent(&l, t.tenant.Refusing(v, cause.TenantAllowance), cause.TenantAllowance)
+		t.preferExhausted(&l, v.Allowance(t.Request.Cost), cause.Allowance)
+		t.preferExhausted(&l, t.tenant.Refusing(v, cause.TenantAllowance), cause.TenantAllowance)
 	}
 	l.Remaining, l.Reset = 0, max(l.Reset, wait)
 	return l
 }
 
-// preferSpent replaces the limit that refused first by an allowance that is spent for longer.
-func (t *Ticket) preferSpent(l *binding.Limit, allowance binding.Limit, why cause.Cause) {
+// preferExhausted replaces the limit that refused first by an allowance that is spent for longer.
+func (t *Ticket) preferExhausted(l *binding.Limit, allowance binding.Limit, why cause.Cause) {
 	if allowance.Renews && allowance.Remaining < t.Request.Cost && allowance.Reset > l.Reset {
 		*l = allowance
 		l.Cause = why
@@ -95,14 +95,14 @@ func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
 	return a.Reset > b.Reset
 }
 
-// lately has the time of a class's last refusal for each cause, or 0. It is written at most
-// once in lateStep, so that a flood of refusals only reads it.
-type lately [cause.Count]atomic.Int64
+// lastRefusals has the time of a class's last refusal for each cause, or 0. It is written at most
+// once in lastRefusalStep, so that a flood of refusals only reads it.
+type lastRefusals [cause.Count]atomic.Int64
 
-const lateStep = int64(time.Second)
+const lastRefusalStep = int64(time.Second)
 
-func (l *Limiter) noteRefusal(now int64, class int, why cause.Cause) {
-	if last := &l.lately[class][why]; last.Load() == 0 || now-last.Load() > lateStep {
+func (l *Limiter) recordRefusal(now int64, class int, why cause.Cause) {
+	if last := &l.lastRefusals[class][why]; last.Load() == 0 || now-last.Load() > lastRefusalStep {
 		last.Store(now | 1)
 	}
 }
@@ -110,7 +110,7 @@ func (l *Limiter) noteRefusal(now int64, class int, why cause.Cause) {
 // RefusedSince returns the causes for which a class has refused since an instant, to the second.
 func (l *Limiter) RefusedSince(since int64, class int) (causes []cause.Cause) {
 	for why := range cause.Cause(cause.Count) {
-		if last := l.lately[class][why].Load(); last != 0 && last >= since {
+		if last := l.lastRefusals[class][why].Load(); last != 0 && last >= since {
 			causes = append(causes, why)
 		}
 	}

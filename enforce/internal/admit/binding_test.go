@@ -14,13 +14,13 @@ import (
 
 // bounded returns a ticket of a tenant with so many units for a period, in a class of some rate.
 func bounded(class allocator.Rate, units int64, period time.Duration) *Ticket {
-	part := bucket.PartConfig{Rate: allocator.Rate(units * 1e6 / int64(period/time.Second)), Period: period}
-	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1, Cores: 1, Parts: []bucket.PartConfig{part}}, 0)
+	part := bucket.TenantRateConfig{Rate: allocator.Rate(units * 1e6 / int64(period/time.Second)), Period: period}
+	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1, Cores: 1, TenantRates: []bucket.TenantRateConfig{part}}, 0)
 	g.SetSchedule(0, []bucket.Step{{Until: math.MaxInt64, Total: class * 1e6, Classes: []allocator.Rate{class * 1e6}}})
 	return &Ticket{Limiter: New(g, []*tenant.Table{tenant.NewTable(g, 0, 10, nil, 0)}, nil, false), Request: Request{Cost: 1, Tenant: 7}}
 }
 
-func TestATenantHearsOfItsClassOnlyIfItWillRunIntoThatFirst(t *testing.T) {
+func TestClassLimitIsReportedOnlyIfTheTenantReachesItFirst(t *testing.T) {
 	const now = 2 * int64(time.Second)
 	for name, c := range map[string]struct {
 		class        allocator.Rate
@@ -43,7 +43,7 @@ func TestATenantHearsOfItsClassOnlyIfItWillRunIntoThatFirst(t *testing.T) {
 	}
 }
 
-func TestAWaitOfHoursIsToldInFull(t *testing.T) {
+func TestAWaitOfHoursIsReportedInFull(t *testing.T) {
 	now, ticket := 2*int64(time.Second), bounded(100, 2, 24*time.Hour)
 	for ticket.Decide(now) {
 	}

@@ -8,12 +8,12 @@ import (
 // Some gateways only check before the work, and tell its cost in a call of its own, perhaps to
 // another node. No ticket links the two, so the cost cannot be an adjustment.
 
-// bookedGain is the part by which one cost moves the usual cost of its class.
-const bookedGain = 8
+// completedCostGain is the part by which one cost moves the usual cost of its class.
+const completedCostGain = 8
 
-// BookAll charges work that is done, whatever the buckets hold: what they lack becomes a debt.
+// ChargeCompleted charges work that is done, whatever the buckets hold: what they lack becomes a debt.
 // It counts as admitted. In shadow mode a debt takes no more, or nothing would bound it.
-func BookAll(now int64, ts []Ticket, shadow bool) {
+func ChargeCompleted(now int64, ts []Ticket, shadow bool) {
 	for i := range ts {
 		t := &ts[i]
 		if shadow || t.Limiter.shadow {
@@ -24,12 +24,12 @@ func BookAll(now int64, ts []Ticket, shadow bool) {
 			}
 		}
 		if t.resolve(now) {
-			t.book(now, dominant(ts, nil, i))
+			t.chargeCompleted(now, dominant(ts, nil, i))
 		}
 	}
 }
 
-func (t *Ticket) book(now, dominant int64) {
+func (t *Ticket) chargeCompleted(now, dominant int64) {
 	l, r := t.Limiter, &t.Request
 	v := l.buckets.At(now)
 	from := v.Payer(r.Class, func(k int, kept int64) bool { return v.Has(k, bucket.Unit+kept) })
@@ -37,14 +37,14 @@ func (t *Ticket) book(now, dominant int64) {
 		from = r.Class
 	}
 	l.buckets.Adjust(now, r.Class, from, r.Cost)
-	t.tenant.Book(now, int(t.core), dominant)
-	usual := &l.booked[r.Class]
+	t.tenant.ChargeCompleted(now, int(t.core), dominant)
+	usual := &l.completedCost[r.Class]
 	if was := usual.Load(); was > 0 {
-		usual.Store(was + (r.Cost-was)/bookedGain) // a lost update does no harm
+		usual.Store(was + (r.Cost-was)/completedCostGain) // a lost update does no harm
 	} else {
 		usual.Store(r.Cost)
 	}
-	l.books.Store(true)
+	l.hasCompletedCosts.Store(true)
 }
 
 // CountCheck follows DecideAll for a ticket whose true cost would have been booked. If it was
@@ -54,10 +54,10 @@ func (t *Ticket) CountCheck(now int64) {
 		return
 	}
 	again := t.mark.Repeat()
-	if t.follow(again); t.Peek {
+	if t.refreshTenant(again); t.Peek {
 		t.count(now, t.Request.Cost*bucket.Unit, ownWait)
 	}
-	more := t.Limiter.booked[t.Request.Class].Load() - t.Request.Cost
+	more := t.Limiter.completedCost[t.Request.Class].Load() - t.Request.Cost
 	if more > 0 && t.tenant.CountMoreRefused(t.why, more, again) {
 		t.stripe.CountRefused(more, again)
 	}
@@ -65,7 +65,7 @@ func (t *Ticket) CountCheck(now int64) {
 
 // Debt returns the units that a class owes, in a budget that has booked costs.
 func (l *Limiter) Debt(now int64, class int) int64 {
-	if !l.books.Load() || !l.Has(class) {
+	if !l.hasCompletedCosts.Load() || !l.Has(class) {
 		return 0
 	}
 	return max(0, -l.buckets.At(now).Tokens(class)/bucket.Unit)

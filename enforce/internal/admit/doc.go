@@ -38,7 +38,7 @@
 // tells by its cause whether waiting can help, and by RetryAfter for how long. [Ticket.Again]
 // then takes without counting the demand twice; [Ticket.Offer] counts a request that joins a
 // queue without trying. enforce/limit waits in this way. A reverse proxy sets [Ticket.Waits]
-// instead, and keeps up the demand of its queue by [Ticket.Press].
+// instead, and keeps up the demand of its queue by [Ticket.AddWaitingDemand].
 //
 // # Concurrency
 //

@@ -1,15 +1,15 @@
 package admit
 
-// Forgive takes units that a ticket has paid off the accounts of its caller: allowances, the tenant's
+// Waive takes units that a ticket has paid off the accounts of its caller: allowances, the tenant's
 // own limit and its usage. The buckets and the tenant's turn stay charged, because the capacity is gone.
-func (t *Ticket) Forgive(now, units int64) {
+func (t *Ticket) Waive(now, units int64) {
 	if units = min(units, t.Request.Cost); units <= 0 || !t.paid() {
 		return
 	}
-	t.Limiter.buckets.Forgive(now, units)
+	t.Limiter.buckets.Waive(now, units)
 	l, r := t.Limiter, t.Request
 	if l, r.Class = l.Latest(r.Class); l.Tenants(r.Class) != nil {
-		l.tenants[r.Class].Follow(&t.tenant, &r, false)
-		t.tenant.Forgive(now, units)
+		l.tenants[r.Class].Refresh(&t.tenant, &r, false)
+		t.tenant.Waive(now, units)
 	}
 }

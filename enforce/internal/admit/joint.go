@@ -20,35 +20,35 @@ const (
 	leaveParts = 8
 	// A call wants a bucket that is larger by this part: for what it leaves, and for the order of
 	// fair tenants.
-	roomParts = 4
+	headroomParts = 4
 	// A call places a claim if it costs so many typical ones.
 	claimRequests = 4
 	// A refusal counts as a present need for shortFor. Waiting requests look again sooner.
 	shortFor = int64(300 * time.Millisecond)
 	// A claim outlasts the Retry-After of its call by claimGrace.
 	claimGrace = int64(3 * time.Second)
-	// patience is how long a call may wait for tokens that are on their way.
-	patience = 2 * time.Second
+	// fetchWaitMax is how long a call may wait for tokens that are on their way.
+	fetchWaitMax = 2 * time.Second
 )
 
-// want is what one class of a joint budget lacks. Its fields are not updated together: they
+// deficit is what one class of a joint budget lacks. Its fields are not updated together: they
 // decide who waits, and never how much is admitted.
-type want struct {
+type deficit struct {
 	advice            atomic.Pointer[sharedbucket.Advice]
 	short, shortUntil atomic.Int64
 	claim, claimUntil atomic.Int64 // the call's micro-units
 	claims            atomic.Int64
 }
 
-func (w *want) claimed(now int64) int64 {
+func (w *deficit) claimed(now int64) int64 {
 	if now >= w.claimUntil.Load() {
 		return 0
 	}
 	return w.claim.Load()
 }
 
-// note records a refusal, unless a much smaller call was just refused too. A flood mostly reads.
-func (w *want) note(now, micro int64) {
+// record records a refusal, unless a much smaller call was just refused too. A flood mostly reads.
+func (w *deficit) record(now, micro int64) {
 	left, short := w.shortUntil.Load()-now, w.short.Load()
 	if left <= 0 || micro < short || left < shortFor-shortFor/16 && micro <= claimRequests*short {
 		w.short.Store(micro)
@@ -56,67 +56,67 @@ func (w *want) note(now, micro int64) {
 	}
 }
 
-// Savings is the buckets of a limiter as the core sees them.
-type Savings Limiter
+// SharedBuckets is the buckets of a limiter as the core sees them.
+type SharedBuckets Limiter
 
-// Savings returns the limiter's sharedbucket.Buckets.
-func (l *Limiter) Savings() sharedbucket.Buckets { return (*Savings)(l) }
+// SharedBuckets returns the limiter's sharedbucket.Buckets.
+func (l *Limiter) SharedBuckets() sharedbucket.Buckets { return (*SharedBuckets)(l) }
 
 // SetRoom implements sharedbucket.Buckets.
-func (s *Savings) SetRoom(now int64, r *sharedbucket.Room) { s.buckets.SetRoom(now, r) }
+func (s *SharedBuckets) SetRoom(now int64, r *sharedbucket.Room) { s.buckets.SetCapacity(now, r) }
 
 // Rate implements sharedbucket.Buckets.
-func (s *Savings) Rate(now int64, class int) int64 { return int64(s.buckets.At(now).Rate(class)) }
+func (s *SharedBuckets) Rate(now int64, class int) int64 { return int64(s.buckets.At(now).Rate(class)) }
 
 // Withdraw implements sharedbucket.Buckets.
-func (s *Savings) Withdraw(now int64, class int, most, floor int64) int64 {
-	return s.buckets.At(now).Withdraw(class, most, floor)
+func (s *SharedBuckets) Withdraw(now int64, class int, maximum, floor int64) int64 {
+	return s.buckets.At(now).Withdraw(class, maximum, floor)
 }
 
 // Deposit implements sharedbucket.Buckets.
-func (s *Savings) Deposit(now int64, class int, tokens int64) {
+func (s *SharedBuckets) Deposit(now int64, class int, tokens int64) {
 	s.buckets.At(now).Deposit(class, tokens)
 }
 
 // Spilled implements sharedbucket.Buckets.
-func (s *Savings) Spilled(class int) int64 { return s.buckets.Spilled(class) }
+func (s *SharedBuckets) Spilled(class int) int64 { return s.buckets.Spilled(class) }
 
 // Level implements sharedbucket.Buckets.
-func (s *Savings) Level(now int64, class int) (tokens, size int64) {
+func (s *SharedBuckets) Level(now int64, class int) (tokens, size int64) {
 	v := s.buckets.At(now)
 	return min(v.Tokens(class), v.Tokens(bucket.Budget)), v.Size(class)
 }
 
 // Want implements sharedbucket.Buckets.
-func (s *Savings) Want(now int64, class int) (out sharedbucket.Want) {
-	w := &s.wants[class]
+func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.Want) {
+	w := &s.deficits[class]
 	if now < w.shortUntil.Load() {
-		out.Short = roomFor(w.short.Load())
+		out.Short = sizeFor(w.short.Load())
 	}
-	out.Claim, out.Claims = roomFor(w.claimed(now)), w.claims.Load()
+	out.Claim, out.Claims = sizeFor(w.claimed(now)), w.claims.Load()
 	return out
 }
 
-func roomFor(micro int64) int64 { return micro + micro/roomParts }
+func sizeFor(micro int64) int64 { return micro + micro/headroomParts }
 
 // Advise implements sharedbucket.Buckets.
-func (s *Savings) Advise(class int, a sharedbucket.Advice) {
-	if was := s.wants[class].advice.Load(); was == nil || *was != a {
-		s.wants[class].advice.Store(new(a))
+func (s *SharedBuckets) Advise(class int, a sharedbucket.Advice) {
+	if was := s.deficits[class].advice.Load(); was == nil || *was != a {
+		s.deficits[class].advice.Store(new(a))
 	}
 }
 
-// Fetches reports whether the budget is joint, so that a refusal may be worth a short wait.
-func (l *Limiter) Fetches() bool { return l.buckets.Joint() }
+// HasSharedBucket reports whether the budget is joint, so that a refusal may be worth a short wait.
+func (l *Limiter) HasSharedBucket() bool { return l.buckets.Shared() }
 
-// Gathers reports whether a call of some units places a claim, and may need longer than a small
+// AccumulatesSlowly reports whether a call of some units places a claim, and may need longer than a small
 // call should wait behind it.
-func (l *Limiter) Gathers(class int, units int64) bool {
-	if !l.Fetches() || !l.Has(class) || units < claimRequests*l.buckets.Largest() {
+func (l *Limiter) AccumulatesSlowly(class int, units int64) bool {
+	if !l.HasSharedBucket() || !l.Has(class) || units < claimRequests*l.buckets.Largest() {
 		return false
 	}
-	advice := l.wants[class].advice.Load()
-	return advice != nil && units > advice.All/bucket.Unit*int64(patience/time.Second)
+	advice := l.deficits[class].advice.Load()
+	return advice != nil && units > advice.All/bucket.Unit*int64(fetchWaitMax/time.Second)
 }
 
 // need is what a valid ticket asks of a joint bucket, in micro-units.
@@ -130,14 +130,14 @@ func (n *need) call() int64 { return n.cost + n.ahead }
 
 // need returns a zero Advice before the core has given any.
 func (t *Ticket) need(now int64) need {
-	w := &t.Limiter.wants[t.Request.Class]
+	w := &t.Limiter.deficits[t.Request.Class]
 	n := need{Advice: w.advice.Load(), cost: t.Request.Cost * bucket.Unit}
 	if n.Advice == nil {
 		n.Advice = &sharedbucket.Advice{Whole: bucket.MaxCost * bucket.Unit}
 	}
 	// What no bucket here could hold becomes a debt.
-	most := n.Most / (roomParts + 1) * roomParts
-	if n.ahead = min(bucket.BoundCost(t.Extra), max(most-n.cost, 0)/bucket.Unit) * bucket.Unit; n.ahead > 0 {
+	maximum := n.Most / (headroomParts + 1) * headroomParts
+	if n.ahead = min(bucket.BoundCost(t.Extra), max(maximum-n.cost, 0)/bucket.Unit) * bucket.Unit; n.ahead > 0 {
 		n.left = n.call() / leaveParts
 	}
 	if claim := w.claimed(now); !meets(n.call(), claim) && !t.tenant.FarBehind() {
@@ -158,8 +158,8 @@ func (t *Ticket) required(n *need, now, size int64) int64 {
 	return above + n.cost
 }
 
-// jointPayer returns the class that can pay, and what it keeps as a lender, or else a cause.
-func (t *Ticket) jointPayer(v bucket.View, n *need, spent func(k int) int64) (from int, kept int64, why cause.Cause) {
+// sharedPayer returns the class that can pay, and what it keeps as a lender, or else a cause.
+func (t *Ticket) sharedPayer(v bucket.View, n *need, spent func(k int) int64) (from int, kept int64, why cause.Cause) {
 	r := &t.Request
 	switch {
 	case n.cost+bucket.BoundCost(t.Extra)*bucket.Unit > n.Whole:
@@ -188,16 +188,16 @@ func (t *Ticket) jointPayer(v bucket.View, n *need, spent func(k int) int64) (fr
 		why = cause.Class
 	}
 	if !t.probing {
-		t.noteWant(v, n)
+		t.recordDeficit(v, n)
 	}
 	return -1, 0, why
 }
 
-// noteWant tells the core what a refused ticket lacks.
-func (t *Ticket) noteWant(v bucket.View, n *need) {
+// recordDeficit tells the core what a refused ticket lacks.
+func (t *Ticket) recordDeficit(v bucket.View, n *need) {
 	l, now := t.Limiter, v.Now()
-	w := &l.wants[t.Request.Class]
-	w.note(now, n.call())
+	w := &l.deficits[t.Request.Class]
+	w.record(now, n.call())
 	claim := w.claimed(now)
 	if n.call() < claimRequests*l.buckets.Largest()*bucket.Unit || !meets(n.call(), claim) || t.tenant.Ahead() {
 		return
@@ -206,15 +206,15 @@ func (t *Ticket) noteWant(v bucket.View, n *need) {
 		w.claims.Add(1)
 	}
 	w.claim.Store(max(claim, n.call()))
-	bucket.Raise(&w.claimUntil, now+int64(t.jointWait(v, n))+claimGrace)
+	bucket.Raise(&w.claimUntil, now+int64(t.sharedWait(v, n))+claimGrace)
 }
 
-// takeJoint is takeClass in a joint budget.
-func (t *Ticket) takeJoint(now int64) (from int, why cause.Cause) {
+// takeFromShared is takeClass in a joint budget.
+func (t *Ticket) takeFromShared(now int64) (from int, why cause.Cause) {
 	l, n := t.Limiter, t.need(now)
 	for {
 		v := l.buckets.At(now)
-		from, kept, why := t.jointPayer(v, &n, nil)
+		from, kept, why := t.sharedPayer(v, &n, nil)
 		if v.Recall(t.Request.Class) {
 			continue
 		}
@@ -223,7 +223,7 @@ func (t *Ticket) takeJoint(now int64) (from int, why cause.Cause) {
 		}
 		if v.PayAhead(from, t.Request.Cost, n.ahead/bucket.Unit, kept+n.left) {
 			t.ahead = n.ahead / bucket.Unit
-			if w := &l.wants[t.Request.Class]; w.claimed(now) > 0 && meets(n.call(), w.claim.Load()) {
+			if w := &l.deficits[t.Request.Class]; w.claimed(now) > 0 && meets(n.call(), w.claim.Load()) {
 				w.claimUntil.Store(0)
 			}
 			return from, cause.None
@@ -234,41 +234,41 @@ func (t *Ticket) takeJoint(now int64) (from int, why cause.Cause) {
 	}
 }
 
-// lack returns the micro-units that the ticket's class is short of.
-func (t *Ticket) lack(v bucket.View, n *need) int64 {
+// shortfall returns the micro-units that the ticket's class is short of.
+func (t *Ticket) shortfall(v bucket.View, n *need) int64 {
 	class := t.Request.Class
-	size := max(v.Size(class), roomFor(n.call()))
+	size := max(v.Size(class), sizeFor(n.call()))
 	return max(t.required(n, v.Now(), size)-min(v.Tokens(class), v.Tokens(bucket.Budget)), 0)
 }
 
-// jointWait returns when the ticket could pass. The present rate says little: a full bucket has
+// sharedWait returns when the ticket could pass. The present rate says little: a full bucket has
 // next to none.
-func (t *Ticket) jointWait(v bucket.View, n *need) time.Duration {
+func (t *Ticket) sharedWait(v bucket.View, n *need) time.Duration {
 	rate := max(int64(v.Rate(t.Request.Class)), n.Rate)
-	if roomFor(n.call()) > v.Size(t.Request.Class)/2 { // peers add to it
+	if sizeFor(n.call()) > v.Size(t.Request.Class)/2 { // peers add to it
 		rate = max(rate, n.All/2)
 	}
 	if rate == 0 {
 		return bucket.NoToken
 	}
-	return time.Duration(wide.MulDiv(t.lack(v, n), int64(time.Second), rate, int64(max(n.Period, time.Second))))
+	return time.Duration(wide.MulDiv(t.shortfall(v, n), int64(time.Second), rate, int64(max(n.Period, time.Second))))
 }
 
-// Coming returns how long after its arrival a refused call may wait for tokens that peers have
+// FetchWait returns how long after its arrival a refused call may wait for tokens that peers have
 // saved, or that are about to be earned. Where the node has long been short and its peers have
 // nothing, only a fair tenant that is far behind waits.
-func (t *Ticket) Coming(now int64) time.Duration {
-	if !t.Limiter.Fetches() || !t.valid() || !t.why.Shortage() && t.why != cause.NoShare {
+func (t *Ticket) FetchWait(now int64) time.Duration {
+	if !t.Limiter.HasSharedBucket() || !t.valid() || !t.why.Shortage() && t.why != cause.NoShare {
 		return 0
 	}
-	if left, paused := t.Limiter.origin.Pause(now); paused && left > patience {
+	if left, paused := t.Limiter.origin.Pause(now); paused && left > fetchWaitMax {
 		return 0
 	}
-	t.follow(false)
+	t.refreshTenant(false)
 	n := t.need(now)
-	soon := t.lack(t.Limiter.buckets.At(now), &n) <= n.All*int64(patience/time.Second)
+	soon := t.shortfall(t.Limiter.buckets.At(now), &n) <= n.All*int64(fetchWaitMax/time.Second)
 	if !n.Dry || soon && (!n.Lasting || t.tenant.FarBehind()) {
-		return patience
+		return fetchWaitMax
 	}
 	return 0
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-func TestACallWaitsBrieflyOnlyIfJointTokensCanCome(t *testing.T) {
+func TestACallWaitsBrieflyOnlyIfSharedTokensCanArrive(t *testing.T) {
 	const now, rate = int64(time.Hour), 1000 * bucket.Unit // one of three nodes, with an empty bucket
 	for _, c := range []struct {
 		name          string
@@ -21,8 +21,8 @@ func TestACallWaitsBrieflyOnlyIfJointTokensCanCome(t *testing.T) {
 		why           cause.Cause
 		coming, retry time.Duration
 	}{
-		{"peers may have them", 8000, false, false, cause.Class, patience, 9 * time.Second},
-		{"they are about to be earned", 1000, true, false, cause.Class, patience, time.Second},
+		{"peers may have them", 8000, false, false, cause.Class, fetchWaitMax, 9 * time.Second},
+		{"they are about to be earned", 1000, true, false, cause.Class, fetchWaitMax, time.Second},
 		{"nobody has them", 8000, true, false, cause.Class, 0, 9 * time.Second},
 		{"a lasting overload", 1000, true, true, cause.Class, 0, time.Second},
 		{"the wait is at most a period", 170_000, true, true, cause.Class, 0, time.Minute},
@@ -31,13 +31,13 @@ func TestACallWaitsBrieflyOnlyIfJointTokensCanCome(t *testing.T) {
 		g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1000}, now)
 		g.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
 		l := New(g, make([]*tenant.Table, 1), nil, false)
-		l.Savings().SetRoom(now, &sharedbucket.Room{Own: 57 * rate, Parts: []int64{57 * rate}})
-		l.Savings().Advise(0, sharedbucket.Advice{
+		l.SharedBuckets().SetRoom(now, &sharedbucket.Room{Own: 57 * rate, Parts: []int64{57 * rate}})
+		l.SharedBuckets().Advise(0, sharedbucket.Advice{
 			Whole: 180 * rate, Period: time.Minute, Most: 140 * rate, Rate: rate, All: 3 * rate, Dry: c.dry, Lasting: c.lasting,
 		})
 		ticket := Ticket{Limiter: l, Request: Request{Cost: 1000}, Extra: c.tokens - 1000}
 		ticket.Decide(now)
-		if why, coming, retry := ticket.Cause(), ticket.Coming(now), ticket.RetryAfter(now); why != c.why || coming != c.coming || retry != c.retry {
+		if why, coming, retry := ticket.Cause(), ticket.FetchWait(now), ticket.RetryAfter(now); why != c.why || coming != c.coming || retry != c.retry {
 			t.Errorf("%s: refused by %v, waits for %v, comes back after %v", c.name, why, coming, retry)
 		}
 	}

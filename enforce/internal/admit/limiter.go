@@ -19,20 +19,20 @@ type Limiter struct {
 	repeats *repeat.Table // nil when off
 	origin  *adapt.Origin
 
-	rests     []rest         // by class
-	lately    []lately       // by class
-	waited    []waited       // by class
-	wants     []want         // by class
-	booked    []atomic.Int64 // by class: the usual cost that BookAll gets, or 0
-	books     atomic.Bool    // some class has one
-	successor atomic.Pointer[Limiter]
+	backoffs          []repeatBackoff // by class
+	lastRefusals      []lastRefusals  // by class
+	waited            []waited        // by class
+	deficits          []deficit       // by class
+	completedCost     []atomic.Int64  // by class: the usual cost that ChargeCompleted gets, or 0
+	hasCompletedCosts atomic.Bool     // some class has one
+	successor         atomic.Pointer[Limiter]
 }
 
 // waited is what is known of the work of one class that waits.
 type waited struct {
 	units atomic.Int64 // admitted after a wait
 
-	backlog, pressedAt, boundAt, coldAt atomic.Int64 // see Press
+	backlog, reportedAt, tenantLimitedAt, coldAt atomic.Int64 // see Press
 }
 
 // New returns the limiter of some buckets. tenants has an entry for each class, which may be
@@ -40,8 +40,8 @@ type waited struct {
 func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
-		rests: make([]rest, len(tenants)), lately: make([]lately, len(tenants)), waited: make([]waited, len(tenants)),
-		booked: make([]atomic.Int64, len(tenants)), wants: make([]want, len(tenants)), origin: &adapt.Origin{},
+		backoffs: make([]repeatBackoff, len(tenants)), lastRefusals: make([]lastRefusals, len(tenants)), waited: make([]waited, len(tenants)),
+		completedCost: make([]atomic.Int64, len(tenants)), deficits: make([]deficit, len(tenants)), origin: &adapt.Origin{},
 	}
 	l.origin.CountBy(l.admitted)
 	for k, table := range tenants {
@@ -59,15 +59,15 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 	for k, old := range from {
 		if same = same && k == old; old >= 0 {
 			l.waited[k].units.Store(before.waited[old].units.Load())
-			l.booked[k].Store(before.booked[old].Load())
-			l.wants[k].advice.Store(before.wants[old].advice.Load())
+			l.completedCost[k].Store(before.completedCost[old].Load())
+			l.deficits[k].advice.Store(before.deficits[old].advice.Load())
 			l.tenants[k].Inherit(before.tenants[old])
 		}
 	}
 	if same && l.repeats != nil && before.repeats != nil && l.repeats.Size() == before.repeats.Size() {
 		l.repeats = before.repeats // its keys depend on the class indexes
 	}
-	l.books.Store(before.books.Load())
+	l.hasCompletedCosts.Store(before.hasCompletedCosts.Load())
 	l.origin = before.origin
 	l.origin.CountBy(l.admitted)
 	before.successor.Store(l)

@@ -31,9 +31,9 @@ func (t *Ticket) Forfeit(now, units int64) {
 	}
 }
 
-// blame returns the origin as the cause of a refusal for lack of tokens, while that has lowered
+// attributeToOrigin returns the origin as the cause of a refusal for lack of tokens, while that has lowered
 // the share. The buckets know only their rates.
-func (l *Limiter) blame(now int64, why cause.Cause) cause.Cause {
+func (l *Limiter) attributeToOrigin(now int64, why cause.Cause) cause.Cause {
 	if !l.origin.Lowered() {
 		return why
 	}

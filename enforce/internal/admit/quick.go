@@ -36,16 +36,16 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	bucket.ProcUnpin()
 	g := l.buckets
 	c := g.StripeOf(core, class)
-	from, why := class, c.Dry(g, now, cost)
+	from, why := class, c.CachedRefusal(g, now, cost)
 	if why == cause.None && !c.Spend(g, now, cost) {
-		from, why = g.TakeShared(c, now, class, cost)
+		from, why = g.TakeSlow(c, now, class, cost)
 	}
 	if why != cause.None {
-		if g.Joint() && why != cause.Allowance {
-			l.wants[class].note(now, cost*bucket.Unit)
+		if g.Shared() && why != cause.Allowance {
+			l.deficits[class].record(now, cost*bucket.Unit)
 		}
-		why = l.blame(now, why)
-		l.noteRefusal(now, class, why) // first, since its loads would wait for the atomic add
+		why = l.attributeToOrigin(now, why)
+		l.recordRefusal(now, class, why) // first, since its loads would wait for the atomic add
 		c.CountRefused(cost, false)
 		return Verdict{l.shadow, why, -1}
 	}
@@ -61,10 +61,10 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 	case table == nil:
 		c, m := l.buckets.Stripe(r.Class), l.repeats.Find(now, l.repeatKey(r))
 		if m.Impatient() {
-			if why := l.refusedLately(c, now, r, true); why != cause.None {
-				why = l.blame(now, why)
+			if why := l.cachedRefusal(c, now, r, true); why != cause.None {
+				why = l.attributeToOrigin(now, why)
 				c.CountRefused(r.Cost, true)
-				l.noteRefusal(now, r.Class, why)
+				l.recordRefusal(now, r.Class, why)
 				return Verdict{l.shadow, why, -1}
 			}
 		} else if !m.Known() && c.Spend(l.buckets, now, r.Cost) {
@@ -92,33 +92,33 @@ func (l *Limiter) byTicket(now int64, r *Request) Verdict {
 	return t.Verdict()
 }
 
-// After an impatient repeat is refused, further ones are refused unchecked for 1/restParts
-// of the burst, at most restMax. That keeps a flood cheap, and is too short for the bucket
+// After an impatient repeat is refused, further ones are refused unchecked for 1/backoffParts
+// of the burst, at most backoffMax. That keeps a flood cheap, and is too short for the bucket
 // to overflow. A fair class judges repeats by their tenant's standing instead.
 const (
-	restParts = 1000
-	restMax   = time.Millisecond
+	backoffParts = 1000
+	backoffMax   = time.Millisecond
 )
 
-// rest is that pause in one class.
-type rest struct {
+// repeatBackoff is that pause in one class.
+type repeatBackoff struct {
 	until atomic.Int64
 	why   atomic.Uint32 // the cause of the refusal that began it
 }
 
-func (t *Ticket) beginRest(now int64, why cause.Cause) {
+func (t *Ticket) beginBackoff(now int64, why cause.Cause) {
 	if l := t.Limiter; t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && why.Shortage() {
-		r := &l.rests[t.Request.Class]
+		r := &l.backoffs[t.Request.Class]
 		r.why.Store(uint32(why))
-		r.until.Store(now + int64(min(l.buckets.Burst()/restParts, restMax)))
+		r.until.Store(now + int64(min(l.buckets.Burst()/backoffParts, backoffMax)))
 	}
 }
 
-// refusedLately returns the cause of a refusal that still holds for a repeat, or None.
-func (l *Limiter) refusedLately(c *bucket.Stripe, now int64, r *Request, impatient bool) cause.Cause {
-	why := c.Dry(l.buckets, now, r.Cost)
-	if why == cause.None && impatient && r.Cost == 1 && uint64(l.rests[r.Class].until.Load()-now-1) < uint64(restMax) {
-		return cause.Cause(l.rests[r.Class].why.Load())
+// cachedRefusal returns the cause of a refusal that still holds for a repeat, or None.
+func (l *Limiter) cachedRefusal(c *bucket.Stripe, now int64, r *Request, impatient bool) cause.Cause {
+	why := c.CachedRefusal(l.buckets, now, r.Cost)
+	if why == cause.None && impatient && r.Cost == 1 && uint64(l.backoffs[r.Class].until.Load()-now-1) < uint64(backoffMax) {
+		return cause.Cause(l.backoffs[r.Class].why.Load())
 	}
 	return why
 }

@@ -13,8 +13,8 @@ func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 		return to
 	}
 	v := l.buckets.At(now)
-	switch advice := l.wants[class].advice.Load(); {
-	case !l.Fetches():
+	switch advice := l.deficits[class].advice.Load(); {
+	case !l.HasSharedBucket():
 		to = v.AppendRateSupply(to, class, 0, cause.Class)
 	case advice == nil:
 	case advice.Dry: // the peers had nothing a second ago
@@ -22,7 +22,7 @@ func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	default:
 		to = v.AppendRateSupply(to, class, advice.Whole, cause.Class)
 	}
-	t.follow(false)
+	t.refreshTenant(false)
 	return t.tenant.AppendSupplies(v.AppendAllowanceSupplies(to, cause.Allowance), v)
 }
 

@@ -63,7 +63,7 @@ func (t *Ticket) From() int { return int(t.from) }
 func (t *Ticket) resolve(now int64) bool {
 	l, r := t.Limiter, &t.Request
 	t.why, t.from, t.stripe = cause.None, -1, nil
-	t.tenant.Forget()
+	t.tenant.Reset()
 	if !l.Has(r.Class) {
 		t.why = cause.UnknownClass
 		return false
@@ -80,7 +80,7 @@ func (t *Ticket) resolve(now int64) bool {
 	case r.Cost > bucket.MaxCost:
 		t.why = cause.TooLarge
 	case table != nil:
-		table.KeepTime(now)
+		table.AdvanceRound(now)
 		table.Find(&t.tenant, r, t.mark.Repeat())
 	}
 	return t.why == cause.None
@@ -98,14 +98,14 @@ func (t *Ticket) check(now int64, earlier []Ticket) {
 		return
 	}
 	v := t.Limiter.buckets.At(now)
-	if t.Limiter.Fetches() {
+	if t.Limiter.HasSharedBucket() {
 		n := t.need(now)
-		from, _, why := t.jointPayer(v, &n, spent)
+		from, _, why := t.sharedPayer(v, &n, spent)
 		t.from, t.why = int8(from), why
 		return
 	}
 	if t.yields() && t.payer(v) < 0 {
-		t.why = t.keptFrom(v)
+		t.why = t.yieldCause(v)
 		return
 	}
 	from, why := v.Check(t.Request.Class, t.Request.Cost, spent)
@@ -125,11 +125,11 @@ func (t *Ticket) take(now int64) {
 
 func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 	buckets, class, cost := t.Limiter.buckets, t.Request.Class, t.Request.Cost
-	if buckets.Joint() {
-		return t.takeJoint(now)
+	if buckets.Shared() {
+		return t.takeFromShared(now)
 	}
 	if t.mark.Repeat() && !t.tenant.Fair() {
-		if why := t.Limiter.refusedLately(t.stripe, now, &t.Request, t.mark.Impatient()); why != cause.None {
+		if why := t.Limiter.cachedRefusal(t.stripe, now, &t.Request, t.mark.Impatient()); why != cause.None {
 			return -1, why
 		}
 	}
@@ -142,8 +142,8 @@ func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 		case t.tenant.Fair() && v.Recall(class):
 			return t.takeClass(now)
 		default:
-			why := t.keptFrom(v)
-			t.beginRest(now, why)
+			why := t.yieldCause(v)
+			t.beginBackoff(now, why)
 			return -1, why
 		}
 	}
@@ -162,10 +162,10 @@ func (t *Ticket) payer(v bucket.View) int {
 	return t.mark.Payer(v, t.Request.Class, t.Request.Cost)
 }
 
-// keptFrom returns why a request has no payer. What it must leave is the cause only if the
+// yieldCause returns why a request has no payer. What it must leave is the cause only if the
 // tokens are there.
-func (t *Ticket) keptFrom(v bucket.View) cause.Cause {
-	if why := v.Lack(t.Request.Class, t.Request.Cost); why != cause.Class {
+func (t *Ticket) yieldCause(v bucket.View) cause.Cause {
+	if why := v.RefusalCause(t.Request.Class, t.Request.Cost); why != cause.Class {
 		return why
 	}
 	switch _, why := v.Check(t.Request.Class, t.Request.Cost, nil); {
@@ -185,7 +185,7 @@ const ownWait time.Duration = -1
 func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
 	if t.counted = r.Cost; t.why != cause.None {
-		t.why = l.blame(now, t.why)
+		t.why = l.attributeToOrigin(now, t.why)
 	}
 	if t.Waits && !t.OK() {
 		t.tenant.CountAgain(now, int(t.core), t.why)
@@ -194,10 +194,10 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 		l.waited[r.Class].served(r.Cost)
 	}
 	if t.why != cause.None && t.why != cause.Sibling {
-		t.tenant.NoteRefusal(now, r.Name)
+		t.tenant.RecordRefusal(now, r.Name)
 	}
 	if t.why != cause.None && t.stripe != nil {
-		l.noteRefusal(now, r.Class, t.why)
+		l.recordRefusal(now, r.Class, t.why)
 	}
 	switch {
 	case t.why == cause.None:

@@ -49,23 +49,23 @@ const (
 	// awaitedFor outlasts a few looks, and lets the estimate of demand see the clients that come back.
 	awaitedFor = int64(500 * time.Millisecond)
 	// For so long a press stands against the smaller ones of other queues.
-	pressStands = awaitedFor / 2
+	reportPrecedence = awaitedFor / 2
 )
 
-// Press makes a refused ticket's queue demand until its next look, which comes after rest: as if
-// each call asked again once a second. inLine calls are the tenant's, and inPool are all.
-func (t *Ticket) Press(now int64, rest time.Duration, inLine, inPool int) {
+// ReportWaiting makes a refused ticket's queue demand until its next look, which comes after rest: as if
+// each call asked again once a second. inLane calls are the tenant's, and inPool are all.
+func (t *Ticket) ReportWaiting(now int64, rest time.Duration, inLane, inPool int) {
 	if !t.valid() {
 		return
 	}
 	cost, w := t.Request.Cost, &t.Limiter.waited[t.Request.Class]
-	t.follow(false)
-	t.tenant.Press(max(wide.MulDiv(cost*int64(inLine), int64(rest), int64(time.Second), bucket.MaxCost), 1))
+	t.refreshTenant(false)
+	t.tenant.AddWaitingDemand(max(wide.MulDiv(cost*int64(inLane), int64(rest), int64(time.Second), bucket.MaxCost), 1))
 	if t.why.OfTenant() {
-		w.boundAt.Store(now | 1)
-	} else if units := cost * int64(inPool); units >= w.backlog.Load() || now-w.pressedAt.Load() > pressStands {
+		w.tenantLimitedAt.Store(now | 1)
+	} else if units := cost * int64(inPool); units >= w.backlog.Load() || now-w.reportedAt.Load() > reportPrecedence {
 		w.backlog.Store(units)
-		w.pressedAt.Store(now | 1)
+		w.reportedAt.Store(now | 1)
 	}
 }
 
@@ -76,8 +76,8 @@ func (w *waited) served(cost int64) {
 	}
 }
 
-// PressCold follows Press at a node that has not had a share yet.
-func (t *Ticket) PressCold(now int64) {
+// ReportWaitingCold follows Press at a node that has not had a share yet.
+func (t *Ticket) ReportWaitingCold(now int64) {
 	if t.valid() {
 		t.Limiter.waited[t.Request.Class].coldAt.Store(now | 1)
 	}
@@ -97,8 +97,8 @@ func (l *Limiter) Awaited(now int64, class int) (q Queue) {
 		return q
 	}
 	w := &l.waited[class]
-	lately := func(at *atomic.Int64) bool { return at.Load() != 0 && now-at.Load() < awaitedFor }
-	if q.ByTenant, q.Cold = lately(&w.boundAt), lately(&w.coldAt); lately(&w.pressedAt) {
+	recent := func(at *atomic.Int64) bool { return at.Load() != 0 && now-at.Load() < awaitedFor }
+	if q.ByTenant, q.Cold = recent(&w.tenantLimitedAt), recent(&w.coldAt); recent(&w.reportedAt) {
 		q.Units = w.backlog.Load()
 	}
 	return q

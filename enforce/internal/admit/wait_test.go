@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
-func TestThoseWhoWaitForATenantsLimitAreDemandOnItAndNotOnTheClass(t *testing.T) {
+func TestWaitingForATenantLimitIsDemandOnThatLimitOnly(t *testing.T) {
 	limit := plain(0, 0)
 	l := fair(enforce.LimiterConfig{}, limit)
 	ticket := admit.Ticket{Limiter: admit.Of(l), Request: acme(3), Waits: true}
@@ -16,7 +16,7 @@ func TestThoseWhoWaitForATenantsLimitAreDemandOnItAndNotOnTheClass(t *testing.T)
 		if ticket.Decide(now) {
 			t.Fatal("the request does not wait for a share of its tenant's limit")
 		}
-		ticket.Press(now, 100*time.Millisecond, 20, 20)
+		ticket.ReportWaiting(now, 100*time.Millisecond, 20, 20)
 	}
 	var own, class [1]enforce.Counts
 	limit.Counts(own[:])

@@ -75,11 +75,11 @@ func OfBucket(rate allocator.Rate, size int64) Limit {
 		return Limit{Quota: size, Window: time.Second}
 	}
 	seconds := (size*int64(allocator.Unit)-1)/int64(rate) + 1
-	return Limit{Quota: size, Window: time.Duration(min(max(seconds, 1), longest)) * time.Second}
+	return Limit{Quota: size, Window: time.Duration(min(max(seconds, 1), maxSeconds)) * time.Second}
 }
 
-// longest bounds a time in seconds, far from overflow.
-const longest = math.MaxInt32
+// maxSeconds bounds a time in seconds, far from overflow.
+const maxSeconds = math.MaxInt32
 
 // With returns l for a bucket that holds some units, and is full after some time. Reset is no
 // less than the time in which the limit earns those units, so that a client that spreads them
@@ -88,7 +88,7 @@ func (l Limit) With(units int64, full time.Duration) Limit {
 	l.Remaining, l.Reset = units, full
 	if l.Quota > 0 && units > 0 {
 		window := int64(l.Window / time.Second)
-		seconds := wide.MulDiv(units, window, l.Quota, longest)
+		seconds := wide.MulDiv(units, window, l.Quota, maxSeconds)
 		if wide.MulDiv(seconds, l.Quota, window, math.MaxInt64) < units {
 			seconds++
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-func TestAnAmountIsToldAsItWasWrittenAlthoughItsRateWasRounded(t *testing.T) {
+func TestAmountIsReportedAsConfiguredDespiteRateRounding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		amount, seconds := rapid.Int64Range(1, 1e11).Draw(t, "amount"), rapid.Int64Range(1, 7*86400).Draw(t, "seconds")
 		period := time.Duration(seconds) * time.Second
@@ -19,7 +19,7 @@ func TestAnAmountIsToldAsItWasWrittenAlthoughItsRateWasRounded(t *testing.T) {
 	})
 }
 
-func TestARateBelowOneInItsWindowIsNotToldAsNothing(t *testing.T) {
+func TestRateBelowOnePerWindowIsNotReportedAsZero(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Int64Range(1, 2e6).Draw(t, "rate")
 		l := About(allocator.Rate(rate), time.Second)
@@ -29,7 +29,7 @@ func TestARateBelowOneInItsWindowIsNotToldAsNothing(t *testing.T) {
 	})
 }
 
-func TestWhatRemainsIsNotPromisedFasterThanTheLimit(t *testing.T) {
+func TestRemainingOverResetNeverExceedsTheLimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		quota, window := rapid.Int64Range(1, 1e9).Draw(t, "quota"), rapid.Int64Range(1, 86400).Draw(t, "window")
 		left := rapid.Int64Range(0, 100*quota).Draw(t, "left")

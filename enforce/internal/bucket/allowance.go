@@ -80,8 +80,8 @@ func addToPurses(ws []Window, now, units int64) {
 	}
 }
 
-// Forgive returns units to the allowance alone. If the group has a successor, that gets them.
-func (g *Group) Forgive(now, units int64) {
+// Waive returns units to the allowance alone. If the group has a successor, that gets them.
+func (g *Group) Waive(now, units int64) {
 	for s := g.successor.Load(); s != nil; s = g.successor.Load() {
 		g = s.next
 	}
@@ -137,10 +137,10 @@ const untimed = math.MinInt64
 
 // Purse is the whole units of one window that a node may spend without asking anybody.
 type Purse struct {
-	left           atomic.Int64 // negative in debt
-	denied, lacked atomic.Int64 // the sum of the refused costs, and the last of them
-	final          atomic.Bool
-	whole          atomic.Pointer[Whole]
+	left               atomic.Int64 // negative in debt
+	denied, lastDenied atomic.Int64 // the sum of the refused costs, and the last of them
+	final              atomic.Bool
+	whole              atomic.Pointer[Whole]
 }
 
 // Left returns the content, which is negative in debt.
@@ -154,7 +154,7 @@ func (p *Purse) covers(cost int64) bool {
 		return true
 	}
 	p.denied.Add(cost)
-	p.lacked.Store(cost)
+	p.lastDenied.Store(cost)
 	return false
 }
 
@@ -178,7 +178,7 @@ func (p *Purse) Trim(keep int64) (removed int64) {
 }
 
 // Denied returns the units refused since the last call, and the last refused cost.
-func (p *Purse) Denied() (units, last int64) { return p.denied.Swap(0), p.lacked.Load() }
+func (p *Purse) Denied() (units, last int64) { return p.denied.Swap(0), p.lastDenied.Load() }
 
 // SetFinal says whether the purse will get nothing more, so that refused clients should
 // wait for the next window.

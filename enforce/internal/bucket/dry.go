@@ -10,43 +10,43 @@ import (
 // be empty. That is valid while tokens come only with time. Every refund and change of
 // share increments Group.changes, which invalidates the cache.
 
-// dryPeriod is a cached refusal. It is written with Stripe.filling held; at is 0 meanwhile.
-type dryPeriod struct {
-	until atomic.Int64  // the earliest time at which there may be a token
-	most  atomic.Uint64 // the highest cost that it applies to << 8 | its cause
-	at    atomic.Uint64 // Group.changes when it was worked out
+// emptyPeriod is a cached refusal. It is written with Stripe.filling held; at is 0 meanwhile.
+type emptyPeriod struct {
+	until   atomic.Int64  // the earliest time at which there may be a token
+	maximum atomic.Uint64 // the highest cost that it applies to << 8 | its cause
+	at      atomic.Uint64 // Group.changes when it was worked out
 }
 
-// dryMin is the shortest dry period worth caching, in nanoseconds.
-const dryMin = 200
+// emptyPeriodMin is the shortest dry period worth caching, in nanoseconds.
+const emptyPeriodMin = 200
 
-// Dry returns the cached cause to refuse, or None if there is none. It may run before
+// CachedRefusal returns the cached cause to refuse, or None if there is none. It may run before
 // the lease is tried, because no lease has tokens during a dry period.
 //
 // c.at must be read first. If a newer dry period then overwrites the other fields, its
 // answer is valid too.
-func (c *Stripe) Dry(g *Group, now, cost int64) cause.Cause {
+func (c *Stripe) CachedRefusal(g *Group, now, cost int64) cause.Cause {
 	if c.at.Load() != g.changes.Load() || now >= c.until.Load() {
 		return cause.None
 	}
-	most := c.most.Load()
-	if uint64(cost-1) >= most>>8 {
+	maximum := c.maximum.Load()
+	if uint64(cost-1) >= maximum>>8 {
 		return cause.None
 	}
-	return cause.Cause(most)
+	return cause.Cause(maximum)
 }
 
 // refuseEmpty returns and caches the cause of a refusal by k, the request's class or [Budget].
 // changes is the value of Group.changes from before the buckets were read.
 func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) cause.Cause {
-	why, most := v.Lack(k, cost), int64(v.s.lines[1+k].cap)/Unit
+	why, maximum := v.RefusalCause(k, cost), int64(v.s.lines[1+k].cap)/Unit
 	switch why {
 	case cause.TooLarge:
 		return why
 	case cause.NoShare:
-		most = MaxCost
+		maximum = MaxCost
 	case cause.Budget:
-		most = cost // a higher one might be refused by the class
+		maximum = cost // a higher one might be refused by the class
 	}
 	until := v.unitAt(k, 0)
 	if g := v.g; k == class && g.borrows != nil && g.borrows[class] {
@@ -56,10 +56,10 @@ func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) c
 			}
 		}
 	}
-	if d := &c.dryPeriod; until > v.now+dryMin && c.filling.CompareAndSwap(false, true) {
+	if d := &c.emptyPeriod; until > v.now+emptyPeriodMin && c.filling.CompareAndSwap(false, true) {
 		d.at.Store(0)
 		d.until.Store(until)
-		d.most.Store(uint64(most)<<8 | uint64(why))
+		d.maximum.Store(uint64(maximum)<<8 | uint64(why))
 		d.at.Store(changes)
 		c.filling.Store(false)
 	}

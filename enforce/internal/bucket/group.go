@@ -20,30 +20,30 @@ type Config struct {
 	Lends, Borrows []bool // by class; nil if classes do not lend
 	Cores          int    // 0 means GOMAXPROCS
 	Coarse         bool
-	Allowance      *Allowance   // may be nil
-	Parts          []PartConfig // by class, or nil
+	Allowance      *Allowance         // may be nil
+	TenantRates    []TenantRateConfig // by class, or nil
 }
 
 // Group is the buckets of one budget: its own and one for each class.
 type Group struct {
 	// Read-only after New, apart from seg, which changes with the share.
 	seg            atomic.Pointer[segment]
-	cells          []cell   // [0] the budget, [1+k] class k
-	stripes        []Stripe // [core<<shift+k]
-	mask           int      // of a core's number: one less than a power of two
-	shift          uint     // 1<<shift is at least classes
+	spent          []spentCounter // [0] the budget, [1+k] class k
+	stripes        []Stripe       // [core<<shift+k]
+	mask           int            // of a core's number: one less than a power of two
+	shift          uint           // 1<<shift is at least classes
 	classes        int
 	lends, borrows []bool
 	shape          shape
 	allowance      *Allowance
-	parts          []*Part        // by class; nil for a class without
-	withheld       []atomic.Int64 // by class; see Withhold
+	tenantRates    []*TenantRate  // by class; nil for a class without
+	lendsAfter     []atomic.Int64 // by class; see Withhold
 	corrections    []correction   // by class
 	deep           atomic.Bool
-	expected       atomic.Int64 // enforce.Leeway.Wait
+	maxWait        atomic.Int64 // enforce.Leeway.Wait
 	successor      atomic.Pointer[succession]
 	written        atomic.Pointer[Written]
-	room           atomic.Pointer[sharedbucket.Room] // nil unless the budget is joint
+	capacity       atomic.Pointer[sharedbucket.Room] // nil unless the budget is joint
 
 	_       [64]byte
 	changes atomic.Uint64 // incremented to invalidate cached refusals; see dry.go
@@ -57,16 +57,16 @@ type Group struct {
 	behind  int        // calls in a row with readings behind newest, in order
 }
 
-// cell is one bucket's word. A group's cells are adjacent, so that a decision usually
+// spentCounter is one bucket's word. A group's cells are adjacent, so that a decision usually
 // touches one cache line.
-type cell struct {
+type spentCounter struct {
 	used atomic.Uint64 // credit spent, micro-units
 }
 
-// newCells returns n words that share their cache lines with nothing else.
-func newCells(n int) []cell {
+// newSpentCounters returns n words that share their cache lines with nothing else.
+func newSpentCounters(n int) []spentCounter {
 	const line = 128 / 8
-	return make([]cell, (n+line-1)/line*line)[:n:n]
+	return make([]spentCounter, (n+line-1)/line*line)[:n:n]
 }
 
 // New returns empty buckets without a rate.
@@ -76,20 +76,20 @@ func New(cfg Config, now int64) *Group {
 	}
 	cores := coresFor(cfg.Cores)
 	g := &Group{
-		cells: newCells(1 + cfg.Classes), mask: cores - 1, shift: uint(bits.Len(uint(cfg.Classes - 1))),
+		spent: newSpentCounters(1 + cfg.Classes), mask: cores - 1, shift: uint(bits.Len(uint(cfg.Classes - 1))),
 		classes: cfg.Classes, lends: cfg.Lends, borrows: cfg.Borrows, allowance: cfg.Allowance,
-		shape: shape{burst: cfg.Burst, largest: cfg.Largest, cores: cores, coarse: cfg.Coarse},
-		parts: make([]*Part, cfg.Classes), withheld: make([]atomic.Int64, cfg.Classes),
+		shape:       shape{burst: cfg.Burst, largest: cfg.Largest, cores: cores, coarse: cfg.Coarse},
+		tenantRates: make([]*TenantRate, cfg.Classes), lendsAfter: make([]atomic.Int64, cfg.Classes),
 		corrections: make([]correction, cfg.Classes), newest: now, last: now,
 	}
 	g.stripes = make([]Stripe, cores<<g.shift)
-	for k := range g.withheld {
-		g.withheld[k].Store(math.MinInt64)
+	for k := range g.lendsAfter {
+		g.lendsAfter[k].Store(math.MinInt64)
 	}
-	for k, c := range cfg.Parts {
-		g.parts[k] = newPart(c, k, g.shape, now)
+	for k, c := range cfg.TenantRates {
+		g.tenantRates[k] = newTenantRate(c, k, g.shape, now)
 	}
-	g.changes.Store(1) // 0 marks an invalid dryPeriod
+	g.changes.Store(1) // 0 marks an invalid emptyPeriod
 	g.seg.Store(g.chain(make([]point, 1+cfg.Classes), now, Clean(now, nil, cfg.Classes)))
 	return g
 }
@@ -109,9 +109,9 @@ func (g *Group) Deep() bool { return g.deep.Load() }
 // SetLeeway stores the fields of enforce.Leeway for the next schedule.
 func (g *Group) SetLeeway(deep bool, reach []allocator.Rate, wait time.Duration) {
 	g.deep.Store(deep)
-	g.expected.Store(int64(wait))
+	g.maxWait.Store(int64(wait))
 	for k, rate := range copyRates(make([]allocator.Rate, g.classes), reach) {
-		if p := g.parts[k]; p != nil {
+		if p := g.tenantRates[k]; p != nil {
 			p.reach.Store(int64(rate))
 		}
 	}
@@ -158,7 +158,7 @@ func (g *Group) install(now int64, steps []Step) {
 		g.clamp(s, n)
 		if g.seg.CompareAndSwap(s, n) {
 			g.changes.Add(1)
-			g.moveParts(n)
+			g.advanceTenantRates(n)
 			return
 		}
 	}
@@ -194,12 +194,12 @@ func (g *Group) advance(now int64) *segment {
 // goroutine calls it before it tries to install n; it is idempotent.
 // See rules "no-fresh-burst" and "scaled-burst".
 func (g *Group) clamp(s, n *segment) {
-	for b := range g.cells {
+	for b := range g.spent {
 		floor := n.lines[b].c0 - min(s.lines[b].cap, n.lines[b].cap)
 		for {
-			u := g.cells[b].used.Load()
+			u := g.spent[b].used.Load()
 			//mutant:no-fresh-burst set false at 1
-			if int64(floor-u) <= 0 || g.cells[b].used.CompareAndSwap(u, floor) {
+			if int64(floor-u) <= 0 || g.spent[b].used.CompareAndSwap(u, floor) {
 				break
 			}
 		}

@@ -11,19 +11,19 @@ import (
 // The buckets of a joint budget are sized by a room instead of their rate. Package
 // internal/gateway/sharedbucket keeps the sum of all nodes' rooms, and moves tokens between them.
 
-// Joint reports whether the group has a room.
-func (g *Group) Joint() bool { return g.room.Load() != nil }
+// Shared reports whether the group has a room.
+func (g *Group) Shared() bool { return g.capacity.Load() != nil }
 
-// SetRoom is that of sharedbucket.Buckets.
-func (g *Group) SetRoom(now int64, r *sharedbucket.Room) {
+// SetCapacity is that of sharedbucket.Buckets.
+func (g *Group) SetCapacity(now int64, r *sharedbucket.Room) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
-	g.room.Store(r)
+	g.capacity.Store(r)
 	g.install(now, Clean(now, g.steps, g.classes))
 }
 
-// renumberedRoom returns r for classes that had the numbers in from.
-func renumberedRoom(r *sharedbucket.Room, from []int) *sharedbucket.Room {
+// renumberedCapacity returns r for classes that had the numbers in from.
+func renumberedCapacity(r *sharedbucket.Room, from []int) *sharedbucket.Room {
 	next := *r
 	next.Parts = make([]int64, len(from))
 	for k, old := range from {
@@ -34,8 +34,8 @@ func renumberedRoom(r *sharedbucket.Room, from []int) *sharedbucket.Room {
 	return &next
 }
 
-// splitAtLeases returns steps that also end where borrowed room does.
-func splitAtLeases(steps []Step, r *sharedbucket.Room, t0 int64) []Step {
+// splitAtBorrowedExpiry returns steps that also end where borrowed room does.
+func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Room, t0 int64) []Step {
 	if r == nil {
 		return steps
 	}
@@ -50,8 +50,8 @@ func splitAtLeases(steps []Step, r *sharedbucket.Room, t0 int64) []Step {
 	return steps
 }
 
-// sizeByRoom sizes the buckets of a new segment. A node without a rate keeps nothing.
-func (s *segment) sizeByRoom(r *sharedbucket.Room) {
+// sizeByCapacity sizes the buckets of a new segment. A node without a rate keeps nothing.
+func (s *segment) sizeByCapacity(r *sharedbucket.Room) {
 	if r == nil || s.lines[0].rate <= 0 {
 		return
 	}
@@ -80,12 +80,12 @@ func (s *segment) sizeByRoom(r *sharedbucket.Room) {
 func (v View) Cap(k int) int64 { return int64(v.s.lines[1+k].cap) }
 
 // Withdraw is that of sharedbucket.Buckets. What the class lacks comes from those that would lend to it.
-func (v View) Withdraw(class int, most, floor int64) (taken int64) {
+func (v View) Withdraw(class int, maximum, floor int64) (taken int64) {
 	draw := func(k int, kept int64) bool {
-		if n := min(most-taken, v.Tokens(k)-kept, v.Tokens(Budget)-floor); n > 0 && v.draw(k, n, kept, floor) {
+		if n := min(maximum-taken, v.Tokens(k)-kept, v.Tokens(Budget)-floor); n > 0 && v.draw(k, n, kept, floor) {
 			taken += n
 		}
-		return taken == most
+		return taken == maximum
 	}
 	if !draw(class, min(wide.MulDiv(floor, v.Cap(class), v.Cap(Budget), floor), floor)) {
 		v.lender(class, draw)
@@ -96,10 +96,10 @@ func (v View) Withdraw(class int, most, floor int64) (taken int64) {
 // draw takes micro-units from a class and from the budget, or nothing. Each keeps some.
 func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 	g := v.g
-	if !take(&g.cells[1+k].used, &v.s.lines[1+k], v.dt(), uint64(micro), uint64(kept)) {
+	if !take(&g.spent[1+k].used, &v.s.lines[1+k], v.dt(), uint64(micro), uint64(kept)) {
 		return false
 	}
-	if !take(&g.cells[0].used, &v.s.lines[0], v.dt(), uint64(micro), uint64(budgetKept)) {
+	if !take(&g.spent[0].used, &v.s.lines[0], v.dt(), uint64(micro), uint64(budgetKept)) {
 		g.untake(1+k, uint64(micro))
 		return false
 	}
@@ -110,8 +110,8 @@ func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 func (v View) Deposit(class int, micro int64) {
 	g := v.g
 	fits := min(micro, max(v.Cap(Budget)-v.Tokens(Budget), 0))
-	v.s.lines[1+class].force(&g.cells[1+class], v.dt(), -fits)
-	v.s.lines[0].force(&g.cells[0], v.dt(), -fits)
+	v.s.lines[1+class].force(&g.spent[1+class], v.dt(), -fits)
+	v.s.lines[0].force(&g.spent[0], v.dt(), -fits)
 	g.changes.Add(1)
 }
 
@@ -137,7 +137,7 @@ func (g *Group) ReturnAhead(k int, ahead int64) {
 
 // spill records what a refund has left above the budget's size. The bucket itself forgets it.
 func (g *Group) spill(class int, over int64) {
-	if over > 0 && class >= 0 && g.Joint() {
+	if over > 0 && class >= 0 && g.Shared() {
 		if n := &g.corrections[class].spilled; n.Load() < math.MaxInt64/2 {
 			n.Add(over)
 		}

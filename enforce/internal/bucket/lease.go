@@ -18,11 +18,11 @@ const (
 	busyRun, busyEach = 1024, 1000
 )
 
-// wide returns the size of one lease of class k in units, or 0 if the bucket is too small.
-func (sh shape) wide(lines []line, k int) int64 {
-	most := min(lines[1+k].cap, lines[0].cap/uint64(len(lines)-1)) / uint64(Unit)
-	size := int64(most / leaseShare / uint64(sh.cores))
-	if sh.cores == 1 || size < leaseMin || most/4 < uint64(sh.largest) {
+// leaseSize returns the size of one lease of class k in units, or 0 if the bucket is too small.
+func (sh shape) leaseSize(lines []line, k int) int64 {
+	maximum := min(lines[1+k].cap, lines[0].cap/uint64(len(lines)-1)) / uint64(Unit)
+	size := int64(maximum / leaseShare / uint64(sh.cores))
+	if sh.cores == 1 || size < leaseMin || maximum/4 < uint64(sh.largest) {
 		return 0
 	}
 	return min(size, leaseMax)
@@ -45,8 +45,8 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 		left = 0
 	}
 	need := uint64((ln.lease - left + cost) * Unit)
-	ok := take(&g.cells[1+class].used, ln, now-s.t0, need, ln.spare())
-	if ok && !take(&g.cells[0].used, all, now-s.t0, need, all.spare()) {
+	ok := take(&g.spent[1+class].used, ln, now-s.t0, need, ln.spare())
+	if ok && !take(&g.spent[0].used, all, now-s.t0, need, all.spare()) {
 		g.untake(1+class, need)
 		ok = false
 	}
@@ -54,7 +54,7 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 		left = ln.lease
 	}
 	if left > 0 {
-		c.unread.Store(ln.unread)
+		c.clockless.Store(ln.clockless)
 		c.begin(s, now, left)
 	}
 	if g.seg.Load() == s {
@@ -81,7 +81,7 @@ func (c *Stripe) leaseIfBusy(g *Group, s *segment, now int64, class int, cost in
 	}
 	c.mark.Store(n)
 	ln, dt := &s.lines[1+class], max(now-s.t0, 0)
-	if now-c.markedAt.Swap(now) > busyRun*busyEach || ln.wide < leaseCosts*cost ||
+	if now-c.markedAt.Swap(now) > busyRun*busyEach || ln.possibleLease < leaseCosts*cost ||
 		g.tokens(s, 1+class, dt) < int64(ln.spare()) || g.tokens(s, 0, dt) < int64(s.lines[0].spare()) {
 		return
 	}
@@ -94,10 +94,10 @@ func (c *Stripe) leaseIfBusy(g *Group, s *segment, now int64, class int, cost in
 // recall ends the leases of a set of classes and reports whether to try again. It returns
 // false if g.setting is taken, because the lock's owner is about to end all leases.
 func (g *Group) recall(now int64, s *segment, classes uint64) bool {
-	return s.leased&classes != 0 && g.callIn(now, s, classes)
+	return s.leased&classes != 0 && g.recallSlow(now, s, classes)
 }
 
-func (g *Group) callIn(now int64, s *segment, classes uint64) bool {
+func (g *Group) recallSlow(now int64, s *segment, classes uint64) bool {
 	if !g.setting.TryLock() {
 		return false
 	}
@@ -161,13 +161,13 @@ func (s *segment) withLeases(set uint64, sh shape) *segment {
 	n.exact, n.lines = s, append([]line(nil), s.lines...)
 	for k := range len(n.lines) - 1 {
 		ln := &n.lines[1+k]
-		if set>>k&1 == 0 || ln.wide == 0 {
+		if set>>k&1 == 0 || ln.possibleLease == 0 {
 			continue
 		}
-		inLeases := uint64(ln.wide*Unit) * uint64(sh.cores)
-		ln.lease = ln.wide
-		if sh.coarse && s.roomAfter(k) {
-			ln.unread = unreadMost
+		inLeases := uint64(ln.possibleLease*Unit) * uint64(sh.cores)
+		ln.lease = ln.possibleLease
+		if sh.coarse && s.shrunkAfter(k) {
+			ln.clockless = clocklessMax
 		}
 		ln.cap -= inLeases
 		n.lines[0].cap -= inLeases
@@ -181,7 +181,7 @@ func (s *segment) ending() *segment {
 	n := *s
 	n.exact, n.leased, n.lines = nil, 0, append([]line(nil), s.lines...)
 	for b := range n.lines {
-		n.lines[b].lease, n.lines[b].wide = 0, 0
+		n.lines[b].lease, n.lines[b].possibleLease = 0, 0
 	}
 	return &n
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// PartConfig has the rate of an enforce.TenantConfig. Without Share and Rate there is no part.
-type PartConfig struct {
+// TenantRateConfig has the rate of an enforce.TenantConfig. Without Share and Rate there is no part.
+type TenantRateConfig struct {
 	Share      int64 // parts per million
 	Base, Rate allocator.Rate
 	Burst      time.Duration // 0 means Period, or else the group's
@@ -21,24 +21,24 @@ type PartConfig struct {
 	Fair       bool          // the class is fair
 }
 
-// Part is the credit that each tenant of a class is granted: a fixed rate, or a part of the
+// TenantRate is the credit that each tenant of a class is granted: a fixed rate, or a part of the
 // class's. What each has spent of it is in a [keyed.Table] of the caller.
 //
 // A percentage applies to the largest of the class's share, its base and its reach. With the
 // share alone, a lone tenant would cap the class's demand, the share would follow that demand,
 // and both would shrink to zero.
-type Part struct {
-	line    atomic.Pointer[partLine] // the newest
-	reach   atomic.Int64             // enforce.Leeway.Reach of the class
-	cfg     PartConfig
+type TenantRate struct {
+	line    atomic.Pointer[tenantLine] // the newest
+	reach   atomic.Int64               // enforce.Leeway.Reach of the class
+	cfg     TenantRateConfig
 	class   int
 	shape   shape
 	role    role
 	written binding.Limit // of a fixed rate
 }
 
-// partLine is each tenant's credit from the start of one segment on.
-type partLine struct {
+// tenantLine is each tenant's credit from the start of one segment on.
+type tenantLine struct {
 	seg *segment // nil for a fixed rate, which counts from time 0
 	line
 	late  uint64 // what is granted in lateMax
@@ -50,13 +50,13 @@ type partLine struct {
 // It is also the most of its rate that a tenant can owe.
 const lateMax = time.Hour
 
-func newPart(c PartConfig, class int, sh shape, now int64) *Part {
+func newTenantRate(c TenantRateConfig, class int, sh shape, now int64) *TenantRate {
 	if c.Share == 0 && c.Rate == 0 {
 		return nil
 	}
 	burst := cmp.Or(c.Burst, c.Period)
 	sh.burst = cmp.Or(burst, sh.burst)
-	p := &Part{cfg: c, class: class, shape: sh, role: role{tenant: true, sorts: c.Fair && burst == 0}, written: binding.AsWritten(c.Rate, c.Period)}
+	p := &TenantRate{cfg: c, class: class, shape: sh, role: role{tenant: true, sorts: c.Fair && burst == 0}, written: binding.AsWritten(c.Rate, c.Period)}
 	if c.Rate > 0 {
 		p.line.Store(p.newLine(nil, p.lineAt(0, point{})))
 	} else {
@@ -67,18 +67,18 @@ func newPart(c PartConfig, class int, sh shape, now int64) *Part {
 
 // newLine adds the burst as it was written, which a new tenant begins with. The room that
 // [shape.depth] adds for being late or for sorting keys has to be earned.
-func (p *Part) newLine(s *segment, ln line) *partLine {
+func (p *TenantRate) newLine(s *segment, ln line) *tenantLine {
 	units, _ := wide.Earned(int64(ln.rate), p.shape.burst)
 	start := uint64(min(units, capMax/Unit) * Unit)
 	ln.cap = max(ln.cap, start)
-	return &partLine{s, ln, min((&line{mult: ln.mult}).pointAt(int64(lateMax)).credit, keyed.MaxCap), start}
+	return &tenantLine{s, ln, min((&line{mult: ln.mult}).pointAt(int64(lateMax)).credit, keyed.MaxCap), start}
 }
 
-// Part returns the part of each tenant of a class, or nil.
-func (g *Group) Part(class int) *Part { return g.parts[class] }
+// TenantRate returns the part of each tenant of a class, or nil.
+func (g *Group) TenantRate(class int) *TenantRate { return g.tenantRates[class] }
 
 // lineAt returns a tenant's line while the class has some rate.
-func (p *Part) lineAt(class allocator.Rate, from point) line {
+func (p *TenantRate) lineAt(class allocator.Rate, from point) line {
 	rate := p.cfg.Rate
 	if rate == 0 {
 		hi, lo := bits.Mul64(uint64(max(class, p.cfg.Base, allocator.Rate(p.reach.Load()))), uint64(p.cfg.Share))
@@ -89,7 +89,7 @@ func (p *Part) lineAt(class allocator.Rate, from point) line {
 }
 
 // Terms returns what a tenant's bucket judges a valid cost by.
-func (p *Part) Terms(v View, cost int64) keyed.Terms {
+func (p *TenantRate) Terms(v View, cost int64) keyed.Terms {
 	ln, t0 := p.line.Load(), int64(0)
 	if ln.seg != nil {
 		if ln.seg != v.s {
@@ -102,7 +102,7 @@ func (p *Part) Terms(v View, cost int64) keyed.Terms {
 
 // Current is the first half of Terms for the fast path, in pieces that the compiler can inline.
 // dt is negative if the line is not in force at now.
-func (p *Part) Current(g *Group, now int64) (ln *partLine, dt int64) {
+func (p *TenantRate) Current(g *Group, now int64) (ln *tenantLine, dt int64) {
 	if ln = p.line.Load(); ln.seg == nil {
 		return ln, now
 	}
@@ -113,11 +113,11 @@ func (p *Part) Current(g *Group, now int64) (ln *partLine, dt int64) {
 }
 
 // Credit is the second half.
-func (ln *partLine) Credit(dt int64) (credit, size uint64) { return ln.at(dt), ln.cap }
+func (ln *tenantLine) Credit(dt int64) (credit, size uint64) { return ln.at(dt), ln.cap }
 
 // follow installs and returns the line of segment s. If s is outdated, it returns the
 // current line.
-func (p *Part) follow(g *Group, s *segment) *partLine {
+func (p *TenantRate) follow(g *Group, s *segment) *tenantLine {
 	for {
 		old := p.line.Load()
 		if old.seg == s || s.t0 < old.seg.t0 && g.seg.Load() != s {
@@ -140,9 +140,9 @@ func (p *Part) follow(g *Group, s *segment) *partLine {
 	}
 }
 
-// moveParts moves the parts to a segment that replaces another before its end.
-func (g *Group) moveParts(s *segment) {
-	for _, p := range g.parts {
+// advanceTenantRates moves the parts to a segment that replaces another before its end.
+func (g *Group) advanceTenantRates(s *segment) {
+	for _, p := range g.tenantRates {
 		if p != nil && p.cfg.Share > 0 {
 			p.follow(g, s)
 		}
@@ -150,7 +150,7 @@ func (g *Group) moveParts(s *segment) {
 }
 
 // TimeToEarn returns when a tenant has been granted an amount more, or NoToken.
-func (p *Part) TimeToEarn(v View, amount int64) time.Duration {
+func (p *TenantRate) TimeToEarn(v View, amount int64) time.Duration {
 	if amount <= 0 {
 		return 0
 	}
@@ -171,7 +171,7 @@ func (p *Part) TimeToEarn(v View, amount int64) time.Duration {
 
 // TimeAtFixedRate is TimeToEarn without an upper bound. It is 0 for a percentage, whose rate
 // may rise at any time.
-func (p *Part) TimeAtFixedRate(amount int64) time.Duration {
+func (p *TenantRate) TimeAtFixedRate(amount int64) time.Duration {
 	if p.cfg.Rate == 0 {
 		return 0
 	}
@@ -180,19 +180,19 @@ func (p *Part) TimeAtFixedRate(amount int64) time.Duration {
 
 // Quota describes a tenant's bucket of some size that holds have micro-units, and may spend at
 // most most units.
-func (p *Part) Quota(v View, size uint64, have, most int64) Quota {
+func (p *TenantRate) Quota(v View, size uint64, have, maximum int64) Quota {
 	ln := p.lineAt(v.Rate(p.class), point{})
 	ln.cap = size
-	return ln.quota(have, most)
+	return ln.quota(have, maximum)
 }
 
 // Continues reports whether p goes on with the credit of a predecessor's part, so that the
 // tenants' buckets stay valid. Either may be nil.
-func (p *Part) Continues(old *Part) bool {
+func (p *TenantRate) Continues(old *TenantRate) bool {
 	return p != nil && old != nil && p.shape.burst == old.shape.burst && p.cfg.Rate == old.cfg.Rate && p.cfg.Share == old.cfg.Share
 }
 
-func (p *Part) inherit(old *Part) {
+func (p *TenantRate) inherit(old *TenantRate) {
 	if p.Continues(old) && p.cfg.Share > 0 {
 		p.line.Store(old.line.Load())
 	}

@@ -8,9 +8,9 @@ package bucket
 // segments are smaller by that much. If a later bucket is too small for this, every
 // decision reads the clock.
 
-// unreadMost is how many units a lease pays at most between two readings: one less
+// clocklessMax is how many units a lease pays at most between two readings: one less
 // than a power of two, so that the low bits of what is left count them.
-const unreadMost = 7
+const clocklessMax = 7
 
 // Prepaid admits and counts a request from this core's leased tokens, without a reading. False
 // is not a refusal.
@@ -21,7 +21,7 @@ func (g *Group) Prepaid(class int, cost int64) bool {
 	core := ProcPin()
 	ProcUnpin()
 	c := g.StripeOf(core, class)
-	if !c.spendUnread(g, cost) {
+	if !c.spendClockless(g, cost) {
 		return false
 	}
 	c.admitted.Add(cost)
@@ -31,28 +31,28 @@ func (g *Group) Prepaid(class int, cost int64) bool {
 // Coarse reports whether Prepaid can ever succeed.
 func (g *Group) Coarse() bool { return g.shape.coarse }
 
-// spendUnread is Spend without a reading.
-func (c *Stripe) spendUnread(g *Group, cost int64) bool {
+// spendClockless is Spend without a reading.
+func (c *Stripe) spendClockless(g *Group, cost int64) bool {
 	w := c.lease.Load()
-	return uint64(cost-1) < w&c.unread.Load() && c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
+	return uint64(cost-1) < w&c.clockless.Load() && c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
 }
 
-// leaveRoom shrinks the buckets by the units that an earlier segment's leases may still
+// shrinkForPrepaid shrinks the buckets by the units that an earlier segment's leases may still
 // pay.
-func (s *segment) leaveRoom(cores int) {
-	room := uint64(unreadMost * Unit * int64(cores))
+func (s *segment) shrinkForPrepaid(cores int) {
+	margin := uint64(clocklessMax * Unit * int64(cores))
 	for k := range len(s.lines) - 1 {
-		if ln := &s.lines[1+k]; ln.wide > 0 {
-			ln.cap -= room
-			s.lines[0].cap -= room
+		if ln := &s.lines[1+k]; ln.possibleLease > 0 {
+			ln.cap -= margin
+			s.lines[0].cap -= margin
 		}
 	}
 }
 
-// roomAfter reports whether every segment after s leaves room for class k.
-func (s *segment) roomAfter(k int) bool {
+// shrunkAfter reports whether every segment after s leaves room for class k.
+func (s *segment) shrunkAfter(k int) bool {
 	for ; s.next != nil; s = s.next {
-		if s.next.lines[1+k].wide == 0 {
+		if s.next.lines[1+k].possibleLease == 0 {
 			return false
 		}
 	}

@@ -8,12 +8,12 @@ func prepaidOf(coarse bool) *Group {
 	g.set(0, sharesOf(1000, 1000))
 	g.leaseNow(sec, 0)
 	for core := range g.shape.cores {
-		g.judgeOn(g.StripeOf(core, 0), sec, 0, 1)
+		g.decideOn(g.StripeOf(core, 0), sec, 0, 1)
 	}
 	return g
 }
 
-func TestPrepaidTokensLastUntilTheNextReading(t *testing.T) {
+func TestPrepaidTokensLastUntilTheNextClockReading(t *testing.T) {
 	g := prepaidOf(true)
 	c := g.StripeOf(0, 0)
 	for range 50 { // some of what is left when the lease begins, then all of an eighth
@@ -21,23 +21,23 @@ func TestPrepaidTokensLastUntilTheNextReading(t *testing.T) {
 			t.Fatal("the lease does not pay for a reading")
 		}
 		n := uint64(0)
-		for want := c.lease.Load() & unreadMost; c.spendUnread(g, 1); n++ {
+		for want := c.lease.Load() & clocklessMax; c.spendClockless(g, 1); n++ {
 			if n > want {
 				t.Fatalf("%d units without a reading, %d wanted", n, want)
 			}
 		}
-		if n > unreadMost || c.lease.Load()&unreadMost != 0 {
-			t.Fatalf("%d units without a reading, and %d more to come", n, c.lease.Load()&unreadMost)
+		if n > clocklessMax || c.lease.Load()&clocklessMax != 0 {
+			t.Fatalf("%d units without a reading, and %d more to come", n, c.lease.Load()&clocklessMax)
 		}
 	}
-	for _, cost := range []int64{0, -1, -1 << 63, unreadMost + 1, 1<<63 - 1} {
-		if c.Spend(g, sec, 1); c.spendUnread(g, cost) {
+	for _, cost := range []int64{0, -1, -1 << 63, clocklessMax + 1, 1<<63 - 1} {
+		if c.Spend(g, sec, 1); c.spendClockless(g, cost) {
 			t.Errorf("a cost of %d was prepaid", cost)
 		}
 	}
 }
 
-func TestNothingIsPrepaidUnlessAskedFor(t *testing.T) {
+func TestNothingIsPrepaidWithoutCoarseClock(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		g     *Group
@@ -60,12 +60,12 @@ func TestNothingIsPrepaidUnlessAskedFor(t *testing.T) {
 }
 
 // A class whose bucket will be small, or gone, is paid by readings alone.
-func TestNothingIsPrepaidWhereNoRoomIsLeftForIt(t *testing.T) {
+func TestNothingIsPrepaidIfALaterBucketIsTooSmall(t *testing.T) {
 	for name, tc := range map[string]struct {
 		then []Step
 		want uint64
 	}{
-		"a wide bucket follows": {sharesOf(500, 500), unreadMost},
+		"a wide bucket follows": {sharesOf(500, 500), clocklessMax},
 		"a small one follows":   {sharesOf(1, 500), 0},
 		"nothing follows":       {nil, 0},
 	} {
@@ -75,8 +75,8 @@ func TestNothingIsPrepaidWhereNoRoomIsLeftForIt(t *testing.T) {
 		g.set(0, append(steps, tc.then...))
 		g.leaseNow(sec, 0)
 		c := g.StripeOf(0, 0)
-		if g.judgeOn(c, sec, 0, 1); c.lease.Load()&leftMask == 0 || c.unread.Load() != tc.want {
-			t.Errorf("%s: %d left, %d of it may be prepaid at once; want %d", name, c.lease.Load()&leftMask, c.unread.Load(), tc.want)
+		if g.decideOn(c, sec, 0, 1); c.lease.Load()&leftMask == 0 || c.clockless.Load() != tc.want {
+			t.Errorf("%s: %d left, %d of it may be prepaid at once; want %d", name, c.lease.Load()&leftMask, c.clockless.Load(), tc.want)
 		}
 	}
 }

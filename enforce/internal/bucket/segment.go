@@ -54,9 +54,9 @@ type line struct {
 	kept uint64 // the tokens that it keeps when it lends
 	frac uint64 // fraction of a micro-unit left over at t0; < 2^shift
 	rate allocator.Rate
-	// wide is the possible size of a lease in units; lease is its current size, or 0.
-	wide, lease int64
-	unread      uint64 // unreadMost where those leases may pay without a reading, else 0
+	// possibleLease is the possible size of a lease in units; lease is its current size, or 0.
+	possibleLease, lease int64
+	clockless            uint64 // clocklessMax where those leases may pay without a reading, else 0
 }
 
 // at returns the credit dt nanoseconds after the segment's start. It leaves the
@@ -115,8 +115,8 @@ func slope(r allocator.Rate) uint64 {
 // credit. It stops where the credit granted could grow past gainMax, and leaves
 // the remaining steps in the last segment.
 func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
-	sh, deep, room := g.shape, g.deep.Load(), g.room.Load()
-	steps = splitAtLeases(steps, room, t0)
+	sh, deep, capacity := g.shape, g.deep.Load(), g.capacity.Load()
+	steps = splitAtBorrowedExpiry(steps, capacity, t0)
 	limit := t0 + span(steps)
 	if limit < t0 {
 		limit = math.MaxInt64
@@ -127,12 +127,12 @@ func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
 		for b := range s.lines {
 			s.lines[b] = sh.line(st.rateOf(b), from[b], role{lends: g.lends != nil && (b > 0 || st.divided()), deep: deep})
 		}
-		s.sizeByRoom(room)
+		s.sizeByCapacity(capacity)
 		for k := range len(s.lines) - 1 {
-			s.lines[1+k].wide = sh.wide(s.lines, k)
+			s.lines[1+k].possibleLease = sh.leaseSize(s.lines, k)
 		}
 		if sh.coarse {
-			s.leaveRoom(sh.cores)
+			s.shrinkForPrepaid(sh.cores)
 		}
 		if head == nil {
 			head = s

@@ -28,13 +28,13 @@ import (
 // Stripe is one core's part of one class. It fills two cache lines, because the prefetcher
 // pairs them.
 type Stripe struct {
-	lease  atomic.Uint64           // generation << leftBits | units left
-	from   atomic.Int64            // the reading at which it was charged
-	span   atomic.Uint64           // nanoseconds from there to its segment's end
-	seg    atomic.Pointer[segment] // the segment by which it was charged
-	unread atomic.Uint64           // unreadMost where it may pay without a reading (prepaid.go), else 0
+	lease     atomic.Uint64           // generation << leftBits | units left
+	from      atomic.Int64            // the reading at which it was charged
+	span      atomic.Uint64           // nanoseconds from there to its segment's end
+	seg       atomic.Pointer[segment] // the segment by which it was charged
+	clockless atomic.Uint64           // clocklessMax where it may pay without a reading (prepaid.go), else 0
 	tally
-	dryPeriod
+	emptyPeriod
 
 	filling  atomic.Bool  // try-lock of refill and refuseEmpty
 	mark     atomic.Int64 // admitted, at the last check of leaseIfBusy
@@ -81,9 +81,9 @@ func (g *Group) StripeOf(core, class int) *Stripe {
 	return &g.stripes[(core&g.mask)<<(g.shift&63)+class]
 }
 
-// Good reports whether the stripe's lease is good for cost, in units, and the word
+// CanPay reports whether the stripe's lease is good for cost, in units, and the word
 // that Pay must find unchanged.
-func (c *Stripe) Good(g *Group, now, cost int64) (w uint64, ok bool) {
+func (c *Stripe) CanPay(g *Group, now, cost int64) (w uint64, ok bool) {
 	w = c.lease.Load()
 	return w, uint64(cost-1) < w&leftMask && // enough left, and cost is positive
 		uint64(now-c.from.Load()) < c.span.Load() &&
@@ -107,10 +107,10 @@ func (c *Stripe) Pay(w uint64, cost int64) bool {
 func (g *Group) TryTake(c *Stripe, now int64, class int, cost int64) bool {
 	s := g.at(now)
 	v, ln := View{g, s, now}, &s.lines[1+class]
-	if ln.lease > 0 || g.allowance != nil || !s.lines[0].has(&g.cells[0], v.dt(), uint64(cost*Unit)) || !v.pay(class, cost, 0) {
+	if ln.lease > 0 || g.allowance != nil || !s.lines[0].has(&g.spent[0], v.dt(), uint64(cost*Unit)) || !v.pay(class, cost, 0) {
 		return false
 	}
-	if ln.wide > 0 {
+	if ln.possibleLease > 0 {
 		c.leaseIfBusy(g, s, now, class, cost)
 	}
 	return true

@@ -56,13 +56,13 @@ type verdict struct {
 	From int
 }
 
-func (g *Group) judgeOn(c *Stripe, now int64, class int, cost int64) verdict {
+func (g *Group) decideOn(c *Stripe, now int64, class int, cost int64) verdict {
 	from, why := g.Take(c, now, class, cost)
 	return verdict{why == cause.None, why, from}
 }
 
 func (g *Group) decide(now int64, class int, cost int64) verdict {
-	return g.judgeOn(g.Stripe(class), now, class, cost)
+	return g.decideOn(g.Stripe(class), now, class, cost)
 }
 
 // between is the model of one bucket: at least lo and at most hi micro-units are
@@ -75,8 +75,8 @@ func (b *between) gain(dt int64, less int64) {
 	b.hi = min(b.hi+b.rate*dt, b.cap)
 }
 
-// world is a group with several cores beside its model.
-type world struct {
+// modelRun is a group with several cores beside its model.
+type modelRun struct {
 	g       *Group
 	now     int64
 	buckets []between
@@ -86,9 +86,9 @@ type world struct {
 }
 
 // less is by how much the cap of bucket b is lower in s for what stripes can hold.
-func (w *world) less(s *segment, b int) int64 { return w.buckets[b].cap - int64(s.lines[b].cap) }
+func (w *modelRun) less(s *segment, b int) int64 { return w.buckets[b].cap - int64(s.lines[b].cap) }
 
-func (w *world) rateOf(b int, now int64) int64 {
+func (w *modelRun) rateOf(b int, now int64) int64 {
 	for i := range w.steps {
 		if now < w.steps[i].Until {
 			return int64(w.steps[i].rateOf(b) / 1e9)
@@ -98,7 +98,7 @@ func (w *world) rateOf(b int, now int64) int64 {
 }
 
 // pass lets time pass, step by step of the schedule.
-func (w *world) pass(dt int64) {
+func (w *modelRun) pass(dt int64) {
 	for end := w.now + dt; w.now < end; {
 		s := w.g.seg.Load()
 		until := min(end, s.until)
@@ -118,7 +118,7 @@ func (w *world) pass(dt int64) {
 
 // oversleep lets time pass the end of a segment with leases without anybody looking
 // at the clock but those who ask for prepaid tokens. It returns how many they got.
-func (w *world) oversleep(t *rapid.T) (late int64) {
+func (w *modelRun) oversleep(t *rapid.T) (late int64) {
 	s := w.g.seg.Load()
 	if s.leased == 0 || s.next == nil {
 		return 0
@@ -151,8 +151,8 @@ func (w *world) oversleep(t *rapid.T) (late int64) {
 }
 
 // prepaid asks a core for prepaid tokens.
-func (w *world) prepaid(t *rapid.T, core, class int, cost int64) bool {
-	if !w.g.StripeOf(core, class).spendUnread(w.g, cost) {
+func (w *modelRun) prepaid(t *rapid.T, core, class int, cost int64) bool {
+	if !w.g.StripeOf(core, class).spendClockless(w.g, cost) {
 		return false
 	}
 	for _, b := range []int{0, 1 + class} {
@@ -166,7 +166,7 @@ func (w *world) prepaid(t *rapid.T, core, class int, cost int64) bool {
 }
 
 // follow takes rates and caps from the schedule, of which s is in force; caps clamp.
-func (w *world) follow(s *segment) {
+func (w *modelRun) follow(s *segment) {
 	for b := range w.buckets {
 		x := &w.buckets[b]
 		x.rate = w.rateOf(b, w.now)
@@ -175,15 +175,15 @@ func (w *world) follow(s *segment) {
 	}
 }
 
-func (w *world) set(steps []Step) {
+func (w *modelRun) set(steps []Step) {
 	w.g.set(w.now, steps)
 	w.steps = steps
 	w.follow(w.g.seg.Load())
 }
 
-func (w *world) decide(t *rapid.T, core, class int, cost int64) {
+func (w *modelRun) decide(t *rapid.T, core, class int, cost int64) {
 	c := w.g.StripeOf(core, class)
-	v := w.g.judgeOn(c, w.now, class, cost)
+	v := w.g.decideOn(c, w.now, class, cost)
 	own, all := &w.buckets[1+class], &w.buckets[0]
 	need := cost * Unit
 	if v.why != cause.None {
@@ -202,7 +202,7 @@ func (w *world) decide(t *rapid.T, core, class int, cost int64) {
 }
 
 // check compares all that is there, in words and in stripes, with the model.
-func (w *world) check(t *rapid.T) {
+func (w *modelRun) check(t *rapid.T) {
 	s := w.g.advance(w.now)
 	for b, x := range w.buckets {
 		if have := w.g.tokens(s, b, w.now-s.t0); have > x.hi || have < x.lo {
@@ -213,15 +213,15 @@ func (w *world) check(t *rapid.T) {
 
 // Cores take turns in an order that a model of exact integers can follow. Leases
 // begin and end at any time, and shares change, by the schedule and by the clock.
-func TestLeasesMintNothingAndHideNothingFromOtherCores(t *testing.T) {
+func TestLeasesNeitherCreateTokensNorHideThemFromOtherCores(t *testing.T) {
 	begun, late := 0, int64(0)
 	rapid.Check(t, func(t *rapid.T) {
-		const cores, classes, most = 4, 2, 100_000
-		w := &world{buckets: make([]between, 1+classes), now: rapid.Int64Range(0, 1e15).Draw(t, "boot")}
+		const cores, classes, maximum = 4, 2, 100_000
+		w := &modelRun{buckets: make([]between, 1+classes), now: rapid.Int64Range(0, 1e15).Draw(t, "boot")}
 		w.g = newGroup(Config{Classes: classes, Cores: cores, Coarse: rapid.Bool().Draw(t, "coarse")}, w.now)
 		rates := func(ends bool) []Step {
-			a := rapid.SampledFrom([]int64{0, 1, 40, 3_000, most / 2}).Draw(t, "a")
-			b := rapid.Int64Range(0, most-a).Draw(t, "b")
+			a := rapid.SampledFrom([]int64{0, 1, 40, 3_000, maximum / 2}).Draw(t, "a")
+			b := rapid.Int64Range(0, maximum-a).Draw(t, "b")
 			steps := sharesOf(a, b)
 			if rapid.Bool().Draw(t, "less in all") {
 				steps[0].Total = steps[0].Total / kilo / 2 * kilo
@@ -255,7 +255,7 @@ func TestLeasesMintNothingAndHideNothingFromOtherCores(t *testing.T) {
 			"set":   func(t *rapid.T) { w.set(rates(rapid.Bool().Draw(t, "ends"))) },
 			"lease": lease,
 			"oversleep": func(t *rapid.T) {
-				wide := []int64{rapid.Int64Range(100, most/2).Draw(t, "wide a"), rapid.Int64Range(100, most/2).Draw(t, "wide b")}
+				wide := []int64{rapid.Int64Range(100, maximum/2).Draw(t, "wide a"), rapid.Int64Range(100, maximum/2).Draw(t, "wide b")}
 				w.set(sharesOf(wide...))
 				w.pass(sec / 2)
 				steps := sharesOf(wide...)
@@ -298,8 +298,8 @@ func TestLeasesMintNothingAndHideNothingFromOtherCores(t *testing.T) {
 	}
 }
 
-// crowdOn has goroutines decide on random stripes, so that they meet on each.
-func crowdOn(g *Group, goroutines int, decide func(rng *rand.Rand, c *Stripe, class int) bool) {
+// runConcurrently has goroutines decide on random stripes, so that they meet on each.
+func runConcurrently(g *Group, goroutines int, decide func(rng *rand.Rand, c *Stripe, class int) bool) {
 	var wg sync.WaitGroup
 	for n := range goroutines {
 		wg.Go(func() {
@@ -323,13 +323,13 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 		g.set(0, sharesOf(300, 100)) // 400,000 units
 		// Leases lower the cap of their class, which would cut a full bucket when its first one begins.
 		for i := range 10_000 {
-			g.judgeOn(g.StripeOf(0, i%2), sec, i%2, 1)
+			g.decideOn(g.StripeOf(0, i%2), sec, i%2, 1)
 		}
 		g.leaseNow(sec, 0)
 		s := g.seg.Load()
 		before := g.tokens(s, 0, sec) / Unit
 		var taken atomic.Int64
-		crowdOn(g, 8, func(rng *rand.Rand, c *Stripe, class int) bool {
+		runConcurrently(g, 8, func(rng *rand.Rand, c *Stripe, class int) bool {
 			cost := 1 + rng.Int64N(5)
 			if rng.IntN(2000) == 0 {
 				g.leaseNow(sec, class)
@@ -337,7 +337,7 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 					g.set(sec, sharesOf(300, 100))
 				}
 			}
-			v := g.judgeOn(c, sec, class, cost)
+			v := g.decideOn(c, sec, class, cost)
 			if v.why != cause.None {
 				return false
 			}
@@ -350,7 +350,7 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 		})
 		got := taken.Load()
 		for k := range g.classes { // what the last ones did not see
-			for g.judgeOn(g.StripeOf(0, k), sec, k, 1).OK {
+			for g.decideOn(g.StripeOf(0, k), sec, k, 1).OK {
 				got++
 			}
 		}
@@ -367,22 +367,22 @@ const sec = int64(time.Second)
 
 // Shares go up and down, leases with them, and readings are as old as the race
 // makes them; the bound allows for that skew.
-func TestACrowdOnLeasesKeepsTheBoundWhileSharesChange(t *testing.T) {
-	const most = 20_000 // x 1000 units/s
+func TestConcurrentLeasesKeepTheBoundWhileSharesChange(t *testing.T) {
+	const maximum = 20_000 // x 1000 units/s
 	g := newGroup(Config{Classes: 2, Cores: 4, Burst: 100 * time.Millisecond, Lends: []bool{true, true}, Borrows: []bool{true, true}, Coarse: true}, 0)
-	g.set(0, sharesOf(most/2, most/2))
+	g.set(0, sharesOf(maximum/2, maximum/2))
 	var clock, rounds, begun atomic.Int64
 	var mu sync.Mutex
 	var all []bound.Admission
 	var skew int64
-	crowdOn(g, 6, func(rng *rand.Rand, _ *Stripe, _ int) bool {
+	runConcurrently(g, 6, func(rng *rand.Rand, _ *Stripe, _ int) bool {
 		var mine []bound.Admission
 		var worst int64
 		for range 500 {
 			now := clock.Add(200)
 			class, cost := rng.IntN(2), 1+rng.Int64N(rng.Int64N(50)+1)
 			c := g.StripeOf(rng.IntN(4), class)
-			if c.spendUnread(g, cost) || g.judgeOn(c, now, class, cost).OK {
+			if c.spendClockless(g, cost) || g.decideOn(c, now, class, cost).OK {
 				mine = append(mine, bound.Admission{At: now, Cost: cost})
 			}
 			worst = max(worst, clock.Load()-now)
@@ -390,10 +390,10 @@ func TestACrowdOnLeasesKeepsTheBoundWhileSharesChange(t *testing.T) {
 		now := clock.Add(1)
 		switch rng.IntN(3) {
 		case 0:
-			a := rng.Int64N(most)
-			steps := sharesOf(a, most-a)
+			a := rng.Int64N(maximum)
+			steps := sharesOf(a, maximum-a)
 			steps[0].Until = now + rng.Int64N(1e6)
-			g.set(now, append(steps, sharesOf(a/2, (most-a)/2)...))
+			g.set(now, append(steps, sharesOf(a/2, (maximum-a)/2)...))
 		default:
 			g.leaseNow(now, rng.IntN(2))
 			if g.seg.Load().leased != 0 {
@@ -406,7 +406,7 @@ func TestACrowdOnLeasesKeepsTheBoundWhileSharesChange(t *testing.T) {
 		return rounds.Add(1) < 300
 	})
 	r, err := bound.Check(bound.Config{
-		Limit: most * kilo, Burst: 100 * time.Millisecond, Spread: time.Duration(skew), Slots: 1, Cost: 50,
+		Limit: maximum * kilo, Burst: 100 * time.Millisecond, Spread: time.Duration(skew), Slots: 1, Cost: 50,
 	}, all)
 	if err != nil || !r.OK() {
 		t.Fatalf("skew %v: %v\n%v", time.Duration(skew), err, r)
@@ -429,7 +429,7 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 			for !done.Load() {
 				was := lowered.Load() // before the decision begins
 				c := g.StripeOf(n, 0)
-				ok := c.spendUnread(g, 1) || g.judgeOn(c, clock.Load(), 0, 1).OK
+				ok := c.spendClockless(g, 1) || g.decideOn(c, clock.Load(), 0, 1).OK
 				if ok && was&1 == 1 && was == lowered.Load() {
 					broken.Add(1)
 				}
@@ -441,7 +441,7 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 		g.set(now, sharesOf(0))
 		lowered.Add(1)
 		for n := range 4 {
-			if c := g.StripeOf(n, 0); c.spendUnread(g, 1) || g.judgeOn(c, now, 0, 1).OK {
+			if c := g.StripeOf(n, 0); c.spendClockless(g, 1) || g.decideOn(c, now, 0, 1).OK {
 				broken.Add(1)
 			}
 		}
@@ -451,7 +451,7 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 		g.leaseNow(now, 0)
 		for n := range 4 {
 			c := g.StripeOf(n, 0)
-			if g.judgeOn(c, now, 0, 1); c.Spend(g, now, 1) && c.spendUnread(g, 1) {
+			if g.decideOn(c, now, 0, 1); c.Spend(g, now, 1) && c.spendClockless(g, 1) {
 				byLease++
 			}
 		}
@@ -467,7 +467,7 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 }
 
 // A decision for a tenant looks at the lease first and pays last.
-func TestALeaseThatChangedSinceItWasLookedAtPaysNothing(t *testing.T) {
+func TestALeaseThatChangedAfterCanPayPaysNothing(t *testing.T) {
 	for name, change := range map[string]func(g *Group, c *Stripe){
 		"the share was lowered":    func(g *Group, _ *Stripe) { g.set(sec, sharesOf(10)) },
 		"the same share was set":   func(g *Group, _ *Stripe) { g.set(sec, sharesOf(1000)) },
@@ -481,8 +481,8 @@ func TestALeaseThatChangedSinceItWasLookedAtPaysNothing(t *testing.T) {
 			g.set(0, sharesOf(1000))
 			g.leaseNow(sec, 0)
 			c := g.StripeOf(0, 0)
-			g.judgeOn(c, sec, 0, 1)
-			w, ok := c.Good(g, sec, 1)
+			g.decideOn(c, sec, 0, 1)
+			w, ok := c.CanPay(g, sec, 1)
 			if !ok {
 				t.Fatal("no lease began")
 			}
@@ -509,7 +509,7 @@ func TestALeaseEndsByTheClockWithItsSegment(t *testing.T) {
 	g.set(0, append(steps, sharesOf(0)...))
 	g.leaseNow(sec/2, 0)
 	c := g.StripeOf(0, 0)
-	if g.judgeOn(c, sec/2, 0, 1); c.lease.Load()&leftMask == 0 {
+	if g.decideOn(c, sec/2, 0, 1); c.lease.Load()&leftMask == 0 {
 		t.Fatal("no lease began")
 	}
 	if c.Spend(g, sec/2-1, 1) {
@@ -518,7 +518,7 @@ func TestALeaseEndsByTheClockWithItsSegment(t *testing.T) {
 	if !c.Spend(g, sec-1, 1) {
 		t.Error("the lease does not pay a nanosecond before its segment ends")
 	}
-	if c.Spend(g, sec, 1) || g.judgeOn(c, sec, 0, 1).OK {
+	if c.Spend(g, sec, 1) || g.decideOn(c, sec, 0, 1).OK {
 		t.Error("the lease pays when its segment is over")
 	}
 }
@@ -532,23 +532,23 @@ func TestALeaseThatComesLatePaysNothing(t *testing.T) {
 	old := g.seg.Load()
 	g.set(sec, sharesOf(0))
 	c := g.StripeOf(0, 0)
-	c.unread.Store(unreadMost)
+	c.clockless.Store(clocklessMax)
 	c.begin(old, sec, 100)
-	if c.spendUnread(g, 1) || g.judgeOn(c, sec, 0, 1).OK {
+	if c.spendClockless(g, 1) || g.decideOn(c, sec, 0, 1).OK {
 		t.Error("admitted by a lease of the former share")
 	}
 	g.set(sec, sharesOf(1000))
-	if got := g.At(sec).Quota(0).Tokens; got != 0 || g.judgeOn(c, sec, 0, 1).OK {
+	if got := g.At(sec).Quota(0).Tokens; got != 0 || g.decideOn(c, sec, 0, 1).OK {
 		t.Errorf("%d tokens come from a lease of a former share", got)
 	}
 }
 
-func TestASuccessorHasWhatLayInStripes(t *testing.T) {
+func TestASuccessorInheritsLeasedTokens(t *testing.T) {
 	g := newGroup(Config{Classes: 1, Cores: 4}, 0)
 	g.set(0, sharesOf(1000))
 	g.leaseNow(sec/2, 0)
 	for core := range 4 {
-		g.judgeOn(g.StripeOf(core, 0), sec/2, 0, 1)
+		g.decideOn(g.StripeOf(core, 0), sec/2, 0, 1)
 	}
 	if g.inLeases(g.seg.Load(), 0) == 0 {
 		t.Fatal("nothing lies in stripes")
@@ -558,19 +558,19 @@ func TestASuccessorHasWhatLayInStripes(t *testing.T) {
 		t.Errorf("the successor has %d, want %d", got, want)
 	}
 	for core := range 4 {
-		if g.judgeOn(g.StripeOf(core, 0), sec/2, 0, 1).OK {
+		if g.decideOn(g.StripeOf(core, 0), sec/2, 0, 1).OK {
 			t.Error("a lease of the predecessor pays")
 		}
 	}
 }
 
 // What is told to clients counts what lies in stripes as there.
-func TestQuotaAndRetryAfterSeeWhatLiesInStripes(t *testing.T) {
+func TestQuotaAndRetryAfterIncludeLeasedTokens(t *testing.T) {
 	g := newGroup(Config{Classes: 2, Cores: 4}, 0)
 	g.set(0, sharesOf(1000, 500))
 	before := g.At(sec / 2).Quota(0)
 	g.leaseNow(sec/2, 0)
-	v := g.judgeOn(g.StripeOf(1, 0), sec/2, 0, 1)
+	v := g.decideOn(g.StripeOf(1, 0), sec/2, 0, 1)
 	g.Refund(v.From, 1)
 	if got := g.At(sec / 2).Quota(0); got != before {
 		t.Errorf("with leases %+v, without %+v", got, before)
@@ -611,7 +611,7 @@ func TestLeasesBeginForBusyCoresOnly(t *testing.T) {
 		g := newGroup(Config{Classes: 1, Cores: 2}, 0)
 		g.set(0, sharesOf(1000))
 		for i := range int64(3 * busyRun) {
-			g.judgeOn(g.StripeOf(0, 0), tc.fill+i*tc.every, 0, 1)
+			g.decideOn(g.StripeOf(0, 0), tc.fill+i*tc.every, 0, 1)
 			g.StripeOf(0, 0).admitted.Add(1)
 		}
 		if got := g.seg.Load().leased != 0; got != tc.want {
@@ -620,7 +620,7 @@ func TestLeasesBeginForBusyCoresOnly(t *testing.T) {
 	}
 }
 
-func TestStripesOfDifferentCoresShareNoLine(t *testing.T) {
+func TestStripesOfDifferentCoresShareNoCacheLine(t *testing.T) {
 	if size := unsafe.Sizeof(Stripe{}); size%128 != 0 {
 		t.Errorf("a stripe takes %d bytes", size)
 	}
@@ -628,7 +628,7 @@ func TestStripesOfDifferentCoresShareNoLine(t *testing.T) {
 		t.Errorf("the counters of the fast path end %d bytes from the lease word", end)
 	}
 	g := newGroup(Config{Classes: 7}, 0)
-	a, b := uintptr(unsafe.Pointer(&g.cells[0])), uintptr(unsafe.Pointer(&g.cells[7]))
+	a, b := uintptr(unsafe.Pointer(&g.spent[0])), uintptr(unsafe.Pointer(&g.spent[7]))
 	if a/64 != b/64 {
 		t.Error("the words of a budget and seven classes are in two lines")
 	}
@@ -639,22 +639,22 @@ func TestStripesOfDifferentCoresShareNoLine(t *testing.T) {
 }
 
 // What is remembered of an empty bucket must not outlive a token's return.
-func TestARefundEndsADrought(t *testing.T) {
+func TestARefundInvalidatesTheCachedRefusal(t *testing.T) {
 	g := newGroup(Config{Classes: 1, Cores: 2}, 0)
 	g.set(0, []Step{{Until: math.MaxInt64, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})
 	v := g.decide(10*sec, 0, 10)
 	for core := range 2 {
 		c := g.StripeOf(core, 0)
-		if g.judgeOn(c, 10*sec, 0, 1).OK || c.Dry(g, 10*sec, 1) != cause.Class {
+		if g.decideOn(c, 10*sec, 0, 1).OK || c.CachedRefusal(g, 10*sec, 1) != cause.Class {
 			t.Fatalf("no drought is known after a refusal")
 		}
 	}
-	if c := g.StripeOf(0, 0); c.Dry(g, 10*sec+sec/10, 1) != cause.None || c.Dry(g, 10*sec, 11) != cause.None || c.Dry(g, 10*sec, 0) != cause.None {
+	if c := g.StripeOf(0, 0); c.CachedRefusal(g, 10*sec+sec/10, 1) != cause.None || c.CachedRefusal(g, 10*sec, 11) != cause.None || c.CachedRefusal(g, 10*sec, 0) != cause.None {
 		t.Error("a drought answers for what it does not know")
 	}
 	g.Refund(v.From, 10)
 	for core := range 2 {
-		if !g.judgeOn(g.StripeOf(core, 0), 10*sec, 0, 1).OK {
+		if !g.decideOn(g.StripeOf(core, 0), 10*sec, 0, 1).OK {
 			t.Error("refused after the refund")
 		}
 	}

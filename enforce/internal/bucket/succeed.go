@@ -29,27 +29,27 @@ func (g *Group) Renumbered(class int) int { return g.successor.Load().follow(cla
 // Inherit starts a new group, which nobody uses yet, with the tokens, debts and counts of a
 // retired one. Class k continues its class from[k], unless that is -1. steps is from [Clean].
 func (g *Group) Inherit(r Remains, from []int, steps []Step) {
-	points := make([]point, len(g.cells))
+	points := make([]point, len(g.spent))
 	carry := func(b int, left int64) {
 		points[b].credit = uint64(max(left, 0))
-		g.cells[b].used.Store(uint64(max(-left, 0)))
+		g.spent[b].used.Store(uint64(max(-left, 0)))
 	}
 	carry(0, r.left[0])
 	for k, old := range from {
 		if old >= 0 {
 			carry(1+k, r.left[1+old])
 			g.inheritCounts(k, r.of, old)
-			g.parts[k].inherit(r.of.parts[old])
+			g.tenantRates[k].inherit(r.of.tenantRates[old])
 		}
 	}
-	if room := r.of.room.Load(); room != nil { // or g would drop the tokens before it is told its room
-		g.room.Store(renumberedRoom(room, from))
+	if capacity := r.of.capacity.Load(); capacity != nil { // or g would drop the tokens before it is told its room
+		g.capacity.Store(renumberedCapacity(capacity, from))
 	}
 	g.steps = steps
 	s := g.chain(points, r.At, steps)
-	for b := range g.cells {
+	for b := range g.spent {
 		if over := int64(points[b].credit - s.lines[b].cap); over > 0 {
-			g.cells[b].used.Add(uint64(over))
+			g.spent[b].used.Add(uint64(over))
 		}
 	}
 	g.seg.Store(s)
@@ -73,7 +73,7 @@ func (g *Group) inheritCounts(class int, before *Group, old int) {
 func (g *Group) Retire(now int64) Remains {
 	g.setting.Lock()
 	defer g.setting.Unlock()
-	left := make([]int64, len(g.cells))
+	left := make([]int64, len(g.spent))
 	nothing := Clean(now, nil, g.classes)
 	g.steps = nothing
 	for {
@@ -90,7 +90,7 @@ func (g *Group) Retire(now int64) Remains {
 		// Subtract what was spent after t while s was still in force. Later decisions find
 		// s replaced and undo their charge.
 		for b := range left {
-			if late := int64(g.cells[b].used.Load() - n.lines[b].c0); late > 0 {
+			if late := int64(g.spent[b].used.Load() - n.lines[b].c0); late > 0 {
 				left[b] -= late
 			}
 		}
@@ -104,12 +104,12 @@ func (g *Group) Retire(now int64) Remains {
 func (g *Group) drain(b int, s, n *segment) int64 {
 	end := n.lines[b].c0
 	for {
-		u := g.cells[b].used.Load()
+		u := g.spent[b].used.Load()
 		have := int64(end - u)
 		if have <= 0 {
 			return 0
 		}
-		if g.cells[b].used.CompareAndSwap(u, end) {
+		if g.spent[b].used.CompareAndSwap(u, end) {
 			return min(have, int64(s.lines[b].cap))
 		}
 	}

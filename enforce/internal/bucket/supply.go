@@ -30,7 +30,7 @@ func (v View) AppendRateSupply(to []queue.Supply, class int, elsewhere int64, wh
 
 // AppendSupply appends the bound of a tenant whose bucket holds some micro-units. A percentage has none,
 // because its rate may rise at any time.
-func (p *Part) AppendSupply(to []queue.Supply, level int64) []queue.Supply {
+func (p *TenantRate) AppendSupply(to []queue.Supply, level int64) []queue.Supply {
 	return appendEvenSupply(to, max(level, 0), p.cfg.Rate, cause.Each)
 }
 

@@ -21,17 +21,17 @@ func BoundCost(cost int64) int64 { return min(max(cost, 0), MaxCost) }
 // Take charges a valid cost to a class, or its lender, and to the budget and its allowance. It
 // returns the class that paid, or takes nothing and says why. c is a stripe of the class.
 func (g *Group) Take(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
-	if why := c.Dry(g, now, cost); why != cause.None {
+	if why := c.CachedRefusal(g, now, cost); why != cause.None {
 		return -1, why
 	}
 	if c.Spend(g, now, cost) {
 		return class, cause.None
 	}
-	return g.TakeShared(c, now, class, cost)
+	return g.TakeSlow(c, now, class, cost)
 }
 
-// TakeShared is Take where the stripe has neither a cached refusal nor a lease.
-func (g *Group) TakeShared(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
+// TakeSlow is Take where the stripe has neither a cached refusal nor a lease.
+func (g *Group) TakeSlow(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
 	need := uint64(cost * Unit)
 	for {
 		if !g.allowance.covers(now, cost) {
@@ -44,7 +44,7 @@ func (g *Group) TakeShared(c *Stripe, now int64, class int, cost int64) (from in
 			return class, cause.None
 		}
 		from, kept, dt := class, uint64(0), v.dt()
-		if !ln.has(&g.cells[1+class], dt, need) {
+		if !ln.has(&g.spent[1+class], dt, need) {
 			if g.recall(now, s, 1<<class) {
 				continue
 			}
@@ -54,7 +54,7 @@ func (g *Group) TakeShared(c *Stripe, now int64, class int, cost int64) (from in
 			}
 			kept = s.lines[1+from].kept // the budget must be able to pay for these too
 		}
-		if !s.lines[0].has(&g.cells[0], dt, need+kept) {
+		if !s.lines[0].has(&g.spent[0], dt, need+kept) {
 			if g.recall(now, s, math.MaxUint64) {
 				continue
 			}
@@ -63,7 +63,7 @@ func (g *Group) TakeShared(c *Stripe, now int64, class int, cost int64) (from in
 		if !v.pay(from, cost, kept) {
 			continue // lost a race
 		}
-		if ln.wide > ln.lease {
+		if ln.possibleLease > ln.lease {
 			c.leaseIfBusy(g, s, now, class, cost)
 		}
 		return from, cause.None
@@ -85,19 +85,19 @@ func (v View) Check(class int, cost int64, earlier func(k int) int64) (from int,
 	}
 	kept := int64(0)
 	if from = v.Payer(class, enough); from < 0 {
-		return -1, v.Lack(class, cost)
+		return -1, v.RefusalCause(class, cost)
 	}
 	if from != class {
 		kept = int64(v.s.lines[1+from].kept)
 	}
 	if !enough(Budget, kept) {
-		return -1, v.Lack(Budget, cost)
+		return -1, v.RefusalCause(Budget, cost)
 	}
 	return from, cause.None
 }
 
-// Lack names the cause of a refusal by the bucket of class k or of [Budget].
-func (v View) Lack(k int, cost int64) cause.Cause {
+// RefusalCause names the cause of a refusal by the bucket of class k or of [Budget].
+func (v View) RefusalCause(k int, cost int64) cause.Cause {
 	switch ln := &v.s.lines[1+k]; {
 	case ln.rate == 0:
 		return cause.NoShare
@@ -127,15 +127,15 @@ func (v View) lender(class int, can func(k int, kept int64) bool) int {
 		return -1
 	}
 	for k := g.classes - 1; k >= 0; k-- {
-		if k != class && g.lends[k] && v.s.t0+v.dt() > g.withheld[k].Load() && can(k, int64(v.s.lines[1+k].kept)) {
+		if k != class && g.lends[k] && v.s.t0+v.dt() > g.lendsAfter[k].Load() && can(k, int64(v.s.lines[1+k].kept)) {
 			return k
 		}
 	}
 	return -1
 }
 
-// Withhold stops a class from lending until the given time.
-func (g *Group) Withhold(class int, until int64) { g.withheld[class].Store(until) }
+// SuspendLending stops a class from lending until the given time.
+func (g *Group) SuspendLending(class int, until int64) { g.lendsAfter[class].Store(until) }
 
 // Borrow charges a lender that [View.Payer] has chosen, and the budget, or neither.
 func (v View) Borrow(from int, cost int64) bool { return v.pay(from, cost, v.s.lines[1+from].kept) }
@@ -143,10 +143,10 @@ func (v View) Borrow(from int, cost int64) bool { return v.pay(from, cost, v.s.l
 // pay charges a class, the budget and the allowance, or none. Both buckets keep some tokens.
 func (v View) pay(from int, cost int64, kept uint64) bool {
 	g, need, dt := v.g, uint64(cost*Unit), v.dt()
-	if !take(&g.cells[1+from].used, &v.s.lines[1+from], dt, need, kept) {
+	if !take(&g.spent[1+from].used, &v.s.lines[1+from], dt, need, kept) {
 		return false
 	}
-	if !take(&g.cells[0].used, &v.s.lines[0], dt, need, kept) {
+	if !take(&g.spent[0].used, &v.s.lines[0], dt, need, kept) {
 		g.untake(1+from, need)
 		return false
 	}
@@ -180,7 +180,7 @@ func take(used *atomic.Uint64, ln *line, dt int64, need, reserve uint64) bool {
 }
 
 // has reports whether a bucket contains need micro-units.
-func (ln *line) has(c *cell, dt int64, need uint64) bool {
+func (ln *line) has(c *spentCounter, dt int64, need uint64) bool {
 	v := ln.at(dt)
 	if u := c.used.Load(); int64(v-ln.cap-u) <= 0 {
 		return int64(v-need-u) >= 0
@@ -189,13 +189,13 @@ func (ln *line) has(c *cell, dt int64, need uint64) bool {
 }
 
 func (g *Group) untake(b int, need uint64) {
-	g.cells[b].used.Add(-need)
+	g.spent[b].used.Add(-need)
 	g.changes.Add(1)
 }
 
 // giveBack returns units to a class and the budget.
 func (g *Group) giveBack(class int, units int64) {
-	g.cells[1+class].used.Add(-uint64(units * Unit))
+	g.spent[1+class].used.Add(-uint64(units * Unit))
 	g.untake(0, uint64(units*Unit))
 }
 
@@ -217,10 +217,10 @@ func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 	s := g.at(now)
 	dt := max(now-s.t0, 0)
 	owed := (delta - ahead) * Unit
-	left := s.lines[0].force(&g.cells[0], dt, owed)
+	left := s.lines[0].force(&g.spent[0], dt, owed)
 	g.spill(from, left-int64(s.lines[0].cap))
 	if from >= 0 {
-		left = min(left, s.lines[1+from].force(&g.cells[1+from], dt, owed))
+		left = min(left, s.lines[1+from].force(&g.spent[1+from], dt, owed))
 	}
 	if owed < 0 {
 		g.changes.Add(1)
@@ -237,12 +237,12 @@ func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 func (g *Group) Forfeit(now int64, class int, units int64) {
 	s := g.at(now)
 	for _, b := range [...]int{0, 1 + class} {
-		s.lines[b].force(&g.cells[b], max(now-s.t0, 0), BoundCost(units)*Unit)
+		s.lines[b].force(&g.spent[b], max(now-s.t0, 0), BoundCost(units)*Unit)
 	}
 }
 
 // force takes micro-units from a bucket whatever it contains, and returns what is left.
-func (ln *line) force(c *cell, dt, micro int64) int64 {
+func (ln *line) force(c *spentCounter, dt, micro int64) int64 {
 	credit := ln.at(dt)
 	for {
 		u := c.used.Load()

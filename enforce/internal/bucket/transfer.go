@@ -9,16 +9,16 @@ func (g *Group) Transfer(now int64, class int, units int64) bool {
 			return false
 		}
 		lacks := func(k int) int64 { return min(max(units*Unit-v.Tokens(k), 0), units*Unit) }
-		own.force(&g.cells[1+class], v.dt(), -lacks(class))
-		all.force(&g.cells[0], v.dt(), -lacks(Budget))
+		own.force(&g.spent[1+class], v.dt(), -lacks(class))
+		all.force(&g.spent[0], v.dt(), -lacks(Budget))
 		g.changes.Add(1)
 		return true
 	}
 	need := uint64(-units * Unit)
-	if !take(&g.cells[1+class].used, own, v.dt(), need, 0) {
+	if !take(&g.spent[1+class].used, own, v.dt(), need, 0) {
 		return false
 	}
-	if !take(&g.cells[0].used, all, v.dt(), need, 0) {
+	if !take(&g.spent[0].used, all, v.dt(), need, 0) {
 		g.untake(1+class, need)
 		return false
 	}

@@ -51,19 +51,19 @@ func (v View) Tokens(k int) int64 { return v.g.tokens(v.s, 1+k, v.dt()) }
 
 // Has reports whether class k holds an amount outside its leases.
 func (v View) Has(k int, amount int64) bool {
-	return v.s.lines[1+k].has(&v.g.cells[1+k], v.dt(), uint64(amount))
+	return v.s.lines[1+k].has(&v.g.spent[1+k], v.dt(), uint64(amount))
 }
 
-// Brim is the top part of a bucket: 1/Brim of it. No reserve reaches into it, so a request that
+// NearFullParts is the top part of a bucket: 1/Brim of it. No reserve reaches into it, so a request that
 // it can pay for needs no further thought.
-const Brim = 32
+const NearFullParts = 32
 
-// Brims reports whether a class and the budget can pay a cost from the class's brim.
-func (g *Group) Brims(now int64, class int, cost int64) bool {
+// NearlyFull reports whether a class and the budget can pay a cost from the class's brim.
+func (g *Group) NearlyFull(now int64, class int, cost int64) bool {
 	s := g.at(now)
 	ln, dt := &s.lines[1+class], max(now-s.t0, 0)
-	need := uint64(cost*Unit) + ln.cap - ln.cap/Brim
-	return ln.has(&g.cells[1+class], dt, need) && s.lines[0].has(&g.cells[0], dt, need)
+	need := uint64(cost*Unit) + ln.cap - ln.cap/NearFullParts
+	return ln.has(&g.spent[1+class], dt, need) && s.lines[0].has(&g.spent[0], dt, need)
 }
 
 // Recall ends the leases of a class, which make its bucket smaller, and reports whether to
@@ -84,7 +84,7 @@ func (v View) Bucket(class int) Quota {
 		ln = &v.s.exact.lines[1+class]
 	}
 	q := ln.quota(v.Tokens(class), v.Tokens(Budget)/Unit)
-	q.Full = v.g.soonest(q.Full)
+	q.Full = v.g.capWait(q.Full)
 	return q
 }
 
@@ -98,8 +98,8 @@ func (v View) Quota(class int) Quota {
 }
 
 // quota describes a bucket that holds have micro-units, and may spend at most most units.
-func (ln *line) quota(have, most int64) Quota {
-	q := Quota{Rate: ln.rate, Cap: int64(ln.cap) / Unit, Tokens: max(0, min(have/Unit, most)), Full: NoToken}
+func (ln *line) quota(have, maximum int64) Quota {
+	q := Quota{Rate: ln.rate, Cap: int64(ln.cap) / Unit, Tokens: max(0, min(have/Unit, maximum)), Full: NoToken}
 	if ln.mult > 0 {
 		q.Full = time.Duration(timeFor(int64(ln.cap)-have, ln.mult))
 	}
@@ -109,7 +109,7 @@ func (ln *line) quota(have, most int64) Quota {
 // tokens returns what bucket b holds, in micro-units; negative in debt.
 func (g *Group) tokens(s *segment, b int, dt int64) int64 {
 	ln := &s.lines[b]
-	return min(int64(ln.at(dt)-g.cells[b].used.Load()), int64(ln.cap)) + g.inLeases(s, b)
+	return min(int64(ln.at(dt)-g.spent[b].used.Load()), int64(ln.cap)) + g.inLeases(s, b)
 }
 
 // RetryAfter returns when Take could succeed for a valid cost if nobody else took the tokens.
@@ -129,12 +129,12 @@ func (v View) TimeUntil(class int, amount int64) time.Duration {
 	if !ok || !ok2 {
 		return NoToken
 	}
-	return min(v.g.soonest(time.Duration(max(wait, total))), waitMax)
+	return min(v.g.capWait(time.Duration(max(wait, total))), waitMax)
 }
 
-// soonest shortens a wait at the present rate to what the node expects.
-func (g *Group) soonest(wait time.Duration) time.Duration {
-	if expected := time.Duration(g.expected.Load()); expected > 0 {
+// capWait shortens a wait at the present rate to what the node expects.
+func (g *Group) capWait(wait time.Duration) time.Duration {
+	if expected := time.Duration(g.maxWait.Load()); expected > 0 {
 		return min(wait, expected)
 	}
 	return wait

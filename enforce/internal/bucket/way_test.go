@@ -17,8 +17,8 @@ import (
 
 const sec = int64(time.Second)
 
-// wayTo returns the way of requests to some buckets, and its table of repeats.
-func wayTo(g *bucket.Group) (*admit.Limiter, *repeat.Table) {
+// newAdmitter returns the way of requests to some buckets, and its table of repeats.
+func newAdmitter(g *bucket.Group) (*admit.Limiter, *repeat.Table) {
 	tenants, repeats := make([]*tenant.Table, g.Classes()), repeat.NewTable(64)
 	for k := range tenants {
 		tenants[k] = tenant.NewTable(g, k, 100, nil, 0)
@@ -28,8 +28,8 @@ func wayTo(g *bucket.Group) (*admit.Limiter, *repeat.Table) {
 
 func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 	const each = 100
-	g := bucket.NewGroup(bucket.Config{Classes: 1, Cores: 2, Parts: []bucket.PartConfig{{Rate: each * allocator.Unit, Burst: time.Second}}}, 0)
-	l, repeats := wayTo(g)
+	g := bucket.NewGroup(bucket.Config{Classes: 1, Cores: 2, TenantRates: []bucket.TenantRateConfig{{Rate: each * allocator.Unit, Burst: time.Second}}}, 0)
+	l, repeats := newAdmitter(g)
 	bucket.Set(g, 0, bucket.SharesOf(1000))
 	var p keyed.Place
 	r := admit.Request{Tenant: 7, Cost: 1}
@@ -73,7 +73,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 
 func TestDecisionsAllocateNothing(t *testing.T) {
 	g := bucket.NewGroup(bucket.Config{Classes: 2, Cores: 4, Coarse: true}, 0)
-	l, _ := wayTo(g)
+	l, _ := newAdmitter(g)
 	bucket.Set(g, 0, bucket.SharesOf(1000, 0))
 	bucket.LeaseNow(g, sec, 0)
 	now := sec
@@ -91,7 +91,7 @@ func TestDecisionsAllocateNothing(t *testing.T) {
 
 func TestWhatIsPrepaidIsCountedAndCharged(t *testing.T) {
 	g := bucket.PrepaidOf(true)
-	l, _ := wayTo(g)
+	l, _ := newAdmitter(g)
 	before := l.Quota(sec, 0).Tokens
 	admitted := int64(0)
 	for range 1000 {
@@ -111,10 +111,10 @@ func TestAFloodFromAllCoresGetsRateAndBurstAndNoMore(t *testing.T) {
 	now := func() int64 { return int64(time.Since(start)) }
 	const rate, burst = 200, sec / 100 // x 1000 units/s
 	g := bucket.NewGroup(bucket.Config{Classes: 2, Burst: time.Duration(burst), Coarse: true}, 0)
-	l, _ := wayTo(g)
+	l, _ := newAdmitter(g)
 	bucket.Set(g, 0, bucket.SharesOf(rate/2, rate/2))
 	var admitted atomic.Int64
-	bucket.CrowdOn(g, 2*g.Cores(), func(*rand.Rand, *bucket.Stripe, int) bool {
+	bucket.RunConcurrently(g, 2*g.Cores(), func(*rand.Rand, *bucket.Stripe, int) bool {
 		n, t0 := int64(0), now()
 		for t0 == now() {
 		}
@@ -127,8 +127,8 @@ func TestAFloodFromAllCoresGetsRateAndBurstAndNoMore(t *testing.T) {
 		return t0 < sec/5
 	})
 	end := now()
-	if got, most := admitted.Load(), int64(rate*1000)*(end+burst)/sec; got > most {
-		t.Errorf("%d admitted in %v, at most %d allowed", got, time.Duration(end), most)
+	if got, maximum := admitted.Load(), int64(rate*1000)*(end+burst)/sec; got > maximum {
+		t.Errorf("%d admitted in %v, at most %d allowed", got, time.Duration(end), maximum)
 	}
 	if got := g.Counts(0).Admitted + g.Counts(1).Admitted; got != admitted.Load() {
 		t.Errorf("%d counted, %d admitted", got, admitted.Load())

@@ -49,7 +49,7 @@ func (g *Group) asWritten() binding.Limit {
 }
 
 // Limit describes the bound of a tenant whose bucket is in the state q.
-func (p *Part) Limit(v View, q Quota) binding.Limit {
+func (p *TenantRate) Limit(v View, q Quota) binding.Limit {
 	l, budget := p.written, v.g.asWritten()
 	if p.cfg.Share > 0 {
 		l = binding.About(q.Rate, budget.Window)

@@ -29,7 +29,7 @@ func (bill *Bill) NoRepeat() {
 // Fetches reports whether some budget of the bill can get tokens from a peer.
 func (bill *Bill) Fetches() bool {
 	for i := range bill.charges {
-		if bill.charges[i].To.limiter.Fetches() {
+		if bill.charges[i].To.limiter.HasSharedBucket() {
 			return true
 		}
 	}
@@ -50,7 +50,7 @@ func (bill *Bill) Call() (c queue.Call) {
 		}
 		c.Apart = c.Apart && to.limiter.Fair(to.index)
 		weight := bill.weight(i)
-		c.Cost, c.Large = c.Cost+weight, c.Large || to.limiter.Gathers(to.index, weight)
+		c.Cost, c.Large = c.Cost+weight, c.Large || to.limiter.AccumulatesSlowly(to.index, weight)
 	}
 	return c
 }
@@ -100,7 +100,7 @@ func (bill *Bill) Outlook() (o Outlook) {
 			continue
 		}
 		latest, class := t.Limiter.Latest(t.Request.Class)
-		coming := t.Coming(now)
+		coming := t.FetchWait(now)
 		o.Never = o.Never || class < 0 || t.Cause().Final() && coming == 0
 		o.Fair = o.Fair && latest.Fair(class)
 		o.Own = o.Own || t.Cause().OfTenant()
@@ -121,8 +121,8 @@ func (bill *Bill) Press(o Outlook, rest time.Duration, crowd queue.Crowd, cold b
 	tickets := bill.tickets()
 	for i := range tickets {
 		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.Own {
-			if t.Press(bill.Decided, rest, crowd.InLine, crowd.InPool); cold {
-				t.PressCold(bill.Decided)
+			if t.ReportWaiting(bill.Decided, rest, crowd.InLine, crowd.InPool); cold {
+				t.ReportWaitingCold(bill.Decided)
 			}
 		}
 	}

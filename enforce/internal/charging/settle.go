@@ -40,7 +40,7 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 func (m *Measurement) endGauge(now int64, one gauge, e cost.Ending) cost.Outcome {
 	one.call.Stranded = m.stranded
 	paid, outcome := one.End(now, e)
-	one.ticket.Forgive(now, paid-one.call.Spent)
+	one.ticket.Waive(now, paid-one.call.Spent)
 	counts := &one.tariff.outcomes[outcome]
 	counts.Units.Add(one.call.Spent)
 	if counts.Requests.Add(1) == 1 && outcome == cost.Unreported && m.response != nil {
@@ -55,7 +55,7 @@ func (m *Measurement) endGauge(now int64, one gauge, e cost.Ending) cost.Outcome
 func (m *Measurement) forgiveFixed(now int64, tickets []admit.Ticket) {
 	for i := range tickets {
 		if t := &tickets[i]; !slices.ContainsFunc(m.gauges, func(one gauge) bool { return one.ticket == t }) {
-			t.Forgive(now, t.Request.Cost)
+			t.Waive(now, t.Request.Cost)
 		}
 	}
 }

@@ -27,15 +27,15 @@ type Schedule struct {
 	on      atomic.Bool // Carvable or Reserve has been called
 
 	mu     sync.Mutex // guards what follows, and is held while the buckets' share changes
-	carves []carve
+	grants []grant
 	given  []bucket.Step // the schedule, including carved rates
 	pinned bool          // no carver may grow until the next schedule
 	covers int64         // until then schedules may be below what was carved
 	short  int64         // schedules below what was carved
 }
 
-// formerLife is the carver of the rates that a former life of the node may have assigned.
-const formerLife = "\x00former life"
+// previousIncarnation is the carver of the rates that a former life of the node may have assigned.
+const previousIncarnation = "\x00former life"
 
 // New returns the schedule of some buckets. Nobody else may set their share.
 func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
@@ -44,21 +44,21 @@ func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
 func (c *Schedule) Set(now int64, steps []bucket.Step) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.buckets.SetSchedule(now, c.follow(now, bucket.Clean(now, steps, c.buckets.Classes())))
+	c.buckets.SetSchedule(now, c.store(now, bucket.Clean(now, steps, c.buckets.Classes())))
 }
 
-// Carve replaces a carver's profile for a class, if the schedule has room for it.
-func (c *Schedule) Carve(now int64, class int, carver string, profile []Hold) bool {
+// Delegate replaces a carver's profile for a class, if the schedule has room for it.
+func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Hold) bool {
 	if uint(class) >= uint(c.buckets.Classes()) || !ordered(profile) {
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.of(class, carver)
-	fresh := carve{class, carver, dropOver(slices.Clone(profile), now)}
-	for _, t := range c.instants(now, fresh.profile) {
-		want, had := at(fresh.profile, t), at(old, t)
-		if want > had && (c.pinned || want > c.room(t, class, carver)) {
+	old := c.profileOf(class, proxy)
+	fresh := grant{class, proxy, dropExpired(slices.Clone(profile), now)}
+	for _, t := range c.changeTimes(now, fresh.profile) {
+		want, had := rateAt(fresh.profile, t), rateAt(old, t)
+		if want > had && (c.pinned || want > c.available(t, class, proxy)) {
 			return false
 		}
 	}
@@ -67,37 +67,37 @@ func (c *Schedule) Carve(now int64, class int, carver string, profile []Hold) bo
 	return true
 }
 
-// Carvable returns the highest rate that a carver may have from now to until.
-func (c *Schedule) Carvable(now int64, class int, carver string, until int64) allocator.Rate {
+// Delegable returns the highest rate that a carver may have from now to until.
+func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) allocator.Rate {
 	if uint(class) >= uint(c.buckets.Classes()) || !c.buckets.Open(now) {
 		return 0
 	}
 	c.on.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	least := allocator.Rate(math.MaxInt64)
-	for _, t := range c.instants(now, nil) {
+	minimum := allocator.Rate(math.MaxInt64)
+	for _, t := range c.changeTimes(now, nil) {
 		if t < until {
-			least = min(least, c.room(t, class, carver))
+			minimum = min(minimum, c.available(t, class, proxy))
 		}
 	}
-	return least
+	return minimum
 }
 
-// Carving reports whether carving is in use.
-func (c *Schedule) Carving() bool { return c.on.Load() }
+// Delegating reports whether carving is in use.
+func (c *Schedule) Delegating() bool { return c.on.Load() }
 
-// Carved fills dst with each class's carved rate and returns the total.
-func (c *Schedule) Carved(now int64, dst []allocator.Rate) (total allocator.Rate) {
+// Delegated fills dst with each class's carved rate and returns the total.
+func (c *Schedule) Delegated(now int64, dst []allocator.Rate) (total allocator.Rate) {
 	clear(dst)
-	if !c.Carving() {
+	if !c.Delegating() {
 		return 0
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range c.carves {
-		if x := &c.carves[i]; x.class >= 0 && x.class < len(dst) {
-			dst[x.class] += at(x.profile, now)
+	for i := range c.grants {
+		if x := &c.grants[i]; x.class >= 0 && x.class < len(dst) {
+			dst[x.class] += rateAt(x.profile, now)
 		}
 	}
 	return c.sum(now)
@@ -112,19 +112,19 @@ func (c *Schedule) Share(now int64, dst []allocator.Rate) allocator.Rate {
 	return v.Rate(bucket.Budget)
 }
 
-// ShareWithCarved is Share plus the rates of the carvers of classes.
-func (c *Schedule) ShareWithCarved(now int64, dst []allocator.Rate) allocator.Rate {
-	if !c.Carving() {
+// ShareWithDelegated is Share plus the rates of the carvers of classes.
+func (c *Schedule) ShareWithDelegated(now int64, dst []allocator.Rate) allocator.Rate {
+	if !c.Delegating() {
 		return c.Share(now, dst)
 	}
 	c.mu.Lock() // so that a rate which is moving is not counted twice
 	defer c.mu.Unlock()
 	total := c.Share(now, dst)
-	for _, x := range c.carves {
+	for _, x := range c.grants {
 		if x.class < 0 {
 			continue
 		}
-		rate := at(x.profile, now)
+		rate := rateAt(x.profile, now)
 		if total += rate; x.class < len(dst) {
 			dst[x.class] += rate
 		}
@@ -134,7 +134,7 @@ func (c *Schedule) ShareWithCarved(now int64, dst []allocator.Rate) allocator.Ra
 
 // Pin returns the total carved rate and stops it from growing.
 func (c *Schedule) Pin(now int64) (total allocator.Rate) {
-	if !c.Carving() {
+	if !c.Delegating() {
 		return 0
 	}
 	c.mu.Lock()
@@ -145,7 +145,7 @@ func (c *Schedule) Pin(now int64) (total allocator.Rate) {
 
 // Unpin ends a Pin.
 func (c *Schedule) Unpin() {
-	if !c.Carving() {
+	if !c.Delegating() {
 		return
 	}
 	c.mu.Lock()
@@ -155,13 +155,13 @@ func (c *Schedule) Unpin() {
 
 // Lapsed reports whether an expired rate is still missing from the local buckets.
 func (c *Schedule) Lapsed(now int64) bool {
-	if !c.Carving() {
+	if !c.Delegating() {
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range c.carves {
-		for _, h := range c.carves[i].profile {
+	for i := range c.grants {
+		for _, h := range c.grants[i].profile {
 			if h.Until <= now {
 				return true
 			}
@@ -170,15 +170,15 @@ func (c *Schedule) Lapsed(now int64) bool {
 	return false
 }
 
-// CarvedProfile returns the sum of all carvers' profiles.
-func (c *Schedule) CarvedProfile(now int64) []Hold {
-	if !c.Carving() {
+// DelegatedProfile returns the sum of all carvers' profiles.
+func (c *Schedule) DelegatedProfile(now int64) []Hold {
+	if !c.Delegating() {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var out []Hold
-	for _, t := range c.instants(now, nil) {
+	for _, t := range c.changeTimes(now, nil) {
 		r := c.sum(t)
 		if n := len(out); n > 0 {
 			out[n-1].Until = t
@@ -206,33 +206,33 @@ func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.on.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.put(carve{-1, formerLife, dropOver([]Hold{{until, min(max(rate, 0), bucket.MaxRate)}}, now)})
+	c.put(grant{-1, previousIncarnation, dropExpired([]Hold{{until, min(max(rate, 0), bucket.MaxRate)}}, now)})
 	c.reinstall(now)
 }
 
 // TakeOver moves a rate from the reserve of the former life to a carver.
-func (c *Schedule) TakeOver(now int64, class int, carver string, rate allocator.Rate) (until int64, ok bool) {
+func (c *Schedule) TakeOver(now int64, class int, proxy string, rate allocator.Rate) (until int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	reserve := c.of(-1, formerLife)
-	if uint(class) >= uint(c.buckets.Classes()) || rate <= 0 || rate > at(reserve, now) {
+	reserve := c.profileOf(-1, previousIncarnation)
+	if uint(class) >= uint(c.buckets.Classes()) || rate <= 0 || rate > rateAt(reserve, now) {
 		return 0, false
 	}
 	until = reserve[0].Until
 	if st := c.stepAt(until - 1); st == nil || st.Total < reserve[0].Rate {
 		return 0, false
 	}
-	had := c.of(class, carver)
+	had := c.profileOf(class, proxy)
 	var sum []Hold
 	for _, h := range had {
 		if h.Until < until {
 			sum = append(sum, Hold{h.Until, h.Rate + rate})
 		}
 	}
-	sum = append(sum, Hold{until, at(had, until-1) + rate})
-	sum = append(sum, dropOver(slices.Clone(had), until)...)
-	c.put(carve{class, carver, sum})
-	c.put(carve{-1, formerLife, dropOver([]Hold{{until, reserve[0].Rate - rate}}, now)})
+	sum = append(sum, Hold{until, rateAt(had, until-1) + rate})
+	sum = append(sum, dropExpired(slices.Clone(had), until)...)
+	c.put(grant{class, proxy, sum})
+	c.put(grant{-1, previousIncarnation, dropExpired([]Hold{{until, reserve[0].Rate - rate}}, now)})
 	c.reinstall(now)
 	return until, true
 }
@@ -259,7 +259,7 @@ func (c *Schedule) reinstall(now int64) {
 	if c.given == nil { // no schedule yet
 		c.given = bucket.Clean(now, nil, c.buckets.Classes())
 	}
-	c.buckets.Amend(now, c.own(now))
+	c.buckets.Amend(now, c.localSteps(now))
 }
 
 // Retire ends the schedule and empties its buckets.
@@ -277,11 +277,11 @@ func (c *Schedule) Inherit(prev *Schedule, r bucket.Remains, from []int, steps [
 	defer prev.mu.Unlock()
 	c.on.Store(prev.on.Load())
 	c.short, c.covers = prev.short, prev.covers
-	for _, x := range prev.carves {
+	for _, x := range prev.grants {
 		if x.class >= 0 {
 			x.class = slices.Index(from, x.class)
 		}
-		c.carves = append(c.carves, x)
+		c.grants = append(c.grants, x)
 	}
-	c.buckets.Inherit(r, from, c.follow(r.At, bucket.Clean(r.At, steps, c.buckets.Classes())))
+	c.buckets.Inherit(r, from, c.store(r.At, bucket.Clean(r.At, steps, c.buckets.Classes())))
 }

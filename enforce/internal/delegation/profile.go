@@ -18,15 +18,15 @@ type Hold struct {
 // HoldsMax is the highest number of holds in one profile.
 const HoldsMax = 128
 
-// carve is one carver's part of one class.
-type carve struct {
+// grant is one carver's part of one class.
+type grant struct {
 	class   int // -1 if the class was removed; it then counts only against the total
-	carver  string
+	proxy   string
 	profile []Hold // Until rises, Rate falls
 }
 
-// at returns what may be spent at t.
-func at(profile []Hold, t int64) allocator.Rate {
+// rateAt returns what may be spent at t.
+func rateAt(profile []Hold, t int64) allocator.Rate {
 	for i := range profile {
 		if t < profile[i].Until {
 			return profile[i].Rate
@@ -44,29 +44,29 @@ func ordered(profile []Hold) bool {
 	return len(profile) <= HoldsMax
 }
 
-func dropOver(profile []Hold, now int64) []Hold {
+func dropExpired(profile []Hold, now int64) []Hold {
 	return slices.DeleteFunc(profile, func(h Hold) bool { return h.Until <= now || h.Rate == 0 })
 }
 
-func (c *Schedule) of(class int, carver string) []Hold {
-	for i := range c.carves {
-		if c.carves[i].class == class && c.carves[i].carver == carver {
-			return c.carves[i].profile
+func (c *Schedule) profileOf(class int, proxy string) []Hold {
+	for i := range c.grants {
+		if c.grants[i].class == class && c.grants[i].proxy == proxy {
+			return c.grants[i].profile
 		}
 	}
 	return nil
 }
 
-func (c *Schedule) put(x carve) {
-	c.carves = slices.DeleteFunc(c.carves, func(y carve) bool { return y.class == x.class && y.carver == x.carver })
+func (c *Schedule) put(x grant) {
+	c.grants = slices.DeleteFunc(c.grants, func(y grant) bool { return y.class == x.class && y.proxy == x.proxy })
 	if len(x.profile) > 0 {
-		c.carves = append(c.carves, x)
+		c.grants = append(c.grants, x)
 	}
 }
 
-// instants returns now and every later instant at which a rate that matters
+// changeTimes returns now and every later instant at which a rate that matters
 // changes, in order.
-func (c *Schedule) instants(now int64, fresh []Hold) []int64 {
+func (c *Schedule) changeTimes(now int64, fresh []Hold) []int64 {
 	ts := []int64{now}
 	add := func(t int64) {
 		if t > now && t != math.MaxInt64 {
@@ -76,8 +76,8 @@ func (c *Schedule) instants(now int64, fresh []Hold) []int64 {
 	for _, h := range fresh {
 		add(h.Until)
 	}
-	for i := range c.carves {
-		for _, h := range c.carves[i].profile {
+	for i := range c.grants {
+		for _, h := range c.grants[i].profile {
 			add(h.Until)
 		}
 	}
@@ -90,8 +90,8 @@ func (c *Schedule) instants(now int64, fresh []Hold) []int64 {
 
 // sum returns the total carved rate at t.
 func (c *Schedule) sum(t int64) (total allocator.Rate) {
-	for i := range c.carves {
-		total += at(c.carves[i].profile, t)
+	for i := range c.grants {
+		total += rateAt(c.grants[i].profile, t)
 	}
 	return total
 }
@@ -106,8 +106,8 @@ func (c *Schedule) stepAt(t int64) *bucket.Step {
 	return nil
 }
 
-// room returns the rate of a class that the other carvers leave to this one at t.
-func (c *Schedule) room(t int64, class int, carver string) allocator.Rate {
+// available returns the rate of a class that the other carvers leave to this one at t.
+func (c *Schedule) available(t int64, class int, proxy string) allocator.Rate {
 	st := c.stepAt(t)
 	if st == nil {
 		return 0
@@ -116,12 +116,12 @@ func (c *Schedule) room(t int64, class int, carver string) allocator.Rate {
 	if st.Carvable != nil {
 		in = st.Carvable[class]
 	}
-	for i := range c.carves {
-		x := &c.carves[i]
-		if x.class == class && x.carver == carver {
+	for i := range c.grants {
+		x := &c.grants[i]
+		if x.class == class && x.proxy == proxy {
 			continue
 		}
-		r := at(x.profile, t)
+		r := rateAt(x.profile, t)
 		total -= r
 		if x.class == class {
 			in -= r
@@ -130,31 +130,31 @@ func (c *Schedule) room(t int64, class int, carver string) allocator.Rate {
 	return max(0, min(in, total))
 }
 
-// follow stores the schedule and returns the part that the local buckets enforce.
-func (c *Schedule) follow(now int64, steps []bucket.Step) []bucket.Step {
+// store stores the schedule and returns the part that the local buckets enforce.
+func (c *Schedule) store(now int64, steps []bucket.Step) []bucket.Step {
 	c.given, c.pinned = steps, false
-	for i := range c.carves {
-		c.carves[i].profile = dropOver(c.carves[i].profile, now)
+	for i := range c.grants {
+		c.grants[i].profile = dropExpired(c.grants[i].profile, now)
 	}
-	c.carves = slices.DeleteFunc(c.carves, func(x carve) bool { return len(x.profile) == 0 })
-	if len(c.carves) == 0 {
+	c.grants = slices.DeleteFunc(c.grants, func(x grant) bool { return len(x.profile) == 0 })
+	if len(c.grants) == 0 {
 		return steps
 	}
 	from, short := now, false
 	for i := range steps {
-		short = short || c.sum(from)-at(c.of(-1, formerLife), from) > steps[i].Total
+		short = short || c.sum(from)-rateAt(c.profileOf(-1, previousIncarnation), from) > steps[i].Total
 		from = steps[i].Until
 	}
 	if short && now >= c.covers {
 		c.short++
 	}
-	return c.own(now)
+	return c.localSteps(now)
 }
 
-// own subtracts the rates carved at now from every step. An expired rate returns only with
+// localSteps subtracts the rates carved at now from every step. An expired rate returns only with
 // the next schedule or Carve, so no rate rises by the clock alone. If a class is overdrawn,
 // the others cover it, lowest priority first.
-func (c *Schedule) own(now int64) []bucket.Step {
+func (c *Schedule) localSteps(now int64) []bucket.Step {
 	out := make([]bucket.Step, 0, len(c.given))
 	for i := range c.given {
 		st := &c.given[i]
@@ -163,9 +163,9 @@ func (c *Schedule) own(now int64) []bucket.Step {
 		}
 		own := bucket.Step{Until: st.Until, Total: st.Total, Classes: slices.Clone(st.Classes)}
 		var lack allocator.Rate
-		for j := range c.carves {
-			x := &c.carves[j]
-			r := at(x.profile, now)
+		for j := range c.grants {
+			x := &c.grants[j]
+			r := rateAt(x.profile, now)
 			own.Total -= r
 			if x.class < 0 {
 				lack += r

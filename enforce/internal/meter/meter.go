@@ -71,17 +71,17 @@ type Meter struct {
 	last    int64 // reading of the last update; lease clock
 	carry   int64 // units counted in intervals still too short
 
-	est   int64  // micro-units per second
-	age   int64  // ns that the estimate averages over, at most the memory
-	lead  int64  // micro-units that are published on top of those seen since a step up
-	fresh bool   // the newest interval jumped: it may hold only part of the step
-	jumps uint16 // which of the last intervals jumped, the newest in bit 0
+	est        int64  // micro-units per second
+	age        int64  // ns that the estimate averages over, at most the memory
+	lead       int64  // micro-units that are published on top of those seen since a step up
+	justJumped bool   // the newest interval jumped: it may hold only part of the step
+	jumps      uint16 // which of the last intervals jumped, the newest in bit 0
 
 	prior, priorAge int64 // est and age before the newest jump
 	disp            int64 // variance per mean, in micro-units; at least one unit
 
-	calm      int64 // disp before the newest spike
-	spikeLeft int   // intervals in which calm may still be restored
+	dispBeforeSpike int64 // disp before the newest spike
+	spikeLeft       int   // intervals in which calm may still be restored
 
 	ring      [history]interval // [0] is the newest
 	filled    int
@@ -111,7 +111,7 @@ func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) 
 	m.last, m.carry = now, 0
 	m.push(x)
 	jumped = m.follow(x)
-	if m.fresh {
+	if m.justJumped {
 		return m.published, false // the next interval shows the size of the jump
 	}
 	return m.publish(jumped)
@@ -124,22 +124,22 @@ func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) 
 // another follows at once. Many jumps close together are noise.
 func (m *Meter) follow(x interval) (jumped bool) {
 	m.jumps <<= 1
-	if m.fresh {
-		m.fresh = false
+	if m.justJumped {
+		m.justJumped = false
 		m.confirmJump(x)
 		return true
 	}
 	before, age := m.est, m.age
-	m.reconsider(x)
+	m.undoSpike(x)
 	if !m.jump() {
-		m.disperse(x, before, noiseGain)
+		m.updateDispersion(x, before, noiseGain)
 		m.smooth(x)
 		return false
 	}
 	m.prior, m.priorAge = before, age
 	m.jumps |= 1
 	if bits.OnesCount16(m.jumps) >= noisyJumps {
-		m.disperse(x, before, noiseGain)
+		m.updateDispersion(x, before, noiseGain)
 	}
 	return true
 }
@@ -153,26 +153,26 @@ func (m *Meter) confirmJump(x interval) {
 		return
 	}
 	spike := m.ring[1] // clearly back at the old level
-	m.calm, m.spikeLeft = m.disp, spikeWait
-	m.disperse(spike, m.prior, spikeGain)
+	m.dispBeforeSpike, m.spikeLeft = m.disp, spikeWait
+	m.updateDispersion(spike, m.prior, spikeGain)
 	m.est, m.age, m.filled, m.lead = m.prior, m.priorAge, 2, 0
 	m.smooth(spike)
 	m.smooth(x)
 }
 
-// reconsider unlearns a spike if another interval stands out soon after it.
-func (m *Meter) reconsider(x interval) {
+// undoSpike unlearns a spike if another interval stands out soon after it.
+func (m *Meter) undoSpike(x interval) {
 	if m.spikeLeft == 0 {
 		return
 	}
 	m.spikeLeft--
-	learned := m.disp
-	m.disp = m.calm
+	widened := m.disp
+	m.disp = m.dispBeforeSpike
 	if rateOf(x) > m.est && m.unlikely(x, m.est) {
 		m.spikeLeft = 0
 		return
 	}
-	m.disp = learned
+	m.disp = widened
 }
 
 func (m *Meter) push(x interval) {
@@ -192,13 +192,13 @@ func (m *Meter) jump() bool {
 		if n != 1 && n != 4 && n != 16 || !m.unlikely(sum, m.est) {
 			continue
 		}
-		m.fresh = n == 1
+		m.justJumped = n == 1
 		m.filled = m.stepLength(n) // what came before belongs to the old level
-		whole := sum
+		complete := sum
 		if n > 1 {
-			whole = m.sum(m.filled - 1) // the first may hold only part of the step
+			complete = m.sum(m.filled - 1) // the first may hold only part of the step
 		}
-		m.restart(rateOf(whole), whole.ns, m.est)
+		m.restart(rateOf(complete), complete.ns, m.est)
 		return true
 	}
 	return false
@@ -208,7 +208,7 @@ func (m *Meter) jump() bool {
 // deviates most. It takes at least stepMin if it can, since one may deviate by chance.
 func (m *Meter) stepLength(n int) (first int) {
 	first = min(n, stepMin)
-	var most uint64
+	var maximum uint64
 	for i := first; i <= n; i++ {
 		off, sigma := m.deviation(m.sum(i), m.est)
 		hi, lo := bits.Mul64(uint64(off), 1<<20)
@@ -216,8 +216,8 @@ func (m *Meter) stepLength(n int) (first int) {
 		if hi < uint64(sigma) {
 			score, _ = bits.Div64(hi, lo, uint64(sigma))
 		}
-		if score > most {
-			first, most = i, score
+		if score > maximum {
+			first, maximum = i, score
 		}
 	}
 	return first
@@ -259,20 +259,20 @@ func (m *Meter) deviation(x interval, rate int64) (off, sigma int64) {
 	return abs(x.units*ppm - want), int64(isqrt(hi, lo))
 }
 
-// disperse updates the variance per mean. One deviation counts as at most 4 sigma.
-func (m *Meter) disperse(x interval, before, gain int64) {
+// updateDispersion updates the variance per mean. One deviation counts as at most 4 sigma.
+func (m *Meter) updateDispersion(x interval, before, gain int64) {
 	want := countOf(before, x.ns)
 	if x.units == 0 && want < 4*ppm {
 		return // silence says nothing about the size of what is missing
 	}
 	off := uint64(abs(x.units*ppm - want))
 	mean := uint64(max(want, ppm))
-	most := uint64(16 * m.disp)
+	maximum := uint64(16 * m.disp)
 	hi, lo := bits.Mul64(off, off)
-	ratio := most
+	ratio := maximum
 	if hi < mean {
 		q, _ := bits.Div64(hi, lo, mean)
-		ratio = min(q, most)
+		ratio = min(q, maximum)
 	}
 	m.disp += (int64(ratio) - m.disp) / gain
 	m.disp = min(max(m.disp, ppm), math.MaxInt64/64)

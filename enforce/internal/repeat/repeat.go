@@ -193,14 +193,14 @@ const reserveParts = 4
 // reserve takes at most half of the room above the request, because a bucket that had to be
 // full would overflow.
 func (m Mark) Payer(v bucket.View, class int, cost int64) int {
-	least := int64(0)
+	minimum := int64(0)
 	if m.state != refusedOnce {
-		least = 2 * cost * bucket.Unit // or a small bucket would have no reserve at all
+		minimum = 2 * cost * bucket.Unit // or a small bucket would have no reserve at all
 	}
 	return v.Payer(class, func(k int, kept int64) bool {
 		need, size := cost*bucket.Unit+kept, v.Size(k)
 		reserve := min(size, int64(v.Rate(k))) / (reserveParts * bucket.Unit) * bucket.Unit
-		want := need + min(max(reserve, least), (size-need)/2)
+		want := need + min(max(reserve, minimum), (size-need)/2)
 		return need <= size && v.Has(k, want) && v.Has(bucket.Budget, want)
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTheTableOfRetriesIsMadeByTheFirstMarkOnce(t *testing.T) {
+func TestFirstMarkAllocatesTheTableOnce(t *testing.T) {
 	table := NewTable(1 << 10)
 	if table.Find(0, 1).Repeat() || table.words.Peek(0) != nil {
 		t.Error("looking made the table, or found something in none")

@@ -16,7 +16,7 @@ import (
 // the lightest tenants when few are left. Accounts with a weight or a rule are pinned.
 
 const (
-	accounts     = 4096
+	maxAccounts  = 4096
 	freeAccounts = 1024 // that Collect keeps ready
 )
 
@@ -37,14 +37,14 @@ type account struct {
 	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
 	runUntil  atomic.Int64  // see Fair.run
 	retryAt   atomic.Uint64 // the last time to come back that was given out
-	refusal   atomic.Int64  // the last one; see noteRefusal
+	refusal   atomic.Int64  // the last one; see recordRefusal
 	refusedIn atomic.Uint32 // 1 + the round of its last refusal
 	state     atomic.Uint32
 	index     uint16
 	length    uint8 // of label
 	label     [labelMax]byte
 	name      string // label, once the control loop has needed it; guarded by roster.mu
-	heat      int64  // recent units, fading; guarded by roster.mu
+	recentUse int64  // recent units, fading; guarded by roster.mu
 }
 
 // entry is all of an account that the usual admission touches. Entries are in an array of
@@ -75,12 +75,12 @@ func (u *usage) admit(cost int64) {
 	}
 }
 
-// roster is the accounts of a class. A tenant's tag has a note of its account's index, and of
+// registry is the accounts of a class. A tenant's tag has a note of its account's index, and of
 // the edition of the pinned names against which the tenant's name was checked.
-type roster struct {
+type registry struct {
 	accounts paged.Array[[pageAccounts]account] // the first is unused; see restOf for the last ones
 	entries  paged.Array[[pageEntries]entry]
-	edition  atomic.Uint32 // 16 bits, never 0
+	version  atomic.Uint32 // 16 bits, never 0
 	pinned   atomic.Pointer[map[string]*account]
 	free     atomic.Int32 // accounts that requests may take
 	cursor   atomic.Int64 // where to look for one, modulo their number
@@ -94,23 +94,23 @@ type roster struct {
 // Accounts are opened in order, so a class with few tenants has one page of each array.
 const pageAccounts, pageEntries = 16, 256
 
-func newRoster() *roster {
-	b := &roster{}
-	b.entries.Init((accounts+bucket.StripesMax*restSpacing)/pageEntries, nil)
-	b.accounts.Init((accounts+bucket.StripesMax)/pageAccounts, b.prepare)
-	b.free.Store(accounts - 1)
-	b.edition.Store(1)
+func newRegistry() *registry {
+	b := &registry{}
+	b.entries.Init((maxAccounts+bucket.StripesMax*restSpacing)/pageEntries, nil)
+	b.accounts.Init((maxAccounts+bucket.StripesMax)/pageAccounts, b.prepare)
+	b.free.Store(maxAccounts - 1)
+	b.version.Store(1)
 	b.pinned.Store(&map[string]*account{})
 	return b
 }
 
 // prepare connects a new page of accounts to their entries.
-func (b *roster) prepare(page *[pageAccounts]account, index uint64) {
+func (b *registry) prepare(page *[pageAccounts]account, index uint64) {
 	for k := range page {
 		i := int(index)*pageAccounts + k
 		at := i
-		if i >= accounts {
-			at = restEntry(i - accounts)
+		if i >= maxAccounts {
+			at = restEntry(i - maxAccounts)
 		}
 		page[k].index, page[k].entry = uint16(i), &b.entries.At(uint64(at / pageEntries))[at%pageEntries]
 	}
@@ -119,17 +119,19 @@ func (b *roster) prepare(page *[pageAccounts]account, index uint64) {
 	}
 }
 
-func (b *roster) account(i uint64) *account { return &b.accounts.At(i / pageAccounts)[i%pageAccounts] }
+func (b *registry) account(i uint64) *account {
+	return &b.accounts.At(i / pageAccounts)[i%pageAccounts]
+}
 
 // restOf returns the index at which a core counts all tenants that have no account.
-func restOf(core int) int { return accounts + core&(bucket.StripesMax-1) }
+func restOf(core int) int { return maxAccounts + core&(bucket.StripesMax-1) }
 
 // restSpacing keeps the entries of two cores 128 bytes apart.
 const restSpacing = 8
 
-func restEntry(core int) int { return accounts + core&(bucket.StripesMax-1)*restSpacing }
+func restEntry(core int) int { return maxAccounts + core&(bucket.StripesMax-1)*restSpacing }
 
-func (b *roster) usageOf(a *account, core int) *usage {
+func (b *registry) usageOf(a *account, core int) *usage {
 	if a != nil {
 		return &a.usage
 	}
@@ -138,20 +140,20 @@ func (b *roster) usageOf(a *account, core int) *usage {
 
 // noted returns the account of a note, if it is still the tenant's, and whether the note is
 // up to date.
-func (b *roster) noted(note uint32, key uint64) (a *account, current bool) {
-	current = note>>16 == b.edition.Load()
+func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
+	current = note>>16 == b.version.Load()
 	if uint16(note) == 0 {
 		return nil, current && b.free.Load() <= 0
 	}
-	if a = b.account(uint64(note % accounts)); a.key.Load() != key {
+	if a = b.account(uint64(note % maxAccounts)); a.key.Load() != key {
 		return nil, false
 	}
 	return a, current
 }
 
 // find returns a tenant's account, or nil, and its new note. had is the account so far.
-func (b *roster) find(had *account, key uint64, name string) (*account, uint32) {
-	note := b.edition.Load() << 16 // first, so that the note is never newer than the names
+func (b *registry) find(had *account, key uint64, name string) (*account, uint32) {
+	note := b.version.Load() << 16 // first, so that the note is never newer than the names
 	a := lookUp(*b.pinned.Load(), name)
 	if a != nil {
 		note |= pinnedNote
@@ -165,7 +167,7 @@ func (b *roster) find(had *account, key uint64, name string) (*account, uint32) 
 }
 
 // open returns a new account, or nil if none is free.
-func (b *roster) open(name string) *account {
+func (b *registry) open(name string) *account {
 	for {
 		n := b.free.Load()
 		if n <= 0 {
@@ -176,7 +178,7 @@ func (b *roster) open(name string) *account {
 		}
 	}
 	for i := b.cursor.Load(); ; i++ { // one of the free accounts is now this caller's
-		if a := b.account(uint64(i % accounts)); a.state.Load() == accountFree && a.state.CompareAndSwap(accountFree, accountBusy) {
+		if a := b.account(uint64(i % maxAccounts)); a.state.Load() == accountFree && a.state.CompareAndSwap(accountFree, accountBusy) {
 			bucket.Raise(&b.cursor, i+1)
 			a.begin(name)
 			return a
@@ -185,7 +187,7 @@ func (b *roster) open(name string) *account {
 }
 
 // opened returns an index from which no account has ever been in use.
-func (b *roster) opened() int64 { return min(b.cursor.Load(), accounts) }
+func (b *registry) opened() int64 { return min(b.cursor.Load(), maxAccounts) }
 
 func (a *account) begin(name string) {
 	a.length = uint8(len(appendLabel(a.label[:0], name)))
@@ -235,7 +237,7 @@ func (u *usage) drainTo(use *Use) {
 // Collect returns what each tenant has done since the last call, and frees the accounts of light
 // tenants.
 func (f *Fair) Collect() (uses []Use) {
-	b := f.roster
+	b := f.registry
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range b.opened() {
@@ -246,21 +248,21 @@ func (f *Fair) Collect() (uses []Use) {
 		}
 		b.drain(a)
 		if state == accountClosing {
-			a.heat = 0
+			a.recentUse = 0
 			a.key.Store(0)
 			a.state.Store(accountFree)
 			b.free.Add(1)
 		}
 	}
 	if short := freeAccounts - int(b.free.Load()); short > 0 {
-		light := b.lightest(*b.pinned.Load())
+		light := b.leastUsed(*b.pinned.Load())
 		for _, a := range light[:min(short, len(light))] {
 			a.state.Store(accountClosing)
 			a.key.Store(0)
 		}
 	}
 	rest := Use{Rest: true}
-	for i := uint64(accounts); i < accounts+bucket.StripesMax; i += pageAccounts {
+	for i := uint64(maxAccounts); i < maxAccounts+bucket.StripesMax; i += pageAccounts {
 		if page := b.accounts.Peek(i / pageAccounts); page != nil {
 			for k := range page {
 				page[k].drainTo(&rest)
@@ -274,23 +276,23 @@ func (f *Fair) Collect() (uses []Use) {
 }
 
 // drain moves an account's counts to b.pending.
-func (b *roster) drain(a *account) {
+func (b *registry) drain(a *account) {
 	var use Use
 	a.drainTo(&use)
-	a.heat += min(max(use.Used+use.Refused, 0), bucket.MaxCost)<<10 - a.heat/64
+	a.recentUse += min(max(use.Used+use.Refused, 0), bucket.MaxCost)<<10 - a.recentUse/64
 	if use != (Use{}) {
 		use.Name = a.tenant()
 		b.pending = append(b.pending, use)
 	}
 }
 
-// lightest returns the open accounts that are not pinned, the least used first.
-func (b *roster) lightest(pinned map[string]*account) (all []*account) {
+// leastUsed returns the open accounts that are not pinned, the least used first.
+func (b *registry) leastUsed(pinned map[string]*account) (all []*account) {
 	for i := range b.opened() {
 		if a := b.account(uint64(i)); a.state.Load() == accountOpen && pinned[a.tenant()] != a {
 			all = append(all, a)
 		}
 	}
-	slices.SortFunc(all, func(x, y *account) int { return cmp.Compare(x.heat, y.heat) })
+	slices.SortFunc(all, func(x, y *account) int { return cmp.Compare(x.recentUse, y.recentUse) })
 	return all
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Book charges and counts work that is done, in place of Take and CountAdmitted. It may leave a debt.
-func (t *Tenant) Book(now int64, core int, dominant int64) {
+// ChargeCompleted charges and counts work that is done, in place of Take and CountAdmitted. It may leave a debt.
+func (t *Tenant) ChargeCompleted(now int64, core int, dominant int64) {
 	if t.bounded { // only a bucket that exists can owe
 		if _, out := t.table.bounds.Take(t.key, t.terms(now, 1)); out == keyed.Taken {
 			t.returnToBound(1)
@@ -22,7 +22,7 @@ func (t *Tenant) Book(now int64, core int, dominant int64) {
 // demand of the class.
 func (t *Tenant) CountMoreRefused(why cause.Cause, units int64, again bool) (demand bool) {
 	if t.fair != nil {
-		u := t.fair.roster.usageOf(t.account, 0)
+		u := t.fair.registry.usageOf(t.account, 0)
 		if u.refused.Add(units); again {
 			u.repeated.Add(units)
 		}

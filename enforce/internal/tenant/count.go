@@ -10,17 +10,17 @@ import (
 // its cost by dominant resource, in micro-units.
 func (t *Tenant) CountAdmitted(core int, dominant int64, m repeat.Mark) {
 	if t.fair != nil {
-		t.served(core, dominant+t.fair.repeatFee(&t.standing, m, dominant), m.Repeat())
+		t.served(core, dominant+t.fair.repeatFee(&t.position, m, dominant), m.Repeat())
 	}
 }
 
 // served is CountAdmitted in a fair class. offered says that the work has counted as demand before.
 func (t *Tenant) served(core int, dominant int64, offered bool) {
 	f, cost := t.fair, t.cost
-	f.serve(&t.standing, cost, dominant)
-	f.noteRun(t.account, cost)
+	f.serve(&t.position, cost, dominant)
+	f.recordRun(t.account, cost)
 	f.front.hold.release(t.sender)
-	u := f.roster.usageOf(t.account, core)
+	u := f.registry.usageOf(t.account, core)
 	u.admit(cost)
 	if dominant != cost*bucket.Unit {
 		u.surcharge.Add(dominant - cost*bucket.Unit)
@@ -52,8 +52,8 @@ func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bo
 
 // refused is the part of CountRefused that only a fair class has.
 func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
-	f, st, cost := t.fair, &t.standing, t.cost
-	u := f.roster.usageOf(st.account, 0)
+	f, st, cost := t.fair, &t.position, t.cost
+	u := f.registry.usageOf(st.account, 0)
 	u.refusals.Add(1)
 	u.refused.Add(cost)
 	if why == cause.Sibling {
@@ -66,12 +66,12 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 		t.limit.Stripe(0).CountRefused(cost, false)
 	}
 	if st.account != nil {
-		st.account.noteRefusal(now, why)
+		st.account.recordRefusal(now, why)
 	}
 	if !why.Shortage() {
 		return
 	}
-	if f.noteShortage(st, now, cost) && !again {
+	if f.recordShortage(st, now, cost) && !again {
 		f.front.starved.Add(cost)
 	}
 	if st.account == nil {
@@ -81,25 +81,25 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 		f.spendRetryBudget(st, cost)
 	}
 	if again {
-		f.noteRepeat(st)
+		f.recordRepeat(st)
 	}
 	// Repeats get a time too: they may be the parallel calls of one client to one URL.
 	if !f.front.hold.isOf(st.sender, now) {
-		f.bookRetry(st, now, now+int64(f.classWait(st, f.buckets.At(now), cost)), cost)
+		f.scheduleRetry(st, now, now+int64(f.classWait(st, f.buckets.At(now), cost)), cost)
 	}
 }
 
-// noteShortage handles a refusal for lack of tokens, and reports whether it hit a tenant
+// recordShortage handles a refusal for lack of tokens, and reports whether it hit a tenant
 // that is far behind.
-func (f *Fair) noteShortage(st *standing, now, cost int64) (starved bool) {
-	if f.front.noteRound(&f.front.refusedAt) {
-		f.withhold()
+func (f *Fair) recordShortage(st *position, now, cost int64) (starved bool) {
+	if f.front.recordRound(&f.front.refusedAt) {
+		f.suspendLending()
 	}
-	if st.lag < f.grade(st) {
+	if st.lag < f.farBehindLag(st) {
 		return false
 	}
 	if st.lag >= st.window/deprivedParts {
-		f.front.noteRound(&f.front.deprivedAt)
+		f.front.recordRound(&f.front.deprivedAt)
 	}
 	f.placeHold(st, now, cost)
 	return true
@@ -115,15 +115,15 @@ func (t *Tenant) Offer(now int64) (counted bool) {
 		return false
 	}
 	if t.fair != nil {
-		t.fair.roster.usageOf(t.account, 0).repeated.Add(-t.cost)
+		t.fair.registry.usageOf(t.account, 0).repeated.Add(-t.cost)
 	}
 	return true
 }
 
-// Press adds units to the tenant's demand, and to that on its limit, for work that still waits.
-func (t *Tenant) Press(units int64) {
+// AddWaitingDemand adds units to the tenant's demand, and to that on its limit, for work that still waits.
+func (t *Tenant) AddWaitingDemand(units int64) {
 	if t.fair != nil {
-		t.fair.roster.usageOf(t.account, 0).repeated.Add(-units)
+		t.fair.registry.usageOf(t.account, 0).repeated.Add(-units)
 	}
 	if t.limit != nil {
 		t.limit.Stripe(0).CountRefused(units, false)
@@ -137,7 +137,7 @@ func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 	case why == cause.None:
 		t.served(core, t.cost*bucket.Unit, true)
 	case why.Shortage():
-		t.fair.noteShortage(&t.standing, now, t.cost)
+		t.fair.recordShortage(&t.position, now, t.cost)
 	}
 }
 
@@ -145,21 +145,21 @@ func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 // dominant cost from was to is.
 func (t *Tenant) Recount(delta, was, is int64) {
 	if f := t.fair; f != nil {
-		f.recharge(&t.standing, was, is)
-		f.noteRun(t.account, delta)
-		u := f.roster.usageOf(t.account, 0)
+		f.recharge(&t.position, was, is)
+		f.recordRun(t.account, delta)
+		u := f.registry.usageOf(t.account, 0)
 		u.extra.Add(delta)
 		u.surcharge.Add(is - was - delta*bucket.Unit)
 	}
 }
 
-// Forgive takes units off the tenant's own limit and its usage. Its fair share still counts them.
-func (t *Tenant) Forgive(now, units int64) {
+// Waive takes units off the tenant's own limit and its usage. Its fair share still counts them.
+func (t *Tenant) Waive(now, units int64) {
 	if t.limit != nil {
 		t.limit.Adjust(now, 0, 0, -units)
 	}
 	if t.fair != nil {
-		u := t.fair.roster.usageOf(t.account, 0)
+		u := t.fair.registry.usageOf(t.account, 0)
 		u.extra.Add(-units)
 		u.surcharge.Add(units * bucket.Unit)
 	}
@@ -171,7 +171,7 @@ func (tb *Table) Report(key uint64, use Use) {
 	if !use.Rest {
 		tb.Find(&t, &Request{Tenant: key, Name: use.Name, Cost: 1}, false)
 	}
-	u := tb.fair.roster.usageOf(t.account, 0)
+	u := tb.fair.registry.usageOf(t.account, 0)
 	u.requests.Add(use.Requests)
 	u.extra.Add(use.Used - use.Requests)
 	u.refusals.Add(use.Refusals)

@@ -58,11 +58,11 @@ type Fair struct {
 	plain   bool // the class has no setting that Try ignores
 
 	// A successor shares these.
-	front   *front
-	roster  *roster
-	tags    *keyed.Tags // of tenants
-	flows   *keyed.Tags // the tags and fronts inside tenants
-	senders *keyed.Tags // the retry times and retry budgets of refused senders
+	front    *front
+	registry *registry
+	tags     *keyed.Tags // of tenants
+	flows    *keyed.Tags // the tags and fronts inside tenants
+	senders  *keyed.Tags // the retry times and retry budgets of refused senders
 }
 
 // The sizes of Fair.flows, in which a key takes two slots and an address one, and of Fair.senders.
@@ -71,21 +71,21 @@ const flowSlots, senderSlots = 1 << 15, 1 << 13
 func newFair(buckets *bucket.Group, class int, cfg FairConfig, now int64) *Fair {
 	f := &Fair{
 		buckets: buckets, class: class, largest: buckets.Largest(), cfg: cfg,
-		plain: !cfg.Together && buckets.Part(class) == nil, front: newFront(now), roster: newRoster(),
+		plain: !cfg.Together && buckets.TenantRate(class) == nil, front: newFront(now), registry: newRegistry(),
 		tags: keyed.NewTags(cfg.Keys), flows: keyed.NewTags(flowSlots), senders: keyed.NewTags(senderSlots),
 	}
-	f.roster.setWeights(cfg.Weights)
+	f.registry.setWeights(cfg.Weights)
 	return f
 }
 
 // inherit keeps the predecessor's tags, counts and rules.
 func (f *Fair) inherit(old *Fair) {
-	f.front, f.roster, f.flows, f.senders = old.front, old.roster, old.flows, old.senders
+	f.front, f.registry, f.flows, f.senders = old.front, old.registry, old.flows, old.senders
 	if f.cfg.Keys == old.cfg.Keys {
 		f.tags = old.tags
 	}
-	f.roster.setWeights(f.cfg.Weights)
-	f.withhold()
+	f.registry.setWeights(f.cfg.Weights)
+	f.suspendLending()
 }
 
 // Weight returns a tenant's configured weight.

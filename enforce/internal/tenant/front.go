@@ -38,7 +38,7 @@ type front struct {
 	at       atomic.Uint64 // the tag of the tenants that were served most
 	atRound  atomic.Uint64 // the same when the round began
 	began    atomic.Int64  // when that was
-	pace     atomic.Int64  // how far the front moved in a recent round
+	speed    atomic.Int64  // how far the front moved in a recent round
 	stride   atomic.Int64  // the largest recent step of a tenant at the front
 	perUnit  atomic.Int64  // the step of one unit for the tenant that moved the front last
 	rounds   atomic.Uint32
@@ -72,8 +72,8 @@ func newFront(now int64) *front {
 // send its part in batches, and a dozen requests, so that random arrivals lose nothing.
 // large is the step of a large request of the tenant.
 func (v *front) window(at uint64, large int64) int64 {
-	pace := min(max(v.pace.Load(), int64(at-v.atRound.Load())), leadMax)
-	return pace + pace/windowMarginParts + windowStrides*max(v.stride.Load(), large) + windowRequests*large
+	speed := min(max(v.speed.Load(), int64(at-v.atRound.Load())), leadMax)
+	return speed + speed/windowMarginParts + windowStrides*max(v.stride.Load(), large) + windowRequests*large
 }
 
 // push moves the front towards a tenant that was admitted although it was lead ahead. A
@@ -92,18 +92,18 @@ func (v *front) push(at uint64, lead, step, cost int64) {
 // Otherwise the others would keep a lag of many requests for each one of its own.
 func (v *front) shrink(was, is int64) {
 	v.stride.Store(scale(v.stride.Load(), was, is))
-	v.pace.Store(scale(v.pace.Load(), was, is))
+	v.speed.Store(scale(v.speed.Load(), was, is))
 	v.atRound.Store(v.at.Load())
 }
 
-// noteRound stores when the round began. Only the first call of a round writes, and says so.
-func (v *front) noteRound(in *atomic.Int64) (first bool) {
+// recordRound stores when the round began. Only the first call of a round writes, and says so.
+func (v *front) recordRound(in *atomic.Int64) (first bool) {
 	began := v.began.Load()
 	return in.Load() != began && in.Swap(began) != began
 }
 
-// keepTime ends the round if it is over.
-func (f *Fair) keepTime(now int64) {
+// advanceRound ends the round if it is over.
+func (f *Fair) advanceRound(now int64) {
 	if now-f.front.began.Load() >= int64(f.cfg.Burst) {
 		f.endRound(now)
 	}
@@ -119,18 +119,18 @@ func (f *Fair) endRound(now int64) {
 	at := v.at.Load()
 	moved := min(max(int64(at-v.atRound.Swap(at)), 0), leadMax)
 	f.measureOthers(began, now, rounds, moved)
-	f.rest(began, now)
+	f.advanceIdleFront(began, now)
 	v.contending.Store(0)
 	v.rounds.Add(1)
-	v.pace.Store(max(moved/rounds, fade(v.pace.Load(), rounds, paceFadeParts)))
-	v.stride.Store(fade(v.stride.Load(), 1, strideFadeParts))
+	v.speed.Store(max(moved/rounds, decay(v.speed.Load(), rounds, speedDecayParts)))
+	v.stride.Store(decay(v.stride.Load(), 1, strideDecayParts))
 }
 
-// fade returns x without n of its parts.
-func fade(x, n, parts int64) int64 { return scale(x, max(parts-n, 0), parts) }
+// decay returns x without n of its parts.
+func decay(x, n, parts int64) int64 { return scale(x, max(parts-n, 0), parts) }
 
-// withhold stops a class that is refusing from lending: what is in its bucket is kept for its
+// suspendLending stops a class that is refusing from lending: what is in its bucket is kept for its
 // small tenants.
-func (f *Fair) withhold() {
-	f.buckets.Withhold(f.class, f.front.refusedAt.Load()+lendPauseRounds*int64(f.cfg.Burst))
+func (f *Fair) suspendLending() {
+	f.buckets.SuspendLending(f.class, f.front.refusedAt.Load()+lendPauseRounds*int64(f.cfg.Burst))
 }

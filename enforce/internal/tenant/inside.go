@@ -13,12 +13,12 @@ import (
 // requiredInside returns the micro-units that a bucket of the tenant must contain for a
 // request to pass. The busiest flows leave four requests, or half of a small bucket. That falls
 // to nothing within half a window, and a lead of as much doubles it.
-func (f *Fair) requiredInside(st *standing, size, need int64) int64 {
+func (f *Fair) requiredInside(st *position, size, need int64) int64 {
 	if size <= need {
 		return need
 	}
 	mark, half := min((size-need)/2, reserveRequests*max(need, f.largest*bucket.Unit)), st.window/2
-	return need + scale(mark, half-within(st.bonus, half), half)
+	return need + scale(mark, half-clampAbs(st.bonus, half), half)
 }
 
 // waitInside returns how long a request must wait because the tokens of its tenant's bound and
@@ -30,14 +30,14 @@ func (t *Tenant) waitInside(now int64) (bound, limit time.Duration) {
 	need := t.cost * bucket.Unit
 	if t.bounded {
 		v := t.table.buckets.At(now)
-		if c := t.table.part.Terms(v, t.cost); c.Need <= c.Cap {
-			c.Need = uint64(t.fair.requiredInside(&t.standing, int64(c.Cap), need))
+		if c := t.table.tenantRate.Terms(v, t.cost); c.Need <= c.Cap {
+			c.Need = uint64(t.fair.requiredInside(&t.position, int64(c.Cap), need))
 			bound = t.boundWait(v, c)
 		}
 	}
 	if t.limit != nil {
 		v := t.limit.At(now).Fresh()
-		if required := t.fair.requiredInside(&t.standing, v.Size(0), need); required > need {
+		if required := t.fair.requiredInside(&t.position, v.Size(0), need); required > need {
 			limit = v.TimeUntil(0, required)
 		}
 	}

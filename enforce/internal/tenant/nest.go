@@ -55,8 +55,8 @@ func senderOf(r *Request) uint64 { return repeat.Mix(r.Tenant^repeat.Mix(flow(r.
 // manyFlows is account.flow once the tenant has had two.
 const manyFlows = 1
 
-// mixed notes a request's flow, and reports whether the tenant has had another.
-func (a *account) mixed(r *Request) bool {
+// hasSeveralFlows notes a request's flow, and reports whether the tenant has had another.
+func (a *account) hasSeveralFlows(r *Request) bool {
 	first := a.flow.Load()
 	if first == manyFlows {
 		return true
@@ -70,10 +70,10 @@ func (a *account) mixed(r *Request) bool {
 }
 
 // rank sets the bonus by which the requests of one tenant are ordered.
-func (f *Fair) rank(st *standing, r *Request, again bool) {
+func (f *Fair) rank(st *position, r *Request, again bool) {
 	priority, n := flow(r.Flow).priority()*st.window, &st.nest
 	n.depth, n.lag = 0, 0
-	if st.account == nil || !st.account.mixed(r) {
+	if st.account == nil || !st.account.hasSeveralFlows(r) {
 		if st.bonus = priority / priorityParts; again {
 			st.bonus -= st.window / priorityParts
 		}
@@ -82,21 +82,21 @@ func (f *Fair) rank(st *standing, r *Request, again bool) {
 	if again { // innermost and small, so that it yields only to its own sender's new requests
 		n.lag = -st.step / 2
 	}
-	strangers, parent := st.key == anonymous || r.Name == "", st.key
+	unrelated, parent := st.key == anonymous || r.Name == "", st.key
 	if r.Name == "" {
 		parent = n.descend(parent, flow(r.Flow).address())
-	} else if strangers {
+	} else if unrelated {
 		parent = n.descend(parent, r.Tenant)
 	}
 	n.descend(n.descend(parent, flow(r.Flow).key()), flow(r.Flow).address())
 	for i := n.depth - 1; i >= 0; i-- {
-		if i == 0 && strangers { // a priority must not count against other strangers
+		if i == 0 && unrelated { // a priority must not count against other strangers
 			n.lag, priority = n.lag+priority/2, 0
 		}
-		n.levels[i].shift = within(innerLagGain*n.lag, st.window)
+		n.levels[i].shift = clampAbs(innerLagGain*n.lag, st.window)
 		n.lag = f.lagAt(&n.levels[i], st.window)
 	}
-	n.lag = within(n.lag, st.window/2)
+	n.lag = clampAbs(n.lag, st.window/2)
 	switch { // the priorities are far enough apart that no lag makes up for a lower one
 	case priority > 0:
 		st.bonus = st.window*highEighths/8 + n.lag/highLagParts
@@ -107,11 +107,11 @@ func (f *Fair) rank(st *standing, r *Request, again bool) {
 	}
 }
 
-func within(x, most int64) int64 { return min(max(x, -most), most) }
+func clampAbs(x, maximum int64) int64 { return min(max(x, -maximum), maximum) }
 
 // smallInside reports whether a request is far behind inside a tenant that is not.
-func (f *Fair) smallInside(st *standing) bool {
-	return st.nest.depth > 0 && st.nest.lag >= f.grade(st) && st.lag-st.nest.lag < f.grade(st)
+func (f *Fair) smallInside(st *position) bool {
+	return st.nest.depth > 0 && st.nest.lag >= f.farBehindLag(st) && st.lag-st.nest.lag < f.farBehindLag(st)
 }
 
 // descend adds a level, and returns the parent of the next.
@@ -133,7 +133,7 @@ func (f *Fair) lagAt(lv *level, window int64) int64 {
 
 // chargeNest moves the tags inside a tenant on. Only this adds to Fair.flows, so a flood of
 // refused keys or addresses evicts nothing.
-func (f *Fair) chargeNest(st *standing, step int64, admission bool) {
+func (f *Fair) chargeNest(st *position, step int64, admission bool) {
 	for _, lv := range st.nest.levels[:st.nest.depth] {
 		// A front that was evicted starts far from the tags that it has left behind.
 		front := &f.slot(f.flows, lv.group, repeat.Mix(st.front, 0)).Value

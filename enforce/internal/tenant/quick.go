@@ -20,8 +20,8 @@ func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
 		return false
 	}
 	own, b := tb.buckets.StripeOf(core, tb.class), tb.bounds.At(p)
-	lease, leased := own.Good(tb.buckets, now, cost)
-	ln, dt := tb.part.Current(tb.buckets, now)
+	lease, leased := own.CanPay(tb.buckets, now, cost)
+	ln, dt := tb.tenantRate.Current(tb.buckets, now)
 	credit, size := ln.Credit(dt)
 	if !leased || dt < 0 || b == nil || !b.TryTake(key, credit, size, uint64(cost*bucket.Unit)) {
 		return false
@@ -50,10 +50,10 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 	}
 	g, need := tb.buckets, uint64(cost*bucket.Unit)
 	own := g.StripeOf(core, tb.class)
-	ln, dt := tb.part.Current(g, now)
+	ln, dt := tb.tenantRate.Current(g, now)
 	if credit, size := ln.Credit(dt); dt < 0 || b == nil || !b.TryTake(key, credit, size, need) {
-		c, out := tb.part.Terms(g.At(now), cost), keyed.Short
-		if c.Need <= c.Cap && own.Dry(g, now, cost) == cause.None {
+		c, out := tb.tenantRate.Terms(g.At(now), cost), keyed.Short
+		if c.Need <= c.Cap && own.CachedRefusal(g, now, cost) == cause.None {
 			b, out = tb.bounds.Take(key, c)
 		}
 		if p != nil && tb.bounds.At(p) != b {
@@ -79,13 +79,13 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 func (f *Fair) Try(now int64, r *Request) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
-	g, b, v := f.buckets, f.roster, f.front
+	g, b, v := f.buckets, f.registry, f.front
 	own := g.StripeOf(core, f.class)
-	lease, leased := own.Good(g, now, r.Cost)
+	lease, leased := own.CanPay(g, now, r.Cost)
 	if !leased && !bucket.ValidCost(r.Cost) || !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
 		return false
 	}
-	if v.hold.inForce(now) || !g.Brims(now, f.class, r.Cost) {
+	if v.hold.inForce(now) || !g.NearlyFull(now, f.class, r.Cost) {
 		return false
 	}
 	tag := f.tags.Find(r.Tenant)
@@ -93,7 +93,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 		return false
 	}
 	note, was, front := tag.Note(), tag.Value.Load(), v.at.Load()
-	index := uint64(note % accounts)
+	index := uint64(note % maxAccounts)
 	none := uint64(int64(index-1) >> 63) // all ones if the tenant has no account
 	at := index | none&uint64(restEntry(core))
 	entries := b.entries.Peek(at / pageEntries)
@@ -101,11 +101,11 @@ func (f *Fair) Try(now int64, r *Request) bool {
 		return false
 	}
 	e := &entries[at%pageEntries]
-	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.edition.Load()) != 0 {
+	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.version.Load()) != 0 {
 		return false
 	}
 	// Flows and runs matter little at rates that have leases. Below those, they are worth a cache miss.
-	if !leased && (g.Deep() || index != 0 && b.account(index).mixed(r)) {
+	if !leased && (g.Deep() || index != 0 && b.account(index).hasSeveralFlows(r)) {
 		return false
 	}
 	step, large := min(r.Cost*unitStep, stepMax), min(max(r.Cost, f.largest)*unitStep, stepMax)

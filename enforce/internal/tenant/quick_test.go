@@ -28,8 +28,8 @@ type class struct {
 	tenants *tenant.Table
 }
 
-func newClass(each bucket.PartConfig, fair *tenant.FairConfig) class {
-	g := bucket.New(bucket.Config{Classes: 1, Cores: 2, Burst: time.Second, Largest: 1, Parts: []bucket.PartConfig{each}}, 0)
+func newClass(each bucket.TenantRateConfig, fair *tenant.FairConfig) class {
+	g := bucket.New(bucket.Config{Classes: 1, Cores: 2, Burst: time.Second, Largest: 1, TenantRates: []bucket.TenantRateConfig{each}}, 0)
 	table := tenant.NewTable(g, 0, 4, fair, 0)
 	return class{admit.New(g, []*tenant.Table{table}, nil, false), g, table}
 }
@@ -48,12 +48,12 @@ func (c class) lease(now int64) {
 	}
 }
 
-func TestFairQuickPathChangesNoTagAndNoCount(t *testing.T) {
+func TestFairFastPathGivesTheSameTagsAndCounts(t *testing.T) {
 	play := func(quick, leased bool) (tags []uint64, uses []tenant.Use, hits int) {
-		c := newClass(bucket.PartConfig{}, &tenant.FairConfig{Weights: map[string]tenant.Weight{"1": 3000}, Burst: time.Second, Keys: 100_000})
+		c := newClass(bucket.TenantRateConfig{}, &tenant.FairConfig{Weights: map[string]tenant.Weight{"1": 3000}, Burst: time.Second, Keys: 100_000})
 		c.set(0, 1_000_000)
 		f, rng := c.tenants.Fair(), rand.New(rand.NewPCG(1, 2))
-		c.tenants.KeepTime(2 * sec)
+		c.tenants.AdvanceRound(2 * sec)
 		if leased {
 			c.lease(2 * sec)
 		}
@@ -85,7 +85,7 @@ func TestTryDecidesAsATicket(t *testing.T) {
 		bucket.Counts
 		excess int64
 	}
-	for _, each := range []bucket.PartConfig{{Rate: 1000e6}, {Share: 1}} {
+	for _, each := range []bucket.TenantRateConfig{{Rate: 1000e6}, {Share: 1}} {
 		play := func(try bool) (admitted []bool, n counts, hits int) {
 			c := newClass(each, nil)
 			rng, places := rand.New(rand.NewPCG(1, 2)), make([]keyed.Place, 10)
@@ -122,7 +122,7 @@ func TestTryDecidesAsATicket(t *testing.T) {
 // The first request after a loan has ended finds the buckets still under the old share.
 func TestTryGrantsATenantNothingOfALoanThatHasEnded(t *testing.T) {
 	for name, p := range map[string]*keyed.Place{"by key": nil, "by place": {}} {
-		c := newClass(bucket.PartConfig{Share: 500_000}, nil)
+		c := newClass(bucket.TenantRateConfig{Share: 500_000}, nil)
 		c.buckets.SetSchedule(0, []bucket.Step{
 			{Until: 2 * sec, Total: 1000e6, Classes: []allocator.Rate{1000e6}},
 			{Until: math.MaxInt64, Total: 10e6, Classes: []allocator.Rate{10e6}},

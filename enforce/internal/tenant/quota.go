@@ -15,7 +15,7 @@ import (
 // Spendable narrows the quota of a fair class to what the tenant can have of it.
 func (t *Tenant) Spendable(v bucket.View, q bucket.Quota) bucket.Quota {
 	if t.fair != nil {
-		q.Tokens = min(q.Tokens, t.fair.spendable(&t.standing, v, t.cost))
+		q.Tokens = min(q.Tokens, t.fair.spendable(&t.position, v, t.cost))
 	}
 	return q
 }
@@ -36,9 +36,9 @@ func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
 	return q
 }
 
-func (t *Tenant) boundQuota(v bucket.View, most int64) bucket.Quota {
-	c := t.table.part.Terms(v, t.cost)
-	return t.table.part.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), most)
+func (t *Tenant) boundQuota(v bucket.View, maximum int64) bucket.Quota {
+	c := t.table.tenantRate.Terms(v, t.cost)
+	return t.table.tenantRate.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), maximum)
 }
 
 // Tightest describes the tenant's own limit that has least left, and returns the rate at which
@@ -67,8 +67,8 @@ func (t *Tenant) Refusing(v bucket.View, why cause.Cause) (l binding.Limit) {
 		return t.describeAllowance(v.Now(), t.cost)
 	case t.bounded && why != cause.TenantLimit:
 		l, _ = t.describeBound(v)
-		c := t.table.part.Terms(v, t.cost)
-		l.Reset = t.table.part.TimeAtFixedRate(int64(c.Need) - t.table.bounds.Level(t.key, c))
+		c := t.table.tenantRate.Terms(v, t.cost)
+		l.Reset = t.table.tenantRate.TimeAtFixedRate(int64(c.Need) - t.table.bounds.Level(t.key, c))
 	case t.limit != nil:
 		l, _ = t.describeLimit(v.Now())
 		l.Reset = 0
@@ -78,7 +78,7 @@ func (t *Tenant) Refusing(v bucket.View, why cause.Cause) (l binding.Limit) {
 
 func (t *Tenant) describeBound(v bucket.View) (binding.Limit, allocator.Rate) {
 	q := t.boundQuota(v, math.MaxInt64)
-	return t.table.part.Limit(v, q), q.Rate
+	return t.table.tenantRate.Limit(v, q), q.Rate
 }
 
 func (t *Tenant) describeLimit(now int64) (binding.Limit, allocator.Rate) {
@@ -106,13 +106,13 @@ type Refusal struct {
 // causeBits is how much of an instant gives way to a cause, so that one word has both.
 const causeBits = 1<<8 - 1
 
-func (a *account) noteRefusal(now int64, why cause.Cause) {
+func (a *account) recordRefusal(now int64, why cause.Cause) {
 	a.refusal.Store(now&^causeBits | int64(why))
 }
 
 // Refusals returns the last refusal of each tenant that has an account and was refused, by [Label].
 func (f *Fair) Refusals(now int64) map[string]Refusal {
-	b, all := f.roster, map[string]Refusal{}
+	b, all := f.registry, map[string]Refusal{}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range b.opened() {

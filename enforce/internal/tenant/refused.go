@@ -38,8 +38,8 @@ type refusedSet struct {
 	tenants [refusedWays]refusedTenant
 }
 
-// NoteRefusal counts a refusal by name in a class that is not fair.
-func (t *Tenant) NoteRefusal(now int64, name string) {
+// RecordRefusal counts a refusal by name in a class that is not fair.
+func (t *Tenant) RecordRefusal(now int64, name string) {
 	if !t.bounded || t.fair != nil {
 		return
 	}
@@ -67,11 +67,11 @@ func (s *refusedSet) add(now int64, key uint64, name string) *refusedTenant {
 		return x
 	}
 	x := &s.tenants[0]
-	least := x.recent(now)
+	minimum := x.recent(now)
 	for i := 1; i < refusedWays; i++ {
 		y := &s.tenants[i]
-		if recent := y.recent(now); recent < least || recent == least && y.refusals.Load() < x.refusals.Load() {
-			x, least = y, recent
+		if recent := y.recent(now); recent < minimum || recent == minimum && y.refusals.Load() < x.refusals.Load() {
+			x, minimum = y, recent
 		}
 	}
 	x.key.Store(key)

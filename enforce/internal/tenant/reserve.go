@@ -19,18 +19,18 @@ import (
 // reserve: its own, else a lender. It returns -1 if there is none.
 func (t *Tenant) Payer(v bucket.View) int {
 	f, now := t.fair, v.Now()
-	if t.lag >= t.window || !f.front.hold.inForce(now) && f.buckets.Brims(now, f.class, t.cost) {
+	if t.lag >= t.window || !f.front.hold.inForce(now) && f.buckets.NearlyFull(now, f.class, t.cost) {
 		return f.class // it need leave nothing, or the buckets are too full for a reserve to matter
 	}
 	budget := v.Tokens(bucket.Budget)
 	return v.Payer(f.class, func(k int, kept int64) bool {
-		return min(v.Tokens(k), budget)-kept >= f.required(&t.standing, now, v.Size(k)-kept, t.cost*bucket.Unit)
+		return min(v.Tokens(k), budget)-kept >= f.required(&t.position, now, v.Size(k)-kept, t.cost*bucket.Unit)
 	})
 }
 
-// grade returns the lag from which a tenant counts as far behind.
-func (f *Fair) grade(st *standing) int64 {
-	return min(gradeStrides*max(f.front.stride.Load(), st.step), st.window/2)
+// farBehindLag returns the lag from which a tenant counts as far behind.
+func (f *Fair) farBehindLag(st *position) int64 {
+	return min(farBehindStrides*max(f.front.stride.Load(), st.step), st.window/2)
 }
 
 // reserve returns the micro-units that a request must leave in a bucket of some size. It is
@@ -39,42 +39,42 @@ func (f *Fair) grade(st *standing) int64 {
 // At the front, it is what the other tenants have needed in a round, and a little more. It
 // falls to nearly nothing within the grade, and to nothing at the end of the window. A lead
 // raises it, so that of two tenants beyond the front the nearer one goes first.
-func (f *Fair) reserve(st *standing, size, need int64) int64 {
-	room := size - need
-	if room <= 0 || st.lag >= st.window {
+func (f *Fair) reserve(st *position, size, need int64) int64 {
+	space := size - need
+	if space <= 0 || st.lag >= st.window {
 		return 0
 	}
 	large := max(need, f.largest*bucket.Unit)
-	usual, least := f.usualMark(size, need)
-	mark, grade := min(max(usual+f.front.trim.Load(), least), room-room/headroomParts), f.grade(st)
+	usual, minimum := f.baseReserve(size, need)
+	mark, farLag := min(max(usual+f.front.trim.Load(), minimum), space-space/headroomParts), f.farBehindLag(st)
 	if lead := -st.lag; lead > 0 {
-		return mark + scale(min((room-mark)/leadSpareParts*(leadSpareParts-1), leadRequests*large), lead, lead+grade)
+		return mark + scale(min((space-mark)/leadSpareParts*(leadSpareParts-1), leadRequests*large), lead, lead+farLag)
 	}
 	run := f.runReserve(st, mark)
 	mark -= run
-	return run + scale(mark-mark/tailParts, max(grade-st.lag, 0), grade) + scale(mark/tailParts, st.window-st.lag, st.window)
+	return run + scale(mark-mark/tailParts, max(farLag-st.lag, 0), farLag) + scale(mark/tailParts, st.window-st.lag, st.window)
 }
 
-// usualMark returns the reserve at the front before it is trimmed, and its minimum.
-func (f *Fair) usualMark(size, need int64) (usual, least int64) {
-	room, large := max(size-need, 0), max(need, f.largest*bucket.Unit)
-	most := max(room/2, min(room-room/headroomParts, room-headroomRequests*need))
-	least = min(max(room/reserveLeastParts, reserveRequests*large), most)
-	return min(least+f.front.peak.Load()*bucket.Unit, most), least
+// baseReserve returns the reserve at the front before it is trimmed, and its minimum.
+func (f *Fair) baseReserve(size, need int64) (usual, minimum int64) {
+	space, large := max(size-need, 0), max(need, f.largest*bucket.Unit)
+	maximum := max(space/2, min(space-space/headroomParts, space-headroomRequests*need))
+	minimum = min(max(space/reserveLeastParts, reserveRequests*large), maximum)
+	return min(minimum+f.front.peak.Load()*bucket.Unit, maximum), minimum
 }
 
 // required returns the micro-units that a bucket must contain for a request to pass.
-func (f *Fair) required(st *standing, now, size, need int64) int64 {
-	if f.buckets.Joint() {
-		size = min(size, need+max(size/jointParts, sharedbucket.ReserveRequests*f.largest*bucket.Unit))
+func (f *Fair) required(st *position, now, size, need int64) int64 {
+	if f.buckets.Shared() {
+		size = min(size, need+max(size/sharedReserveParts, sharedbucket.ReserveRequests*f.largest*bucket.Unit))
 	}
-	return need + max(f.reserve(st, size, need), f.front.hold.against(st, now))
+	return need + max(f.reserve(st, size, need), f.front.hold.heldFrom(st, now))
 }
 
 // classWait returns when the class's bucket has what a request needs and must leave.
-func (f *Fair) classWait(st *standing, v bucket.View, cost int64) (wait time.Duration) {
+func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Duration) {
 	size, need := v.Size(f.class), cost*bucket.Unit
-	if f.buckets.Joint() { // the ticket knows better than the present rate
+	if f.buckets.Shared() { // the ticket knows better than the present rate
 		return 0
 	}
 	required := f.required(st, v.Now(), size, need)
@@ -85,9 +85,9 @@ func (f *Fair) classWait(st *standing, v bucket.View, cost int64) (wait time.Dur
 }
 
 // spendable returns the units that a tenant could have now, without what it must leave.
-func (f *Fair) spendable(st *standing, v bucket.View, cost int64) int64 {
+func (f *Fair) spendable(st *position, v bucket.View, cost int64) int64 {
 	lag := st.lag
-	behind := scale(max(lag-f.grade(st), 0), cost, st.step)
+	behind := scale(max(lag-f.farBehindLag(st), 0), cost, st.step)
 	st.lag = min(lag, -st.step) // where the tenant will stand once it has caught up
 	spare := v.Tokens(f.class) - f.reserve(st, v.Size(f.class), cost*bucket.Unit)
 	st.lag = lag
@@ -106,8 +106,8 @@ type hold struct {
 	step   atomic.Int64
 }
 
-// against returns the micro-units that the hold keeps from a request.
-func (c *hold) against(st *standing, now int64) int64 {
+// heldFrom returns the micro-units that the hold keeps from a request.
+func (c *hold) heldFrom(st *position, now int64) int64 {
 	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
 		return 0
 	}
@@ -127,7 +127,7 @@ func (c *hold) release(key uint64) {
 
 // placeHold places a hold for a refused request, if there is none. A hold that is never
 // used wastes at most the request's cost, which its tenant is then charged.
-func (f *Fair) placeHold(st *standing, now, cost int64) {
+func (f *Fair) placeHold(st *position, now, cost int64) {
 	c, v := &f.front.hold, f.buckets.At(now)
 	if cost*bucket.Unit <= v.Size(f.class)/holdParts {
 		return

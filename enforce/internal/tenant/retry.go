@@ -16,17 +16,17 @@ import (
 // Parallel calls to one URL look like repeats even if each of them waits. So a sender hammers
 // only if its refused repeats exceed a multiple of its tenant's part.
 
-func (st *standing) repeatBudget() uint64 { return repeat.Mix(st.sender, 2) }
+func (st *position) repeatBudget() uint64 { return repeat.Mix(st.sender, 2) }
 
-// noteRepeat records a refused repeat.
-func (f *Fair) noteRepeat(st *standing) {
+// recordRepeat records a refused repeat.
+func (f *Fair) recordRepeat(st *position) {
 	if f.front.waiting() {
 		f.spend(st, st.repeatBudget(), st.step/freeRepeats)
 	}
 }
 
 // repeatFee returns what an admitted request pays on top of its cost.
-func (f *Fair) repeatFee(st *standing, m repeat.Mark, cost int64) int64 {
+func (f *Fair) repeatFee(st *position, m repeat.Mark, cost int64) int64 {
 	switch v := f.front; {
 	case m.Waited():
 		v.waitingUntil.Store(int64(v.rounds.Load()) + waitingRounds)
@@ -44,30 +44,30 @@ func (v *front) waiting() bool { return int64(v.rounds.Load()) < v.waitingUntil.
 // sender stands no better than it. The lead is bounded, so a sender that stops hammering has
 // its part again within a few bursts.
 
-func (st *standing) retryBudget() uint64 { return repeat.Mix(st.sender, 1) }
+func (st *position) retryBudget() uint64 { return repeat.Mix(st.sender, 1) }
 
 // spendRetryBudget charges a refusal to its sender.
-func (f *Fair) spendRetryBudget(st *standing, cost int64) {
+func (f *Fair) spendRetryBudget(st *position, cost int64) {
 	if f.spend(st, st.retryBudget(), scale(st.step, 1e6, f.cfg.RetryBudget)) {
 		f.front.starved.Add(cost) // what the sender forfeits must be kept for the others
 	}
 }
 
 // penalize lowers the standing of a sender that has spent its retry budget.
-func (f *Fair) penalize(st *standing) {
+func (f *Fair) penalize(st *position) {
 	if st.penalty = f.overspent(st, st.retryBudget()); st.penalty > 0 {
 		st.lag = min(st.lag, -st.penalty)
 	}
 }
 
 // spend moves a budget's tag on, and reports whether that added to a lead.
-func (f *Fair) spend(st *standing, budget uint64, step int64) bool {
+func (f *Fair) spend(st *position, budget uint64, step int64) bool {
 	tag, size := &f.slot(f.senders, budget, st.front-unknownLag).Value, retryWindows*st.window
 	return lagOf(tag.Load(), st.front, size) > -st.window/2 && advance(tag, st.front, size, step) < 0
 }
 
 // overspent returns the lead of a budget's tag, or 0.
-func (f *Fair) overspent(st *standing, budget uint64) int64 {
+func (f *Fair) overspent(st *position, budget uint64) int64 {
 	if tag := f.senders.Find(budget); tag != nil {
 		return -lagOf(tag.Value.Load(), st.front, 0)
 	}
@@ -80,9 +80,9 @@ func retryGap(cost, rate int64) int64 {
 	return gap - min(gap/retryEarlyParts, retryEarlyMax)
 }
 
-// bookRetry gives a refused request a time to come back: first, when its tokens will be there,
+// scheduleRetry gives a refused request a time to come back: first, when its tokens will be there,
 // unless other requests of its tenant are still waiting.
-func (f *Fair) bookRetry(st *standing, now, first, cost int64) {
+func (f *Fair) scheduleRetry(st *position, now, first, cost int64) {
 	rate := int64(f.buckets.At(now).Rate(bucket.Budget))
 	horizon := max(retryHorizon, horizonRequests*retryGap(cost, rate))
 	gap := retryGap(cost, scale(rate, int64(st.weight), f.contenders(st)))
@@ -104,7 +104,7 @@ func (f *Fair) bookRetry(st *standing, now, first, cost int64) {
 
 // contenders notes a tenant that was refused. It returns the weight of all such tenants in
 // this round. That gives a tenant's part from its first refusal.
-func (f *Fair) contenders(st *standing) int64 {
+func (f *Fair) contenders(st *position) int64 {
 	v, weight := f.front, int64(st.weight)
 	if round := v.rounds.Load() + 1; st.account.refusedIn.Load() != round && st.account.refusedIn.Swap(round) != round {
 		v.contending.Add(weight)
@@ -112,11 +112,11 @@ func (f *Fair) contenders(st *standing) int64 {
 	return max(v.contending.Load(), weight)
 }
 
-// Booked returns how long after now the request's sender was last told to come back, or 0.
-func (t *Tenant) Booked(now int64) time.Duration {
+// ScheduledRetry returns how long after now the request's sender was last told to come back, or 0.
+func (t *Tenant) ScheduledRetry(now int64) time.Duration {
 	if f := t.fair; f != nil && !f.front.hold.isOf(t.sender, now) {
-		if booked := f.senders.Find(t.sender); booked != nil {
-			return time.Duration(max(int64(booked.Value.Load())-now, 0))
+		if scheduled := f.senders.Find(t.sender); scheduled != nil {
+			return time.Duration(max(int64(scheduled.Value.Load())-now, 0))
 		}
 	}
 	return 0

@@ -18,13 +18,13 @@ type Rule struct {
 // SetRules replaces the rules of all tenants, by [Label]. With the weights, they must leave
 // freeAccounts and one more.
 func (f *Fair) SetRules(rules map[string]Rule) {
-	f.roster.mu.Lock()
-	defer f.roster.mu.Unlock()
-	f.roster.rules = rules
-	f.roster.pin()
+	f.registry.mu.Lock()
+	defer f.registry.mu.Unlock()
+	f.registry.rules = rules
+	f.registry.pin()
 }
 
-func (b *roster) setWeights(weights map[string]Weight) {
+func (b *registry) setWeights(weights map[string]Weight) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.weights = weights
@@ -32,7 +32,7 @@ func (b *roster) setWeights(weights map[string]Weight) {
 }
 
 // pin gives an account to each name that has a weight or a rule, and sets both.
-func (b *roster) pin() {
+func (b *registry) pin() {
 	old, pinned := *b.pinned.Load(), map[string]*account{}
 	for name := range b.weights {
 		pinned[name] = old[name]
@@ -48,7 +48,7 @@ func (b *roster) pin() {
 	}
 	changed := !maps.Equal(old, pinned)
 	if changed {
-		b.supply(pinned)
+		b.assignAccounts(pinned)
 	}
 	for name, a := range pinned {
 		rule := b.rules[name]
@@ -57,13 +57,13 @@ func (b *roster) pin() {
 	}
 	if changed {
 		b.pinned.Store(&pinned)
-		b.edition.Store(b.edition.Load()%(1<<16-1) + 1)
+		b.version.Store(b.version.Load()%(1<<16-1) + 1)
 	}
 }
 
-// supply finds an account for each name that lacks one: the tenant's own, else a free one,
+// assignAccounts finds an account for each name that lacks one: the tenant's own, else a free one,
 // else that of the lightest tenant.
-func (b *roster) supply(pinned map[string]*account) {
+func (b *registry) assignAccounts(pinned map[string]*account) {
 	for i := range b.opened() {
 		if a := b.account(uint64(i)); a.state.Load() == accountOpen {
 			if have, wanted := pinned[a.tenant()]; wanted && have == nil {
@@ -80,7 +80,7 @@ func (b *roster) supply(pinned map[string]*account) {
 			continue
 		}
 		if len(light) == 0 {
-			light = b.lightest(pinned) // never empty: see SetRules
+			light = b.leastUsed(pinned) // never empty: see SetRules
 		}
 		a := light[0]
 		a.key.Store(0)

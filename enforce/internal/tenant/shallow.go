@@ -13,8 +13,8 @@ import (
 // run returns by how many units a tenant was lately served more than all others together.
 func (f *Fair) run(a *account) int64 { return max(a.runUntil.Load()-f.front.served.Load(), 0) }
 
-// noteRun records units that a tenant has paid, or got back if they are negative.
-func (f *Fair) noteRun(a *account, units int64) {
+// recordRun records units that a tenant has paid, or got back if they are negative.
+func (f *Fair) recordRun(a *account, units int64) {
 	if a != nil && f.buckets.Deep() {
 		run := min(f.run(a)+units, bucket.DeepRequests*f.largest)
 		a.runUntil.Store(f.front.served.Add(units) + run)
@@ -22,7 +22,7 @@ func (f *Fair) noteRun(a *account, units int64) {
 }
 
 // runReserve returns the part of mark that a tenant leaves because of its run.
-func (f *Fair) runReserve(st *standing, mark int64) int64 {
+func (f *Fair) runReserve(st *position, mark int64) int64 {
 	a := st.account
 	if a == nil || !f.buckets.Deep() || f.smallInside(st) {
 		return 0
@@ -32,9 +32,9 @@ func (f *Fair) runReserve(st *standing, mark int64) int64 {
 	return scale(mark-mark/runSpareParts, min(max(f.run(a)-shortRun*large, 0), span), span)
 }
 
-// rest moves the front on after a round without shortage, by what the class could have
+// advanceIdleFront moves the front on after a round without shortage, by what the class could have
 // served. Small tenants that were alone for a while then stand like new ones.
-func (f *Fair) rest(began, now int64) {
+func (f *Fair) advanceIdleFront(began, now int64) {
 	v, view := f.front, f.buckets.At(now)
 	size := view.Size(f.class)
 	if !f.buckets.Deep() || v.refusedAt.Load() == began || view.Tokens(f.class) < size-size/fullParts {

@@ -9,13 +9,13 @@ import (
 // AppendSupplies appends upper bounds on what the tenant's own limits admit from now on.
 func (t *Tenant) AppendSupplies(to []queue.Supply, v bucket.View) []queue.Supply {
 	if t.bounded {
-		to = t.table.part.AppendSupply(to, t.table.bounds.Level(t.key, t.table.part.Terms(v, t.cost)))
+		to = t.table.tenantRate.AppendSupply(to, t.table.bounds.Level(t.key, t.table.tenantRate.Terms(v, t.cost)))
 	}
 	if t.limit == nil {
 		return to
 	}
 	own := t.limit.At(v.Now())
-	if t.limit.Own() && !t.limit.Joint() {
+	if t.limit.Own() && !t.limit.Shared() {
 		to = own.AppendRateSupply(to, 0, 0, cause.TenantLimit)
 	}
 	return own.AppendAllowanceSupplies(to, cause.TenantAllowance)

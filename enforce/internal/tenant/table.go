@@ -33,30 +33,30 @@ type Request struct {
 // Table is the tenants of one class. Its memory follows use up to a bound, however many names
 // clients invent. A nil Table is a class that does not tell tenants apart.
 type Table struct {
-	buckets *bucket.Group
-	class   int
-	part    *bucket.Part             // what each bound is granted; nil if there are none
-	bounds  *keyed.Table             // what each has spent
-	fair    *Fair                    // nil unless the class is fair
-	refused *paged.Array[refusedSet] // nil if it is
+	buckets    *bucket.Group
+	class      int
+	tenantRate *bucket.TenantRate       // what each bound is granted; nil if there are none
+	bounds     *keyed.Table             // what each has spent
+	fair       *Fair                    // nil unless the class is fair
+	refused    *paged.Array[refusedSet] // nil if it is
 
 	_      [64]byte
 	excess atomic.Int64 // units that were refused and are no demand
 	_      [56]byte
 }
 
-// NewTable returns the table of a class, or nil if it has no [bucket.Part] and is not fair. keys
+// NewTable returns the table of a class, or nil if it has no [bucket.TenantRate] and is not fair. keys
 // is how many bounds it is made for.
 func NewTable(buckets *bucket.Group, class, keys int, fair *FairConfig, now int64) *Table {
-	tb := &Table{buckets: buckets, class: class, part: buckets.Part(class)}
-	if tb.part != nil {
+	tb := &Table{buckets: buckets, class: class, tenantRate: buckets.TenantRate(class)}
+	if tb.tenantRate != nil {
 		tb.bounds = keyed.New(keys)
 	}
 	if fair != nil {
 		tb.fair = newFair(buckets, class, *fair, now)
 		return tb
 	}
-	if tb.part == nil {
+	if tb.tenantRate == nil {
 		return nil
 	}
 	tb.refused = new(paged.Array[refusedSet])
@@ -70,7 +70,7 @@ func (tb *Table) Inherit(old *Table) {
 		return
 	}
 	tb.excess.Store(old.excess.Load())
-	if tb.part.Continues(old.part) && tb.bounds.Bytes() == old.bounds.Bytes() {
+	if tb.tenantRate.Continues(old.tenantRate) && tb.bounds.Bytes() == old.bounds.Bytes() {
 		tb.bounds = old.bounds
 	}
 	if tb.refused != nil && old.refused != nil {
@@ -89,10 +89,10 @@ func (tb *Table) Fair() *Fair {
 	return tb.fair
 }
 
-// KeepTime lets a fair class end its round.
-func (tb *Table) KeepTime(now int64) {
+// AdvanceRound lets a fair class end its round.
+func (tb *Table) AdvanceRound(now int64) {
 	if tb.fair != nil {
-		tb.fair.keepTime(now)
+		tb.fair.advanceRound(now)
 	}
 }
 
@@ -114,7 +114,7 @@ func (tb *Table) Counts() (excess, evicted int64) {
 // ReportExcess counts units that another data plane refused by the bound, if there is one. tb
 // may be nil.
 func (tb *Table) ReportExcess(units int64) {
-	if tb != nil && tb.part != nil {
+	if tb != nil && tb.tenantRate != nil {
 		tb.excess.Add(units)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// standing is where one request's tenant stands in its class. Distances are those of tags.
-type standing struct {
+// position is where one request's tenant stands in its class. Distances are those of tags.
+type position struct {
 	key     uint64
 	tag     *keyed.Tag
 	account *account      // nil if the tenant has none
@@ -33,7 +33,7 @@ func lagOf(tag, front uint64, window int64) int64 {
 }
 
 // locate fills in the standing of st.sender of the tenant st.key. A new tenant stands like one that was idle.
-func (f *Fair) locate(st *standing, r *Request, again bool) {
+func (f *Fair) locate(st *position, r *Request, again bool) {
 	key, name := st.key, r.Name
 	if key == anonymous {
 		name = ""
@@ -42,10 +42,10 @@ func (f *Fair) locate(st *standing, r *Request, again bool) {
 	if st.tag = f.tags.Find(key); st.tag == nil {
 		st.tag = f.insert(key, st.front)
 	}
-	a, current := f.roster.noted(st.tag.Note(), key)
+	a, current := f.registry.noted(st.tag.Note(), key)
 	if !current {
 		var note uint32
-		a, note = f.roster.find(a, key, name)
+		a, note = f.registry.find(a, key, name)
 		f.tags.SetNote(st.tag, key, note)
 	}
 	if st.account = a; a != nil {
@@ -71,7 +71,7 @@ const unknownLag = 1 << 62
 func (f *Fair) insert(key, front uint64) *keyed.Tag {
 	return f.tags.Insert(key, front-unknownLag, func(t *keyed.Tag) int64 {
 		worth := -lagOf(t.Value.Load(), front, leadMax)
-		if i := t.Note() % accounts; i != 0 && f.tags.Find(f.roster.account(uint64(i)).key.Load()) == t {
+		if i := t.Note() % maxAccounts; i != 0 && f.tags.Find(f.registry.account(uint64(i)).key.Load()) == t {
 			worth += 4 * leadMax
 		}
 		return worth
@@ -79,7 +79,7 @@ func (f *Fair) insert(key, front uint64) *keyed.Tag {
 }
 
 // reweigh converts a lead to a new weight, so that it still stands for the same units.
-func (f *Fair) reweigh(st *standing, cost int64) {
+func (f *Fair) reweigh(st *position, cost int64) {
 	was, tag := st.account.tagWeight.Swap(int64(st.weight)), st.tag.Value.Load()
 	if was == 0 {
 		return
@@ -106,7 +106,7 @@ func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
 
 // serve charges an admitted request to its tags. dominant is its cost by dominant resource,
 // in micro-units.
-func (f *Fair) serve(st *standing, cost, dominant int64) {
+func (f *Fair) serve(st *position, cost, dominant int64) {
 	step := st.step
 	if dominant != cost*bucket.Unit {
 		step = microStep(dominant, st.weight)
@@ -121,12 +121,12 @@ func (f *Fair) serve(st *standing, cost, dominant int64) {
 }
 
 // charge moves the tenant's tag on, and returns its lag before.
-func (st *standing) charge(step int64) int64 {
+func (st *position) charge(step int64) int64 {
 	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
 }
 
 // recharge corrects the tags of an admitted request whose dominant cost has changed.
-func (f *Fair) recharge(st *standing, was, is int64) {
+func (f *Fair) recharge(st *position, was, is int64) {
 	more := microStep(is, st.weight) - microStep(was, st.weight)
 	f.chargeNest(st, more, false)
 	if more > 0 {

@@ -22,7 +22,7 @@ type Tenant struct {
 	named     bool  // the request has a name
 	boundable bool  // the class has bounds, and the request a tenant
 	bounded   bool  // and no limit replaces the bound
-	standing
+	position
 }
 
 // anonymous is the tenant of requests that name none in a fair class.
@@ -42,19 +42,19 @@ func (tb *Table) Identify(r *Request) uint64 {
 func (tb *Table) Find(t *Tenant, r *Request, again bool) {
 	key := tb.Identify(r)
 	t.table, t.fair = tb, tb.fair
-	t.key, t.boundable = cmp.Or(key, anonymous), key != 0 && tb.part != nil
+	t.key, t.boundable = cmp.Or(key, anonymous), key != 0 && tb.tenantRate != nil
 	if tb.fair != nil {
 		t.sender = senderOf(r)
 	}
 	tb.update(t, r, again)
 }
 
-// Follow is Find for a tenant that may have been found before, for the same request. It then
+// Refresh is Find for a tenant that may have been found before, for the same request. It then
 // keeps its identity, and only the standing is measured again. tb may be nil.
-func (tb *Table) Follow(t *Tenant, r *Request, again bool) {
+func (tb *Table) Refresh(t *Tenant, r *Request, again bool) {
 	switch tb {
 	case nil:
-		t.Forget()
+		t.Reset()
 	case t.table:
 		tb.update(t, r, again)
 	default:
@@ -65,13 +65,13 @@ func (tb *Table) Follow(t *Tenant, r *Request, again bool) {
 func (tb *Table) update(t *Tenant, r *Request, again bool) {
 	t.cost, t.named = r.Cost, r.Name != ""
 	if t.limit = nil; tb.fair != nil {
-		tb.fair.locate(&t.standing, r, again)
+		tb.fair.locate(&t.position, r, again)
 	}
 	t.bounded = t.boundable && !t.limit.Own()
 }
 
-// Forget makes t no tenant.
-func (t *Tenant) Forget() { t.table, t.fair, t.bounded, t.limit = nil, nil, false, nil }
+// Reset makes t no tenant.
+func (t *Tenant) Reset() { t.table, t.fair, t.bounded, t.limit = nil, nil, false, nil }
 
 // Fair reports whether the tenant's class is fair.
 func (t *Tenant) Fair() bool { return t.fair != nil }
@@ -82,7 +82,7 @@ func (t *Tenant) Is(o *Tenant) bool {
 }
 
 func (t *Tenant) terms(now, cost int64) keyed.Terms {
-	return t.table.part.Terms(t.table.buckets.At(now), cost)
+	return t.table.tenantRate.Terms(t.table.buckets.At(now), cost)
 }
 
 // Check returns what Take would after the same call has taken earlier micro-units from the
@@ -203,7 +203,7 @@ func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 	}
 	if t.fair != nil {
 		bound, limit := t.waitInside(v.Now())
-		wait = max(wait, bound, limit, t.fair.classWait(&t.standing, v, t.cost))
+		wait = max(wait, bound, limit, t.fair.classWait(&t.position, v, t.cost))
 	}
 	if t.limit != nil {
 		wait = max(wait, t.limit.At(v.Now()).RetryAfter(0, t.cost))
@@ -211,7 +211,7 @@ func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 	if !t.bounded {
 		return wait
 	}
-	c := t.table.part.Terms(v, t.cost)
+	c := t.table.tenantRate.Terms(v, t.cost)
 	if c.Need > c.Cap {
 		return bucket.NoToken
 	}
@@ -220,5 +220,5 @@ func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 
 // boundWait returns when the bound holds c.Need.
 func (t *Tenant) boundWait(v bucket.View, c keyed.Terms) time.Duration {
-	return t.table.part.TimeToEarn(v, int64(c.Need)-t.table.bounds.Level(t.key, c))
+	return t.table.tenantRate.TimeToEarn(v, int64(c.Need)-t.table.bounds.Level(t.key, c))
 }

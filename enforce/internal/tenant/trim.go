@@ -27,13 +27,13 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	// Count one burst of the bucket. A round of many would always lose the whole reserve.
 	lost = min(lost/int64(max(f.cfg.Burst/f.buckets.Burst(), 1)), size)
 
-	was, _ := f.usualMark(size, large)
+	was, _ := f.baseReserve(size, large)
 	others := (max(admitted-moved/v.perUnit.Load(), 0) + starved + v.inside.Swap(0)) / rounds
-	v.peak.Store(min(max(others, fade(v.peak.Load(), rounds, peakFadeParts)), view.Size(bucket.Budget)/bucket.Unit))
-	usual, least := f.usualMark(size, large)
+	v.peak.Store(min(max(others, decay(v.peak.Load(), rounds, peakDecayParts)), view.Size(bucket.Budget)/bucket.Unit))
+	usual, minimum := f.baseReserve(size, large)
 
 	trim, missed := v.trim.Load(), min(bucket.BoundCost(starved)*bucket.Unit, size/missedParts)
-	switch faded := earned / trimFadeBuckets; {
+	switch decayed := earned / trimDecayBuckets; {
 	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
 		// The bucket fills while a refused client sleeps. If all clients sleep, the whole
 		// reserve overflows. So it falls, and does not follow the peak back up.
@@ -43,11 +43,11 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 		}
 		trim = min(was+trim+change-usual, max(trim, 0))
 	case trim >= 0:
-		trim = fade(trim, faded, size) + missed - lost
+		trim = decay(trim, decayed, size) + missed - lost
 	case missed > 0: // the lower reserve has begun to hurt
 		trim = trim/2 + missed - lost
 	default:
-		trim = -fade(-trim, faded, size) - lost
+		trim = -decay(-trim, decayed, size) - lost
 	}
-	v.trim.Store(min(max(trim, least-usual), trimRequests*large))
+	v.trim.Store(min(max(trim, minimum-usual), trimRequests*large))
 }

@@ -21,7 +21,7 @@ const (
 	windowRequests = 9
 	// A tenant is far behind from so many strides. Busy tenants take turns at the front, and
 	// stay closer than that.
-	gradeStrides = 4
+	farBehindStrides = 4
 	// A tenant that is refused this far into its window is about to lose some of its part.
 	deprivedParts = 3
 	// One admission moves the front by at most so many strides, or a spare token would cancel
@@ -33,9 +33,9 @@ const (
 
 // What the front has measured loses this part of itself in a round.
 const (
-	paceFadeParts   = 2  // quickly: the pace of busy tenants is measured anew in each round
-	strideFadeParts = 8  // large requests may be some rounds apart
-	peakFadeParts   = 16 // and so may the batches of small tenants
+	speedDecayParts  = 2  // quickly: the pace of busy tenants is measured anew in each round
+	strideDecayParts = 8  // large requests may be some rounds apart
+	peakDecayParts   = 16 // and so may the batches of small tenants
 )
 
 // The reserve is what a request must leave in the class's bucket.
@@ -52,7 +52,7 @@ const (
 	// A lead adds at most so many large requests, and leaves this part of the room above unused.
 	leadRequests, leadSpareParts = 6, fullParts / headroomParts
 	// No reserve reaches into this last part of a bucket. Above it, a bucket counts as full.
-	fullParts = bucket.Brim
+	fullParts = bucket.NearFullParts
 	// This part of the reserve lasts beyond the grade, to order the tenants that are far behind.
 	tailParts = 32
 )
@@ -68,7 +68,7 @@ const (
 	// Refusals of tenants far behind add up to this part of the bucket, so one flood does not fill it.
 	missedParts = 8
 	// It fades while the class earns so many buckets, so it outlasts the pauses between batches.
-	trimFadeBuckets = 16
+	trimDecayBuckets = 16
 	// Retry-After is at least a second. A bucket of a second and this part more fills while a client sleeps.
 	sleepMarginParts = 2
 	// There, the reserve rises by this part of the bucket after a tenant was deprived.

@@ -181,12 +181,12 @@ func (c *Config) admit(ctx context.Context, method string) (to charged, err erro
 
 func (c *Config) pay(ctx context.Context, method string, class *limit.Class, call limit.Call) (err error) {
 	if c.Keys != nil {
-		if tab := c.Keys.Open(); tab != nil {
-			defer tab.Close()
-			if err := c.payKeys(ctx, tab, method, class, &call); err != nil {
+		if hold := c.Keys.Open(); hold != nil {
+			defer hold.Close()
+			if err := c.payKeys(ctx, hold, method, class, &call); err != nil {
 				return err
 			}
-			defer func() { tab.Finish(err == nil) }()
+			defer func() { hold.Finish(err == nil) }()
 		}
 	}
 	if class == nil {
@@ -201,12 +201,12 @@ func (c *Config) pay(ctx context.Context, method string, class *limit.Class, cal
 
 // refuse returns the error of a server's RPC that a class refuses, and sets the pushback trailer.
 func refuse(ctx context.Context, class *limit.Class, d limit.Decision) error {
-	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(never(class, d), d.Binding().Reset))) // fails where there is no server's stream
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(permanent(class, d), d.Binding().Reset))) // fails where there is no server's stream
 	return Refusal(class, d)
 }
 
-// never reports whether no wait would help.
-func never(class *limit.Class, d limit.Decision) bool {
+// permanent reports whether no wait would help.
+func permanent(class *limit.Class, d limit.Decision) bool {
 	return d.Cause().Final() || answer.Never(d.Reason) || class.Err() != nil
 }
 
@@ -253,7 +253,7 @@ func Refusal(class *limit.Class, d limit.Decision) error {
 	if err := class.Err(); err != nil {
 		detail = err.Error()
 	}
-	return exhausted(name, detail, d.Reason.String(), &b, never(class, d))
+	return exhausted(name, detail, d.Reason.String(), &b, permanent(class, d))
 }
 
 func exhausted(name, detail, reason string, b *enforce.Binding, never bool) error {

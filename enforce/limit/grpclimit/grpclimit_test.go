@@ -126,7 +126,7 @@ func details(t *testing.T, err error) (retry *errdetails.RetryInfo, quota *errde
 	return retry, quota
 }
 
-func TestARefusedCallSaysWhenToComeAgain(t *testing.T) {
+func TestARefusedCallHasARetryDelay(t *testing.T) {
 	class, clock, _ := newClass(t)
 	conn, svc := dial(t, []grpc.ServerOption{grpc.UnaryInterceptor(grpclimit.Config{Class: class}.UnaryServer())})
 	for range 10 {
@@ -169,7 +169,7 @@ func TestACostThatCannotBePaidHasNoRetryInfo(t *testing.T) {
 }
 
 // What a client's own retry policy reads.
-func TestARetryPolicyIsToldWhenToComeAgain(t *testing.T) {
+func TestARefusalSetsThePushbackTrailer(t *testing.T) {
 	class, _, _ := newClass(t)
 	for cost, want := range map[int64]string{10: "1001" /* credit rounds down */, 11: "-1"} {
 		cfg := grpclimit.Config{Classify: func(context.Context, string) (*limit.Class, limit.Call) { return class, limit.Call{Cost: cost} }}
@@ -184,7 +184,7 @@ func TestARetryPolicyIsToldWhenToComeAgain(t *testing.T) {
 	}
 }
 
-func TestACallThatNobodyKnowsWhatToDoWithIsDenied(t *testing.T) {
+func TestACallWithoutAClassIsDenied(t *testing.T) {
 	conn, svc := dial(t, []grpc.ServerOption{grpc.UnaryInterceptor(grpclimit.Config{}.UnaryServer())})
 	if err := check(t.Context(), conn); status.Code(err) != codes.PermissionDenied || svc.calls.Load() != 0 {
 		t.Errorf("%v after %d calls", err, svc.calls.Load())

@@ -17,26 +17,26 @@ import (
 )
 
 // payKeys makes the keys of a server's RPC pay. class may be nil.
-func (c *Config) payKeys(ctx context.Context, tab keyapi.Tab, method string, class *limit.Class, call *limit.Call) error {
+func (c *Config) payKeys(ctx context.Context, hold keyapi.Tab, method string, class *limit.Class, call *limit.Call) error {
 	r := keyapi.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 	if class != nil {
 		r.Budget = class.Budget()
 	}
-	told, ok := tab.PayFor(ctx, r)
+	result, ok := hold.PayFor(ctx, r)
 	switch {
 	case ok:
 		return nil
-	case told.Problem != "":
-		return status.Error(codes.InvalidArgument, "subak: "+told.Problem)
+	case result.Problem != "":
+		return status.Error(codes.InvalidArgument, "subak: "+result.Problem)
 	case class != nil:
 		d := class.Probe(*call)
-		if b := d.Binding(); told.OutlastedBy(&b) {
+		if b := d.Binding(); result.OutlastedBy(&b) {
 			return refuse(ctx, class, d)
 		}
 	}
-	b := told.Limit
+	b := result.Limit
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails where there is no server's stream
-	return exhausted(string(answer.AppendName(nil, told.Name, &b)), told.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
+	return exhausted(string(answer.AppendName(nil, result.Name, &b)), result.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
 }
 
 // asRequest returns an RPC as a listener would see it.

@@ -104,12 +104,12 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
 	}
-	var tab keyapi.Tab
+	var hold keyapi.Tab
 	if h.cfg.Keys != nil {
-		tab = h.cfg.Keys.Open()
+		hold = h.cfg.Keys.Open()
 	}
 	switch {
-	case !h.admit(w, r, tab, class, &call):
+	case !h.admit(w, r, hold, class, &call):
 	case class != nil && class.Adapts():
 		serveReporting(h.next, w, r, class, call)
 	default:
@@ -119,40 +119,40 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit makes the keys pay and then the class, and writes the refusal or the quota fields. tab and
 // class may be nil.
-func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyapi.Tab, class *limit.Class, call *limit.Call) bool {
-	var told keyapi.Told
+func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.Tab, class *limit.Class, call *limit.Call) bool {
+	var result keyapi.Told
 	ok := true
-	if tab != nil {
-		defer tab.Close()
+	if hold != nil {
+		defer hold.Close()
 		request := keyapi.Request{HTTP: r, TrustedHops: m.cfg.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 		if class != nil {
 			request.Budget = class.Budget()
 		}
-		if told, ok = tab.PayFor(r.Context(), request); !ok {
-			m.preferLonger(&told, class, call)
-			m.refuse(w, r, &told, false)
+		if result, ok = hold.PayFor(r.Context(), request); !ok {
+			m.preferLonger(&result, class, call)
+			m.refuse(w, r, &result, false)
 			return false
 		}
 	}
-	tells := !m.cfg.QuietAdmitted && m.cfg.Fields != answer.Off
+	sendsFields := !m.cfg.QuietAdmitted && m.cfg.Fields != answer.Off
 	var d limit.Decision
 	if class != nil {
 		d = decide(r, class, call)
-		if ok = d.OK; tells || !ok {
-			told.Or(keyapi.Told{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
+		if ok = d.OK; sendsFields || !ok {
+			result.Or(keyapi.Told{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
 		}
 	}
-	if tab != nil {
-		tab.Finish(ok)
+	if hold != nil {
+		hold.Finish(ok)
 	}
 	switch {
 	case !ok:
 		if m.cfg.Refused != nil {
 			m.cfg.Refused(r, d)
 		}
-		m.refuse(w, r, &told, class.Err() != nil)
-	case tells && told.Answers != nil:
-		told.Answers.Tell(w.Header(), m.cfg.Fields, told.Limit)
+		m.refuse(w, r, &result, class.Err() != nil)
+	case sendsFields && result.Answers != nil:
+		result.Answers.Tell(w.Header(), m.cfg.Fields, result.Limit)
 	}
 	return ok
 }
@@ -177,16 +177,16 @@ func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decisio
 	return class.Decide(*call)
 }
 
-func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, told *keyapi.Told, never bool) {
-	if told.Problem != "" {
-		answer.ProblemTo(w, r, http.StatusBadRequest, told.Problem)
+func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, result *keyapi.Told, never bool) {
+	if result.Problem != "" {
+		answer.ProblemTo(w, r, http.StatusBadRequest, result.Problem)
 		return
 	}
 	var jitter time.Duration
-	if most := m.cfg.RetryJitter / time.Second; most > 0 {
-		jitter = time.Duration(rand.Int64N(int64(most)+1)) * time.Second
+	if maximum := m.cfg.RetryJitter / time.Second; maximum > 0 {
+		jitter = time.Duration(rand.Int64N(int64(maximum)+1)) * time.Second
 	}
-	told.Answers.Refuse(w, answer.Refusal{Binding: told.Limit, Jitter: jitter, Never: never, Fields: m.cfg.Fields, Request: r})
+	result.Answers.Refuse(w, answer.Refusal{Binding: result.Limit, Jitter: jitter, Never: never, Fields: m.cfg.Fields, Request: r})
 }
 
 func (m *middleware) answersFor(c *limit.Class) *answer.Class {

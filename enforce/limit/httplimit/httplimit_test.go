@@ -20,25 +20,25 @@ import (
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-// world is a node of two classes at 10/s each whose buckets are just full, by
+// fixture is a node of two classes at 10/s each whose buckets are just full, by
 // a clock that stands.
-type world struct {
+type fixture struct {
 	budgets gate.Budgets
 	set     *limit.Set
 	now     func() int64
 }
 
-func newWorld() *world {
+func newFixture() *fixture {
 	const full = 1_001_000_000 // credit rounds down
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Clients: -1}, 0)
 	each := 10 * allocator.Unit
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * each, Classes: []allocator.Rate{each, each}}})
-	w := &world{budgets: gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: l}}, now: func() int64 { return full }}
+	w := &fixture{budgets: gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: l}}, now: func() int64 { return full }}
 	w.set = limit.NewSet(limit.Config{Limits: w.budgets, Now: w.now})
 	return w
 }
 
-func (w *world) class(t *testing.T, name string) *limit.Class {
+func (w *fixture) class(t *testing.T, name string) *limit.Class {
 	t.Helper()
 	c, err := w.set.Class("origin", name)
 	if err != nil {
@@ -49,7 +49,7 @@ func (w *world) class(t *testing.T, name string) *limit.Class {
 
 var served = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "served") })
 
-func ask(h http.Handler, path string) *httptest.ResponseRecorder {
+func send(h http.Handler, path string) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()
 	h.ServeHTTP(rec, httptest.NewRequest("GET", path, nil))
 	return rec
@@ -65,11 +65,11 @@ func wrapped(t *testing.T, cfg httplimit.Config) http.Handler {
 }
 
 func TestTheHandlerSeesWhatIsAdmittedAndNothingElse(t *testing.T) {
-	w := newWorld()
+	w := newFixture()
 	h := wrapped(t, httplimit.Config{Class: w.class(t, "low")})
 	codes := map[int]int{}
 	for range 25 {
-		rec := ask(h, "/")
+		rec := send(h, "/")
 		codes[rec.Code]++
 		if (rec.Code == 200) != (rec.Body.String() == "served") {
 			t.Errorf("%d with body %q", rec.Code, rec.Body)
@@ -89,7 +89,7 @@ func TestARefusalIsThatOfAListener(t *testing.T) {
 		"ietf": {answer.IETF, gate.HeadersIETF}, "draft03": {answer.Draft03, gate.HeadersDraft03},
 		"x": {answer.X, gate.HeadersX}, "off": {answer.Off, gate.HeadersOff},
 	} {
-		w := newWorld()
+		w := newFixture()
 		g, err := gate.New(gate.Config{
 			Name: "edge", Backends: []gate.Backend{{URL: &url.URL{Scheme: "http", Host: "127.0.0.1:1"}}}, Headers: f.mode,
 			Default: gate.Target{Budget: "origin", Class: "low"},
@@ -99,9 +99,9 @@ func TestARefusalIsThatOfAListener(t *testing.T) {
 		}
 		h := wrapped(t, httplimit.Config{Class: w.class(t, "low"), Fields: f.fields})
 		for range 10 {
-			ask(h, "/")
+			send(h, "/")
 		}
-		ours, theirs := ask(h, "/"), ask(g, "/")
+		ours, theirs := send(h, "/"), send(g, "/")
 		if ours.Code != 429 || theirs.Code != 429 {
 			t.Fatalf("%s: answers %d and %d, want refusals", name, ours.Code, theirs.Code)
 		}
@@ -119,7 +119,7 @@ func TestARefusalIsThatOfAListener(t *testing.T) {
 }
 
 func TestRequestsGoToTheClassThatTheProgramNames(t *testing.T) {
-	w := newWorld()
+	w := newFixture()
 	high, low := w.class(t, "high"), w.class(t, "low")
 	var refused []enforce.Reason
 	h := wrapped(t, httplimit.Config{
@@ -137,7 +137,7 @@ func TestRequestsGoToTheClassThatTheProgramNames(t *testing.T) {
 		path string
 		want int
 	}{{"/high?cost=10", 200}, {"/high", 429}, {"/x?cost=9", 200}, {"/x", 200}, {"/x", 429}, {"/x?cost=-1", 429}} {
-		if rec := ask(h, tc.path); rec.Code != tc.want {
+		if rec := send(h, tc.path); rec.Code != tc.want {
 			t.Errorf("%s: %d, want %d", tc.path, rec.Code, tc.want)
 		}
 	}
@@ -146,11 +146,11 @@ func TestRequestsGoToTheClassThatTheProgramNames(t *testing.T) {
 	}
 }
 
-func TestACostThatCannotBePaidHasNoTime(t *testing.T) {
-	w := newWorld()
+func TestACostThatCannotBePaidHasNoRetryAfter(t *testing.T) {
+	w := newFixture()
 	class := w.class(t, "low")
 	h := wrapped(t, httplimit.Config{Classify: func(*http.Request) (*limit.Class, limit.Call) { return class, limit.Call{Cost: 11} }})
-	rec := ask(h, "/")
+	rec := send(h, "/")
 	if after, left := rec.Header().Get("Retry-After"), rec.Header().Get("RateLimit"); rec.Code != 429 || after != "" || left != "" {
 		t.Errorf("%d, Retry-After %q, RateLimit %q; want 429 without a time", rec.Code, after, left)
 	}
@@ -159,14 +159,14 @@ func TestACostThatCannotBePaidHasNoTime(t *testing.T) {
 	}
 }
 
-func TestARequestThatNobodyKnowsWhatToDoWithIsForbidden(t *testing.T) {
+func TestARequestWithoutAClassIsForbidden(t *testing.T) {
 	h := wrapped(t, httplimit.Config{Classify: func(*http.Request) (*limit.Class, limit.Call) { return nil, limit.Call{} }})
-	if rec := ask(h, "/"); rec.Code != 403 {
+	if rec := send(h, "/"); rec.Code != 403 {
 		t.Errorf("%d, want 403", rec.Code)
 	}
 }
 
-func TestErrorsOfTheConfigurationAreAllTold(t *testing.T) {
+func TestAllConfigurationErrorsAreReported(t *testing.T) {
 	_, err := httplimit.New(httplimit.Config{Fields: 9, RetryJitter: -1})
 	if err == nil {
 		t.Fatal("no error")
@@ -179,11 +179,11 @@ func TestErrorsOfTheConfigurationAreAllTold(t *testing.T) {
 }
 
 func TestJitterOnlyAdds(t *testing.T) {
-	w := newWorld()
+	w := newFixture()
 	h := wrapped(t, httplimit.Config{Class: w.class(t, "low"), RetryJitter: 5e9})
 	seen := map[string]bool{}
 	for range 200 {
-		rec := ask(h, "/")
+		rec := send(h, "/")
 		if rec.Code == 200 {
 			continue
 		}

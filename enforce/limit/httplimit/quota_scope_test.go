@@ -13,7 +13,7 @@ import (
 )
 
 // lowestFactor makes 100 calls in each of eight seconds.
-func lowestFactor(w *world, call func(nth int)) int64 {
+func lowestFactor(w *fixture, call func(nth int)) int64 {
 	second, lowest := adapttest.Follow(w.budgets[0].Limiter.Origin(), 100), int64(adapt.One)
 	for nth := range 800 {
 		if call(nth); nth%100 == 99 {
@@ -25,7 +25,7 @@ func lowestFactor(w *world, call func(nth int)) int64 {
 
 func TestAQuotaThatIsStatedToEachCallerOfAProgramLowersNothing(t *testing.T) {
 	for _, accounts := range []int{1, 20} {
-		w, used := newWorld(), map[int]int{}
+		w, used := newFixture(), map[int]int{}
 		class := w.class(t, "low")
 		lowest := lowestFactor(w, func(nth int) {
 			used[nth%accounts]++
@@ -42,7 +42,7 @@ func TestAQuotaThatIsStatedToEachCallerOfAProgramLowersNothing(t *testing.T) {
 
 func TestAHandlerThatRefusesOneUserLowersNothing(t *testing.T) {
 	for _, refusesAll := range []bool{false, true} {
-		w := newWorld()
+		w := newFixture()
 		var now int64
 		w.set = limit.NewSet(limit.Config{Limits: w.budgets, Now: func() int64 { now += 1e9; return now }}) // the budget admits all
 		wrap, _ := httplimit.New(httplimit.Config{Class: w.class(t, "low")})

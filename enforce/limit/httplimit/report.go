@@ -25,7 +25,7 @@ func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, c
 	defer func() { attempt.End(rep.answer) }() // a panic says nothing
 	next.ServeHTTP(rep, r)
 	if r.Context().Err() == nil {
-		rep.note(http.StatusOK)
+		rep.record(http.StatusOK)
 	}
 }
 
@@ -37,7 +37,7 @@ type reporter struct {
 	answer    limit.Answer
 }
 
-func (rep *reporter) note(status int) {
+func (rep *reporter) record(status int) {
 	if rep.answer.Status != 0 {
 		return
 	}
@@ -49,13 +49,13 @@ func (rep *reporter) note(status int) {
 
 func (rep *reporter) WriteHeader(status int) {
 	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-		rep.note(status)
+		rep.record(status)
 	}
 	rep.ResponseWriter.WriteHeader(status)
 }
 
 func (rep *reporter) Write(p []byte) (int, error) {
-	rep.note(http.StatusOK)
+	rep.record(http.StatusOK)
 	return rep.ResponseWriter.Write(p)
 }
 
@@ -63,12 +63,12 @@ func (rep *reporter) Write(p []byte) (int, error) {
 func (rep *reporter) Flush() { _ = rep.FlushError() }
 
 func (rep *reporter) FlushError() error {
-	rep.note(http.StatusOK)
+	rep.record(http.StatusOK)
 	return http.NewResponseController(rep.ResponseWriter).Flush()
 }
 
 func (rep *reporter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	rep.note(http.StatusSwitchingProtocols)
+	rep.record(http.StatusSwitchingProtocols)
 	return http.NewResponseController(rep.ResponseWriter).Hijack()
 }
 

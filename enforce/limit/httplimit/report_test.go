@@ -25,7 +25,7 @@ func (b slowBody) Read(p []byte) (int, error) {
 
 func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newFixture()
 		judge := adapttest.Adapt(w.budgets[0].Limiter.Origin())
 		wrap, _ := httplimit.New(httplimit.Config{Class: w.class(t, "low")})
 		h := wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -46,7 +46,7 @@ func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 }
 
 func TestAProgramReportsItsOwnAttempts(t *testing.T) {
-	w := newWorld()
+	w := newFixture()
 	judge, class := adapttest.Adapt(w.budgets[0].Limiter.Origin()), w.class(t, "low")
 	for _, answer := range []limit.Answer{
 		{Status: 429}, {Err: context.DeadlineExceeded}, // throttled

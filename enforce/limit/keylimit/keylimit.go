@@ -30,8 +30,8 @@ var ErrUnknown = errors.New("keylimit: no such key limit")
 // Limits is the handle of a node's key limits. It follows their changes, and is safe for
 // concurrent use.
 type Limits struct {
-	door *keycheck.Door
-	done <-chan struct{}
+	checker *keycheck.Door
+	done    <-chan struct{}
 }
 
 // New is for the node, which closes done when it has ended. Programs call Keys of their subak.Node.
@@ -41,8 +41,8 @@ func New(service *keylimit.Service, done <-chan struct{}) *Limits {
 
 // Open is for httplimit and grpclimit.
 func (l *Limits) Open() keyapi.Tab {
-	if tab := l.door.Open(); tab != nil {
-		return tab
+	if hold := l.checker.Open(); hold != nil {
+		return hold
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ type Decision struct {
 	OK bool
 	enforce.Binding
 
-	tab    *keycheck.Tab // of an estimate that was admitted
+	hold   *keycheck.Tab // of an estimate that was admitted
 	budget string
 }
 
@@ -83,9 +83,9 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 	if call.Cost < 0 {
 		return d, fmt.Errorf("keylimit: the cost %d is negative", call.Cost)
 	}
-	tab, found := l.door.Open(), false
-	if tab != nil {
-		d.budget, found, err = tab.AddKey(call.Limit, call.Plan, keycheck.Cost{Units: cmp.Or(call.Cost, 1), Varies: call.Estimate}, key)
+	hold, found := l.checker.Open(), false
+	if hold != nil {
+		d.budget, found, err = hold.AddKey(call.Limit, call.Plan, keycheck.Cost{Units: cmp.Or(call.Cost, 1), Varies: call.Estimate}, key)
 	}
 	switch {
 	case !found:
@@ -93,15 +93,15 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 	case err != nil:
 		err = fmt.Errorf("keylimit: %w", err)
 	default:
-		if d.OK = tab.Pay(ctx); d.OK {
-			tab.Finish(true)
+		if d.OK = hold.Pay(ctx); d.OK {
+			hold.Finish(true)
 		}
-		d.Binding = tab.Told().Limit
+		d.Binding = hold.Told().Limit
 	}
 	if d.OK && call.Estimate {
-		d.tab = tab
+		d.hold = hold
 	} else {
-		tab.Close()
+		hold.Close()
 	}
 	return d, err
 }
@@ -110,6 +110,6 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 // a debt of the key. Call it once. It ignores other calls, and a negative cost.
 func (d Decision) SetCost(cost int64) {
 	if cost >= 0 {
-		d.tab.Settle(d.budget, cost)
+		d.hold.Settle(d.budget, cost)
 	}
 }

@@ -44,7 +44,7 @@ func TestTheMiddlewareMatchesAnOverriddenMethod(t *testing.T) {
 	}
 }
 
-func TestAMalformedRequestIsNotToldToWaitForItsClass(t *testing.T) {
+func TestAMalformedRequestGetsNoRetryTimeFromItsClass(t *testing.T) {
 	cfg := httplimit.Config{Keys: handle(t, keylimittest.Limit(1)), Class: classOf(t, 1)}
 	for cfg.Class.Allow() {
 		continue

@@ -34,7 +34,7 @@ func (s *Set) Stow(now int64) Stowed {
 	out := Stowed{Incarnation: s.node.Ledger.Incarnation(), Epoch: e.ID.String(), Tokens: map[string][]int64{}}
 	for _, b := range s.budgets {
 		if b.shared.account != nil && (!e.Auto || len(e.Roster) == 1) {
-			out.Tokens[b.Name] = b.shared.account.Stow(now)
+			out.Tokens[b.Name] = b.shared.account.Checkpoint(now)
 		}
 	}
 	return out
@@ -80,10 +80,10 @@ func (s *Set) sizeShared(now int64, b *Budget) {
 	}
 	limit, period := b.Doc.Spec.Budget, b.Pace().Period
 	whole, _ := wide.Earned(int64(limit), period)
-	t := sharedbucket.Terms{
-		Buckets: b.Limiter.Savings(), Self: s.node.Name, Life: s.node.Ledger.Incarnation(), Budget: b.Name, Period: period,
-		Whole: min(whole, enforce.MaxCost) * int64(allocator.Unit), All: int64(b.scaledDown(limit)),
-		Least: j.maxRuleCost * int64(allocator.Unit), Peers: s.sharedPeers(now, b),
+	t := sharedbucket.Config{
+		Buckets: b.Limiter.Savings(), Self: s.node.Name, Incarnation: s.node.Ledger.Incarnation(), Budget: b.Name, Period: period,
+		PeriodLimit: min(whole, enforce.MaxCost) * int64(allocator.Unit), ClusterRate: int64(b.scaledDown(limit)),
+		MinSize: j.maxRuleCost * int64(allocator.Unit), Peers: s.sharedPeers(now, b),
 	}
 	if len(b.Divisions) > 0 {
 		t.Reserve = sharedbucket.ReserveRequests * b.LargestCost() * int64(allocator.Unit)
@@ -129,11 +129,11 @@ func (s *Set) stepShared(now int64, b *Budget) (busy bool) {
 		j.offered += c.Offered
 	}
 	busy = j.account.Step(now, s.node.WallMillis, j.offered != before, s.sendMessage)
-	b.Eased = j.account.Eased() && (b.Classes() > 1 || len(b.Divisions) > 0) // otherwise gifts divide as well as loans
+	b.Eased = j.account.Yielding() && (b.Classes() > 1 || len(b.Divisions) > 0) // otherwise gifts divide as well as loans
 	return busy
 }
 
-func (s *Set) sendMessage(to string, n sharedbucket.Note) { s.SendMessage(to, n.Append(nil)) }
+func (s *Set) sendMessage(to string, n sharedbucket.Message) { s.SendMessage(to, n.Append(nil)) }
 
 // ReceiveMessage takes a peer's note about a joint budget.
 func (s *Set) ReceiveMessage(now int64, from string, value []byte) {

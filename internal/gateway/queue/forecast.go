@@ -28,8 +28,8 @@ type Supply struct {
 	Cause uint8
 }
 
-// longest bounds a forecast, far from overflow.
-const longest = int64(20 * 366 * 24 * time.Hour)
+// maxForecast bounds a forecast, far from overflow.
+const maxForecast = int64(20 * 366 * 24 * time.Hour)
 
 // until returns the least time in which the limit admits n units.
 func (s *Supply) until(n int64) time.Duration {
@@ -38,9 +38,9 @@ func (s *Supply) until(n int64) time.Duration {
 	case beyond < 0:
 		return 0
 	case s.Even:
-		return s.First + time.Duration(wide.MulDiv(beyond, int64(s.Every), s.Step, longest))
+		return s.First + time.Duration(wide.MulDiv(beyond, int64(s.Every), s.Step, maxForecast))
 	}
-	return s.First + time.Duration(wide.MulDiv(beyond/s.Step, int64(s.Every), 1, longest))
+	return s.First + time.Duration(wide.MulDiv(beyond/s.Step, int64(s.Every), 1, maxForecast))
 }
 
 // Shortfall says why a call cannot be admitted in time.
@@ -95,7 +95,7 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 
 // forecastLocked takes the report of a line's head, and removes the calls that cannot make it, which may
 // include the head. If the line was checked too recently, it returns after how long the head should report again.
-func (r *Room) forecastLocked(l *line, supplies []Supply) (again time.Duration) {
+func (r *Room) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
 	f, now := &l.forecast, time.Now()
 	if f.supplies, f.at = supplies, now; len(supplies) == 0 {
 		return 0
@@ -108,7 +108,7 @@ func (r *Room) forecastLocked(l *line, supplies []Supply) (again time.Duration) 
 		w := e.Value.(*waiter)
 		if e = e.Next(); f.misses(w, ahead, now) {
 			r.removeLocked(w)
-			w.rouse()
+			w.signal()
 		} else {
 			ahead.add(w, 1)
 		}

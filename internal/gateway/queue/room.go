@@ -28,10 +28,10 @@ import (
 )
 
 const (
-	// A head rests for at least restLeast, and restEach more for each other line. So all heads that
+	// A head rests for at least retryMin, and retryPerLane more for each other line. So all heads that
 	// are refused look at most 20,000 times a second together.
-	restLeast = time.Millisecond
-	restEach  = 50 * time.Microsecond
+	retryMin     = time.Millisecond
+	retryPerLane = 50 * time.Microsecond
 )
 
 // Room has the waiting calls of a node. The zero value is empty and warm.
@@ -39,11 +39,11 @@ type Room struct {
 	cold    atomic.Bool
 	waiting atomic.Int64
 
-	mu    sync.Mutex // guards what follows, and all lines and turns
-	lines map[Line]*line
-	turns map[Line]*turn
-	short map[uint64]int // by Line.Pool: the calls in lines that are short
-	space space
+	mu        sync.Mutex // guards what follows, and all lines and turns
+	lanes     map[Line]*lane
+	turns     map[Line]*turn
+	short     map[uint64]int // by Line.Pool: the calls in lines that are short
+	occupancy occupancy
 }
 
 // Line names the limits that a call pays.
@@ -95,26 +95,26 @@ type Ending uint8
 
 // The endings.
 const (
-	Done     Ending = iota // a look has said so
-	Late                   // Call.Most has passed
-	Full                   // there was no place, or another call had a better right to it
-	Gone                   // the context has ended
-	Stopped                // Call.Stop was closed
-	Hopeless               // it could not have been admitted in time
+	Done       Ending = iota // a look has said so
+	TimedOut                 // Call.Most has passed
+	Full                     // there was no place, or another call had a better right to it
+	Canceled                 // the context has ended
+	Stopped                  // Call.Stop was closed
+	Infeasible               // it could not have been admitted in time
 )
 
 // waiter is a call in the room. Room.mu guards all but Call, wake and deadline.
 type waiter struct {
 	Call
 	wake         chan struct{}
-	line         *line // nil once it has left
-	inLine, held *list.Element
+	lane         *lane // nil once it has left
+	inLane, held *list.Element
 	deadline     time.Time
 	shortfall    Shortfall // why it had to leave, if it is hopeless
 }
 
-// line is the calls of one Line.
-type line struct {
+// lane is the calls of one Line.
+type lane struct {
 	calls    list.List // of *waiter
 	turn     *turn
 	short    bool  // it counts in Room.short
@@ -124,9 +124,9 @@ type line struct {
 	sweepDue time.Time // the earliest time at which all its calls are checked again
 }
 
-func (l *line) head() *waiter { return l.calls.Front().Value.(*waiter) }
+func (l *lane) head() *waiter { return l.calls.Front().Value.(*waiter) }
 
-func (w *waiter) rouse() {
+func (w *waiter) signal() {
 	select {
 	case w.wake <- struct{}{}:
 	default:
@@ -146,26 +146,26 @@ func (r *Room) Empty() bool { return r.waiting.Load() == 0 }
 func (r *Room) Ahead(of Line) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t := r.turns[of.ofTurn()]
-	return r.lines[of] != nil || t != nil && t.holder != nil
+	t := r.turns[of.turnKey()]
+	return r.lanes[of] != nil || t != nil && t.holder != nil
 }
 
 // Wait calls look, in the caller's goroutine, whenever it is the call's turn.
 // The shortfall goes with Hopeless.
-func (r *Room) Wait(ctx context.Context, c Call, look func(Crowd) Look) (Ending, Shortfall) {
+func (r *Room) Wait(ctx context.Context, c Call, try func(Crowd) Look) (Ending, Shortfall) {
 	w := &waiter{Call: c, wake: make(chan struct{}, 1), deadline: time.Now().Add(c.Most)}
-	ending := Full
+	outcome := Full
 	if r.enter(w) {
-		ending = r.stay(ctx, w, look)
+		outcome = r.stay(ctx, w, try)
 	}
-	if ending == Full && w.shortfall.Wait > 0 { // it has left the room, so no lock is needed
-		return Hopeless, w.shortfall
+	if outcome == Full && w.shortfall.Wait > 0 { // it has left the room, so no lock is needed
+		return Infeasible, w.shortfall
 	}
-	return ending, Shortfall{}
+	return outcome, Shortfall{}
 }
 
 // stay is the wait of a call that has entered. It returns Full if the room has removed the call.
-func (r *Room) stay(ctx context.Context, w *waiter, look func(Crowd) Look) Ending {
+func (r *Room) stay(ctx context.Context, w *waiter, try func(Crowd) Look) Ending {
 	defer r.leave(w)
 	late, rest := time.NewTimer(w.Most), time.NewTimer(w.Most)
 	defer late.Stop()
@@ -175,22 +175,22 @@ func (r *Room) stay(ctx context.Context, w *waiter, look func(Crowd) Look) Endin
 		case <-w.wake:
 		case <-rest.C:
 		case <-late.C:
-			return Late
+			return TimedOut
 		case <-ctx.Done():
-			return Gone
+			return Canceled
 		case <-w.Stop:
 			return Stopped
 		}
-		crowd, inside, may := r.mayLook(w)
+		backlog, inside, may := r.mayTry(w)
 		switch {
 		case !inside:
 			return Full
 		case ctx.Err() != nil:
-			return Gone
+			return Canceled
 		case !may:
 			continue
 		}
-		found := look(crowd)
+		found := try(backlog)
 		if found.Done {
 			return Done
 		}
@@ -201,41 +201,41 @@ func (r *Room) stay(ctx context.Context, w *waiter, look func(Crowd) Look) Endin
 func (r *Room) enter(w *waiter) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lines == nil {
-		r.lines, r.turns, r.short, r.space = map[Line]*line{}, map[Line]*turn{}, map[uint64]int{}, space{}
+	if r.lanes == nil {
+		r.lanes, r.turns, r.short, r.occupancy = map[Line]*lane{}, map[Line]*turn{}, map[uint64]int{}, occupancy{}
 	}
-	if l := r.lines[w.Line]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
+	if l := r.lanes[w.Line]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
 		return false
 	}
-	if r.waiting.Load() >= Places {
-		other := r.space.yielder(w)
+	if r.waiting.Load() >= MaxWaiters {
+		other := r.occupancy.victim(w)
 		if other == nil {
 			return false
 		}
 		r.removeLocked(other)
-		other.rouse()
+		other.signal()
 	}
-	l := r.lines[w.Line]
+	l := r.lanes[w.Line]
 	if l == nil {
-		l = &line{turn: r.joinTurnLocked(w.Line), forecast: forecast{needed: needs{}}}
-		r.lines[w.Line] = l
-		w.rouse()
+		l = &lane{turn: r.joinTurnLocked(w.Line), forecast: forecast{needed: needs{}}}
+		r.lanes[w.Line] = l
+		w.signal()
 	}
-	w.line, w.inLine = l, l.calls.PushBack(w)
+	w.lane, w.inLane = l, l.calls.PushBack(w)
 	l.forecast.needed.add(w, 1)
 	if l.short {
 		r.short[w.Pool]++
 	}
-	r.space.add(w)
+	r.occupancy.add(w)
 	r.waiting.Add(1)
 	return true
 }
 
-// mayLook reports whether it is a call's turn. A head that finds others contending joins them.
-func (r *Room) mayLook(w *waiter) (c Crowd, inside, may bool) {
+// mayTry reports whether it is a call's turn. A head that finds others contending joins them.
+func (r *Room) mayTry(w *waiter) (c Crowd, inside, may bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := w.line
+	l := w.lane
 	if l == nil || l.head() != w {
 		return c, l != nil, false
 	}
@@ -253,12 +253,12 @@ func (r *Room) mayLook(w *waiter) (c Crowd, inside, may bool) {
 func (r *Room) refused(w *waiter, found Look) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w.line != nil {
-		if again := r.forecastLocked(w.line, found.Supplies); again > 0 {
+	if w.lane != nil {
+		if again := r.forecastLocked(w.lane, found.Supplies); again > 0 {
 			found.Rest = min(found.Rest, again)
 		}
 	}
-	switch l := w.line; {
+	switch l := w.lane; {
 	case l == nil: // it has lost its place, and has been roused
 	case found.Shared && found.Fair && !w.Apart: // with the turn, it would hold up those whom the tokens are kept for
 		r.withdrawLocked(l)
@@ -268,31 +268,31 @@ func (r *Room) refused(w *waiter, found Look) time.Duration {
 	default:
 		r.withdrawLocked(l)
 	}
-	return max(found.Rest, restLeast+time.Duration(len(r.lines))*restEach)
+	return max(found.Rest, retryMin+time.Duration(len(r.lanes))*retryPerLane)
 }
 
 func (r *Room) leave(w *waiter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w.line != nil {
+	if w.lane != nil {
 		r.removeLocked(w)
 	}
 }
 
 // removeLocked takes a call out, wherever it stands, and lets the next one begin.
 func (r *Room) removeLocked(w *waiter) {
-	l, wasHead := w.line, w.line.head() == w
+	l, wasHead := w.lane, w.lane.head() == w
 	if l.calls.Len() == 1 {
 		r.withdrawLocked(l)
-		delete(r.lines, w.Line)
+		delete(r.lanes, w.Line)
 		r.leaveTurnLocked(w.Line)
 	} else if l.short {
 		r.short[w.Pool]--
 	}
-	l.calls.Remove(w.inLine)
+	l.calls.Remove(w.inLane)
 	l.forecast.needed.add(w, -1)
-	w.line = nil
-	r.space.remove(w)
+	w.lane = nil
+	r.occupancy.remove(w)
 	r.waiting.Add(-1)
 	switch {
 	case !wasHead || l.calls.Len() == 0:
@@ -300,6 +300,6 @@ func (r *Room) removeLocked(w *waiter) {
 		l.turn.enqueue(l)
 		l.turn.pass()
 	default:
-		l.head().rouse()
+		l.head().signal()
 	}
 }

@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// shop is a room in front of one bucket that earns a token each millisecond, in virtual time.
-type shop struct {
+// fixture is a room in front of one bucket that earns a token each millisecond, in virtual time.
+type fixture struct {
 	Room
 	calls sync.WaitGroup
 
-	mu      sync.Mutex
-	emptyAt time.Time // when the bucket had, or will have, no tokens
-	served  []string
-	endings map[Ending]int
-	looks   int
+	mu       sync.Mutex
+	emptyAt  time.Time // when the bucket had, or will have, no tokens
+	served   []string
+	outcomes map[Ending]int
+	looks    int
 }
 
-func newShop() *shop { return &shop{emptyAt: time.Now(), endings: map[Ending]int{}} }
+func newFixture() *fixture { return &fixture{emptyAt: time.Now(), outcomes: map[Ending]int{}} }
 
-func (s *shop) take(name string, cost int64) Look {
+func (s *fixture) take(name string, cost int64) Look {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.looks++
@@ -37,17 +37,17 @@ func (s *shop) take(name string, cost int64) Look {
 	return Look{Done: true}
 }
 
-func (s *shop) start(ctx context.Context, c Call, look func(Crowd) Look) {
+func (s *fixture) start(ctx context.Context, c Call, try func(Crowd) Look) {
 	s.calls.Go(func() {
-		ending, _ := s.Wait(ctx, c, look)
+		outcome, _ := s.Wait(ctx, c, try)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.endings[ending]++
+		s.outcomes[outcome]++
 	})
 	synctest.Wait()
 }
 
-func (s *shop) send(ctx context.Context, name string, c Call) {
+func (s *fixture) send(ctx context.Context, name string, c Call) {
 	s.start(ctx, c, func(Crowd) Look { return s.take(name, c.Cost) })
 }
 
@@ -55,17 +55,17 @@ func of(tenant uint64, cost int64) Call {
 	return Call{Line: Line{Tenant: tenant}, Cost: cost, Most: time.Hour}
 }
 
-func (s *shop) end(t *testing.T) {
+func (s *fixture) end(t *testing.T) {
 	t.Helper()
 	s.calls.Wait()
-	if n := len(s.lines) + len(s.turns) + len(s.short) + len(s.space); n != 0 || !s.Empty() {
+	if n := len(s.lanes) + len(s.turns) + len(s.short) + len(s.occupancy); n != 0 || !s.Empty() {
 		t.Errorf("the empty room keeps %d entries", n)
 	}
 }
 
-func TestATenantIsServedInOrderAndOnlyItsHeadLooks(t *testing.T) {
+func TestATenantIsServedInOrderAndOnlyItsHeadTries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop()
+		s := newFixture()
 		var want []string
 		for i := range 500 {
 			want = append(want, fmt.Sprint(i))
@@ -79,7 +79,7 @@ func TestATenantIsServedInOrderAndOnlyItsHeadLooks(t *testing.T) {
 
 func TestTenantsGetEqualPartsWhateverTheirCallsCostAndHoweverManyKeysTheyHave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop()
+		s := newFixture()
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		defer cancel()
 		costs := map[string]int64{"small": 10, "large": 200, "keys": 10}
@@ -103,9 +103,9 @@ func TestTenantsGetEqualPartsWhateverTheirCallsCostAndHoweverManyKeysTheyHave(t 
 	})
 }
 
-func TestLinesThatAFairLimitRefusesHoldNoTurnAndCountAsItsCrowd(t *testing.T) {
+func TestLanesRefusedByAFairLimitHoldNoTurnButCountAsBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop()
+		s := newFixture()
 		ctx, cancel := context.WithCancel(t.Context())
 		var crowds [2]Crowd
 		for i := range 6 {
@@ -123,9 +123,9 @@ func TestLinesThatAFairLimitRefusesHoldNoTurnAndCountAsItsCrowd(t *testing.T) {
 	})
 }
 
-func TestALargeCallIsServedAmongEverNewTenants(t *testing.T) {
+func TestALargeCallIsServedDespiteAStreamOfNewTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop()
+		s := newFixture()
 		for i := range uint64(1000) {
 			if s.send(t.Context(), "small", of(10+i, 10)); i == 3 {
 				s.send(t.Context(), "large", of(1, 50))
@@ -138,9 +138,9 @@ func TestALargeCallIsServedAmongEverNewTenants(t *testing.T) {
 	})
 }
 
-func TestALineThatItsOwnLimitHoldsUpDelaysNoOtherAndIsNoCrowd(t *testing.T) {
+func TestALaneBlockedByItsOwnLimitDelaysNoOtherAndIsNoBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, began := newShop(), time.Now()
+		s, began := newFixture(), time.Now()
 		held := Call{Line: Line{Tenant: 1, Keys: 1}, Most: time.Minute}
 		for range 5 {
 			s.start(t.Context(), held, func(Crowd) Look { return Look{Rest: time.Second} })
@@ -148,31 +148,31 @@ func TestALineThatItsOwnLimitHoldsUpDelaysNoOtherAndIsNoCrowd(t *testing.T) {
 		if s.Ahead(Line{Tenant: 1, Keys: 2}) || !s.Ahead(held.Line) {
 			t.Error("only a call with the same key must go behind them")
 		}
-		var crowd Crowd
-		s.Wait(t.Context(), of(1, 10), func(c Crowd) Look { crowd = c; return s.take("free", 10) })
-		if took := time.Since(began); took != 10*time.Millisecond || crowd != (Crowd{1, 1}) {
-			t.Errorf("it took %v, and saw %+v", took, crowd)
+		var backlog Crowd
+		s.Wait(t.Context(), of(1, 10), func(c Crowd) Look { backlog = c; return s.take("free", 10) })
+		if took := time.Since(began); took != 10*time.Millisecond || backlog != (Crowd{1, 1}) {
+			t.Errorf("it took %v, and saw %+v", took, backlog)
 		}
-		if s.end(t); s.endings[Late] != 5 {
-			t.Errorf("endings: %v", s.endings)
+		if s.end(t); s.outcomes[TimedOut] != 5 {
+			t.Errorf("endings: %v", s.outcomes)
 		}
 	})
 }
 
-func TestAFullRoomMakesWayForASmallTenantAndAHigherClass(t *testing.T) {
+func TestAFullQueueEvictsForASmallTenantAndAHigherClass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, stop := newShop(), make(chan struct{})
+		s, stop := newFixture(), make(chan struct{})
 		send := func(tenant uint64, class int) Ending {
 			c := Call{Line: Line{Tenant: tenant}, Class: class, Most: time.Second}
-			ending, _ := s.Wait(t.Context(), c, func(Crowd) Look { return Look{Done: true} })
-			return ending
+			outcome, _ := s.Wait(t.Context(), c, func(Crowd) Look { return Look{Done: true} })
+			return outcome
 		}
 		fill := func(n int) {
 			for range n {
 				s.start(t.Context(), Call{Line: Line{Tenant: 1, Keys: 1}, Class: 1, Most: time.Hour, Stop: stop}, func(Crowd) Look { return Look{Rest: time.Hour} })
 			}
 		}
-		fill(Places)
+		fill(MaxWaiters)
 		for _, tc := range []struct {
 			tenant uint64
 			class  int
@@ -181,19 +181,19 @@ func TestAFullRoomMakesWayForASmallTenantAndAHigherClass(t *testing.T) {
 			if got := send(tc.tenant, tc.class); got != tc.want {
 				t.Errorf("%+v: %v", tc, got)
 			}
-			fill(Places - int(s.waiting.Load()))
+			fill(MaxWaiters - int(s.waiting.Load()))
 		}
 		close(stop)
-		if s.end(t); s.endings[Full] != 2 || s.endings[Stopped] != Places {
-			t.Errorf("endings: %v", s.endings)
+		if s.end(t); s.outcomes[Full] != 2 || s.outcomes[Stopped] != MaxWaiters {
+			t.Errorf("endings: %v", s.outcomes)
 		}
 	})
 }
 
-func TestNoPatientCallIsForgottenWhoeverComesAndGoes(t *testing.T) {
+func TestNoWaitingCallIsLostAsOthersArriveAndLeave(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
-			s, random, patient := newShop(), rand.New(rand.NewPCG(seed, 0)), 0
+			s, random, patient := newFixture(), rand.New(rand.NewPCG(seed, 0)), 0
 			for range 200 {
 				c, name := of(random.Uint64N(4), 1+random.Int64N(20)), "patient"
 				c.Keys, c.Pool = random.Uint64N(3), random.Uint64N(2)
@@ -203,9 +203,9 @@ func TestNoPatientCallIsForgottenWhoeverComesAndGoes(t *testing.T) {
 					patient++
 				}
 				own := random.IntN(3)
-				s.start(t.Context(), c, func(crowd Crowd) Look {
-					if crowd.InLine < 1 || crowd.InPool < crowd.InLine {
-						t.Errorf("seed %d: %+v", seed, crowd)
+				s.start(t.Context(), c, func(backlog Crowd) Look {
+					if backlog.InLine < 1 || backlog.InPool < backlog.InLine {
+						t.Errorf("seed %d: %+v", seed, backlog)
 					}
 					if own--; own >= 0 {
 						return Look{Rest: 7 * time.Millisecond}

@@ -2,12 +2,12 @@ package queue
 
 import "container/list"
 
-// Places is how many calls may wait at a node, as many as Linux queues at a listener.
-const Places = 4096
+// MaxWaiters is how many calls may wait at a node, as many as Linux queues at a listener.
+const MaxWaiters = 4096
 
-// space is who has the places of the room. One tenant may have them all while nobody else asks.
+// occupancy is who has the places of the room. One tenant may have them all while nobody else asks.
 // When they run out, the newest call of the largest holder makes way, the lowest class first.
-type space map[holder]*list.List // of *waiter, the newest last
+type occupancy map[holder]*list.List // of *waiter, the newest last
 
 type holder struct {
 	class  int
@@ -16,30 +16,30 @@ type holder struct {
 
 func (w *waiter) holder() holder { return holder{w.Class, w.Tenant} }
 
-func (s space) add(w *waiter) {
+func (s occupancy) add(w *waiter) {
 	if s[w.holder()] == nil {
 		s[w.holder()] = list.New()
 	}
 	w.held = s[w.holder()].PushBack(w)
 }
 
-func (s space) remove(w *waiter) {
+func (s occupancy) remove(w *waiter) {
 	calls := s[w.holder()]
 	if calls.Remove(w.held); calls.Len() == 0 {
 		delete(s, w.holder())
 	}
 }
 
-// yielder returns the call that must make way for a new one, or nil. It is of a lower class, or its
+// victim returns the call that must make way for a new one, or nil. It is of a lower class, or its
 // tenant has more places than the newcomer's would.
-func (s space) yielder(w *waiter) (other *waiter) {
-	class, most := w.Class, 1
+func (s occupancy) victim(w *waiter) (other *waiter) {
+	class, maximum := w.Class, 1
 	if own := s[w.holder()]; own != nil {
-		most += own.Len()
+		maximum += own.Len()
 	}
 	for who, calls := range s {
-		if who.class > class || who.class == class && calls.Len() > most {
-			other, class, most = calls.Back().Value.(*waiter), who.class, calls.Len()
+		if who.class > class || who.class == class && calls.Len() > maximum {
+			other, class, maximum = calls.Back().Value.(*waiter), who.class, calls.Len()
 		}
 	}
 	return other

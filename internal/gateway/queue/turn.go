@@ -9,15 +9,15 @@ import (
 // fair queueing (Golestani, 1994): a head's tag is its cost added to the later of the clock and its
 // tenant's last tag, the lowest tag is next, and the clock is the tag of the holder.
 type turn struct {
-	lines  int
-	holder *line   // nil only if no line contends
-	next   []*line // by tag, and then as they came
+	lanes  int
+	holder *lane   // nil only if no line contends
+	next   []*lane // by tag, and then as they came
 	clock  int64
 	last   map[uint64]int64 // by tenant, while it is ahead of the clock
 }
 
-// ofTurn returns what the lines of one turn have in common.
-func (l Line) ofTurn() Line {
+// turnKey returns what the lines of one turn have in common.
+func (l Line) turnKey() Line {
 	if l.Apart {
 		return Line{Pool: l.Pool, Tenant: l.Tenant, Apart: true, Large: l.Large}
 	}
@@ -25,24 +25,24 @@ func (l Line) ofTurn() Line {
 }
 
 func (r *Room) joinTurnLocked(of Line) *turn {
-	t := r.turns[of.ofTurn()]
+	t := r.turns[of.turnKey()]
 	if t == nil {
 		t = &turn{last: map[uint64]int64{}}
-		r.turns[of.ofTurn()] = t
+		r.turns[of.turnKey()] = t
 	}
-	t.lines++
+	t.lanes++
 	return t
 }
 
 func (r *Room) leaveTurnLocked(of Line) {
-	t := r.turns[of.ofTurn()]
-	if t.lines--; t.lines == 0 {
-		delete(r.turns, of.ofTurn())
+	t := r.turns[of.turnKey()]
+	if t.lanes--; t.lanes == 0 {
+		delete(r.turns, of.turnKey())
 	}
 }
 
 // setShortLocked says whether a line's calls count as short of their pool.
-func (r *Room) setShortLocked(l *line, short bool) {
+func (r *Room) setShortLocked(l *lane, short bool) {
 	if l.short == short {
 		return
 	}
@@ -55,7 +55,7 @@ func (r *Room) setShortLocked(l *line, short bool) {
 }
 
 // contendLocked makes a line wait for the turn, or gives it the turn if nobody has it.
-func (r *Room) contendLocked(l *line) {
+func (r *Room) contendLocked(l *lane) {
 	if l.contends {
 		return
 	}
@@ -70,7 +70,7 @@ func (r *Room) contendLocked(l *line) {
 }
 
 // withdrawLocked ends a line's contention, and passes the turn on if it has it.
-func (r *Room) withdrawLocked(l *line) {
+func (r *Room) withdrawLocked(l *lane) {
 	if r.setShortLocked(l, false); !l.contends {
 		return
 	}
@@ -82,15 +82,15 @@ func (r *Room) withdrawLocked(l *line) {
 	if t.holder == l {
 		t.pass()
 	} else {
-		t.next = slices.DeleteFunc(t.next, func(other *line) bool { return other == l })
+		t.next = slices.DeleteFunc(t.next, func(other *lane) bool { return other == l })
 	}
 }
 
-func (t *turn) enqueue(l *line) {
+func (t *turn) enqueue(l *lane) {
 	w := l.head()
 	l.tag = max(t.clock, t.last[w.Tenant]) + w.Cost
 	t.last[w.Tenant] = l.tag
-	at, _ := slices.BinarySearchFunc(t.next, l.tag+1, func(other *line, tag int64) int { return cmp.Compare(other.tag, tag) })
+	at, _ := slices.BinarySearchFunc(t.next, l.tag+1, func(other *lane, tag int64) int { return cmp.Compare(other.tag, tag) })
 	t.next = slices.Insert(t.next, at, l)
 }
 
@@ -98,6 +98,6 @@ func (t *turn) pass() {
 	if t.holder = nil; len(t.next) > 0 {
 		t.holder, t.clock = t.next[0], t.next[0].tag
 		t.next = slices.Delete(t.next, 0, 1)
-		t.holder.head().rouse()
+		t.holder.head().signal()
 	}
 }

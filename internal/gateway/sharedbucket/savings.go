@@ -27,7 +27,7 @@ type Buckets interface {
 	// Rate returns what a class earns in a second.
 	Rate(now int64, class int) int64
 	// Withdraw takes out at most some tokens for a class, leaves floor, and returns what it took.
-	Withdraw(now int64, class int, most, floor int64) int64
+	Withdraw(now int64, class int, maximum, floor int64) int64
 	// Deposit adds the tokens that fit. They add to the bound, unless they were withdrawn elsewhere.
 	Deposit(now int64, class int, tokens int64)
 	// Spilled returns the refunds of a class that did not fit, since the last call.

@@ -19,15 +19,15 @@ var seeds = flag.Uint64("seeds", 4, "how many seeds the search for a broken boun
 func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 	borrowed, moved := false, false
 	for seed := range *seeds {
-		w := newWorld(t, seed, 2+int(seed%3))
+		w := newCluster(t, seed, 2+int(seed%3))
 		r, nodes, restarts := w.rand, int64(len(w.nodes)), seed%2 == 1
-		depth := nodes * room
+		depth := nodes * capacity
 		if restarts { // a new life does not know what the former one had lent
 			depth += Amount(nodes*base, time.Duration(Term))
 		}
 		var cut *node
-		w.deliver = func(from, to *node, n Note) (delays []int64) {
-			moved = moved || n.Kind == Gift && n.Tokens > 0
+		w.deliver = func(from, to *node, n Message) (delays []int64) {
+			moved = moved || n.Kind == Grant && n.Tokens > 0
 			for range r.IntN(4) {
 				if from != cut && to != cut {
 					delays = append(delays, r.Int64N([]int64{step, 4 * step, 3 * Term}[r.IntN(3)]))
@@ -35,7 +35,7 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 			}
 			return delays
 		}
-		origin, wants := nodes*room, make([]int64, nodes)
+		origin, wants := nodes*capacity, make([]int64, nodes)
 		w.run(3*time.Minute, func() {
 			origin = min(origin+Amount(nodes*base, time.Duration(step)), depth)
 			i := r.IntN(len(w.nodes))
@@ -58,7 +58,7 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 			case 5, 6:
 				clear(wants)
 			case 7, 8, 9, 10:
-				wants[i] = 1 + r.Int64N([]int64{500, 5000, nodes * room / unit}[r.IntN(3)])
+				wants[i] = 1 + r.Int64N([]int64{500, 5000, nodes * capacity / unit}[r.IntN(3)])
 			}
 			w.spent = 0
 			for i, n := range w.nodes {
@@ -66,7 +66,7 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 					wants[i] = 0
 				}
 				_, size := w.level(n)
-				borrowed = borrowed || size > room
+				borrowed = borrowed || size > capacity
 			}
 			origin -= w.spent
 			if tokens, size := w.sums(); tokens > origin+nodes*unit || !restarts && size > depth+nodes*unit {
@@ -79,12 +79,12 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 	}
 }
 
-func TestRuleGiftOnce_RepeatedNotesMoveTokensOnce(t *testing.T) {
-	w := newWorld(t, 0, 3)
+func TestRuleGiftOnce_DuplicateMessagesMoveTokensOnce(t *testing.T) {
+	w := newCluster(t, 0, 3)
 	w.freeze()
 	first := true
-	w.deliver = func(_, _ *node, n Note) []int64 {
-		if n.Kind == Gift && first {
+	w.deliver = func(_, _ *node, n Message) []int64 {
+		if n.Kind == Grant && first {
 			first = false
 			return nil
 		}
@@ -97,19 +97,19 @@ func TestRuleGiftOnce_RepeatedNotesMoveTokensOnce(t *testing.T) {
 	}
 	w.run(10*time.Second, nil)
 	tokens, _ := w.sums()
-	w.wantTokens("left and spent", tokens+w.spent, 3*room)
+	w.wantTokens("left and spent", tokens+w.spent, 3*capacity)
 }
 
-func TestRuleRoomFirst_TheGiverDoesNotRefillWhatIsOnItsWay(t *testing.T) {
-	w := newWorld(t, 0, 2)
+func TestRuleRoomFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
+	w := newCluster(t, 0, 2)
 	asker, giver := w.nodes[0], w.nodes[1]
 	given := int64(0)
-	w.deliver = func(_, _ *node, n Note) []int64 {
-		if n.Kind != Gift {
+	w.deliver = func(_, _ *node, n Message) []int64 {
+		if n.Kind != Grant {
 			return []int64{step}
 		}
-		if _, size := w.level(giver); size > room-n.Tokens {
-			w.object("the giver's room and the gift", size+n.Tokens, room)
+		if _, size := w.level(giver); size > capacity-n.Tokens {
+			w.reportViolation("the giver's room and the gift", size+n.Tokens, capacity)
 		}
 		given = n.Tokens
 		return nil
@@ -120,11 +120,11 @@ func TestRuleRoomFirst_TheGiverDoesNotRefillWhatIsOnItsWay(t *testing.T) {
 	}
 	w.run(5*time.Second, nil)
 	_, size := w.level(giver)
-	w.wantTokens("the giver's room in the end", size, room)
+	w.wantTokens("the giver's room in the end", size, capacity)
 }
 
-func TestRuleRoomExpires_APausedNodeLosesBorrowedRoomWithItsTokens(t *testing.T) {
-	w := newWorld(t, 0, 3)
+func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testing.T) {
+	w := newCluster(t, 0, 3)
 	n := w.nodes[0]
 	w.call(n, 30_000)
 	w.run(time.Second, nil)
@@ -134,33 +134,33 @@ func TestRuleRoomExpires_APausedNodeLosesBorrowedRoomWithItsTokens(t *testing.T)
 	n.stalled = w.now + int64(time.Hour)
 	w.run(time.Duration(Term), nil)
 	if w.call(n, 30_000) != nil {
-		w.object("admitted after the room has gone back", w.spent, room)
+		w.reportViolation("admitted after the room has gone back", w.spent, capacity)
 	}
 }
 
-func TestAPeerThatNeverAnswersKeepsNoCallWaitingForEver(t *testing.T) {
-	w := newWorld(t, 0, 3)
-	w.deliver = func(*node, *node, Note) []int64 { return nil } // as with older releases
+func TestAnUnresponsivePeerKeepsNoCallWaitingForever(t *testing.T) {
+	w := newCluster(t, 0, 3)
+	w.deliver = func(*node, *node, Message) []int64 { return nil } // as with older releases
 	if w.await(w.nodes[0], 30_000, 3*time.Second) == nil {
 		t.Fatal("the call still waits")
 	}
 	tokens, _ := w.level(w.nodes[0])
-	w.wantTokens("the debt", tokens, room-30_000*unit)
+	w.wantTokens("the debt", tokens, capacity-30_000*unit)
 }
 
 func TestARefundThatDoesNotFitGoesToThePeers(t *testing.T) {
-	w := newWorld(t, 0, 3)
+	w := newCluster(t, 0, 3)
 	w.freeze()
 	bill := w.await(w.nodes[0], 30_000, time.Second)
 	w.run(time.Second, nil)
 	enforce.AdjustAll(w.now, bill.Charges, bill.Verdicts, []int64{0})
 	w.run(5*time.Second, nil)
 	tokens, _ := w.sums()
-	w.wantTokens("after the refund", tokens, 3*room)
+	w.wantTokens("after the refund", tokens, 3*capacity)
 }
 
-func TestTokensFollowTheRoomToANodeThatJoins(t *testing.T) {
-	w := newWorld(t, 0, 2)
+func TestTokensFollowTheCapacityToANodeThatJoins(t *testing.T) {
+	w := newCluster(t, 0, 2)
 	founder, joiner := w.nodes[0], w.nodes[1]
 	w.start(joiner)
 	w.freeze()
@@ -172,24 +172,24 @@ func TestTokensFollowTheRoomToANodeThatJoins(t *testing.T) {
 	w.configure(joiner, base)
 	w.run(time.Second, nil)
 	tokens, _ := w.level(joiner)
-	w.wantTokens("at the new node", tokens, room)
+	w.wantTokens("at the new node", tokens, capacity)
 }
 
-func TestStowedTokensKeepTheirRoom(t *testing.T) {
-	w := newWorld(t, 0, 3)
+func TestCheckpointedTokensKeepTheirCapacity(t *testing.T) {
+	w := newCluster(t, 0, 3)
 	n := w.nodes[0]
 	w.call(n, 30_000)
 	w.run(time.Second, nil) // it has borrowed room, full of tokens
-	w.wantTokens("stowed", n.account.Stow(w.now)[0], room)
+	w.wantTokens("stowed", n.account.Checkpoint(w.now)[0], capacity)
 	w.configure(n, base)
 	w.run(period, nil)
-	if tokens, _ := w.sums(); tokens > 2*room+unit {
-		w.object("saved beside them", tokens, 2*room)
+	if tokens, _ := w.sums(); tokens > 2*capacity+unit {
+		w.reportViolation("saved beside them", tokens, 2*capacity)
 	}
 }
 
 func TestSavedTokensDoNotDefeatALowerRate(t *testing.T) {
-	w := newWorld(t, 0, 3)
+	w := newCluster(t, 0, 3)
 	w.freeze()
 	for _, n := range w.nodes {
 		n.factor = 80
@@ -197,12 +197,12 @@ func TestSavedTokensDoNotDefeatALowerRate(t *testing.T) {
 	}
 	w.run(time.Second, nil)
 	tokens, size := w.sums()
-	w.wantTokens("the room", size, 3*room*80/100)
-	w.wantTokens("saved", tokens, size/keptRoomParts)
+	w.wantTokens("the room", size, 3*capacity*80/100)
+	w.wantTokens("saved", tokens, size/keptCapacityParts)
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add((&Note{Kind: Ask, Budget: "tokens", Class: "default", ID: ID{3, 1 << 50}, Tokens: amountMax, Room: amountMax, Holds: amountMax, Goal: 4, Since: 5}).Append(nil))
+	f.Add((&Message{Kind: Request, Budget: "tokens", Class: "default", ID: ID{3, 1 << 50}, Tokens: amountMax, Capacity: amountMax, InUse: amountMax, Goal: 4, Since: 5}).Append(nil))
 	f.Add([]byte{2, 0, 0, 0, 0, 0, 0, 0, 0, 200})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, ok := Parse(b)
@@ -212,12 +212,12 @@ func FuzzParse(f *testing.F) {
 		if again, _ := Parse(n.Append(nil)); again != n {
 			t.Errorf("%+v is read back as %+v", n, again)
 		}
-		w := newWorld(t, 0, 2)
+		w := newCluster(t, 0, 2)
 		w.freeze()
 		n.Class = "default"
 		w.nodes[0].account.Receive(w.now, "n1", &n, w.sender(w.nodes[0]))
 		w.run(time.Second, nil)
-		if tokens, size := w.sums(); max(tokens, size) > 2*(room+unit) {
+		if tokens, size := w.sums(); max(tokens, size) > 2*(capacity+unit) {
 			t.Errorf("%+v has made %d tokens in %d of room", n, tokens/unit, size/unit)
 		}
 	})
@@ -225,7 +225,7 @@ func FuzzParse(f *testing.F) {
 
 func TestOfCallsThatRaceForTheSameTokensOnePasses(t *testing.T) {
 	for range 100 {
-		w := newWorld(t, 0, 1)
+		w := newCluster(t, 0, 1)
 		var passed atomic.Int64
 		var wg sync.WaitGroup
 		for range 4 {
@@ -237,15 +237,15 @@ func TestOfCallsThatRaceForTheSameTokensOnePasses(t *testing.T) {
 		}
 		wg.Wait()
 		tokens, _ := w.level(w.nodes[0])
-		if w.wantTokens("left", tokens, room-12_000*unit); passed.Load() != 1 {
+		if w.wantTokens("left", tokens, capacity-12_000*unit); passed.Load() != 1 {
 			t.Fatalf("%d calls have passed", passed.Load())
 		}
 	}
 }
 
-func TestACallAboveTheWholeLimitIsRefusedForGoodAndAsksForNothing(t *testing.T) {
-	w := newWorld(t, 0, 3)
-	w.deliver = func(_, _ *node, n Note) []int64 {
+func TestACallAboveThePeriodLimitIsRefusedPermanentlyAndFetchesNothing(t *testing.T) {
+	w := newCluster(t, 0, 3)
+	w.deliver = func(_, _ *node, n Message) []int64 {
 		t.Errorf("sent %+v", n)
 		return nil
 	}
@@ -257,7 +257,7 @@ func TestACallAboveTheWholeLimitIsRefusedForGoodAndAsksForNothing(t *testing.T) 
 }
 
 func TestTokensOfAPeerDoNotPassAnAllowance(t *testing.T) {
-	w := newWorld(t, 0, 3)
+	w := newCluster(t, 0, 3)
 	n, allowance, purse := w.nodes[0], &enforce.Allowance{}, &enforce.Purse{}
 	purse.Add(25_000)
 	allowance.Set([]enforce.Window{{{Purse: purse, Until: math.MaxInt64}}})

@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	unit   = int64(allocator.Unit)
-	period = 20 * time.Second
-	base   = 1000 * unit // the rate of each node
-	room   = 19 * base   // its own
-	step   = int64(50 * time.Millisecond)
+	unit     = int64(allocator.Unit)
+	period   = 20 * time.Second
+	base     = 1000 * unit // the rate of each node
+	capacity = 19 * base   // its own
+	step     = int64(50 * time.Millisecond)
 )
 
-// world is some accounts with real buckets. Notes pass through their encoding.
-type world struct {
-	t     *testing.T
-	rand  *rand.Rand
-	now   int64
-	nodes []*node
-	notes []packet
+// cluster is some accounts with real buckets. Notes pass through their encoding.
+type cluster struct {
+	t        *testing.T
+	rand     *rand.Rand
+	now      int64
+	nodes    []*node
+	messages []packet
 	// deliver returns the delay of each copy of a note that arrives.
-	deliver func(from, to *node, n Note) []int64
+	deliver func(from, to *node, n Message) []int64
 	spent   int64 // micro-units
 }
 
@@ -48,9 +48,9 @@ type packet struct {
 	bytes    []byte
 }
 
-func newWorld(t *testing.T, seed uint64, nodes int) *world {
-	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 0)), now: int64(time.Hour)}
-	w.deliver = func(*node, *node, Note) []int64 { return []int64{step} }
+func newCluster(t *testing.T, seed uint64, nodes int) *cluster {
+	w := &cluster{t: t, rand: rand.New(rand.NewPCG(seed, 0)), now: int64(time.Hour)}
+	w.deliver = func(*node, *node, Message) []int64 { return []int64{step} }
 	for i := range nodes {
 		w.nodes = append(w.nodes, &node{name: fmt.Sprint("n", i), factor: 100})
 	}
@@ -61,7 +61,7 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	return w
 }
 
-func (w *world) start(n *node) {
+func (w *cluster) start(n *node) {
 	n.life++
 	n.limiter, n.account = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, LargestCost: 100, Cores: 1, Clients: -1}, w.now), &Account{}
 	w.setRate(n, base)
@@ -69,15 +69,15 @@ func (w *world) start(n *node) {
 	w.turn(n)
 }
 
-func (w *world) setRate(n *node, rate int64) {
+func (w *cluster) setRate(n *node, rate int64) {
 	n.limiter.SetSchedule(w.now, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
 }
 
-func (w *world) configure(n *node, own int64) {
+func (w *cluster) configure(n *node, own int64) {
 	all := int64(len(w.nodes)) * base
-	t := Terms{
-		Buckets: n.limiter.Savings(), Self: n.name, Life: n.life, Budget: "tokens", Classes: []string{"default"}, Period: period,
-		Whole: Amount(all, period), All: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, Least: unit,
+	t := Config{
+		Buckets: n.limiter.Savings(), Self: n.name, Incarnation: n.life, Budget: "tokens", Classes: []string{"default"}, Period: period,
+		PeriodLimit: Amount(all, period), ClusterRate: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, MinSize: unit,
 	}
 	for _, peer := range w.nodes {
 		if peer != n {
@@ -87,26 +87,26 @@ func (w *world) configure(n *node, own int64) {
 	n.account.Configure(w.now, t)
 }
 
-func (w *world) sender(from *node) func(string, Note) {
-	return func(name string, n Note) {
+func (w *cluster) sender(from *node) func(string, Message) {
+	return func(name string, n Message) {
 		to := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == name })]
 		for _, delay := range w.deliver(from, to, n) {
-			w.notes = append(w.notes, packet{w.now + delay, from, to, n.Append(nil)})
+			w.messages = append(w.messages, packet{w.now + delay, from, to, n.Append(nil)})
 		}
 	}
 }
 
-func (w *world) turn(n *node) { n.account.Step(w.now, uint64(w.now/1e6), false, w.sender(n)) }
+func (w *cluster) turn(n *node) { n.account.Step(w.now, uint64(w.now/1e6), false, w.sender(n)) }
 
 // run lets time pass, and calls each, if there is one, after every step.
-func (w *world) run(d time.Duration, each func()) {
+func (w *cluster) run(d time.Duration, each func()) {
 	for end := w.now + int64(d); w.now < end; {
 		w.now += step
-		notes := w.notes
-		w.notes = nil
-		for _, p := range notes {
+		messages := w.messages
+		w.messages = nil
+		for _, p := range messages {
 			if w.now < max(p.at, p.to.stalled) {
-				w.notes = append(w.notes, p)
+				w.messages = append(w.messages, p)
 			} else if n, ok := Parse(p.bytes); ok {
 				p.to.account.Receive(w.now, p.from.name, &n, w.sender(p.to))
 			} else {
@@ -133,7 +133,7 @@ func billOf(n *node, tokens int64) *cost.Bill {
 }
 
 // call returns the bill of an admitted call, or nil.
-func (w *world) call(n *node, tokens int64) *cost.Bill {
+func (w *cluster) call(n *node, tokens int64) *cost.Bill {
 	bill := billOf(n, tokens)
 	if !bill.Admit(w.now, tokens) {
 		return nil
@@ -143,8 +143,8 @@ func (w *world) call(n *node, tokens int64) *cost.Bill {
 }
 
 // await repeats a call for some time, and returns its bill if it passed.
-func (w *world) await(n *node, tokens int64, most time.Duration) (bill *cost.Bill) {
-	for end := w.now + int64(most); w.now <= end; w.run(time.Duration(step), nil) {
+func (w *cluster) await(n *node, tokens int64, maximum time.Duration) (bill *cost.Bill) {
+	for end := w.now + int64(maximum); w.now <= end; w.run(time.Duration(step), nil) {
 		if bill = w.call(n, tokens); bill != nil {
 			break
 		}
@@ -152,9 +152,9 @@ func (w *world) await(n *node, tokens int64, most time.Duration) (bill *cost.Bil
 	return bill
 }
 
-func (w *world) level(n *node) (tokens, size int64) { return n.limiter.Savings().Level(w.now, -1) }
+func (w *cluster) level(n *node) (tokens, size int64) { return n.limiter.Savings().Level(w.now, -1) }
 
-func (w *world) sums() (tokens, size int64) {
+func (w *cluster) sums() (tokens, size int64) {
 	for _, n := range w.nodes {
 		t, s := w.level(n)
 		tokens, size = tokens+t, size+s
@@ -163,22 +163,22 @@ func (w *world) sums() (tokens, size int64) {
 }
 
 // freeze leaves the nodes a rate that adds nothing worth counting.
-func (w *world) freeze() {
+func (w *cluster) freeze() {
 	for _, n := range w.nodes {
 		w.setRate(n, 1)
 	}
 }
 
 // wantTokens allows for rounding and for frozen rates.
-func (w *world) wantTokens(what string, got, want int64) {
+func (w *cluster) wantTokens(what string, got, want int64) {
 	w.t.Helper()
 	if max(got-want, want-got) > unit {
-		w.object(what, got, want)
+		w.reportViolation(what, got, want)
 	}
 }
 
-// object fails the test in the words that chaos/mutants looks for.
-func (w *world) object(what string, got, want int64) {
+// reportViolation fails the test in the words that chaos/mutants looks for.
+func (w *cluster) reportViolation(what string, got, want int64) {
 	w.t.Helper()
 	w.t.Errorf(`checker "joint" objects at a peak of %d ppm: %s: %d tokens, want %d`, max(got, 0)/max(want/1e6, 1), what, got/unit, want/unit)
 }
