@@ -11,60 +11,66 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Config is the whole configuration of one node. Everything but [Self] is the
-// same on every node of a cluster: nodes with other budgets, classes or weights
-// are refused by their peers.
+// Config is the configuration of one node. Everything except [Self] is the same on every node of a
+// cluster: peers reject a node with different budgets, classes or weights.
+//
+// The field comments in the types*.go files are user documentation: make reference copies them into
+// docs/reference/configuration.md and the JSON Schema. Each must state "Default VALUE" or
+// "Required", and may end with "See docs/DIR/PAGE.md.", which becomes a link.
 type Config struct {
-	// Format is the version of the file's format. It has no flag and no variable. Default 1.
+	// Format is the file format's version. It has no flag or environment variable. Default 1.
 	Format FileFormat `yaml:"format" default:"1" flag:"-"`
 
-	// Cluster names the cluster, and says where the node keeps its state.
+	// Cluster sets the cluster's name, data directory and calendar.
 	Cluster Cluster `yaml:"cluster"`
-	// Node says which node this process is.
+	// Node configures this process.
 	Node Self `yaml:"node"`
-	// Gossip is how nodes talk to each other.
+	// Gossip configures the traffic between nodes.
 	Gossip Gossip `yaml:"gossip"`
-	// Protocol has the margins of loans, which rarely need a change.
+	// Protocol sets the timing margins of loans (capacity leases between nodes). They rarely need
+	// changing.
 	Protocol Protocol `yaml:"protocol"`
-	// Admin is the interface for operators: status, metrics and dashboard.
+	// Admin configures the HTTP interface for status, metrics and the dashboard.
 	Admin Admin `yaml:"admin"`
-	// Log says what is written to standard error.
+	// Log configures logging to standard error.
 	Log Log `yaml:"log"`
-	// AccessLog has a line of JSON for each request, or for each refusal.
+	// AccessLog logs requests as JSON lines. See docs/reference/access-log.md.
 	AccessLog AccessLog `yaml:"access_log"`
-	// Usage says what the node records and shows about tenants.
+	// Usage configures per-tenant usage records. See docs/reference/usage.md.
 	Usage Usage `yaml:"usage"`
 
-	// Nodes is the roster: every node of the cluster, this one included, in any
-	// order. Required; two nodes at least unless cluster.single is set. Each node sends
-	// its row to every other one each tick, which is cheap up to about 100 nodes and acceptable
-	// up to about 300. With the word auto, nodes join by starting and leave by stopping.
+	// Nodes lists all cluster members, including this node, in any order. Required; at least two
+	// unless cluster.single is set. Every node gossips with every other, which is cheap up to about
+	// 100 nodes and acceptable up to 300. With "nodes: auto", nodes join by starting and leave by
+	// stopping.
 	Nodes NodeList `yaml:"nodes"`
-	// Membership says how nodes come and go, and what they do without a majority.
+	// Membership configures joining, leaving and the loss of a majority. See
+	// docs/operate/membership.md.
 	Membership Membership `yaml:"membership"`
-	// Budgets are the capacities to share. Required unless there are key_limits or a door
-	// has ratelimit. Each adds bytes to every row; about forty budgets of two classes fit one packet.
+	// Budgets are the rate limits that all nodes share. Required unless key_limits or
+	// envoy[].ratelimit is set. About forty two-class budgets fit in one gossip packet.
 	Budgets []Budget `yaml:"budgets"`
-	// KeyLimits give every API key, address or other key a limit of its own, over all nodes. All
-	// that match a request apply, at every door. At most 100. Default none.
+	// KeyLimits give each API key, client address or other key its own cluster-wide limit. All
+	// matching limits apply, at every frontend. At most 100. Default none. See
+	// docs/reference/keys.md.
 	KeyLimits []KeyLimit `yaml:"key_limits,omitempty"`
-	// Prices say what the tokens of each model cost. With them, a call to a model without a price is
-	// refused. Default none.
+	// Prices are the token prices of language models. If set, calls to unpriced models are refused.
+	// Default none. See docs/reference/prices.md.
 	Prices *Prices `yaml:"prices,omitempty"`
-	// Listeners are the doors for requests. Default none: the node takes part
-	// in the cluster but decides nothing, and lends all it has.
+	// Listeners are the HTTP ports that accept requests. Default none: the node only lends its
+	// capacity to other nodes.
 	Listeners []Listener `yaml:"listeners"`
-	// Envoy are the doors for Envoy proxies, over gRPC. Default none.
+	// Envoy lists the gRPC services for Envoy proxies. Default none. See docs/reference/envoy.md.
 	Envoy []Envoy `yaml:"envoy"`
 
 	warnings      []string
-	droppedCosts  epoch.Sizes          // those of the doors that ParseChange has dropped
-	references    *yamlfile.References // of the files that Load has read; nil for none
-	standalone    bool                 // it was loaded with flags, so no Go program embeds the node
-	secretSources []GuardedFile        // the files that the keys among the fields come from
-	// droppedRateLimit says that a door which ParseChange has dropped had ratelimit.
+	droppedCosts  epoch.Sizes          // costs named by the frontends that ParseChange dropped
+	references    *yamlfile.References // ${env:} and ${file:} references in the loaded files; nil if none
+	standalone    bool                 // loaded with flags, so this is the subak command and not an embedded node
+	secretSources []GuardedFile        // the files that contain secret field values
+	// droppedRateLimit is set if a frontend that ParseChange dropped had a ratelimit section.
 	droppedRateLimit bool
-	// What a file from ParseChange says nothing about.
+	// These mark the sections that a file from ParseChange omits, which keep their current values.
 	keepsNodes, keepsBudgets, keepsKeyLimits, keepsZone, keepsFirstDay bool
 }
 
@@ -73,28 +79,28 @@ func (c *Config) Warnings() []string { return c.warnings }
 
 // Cluster identifies the set of nodes that share the budgets.
 type Cluster struct {
-	// Name labels every gossip packet; nodes of another name are refused, so
-	// that two clusters never merge after an address is reused.
-	// Letters, digits, dots, dashes and underscores. Required.
+	// Name is sent in every gossip packet. Nodes with a different cluster name are rejected, so
+	// reusing an address cannot merge two clusters. Letters, digits, dots, dashes and underscores.
+	// Required.
 	Name string `yaml:"name"`
-	// State is "new" at the first start of the whole cluster, on all nodes; --bootstrap sets
-	// that. A node without stored state then needs no peer to confirm it. It still waits one
-	// term, in case loans of a forgotten life are running. "new" is unsafe if the peers run
-	// with other budgets or nodes. Default existing.
+	// State is "new" on all nodes at the cluster's first start; --bootstrap sets it. A node without
+	// saved state then starts without its peers' confirmation, after waiting one gossip.term for
+	// old capacity leases to expire. "new" is unsafe if running peers have different budgets or
+	// nodes. Default existing.
 	State State `yaml:"state" default:"existing"`
-	// Single confirms that the cluster has one node only, which
-	// then may spend the whole budget without ever meeting a peer. Default
-	// false: a node that has never met its peers keeps to its own base.
+	// Single confirms that the cluster has only one node, which may then use the entire budget.
+	// Default false: a node that has never reached its peers uses only its weighted part.
 	Single bool `yaml:"single" default:"false"`
-	// DataDir is the directory for the node's state, its counts of allowances and its usage
-	// files. Default empty: nothing is saved. A restarted node then only borrows until a
-	// majority confirms it, and a restart of all nodes at once is a first start.
+	// DataDir stores the node's state, allowance counts and usage files. Default empty: nothing is
+	// saved. A restarted node then only borrows capacity until a majority confirms it, and
+	// restarting all nodes together counts as a first start.
 	DataDir string `yaml:"data_dir"`
-	// TimeZone is where the days and months of allowances, key limits and usage begin at midnight, such as
-	// Europe/Berlin. It changes as budgets do, and has no flag and no variable. Default UTC.
+	// TimeZone determines when days and months begin for allowances, key limits and usage, such as
+	// Europe/Berlin. It is cluster-wide, like budgets, and has no flag or environment variable.
+	// Default UTC.
 	TimeZone string `yaml:"time_zone" default:"UTC" flag:"-"`
-	// FirstDay is the day on which those months begin, 1 to 31. A month without that day begins
-	// on its last. It changes as time_zone does. Default 1.
+	// FirstDay is the day, 1 to 31, on which monthly counts restart; shorter months use their last
+	// day. It is cluster-wide, like time_zone. Default 1.
 	FirstDay int `yaml:"first_day" default:"1" flag:"-"`
 }
 
@@ -109,70 +115,61 @@ const (
 
 func (State) Choices() []string { return []string{string(New), string(Existing)} }
 
-// Self says which node this process is.
+// Self holds the settings that are specific to this process.
 type Self struct {
-	// Name is the entry of nodes that this process is. Usually set by the
-	// environment (SUBAK_NODE) or --node, so that all nodes share one file.
-	// Required to run. No two live processes may use one name.
+	// Name identifies this process in the nodes list, and must be unique among running processes.
+	// Set it with SUBAK_NODE or --node, so that all nodes can share one file. Required to run.
 	Name string `yaml:"name" flag:"node"`
-	// Weight is this node's weight with nodes: auto. Default 0: a member keeps its weight,
-	// and a new node gets 1.
+	// Weight is this node's relative part of every budget under "nodes: auto". Default 0: an
+	// existing member keeps its weight, and a new node gets 1.
 	Weight int64 `yaml:"weight" default:"0"`
-	// CoarseClock halves the cost of decisions in a program that embeds the node: a busy
-	// core reads the clock once for eight units. Doors are not affected. Up to seven units
-	// per core can pass after a loan ends, so buckets are that much smaller. Default
-	// false.
+	// CoarseClock halves the CPU cost of Go library decisions: a busy core reads the clock once per
+	// eight admitted units. Buckets shrink by seven units per core to cover the error. Listeners
+	// and Envoy services are unaffected. Default false.
 	CoarseClock bool `yaml:"coarse_clock" default:"false"`
-	// Watch reloads the configuration within a second of a change to its files,
-	// as SIGHUP does; also when they are replaced through a link, as in a Kubernetes
-	// ConfigMap. Default false. With true, saving the file changes the whole cluster.
+	// Watch reloads the configuration within a second after its files change, including Kubernetes
+	// ConfigMap updates. Saving the file then changes the entire cluster. Default false.
 	Watch bool `yaml:"watch" flag:"watch" default:"false"`
-	// Drain is how long requests under way may go on when the node stops, or when a reload
-	// removes or restarts their listener. 1s to 24h. Default 8s, which fits into the 10 s after
-	// which Docker kills a container. The chart and the systemd unit wait longer by themselves.
-	// A reload changes it.
+	// Drain is how long in-flight requests may continue when the node stops, or a reload removes or
+	// restarts their listener. 1s to 24h; reloadable. Default 8s, within Docker's 10 s stop
+	// timeout. The Helm chart and systemd unit wait longer automatically.
 	Drain time.Duration `yaml:"drain" default:"8s"`
-	// KeyTable is the most counts of key_limits that this node keeps, at about 30 bytes each. A key
-	// has one for each amount of its limit, at two nodes. Strict limits have a second table of this
-	// size. 10000 to 1,000,000,000. Default 4000000.
+	// KeyTable is the maximum number of key limit counters on this node, about 30 bytes each. A key
+	// needs one counter per amount in its limit, on two nodes. Strict limits use a second table of
+	// this size. 10000 to 1,000,000,000. Default 4000000.
 	KeyTable int `yaml:"key_table" default:"4000000"`
-	// KeyWait is the longest round trip that a request waits for the node that counts its key. If
-	// that is farther away, this node decides and reports afterwards, unless the limit is strict.
-	// 1ms to 1s. Default 10ms.
+	// KeyWait is the longest round trip that a request waits for the node that owns its key's
+	// counter. If the owner is farther away, this node decides locally and reports afterwards,
+	// except for strict limits. 1ms to 1s. Default 10ms.
 	KeyWait time.Duration `yaml:"key_wait" default:"10ms"`
 }
 
-// Gossip is how nodes talk to each other.
+// Gossip configures the traffic between nodes.
 type Gossip struct {
-	// Listen is the IP address and port for gossip, UDP and TCP. Port 0 takes a
-	// free one. Default 0.0.0.0:7946.
+	// Listen is the IP:PORT for gossip over UDP and TCP. Port 0 picks a free port. Default
+	// 0.0.0.0:7946.
 	Listen netip.AddrPort `yaml:"listen" default:"0.0.0.0:7946"`
-	// Advertise is the host:port at which peers reach this node behind NAT or in a
-	// container. The host may be a name. Default empty: the listen
-	// address, or the machine's private address when listen is 0.0.0.0.
+	// Advertise is the host:port at which peers reach this node behind NAT or in a container.
+	// Default empty: the listen address, or the machine's private address if that is 0.0.0.0.
 	Advertise string `yaml:"advertise"`
-	// Seeds are host:port addresses of about three nodes. The node keeps retrying them,
-	// and resolves the names each time. Required unless cluster.single; naming the node
-	// itself does no harm.
+	// Seeds are the host:port addresses of about three nodes to join through, which may include
+	// this node. Names are resolved again at every retry. Required unless cluster.single is set.
 	Seeds []string `yaml:"seeds"`
-	// Keys are base64 texts of 32 bytes (subak keygen) for AES-256. All of them decrypt, and
-	// the first one that all live peers have encrypts. A reload changes them.
-	// Default none: anyone who reaches the port can read and forge gossip.
+	// Keys are base64 AES-256 keys from subak keygen; reloadable. Every key decrypts, and the first
+	// key that all live peers have encrypts. Default none: anyone who reaches the port can read and
+	// forge gossip.
 	Keys []string `yaml:"keys" secret:"true"`
-	// KeyFile is a file with one key on each line, instead of keys. Default
-	// empty.
+	// KeyFile replaces gossip.keys with a file of one key per line. Default empty.
 	KeyFile string `yaml:"key_file"`
-	// Profile tunes failure detection to the network: wan, lan or local.
-	// Default wan. A faster profile notices dead nodes sooner and mistakes slow ones for
-	// dead more often.
+	// Profile tunes failure detection to the network. lan and local detect dead nodes sooner, but
+	// mistake slow nodes for dead more often. Default wan.
 	Profile Profile `yaml:"profile" default:"wan"`
-	// Tick is the time between two rows of a node; changes over 1% go at once.
-	// Range 20ms to 5s. Default 200ms. Raising it saves packets and delays
-	// small changes.
+	// Tick is the interval between a node's gossip messages; changes above 1% are sent immediately.
+	// A longer tick saves packets and delays small changes. 20ms to 5s. Default 200ms.
 	Tick time.Duration `yaml:"tick" default:"200ms"`
-	// Term is how long a loan lasts without news from its lender. At least 4
-	// ticks, at most 60s. Default 3s. Raising it tolerates more packet loss (2s tolerates
-	// 20%, 3s 40%) and makes capacity lent to a dead node come back later.
+	// Term is how long a loan (a lease of capacity between nodes) lasts without renewal. A longer
+	// term tolerates more packet loss (2s 20%, 3s 40%), but recovers capacity from dead nodes
+	// later. 4 ticks to 60s. Default 3s.
 	Term time.Duration `yaml:"term" default:"3s"`
 }
 
@@ -191,55 +188,52 @@ func (Profile) Choices() []string { return []string{string(WAN), string(LAN), st
 // Protocol contains the constants of the loan protocol. All nodes should agree on
 // them; the defaults suit any machine with a working clock.
 type Protocol struct {
-	// Drift is the largest rate error declared for any node's clock. Default
-	// 0.1%, twice what NTP slews by at most. Range 0% to 10%.
+	// Drift is the maximum assumed rate error of any node's clock. 0% to 10%. Default 0.1%, twice
+	// NTP's maximum slew.
 	Drift Percent `yaml:"drift" default:"0.1%"`
-	// Eps is how much longer than the term a lender waits. It must be at
-	// least 2*drift/(1-drift), or the two ends of a loan could overlap. Default
-	// 1%. Raising it delays the return of loans to dead nodes.
+	// Eps is how much longer than gossip.term a lender waits before reclaiming lent capacity. Below
+	// 2*drift/(1-drift), lender and borrower could use the capacity simultaneously. Default 1%.
 	Eps Percent `yaml:"eps" default:"1%"`
-	// Guard is how much earlier than its end a borrower stops using a loan. It
-	// covers the 10ms resolution of kernel clocks and one late timer. Range 20ms to
-	// a quarter of the term. Default 25ms. Raising it wastes that part of each
-	// loan that is not renewed.
+	// Guard is how long before expiry a borrower stops using borrowed capacity. It covers the
+	// kernel clock's 10ms resolution and one late timer; a larger guard wastes more of each
+	// unrenewed loan. 20ms to a quarter of gossip.term. Default 25ms.
 	Guard time.Duration `yaml:"guard" default:"25ms"`
-	// Live is how old a node's newest row may be before the others stop
-	// counting on its demand. At least 3 ticks. Default 0, which means the
-	// term. Raising it keeps capacity aimed at silent nodes.
+	// Live is how long a node may be silent before its peers stop allocating capacity for its
+	// demand. At least 3 gossip ticks. Default 0, which means gossip.term.
 	Live time.Duration `yaml:"live" default:"0s"`
 }
 
 // Admin is the interface for operators: status, metrics, dashboard.
 type Admin struct {
-	// Listen is IP:PORT or unix:/path/of/socket; port 0 takes a free one. Any
-	// address but loopback and unix needs a token. Default 127.0.0.1:7947.
+	// Listen is IP:PORT or unix:/path/of/socket; port 0 picks a free port. Addresses other than
+	// loopback and unix sockets require a token. Default 127.0.0.1:7947.
 	Listen Endpoint `yaml:"listen" default:"127.0.0.1:7947"`
-	// TokenFile has one bearer token on each line. Every request must carry one of them. A
-	// reload reads it again. Default empty: no token, for loopback and unix sockets only.
+	// TokenFile lists bearer tokens, one per line; reloadable. Every admin request must carry one.
+	// Default empty: no authentication, allowed only on loopback and unix sockets.
 	TokenFile string `yaml:"token_file"`
-	// ReadTokenFile has further tokens, which can read metrics and status but change nothing.
-	// It needs token_file. Default empty: none.
+	// ReadTokenFile lists read-only tokens for metrics and status. It requires token_file. Default
+	// empty.
 	ReadTokenFile string `yaml:"read_token_file"`
-	// Insecure allows an address open to the network without a token: anybody
-	// who reaches it may freeze the node. Default false.
+	// Insecure allows serving the admin interface to the network without a token, so anyone can
+	// freeze the node. Default false.
 	Insecure bool `yaml:"insecure" default:"false"`
-	// Hosts are the host names by which scrapers, proxies and browsers reach an
-	// interface that has no token, or a listener's /v1/quota. Default none: only IP addresses and localhost
-	// work, so that a web page cannot reach the node through DNS rebinding.
+	// Hosts are the host names accepted by a tokenless admin interface and by a listener's
+	// /v1/quota. Default none: only IP addresses and localhost, which prevents DNS rebinding
+	// attacks.
 	Hosts []string `yaml:"hosts"`
-	// ReadyWhenIsolated keeps a node ready after it lost its peers: it then
-	// serves on its own base. Default true. False takes such a node out of a load
-	// balancer; if gossip fails everywhere, that takes out all nodes at once.
+	// ReadyWhenIsolated keeps the readiness probe passing after the node loses its peers; it still
+	// serves its own part of each budget. With false, a cluster-wide gossip failure removes all
+	// nodes from the load balancer. Default true.
 	ReadyWhenIsolated bool `yaml:"ready_when_isolated" default:"true"`
 }
 
-// Endpoint is an address to listen on or to call.
+// Endpoint is a TCP or unix socket address.
 type Endpoint struct {
 	Network string // "tcp" or "unix"
 	Address string // IP:PORT, or the path of the socket
 }
 
-// String is the form of the file: IP:PORT or unix:PATH.
+// String returns IP:PORT or unix:PATH, as written in the file.
 func (e Endpoint) String() string {
 	if e.Network == "unix" {
 		return "unix:" + e.Address
@@ -256,8 +250,8 @@ func (e Endpoint) Loopback() bool {
 	return err == nil && a.Addr().Unmap().IsLoopback()
 }
 
-// Dial is where this machine reaches a process that listens on the endpoint: an
-// unspecified address becomes the loopback one.
+// Dial returns the address at which a local client reaches the endpoint: an unspecified address
+// becomes loopback.
 func (e Endpoint) Dial() Endpoint {
 	a, err := netip.ParseAddrPort(e.Address)
 	if e.Network == "unix" || err != nil || !a.Addr().IsUnspecified() {
@@ -293,10 +287,9 @@ func (e *Endpoint) UnmarshalText(text []byte) error {
 
 // Log says what is written to standard error.
 type Log struct {
-	// Level is the least severe level that is written: debug, info, warn or
-	// error. Default info. A reload changes it.
+	// Level is the minimum severity to log; reloadable. Default info.
 	Level Level `yaml:"level" default:"info"`
-	// Format is text or json. Default text.
+	// Format is the encoding of log lines. Default text.
 	Format Format `yaml:"format" default:"text"`
 }
 
@@ -316,14 +309,12 @@ type Format string
 
 func (Format) Choices() []string { return []string{"text", "json"} }
 
-// Node is one entry of the roster.
+// Node is one entry of the membership list.
 type Node struct {
-	// Name of the node: letters, digits, dots, dashes and underscores, at most
-	// 63. Required, unique.
+	// Name has at most 63 letters, digits, dots, dashes and underscores. Required, unique.
 	Name string `yaml:"name"`
-	// Weight is the node's part of every budget when nobody borrows: base =
-	// limit * weight / sum of weights. A whole number from 1 to 1,000,000,000.
-	// Default 1. Set it to the node's usual part of the traffic: loans move capacity
-	// between reachable nodes, but a dead node's base stays unused.
+	// Weight sets the node's base, its own part of every budget: limit * weight / sum of weights.
+	// Match it to the node's usual traffic: reachable nodes lend unused capacity, but a dead node's
+	// base stays unused. 1 to 1,000,000,000. Default 1.
 	Weight int64 `yaml:"weight" default:"1"`
 }

@@ -1,12 +1,11 @@
 package config
 
-// AccessLog has a line of JSON for each request that a listener or an Envoy door decides. A
-// reload changes it.
+// AccessLog configures a JSON log line for each request that a listener or Envoy service decides.
+// It is reloadable.
 type AccessLog struct {
-	// Requests says which are logged: none, refused or all. Default none.
+	// Requests selects the requests to log. Default none.
 	Requests LoggedRequests `yaml:"requests" default:"none"`
-	// File is where the lines are appended. It is opened again when it has been rotated.
-	// Default empty: standard output.
+	// File is the log's path, reopened after rotation. Default empty: standard output.
 	File string `yaml:"file"`
 }
 

@@ -2,16 +2,15 @@ package config
 
 import "time"
 
-// Adapt says how a budget follows its origin.
+// Adapt configures how a budget's limit is lowered while its origin is overloaded.
 type Adapt struct {
-	// Min is the part of the limit that is admitted whatever the origin answers, but for a
-	// pause that it asks for. Range 0.1% to 99%. Default 5%. Raising it leaves an origin that
-	// can take less overloaded.
+	// Min is the lowest fraction to which the limit is reduced, except during a pause that the
+	// origin requests. 0.1% to 99%. Default 5%.
 	Min Percent `yaml:"min" default:"5%"`
-	// Latency is the longest time to the head of an answer that is no sign of overload. Range
-	// 1ms to 1h. Default 0s: twice what the origin takes without a queue.
+	// Latency is the time to response headers above which the origin counts as overloaded. 1ms to
+	// 1h. Default 0s: 1.75 times the measured latency without a queue, and at least 20 ms above it.
 	Latency time.Duration `yaml:"latency,omitempty" default:"0s"`
 }
 
-// OrSwitch implements [strict.OrSwitch].
+// OrSwitch implements [yamlfile.OrSwitch].
 func (Adapt) OrSwitch() {}

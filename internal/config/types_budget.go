@@ -2,63 +2,58 @@ package config
 
 import "time"
 
-// Budget is one capacity that all nodes share.
+// Budget is a rate limit that all nodes share.
 type Budget struct {
-	// Name of the budget, shown in metrics and named by rules. Required, unique.
+	// Name identifies the budget in metrics and rules. Required, unique.
 	Name string `yaml:"name"`
-	// Limit is what all nodes together may admit: requests (20000/s, 600/min),
-	// bytes (5MB/s, 100Mbit/s) or any plural (200000 tokens/min). Above 0. Required.
+	// Limit is the rate that all nodes together may admit: requests (20000/s, 600/min), bytes
+	// (5MB/s, 100Mbit/s) or any plural noun (200000 tokens/min). Above 0. Required.
 	Limit Limit `yaml:"limit"`
-	// Adapt makes all nodes together admit only what the origin can take at present, as its
-	// answers show, and never more than the limit. Write true, or its fields. Default false.
+	// Adapt lowers the limit while the origin's responses show overload. Write true or a section.
+	// Default false. See docs/reference/adapt.md.
 	Adapt *Adapt `yaml:"adapt,omitempty"`
-	// Allowances are what all nodes together may admit in a day or month of cluster.time_zone,
-	// such as 2M/month. They apply beside the limit, and survive restarts. Default none.
+	// Allowances are cluster-wide totals per calendar day or month, such as 2M/month. They apply in
+	// addition to the limit, and survive restarts. Default none. See docs/guides/allowances.md.
 	Allowances []Allowance `yaml:"allowances,omitempty"`
-	// Burst is the size of a bucket in seconds of its rate: in any window of w
-	// seconds at most limit * (w + burst) is admitted. Range 10ms to 1h.
-	// Default 1s, or a twentieth of a longer period that the limit is written for;
-	// the field is 0 then. Raising it lets longer bursts through to the origin.
+	// Burst is the token bucket's size in seconds of its rate: any w seconds admit at most limit *
+	// (w + burst). 10ms to 1h. Default 1s, or a twentieth of the limit's period if that is longer
+	// (3s for 600/min).
 	Burst time.Duration `yaml:"burst,omitempty" default:"1s"`
-	// TypicalCost is what one call costs, for Go programs that use limit.Try. It sizes
-	// small buckets, as the cost of a listener's charge does. A node whose own file
-	// says more than the cluster uses its own. Default 0: none.
+	// TypicalCost is the usual cost of one limit.Try call in a Go program, used to size small
+	// buckets. A node whose own file has a higher value uses that. Default 0: none.
 	TypicalCost int64 `yaml:"typical_cost,omitempty" default:"0"`
-	// Mode is the order in which unused base is shared. pool-first: all unused
-	// base is one pool, taken by class priority. paper: a class first evens out
-	// among its own nodes, then classes lend to each other. Default pool-first.
+	// Mode decides how unused capacity is redistributed. With pool-first, classes draw from one
+	// pool by priority. With paper, each class first balances among its nodes, and then classes
+	// lend to each other. Default pool-first.
 	Mode Mode `yaml:"mode" default:"pool-first"`
-	// Headroom is where capacity beyond all demand goes: by-base, owner-keeps
-	// (it stays where it is: busy nodes get no slack) or by-demand. Default
-	// by-base.
+	// Headroom decides which nodes hold the capacity that exceeds total demand: in proportion to
+	// weight (by-base), to demand (by-demand), or the original owners (owner-keeps), which leaves
+	// busy nodes no slack. Default by-base.
 	Headroom Headroom `yaml:"headroom" default:"by-base"`
-	// Insurance is extra room for the first class, as a percentage of its demand. The class
-	// gets it before lower classes may borrow, even if it then stays unused. Range 0%
-	// to 100%. Default 0%: none. Raising it takes from lower classes.
+	// Insurance is spare capacity for the highest-priority class, as a percentage of its demand. It
+	// is set aside before lower classes may borrow, even if it stays unused. 0% to 100%. Default
+	// 0%.
 	Insurance Percent `yaml:"insurance" default:"0%"`
-	// Credits is for how long loans between classes are remembered. A class that has lent
-	// then gets spare capacity first, whatever its priority, and is repaid from the part of
-	// a borrower's reserve that is not protected. Range 10s to 24h. Default 0s: off.
+	// Credits is how long lending between classes is tracked for repayment. A class that has lent
+	// gets spare capacity first, regardless of priority, and is repaid from the borrower's
+	// unprotected reserve. 10s to 24h. Default 0s: off.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
-	// Takeover is the part of a node's base that the others use once it has been silent for
-	// a term. In return, a node that no majority hears gives up that part. With any value,
-	// a planned stop hands over the whole base. Range 0% to 100%. Default none: the base of
-	// an absent node stays unused.
+	// Takeover is the fraction of a node's own capacity that its peers may use once it has been
+	// silent for gossip.term. A node cut off from the majority gives up that fraction. 0% to 100%.
+	// Default none: an absent node's capacity stays unused. See docs/operate/takeover.md.
 	Takeover *Percent `yaml:"takeover,omitempty"`
-	// Revocable lets a class use tokens that another class of the same node
-	// leaves unused, until that one wants them. Default true. False leaves them
-	// unused.
+	// Revocable lets a class spend another class's unused tokens on the same node, until that class
+	// needs them. Default true.
 	Revocable bool `yaml:"revocable" default:"true"`
-	// Shadow decides and counts but never refuses. Default false. While true
-	// the origin is not protected.
+	// Shadow counts refusals but admits every request, so the origin is unprotected. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
-	// Classes in priority order, highest first; at most 64. Default one class
-	// named "default" that has the whole limit.
+	// Classes divide the budget among kinds of request, highest priority first; at most 64. Default
+	// one class named "default" with the entire limit.
 	Classes []Class `yaml:"classes"`
-	// Tenants applies to every class that has no tenants field. Default none: requests are
-	// served as they come, and one tenant may use everything.
+	// Tenants is the tenants section for every class that lacks its own. Default none: one tenant
+	// may use everything.
 	Tenants *Tenants `yaml:"tenants,omitempty"`
-	// Cells bound what single classes get on single nodes. Default none.
+	// Cells set a minimum or maximum rate for one class on one node. Default none.
 	Cells []Cell `yaml:"cells"`
 }
 
@@ -94,33 +89,31 @@ const DefaultClass = "default"
 
 // Class is one class of a budget.
 type Class struct {
-	// Name of the class, shown in metrics and named by rules. Required, unique
-	// in its budget.
+	// Name identifies the class in metrics and rules. Required, unique in its budget.
 	Name string `yaml:"name"`
-	// Reserve is the part of the limit that is this class's own, as a
-	// percentage or as a rate; all classes of a budget use the same form and
-	// add up to the limit exactly. May be 0%: the class then lives on what
-	// others leave. Required, unless it is the budget's only class.
+	// Reserve is the class's guaranteed part of the limit. A budget's reserves must be all
+	// percentages or all rates, and add up to the limit. With 0%, the class uses only spare
+	// capacity. Required, unless the budget has one class.
 	Reserve Portion `yaml:"reserve"`
-	// Level1 is how nodes share the class when they want more than it has: proportional to
-	// what each lacks, or maxmin, under which a node gains nothing by overstating its demand.
-	// Default proportional for the first class and maxmin for the others. In mode paper with
-	// three classes or more, it is proportional for all; insurance counts as a class there.
+	// Level1 decides how nodes divide the class under overload: proportional to their unmet demand,
+	// or maxmin (max-min fairness), where overstating demand gains nothing. Default proportional
+	// for the first class and maxmin for the others; proportional for all in mode paper with three
+	// or more classes, counting insurance as one.
 	Level1 Rule `yaml:"level1"`
-	// Lend is how much of its reserve the class may lend to others. Range
-	// 0% to 100%. Default 100%. Lowering it leaves capacity idle.
+	// Lend is the fraction of its reserve that the class may lend to other classes. 0% to 100%.
+	// Default 100%.
 	Lend Percent `yaml:"lend" default:"100%"`
-	// Borrow is the most the class may borrow, as a percentage of its
-	// reserve, or unlimited. 0% never borrows. Default unlimited.
+	// Borrow is the maximum that the class may borrow from other classes, as a percentage of its
+	// reserve. Default unlimited.
 	Borrow Percent `yaml:"borrow" default:"unlimited"`
-	// Protect is the part of the reserve that credits, and higher classes with preempts,
-	// cannot take away. Range 0% to 100%. Default 100%: all of it.
+	// Protect is the fraction of the reserve that neither credit repayment nor a preempting class
+	// can take. 0% to 100%. Default 100%.
 	Protect Percent `yaml:"protect" default:"100%"`
-	// Preempts lets the class take the unprotected part of lower classes, even while they
-	// use it. Default false. True gives up the promise that a reserve is kept.
+	// Preempts lets the class take the unprotected reserve of lower-priority classes, even while
+	// they use it. Default false.
 	Preempts bool `yaml:"preempts" default:"false"`
-	// Tenants shares the class fairly among tenants (customers, teams or client addresses),
-	// or bounds each of them. Default none: as the budget says.
+	// Tenants shares the class fairly among tenants (customers, teams or client addresses), or caps
+	// each tenant. Default none: the budget's setting. See docs/reference/tenants.md.
 	Tenants *Tenants `yaml:"tenants,omitempty"`
 }
 
@@ -138,14 +131,14 @@ func (Rule) Choices() []string { return []string{string(Proportional), string(Ma
 
 // Cell bounds one class on one node.
 type Cell struct {
-	// Node is the name of an entry of nodes. Required.
+	// Node is a name from the nodes list. Required.
 	Node string `yaml:"node"`
-	// Class is the name of a class of this budget. Required.
+	// Class names a class of this budget. Required.
 	Class string `yaml:"class"`
-	// Floor is what the cell keeps even without demand. Default 0/s: none. The
-	// floors of a class must fit its reserve. Raising it idles capacity.
+	// Floor is the rate that the class keeps on this node even without demand. A class's floors
+	// must fit within its reserve. Default 0/s.
 	Floor *Amount `yaml:"floor,omitempty"`
-	// Cap is the most the cell may get. Not below floor; 0/s means nothing.
-	// Default none. Capacity above all caps stays unused.
+	// Cap is the class's maximum rate on this node: at least floor, and 0/s admits nothing.
+	// Capacity beyond all caps stays unused. Default none.
 	Cap *Amount `yaml:"cap,omitempty"`
 }

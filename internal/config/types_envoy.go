@@ -2,111 +2,103 @@ package config
 
 import "time"
 
-// Envoy is one door for Envoy proxies: gRPC, with the rate limit service (RLS)
-// and the rate limit quota service (RLQS) of version 3.
+// Envoy is a gRPC frontend for Envoy proxies. It serves version 3 of the rate limit service (RLS)
+// and the rate limit quota service (RLQS).
 type Envoy struct {
-	// Name of the door, shown in logs and metrics. Required, unique among doors.
+	// Name identifies the service in logs and metrics. Required, unique among services and
+	// listeners.
 	Name string `yaml:"name"`
-	// Listen is IP:PORT or unix:/path/of/socket; port 0 takes a free one.
-	// Required.
+	// Listen is IP:PORT or unix:/path/of/socket; port 0 picks a free port. Required.
 	Listen Endpoint `yaml:"listen"`
-	// TLS makes the door speak TLS; with client_ca_file, mutual TLS.
+	// TLS enables TLS, or mutual TLS with client_ca_file.
 	TLS TLS `yaml:"tls,omitempty"`
-	// Shadow decides and counts and answers OK to everything. Default false.
+	// Shadow counts refusals but responds OK to every call. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
-	// OnUnknown is what happens to descriptors of a domain that is not listed
-	// or that no rule matches: default (the class below), deny, or allow under
-	// the key limits alone. Default default; allow without budgets, or with ratelimit.
+	// OnUnknown handles descriptors that match no domain or rule: charge the default class, deny
+	// them, or allow them subject only to key limits. Default default; allow without budgets or
+	// with ratelimit.
 	OnUnknown OnUnknown `yaml:"on_unknown" default:"default"`
-	// Default is where such descriptors go. Required unless on_unknown is deny
-	// or allow.
+	// Default is the class charged for unmatched descriptors. Required unless on_unknown is deny or
+	// allow.
 	Default Target `yaml:"default,omitempty"`
-	// RLS serves the rate limit service: one call for each request. Default
-	// true.
+	// RLS enables the rate limit service, which Envoy calls for each request. Default true.
 	RLS bool `yaml:"rls" default:"true"`
-	// Quota serves the rate limit quota service: Envoys decide locally from assigned quotas.
+	// Quota configures the rate limit quota service, with which Envoys decide locally.
 	Quota Quota `yaml:"quota"`
-	// ClientKey is the descriptor key that identifies a client, such as remote_address, so
-	// that its repeats of refused requests do not count as new demand. Default empty:
-	// every request is new.
+	// ClientKey is the descriptor key that identifies a client, such as remote_address, so that
+	// early retries of refused requests do not count as new demand. Default empty: every request
+	// counts.
 	ClientKey string `yaml:"client_key"`
-	// Headers are the rate-limit headers that Envoy adds to responses, as for a listener:
-	// ietf, draft03, x or off. Default ietf.
+	// Headers selects the rate-limit response headers, as for a listener. Default ietf.
 	Headers Headers `yaml:"headers" default:"ietf"`
-	// RetryJitter adds up to this much at random to Retry-After. 0s to 1m. Default
-	// 0s: none.
+	// RetryJitter is the maximum random addition to Retry-After. 0s to 1m. Default 0s.
 	RetryJitter time.Duration `yaml:"retry_jitter" default:"0s"`
-	// Metadata adds budget, class and reason of each decision as dynamic metadata
-	// for access logs; clients do not see it. Default false.
+	// Metadata returns each decision's budget, class and reason as dynamic metadata for Envoy's
+	// access log, hidden from clients. Default false.
 	Metadata bool `yaml:"metadata" default:"false"`
-	// RateLimit answers by the configuration of envoyproxy/ratelimit. Calls that it admits
-	// are also charged to the domains below and to key_limits. Its own answers have headers
-	// only with headers: draft03 or x. Default none.
+	// RateLimit enforces envoyproxy/ratelimit configuration. Admitted calls are also charged to
+	// domains and key_limits. Its responses have rate-limit headers only with headers: draft03 or
+	// x. Default none. See docs/reference/ratelimit.md.
 	RateLimit *RateLimit `yaml:"ratelimit,omitempty"`
-	// Domains are the rate limit domains of the Envoys' configurations. Default
-	// none: everything is unknown.
+	// Domains map Envoy's rate limit domains to budgets. Default none: on_unknown handles every
+	// descriptor.
 	Domains []Domain `yaml:"domains"`
 
-	// These come from the environment of subak ratelimit, and from no file.
+	// These are set only from the environment of subak ratelimit, never from a file.
 	MaxAge, MaxAgeGrace time.Duration `yaml:"-"`
 }
 
-// Quota is the rate limit quota service of an Envoy door.
+// Quota configures Envoy's rate limit quota service.
 type Quota struct {
-	// Enabled serves it. Default false.
+	// Enabled turns the quota service on. Default false.
 	Enabled bool `yaml:"enabled" default:"false"`
-	// TTL is how long an assignment lasts without renewal, and how long
-	// capacity takes at most to move from one Envoy to another. Whole seconds, from
-	// 1s to 10s and below gossip.term. Default 2s. With 10s, a term of 13s and a data
-	// directory, Envoys keep their quotas over a lost stream or a restart of the node.
+	// TTL is how long a quota lasts without renewal, and so the longest that capacity takes to move
+	// between Envoys. Whole seconds, 1s to 10s, below gossip.term. Default 2s. With 10s, a 13s term
+	// and a data directory, quotas survive a lost stream or node restart.
 	TTL time.Duration `yaml:"ttl" default:"2s"`
 }
 
 // Domain is one rate limit domain.
 type Domain struct {
-	// Name of the domain, as in the Envoys' configuration. Required, unique in
-	// its door.
+	// Name is the domain in Envoy's configuration. Required, unique in its service.
 	Name string `yaml:"name"`
-	// Budget is the name of an entry of budgets. Required unless every rule names
-	// one.
+	// Budget names the budget to charge. Required unless every rule names one.
 	Budget string `yaml:"budget,omitempty"`
-	// Class is for descriptors that match no rule of the domain. Default
-	// the budget's only class; if it has several, they go where on_unknown says.
+	// Class is charged for descriptors that match no rule. Default the budget's only class; if it
+	// has several, on_unknown applies.
 	Class string `yaml:"class,omitempty"`
-	// CostsAfterwards is for a gateway that checks with 0 or 1 hits, and reports the true cost when
-	// the answer is done. Budgets, tenants and key limits then book each such cost, as a debt if need
-	// be. A domain needs no budget for it. Default false: a cost counts only if it fits.
+	// CostsAfterwards is for gateways that check with 0 or 1 hits and report the true cost after
+	// the response. Budgets, tenants and key limits then always record that cost, as debt if
+	// necessary. It needs no budget. Default false: only costs that fit are counted.
 	CostsAfterwards bool `yaml:"costs_afterwards,omitempty" default:"false"`
-	// Rules are tried in order for each descriptor; the first match decides.
-	// Default none.
+	// Rules are tried in order for each descriptor; the first match applies. Default none.
 	Rules []DescriptorRule `yaml:"rules"`
 }
 
 // DescriptorRule sends matching descriptors to a class.
 type DescriptorRule struct {
-	// Match maps keys of the descriptor to the pattern that their values must
-	// fit, where * stands for any text. Required; at least one key.
+	// Match maps descriptor keys to value patterns, where * matches any text. Required; at least
+	// one key.
 	Match map[string]string `yaml:"match"`
-	// Allow lets the descriptors pass without any limit or charge. Such a rule has only match
-	// besides. Default false.
+	// Allow exempts matching descriptors from all limits and charges. The rule may then set only
+	// match. Default false.
 	Allow bool `yaml:"allow,omitempty" default:"false"`
-	// Budget is the name of an entry of budgets. Default none: the domain's.
+	// Budget names the budget to charge. Default the domain's.
 	Budget string `yaml:"budget,omitempty"`
-	// Class is the name of a class of that budget. Default its only class, or else
-	// the domain's.
+	// Class names a class of the budget. Default its only class, or else the domain's class.
 	Class string `yaml:"class,omitempty"`
-	// Cost is what one hit takes from the budget, in whole units. From 1 to
-	// 1,000,000,000. Default 1.
+	// Cost is the number of budget units that one hit consumes. 1 to 1,000,000,000. Default 1.
 	Cost int64 `yaml:"cost" default:"1"`
-	// CostsAfterwards is the domain's setting, for this rule alone. Default false: as in the domain.
+	// CostsAfterwards enables the domain's costs_afterwards behaviour for this rule alone. Default
+	// false.
 	CostsAfterwards bool `yaml:"costs_afterwards,omitempty" default:"false"`
 	// Tenant is the descriptor key whose value names the tenant, such as
 	// remote_address. Default none.
 	Tenant string `yaml:"tenant,omitempty"`
-	// TenantKey is the descriptor key whose values share a tenant's part of a fair class
+	// TenantKey is a descriptor key, such as an API key, whose values split a tenant's fair share
 	// equally. Default none.
 	TenantKey string `yaml:"tenant_key,omitempty"`
-	// TenantPriority is the descriptor key whose value (high, low, or u=0 to u=7) orders the
-	// requests of one tenant in a fair class. Default none.
+	// TenantPriority is the descriptor key whose value (high, low, or u=0 to u=7) prioritizes
+	// requests within one tenant of a fair class. Default none.
 	TenantPriority string `yaml:"tenant_priority,omitempty"`
 }

@@ -2,105 +2,108 @@ package config
 
 import "net/netip"
 
-// KeyLimit gives every key a limit of its own, over all nodes together.
+// KeyLimit gives every key its own cluster-wide limit.
 type KeyLimit struct {
-	// Name of the limit, shown in headers, metrics and subak key. A new name begins with new
-	// counts. Required, unique.
+	// Name identifies the limit in headers, metrics and subak key. Renaming it resets its counts.
+	// Required, unique.
 	Name string `yaml:"name"`
-	// Per says what a key is. With several sources, each combination of their values is a key.
-	// Required.
+	// Per selects the parts of a request that form the key. Each combination of their values is
+	// limited separately. Required.
 	Per KeySources `yaml:"per"`
-	// Match says which requests the limit applies to; every part given must apply. Default all.
+	// Match selects the requests to limit; all given conditions must hold. Default all.
 	Match *KeyMatch `yaml:"match,omitempty"`
-	// Limit is what each key may use: an amount such as 100/min or $500/month, a list of amounts that all apply,
-	// unlimited or blocked. A window opens with the key's first request, but day and month follow
-	// the cluster's calendar. Required.
+	// Limit is what each key may use: an amount (100/min, $500/month), a list of amounts that all
+	// apply, unlimited or blocked. A window starts with the key's first request; day and month
+	// follow the calendar. Required.
 	Limit KeyAmounts `yaml:"limit"`
-	// Plans replace all amounts of the limit for requests that name one. Default none.
+	// Plans are named alternative limits, selected per request. A plan replaces all amounts in
+	// limit. Default none.
 	Plans *KeyPlans `yaml:"plans,omitempty"`
-	// Keys replace all amounts of the limit and the plan for single keys, at most 1000 in all limits together.
-	// Every node stores them as they are written; subak key set stores only a hash. Default none.
+	// Keys gives individual keys their own amounts, replacing limit and plans; at most 1000 in the
+	// file. Every node stores these keys in clear text, whereas subak key set stores a hash.
+	// Default none.
 	Keys map[string]KeyAmounts `yaml:"keys,omitempty"`
-	// Burst makes the amount with the shortest period a token bucket of this size, which starts
-	// full. That of a plan or a single key grows with its rate. For money, it is whole dollars. Default none: a window.
+	// Burst turns the amount with the shortest period into a token bucket of this size (whole
+	// dollars for money), initially full. The buckets of plans and individual keys scale with their
+	// rates. Default none: a window.
 	Burst int64 `yaml:"burst,omitempty"`
-	// Window is fixed, or sliding so that no period at all holds more than the limit. Default fixed.
+	// Window is fixed, or sliding, which enforces the limit over every possible interval. Default
+	// fixed.
 	Window KeyWindow `yaml:"window" default:"fixed"`
-	// Strict never exceeds the limit, even when nodes fail or are far apart. Requests then wait for
-	// a majority of the nodes, and are refused without one. It does not hold in a partition with
-	// membership.without_majority: regroup. Default false.
+	// Strict guarantees the limit even when nodes fail or are far apart: each request waits for a
+	// majority of nodes, and is refused without one. In a partition, without_majority: regroup
+	// voids the guarantee. Default false.
 	Strict bool `yaml:"strict" default:"false"`
-	// Shadow counts and reports, but refuses nothing. Default false.
+	// Shadow counts refusals but admits every request. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
-	// CostOf is the name of a budget: a request uses as much of its key's limit as it pays there.
-	// Default none for a limit in requests, which then count 1 each; for another unit, the only
-	// budget that has it.
+	// CostOf names a budget; a request's cost in that budget also counts against its key. Default 1
+	// per request, or for other units the only budget with that unit.
 	CostOf string `yaml:"cost_of,omitempty"`
 }
 
-// KeySources is a key limit's per.
+// KeySources is the value of a key limit's per field.
 type KeySources []KeySource
 
-// OneOrList implements [strict.OneOrList].
+// OneOrList implements [yamlfile.OneOrList].
 func (KeySources) OneOrList() {}
 
 // MarshalYAML leaves out the brackets of a single source.
 func (s KeySources) MarshalYAML() (any, error) { return oneOrList(s), nil }
 
-// KeySource names the parts of a request that make a key. Several count in the order below.
+// KeySource names the parts of a request that form a key. Several parts are joined in field order.
 type KeySource struct {
-	// Header is the name of a header, such as X-Api-Key. Default none.
+	// Header names a request header, such as X-Api-Key. Default none.
 	Header string `yaml:"header,omitempty"`
-	// Client is the client's address, an IPv6 one by its first 64 bits. Default false.
+	// Client uses the client's IP address (for IPv6, its /64). Default false.
 	Client bool `yaml:"client,omitempty" default:"false"`
-	// IPv6Prefix is how many bits of an IPv6 client count instead, 16 to 128. With 56, a home
-	// network is one client. Default none: 64.
+	// IPv6Prefix is the prefix length that identifies an IPv6 client, 16 to 128; 56 groups a
+	// household's network. Default none: 64.
 	IPv6Prefix int `yaml:"ipv6_prefix,omitempty"`
-	// Query is the name of a parameter of the URL. Default none.
+	// Query names a URL query parameter. Default none.
 	Query string `yaml:"query,omitempty"`
-	// Cookie is the name of a cookie. Default none.
+	// Cookie names a cookie. Default none.
 	Cookie string `yaml:"cookie,omitempty"`
-	// Path is the URL's path. Default false.
+	// Path uses the URL path. Default false.
 	Path bool `yaml:"path,omitempty" default:"false"`
-	// Tenant is the request's tenant, as the door's tenant finds it. Default false.
+	// Tenant uses the tenant that the listener or Envoy rule identifies. Default false.
 	Tenant bool `yaml:"tenant,omitempty" default:"false"`
-	// Descriptor is the key of an entry of Envoy's descriptors. Default none.
+	// Descriptor names an Envoy descriptor key. Default none.
 	Descriptor string `yaml:"descriptor,omitempty"`
 }
 
 // KeyMatch is the condition of a key limit.
 type KeyMatch struct {
-	// Method is a list of HTTP methods. A method override matches too. Default any.
+	// Method lists HTTP methods. Overrides such as X-HTTP-Method-Override match too. Default any.
 	Method []string `yaml:"method,omitempty"`
-	// Path is a pattern for the URL's path, where * stands for any text. Default any.
+	// Path is a URL path pattern, where * matches any text. Default any.
 	Path string `yaml:"path,omitempty"`
-	// Host is a pattern for the request's host, such as *.example.com. Default any.
+	// Host is a host pattern, such as *.example.com. Default any.
 	Host string `yaml:"host,omitempty"`
-	// Header maps header names to the pattern each value must fit. A client that leaves the header
-	// out escapes the limit. Default none.
+	// Header maps header names to value patterns. A client that omits the header escapes the limit.
+	// Default none.
 	Header map[string]string `yaml:"header,omitempty"`
-	// Network is a list of CIDRs of which one must contain the client's address. Default any.
+	// Network lists CIDRs, one of which must contain the client's address. Default any.
 	Network []netip.Prefix `yaml:"network,omitempty"`
-	// Descriptor maps keys of Envoy's descriptors to the pattern each value must fit. Default none.
+	// Descriptor maps Envoy descriptor keys to value patterns. Default none.
 	Descriptor map[string]string `yaml:"descriptor,omitempty"`
 }
 
-// KeyPlans are limits that a request chooses by name, in any letter case. A missing or
-// unknown name has the limit itself.
+// KeyPlans are limits that a request selects by name, ignoring case. A request with a missing or
+// unknown name gets the default limit.
 type KeyPlans struct {
-	// Header is the name of the header that has the plan. Your own proxy must set it, or clients
-	// choose their plan. Required unless there is a descriptor.
+	// Header names the request header that selects the plan. Your own proxy must set it, or clients
+	// can choose their plan. Required unless descriptor is set.
 	Header string `yaml:"header,omitempty"`
-	// Descriptor is the key of the entry of Envoy's descriptors that has the plan. Default none.
+	// Descriptor names the Envoy descriptor key that selects the plan. Default none.
 	Descriptor string `yaml:"descriptor,omitempty"`
-	// Limits maps the name of each plan to its limit, at most 100. Required.
+	// Limits maps up to 100 plan names to their amounts. Required.
 	Limits map[string]KeyAmounts `yaml:"limits"`
 }
 
-// KeyAmounts is what one key may use.
+// KeyAmounts lists the amounts that one key may use. All of them apply.
 type KeyAmounts []KeyAmount
 
-// OneOrList implements [strict.OneOrList].
+// OneOrList implements [yamlfile.OneOrList].
 func (KeyAmounts) OneOrList() {}
 
 // MarshalYAML leaves out the brackets of a single amount.

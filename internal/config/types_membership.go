@@ -10,10 +10,10 @@ import (
 // NodeList is the value of nodes: a list, or the word auto.
 type NodeList []Node
 
-// anyNode is the only entry of an automatic roster, so that budgets can be checked.
+// anyNode is the placeholder entry that stands for "nodes: auto", so that budgets can be validated.
 const anyNode = "(auto)"
 
-// Auto reports whether the members change the roster themselves.
+// Auto reports whether membership is automatic ("nodes: auto").
 func (l NodeList) Auto() bool { return len(l) == 1 && l[0].Name == anyNode }
 
 // SetWord implements [yamlfile.WordOrList].
@@ -35,28 +35,27 @@ func (l NodeList) MarshalYAML() (any, error) {
 	return []Node(l), nil
 }
 
-// Membership says how nodes come and go. With "nodes: auto" the first three settings are the
-// same in the whole cluster, and change as budgets do. A list of nodes has only
-// without_majority and remove_after.
+// Membership configures how nodes join and leave. With "nodes: auto", the first three settings are
+// cluster-wide and are changed like budgets. With a list of nodes, only without_majority and
+// remove_after apply.
 type Membership struct {
-	// MaxNodes bounds the roster; further nodes wait without a share. Range 2 to 1000.
+	// MaxNodes limits the number of members; further nodes wait without capacity. 2 to 1000.
 	// Default 100.
 	MaxNodes int `yaml:"max_nodes" default:"100" flag:"-"`
-	// JoinsPerSecond bounds how fast the roster grows. Range 1 to 16. Default 8.
+	// JoinsPerSecond limits how fast nodes are added. 1 to 16. Default 8.
 	JoinsPerSecond int `yaml:"joins_per_second" default:"8" flag:"-"`
-	// RemoveAfter is how long a node may be cut off from most members. It then stops
-	// admitting requests, and they remove it. From 3 terms to 1h, or 0s to leave crashed
-	// nodes to subak forget. With a list of nodes it is how long a majority may be missing
-	// before without_majority applies. Default 10s.
+	// RemoveAfter is how long a node may be cut off from the majority before it stops admitting
+	// requests and is removed. With a list of nodes, it is the delay before without_majority
+	// applies. 3 gossip terms to 1h, or 0s to remove nodes only by subak forget. Default 10s.
 	RemoveAfter time.Duration `yaml:"remove_after" default:"10s" flag:"-"`
-	// Founder is the one node that may start a new cluster, if it also has --bootstrap.
-	// Default empty.
+	// Founder names the one node that may start a new cluster with --bootstrap. Default empty.
 	Founder string `yaml:"founder" flag:"founder"`
-	// WaitForSuccessor is how long the last member delays its stop, so that a new node can
-	// continue the cluster. Default 0s.
+	// WaitForSuccessor is how long the last member delays stopping, so that a new node can inherit
+	// the cluster. Default 0s.
 	WaitForSuccessor time.Duration `yaml:"wait_for_successor" default:"0s"`
-	// WithoutMajority says what happens when no majority of the nodes works. Give all nodes
-	// the same; a change needs a restart. Default refuse.
+	// WithoutMajority selects what nodes do after losing their majority: wait for an operator
+	// (refuse), continue and risk exceeding limits (regroup), or ask Kubernetes first (witness).
+	// Set it identically everywhere; changes need a restart. Default refuse.
 	WithoutMajority WithoutMajority `yaml:"without_majority" default:"refuse"`
 }
 
@@ -66,10 +65,11 @@ type WithoutMajority string
 const (
 	// Refuse waits for an operator. The limit always holds.
 	Refuse WithoutMajority = "refuse"
-	// Regroup lets the nodes that hear each other go on. Groups that are cut off from each
-	// other may each use the whole limit.
+	// Regroup lets the nodes that can reach each other continue. Each side of a partition may then
+	// use the entire limit.
 	Regroup WithoutMajority = "regroup"
-	// Witness lets them go on once Kubernetes says that no other pod runs. The limit always holds.
+	// Witness lets the nodes continue once Kubernetes confirms that no other pod is running. The
+	// limit always holds.
 	Witness WithoutMajority = "witness"
 )
 
@@ -78,5 +78,5 @@ func (WithoutMajority) Choices() []string {
 	return []string{string(Refuse), string(Regroup), string(Witness)}
 }
 
-// Recovers reports whether the nodes find a way back without an operator.
+// Recovers reports whether the nodes recover from a lost majority without an operator.
 func (w WithoutMajority) Recovers() bool { return w == Regroup || w == Witness }

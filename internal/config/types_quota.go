@@ -7,14 +7,15 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
 
-// ListenerQuota lets nginx and HAProxy decide by themselves.
+// ListenerQuota lets nginx and HAProxy make decisions locally.
 type ListenerQuota struct {
-	// Enabled assigns parts of the node's share at POST /v1/quota. The listener must have
-	// no backends, and needs trusted_peers unless it is on a loopback address. Default false.
+	// Enabled delegates parts of the node's capacity to proxies at POST /v1/quota. The listener
+	// must have no backends, and needs trusted_peers unless it is on loopback. Default false.
 	Enabled bool `yaml:"enabled" default:"false"`
 }
 
-// ProxyTTL returns how long the assignments of listeners last. They must end within a term.
+// ProxyTTL returns the lifetime of the quotas that listeners assign to proxies. A quota must expire
+// within gossip.term.
 func (c *Config) ProxyTTL() (time.Duration, error) {
 	for _, ttl := range []time.Duration{2 * time.Second, time.Second} {
 		if (quota.Config{TTL: ttl}).Hold() <= c.Gossip.Term {

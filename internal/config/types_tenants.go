@@ -4,51 +4,45 @@ import "time"
 
 // Tenants says how the tenants of one class share it, and what bounds each of them.
 type Tenants struct {
-	// Fair shares the class by weight: a tenant alone may use all of it, and tenants that
-	// compete get their parts. Default false, unless named, unnamed, retry_budget or
-	// credits is set.
+	// Fair shares the class among competing tenants by weight; a lone tenant may use all of it.
+	// Default false, unless named, unnamed, retry_budget or credits is set.
 	Fair bool `yaml:"fair,omitempty" default:"false"`
-	// Named lists the tenants that have settings, at most 1000. Default none.
+	// Named lists up to 1000 tenants with their own settings. Default none.
 	Named []NamedTenant `yaml:"named,omitempty"`
-	// Unnamed is how the other tenants count: separate, each with weight 1, or together as
-	// one tenant of weight 1 with one bound, so that invented names gain nothing. Default separate.
+	// Unnamed decides how unlisted tenants count: separate gives each weight 1; together treats
+	// them as a single tenant, so inventing names gains nothing. Default separate.
 	Unnamed Unnamed `yaml:"unnamed,omitempty"`
-	// RetryBudget is how much of the work of one key at one address may be refused, as a
-	// percentage of its tenant's fair part. Beyond that, it is served last. Range 200% to
-	// 10000%. Default none: refusals are free.
+	// RetryBudget limits the refused traffic of one key at one address, as a percentage of its
+	// tenant's fair share. A client that exceeds it is served last. 200% to 10000%. Default none.
 	RetryBudget Percent `yaml:"retry_budget,omitempty"`
-	// Credits is for how long a tenant's unused part is remembered; its weight is doubled
-	// until it has caught up. Range 10s to 24h. Default 0s: no such memory.
+	// Credits is how long a tenant's unused share is tracked for repayment. The tenant's weight is
+	// doubled until it has caught up. 10s to 24h. Default 0s: off.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
-	// Each is the most that one tenant gets at each node, as a rate or a percentage. A
-	// percentage is of what the class could get at the node, or of its base there if that is
-	// more. Over all nodes, a tenant then gets about that part of the class. A class with a
-	// reserve of 0 has no base, and needs a rate. Above 0. Required, unless the class is fair.
-	// For a limit over all nodes, use key_limits.
+	// Each caps every tenant on each node, as a rate or a percentage above 0. A percentage refers
+	// to the class's available or reserved rate on that node, whichever is higher, so it is roughly
+	// the tenant's cluster-wide part too. A class with no reserve needs a rate. Required, unless
+	// the class is fair. For a cluster-wide cap, use key_limits.
 	Each Portion `yaml:"each,omitzero"`
-	// Burst is how many seconds of its rate or fair part a tenant can save up, at least
-	// two requests. Under each, a new tenant has that many seconds at once. Range 10ms to 1h.
-	// Default 0s: the period of each if that is longer than a second, so that 5/min lets five
-	// pass at once, and else the budget's burst.
+	// Burst is how many seconds of its rate a tenant can accumulate, at least two requests. With
+	// each, a new tenant starts full. 10ms to 1h. Default 0s: the period of each if longer than a
+	// second (5/min admits five at once), otherwise the budget's burst.
 	Burst time.Duration `yaml:"burst" default:"0s"`
-	// Keys is how many tenants the node tracks at once in this class, 1 to 16,000,000.
-	// Each takes 28 bytes for fair and 64 for each. Default 100000. Beyond that, the least
-	// active tenants are forgotten.
+	// Keys is how many tenants the node tracks in this class before evicting the least active. A
+	// tenant takes 28 bytes with fair, and 64 with each. 1 to 16,000,000. Default 100000.
 	Keys int `yaml:"keys" default:"100000"`
 }
 
 // NamedTenant is the settings of one tenant.
 type NamedTenant struct {
-	// Name is the tenant as a door finds it: the value of the header or descriptor, or an
-	// address. At most 64 bytes. All nodes store it, so it should be no secret. Required, unique.
+	// Name is the tenant's header value, descriptor value or address, at most 64 bytes. All nodes
+	// store it, so avoid secrets. Required, unique.
 	Name string `yaml:"name"`
-	// Weight is the tenant's part relative to others, a whole number from 1 to 1000.
-	// Default 1.
+	// Weight is the tenant's relative share, 1 to 1000. Default 1.
 	Weight int64 `yaml:"weight" default:"1"`
-	// Limit is the most that the tenant gets at all nodes together. It replaces each, so it
-	// may be higher. blocked, or 0/s, refuses all of the tenant's requests. Default none.
+	// Limit is the tenant's cluster-wide maximum rate. It overrides tenants.each, and may be
+	// higher. blocked or 0/s refuses all the tenant's requests. Default none.
 	Limit *Limit `yaml:"limit,omitempty"`
-	// Allowances are the tenant's own, like those of a budget. Default none.
+	// Allowances are the tenant's totals per calendar day or month. Default none.
 	Allowances []Allowance `yaml:"allowances,omitempty"`
 }
 

@@ -14,20 +14,19 @@ import (
 
 // Usage says what a node records and shows about the tenants of fair classes.
 type Usage struct {
-	// Names shows the names of tenants in the admin interface, the metrics and the usage
-	// files, and the values of ratelimit's descriptors in subak top and the access log.
-	// Default false: only ids are shown, because a name may be an API key. True if all
-	// doors have auth, whose teams are no secret.
+	// Names shows tenant names in the admin interface, metrics and usage files, and ratelimit
+	// descriptor values in subak top and the access log. Default false: only ids appear, because a
+	// name may be an API key. True if all frontends use auth.
 	Names bool `yaml:"names" default:"false"`
-	// Tenants is how many tenants of a class have their own totals in a month; the lightest
-	// are added up as "other". Range 1 to 100000. Default 10000.
+	// Tenants is how many tenants per class get their own monthly totals; the smallest are summed
+	// as "other". 1 to 100000. Default 10000.
 	Tenants int `yaml:"tenants" default:"10000"`
-	// Metrics is how many tenants of a class get four series each. Range 0 to 1000.
-	// Default 10.
+	// Metrics is how many tenants per class get Prometheus series, four each. 0 to 1000. Default
+	// 10.
 	Metrics int `yaml:"metrics" default:"10"`
-	// HandOver says that cluster.data_dir ends with the node, as a pod's emptyDir does. A node
-	// that stops then gives its totals to one that stays, as it does without a directory.
-	// Default false: they stay in its files.
+	// HandOver makes a stopping node transfer its usage totals to a peer, as nodes without
+	// cluster.data_dir do. Set it if that directory is ephemeral, like a pod's emptyDir. Default
+	// false.
 	HandOver bool `yaml:"hand_over" default:"false"`
 }
 
