@@ -79,7 +79,7 @@ func (n *Node) lossAlarms() []api.Alarm {
 		if !g.Open(now) {
 			continue
 		}
-		fix := "restore a snapshot if you have one, and then run subak loss accept " + g.ID
+		fix := "if a snapshot has the missing data, restore it; then run subak loss accept " + g.ID
 		switch {
 		case g.Fatal > 0:
 			fix = "start the nodes with their data directories; if those are gone, " + fix
