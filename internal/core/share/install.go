@@ -3,10 +3,12 @@ package share
 import (
 	"math"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/wide"
 )
 
 // Install gives the limiters of the stale budgets their schedules, and clears the marks.
@@ -36,7 +38,7 @@ func (s *Set) installOne(now int64, b *Budget) {
 	}
 	s.fallBack(now, b)
 	b.Limiter.Origin().Enforce(b.ShedTo() > 0 || b.Paused(), b.shed.pausedUntil)
-	leeway := enforce.Leeway{Deep: b.Deep(now, b.View.Pressures), Reach: b.reach, Wait: b.waitForTurn()}
+	leeway := enforce.Leeway{Deep: b.Deep(now, b.View.Pressures), Reach: b.reach, Wait: s.longestWait(b)}
 	changed := !leeway.Equal(b.leeway) || !slices.EqualFunc(b.plan, b.applied, sameStep) || b.Plane.overridden() || b.Limiter.Lapsed(now)
 	if changed && !succeeds {
 		b.Plane.set(now, b.plan, leeway)
@@ -48,6 +50,23 @@ func (s *Set) installOne(now int64, b *Budget) {
 		b.plan, b.applied = b.applied, b.plan
 	}
 	s.sizeShared(now, b)
+}
+
+// longestWait returns the longest wait for tokens that clients are told, or 0 if the present rate decides.
+//
+// A schedule never rises, so it does not show that lent capacity returns when it is needed. A node that
+// has lent most of its base can run into a debt that would take minutes to repay at the remaining rate.
+// It tells the wait of a node without any share instead, and the time in which its base earns a request.
+func (s *Set) longestWait(b *Budget) time.Duration {
+	if wait := b.waitForTurn(); wait > 0 || s.node.Pos < 0 || len(b.steps) == 0 {
+		return wait
+	}
+	base := s.node.Base(b.Index)
+	if unlent := b.steps[len(b.steps)-1].Rate; unlent >= base/2 {
+		return 0
+	}
+	earn := wide.MulDiv(max(1, b.shape.LargestCost), int64(time.Second)*int64(allocator.Unit), int64(base), int64(time.Hour))
+	return enforce.NoToken + time.Duration(earn)
 }
 
 // fallBack records the share that the watchdog uses if the loop stalls.
