@@ -50,6 +50,8 @@ type Counts struct {
 	marked [table.Slots / 64]uint64 // the slots that may have markers of a minority
 	// horizon is the latest end of a lasting shard that the table has had.
 	horizon int64
+	// series is 0, or the bits that mark the tags of the strict shards that this node may increment.
+	series uint32
 }
 
 // New returns empty counts; see [table.New].
@@ -143,7 +145,13 @@ func (c *Counts) open(now int64, id uint64, tag uint32, lots []table.Lot) ([]tab
 	return more, &more[len(more)-1]
 }
 
-func (c *Counts) newTag() uint32 { return max(2, uint32(c.random())&^backBit) }
+func (c *Counts) newTag() uint32 {
+	tag := max(2, uint32(c.random())&^backBit)
+	if c.series != 0 {
+		tag = tag&^seriesBits | c.series
+	}
+	return tag
+}
 
 func (c *Counts) touch(l *table.Lot) {
 	if !l.Is(table.Dirty) {

@@ -17,6 +17,7 @@ type Key struct {
 	lots   []table.Lot
 	id     uint64
 	now    int64
+	ended  int64 // lots that end by then do not count; see endedBy
 	first  int64 // the earliest end of a lot that counts, or 0
 	last   int64 // the latest
 
@@ -27,8 +28,25 @@ type Key struct {
 // Open sets k to the standing of a key.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
 	k.counts, k.rule, k.id, k.now, k.lots = c, r, id, now, c.Find(id)
-	k.some, k.all = 0, 0
+	k.ended, k.some, k.all = now, 0, 0
+	//mutant:window-by-calendar set false
+	if r.Left > 0 {
+		k.ended = r.endedBy(now)
+	}
 	k.add()
+}
+
+// lateMost is the longest delay of a message that endedBy makes up for.
+const lateMost = 10 * time.Minute
+
+// endedBy returns the instant up to which the end of a lot shows that it belongs to an earlier day or month.
+//
+// Messages carry durations. So a copy or an ask that has waited, as in the socket of a paused process,
+// yields a lot that ends too late by that time. If the calendar says that most of the window is still
+// to come, a lot that is about to end is therefore from the window before (rule "window-by-calendar").
+// An eighth of the period covers the different lengths of days and months.
+func (r *Rule) endedBy(now int64) int64 {
+	return now + int64(min(max(0, r.Left-r.Period+r.Period/8), lateMost))
 }
 
 func (k *Key) add() {
@@ -50,9 +68,9 @@ func (k *Key) sum() {
 	}
 	for i := range k.lots {
 		switch l, end := &k.lots[i], k.lots[i].End(); {
-		case end <= k.now:
+		case end <= k.ended:
 		case IsBack(l):
-			if from := withTag(k.lots, l.Tag&^backBit); from != nil && from.End() > k.now {
+			if from := withTag(k.lots, l.Tag&^backBit); from != nil && from.End() > k.ended {
 				k.Rest += min(l.Used(), from.Used())
 			}
 		default:
@@ -100,7 +118,7 @@ func (k *Key) untilRenewed(n int64) time.Duration {
 	if k.rule.Kind == Bucket {
 		return time.Duration(max(1, k.last-k.now-k.rule.timeFor(k.rule.Burst-n)))
 	}
-	at := k.now
+	at := k.ended
 	for rest := k.fullRest; rest < n && at < k.last; {
 		next, freed := int64(math.MaxInt64), int64(0)
 		for i := range k.lots {

@@ -47,7 +47,7 @@ func (k *Key) restrict() {
 	}
 	var spent int64
 	for i := range k.lots {
-		if l := &k.lots[i]; !IsBack(l) && l.End() > k.now {
+		if l := &k.lots[i]; !IsBack(l) && l.End() > k.ended {
 			if marker := k.markerOf(l.Tag); marker != nil {
 				spent += max(0, k.net(l)-marker.Used())
 			}

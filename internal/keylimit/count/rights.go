@@ -15,6 +15,40 @@ const (
 	shardsMost = 32
 )
 
+// A strict count needs no right while one chain of majorities has seen every increment. That ends when
+// nodes go on without a majority of the former voters, or from a disk or a snapshot that may be old.
+// Another copy of a shard can then be higher, or be incremented elsewhere, and would hide what this node
+// adds (rule "fresh-shards"). Such a node increments only shards that it has opened since, and knows them
+// by some bits of their tags.
+const (
+	seriesBits = 0x7fff << 16
+	// shardsWhenStrict is the number of shards from which it takes one over after all. A vote has room for 30.
+	shardsWhenStrict = 12
+)
+
+// Seal makes this node count in new shards from now on, in the lasting windows of strict limits.
+func (c *Counts) Seal() {
+	//mutant:fresh-shards drop
+	c.series = max(1<<16, uint32(c.random())&seriesBits)
+}
+
+// SealIfAhead is Seal for a saved shard that has more than the table, since a later snapshot may have
+// more still. A node that has sealed before increments no such shard anyway.
+func (c *Counts) SealIfAhead(shard Copy) {
+	if l := withTag(c.Find(shard.ID), shard.Tag); c.series == 0 && (l == nil || l.Used() < shard.Used) {
+		c.Seal()
+	}
+}
+
+// mayIncrement reports whether this node may increment a shard without taking it over.
+func (k *Key) mayIncrement(l *table.Lot, t Terms) bool {
+	if series := k.counts.series; series != 0 && k.rule.Kind == Window && l.Is(table.Lasting) {
+		return l.Tag&seriesBits == series
+	}
+	//mutant:own-lot set true at 1
+	return l.Is(table.Mine) || k.rule.Strict && t.Sole
+}
+
 // writable returns a shard that this node may increment and whose end suits, or nil.
 func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 	var others [shardsMost]*table.Lot
@@ -25,9 +59,7 @@ func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 		if IsBack(l) || l.End() <= k.now || l.Used() > MaxLimit || !suits(l.End()) {
 			continue
 		}
-		// A strict count needs no right, since a majority checks it.
-		//mutant:own-lot set true at 1
-		if l.Is(table.Mine) || k.rule.Strict && t.Sole {
+		if k.mayIncrement(l, t) {
 			return l
 		}
 		if n < len(others) {
@@ -35,7 +67,7 @@ func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 			n++
 		}
 	}
-	if n == shardsMost || t.Sole && n >= shardsWhenSole {
+	if n == shardsMost || t.Sole && (n >= shardsWhenStrict || n >= shardsWhenSole && !k.rule.Strict) {
 		return others[k.counts.random()%uint64(n)]
 	}
 	return nil

@@ -194,7 +194,7 @@ func (k *Key) returnLatest(n int64) {
 	for range len(k.lots) {
 		var last *table.Lot
 		for i := range k.lots {
-			if l := &k.lots[i]; l.Tag != AnyLot && !IsBack(l) && l.End() > k.now && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
+			if l := &k.lots[i]; l.Tag != AnyLot && !IsBack(l) && l.End() > k.ended && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
 				last = l
 			}
 		}

@@ -207,11 +207,11 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 	h, now := a.holders[in.ID], a.now
 	if h == nil || h.ask.to == nil || h.ask.number != in.Number {
 		if h != nil && in.Tokens > 0 { // the ask was given up
-			a.back(from, &wire.Back{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
+			a.backOnce(from, &wire.Back{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
 			a.tell(from, &wire.Held{Number: in.Number, ID: h.id})
 		}
 		if h != nil && h.resentNumber == in.Number && h.resentOwed > 0 && !h.rule.Strict {
-			a.back(from, &wire.Back{ID: h.id, Tokens: h.resentOwed, Rule: h.rule, Tag: count.AnyLot, Forwarded: true})
+			a.backOnce(from, &wire.Back{ID: h.id, Tokens: h.resentOwed, Rule: h.rule, Tag: count.AnyLot, Forwarded: true})
 			h.resentOwed = 0
 		}
 		return
@@ -378,17 +378,45 @@ func (a *asker) watch(h *holder) {
 	for len(h.waiters) > 0 && a.now-h.waiters[0].since > waitMost {
 		a.hurry(h.id, h.waiters[0])
 	}
-	if ask := &h.ask; ask.to != nil {
-		to, _ := a.route(h.id)
-		if ask.session == ask.to.session && a.now-ask.sent < askLife && (!ask.to.silent || to == ask.to) {
-			return
-		}
+	if ask := &h.ask; ask.to != nil && a.givesUp(h) {
 		h.owed, h.resentNumber, h.resentOwed = h.owed+ask.owed, ask.number, ask.owed
 		ask.to, ask.owed = nil, 0
 	}
 	if h.busy() {
 		a.ask(h)
 	}
+}
+
+// givesUp reports whether a holder's open ask is to be repeated now.
+func (a *asker) givesUp(h *holder) bool {
+	ask := &h.ask
+	to, _ := a.route(h.id)
+	// Until then its answer is not overdue, and packets that were sent before a cut may still arrive.
+	due := ask.sent + busyTick
+	if ask.session == ask.to.session && a.now-ask.sent < askLife && (!ask.to.silent || to == ask.to) {
+		if owners := a.orderOf(h.id); ask.to == owners[0] && ask.to.link.Overdue(a.now, patience/2) {
+			a.confirmPath(owners[1], due) // early, so that the failover does not wait for it
+		}
+		return false
+	}
+	//mutant:repeat-where-heard set true at 2
+	return a.now >= due && a.confirmPath(to, due)
+}
+
+// confirmPath reports whether a peer has been heard since an instant. If not, it makes sure that the
+// peer has a packet to acknowledge.
+//
+// Each node that receives an ask counts it, whether or not its answer arrives. If this node could send
+// but not receive, and repeated its ask at one peer after the other, the key would pay at all of them
+// (rule "repeat-where-heard").
+func (a *asker) confirmPath(p *peer, since int64) bool {
+	if p == nil || p == a.self || !p.silent && p.link.HeardSince(since) {
+		return true
+	}
+	if p.link.Backlog() == 0 {
+		a.tell(p, new(wire.AllFeatures.Held())) // an item that changes nothing, in any release
+	}
+	return false
 }
 
 func (h *holder) busy() bool { return h.ask.to != nil || len(h.waiters) > 0 || h.owed > 0 }

@@ -141,6 +141,9 @@ func (c *council) update() {
 	}
 	//mutant:whole-vote set true at 3
 	if !c.whole && c.self.member && (c.succeeds() || c.recovers() || c.heardAll() || c.markerHolds()) {
+		if !c.remembers() && !c.recovers() && !c.markerHolds() && c.counts.Len() > 0 {
+			c.counts.Seal() // the counts may all come from old disks
+		}
 		c.becomeWhole()
 	}
 }

@@ -246,6 +246,9 @@ func (l *Link) Live(now, silence int64) bool {
 	return l.life != 0 && now-l.heard < silence && now-l.echoed < 2*silence
 }
 
+// HeardSince reports whether a packet of the peer has arrived after an instant.
+func (l *Link) HeardSince(t int64) bool { return l.heard > t }
+
 // Overdue reports whether the peer has left a packet unanswered, and said nothing else, for longer
 // than two round trips and some patience.
 func (l *Link) Overdue(now, patience int64) bool {

@@ -57,21 +57,30 @@ func (a *asker) giveTo(h *holder, to *peer, substitute bool) {
 	h.tokens, h.until, h.reported = 0, 0, 0
 }
 
-// back sends tokens to a node, or to the key's home if that node is gone, and returns which it was.
-// Strict tokens are sent once, since they must never be given back twice.
+// back is backOnce, but sends the tokens again if they are not acknowledged. Strict tokens are sent
+// once, since they must never be given back twice.
 func (a *asker) back(to *peer, b *wire.Back) *peer {
-	again := b.Tokens > 0 && !b.Rule.Strict
-	if to == nil || !to.live || to.silent && again {
+	to = a.backOnce(to, b)
+	//mutant:return-again set false
+	if b.Tokens > 0 && !b.Rule.Strict && to != nil && to != a.self && len(a.returning) < holdersMost {
+		a.returning = append(a.returning, returned{to, to.session, to.link.Mark(), *b})
+	}
+	return to
+}
+
+// backOnce sends tokens to a node, or to the key's home if that node is gone, and returns which it was.
+//
+// It undoes an ask that was counted twice. The answers of its receiver have just been lost or late, so
+// a missing acknowledgement says little, and a second refund would erase another request.
+func (a *asker) backOnce(to *peer, b *wire.Back) *peer {
+	anyHome := b.Tokens > 0 && !b.Rule.Strict
+	if to == nil || !to.live || to.silent && anyHome {
 		var substitute bool
 		to, substitute = a.route(b.ID)
-		b.Forwarded = b.Forwarded || substitute && again
+		b.Forwarded = b.Forwarded || substitute && anyHome
 	}
 	b.Code(a.begin(wire.KindBack))
 	a.to(to)
-	//mutant:return-again set false
-	if again && to != nil && to != a.self && len(a.returning) < holdersMost {
-		a.returning = append(a.returning, returned{to, to.session, to.link.Mark(), *b})
-	}
 	return to
 }
 

@@ -38,6 +38,7 @@ type desk struct {
 	number uint64 // of the round; 0 if there is none
 	roster uint64
 	ends   int64
+	resume int64 // after a failed round, nothing is decided before this
 	taken  count.Taken
 	grants []granted
 	tally  tally
@@ -101,7 +102,7 @@ func (r *rounds) asked(a parked) {
 
 // work answers the asks that need no round, and starts one for the others.
 func (r *rounds) work(d *desk) {
-	if d.number != 0 || len(d.queue) == 0 {
+	if d.number != 0 || len(d.queue) == 0 || r.now < d.resume {
 		return
 	}
 	var k count.Key
@@ -201,8 +202,9 @@ func (r *rounds) judge(d *desk) {
 	}
 }
 
-// fail ends a round, and queues its asks for the next tick. Its numbers stay used, since another
-// home may have granted them, unless the round opened the lot.
+// fail ends a round, and queues its asks again. Its numbers stay used, since another home may have
+// granted them, unless the round opened the lot. So the next round waits for a tick, in which news of
+// the cause can arrive, such as another roster.
 func (r *rounds) fail(d *desk) {
 	if d.taken.From == 0 {
 		rule := d.grants[0].Rule
@@ -211,7 +213,7 @@ func (r *rounds) fail(d *desk) {
 	for i := len(d.grants) - 1; i >= 0; i-- {
 		d.queue = slices.Insert(d.queue, 0, d.grants[i].parked)
 	}
-	d.number, d.grants = 0, nil
+	d.number, d.grants, d.resume = 0, nil, r.now+busyTick
 }
 
 func (r *rounds) giveBack(id uint64, rule *count.Rule, tag uint32, n int64) {

@@ -44,6 +44,9 @@ func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict b
 // Import takes in a saved count. Call it before the first Turn or Receive, so that it is handed on.
 func (c *Core) Import(now int64, s Saved) {
 	c.cluster.began = now // the time to meet the others begins when the disk has been read
+	if s.Strict && c.council.whole { // the only node has nobody to catch up from, and its disk may be old
+		c.rounds.counts.SealIfAhead(s.Copy)
+	}
 	c.merge(now, s)
 }
 
@@ -52,6 +55,9 @@ func (c *Core) Import(now int64, s Saved) {
 func (c *Core) Restore(now int64, s Saved) bool {
 	if o := c.cluster.orderOf(s.ID); !s.Strict && o[0] != nil && !o.has(c.cluster.self) {
 		return true
+	}
+	if s.Strict {
+		c.rounds.counts.SealIfAhead(s.Copy)
 	}
 	return c.merge(now, s)
 }

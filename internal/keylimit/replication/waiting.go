@@ -63,6 +63,7 @@ func (c *Core) AcceptLoss(now int64) bool {
 		return false
 	}
 	c.council.lacking = 0
+	c.council.counts.Seal()
 	c.council.becomeWhole()
 	return true
 }
@@ -92,6 +93,7 @@ func (c *Core) NewLineage(now int64, names []string) {
 	v.newRoster()
 	//mutant:new-lineage-votes drop
 	v.wholeIn, v.formers, v.lacking = former{}, nil, 0
+	v.counts.Seal()
 	for _, p := range v.peers {
 		p.hello.Told, p.told = false, telling{}
 	}

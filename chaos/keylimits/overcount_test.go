@@ -1,0 +1,159 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+)
+
+// used returns what a node says that the key has used.
+func (c *client) used(n *Node) int {
+	look := client{w: c.w, req: c.req}
+	look.req.Cost = 0
+	look.call(n)
+	c.w.Run(10 * time.Millisecond)
+	return int(c.req.Rule.Limit - look.last.Remaining)
+}
+
+func TestRuleRepeatWhereHeard_ANodeThatHearsNobodyHasARequestCountedTwiceAtMost(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 5)
+	w.Slots = 64
+	w.startAll()
+	keys := w.clients(30, perHour(20))
+	w.cut(func(_, to int) bool { return to == 0 })
+	for i, c := range keys {
+		w.After(time.Duration(i)*40*time.Millisecond, func() { c.call(w.Nodes[0]) })
+	}
+	w.Run(5 * second)
+	w.cut(func(_, _ int) bool { return false })
+	w.Run(3 * second)
+	for _, c := range keys {
+		c.want(t, 1, 0)
+		if used := c.used(w.Nodes[1]); used < 1 || used > 2 {
+			object(t, used, 2, "one request was counted %d times", used)
+		}
+	}
+}
+
+func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	owner, asker := w.Nodes[0], w.Nodes[1]
+	keys := make([]*client, 10)
+	for i := range keys {
+		keys[i] = w.clientOf(owner, perHour(20))
+		keys[i].callTwice(owner)
+	}
+	w.Run(second)
+	// The owner's answers arrive late. Its acknowledgements of the refunds do not arrive, but its copies
+	// reach the third node.
+	late := true
+	w.Delay = func(from, to *Node) time.Duration {
+		switch {
+		case from != owner || to != asker:
+			return 250 * time.Microsecond
+		case late:
+			return 300 * time.Millisecond
+		}
+		return -1
+	}
+	for _, c := range keys {
+		c.call(asker)
+	}
+	w.Run(5 * time.Millisecond)
+	late = false
+	w.Run(second)
+	w.cut(func(_, _ int) bool { return false })
+	w.Run(2 * second)
+	for _, c := range keys {
+		if used := c.used(owner); used != 3 {
+			t.Fatalf("the key has used %d of its %d requests", used, c.passed)
+		}
+	}
+}
+
+func TestRuleWindowByCalendar_CopiesThatWaitedForAPausedNodeDoNotCountInTheNextMonth(t *testing.T) {
+	t.Parallel()
+	const month = 30 * 24 * time.Hour
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	keys := w.clients(20, count.Rule{Limit: 20, Period: month, Left: 6 * second})
+	w.Nodes[0].Pause(8 * second)
+	for _, c := range keys {
+		c.callTwice(w.Nodes[1])
+	}
+	w.Run(10 * second)
+	for _, c := range keys {
+		c.want(t, 2, 0)
+		c.req.Rule.Left = month - 4*second
+		if used := c.used(w.Nodes[1]); used != 0 {
+			object(t, used, 1, "the new month begins with %d used", used)
+		}
+	}
+}
+
+func TestRuleFreshShards_StrictCountsOfBothSidesAddUpAfterARegroup(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	keys := w.clients(12, strictly(perHour(20)))
+	callAt := func(n *Node, times int) {
+		for _, c := range keys {
+			for range times {
+				c.call(n)
+			}
+		}
+		w.Run(second)
+	}
+	newLineage := func(n *Node, members ...string) {
+		n.With(func(core *replication.Core, now int64) { core.NewLineage(now, members) })
+	}
+	callAt(w.Nodes[0], 1)
+	w.isolate(2)
+	w.Run(2 * second)
+	newLineage(w.Nodes[2], "n2")
+	w.Run(2 * second)
+	callAt(w.Nodes[0], 2)
+	callAt(w.Nodes[2], 3)
+	w.cut(func(_, _ int) bool { return false })
+	newLineage(w.Nodes[2], "n0", "n1", "n2")
+	w.Run(3 * second)
+	for _, c := range keys {
+		c.want(t, 6, 0)
+		if used := c.used(w.Nodes[1]); used != 6 {
+			object(t, 6, used, "the key has used %d of its 6 requests", used)
+		}
+	}
+}
+
+func TestStrictCountsOfASnapshotAddToThoseSinceAStartFromAnOlderDisk(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 1)
+	w.Slots = 1
+	w.startAll()
+	n, c := w.Nodes[0], w.client(strictly(perHour(20)))
+	twice := func() {
+		c.callTwice(n)
+		w.Run(second)
+	}
+	twice()
+	n.Save()
+	twice()
+	snapshot := n.Export(0)
+	n.Kill()
+	w.startAll()
+	twice()
+	for _, s := range snapshot {
+		n.With(func(core *replication.Core, now int64) { core.Restore(now, s) })
+	}
+	if used := c.used(n); used != 6 {
+		t.Errorf("the key has used %d of its %d requests", used, c.passed)
+	}
+}
