@@ -192,7 +192,7 @@ func (o *operator) override(machine int, name string, block bool) {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return
 	}
-	record := history.Override{Span: span, Node: machine, Key: name, Block: block}
+	record := history.Override{Span: span, Node: machine, Key: name, Block: block, Unanswered: errors.Is(err, context.DeadlineExceeded)}
 	switch {
 	case err != nil || !change.Changed:
 	case change.Nodes == o.setup.Nodes:

@@ -46,6 +46,9 @@ func (c *checker) explains(r Request, blocked bool, known fate) bool {
 // overtaken reports whether an opposite change was under way at the same time, and may have come later.
 func (c *checker) overtaken(o Override, until time.Time) bool {
 	return slices.ContainsFunc(c.Overrides, func(other Override) bool {
+		if e := c.faults.during(other.Span); other.Unanswered && e != nil {
+			other.Done = e.end
+		}
 		return other.Key == o.Key && other.Block != o.Block && other.Sent.Before(until) && other.Sent.Before(o.Done) && !other.Done.Before(o.Sent)
 	})
 }

@@ -12,9 +12,10 @@ const (
 	copyLag = 250 * time.Millisecond
 	// saveLag is the documented 10 s between two saves of the counts, and the time for a save.
 	saveLag = 11 * time.Second
-	// failover is less than the silence after which a node asks a key's replica too. A request
-	// that took longer may have been counted by both, even if it was then refused.
-	failover = 100 * time.Millisecond
+	// failover is the least that a request has waited when its node asks a key's replica too. The
+	// owner's silence is timed from the first unanswered packet, which may be another request's. A
+	// request that took longer may have been counted by both, even if it was then refused.
+	failover = 10 * time.Millisecond
 	// shortRetry bounds the Retry-After of a refusal that is due to a fault, and not to a spent amount.
 	shortRetry = time.Minute
 )
@@ -217,6 +218,8 @@ func (k *counter) weight(q Request) (n int) {
 	case k.limit == Allowance:
 	case k.limit == Strict && slow && k.disrupted(q.Span): // each owner that it was sent to may have granted it
 		n += k.Nodes - 1
+	case k.limit == Strict && slow && k.Auto && k.faults.during(q.Span) != nil: // a new roster may have interrupted its vote
+		n++
 	case k.limit == Dollars && n == 0: // only the estimate
 	case k.limit == Dollars && k.disrupted(afterwards), slow && k.disrupted(q.Span):
 		n++
@@ -234,8 +237,11 @@ func (k *counter) disrupted(s Span) bool {
 // that crashes loses 16 requests or 2 s of its demand, and one that loses its state a quarter of its part.
 func (k *counter) lostAdvances(t time.Time) (units int) {
 	for _, e := range k.faults.episodes {
-		if d := e.until(t); !e.begin.After(t) && !d.orderly() || d.oldDisk {
+		switch d := e.until(t); {
+		case !e.begin.After(t) && !d.orderly() || d.oldDisk:
 			units += d.touched.Len() * max(16, k.peakDemand(t), k.limit.Amount()/4)
+		case !e.begin.After(t) && k.Disks: // a node that stops as planned keeps its advance on its disk
+			units += d.emptied.Len() * k.limit.Amount() / 4
 		}
 	}
 	return units

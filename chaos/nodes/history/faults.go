@@ -29,6 +29,7 @@ type damage struct {
 	emptied     Set // ended, and their disk is absent, lost, old or damaged
 	destroyed   Set // emptied, and did not hand their state over
 	damaged     Set
+	old         Set // their disk was replaced by an old copy
 	oldDisk     bool
 	refounded   bool
 	lastErasure time.Time // of a crashed or destroyed node
@@ -56,10 +57,11 @@ func (d *damage) apply(e Event, s Setup) {
 	case DiskLost, DiskOld, DiskDamaged:
 		d.empty(e.Nodes, e.At)
 		d.oldDisk = d.oldDisk || e.Kind == DiskOld
+		d.damaged, d.old = d.damaged&^e.Nodes, d.old&^e.Nodes
 		if e.Kind == DiskDamaged {
 			d.damaged |= e.Nodes
-		} else {
-			d.damaged &^= e.Nodes
+		} else if e.Kind == DiskOld {
+			d.old |= e.Nodes
 		}
 	case FoundedAgain:
 		d.refounded, d.destroyed, d.lastErasure = true, s.All(), e.At
@@ -233,8 +235,8 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 		return kept
 	}
 	destroyed := d.destroyed
-	if !saved { // the crash lost it, whichever file was damaged afterwards
-		destroyed &^= d.damaged & d.crashed
+	if !saved { // the crash lost it, whichever file was damaged afterwards, and a recent backup equals the disk
+		destroyed &^= (d.damaged | d.old) & d.crashed
 	}
 	survivor := d.ended != f.All() || f.Mode == Witness || destroyed&^d.damaged == 0
 	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && survivor && !d.refounded {

@@ -133,6 +133,8 @@ type Override struct {
 	Block bool
 	// Confirmed are the nodes that have it in force, according to the answer. It is empty without one.
 	Confirmed Set
+	// Unanswered says that the operator gave up waiting. A paused node makes the change when it resumes.
+	Unanswered bool
 }
 
 // Bill is the answer to subak usage for the present month.

@@ -128,6 +128,19 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 		}, "counts survive (plain)"},
 		{"a blocked key passes", Refuse, func(h *script) { h.block(); h.restart(DiskLost, a, b); h.admit(a, Large, 1) }, "blocks hold"},
 		{"a key is blocked by nobody", Refuse, func(h *script) { h.refuse(a, Large, "blocked", 0) }, "no wrongful block"},
+		{"a paused node makes a change after the operator has given up", Refuse, func(h *script) {
+			h.event(Separated, a)
+			h.Overrides = append(h.Overrides, Override{Span: h.span(), Key: "k", Block: true, Unanswered: true}, Override{Span: h.span(), Key: "k", Confirmed: h.All()})
+			h.settle()
+			h.refuse(a, Large, "blocked", 0)
+		}, ""},
+		{"but not after the cluster has settled", Refuse, func(h *script) {
+			h.event(Separated, a)
+			h.Overrides = append(h.Overrides, Override{Span: h.span(), Key: "k", Block: true, Unanswered: true})
+			h.settle()
+			h.Overrides = append(h.Overrides, Override{Span: h.span(), Key: "k", Confirmed: h.All()})
+			h.refuse(a, Large, "blocked", 0)
+		}, "no wrongful block"},
 		{"a bill is too high", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.bill(3, true) }, "the bill is not above the truth"},
 		{"a bill is short", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.event(Killed, a); h.bill(1, true) }, "a complete bill is whole"},
 		{"and says so", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.event(Killed, a); h.bill(1, false) }, ""},
