@@ -9,7 +9,7 @@ import (
 )
 
 // generator draws a plan. Each plan uses only a few kinds of fault, so that long sequences of those
-// kinds are likely (Groce et al., Swarm Testing, ISSTA 2012). No sequence is scripted.
+// kinds are likely (Groce et al., Swarm Testing, ISSTA 2012).
 type generator struct {
 	*rand.Rand
 	plan      *Plan
@@ -43,6 +43,10 @@ func Generate(seed uint64) *Plan {
 	}
 	g.snapshots = g.IntN(5) == 0
 	g.settle()
+	if p.Nodes == 3 && seed%votersEvery == 0 {
+		g.votersInTurn()
+		return p
+	}
 	long := g.IntN(10) == 0
 	episodes := pick(g.Rand, 1, 1, 1, 2, 2, 3)
 	if long { // faults of minutes are expensive, so each gets a past to act on
@@ -53,6 +57,34 @@ func Generate(seed uint64) *Plan {
 	}
 	p.Steps[len(p.Steps)-1].Wait = 0
 	return p
+}
+
+// votersEvery is the distance between the seeds whose faults are those of votersInTurn.
+const votersEvery = 40
+
+// votersInTurn separates nodes one after the other, so that each misses some strict counts. Then one
+// loses its memory while another stays away for over a minute. Free draws reach this in one plan of a
+// thousand, and then rarely with the right nodes.
+func (g *generator) votersInTurn() {
+	separate := func() []Step {
+		g.free = g.plan.All()
+		return pick(g.Rand, g.pause, g.partition)()
+	}
+	for range 3 {
+		undo := separate()
+		g.wait(g.between(3*time.Second, 10*time.Second))
+		g.add(undo...)
+		g.settle()
+	}
+	undo, victim := separate(), g.take(1)
+	g.add(Step{Action: Kill, Nodes: victim})
+	if g.plan.Disks {
+		g.add(Step{Action: LoseDisk, Nodes: victim})
+	}
+	g.wait(g.duration())
+	g.add(Step{Action: Start, Nodes: victim, Wait: g.between(90*time.Second, 130*time.Second)})
+	g.add(undo...)
+	g.add(Step{Action: Settle, Choice: g.Uint64()})
 }
 
 // kinds draws the kinds of fault for a plan: planned work, accidents, or any few.
