@@ -37,10 +37,10 @@ func check(released, tree string, compat, write bool) error {
 	if err := errors.Join(errOld, errNow); err != nil {
 		return err
 	}
-	var problems []error
+	problems := compareExposed(old, now)
 	for _, c := range apidiff.ModuleChanges(old, now).Changes {
 		// The wire format's minor version is the one constant that is meant to change.
-		if !c.Compatible && !strings.Contains(c.Message, "wire.FormatMinor: value changed") {
+		if !c.Compatible && !onlyMoved(c.Message) && !strings.Contains(c.Message, "wire.FormatMinor: value changed") {
 			problems = append(problems, fmt.Errorf("incompatible with the release: %s", c.Message))
 		}
 	}
