@@ -24,63 +24,63 @@ func fieldTreatment() map[string]map[string]string {
 		scratch    = "set before each use"
 		derived    = "follows from fields that are written"
 		shown      = "only reported"
-		lower      = "a part below, which the ledger holds too"
+		lower      = "a lower component, which the ledger also holds"
 		recomputed = "every pass of the explorer computes it before a rule reads it"
 	)
 	return map[string]map[string]string{
 		"ledger.Ledger": {
 			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch,
-			"books": "", "peers": "", "chain": "", "life": "", "disk": "", "tenure": "", "voter": "", "desk": "it has only scratch",
+			"books": "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
-		"book.Shelf": {"books": "", "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": ""},
-		"book.Book": {
-			"name": "a world has one budget", "grain": derived, "index": "", "base": derived, "ceiling": "", "Demand": recomputed, "Pressure": shown,
-			"in": "", "caps": "", "out": "", "outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownTold": shown,
-			"loans": "", "pubCeiling": shown, "moved": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown,
+		"loanbook.Books": {"books": "", "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": ""},
+		"loanbook.Book": {
+			"name": "a world has one budget", "granularity": derived, "index": "", "base": derived, "ceiling": "", "Demand": recomputed, "Pressure": shown,
+			"in": "", "caps": "", "out": "", "outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownReported": shown,
+			"loans": "", "pubCeiling": shown, "changed": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown,
 		},
-		"book.borrowed": {"amount": "", "end": ""},
-		"book.lentRow":  {"seq": "", "hInc": "", "hSeq": "", "amount": "", "end": ""},
-		"model.Release": {"Seq": "", "Amount": ""},
-		"model.Loan":    {"To": "", "Amount": ""},
-		"model.EpochID": {"Version": "", "Hash": ""},
-		"peers.Table":   {"cfg": constant, "inc": "", "seq": "", "log": "", "peers": "", "distrusted": "no clock is distrusted here"},
-		"peers.peer":    {"row": "", "whole": "", "at": "", "floor": "", "refusedUntil": "no roster changes by itself here"},
+		"loanbook.borrowed": {"amount": "", "end": ""},
+		"loanbook.lentRow":  {"seq": "", "borrowerInc": "", "borrowerSeq": "", "amount": "", "end": ""},
+		"model.Release":     {"Seq": "", "Amount": ""},
+		"model.Loan":        {"To": "", "Amount": ""},
+		"model.EpochID":     {"Version": "", "Hash": ""},
+		"peers.Table":       {"cfg": constant, "inc": "", "seq": "", "log": "", "peers": "", "distrusted": "no clock is distrusted here"},
+		"peers.peer":        {"row": "", "full": "", "at": "", "floor": "", "refusedUntil": "no roster changes by itself here"},
 		"peers.Row": {
 			"Inc": derived, "Seq": derived, "Term": derived, "Epoch": derived, "Acked": derived, "Recovering": derived,
 			"Echo": derived, "Ballot": derived, "Layout": derived, "Lists": "",
 		},
 		"peers.publishLog": {"entries": ""},
 		"peers.published":  {"seq": "", "at": ""},
-		"chain.Chain": {
-			"cfg": constant, "peers": lower, "cur": "", "position": derived, "act": "", "strayed": "", "acked": "", "adoptedAt": "",
-			"ackFrom": "nothing is carved here", "wait": "", "replaceable": "", "scratch": scratch,
+		"epochchain.Chain": {
+			"cfg": constant, "peers": lower, "cur": "", "position": derived, "active": "", "strayed": "", "acked": "", "adoptedAt": "",
+			"ackFrom": "no capacity is delegated to a proxy here", "wait": "", "replaceable": "", "scratch": scratch,
 			"seenActive": "no roster changes by itself here", "departed": "no roster changes by itself here",
 		},
-		"restart.Life": {
+		"restart.Incarnation": {
 			"cfg": constant, "durable": constant, "peers": lower, "chain": lower, "highest": "", "superseded": "", "proved": "", "recovering": "",
-			"former": "", "memoryOld": shown, "quarantine": "", "startedAt": "", "quarTerm": "", "shortcut": "",
+			"former": "", "stateOutdated": shown, "quarantine": "", "startedAt": "", "quarantineTerm": "", "shortQuarantine": "",
 		},
-		"restart.Memory": {
+		"restart.Persisted": {
 			"Incarnation": "", "LentTo": "", "Term": "read only at the start", "Recovering": "read only at the start",
-			"Epoch": "written as whether the life is unconfirmed", "LentUnknown": "written as whether the life is unconfirmed",
+			"Epoch": "written as whether the incarnation is unconfirmed", "LentUnknown": "written as whether the incarnation is unconfirmed",
 		},
-		"disk.State": {
-			"life": lower, "books": lower, "version": "written as whether the disk is up to date", "held": "no disk is full here", "lent": "", "saved": "",
+		"persist.State": {
+			"incarnation": lower, "books": lower, "version": "written as whether the disk is up to date", "held": "no disk is full here", "lent": "", "saved": "",
 		},
-		"tenure.Tenure": {
-			"cfg": constant, "peers": lower, "chain": lower, "life": lower, "books": lower, "disk": lower,
-			"leaving": "", "handOverFrom": "nothing is carved here", "portionsFrom": "nothing is carved here", "count": "",
+		"entitlement.Tenure": {
+			"cfg": constant, "peers": lower, "chain": lower, "incarnation": lower, "books": lower, "disk": lower,
+			"leaving": "", "handOverFrom": "no capacity is delegated to a proxy here", "portionsFrom": "no capacity is delegated to a proxy here", "count": "",
 		},
-		"tenure.count": {
+		"entitlement.count": {
 			"nodes": "", "now": recomputed, "rosters": "", "returning": "", "returned": shown, "handedOver": "",
 			"stale": recomputed, "until": recomputed, "ends": recomputed, "absent": recomputed, "horizon": recomputed, "sorted": scratch, "steps": scratch,
 		},
-		"tenure.votesOn":    {"supports": "", "goneVotes": "", "leftVotes": "", "goneUntil": recomputed, "leftUntil": recomputed},
-		"tenure.electorate": {"epoch": "", "self": derived, "votes": derived},
-		"takeover.Voter":    {"cfg": constant, "peers": lower, "chain": lower, "life": lower, "books": lower, "disk": lower, "tenure": lower, "votes": ""},
+		"entitlement.votesOn":    {"supports": "", "goneVotes": "", "leftVotes": "", "goneUntil": recomputed, "leftUntil": recomputed},
+		"entitlement.electorate": {"epoch": "", "self": derived, "votes": derived},
+		"takeover.Voter":         {"cfg": constant, "peers": lower, "chain": lower, "incarnation": lower, "books": lower, "disk": lower, "tenure": lower, "votes": ""},
 		"takeover.votes": {
-			"nodes": "", "formerEnd": "", "formerTerm": constant, "forgotten": "", "votesEnd": "takeover is not turned off here",
-			"unsaved": shown, "flags": shown, "busyUntil": shown, "answer": shown, "oftenUntil": shown,
+			"nodes": "", "formerEnd": "", "formerTerm": constant, "votesUnknown": "", "votesEnd": "takeover is not turned off here",
+			"unsaved": shown, "flags": shown, "busyUntil": shown, "rowDue": shown, "renewOftenUntil": shown,
 		},
 		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": ""},
 		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
@@ -161,7 +161,7 @@ type prober struct {
 	enc           encoder
 	plain         []byte
 	distinguished map[string]bool // by type and field
-	// fields is treatment().
+	// fields is fieldTreatment().
 	fields map[string]map[string]string
 }
 
@@ -292,7 +292,7 @@ func (p *prober) checkFields(t *testing.T, typ reflect.Type) {
 		name := typ.String() + "." + f.Name
 		switch why, listed := p.fields[typ.String()][f.Name]; {
 		case !listed:
-			t.Errorf("%s is new: copy it, encode it and list it in treatment()", name)
+			t.Errorf("%s is new: copy it, encode it and list it in fieldTreatment()", name)
 		case why != "":
 		case !p.distinguished[name] && typ.Name() != "EpochID":
 			t.Errorf("%s may differ between states that count as one", name)
