@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// benchLedger is a ledger among n nodes that have all met it; ids are 0 to n-1.
+// benchLedger returns the ledger of one of n nodes, after it has exchanged rows with all others.
+// Node IDs are 0 to n-1.
 func benchLedger(b *testing.B, n int) (*Ledger, []*Row) {
 	b.Helper()
 	dir := NewDirectory()
@@ -47,7 +48,7 @@ func BenchmarkMerge(b *testing.B) {
 		b.Run(fmt.Sprintf("N%d", n), func(b *testing.B) {
 			l, rows := benchLedger(b, n)
 			b.ReportAllocs()
-			var spare Row // the ledger keeps a row; two take turns
+			var spare Row // the ledger keeps the last row, so two rows alternate
 			turns := [2][]*Row{rows, nil}
 			for _, r := range rows {
 				if r != nil {

@@ -9,16 +9,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Bounds on foreign and configured values. They leave room so that no sum or
-// successor wraps.
+// Bounds on received and configured values. They are low enough that neither a sum nor an increment
+// overflows.
 const (
 	// MaxRate bounds every amount and every sum of amounts in a row or epoch.
 	MaxRate allocator.Rate = model.MaxRate // 1 << 62
-	// MaxSeq bounds sequence numbers, so that one bad row cannot use them up.
+	// MaxSeq bounds sequence numbers, so that one bad row cannot exhaust them.
 	MaxSeq uint64 = 1 << 62
-	// MaxIncarnation bounds incarnations for the same reason.
+	// MaxIncarnation bounds incarnation numbers, so that one bad row cannot exhaust them.
 	MaxIncarnation uint64 = 1<<63 - 1
-	// MaxTerm is the longest lease.
+	// MaxTerm is the maximum duration of a loan.
 	MaxTerm = 10 * time.Minute
 	// MinEpsPPM is the smallest allowance for clock drift: two clocks that are
 	// each slewed by 500 ppm, (1+rho)/(1-rho) rounded up.
@@ -27,39 +27,39 @@ const (
 
 // Config configures a [Ledger].
 type Config struct {
-	// Self is this node's number in Directory.
+	// Self is this node's ID in Directory.
 	Self NodeID
-	// Inc is this life's incarnation: 1 to MaxIncarnation, never used before by
-	// this name (see [NewIncarnation]); above Stored.Incarnation.
+	// Inc is the incarnation number of this process: 1 to MaxIncarnation, never used before under
+	// this node name (see [NewIncarnation]), and above Stored.Incarnation.
 	Inc uint64
-	// Term is the lease length of loans, above 0, at most MaxTerm. A longer term
-	// rides out longer message loss; a dead borrower's or a restarted lender's
-	// capacity is idle for about that long.
+	// Term is how long a loan lasts without renewal: above 0, at most MaxTerm. A longer term
+	// tolerates longer message loss, but the capacity of a dead borrower or a restarted lender is
+	// idle for about one term.
 	Term time.Duration
-	// Live is how long a node counts as present after its last row, both ways.
-	// Usually equal to Term.
+	// Live is the liveness window. A peer counts as live if its last row arrived within the window
+	// and acknowledged a row that this node sent within it. Usually equal to Term.
 	Live time.Duration
 	// EpsPPM is how much longer than Term a lender waits, in parts per million,
 	// for clocks that run at different rates: MinEpsPPM to 1,000,000.
 	EpsPPM int64
-	// Guard is the fixed part of that wait, for the grain of timers: the
-	// borrower stops this much early and the lender waits this much longer.
-	// 0 or more, below half of Term.
+	// Guard is a fixed safety margin for the resolution of timers: a borrower stops using a loan
+	// this much early, and the lender waits this much longer. It is 0 or more, and below half of
+	// Term.
 	Guard time.Duration
-	// Bootstrap is the operator's statement that this is the first start of the
-	// whole cluster: no earlier life of this name exists. It is ignored when
-	// Stored is present. Setting it wrongly breaks the budget. A single node
-	// without a disk is started with it each time: it has nobody to lend to, so
-	// a former life left nothing behind.
+	// Bootstrap is the operator's confirmation that this is the first start of the entire cluster,
+	// so this node has no earlier incarnation. It is ignored when Stored is present. Setting it
+	// wrongly can exceed the budget. A single node without a disk sets it at every start: it has no
+	// peer to lend to, so no earlier loan can be outstanding.
 	Bootstrap bool
-	// Doubt makes a bootstrap wait for the quarantine too, in case the flag was left in a
-	// unit file. A wrong Bootstrap then does harm only if the epoch has changed since.
+	// Doubt makes even a bootstrapping node wait for the restart quarantine, in case the flag was
+	// left in a unit file. A wrong Bootstrap then does harm only if the config epoch has changed
+	// since the real first start.
 	Doubt bool
-	// Durable says that the caller writes Stored to disk before rows leave.
+	// Durable is set if the caller writes Stored to disk before it sends rows.
 	Durable bool
-	// Stored is the state of the former life, nil if there is none.
+	// Stored is the state that the previous incarnation persisted, or nil.
 	Stored *Stored
-	// Directory numbers the names; shared with the codec.
+	// Directory maps node names to IDs. It is shared with the wire codec.
 	Directory *Directory
 }
 

@@ -18,10 +18,10 @@ func TestACopyForThisNodeCarriesLoansAndAcknowledgements(t *testing.T) {
 	f.meet()
 	lending := f.lendToB(4)
 	f.wantOut(4)
-	f.settle(10, 10, 10) // recalled
+	f.settle(10, 10, 10) // a recalls the loan
 	recall := f.publish()
 	f.merge(onlyFor(f.row(b, incB, 2, lending.Seq, f.epoch), a))
-	f.wantOut(4) // b has not heard the recall
+	f.wantOut(4) // b has not acknowledged the recall
 	f.merge(onlyFor(f.row(b, incB, 3, recall.Seq, f.epoch, Loan{a, 3 * unit}), a))
 	f.wantOut(0)
 	f.wantEnforced(13)
@@ -80,13 +80,13 @@ func TestACopyIsNoWitness(t *testing.T) {
 	seq := f.publish().Seq
 	vouch := func(id NodeID, n uint64, inc uint64) *Row {
 		r := f.row(id, inc, n, seq, f.epoch)
-		r.Heard[e] = Heard{9000, 0} // a life of e that a must not count on any more
+		r.Heard[e] = Heard{9000, 0} // a new incarnation of e, so a must ignore the previous one
 		return r
 	}
 	for i, id := range []NodeID{b, c, d} {
 		inc := 2000 + uint64(i)*1000
 		f.merge(onlyFor(vouch(id, 1, inc), a))
-		f.merge(f.row(id, inc, 2, 0, f.epoch)) // full, and has not heard this life
+		f.merge(f.row(id, inc, 2, 0, f.epoch)) // a full row, which does not acknowledge a's current incarnation
 		f.merge(onlyFor(vouch(id, 3, inc), a))
 	}
 	if f.l.incarnation.Proved() {
@@ -94,7 +94,7 @@ func TestACopyIsNoWitness(t *testing.T) {
 	}
 	f.merge(vouch(b, 4, 2000))
 	f.merge(vouch(c, 4, 3000))
-	f.merge(onlyFor(vouch(c, 5, 3000), a)) // the row before it still vouches
+	f.merge(onlyFor(vouch(c, 5, 3000), a)) // the previous full row still counts as a witness
 	f.merge(vouch(d, 4, 4000))
 	if !f.l.incarnation.Proved() || f.l.peers.Floor(int(e)) != 9000 {
 		t.Errorf("proved %v, floor of e %d", f.l.incarnation.Proved(), f.l.peers.Floor(int(e)))

@@ -7,13 +7,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// NodeID is the position of a name in one process's [Directory]. It never
-// travels: the codec translates it to and from the order of a config epoch.
+// NodeID is the index of a node name in one process's [Directory]. It is never sent to peers: the
+// wire codec translates it to and from a position in a config epoch's membership roster.
 type NodeID int32
 
-// Directory gives each node name a small number that stays the same for the
-// life of the process. It only grows, and only by names of config epochs, which
-// bound it. One goroutine owns it together with the ledgers that use it.
+// Directory assigns each node name a small ID that stays the same while the process runs. Names are
+// never removed, and come only from config epochs, which bounds the size. One goroutine owns the
+// directory and the ledgers that use it.
 type Directory struct {
 	names []string
 	ids   map[string]NodeID
@@ -22,7 +22,7 @@ type Directory struct {
 // NewDirectory returns an empty directory.
 func NewDirectory() *Directory { return &Directory{ids: map[string]NodeID{}} }
 
-// Intern returns the number of name, giving it the next free one if it is new.
+// Intern returns the ID of name, and assigns the next free ID if name is new.
 func (d *Directory) Intern(name string) NodeID {
 	if id, ok := d.ids[name]; ok {
 		return id
@@ -33,7 +33,7 @@ func (d *Directory) Intern(name string) NodeID {
 	return id
 }
 
-// Lookup returns the number of name, if it has one.
+// Lookup returns the ID of name, if it has one.
 func (d *Directory) Lookup(name string) (NodeID, bool) {
 	id, ok := d.ids[name]
 	return id, ok

@@ -22,47 +22,49 @@ func (a EpochID) Less(b EpochID) bool { return model.EpochID(a).Less(model.Epoch
 // String shows the epoch as version and hash.
 func (a EpochID) String() string { return fmt.Sprintf("%d-%016x", a.Version, a.Hash) }
 
-// Member is one node of an epoch's roster.
+// Member is one node in a config epoch's membership roster.
 type Member struct {
 	ID     NodeID
 	Weight int64 // > 0; 0 for a node that is leaving
 }
 
-// Epoch says what every node's base is. An Epoch is immutable and shared.
+// Epoch is one version of the cluster's configuration: the members, and each member's base (its own
+// part) of every budget. An Epoch is immutable and shared.
 type Epoch struct {
 	ID     EpochID
-	Parent EpochID // zero for a root
-	// Root is the fingerprint of the lineage: the hash of the first epoch of
-	// the cluster. Rows and epochs of another root are foreign and refused.
+	Parent EpochID // zero for the cluster's first epoch
+	// Root is the hash of the cluster's first epoch, which identifies the lineage (the cluster
+	// since its bootstrap). Rows and epochs with a different root are rejected.
 	Root uint64
-	// Roster in canonical order (by name). Rosters and bases share the order.
+	// Roster lists the members in canonical order (by name). BudgetBase.Base has the same order.
 	Roster []Member
-	// ParentRoster are the members of Parent; empty for a root, whose roster
-	// stands for it.
+	// ParentRoster lists the members of Parent. It is empty for the cluster's first epoch, and
+	// Roster is then used instead.
 	ParentRoster []NodeID
 	// Forced maps a node that the operator declared dead to the highest
 	// incarnation the declaration covers (rule "force-one-life").
 	Forced map[NodeID]uint64
 	// Budgets in canonical order (by name).
 	Budgets []BudgetBase
-	// Auto says that the members change the roster themselves.
+	// Auto is set if membership is automatic: the members add and remove nodes themselves.
 	Auto bool
 	// Body is the canonical encoding from which all of the above was derived.
 	Body []byte
 }
 
-// BudgetBase is one budget's part of an epoch.
+// BudgetBase says how a config epoch divides one budget among the members.
 type BudgetBase struct {
 	Name    string
-	Classes int              // K, 1 to 64
+	Classes int              // number of classes, 1 to 64
 	Base    []allocator.Rate // by roster position: the node's total over classes
-	// Takeover lets the others use the base of an absent node: all of it after a planned
-	// stop, and otherwise its soft part, which is SoftPPM parts per million of it.
+	// Takeover lets the other nodes use the base of an absent node: all of it after a planned stop,
+	// and otherwise only its soft part, which is SoftPPM parts per million of the base.
 	Takeover bool
 	SoftPPM  int64
 }
 
-// Soft returns the soft part of the base at a roster position.
+// Soft returns the soft part of the base at a roster position: the part that other nodes may take
+// over if that member fails.
 func (b *BudgetBase) Soft(position int) allocator.Rate { return (*model.Budget)(b).Soft(position) }
 
 // Position returns the roster position of id, or -1.
@@ -80,8 +82,9 @@ func (e *Epoch) HasTakeover() bool {
 	return slices.ContainsFunc(e.Budgets, func(b BudgetBase) bool { return b.Takeover })
 }
 
-// TieBreaker returns the roster position that has two votes, so that one half of an even
-// roster is a majority: the first of the largest weight. It returns -1 for an odd roster.
+// TieBreaker returns the roster position of the member that has two votes, so that one half of an
+// even roster is a majority. That is the first member with the largest weight. It returns -1 for an
+// odd roster.
 func (e *Epoch) TieBreaker() int {
 	if len(e.Roster)%2 == 1 {
 		return -1
@@ -95,7 +98,7 @@ func (e *Epoch) TieBreaker() int {
 	return best
 }
 
-// ErrTooManyForced says that an epoch forces out half of its parent's roster or more.
+// ErrTooManyForced means that an epoch declares half or more of its parent's members dead.
 var ErrTooManyForced = errors.New("fewer than half can be")
 
 // Validate returns all errors that would make e unsafe to read or to adopt, joined: ids
@@ -164,7 +167,7 @@ func (e *Epoch) validateBudget(i int) error {
 	return nil
 }
 
-// model returns a valid epoch as the parts read it.
+// model converts a valid epoch to the form that the internal components read.
 func (e *Epoch) model() *model.Epoch {
 	m := &model.Epoch{
 		ID: model.EpochID(e.ID), Parent: model.EpochID(e.Parent), Auto: e.Auto, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),

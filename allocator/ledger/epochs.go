@@ -8,19 +8,20 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Errors of [Ledger.Adopt] on which a caller branches.
+// Errors of [Ledger.Adopt] that callers test for.
 var (
-	// ErrNotGreater: the epoch is not above the adopted one. It is remembered,
-	// so that rows under it can be read.
+	// ErrNotGreater means that the epoch is not newer than the adopted one. The ledger still
+	// registers the epoch, so that rows published under it can be read.
 	ErrNotGreater = errors.New("epoch is not above the adopted one")
-	// ErrForeignRoot: the epoch is of another lineage.
+	// ErrForeignRoot means that the epoch belongs to another lineage (a separately bootstrapped
+	// cluster).
 	ErrForeignRoot = errors.New("epoch is of another root")
 )
 
-// Adopt switches to epoch e at lease-clock reading now, if e is above the adopted one.
-// Ceilings fall to the new bases at once and rise only on activation (rule "raise-last").
-// Adopting the same epoch again does nothing. A refused epoch may still be remembered for
-// reading rows. Save Stored before the next row is sent.
+// Adopt switches to config epoch e at lease-clock time now, if e is newer than the adopted epoch.
+// Ceilings fall to the new bases immediately and rise only on activation (rule "raise-last").
+// Adopting the same epoch again does nothing. A rejected epoch may still be registered, so that its
+// rows can be read. Save Stored before the next row is sent.
 func (l *Ledger) Adopt(now int64, e *Epoch) error {
 	if e == l.epoch {
 		return nil
@@ -51,7 +52,7 @@ func (l *Ledger) Adopt(now int64, e *Epoch) error {
 	return nil
 }
 
-// enter makes e the current epoch. m is its model.
+// enter makes e the current epoch. m must be e.model().
 func (l *Ledger) enter(now int64, e *Epoch, m *model.Epoch) {
 	l.epoch = e
 	l.chain.Adopt(now, m)
@@ -61,9 +62,9 @@ func (l *Ledger) enter(now int64, e *Epoch, m *model.Epoch) {
 	}
 }
 
-// Learn remembers epoch e so that rows under it can be read, without adopting it. e may
-// be on trial at another node, or may have lost to a rival. Nothing else changes. Learn
-// returns the errors of Epoch.Validate, and ErrForeignRoot.
+// Learn registers config epoch e without adopting it, so that rows published under e can be read.
+// Another node may be running e as a trial, or e may have lost to a concurrent edit. Nothing else
+// changes. Learn returns the errors of Epoch.Validate, and ErrForeignRoot.
 func (l *Ledger) Learn(e *Epoch) error {
 	if e.ID == l.epoch.ID {
 		return nil
@@ -91,7 +92,8 @@ func (l *Ledger) learn(e *Epoch) {
 	}
 }
 
-// layoutInUse reports whether y must not be forgotten.
+// layoutInUse reports whether y must not be evicted, because the current epoch or a peer's newest
+// row uses it.
 func (l *Ledger) layoutInUse(y *loanbook.Layout) bool {
 	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.UsesLayout(y)
 }
@@ -102,39 +104,42 @@ func (l *Ledger) Knows(id EpochID) bool { return l.books.Layout(model.EpochID(id
 // Epoch returns the adopted epoch.
 func (l *Ledger) Epoch() *Epoch { return l.epoch }
 
-// Active returns the last epoch that this node activated; zero if none in this
-// life or on disk.
+// Active returns the last epoch that this node activated. It is zero if this incarnation has
+// activated none and the persisted state names none.
 func (l *Ledger) Active() EpochID { return EpochID(l.chain.Active()) }
 
-// MayEdit reports whether an operator may edit the epoch here now (rule "active-parent").
+// MayEdit reports whether an operator may edit the configuration at this node: its base must be
+// usable and its adopted epoch active (rule "active-parent").
 func (l *Ledger) MayEdit() bool {
 	//mutant:active-parent set true at 2
 	return l.incarnation.Usable() && l.chain.IsActive()
 }
 
-// MayForce reports whether this node may declare nodes dead in a child of its active
-// epoch, even if it has adopted other epochs since (rule "force-by-member").
+// MayForce reports whether this node may declare nodes dead in a child of its active epoch, even if
+// it has adopted other epochs since (rule "force-by-member").
 //
-// That is safe only if no epoch is in force that the dead nodes alone know. This node can
-// rule that out if it has adopted only children of the active epoch, and all these epochs
-// list it. A grandchild would have needed its acknowledgement, and every node with a base
-// in one of the children is in its wait set.
+// That is safe only if no epoch is in force that only the dead nodes have received. This node can
+// rule that out if it has adopted only children of the active epoch, and is a member of all these
+// epochs. A grandchild would have needed this node's acknowledgement, and this node already waits
+// for the acknowledgement of every node that has a base in one of the children.
 func (l *Ledger) MayForce() bool {
 	//mutant:force-by-member set true at 2
 	return l.incarnation.Usable() && !l.chain.Strayed()
 }
 
-// DeferAck delays acknowledgements of epochs until the given time, when other data planes
-// no longer use more than this node's ceilings (rule "recall-before-ack").
+// DeferAck delays this node's acknowledgement of config epochs until the given time. By then,
+// proxies with delegated capacity must have dropped to this node's lowered ceilings (rule
+// "recall-before-ack").
 func (l *Ledger) DeferAck(until int64) { l.chain.DeferAck(until) }
 
-// SeenActive records that a node has activated the adopted epoch. All nodes that the
-// epoch removes have then given up their bases, so only the roster is waited for.
+// SeenActive records that some node has activated the adopted epoch. All nodes that the epoch
+// removes have then given up their bases, so this node waits only for the acknowledgements of the
+// remaining members.
 func (l *Ledger) SeenActive() { l.chain.SeenActive() }
 
-// Concerned returns the nodes whose acknowledgement the adopted epoch waits
-// for, this node included: the closure of the wait set. Once the epoch is
-// active that is its roster.
+// Concerned returns the nodes, this one included, that must acknowledge the adopted epoch before it
+// is activated: the transitive closure of the wait set. Once the epoch is active, they are its
+// members.
 func (l *Ledger) Concerned() []NodeID {
 	var ids []NodeID
 	for k, in := range l.chain.WaitClosure() {
@@ -145,9 +150,9 @@ func (l *Ledger) Concerned() []NodeID {
 	return ids
 }
 
-// Concurs reports whether the acknowledgement of k counts at now: by its newest
-// row, or because the operator's statement that it is dead has taken effect. For
-// this node, whether it has acknowledged.
+// Concurs reports whether k counts as having acknowledged the adopted epoch at now, either in its
+// newest row or because the operator's declaration that k is dead has taken effect. k may be this
+// node.
 func (l *Ledger) Concurs(now int64, k NodeID) bool {
 	l.grow()
 	if k == l.cfg.Self {
@@ -156,11 +161,12 @@ func (l *Ledger) Concurs(now int64, k NodeID) bool {
 	return l.chain.HasAcked(now, int(k))
 }
 
-// LivesClosed reports whether rules "stale-ack" and "rival-change" allow activation.
+// LivesClosed reports whether activation cannot have missed the restart of a node that acknowledged
+// the epoch (rules "stale-ack" and "rival-change").
 func (l *Ledger) LivesClosed() bool { return l.chain.NoRestartMissed(l.chain.WaitClosure()) }
 
-// LostWitness reports whether the adopted epoch waits for k by the rule "lost-witness",
-// or because k is this node and has lost its memory.
+// LostWitness reports whether activation of the adopted epoch is delayed because k lost its
+// persisted state (rule "lost-witness"). k may be this node.
 func (l *Ledger) LostWitness(k NodeID) bool {
 	if k == l.cfg.Self {
 		return l.incarnation.Recovering()
@@ -169,8 +175,8 @@ func (l *Ledger) LostWitness(k NodeID) bool {
 	return r != nil && r.Recovering && !l.chain.IsActive() && l.chain.MayHideRestart(int(k), l.chain.WaitClosure())
 }
 
-// ForceWait returns how long after now the statement that k is dead takes
-// effect for the adopted epoch; 0 if it has, or if there is none.
+// ForceWait returns the nanoseconds from now until the adopted epoch's declaration that k is dead
+// takes effect. It is 0 if that has happened, or if k is not declared dead.
 func (l *Ledger) ForceWait(now int64, k NodeID) int64 {
 	if _, forced := l.epoch.Forced[k]; !forced {
 		return 0

@@ -100,7 +100,7 @@ func TestRuleStaleAck_AnAckOfAIncarnationThatIsOverDoesNotCount(t *testing.T) {
 	f.adopt(e2)
 	f.ackedBy(e2, c)
 	r := f.row(b, incB, 1, 0, e2)
-	r.Heard[c] = Heard{incC + 1, 0} // b knows that c restarted, from disk or a witness
+	r.Heard[c] = Heard{incC + 1, 0} // b reports a restart of c, known from its disk or from a peer
 	f.merge(r)
 	f.wantEnforced(10)
 	f.merge(f.row(c, incC+1, 1, 0, e2))
@@ -126,7 +126,7 @@ func TestRuleWaitSet_ARosterKnownOnlyToOthersTakesPart(t *testing.T) {
 	f.adopt(e2)
 	r := f.row(b, incB, 1, f.publish().Seq, e2)
 	r.Heard[c].Inc, r.Heard[d].Inc = incC, 4000
-	r.Extra = append(r.Extra, d) // a sibling epoch had d join; b passed through it
+	r.Extra = append(r.Extra, d) // b had adopted a concurrent epoch that added d
 	f.merge(r)
 	f.ackedTogether(e2, c)
 	f.wantEnforced(10)
@@ -194,7 +194,7 @@ func TestRuleNoCarryOver_AnUnprovedNodeCarriesNothingOverAnEpoch(t *testing.T) {
 		t.Fatal("not proved")
 	}
 	g.wantEnforced(0)
-	g.ackedBy(e2, b, c) // its base comes by activation
+	g.ackedBy(e2, b, c) // the node gets its base only by activating the epoch
 	g.wantEnforced(10)
 }
 
@@ -216,13 +216,13 @@ func TestRuleForceWaits_AForcedMemberIsWaitedForATermOnly(t *testing.T) {
 	f.wantEnforced(20)
 }
 
-// Found by the schedule adversary: a node of a short term that was restarted knew
-// of the forced lender by a witness only, and did not wait for the longer term of
-// lender and borrower.
+// A case that the simulator found: a restarted node with a short term knew a forcibly removed
+// lender only from a peer's report, and so did not wait for the longer term of that lender and its
+// borrower.
 func TestRuleForceWaits_TheWaitIsForTheLongestTermOfAnyBorrower(t *testing.T) {
 	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	e2 := f.child(map[NodeID]allocator.Rate{a: 20, b: 10})
-	e2.Forced = map[NodeID]uint64{c: incC} // nothing was ever heard of it here
+	e2.Forced = map[NodeID]uint64{c: incC} // a has never received a row of c
 	f.adopt(e2)
 	seq := f.publish().Seq
 	r := f.row(b, incB, 900, seq, e2)
@@ -278,7 +278,7 @@ func TestRuleRaiseLast_AJoinerGetsItsBaseByActivationOnly(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{b: 15, c: 15})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	f := startFixture(t, withoutState, directory(), e2)
-	f.witnessed(e2, 2) // rows that acknowledge, too
+	f.witnessed(e2, 2) // these rows also acknowledge the epoch
 	f.wantEnforced(0)
 	f.now = leaseWait(f.l, term)
 	f.l.Control(f.now)
@@ -291,7 +291,7 @@ func TestALeavingNodeTakesPartAndKeepsNothing(t *testing.T) {
 	e2 := f.child(map[NodeID]allocator.Rate{b: 15, c: 15})
 	f.adopt(e2)
 	f.wantEnforced(0)
-	if change := f.settle(15, 15); change != 10*unit { // the ceiling
+	if change := f.settle(15, 15); change != 10*unit { // the change equals a's entire ceiling
 		t.Errorf("change %d", change)
 	}
 	if r := f.publish(); !r.Acked || r.Sections[0].Loans != nil {
@@ -344,13 +344,13 @@ func twoBudgets(version uint64, parent *Epoch, names ...string) *Epoch {
 func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 	f := startFixture(t, bootstrapped, directory(), twoBudgets(1, nil, "x", "y"))
 	f.publish()
-	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit})) // of x
+	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit})) // a loan of budget x
 	e2 := twoBudgets(2, f.epoch, "w", "x")
 	f.adopt(e2)
 	if f.l.BudgetName(1) != "x" || f.l.Budgets() != 2 {
 		t.Fatalf("budgets %d, second is %s", f.l.Budgets(), f.l.BudgetName(1))
 	}
-	for i, want := range []allocator.Rate{0, 15 * unit} { // w has no base yet
+	for i, want := range []allocator.Rate{0, 15 * unit} { // budget w has no base yet
 		if got := f.l.Steps(f.now, i, nil)[0].Rate; got != want {
 			t.Errorf("%s enforces %d, want %d", f.l.BudgetName(i), got, want)
 		}
@@ -360,7 +360,7 @@ func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 	if got := f.l.Steps(f.now, 1, nil)[0].Rate; got != 16*unit {
 		t.Errorf("x enforces %d", got)
 	}
-	f.merge(f.row(b, incB, 3, 1, e2)) // its first section is w, its second lends nothing
+	f.merge(f.row(b, incB, 3, 1, e2)) // the first section is budget w, and the second has no loan
 	f.merge(f.row(c, incC, 3, 1, e2))
 	for i := range 2 {
 		if got := f.l.Steps(f.now, i, nil)[0].Rate; got != 10*unit {
@@ -375,7 +375,7 @@ func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 func TestARemovedBudgetIsAcknowledgedOnlyWhenItsLoansAreOver(t *testing.T) {
 	f := startFixture(t, bootstrapped, directory(), twoBudgets(1, nil, "x", "y"))
 	f.meet()
-	f.lendToB(6) // of x
+	f.lendToB(6) // a loan of budget x
 	e2 := twoBudgets(2, f.epoch, "y")
 	f.adopt(e2)
 	if f.publish().Acked {

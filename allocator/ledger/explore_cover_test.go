@@ -12,12 +12,12 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// fieldTreatment says what the explorer does with each field of the state: "" means
-// that the canonical form tells values apart; else why it need not.
+// fieldTreatment lists how the explorer (the model checker) treats each field of the state. ""
+// means that the canonical encoding distinguishes the field's values; any other text is the reason
+// why it need not.
 //
-// A new field makes TestExplorerClonesAndEncodesEveryField fail until it is
-// listed here, copied in cloneLedger if it holds a pointer, slice or map, and
-// written by the encoder if a rule reads it.
+// A new field makes TestExplorerClonesAndEncodesEveryField fail until it is listed here, copied in
+// cloneLedger if it holds a pointer, slice or map, and written by the encoder if a rule reads it.
 func fieldTreatment() map[string]map[string]string {
 	const (
 		constant   = "the same for the whole exploration"
@@ -105,7 +105,7 @@ func fieldTreatment() map[string]map[string]string {
 	}
 }
 
-// immutable says that values of this type are shared on purpose.
+// immutable reports whether values of type t never change, so that clones may share them.
 func immutable(t reflect.Type) bool {
 	switch t {
 	case reflect.TypeFor[*Row](), reflect.TypeFor[*Epoch](), reflect.TypeFor[*Directory](), reflect.TypeFor[*Stored](),
@@ -121,7 +121,7 @@ func accessibleField(v reflect.Value, i int) reflect.Value {
 	return reflect.NewAt(f.Type(), unsafe.Pointer(f.UnsafeAddr())).Elem()
 }
 
-// sharedMemory lists what may change in x and is the same memory in y.
+// sharedMemory returns the paths of the mutable values that x and y share.
 func sharedMemory(path string, x, y reflect.Value, seen map[uintptr]bool) (list []string) {
 	if immutable(x.Type()) {
 		return nil
@@ -153,20 +153,20 @@ func sharedMemory(path string, x, y reflect.Value, seen map[uintptr]bool) (list 
 	return list
 }
 
-// prober changes one value of a state after the other and notes whether the
-// canonical form changes with it.
+// prober modifies the values of a state one at a time, and records whether the canonical encoding
+// changes.
 type prober struct {
 	w             *smallWorld
 	s             *worldState
 	enc           encoder
 	plain         []byte
 	distinguished map[string]bool // by type and field
-	// fields is fieldTreatment().
+	// fields is the result of fieldTreatment.
 	fields map[string]map[string]string
 }
 
-// probe looks at v, which lies in the named fields, outermost first. What is known
-// to be told apart is not tried again.
+// probe modifies every value within v. names are the fields that contain v, outermost first. It
+// skips fields that are already known to affect the encoding.
 func (p *prober) probe(v reflect.Value, names []string) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -214,8 +214,8 @@ func (p *prober) probe(v reflect.Value, names []string) {
 	}
 }
 
-// try sets v to x for a moment. A value that no state can have may make the encoder
-// panic; that says nothing.
+// try temporarily sets v to x and encodes the state. An impossible value may make the encoder
+// panic, which is ignored.
 func (p *prober) try(v, x reflect.Value, names []string) {
 	known := true
 	for _, n := range names {
@@ -253,8 +253,8 @@ func (p *prober) state(w *smallWorld, s *worldState) {
 	}
 }
 
-// The exploration is worth nothing if a clone shares memory with its original, or
-// if states that behave differently count as one.
+// The model checker's results are valid only if a clone shares no mutable memory with its original,
+// and states that behave differently have different encodings.
 func TestExplorerClonesAndEncodesEveryField(t *testing.T) {
 	p := prober{distinguished: map[string]bool{}, fields: fieldTreatment()}
 	handedOver := worldOfAHandover()
@@ -279,8 +279,8 @@ func TestExplorerClonesAndEncodesEveryField(t *testing.T) {
 	}
 }
 
-// checkFields requires that all fields of typ are listed, and looks into those that must be
-// told apart.
+// checkFields requires that fieldTreatment lists all fields of typ, and recurses into the fields
+// that the encoding must distinguish.
 func (p *prober) checkFields(t *testing.T, typ reflect.Type) {
 	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice {
 		typ = typ.Elem()

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// enforced is what the data plane of node i admits now, by its own clock.
+// enforced returns the rate that node i's data plane admits, according to that node's clock.
 func (w *smallWorld) enforced(s *worldState, i int) allocator.Rate {
 	p := s.actors[i]
 	if p == nil {
@@ -32,7 +32,7 @@ func (w *smallWorld) sum(s *worldState) (total allocator.Rate) {
 // limit is the budget in force: that of the greatest activated epoch.
 func (w *smallWorld) limit(s *worldState) allocator.Rate { return limitOf(w.epochs[s.greatest], 0) }
 
-// laws returns the law that s breaks, empty if none.
+// laws returns the invariant that s violates, or "" if all hold.
 func (w *smallWorld) laws(s *worldState) string {
 	if sum, limit := w.sum(s), w.limit(s); sum > limit {
 		return fmt.Sprintf("the sum enforced is %s, the budget %s", amount(sum), amount(limit))
@@ -55,7 +55,7 @@ func (w *smallWorld) lawOfLoan(s *worldState, lender, borrower *Ledger) string {
 	i, j := lender.cfg.Self, borrower.cfg.Self
 	r := borrower.PeerRow(i)
 	if r == nil || r.Inc != lender.Incarnation() || lender.incarnation.Quarantined() {
-		return "" // a loan of a life that is over; the sum is the law for it
+		return "" // the lending incarnation has ended, so only the check of the sum applies
 	}
 	for _, b := range mirrorsOf(borrower).books {
 		in := b.in[i]
@@ -70,8 +70,8 @@ func (w *smallWorld) lawOfLoan(s *worldState, lender, borrower *Ledger) string {
 	return ""
 }
 
-// outTo is rule "count-in-flight" once more, without the ledger's shortcuts: over the borrower's
-// lives, the sum of the largest amount of any row that has not run out.
+// outTo recomputes rule "count-in-flight" without the ledger's optimizations: the largest unexpired
+// loan to each incarnation of borrower j, summed.
 func outTo(b *bookMirror, j NodeID, now int64) (total allocator.Rate) {
 	if b == nil {
 		return 0
@@ -88,7 +88,7 @@ func outTo(b *bookMirror, j NodeID, now int64) (total allocator.Rate) {
 	return total
 }
 
-// kept: what a process may use or has lent of its base.
+// kept returns how much of its base node i may be using or have lent.
 func (w *smallWorld) kept(s *worldState, i int) (k allocator.Rate) {
 	p := s.actors[i]
 	if p == nil || p.l.incarnation.Superseded() {
@@ -107,8 +107,8 @@ func (w *smallWorld) kept(s *worldState, i int) (k allocator.Rate) {
 	return k
 }
 
-// lawOfCeilings: the bases that are kept fit the greatest activated
-// epoch. It breaks before the sum does.
+// lawOfCeilings checks that the bases in use or lent fit the budget of the newest activated epoch.
+// It detects a bug earlier than the check of the enforced sum.
 func (w *smallWorld) lawOfCeilings(s *worldState) string {
 	var total allocator.Rate
 	for i := range w.nodes {
@@ -120,8 +120,8 @@ func (w *smallWorld) lawOfCeilings(s *worldState) string {
 	return ""
 }
 
-// activated is looked at when p activates an epoch: every node that runs and is concerned
-// must have acknowledged it, that is, keep no more than its new base.
+// activated runs when p activates an epoch. It checks that no affected running node keeps more than
+// its new base, as its acknowledgement promised.
 func (w *smallWorld) activated(s *worldState, p *actor) string {
 	e := p.l.Epoch()
 	for i := range w.nodes {
@@ -133,7 +133,7 @@ func (w *smallWorld) activated(s *worldState, p *actor) string {
 		if k := e.Position(NodeID(i)); k >= 0 {
 			base = e.Budgets[0].Base[k]
 		}
-		if kept := w.kept(s, i); kept > base && !e.HasTakeover() { // portions come on top
+		if kept := w.kept(s, i); kept > base && !e.HasTakeover() { // with takeover, a node may also use parts of absent nodes' bases
 			return fmt.Sprintf("%s activates epoch %s while %s keeps %s, its new base is %s",
 				w.nodeName(p.l.cfg.Self), w.epochName(e.ID), w.nodeName(NodeID(i)), amount(kept), amount(base))
 		}
@@ -141,9 +141,8 @@ func (w *smallWorld) activated(s *worldState, p *actor) string {
 	return ""
 }
 
-// heals lets every fault end in s: the dead start again, the newest epoch is told
-// to all, everybody hears everybody. It returns what is wrong if the whole budget
-// is not in use after that.
+// heals ends every fault in s: it restarts dead nodes, delivers the newest epoch to all, and lets
+// all nodes exchange rows. It returns an error text if the entire budget is not in use afterwards.
 func (w *smallWorld) heals(s worldState) string {
 	s.crashes = 0
 	newest := uint8(0)
@@ -169,7 +168,7 @@ func (w *smallWorld) heals(s worldState) string {
 		}
 		do(move{kind: tick})
 	}
-	// Time must not stand between a loan and its use: one last round.
+	// Run a last round without advancing time, so that no loan expires before it is used.
 	for i := range NodeID(w.nodes) {
 		do(move{kind: publish, node: i, arg: uint8(len(w.wants[i]) - 1)})
 		for j := range NodeID(w.nodes) {
@@ -182,5 +181,5 @@ func (w *smallWorld) heals(s worldState) string {
 	return ""
 }
 
-// isLastStep tells the last step of a plane.
+// isLastStep reports whether st is the final step of a rate schedule, which never ends.
 func isLastStep(st Step) bool { return st.Until == math.MaxInt64 }

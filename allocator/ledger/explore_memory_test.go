@@ -2,25 +2,24 @@ package ledger
 
 import "github.com/subak-io/subak/allocator/ledger/internal/peers"
 
-// moveCache remembers what processes did, so that the same process, asked the same
-// at the same time, answers at once and with the same actor: most states differ
-// from others only in what somebody else did meanwhile. It holds what was asked in
-// this layer and the last.
+// moveCache memoizes moves: the same move of the same process at the same time returns the same
+// actor without recomputation. That pays off because most states differ only in the other
+// processes. It holds the entries of the current and the previous search layer.
 type moveCache struct{ now, last map[cacheKey]cachedResult }
 
-// cacheKey is all that a process's turn depends on.
+// cacheKey holds all inputs of one process's move.
 type cacheKey struct {
 	p   *actor
 	t   int64
-	m   move // without the mail position
+	m   move // with the position in the message queue cleared
 	row *Row
 }
 
-// cachedResult is all that it changes.
+// cachedResult holds all effects of one process's move.
 type cachedResult struct {
 	p        *actor
-	disk     *Stored // nil: as before
-	sent     *Row    // nil: nothing
+	disk     *Stored // nil if unchanged
+	sent     *Row    // nil if no row was sent
 	possible bool
 }
 
@@ -43,7 +42,7 @@ func (k *moveCache) store(q cacheKey, r cachedResult) {
 	}
 }
 
-// nextLayer begins a layer.
+// nextLayer starts a new search layer, and drops the entries of the layer before last.
 func (k *moveCache) nextLayer() { k.now, k.last = map[cacheKey]cachedResult{}, k.now }
 
 func (r *cachedResult) apply(w *smallWorld, n *worldState, who NodeID, m move) {
@@ -59,8 +58,8 @@ func (r *cachedResult) apply(w *smallWorld, n *worldState, who NodeID, m move) {
 	}
 }
 
-// send puts r on its way to everybody. Where no room is left the oldest row that
-// waits is lost, or with newer the newest of them.
+// send puts r in flight to every other node. If a queue is full, its oldest row is lost, or its
+// newest row if newer is set.
 func (w *smallWorld) send(n *worldState, r *Row, newer bool) {
 	for j := range w.nodes {
 		if NodeID(j) == r.Node {
@@ -81,9 +80,9 @@ func (w *smallWorld) send(n *worldState, r *Row, newer bool) {
 	}
 }
 
-// dropDeadMail removes rows that cannot have any effect any more: not newer than
-// what their receiver merged, which will not lose its memory. It leaves room for
-// rows that can, so it takes no behaviour away.
+// dropDeadMail removes in-flight rows that can have no effect: the receiver has merged a row at
+// least as new, and cannot crash any more. That frees queue space for other rows and removes no
+// behaviour.
 func (w *smallWorld) dropDeadMail(n *worldState) {
 	if n.crashes > 0 || w.replays {
 		return

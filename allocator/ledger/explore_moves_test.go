@@ -6,37 +6,36 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// kind is what a move does. The names are those that a counterexample prints.
+// kind is the type of a move. Counterexamples print these names.
 type kind uint8
 
 const (
-	tick      kind = iota // real time goes on by one step
-	publish               // a pass of node: control, settle, publish, lower the data plane, write the disk, send
-	replace               // the same, but where mail is full the newer of the waiting rows is the one lost
-	settle                // a pass without publishing
-	hear                  // to gets a row from node: adopt, merge, control, data plane
-	hearRaw               // to gets a row and stops before acting on it: adopt, merge
-	hearCopy              // to gets the copy of a row that was made for it alone
-	hearTrial             // to gets a row and learns its epoch without adopting it
-	learn                 // node learns an epoch by itself, without a row
+	tick      kind = iota // real time advances by one step
+	publish               // node runs Control and Settle, publishes, lowers its data plane, saves and sends
+	replace               // like publish, but a full queue drops its newest row instead of its oldest
+	settle                // node runs Control and Settle without publishing
+	hear                  // to receives a row from node: it adopts, merges, runs Control and updates its data plane
+	hearRaw               // to adopts and merges a row, but pauses before Control
+	hearCopy              // to receives the per-peer copy of a row
+	hearTrial             // to receives a row and registers its epoch without adopting it
+	learn                 // node receives an epoch without a row
 	crash                 // node's process dies
-	reboot                // node starts again, under a stored epoch or one that is about
-	operate               // an operator edits at node
-	leave                 // node begins a planned stop; only in an opening
+	reboot                // node restarts, under its stored epoch or any epoch that exists
+	operate               // an operator edits the configuration at node
+	leave                 // node begins a planned stop; used only in a world's initial moves
 )
 
 // move is one step of a schedule.
 type move struct {
 	kind     kind
 	node, to NodeID
-	arg      uint8 // want, mail position, epoch or edit
+	arg      uint8 // index of a demand, a queued row, an epoch or an edit
 }
 
-// newestMail as a mail position means the newest row.
+// newestMail is the queue position that selects the newest in-flight row.
 const newestMail = 255
 
-// moves appends every move that may be possible in s. Impossible ones among them
-// are refused by play.
+// moves appends every move that may be possible in s. applyMove rejects the impossible ones.
 func (w *smallWorld) moves(s *worldState, dst []move) []move {
 	dst = append(dst, move{kind: tick})
 	for i := range NodeID(w.nodes) {
@@ -99,7 +98,7 @@ func (w *smallWorld) movesOf(s *worldState, i NodeID, dst []move) []move {
 	return dst
 }
 
-// epochExists reports whether epoch e exists yet.
+// epochExists reports whether epoch e has been created yet.
 func (w *smallWorld) epochExists(s *worldState, e int) bool {
 	if e == 0 {
 		return true
@@ -112,8 +111,8 @@ func (w *smallWorld) epochExists(s *worldState, e int) bool {
 	return false
 }
 
-// mayCrash keeps the assumption that every roster in force keeps another member that
-// is proved or remembers.
+// mayCrash reports whether p may crash under the protocol's assumption: every roster in force keeps
+// another member that is proved or has its persisted state.
 func (w *smallWorld) mayCrash(s *worldState, p *actor) bool {
 	rosters := []*Epoch{p.l.Epoch(), w.epochs[s.greatest]}
 	if k := w.index(p.l.Active()); k != 255 {
@@ -132,8 +131,8 @@ func (w *smallWorld) mayCrash(s *worldState, p *actor) bool {
 	return true
 }
 
-// applyMove makes the move m in a copy of s. It returns false if m is not possible
-// there. broken names a law that the move itself broke. known may be nil.
+// applyMove applies m to a copy of s. possible is false if m cannot happen in s. broken names an
+// invariant that the move itself violated. known may be nil.
 func (w *smallWorld) applyMove(s *worldState, m move, known *moveCache) (n worldState, possible bool, broken string) {
 	n = *s
 	switch m.kind {
@@ -163,7 +162,7 @@ func (w *smallWorld) applyMove(s *worldState, m move, known *moveCache) (n world
 	return n, possible, broken
 }
 
-// turn is the part of a move in which the process of name who acts.
+// turn runs the part of a move in which node who acts, using the cache if possible.
 func (w *smallWorld) turn(n *worldState, who NodeID, m move, known *moveCache) (possible bool, broken string) {
 	before := n.actors[who]
 	q := cacheKey{before, n.t, m, nil}
@@ -195,7 +194,7 @@ func (w *smallWorld) turn(n *worldState, who NodeID, m move, known *moveCache) (
 	return possible, ""
 }
 
-// act lets process p of the move's node do its part.
+// act applies move m to process p.
 func (w *smallWorld) act(n *worldState, p *actor, m move) bool {
 	now := w.clock(int(p.l.cfg.Self), n.t)
 	switch m.kind {
@@ -233,7 +232,7 @@ func (w *smallWorld) act(n *worldState, p *actor, m move) bool {
 	panic(fmt.Sprintf("unknown kind of move %d", m.kind))
 }
 
-// deliveredRow is the row that m delivers, nil if there is none.
+// deliveredRow returns the row that m delivers, or nil.
 func (s *worldState) deliveredRow(m move) *Row {
 	box := &s.mail[m.node][m.to]
 	if m.arg != newestMail {
@@ -254,7 +253,7 @@ func copyFor(r *Row, to NodeID) *Row {
 	return &c
 }
 
-// settlePass is what a node does before it publishes.
+// settlePass runs the steps that precede publishing: Control, SetDemand and Settle.
 func (w *smallWorld) settlePass(p *actor, now int64, want allocator.Rate) {
 	p.l.Control(now)
 	p.l.SetDemand(0, []allocator.Rate{want})
@@ -292,8 +291,8 @@ func (w *smallWorld) receive(n *worldState, p *actor, now int64, r *Row, as kind
 	return true
 }
 
-// operate makes an edit where the product would allow it. A forced removal is
-// made only where its statement is true.
+// operate applies configuration edit k if the product would allow it. A forced removal is applied
+// only if the incarnations that it declares dead really are.
 func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 	e := w.epochs[w.edits[k].epoch]
 	if !p.l.MayEdit() || p.l.Epoch().ID != e.Parent || len(e.Forced) > 0 && !p.l.MayForce() {
@@ -313,14 +312,14 @@ func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 	return true
 }
 
-// pass does what time and news allow and lets the data plane follow.
+// pass runs Control and updates the data plane.
 func (w *smallWorld) pass(n *worldState, p *actor, now int64) {
 	p.l.Control(now)
 	w.install(n, p, now)
 }
 
-// install lets the data plane follow the ledger. An epoch counts as activated
-// once its activator's data plane follows it and it is on disk.
+// install updates the data plane from the ledger. An epoch counts as activated once the activating
+// node enforces it and has saved it.
 func (w *smallWorld) install(n *worldState, p *actor, now int64) {
 	p.plane = p.l.Steps(now, 0, nil)
 	if k := w.index(p.l.Active()); k != 255 && w.epochs[n.greatest].ID.Less(p.l.Active()) {
@@ -337,7 +336,8 @@ func (w *smallWorld) persist(n *worldState, p *actor) {
 	}
 }
 
-// begin starts a process of name i, on what its disk holds or under epoch e.
+// begin starts a process for node i, from its persisted state if it has one and otherwise under
+// epoch e.
 func (w *smallWorld) begin(n *worldState, i NodeID, e *Epoch, first bool) {
 	cfg := w.config(i)
 	cfg.Bootstrap = first
@@ -362,9 +362,8 @@ func (w *smallWorld) begin(n *worldState, i NodeID, e *Epoch, first bool) {
 	w.install(n, p, now)
 }
 
-// root is the state in which the exploration begins: the members of the first
-// epoch are bootstrapped, the others start without memory, and the world's opening
-// moves are played.
+// root returns the initial state of the search: the members of the first epoch are bootstrapped,
+// the other nodes start without persisted state, and the world's initial moves are applied.
 func (w *smallWorld) root() worldState {
 	s := worldState{crashes: w.crashes}
 	for i := range NodeID(w.nodes) {

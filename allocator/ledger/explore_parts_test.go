@@ -21,8 +21,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// The explorer copies and encodes whole ledgers, so it must see inside the parts. It looks at
-// each through a twin with the same fields. TestMirrorTypesMatchTheComponents keeps them alike.
+// The explorer (the model checker) copies and encodes entire ledgers, so it needs the unexported
+// fields of the internal components. It casts each component to a mirror type with the same fields.
+// TestMirrorTypesMatchTheComponents checks that the fields match.
 
 type booksMirror struct {
 	books         []*bookMirror
@@ -120,7 +121,7 @@ type diskMirror struct {
 	lent, saved model.Set
 }
 
-// lowerParts is how the three upper parts begin.
+// lowerParts are the fields with which Tenure, Voter and Manager all begin.
 type lowerParts struct {
 	cfg         model.Config
 	peers       *peers.Table
@@ -181,7 +182,7 @@ type managerMirror struct {
 	lenders []int
 }
 
-// mirrors are the twins of one ledger's parts.
+// mirrors holds one ledger's components, cast to their mirror types.
 type mirrors struct {
 	*booksMirror
 	table       *tableMirror
@@ -202,7 +203,7 @@ func mirrorsOf(l *Ledger) mirrors {
 	}
 }
 
-// shape lists the name, place and kind of all that a value of type t holds.
+// shape lists the name, offset and kind of every field in a value of type t, recursively.
 func shape(t reflect.Type, offset uintptr) (list []string) {
 	switch t.Kind() {
 	case reflect.Struct:
@@ -233,9 +234,8 @@ func TestMirrorTypesMatchTheComponents(t *testing.T) {
 	}
 }
 
-// cloneLedger copies all that may change in l. Rows, epochs and the directory are
-// immutable and shared. What it must cover is checked by
-// TestExplorerClonesAndEncodesEveryField.
+// cloneLedger copies all mutable state of l. Rows, epochs and the directory are immutable and
+// shared. TestExplorerClonesAndEncodesEveryField checks that nothing is missed.
 func cloneLedger(l *Ledger) *Ledger {
 	c := *l
 	c.books, c.peers, c.chain, c.incarnation = new(*l.books), new(*l.peers), new(*l.chain), new(*l.incarnation)
@@ -278,7 +278,7 @@ func cloneLedger(l *Ledger) *Ledger {
 	return &c
 }
 
-// cloneSlices replaces slices by copies.
+// cloneSlices replaces each slice by a copy.
 func cloneSlices[S ~[]E, E any](list ...*S) {
 	for _, s := range list {
 		*s = slices.Clone(*s)

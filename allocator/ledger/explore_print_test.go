@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// amount shows a rate in thousands of micro-units, the grain of small worlds.
+// amount formats a rate in thousands of micro-units, the resolution that the explored worlds use.
 func amount(r allocator.Rate) string {
 	if r%DemandGrain == 0 {
 		return fmt.Sprint(int64(r / DemandGrain))
@@ -24,12 +24,13 @@ func (w *smallWorld) epochName(id EpochID) string {
 	return fmt.Sprintf("%d.%d", id.Version, id.Hash)
 }
 
-// rowName is node, incarnation and seq: a1.4 is the fourth row of a's first life.
+// rowName formats node, incarnation and sequence number: a1.4 is the fourth row of a's first
+// incarnation.
 func (w *smallWorld) rowName(i NodeID, h Heard) string {
 	return fmt.Sprintf("%s%d.%d", w.nodeName(i), h.Inc, h.Seq)
 }
 
-// rowText shows all of a row that a rule reads.
+// rowText formats all fields of a row that the protocol rules read.
 func (w *smallWorld) rowText(r *Row) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "[%s epoch %s", w.rowName(r.Node, Heard{r.Inc, r.Seq}), w.epochName(r.Epoch))
@@ -70,7 +71,7 @@ func (w *smallWorld) rowText(r *Row) string {
 	return t.String() + "]"
 }
 
-// moveText says what m does in s, which is the state before it, and n the one after.
+// moveText describes move m, which leads from state s to state n.
 func (w *smallWorld) moveText(s, n *worldState, m move) string {
 	node := w.nodeName(m.node)
 	switch m.kind {
@@ -111,7 +112,7 @@ func (w *smallWorld) moveText(s, n *worldState, m move) string {
 	return "?"
 }
 
-// nodeText shows one process: what it enforces and why.
+// nodeText describes one process: its enforced rate and the state that determines it.
 func (w *smallWorld) nodeText(s *worldState, i int) string {
 	p := s.actors[i]
 	if p == nil {
@@ -154,8 +155,8 @@ func (w *smallWorld) nodeText(s *worldState, i int) string {
 	return t.String()
 }
 
-// trace replays moves from the start of the world and tells them one by one. It
-// ends where a law is broken.
+// trace replays moves from the initial state and describes each, up to the first violation of an
+// invariant.
 func (w *smallWorld) trace(path []move) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "world %q: %s\n", w.name, w.shows)

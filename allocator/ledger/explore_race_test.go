@@ -2,6 +2,5 @@
 
 package ledger
 
-// underRace says that the race detector watches, which makes all of this ten times
-// slower.
+// underRace is set when the race detector is on, which makes the exploration ten times slower.
 const underRace = true

@@ -14,34 +14,32 @@ import (
 // Bounds of a small world. They size arrays, so that a state is one flat value.
 const (
 	maxNodes        = 3
-	maxIncarnations = 8  // incarnations of one name are 1 to maxIncarnations-1
-	mailKept        = 2  // rows on their way from one node to another
-	maxPathSeq      = 62 // sequence numbers fit a 64-bit mask with the next one
+	maxIncarnations = 8  // a node's incarnations are 1 to maxIncarnations-1
+	mailKept        = 2  // rows in flight from one node to another
+	maxPathSeq      = 62 // this sequence number and its successor fit in a 64-bit mask
 )
 
-// actor is one live process: the ledger and what its shell holds. An actor that
-// is part of a state never changes again; a move works on a clone, so that states
-// share the actors which a move left alone.
+// actor is one running process: its ledger, and the state of its data plane and disk. An actor that
+// is part of a state is immutable. A move modifies a clone, so states share all actors that the
+// move did not touch.
 type actor struct {
 	l       *Ledger
-	plane   []Step // what the data plane enforces, by the process's own clock
-	written uint64 // StoredVersion of what is on disk
+	plane   []Step // the enforced rate schedule, in the process's own clock
+	written uint64 // StoredVersion at the last save
 }
 
-// worldState is one state of a small world: every process, every row that may still
-// arrive, every disk.
+// worldState is one state of a small world: every process, every row in flight and every disk.
 type worldState struct {
 	t      int64 // real time in steps
 	actors [maxNodes]*actor
-	// mail[i][j] are the rows from i that j may yet get, oldest first. Delivery
-	// does not remove a row (it may come twice); a row that is never delivered is
-	// lost.
+	// mail[i][j] holds the rows in flight from i to j, oldest first. Delivery does not remove a
+	// row, because it may arrive twice. A row that is never delivered counts as lost.
 	mail [maxNodes][maxNodes][mailKept]*Row
 	disk [maxNodes]*Stored
-	// incarnations is how many incarnations each name has used.
+	// incarnations is how many incarnations each node has used.
 	incarnations [maxNodes]uint8
-	crashes      int8  // still allowed
-	edited       uint8 // set of the edits made
+	crashes      int8  // number of crashes still allowed
+	edited       uint8 // bit set of the configuration edits made
 	greatest     uint8 // index of the greatest epoch activated so far
 }
 
@@ -49,26 +47,26 @@ func (p *actor) clone() *actor {
 	return &actor{l: cloneLedger(p.l), plane: slices.Clone(p.plane), written: p.written}
 }
 
-// encoder writes a state in canonical form: two states with the same bytes behave
-// alike for ever after. It leaves out what no rule looks at:
+// encoder writes a state in canonical form: two states with the same bytes have the same future
+// behaviour. It omits whatever no protocol rule reads:
 //
-//   - Time: readings are written relative to the clock of their process, and
-//     anything older than every wait counts as one age.
-//   - Sequence numbers: rules only compare them for order and equality, and the
-//     only new one is the successor of the newest. So each is written as its rank
-//     among those of its life that are named anywhere in the state. A log entry
-//     of a row that nobody has heard and nobody can hear any more is left out.
-//   - Scratch, caches, and what every publication computes before use.
+//   - Time: timestamps are written relative to the clock of their process, and all ages beyond the
+//     longest wait are written as one value.
+//   - Sequence numbers: rules only compare them for order and equality, and the only new one is the
+//     successor of the newest. So each is written as its rank among the numbers of its incarnation
+//     that occur anywhere in the state. The publish log entry of a row that no node has received or
+//     can still receive is omitted.
+//   - Scratch space, caches, and values that every publication recomputes before use.
 type encoder struct {
 	w   *smallWorld
 	s   *worldState
 	buf []byte
-	// used[i][inc] has bit q set if row q of that life is named somewhere, heard
-	// if somebody else names it as heard (or may come to).
+	// used[i][inc] has bit q set if row q of that incarnation of node i occurs anywhere in the
+	// state. heard has the bit set if another node acknowledges that row or may do so later.
 	used, heard [maxNodes][maxIncarnations]uint64
 }
 
-// key is the hash by which states are told apart.
+// key is the hash that identifies a state.
 type key [16]byte
 
 func (x *encoder) key(w *smallWorld, s *worldState) key {
@@ -89,7 +87,7 @@ func (x *encoder) encode(w *smallWorld, s *worldState) {
 		if p != nil {
 			x.actor(i, p)
 		}
-		if w.disks[i] && (p == nil || s.crashes > 0) { // else nobody reads it again
+		if w.disks[i] && (p == nil || s.crashes > 0) { // otherwise the disk is never read again
 			x.stored(s.disk[i])
 			x.flag(p != nil && p.written != p.l.StoredVersion())
 		}
@@ -101,7 +99,7 @@ func (x *encoder) encode(w *smallWorld, s *worldState) {
 	}
 }
 
-// markAll finds the sequence numbers that are named anywhere.
+// markAll marks the sequence numbers that occur anywhere in the state.
 func (x *encoder) markAll() {
 	for i := range x.w.nodes {
 		for j := range x.w.nodes {
@@ -137,8 +135,8 @@ func (x *encoder) markAll() {
 
 func (x *encoder) mark(node NodeID, inc, seq uint64) { x.used[node][inc] |= 1 << seq }
 
-// markRow also notes what the row tells its readers to be heard: its own number,
-// which they will repeat, and those it lists.
+// markRow marks the sequence numbers in r. It also marks as heard r's own number, which receivers
+// will acknowledge, and the numbers that r acknowledges.
 func (x *encoder) markRow(r *Row) {
 	if r == nil {
 		return
@@ -184,13 +182,13 @@ func (x *encoder) seq(node NodeID, inc, seq uint64) {
 	x.byte(byte(1 + bits.OnesCount64(x.used[node][inc]&^1&(1<<seq-1))))
 }
 
-// age writes how long ago a reading was, up to most.
+// age writes the time since at, limited to maximum.
 func (x *encoder) age(now, at, maximum int64) { x.num(uint64(min(now-at, maximum))) }
 
-// left writes how long something still lasts, 0 if it is over.
+// left writes the time remaining until end, or 0 if end has passed.
 func (x *encoder) left(now, end int64) {
 	if end == math.MaxInt64 {
-		now = 0 // permanently
+		now = 0 // it never ends, so the remaining time is constant
 	}
 	x.num(uint64(max(end-now, 0)))
 }
@@ -237,7 +235,7 @@ func (x *encoder) actor(i int, p *actor) {
 	}
 	longest := x.w.longest
 	if in.voter.nodes != nil {
-		longest *= 2 // an echo counts for two terms
+		longest *= 2 // a peer's acknowledgement counts for two terms
 	}
 	for _, e := range in.table.log.entries {
 		if x.heard[l.cfg.Self][in.table.inc]>>e.seq&1 == 1 && now-e.at < longest {
@@ -263,7 +261,7 @@ func (x *encoder) actor(i int, p *actor) {
 	x.byte(255)
 }
 
-// standing is the part of the state that is about epochs and the own life.
+// standing encodes the state that concerns epochs and the node's own incarnation.
 func (x *encoder) standing(now int64, l *Ledger) {
 	in := mirrorsOf(l)
 	x.byte(byte(len(in.books)), byte(in.listed))
@@ -304,7 +302,7 @@ func (x *encoder) book(now int64, l *Ledger, b *bookMirror) {
 			x.rate(in.amount)
 			x.left(now, in.end)
 		} else {
-			x.byte(0) // a loan that ended is none
+			x.byte(0) // an expired loan is encoded as no loan
 		}
 		x.seq(l.cfg.Self, inc, b.caps[k].Seq)
 		x.rate(b.caps[k].Amount)
@@ -313,7 +311,7 @@ func (x *encoder) book(now int64, l *Ledger, b *bookMirror) {
 		ended := false
 		for _, e := range b.out[j] {
 			if e.end <= now {
-				ended = true // it counts for nothing but is still listed
+				ended = true // an expired loan has no effect, but is still listed
 				continue
 			}
 			x.seq(l.cfg.Self, inc, e.seq)

@@ -2,14 +2,14 @@ package ledger
 
 import "slices"
 
-// withTakeover gives all epochs so far that soft part.
+// withTakeover turns takeover on in all epochs so far, with a soft part of ppm parts per million.
 func (w *smallWorld) withTakeover(ppm int64) {
 	for _, e := range w.epochs {
 		e.Budgets[0].Takeover, e.Budgets[0].SoftPPM = true, ppm
 	}
 }
 
-// withoutC adds opening steps of time in which only a and b hear each other.
+// withoutC appends initial moves in which time passes and only a and b exchange rows.
 func (w *smallWorld) withoutC(steps int) {
 	for range steps {
 		w.start = append(w.start, move{kind: tick})

@@ -14,11 +14,12 @@ import (
 type explorer struct {
 	w       *smallWorld
 	workers int
-	// maxStates bounds the states visited; the layer that reaches it is the last.
+	// maxStates bounds the states visited; the layer that reaches the bound is the last.
 	maxStates int
-	// sample is of how many new states one is tried for healing; 0 is none.
+	// One in every sample new states is checked for recovery after all faults end; 0 turns that
+	// off.
 	sample int
-	each   func(*worldState) // looks at every new state; nil is nobody
+	each   func(*worldState) // if not nil, called for every new state
 
 	seen  [64]seenPart
 	known []moveCache  // by worker
@@ -27,36 +28,36 @@ type explorer struct {
 	tally
 }
 
-// seenPart is one part of the set of states seen, so that two workers rarely wait
-// for each other.
+// seenPart is one shard of the set of visited states. Sharding reduces lock contention between
+// workers.
 type seenPart struct {
 	sync.Mutex
 	keys map[key]struct{}
 }
 
-// tally counts what was done.
+// tally holds the statistics of a search.
 type tally struct {
 	depth               int
 	states, transitions int64
 	healed              int64
 	full                int64 // states in which the whole budget is enforced
-	lapsed              int64 // ticks at which a loan ran out
+	lapsed              int64 // time steps at which a loan expired
 	activations, proofs int64
 }
 
-// parentLink says how a state was reached.
+// parentLink records the state and the move from which a state was reached.
 type parentLink struct {
 	from int32 // state number, -1 for the root
 	by   move
 }
 
-// queuedState is a state to be expanded.
+// queuedState is a state that waits to be expanded.
 type queuedState struct {
 	s      worldState
 	number int32
 }
 
-// newState is a new state of the next layer.
+// newState is a newly found state of the next search layer.
 type newState struct {
 	s   worldState
 	how parentLink
@@ -66,11 +67,11 @@ type violation struct {
 	law  string
 	from int32
 	by   move
-	heal bool // found in the state itself, after healing
+	heal bool // the violation is a failure to recover after all faults end
 }
 
-// run explores to the given depth, or until a law is broken or the bound on states
-// is reached. It reports whether every state within depth was visited.
+// run explores to the given depth, or until an invariant is violated or the bound on states is
+// reached. It reports whether every state within depth was visited.
 func (x *explorer) run(depth int) (complete bool) {
 	for i := range x.seen {
 		x.seen[i].keys = map[key]struct{}{}
@@ -111,8 +112,7 @@ func (x *explorer) add(k key) bool {
 	return true
 }
 
-// expand plays every move in every state of a layer and returns the new states,
-// by worker.
+// expand applies every move to every state of a layer and returns the new states, by worker.
 func (x *explorer) expand(layer []queuedState, keep bool) [][]newState {
 	found := make([][]newState, x.workers)
 	tallies := make([]tally, x.workers)
@@ -153,7 +153,7 @@ func (t *tally) add(o tally) {
 	t.proofs += o.proofs
 }
 
-// worker is one worker's part of expanding a layer.
+// worker holds one goroutine's state while a layer is expanded.
 type worker struct {
 	x     *explorer
 	keep  bool
@@ -202,7 +202,7 @@ func (h *worker) expand(at *queuedState) {
 	}
 }
 
-// note counts what shows that the world does what it is for.
+// note counts the events that show that the search covers the behaviour under test.
 func (h *worker) note(s, n *worldState, m move) {
 	w := h.x.w
 	sum := w.sum(n)
@@ -234,7 +234,8 @@ func (x *explorer) path() []move {
 	return moves
 }
 
-// explore runs one world and prints one verdict line, and the story of a violation.
+// explore searches one world and prints one result line, followed by the trace of a violation if
+// there is one.
 func explore(t *testing.T, w *smallWorld, depth int, x *explorer) {
 	t.Helper()
 	x.w = w
@@ -256,9 +257,9 @@ func explore(t *testing.T, w *smallWorld, depth int, x *explorer) {
 	}
 }
 
-// TestExploreSmallWorlds visits every state within a few moves of every small
-// world. It is the slice that runs each time; TestExploreLong goes further. Under
-// the race detector or -short it is two moves shorter, and shared by two workers.
+// TestExploreSmallWorlds visits every state within a few moves of every small world. It is the
+// short search that always runs; TestExploreLong goes deeper. Under the race detector or -short it
+// is two moves shorter and uses two workers.
 func TestExploreSmallWorlds(t *testing.T) {
 	for _, w := range smallWorlds() {
 		x := &explorer{workers: 1, maxStates: 1 << 30, sample: 200}
@@ -273,7 +274,7 @@ func TestExploreSmallWorlds(t *testing.T) {
 	}
 }
 
-// mustHaveSeen fails where a world did not get to do what it is for.
+// mustHaveSeen fails if the search never reached the behaviour that its world is meant to test.
 func (x *explorer) mustHaveSeen(t *testing.T) {
 	t.Helper()
 	for _, s := range []struct {
@@ -298,7 +299,7 @@ func (x *explorer) mustHaveSeen(t *testing.T) {
 func TestExploreLong(t *testing.T) {
 	name := os.Getenv("EXPLORE_WORLD")
 	if name == "" {
-		name = "loans" // without being asked, a token run of the same code on two workers
+		name = "loans" // by default, run a short smoke test of the same code on two workers
 	}
 	maximum := envNumber(t, "EXPLORE_STATES", 2_000_000)
 	found := false

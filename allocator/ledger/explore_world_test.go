@@ -6,58 +6,57 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// smallWorld is the setting of one exploration: who is there, what may go wrong,
-// and how long a lease is. Time is counted in steps of a few nanoseconds of lease
-// clock, so that every instant at which anything ends is visited.
+// smallWorld configures one exhaustive search: the nodes, the possible faults and the loan term.
+// Time advances in steps of a few nanoseconds of lease clock, so that the search visits every time
+// at which something expires.
 type smallWorld struct {
 	name  string
-	shows string // what can happen here
+	shows string // a description of the behaviour under test
 	nodes int
 	disks [maxNodes]bool
 	terms [maxNodes]time.Duration
-	// rates is what each lease clock adds per step of real time.
+	// rates is how far each node's lease clock advances per step of real time.
 	rates  [maxNodes]int64
 	epsPPM int64
 	// wants are the demands that a node may have.
 	wants [maxNodes][]allocator.Rate
-	// mail is how many rows may be on their way from one node to another, 1 or 2.
+	// mail is how many rows may be in flight from one node to another, 1 or 2.
 	mail int
-	// epochs[0] is in force at the start; the others come by edits, by learning
-	// and by rows.
+	// epochs[0] is in force at the start. Nodes get the other epochs through edits, directly, or
+	// with rows.
 	epochs  []*Epoch
 	edits   []smallEdit
 	crashes int8
-	// pauses: a process may also stop between merging a row and acting on it, and
-	// may settle without publishing.
+	// pauses lets a process stop between merging a row and running Control, and settle without
+	// publishing.
 	pauses bool
-	// copies: a row may come as the copy made for its receiver alone.
+	// copies lets a row arrive as the per-peer copy for its receiver.
 	copies bool
-	// trials: an epoch may be learned for reading rows before it is adopted.
+	// trials lets a node register an epoch, to read its rows, before adopting it.
 	trials bool
-	// replays: rows that were overtaken stay on their way even where no receiver
-	// may lose its memory. Elsewhere they are taken out, by rule "newest-row".
+	// replays keeps outdated rows in flight even if no receiver can crash any more. Otherwise they
+	// are removed, since rule "newest-row" rejects them.
 	replays bool
-	// start is played before the exploration begins.
+	// start lists the moves that are applied before the search begins.
 	start []move
-	// slice is the depth of the short form, depth that of the long one.
+	// slice is the search depth of the short test, and depth that of the long test.
 	slice, depth int
-	// activates: some epoch is activated within the slice.
+	// activates is set if the short search must see an epoch activated.
 	activates bool
 	dir       *Directory
-	longest   int64 // beyond this age no reading matters
+	longest   int64 // timestamps older than this have no effect
 }
 
-// smallEdit lets an operator at node by make epochs[epoch].
+// smallEdit lets an operator create epochs[epoch] at the node in field by.
 type smallEdit struct {
 	by    NodeID
 	epoch int
 }
 
-const share = 6 * DemandGrain // what each of two nodes has of its budget
+const share = 6 * DemandGrain // one node's base
 
-// newSmallWorld fills in what most worlds have in common: bases of one share each,
-// a lease of two steps for which a lender waits three, and demands of nothing or of
-// everything.
+// newSmallWorld returns a world with the usual settings: bases of one share each, a term of two
+// steps for which a lender waits three, and demands of either zero or the entire budget.
 func newSmallWorld(name string, nodes int, shows string) *smallWorld {
 	w := &smallWorld{name: name, shows: shows, nodes: nodes, epsPPM: MinEpsPPM, dir: NewDirectory()}
 	for i := range nodes {
@@ -71,8 +70,8 @@ func newSmallWorld(name string, nodes int, shows string) *smallWorld {
 	return w
 }
 
-// steady fixes who wants everything, and lets only one row be on its way between
-// two nodes: for worlds whose point lies deeper.
+// steady fixes the demands, so that only node busy demands the entire budget, and allows one row in
+// flight between two nodes. The fewer moves allow a deeper search.
 func (w *smallWorld) steady(busy NodeID) {
 	w.mail = 1
 	for i := range NodeID(w.nodes) {
@@ -83,7 +82,7 @@ func (w *smallWorld) steady(busy NodeID) {
 	}
 }
 
-// epoch adds an epoch with the given bases in shares, by node; -1 is no member.
+// epoch adds an epoch with the given bases in shares, by node; -1 marks a non-member.
 func (w *smallWorld) epoch(version, hash uint64, parent int, shares ...allocator.Rate) *Epoch {
 	e := &Epoch{ID: EpochID{version, hash}, Root: 1}
 	if parent >= 0 {
@@ -105,7 +104,7 @@ func (w *smallWorld) epoch(version, hash uint64, parent int, shares ...allocator
 	return e
 }
 
-// edit lets node by make the newest epoch of the world.
+// edit lets an operator create the world's newest epoch at the given node.
 func (w *smallWorld) edit(by NodeID) {
 	w.edits = append(w.edits, smallEdit{by, len(w.epochs) - 1})
 }
@@ -138,14 +137,14 @@ func (w *smallWorld) index(id EpochID) byte {
 	return 255
 }
 
-// meet is a start in which everybody hears everybody, and node hungry wants all,
-// round after round; after two rounds the others lend to it.
+// meet appends initial rounds in which all nodes exchange rows and node busy demands the entire
+// budget. After two rounds the other nodes lend to it.
 func (w *smallWorld) meet(rounds int, busy NodeID) {
 	for range rounds {
 		for i := range NodeID(w.nodes) {
 			want := uint8(0)
 			if i == busy {
-				want = uint8(len(w.wants[i]) - 1) // everything
+				want = uint8(len(w.wants[i]) - 1) // the demand for the entire budget
 			}
 			w.start = append(w.start, move{kind: publish, node: i, arg: want})
 			for j := range NodeID(w.nodes) {
@@ -157,8 +156,8 @@ func (w *smallWorld) meet(rounds int, busy NodeID) {
 	}
 }
 
-// smallWorlds are the worlds explored, each with its own mix of faults. Depths of
-// the slice keep it within seconds; those of the long form within minutes.
+// smallWorlds returns the worlds to explore, each with its own mix of faults. Their depths keep the
+// short test within seconds and the long test within minutes.
 func smallWorlds() []*smallWorld {
 	return []*smallWorld{
 		worldOfLoans(), worldOfReplays(), worldOfPauses(), worldOfDrift(), worldOfTerms(), worldOfThree(),
@@ -195,7 +194,7 @@ func worldOfDrift() *smallWorld {
 	w := newSmallWorld("drift", 2, "a's lease clock runs half as fast again as b's, as much as eps allows for")
 	w.epoch(1, 1, -1, 1, 1)
 	w.rates = [maxNodes]int64{3, 2}
-	w.terms = [maxNodes]time.Duration{6, 6} // two of a's steps, three of b's
+	w.terms = [maxNodes]time.Duration{6, 6} // two time steps on a's clock, three on b's
 	w.epsPPM = 500_000
 	w.meet(2, b)
 	return w.depths(6, 20)

@@ -27,7 +27,7 @@ const (
 	e
 )
 
-// fixture is one ledger, of node a, and rows of the others written by hand.
+// fixture is the ledger of node a, to which tests pass handwritten rows of the other nodes.
 type fixture struct {
 	*testing.T
 	l     *Ledger
@@ -44,7 +44,8 @@ func directory() *Directory {
 	return dir
 }
 
-// epochOf gives each of the members a base in units; version also is the hash.
+// epochOf returns an epoch that gives each member a base in units. version is also used as the
+// hash.
 func epochOf(version uint64, parent *Epoch, bases map[NodeID]allocator.Rate) *Epoch {
 	ep := &Epoch{ID: EpochID{version, version}, Root: 1}
 	budget := BudgetBase{Name: "origin", Classes: 1}
@@ -88,14 +89,14 @@ func startFixture(t *testing.T, mod func(*Config), dir *Directory, ep *Epoch) *f
 func bootstrapped(cfg *Config) { cfg.Bootstrap = true }
 func withoutState(*Config)     {}
 
-// three members with 10 units each, a bootstrapped.
+// three returns a fixture with three members of 10 units each, in which a is bootstrapped.
 func three(t *testing.T) *fixture {
 	t.Helper()
 	return newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 }
 
-// row makes an acknowledged row of another node under epoch ep that heard a's
-// rows up to seq heard of this life, 0 for nothing.
+// row returns a row of another node that acknowledges epoch ep. heard is the sequence number of a's
+// newest row that it acknowledges, or 0 for none.
 func (f *fixture) row(from NodeID, inc, seq, heard uint64, ep *Epoch, loans ...Loan) *Row {
 	r := &Row{Node: from, Inc: inc, Seq: seq, Term: term, Epoch: ep.ID, Acked: true,
 		Heard: make([]Heard, f.dir.Len())}
@@ -154,12 +155,12 @@ func (f *fixture) publish() *Row {
 	return r
 }
 
-// seq is that of a's newest row.
+// seq returns the sequence number of a's newest row.
 func (f *fixture) seq() uint64 { return f.l.peers.Own().Seq }
 
 func leaseWait(l *Ledger, term time.Duration) int64 { return mirrorsOf(l).table.cfg.LeaseWait(term) }
 
-// enforced is what may be enforced now, in micro-units.
+// enforced returns the rate that a may enforce, in micro-units.
 func (f *fixture) enforced() allocator.Rate { return f.l.Steps(f.now, 0, nil)[0].Rate }
 
 func (f *fixture) wantEnforced(units allocator.Rate) {
@@ -176,7 +177,7 @@ func (f *fixture) wantOut(units allocator.Rate) {
 	}
 }
 
-// meet lets a and the others hear one another: afterwards all are live.
+// meet exchanges rows between a and the other nodes, so that all are live.
 func (f *fixture) meet() {
 	f.Helper()
 	seq := f.publish().Seq
@@ -209,7 +210,7 @@ func store(t *testing.T, l *Ledger) *Stored {
 	return &s
 }
 
-// witnessed makes n of b, c, d, e vouch for a under ep.
+// witnessed makes the first n of b, c, d, e confirm a's incarnation under epoch ep.
 func (f *fixture) witnessed(ep *Epoch, n int) {
 	f.Helper()
 	seq := f.publish().Seq
@@ -219,7 +220,8 @@ func (f *fixture) witnessed(ep *Epoch, n int) {
 	}
 }
 
-// fair targets: demand first, then max-min; enough to make loans move.
+// targets computes a simple fair allocation (demand first, then max-min), which is enough to cause
+// loans.
 func targets(v *View) []allocator.Rate {
 	out := make([]allocator.Rate, v.N)
 	var total, ceilings allocator.Rate

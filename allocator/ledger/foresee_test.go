@@ -62,7 +62,7 @@ func TestRuleRecallBeforeAck_AnAcknowledgementThatWasPutOffComesAtItsTime(t *tes
 	f.adopt(e2)
 	mirrorsOf(f.l).chain.acked = false
 	f.l.DeferAck(f.now + int64(time.Second))
-	f.l.DeferAck(f.now) // the latest counts
+	f.l.DeferAck(f.now) // the latest of the given times applies
 	f.l.Control(f.now + int64(time.Second) - 1)
 	if f.l.chain.Acked() {
 		t.Error("acknowledged too early")

@@ -12,7 +12,7 @@ var (
 	firstFour  = map[NodeID]allocator.Rate{a: 10, b: 10, c: 10, d: 10}
 )
 
-// restarted is a's next life, with its memory and past its quarantine.
+// restarted returns a's next incarnation, with its persisted state and past its quarantine.
 func (f *fixture) restarted() *fixture {
 	f.Helper()
 	s := store(f.T, f.l)
@@ -43,7 +43,7 @@ func TestRuleFormerRoster_MustKnowOfARestartUntilAllHaveActivated(t *testing.T) 
 				next.wantEnforced(want)
 			}
 			restartBeforeDAlone(0)
-			f.witnessed(e2, 3) // their rows show the change active
+			f.witnessed(e2, 3) // the witnesses' rows show that they have activated the change
 			restartBeforeDAlone(10)
 		})
 	}

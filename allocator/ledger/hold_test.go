@@ -9,8 +9,8 @@ import (
 
 func durable(cfg *Config) { cfg.Bootstrap, cfg.Durable = true, true }
 
-// fullDisk is node a of three, which lent to b when its disk still took it, and
-// then wants to lend to c as well.
+// fullDisk returns node a of three. It lent to b while saves still succeeded, and its targets call
+// for a loan to c as well.
 func fullDisk(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t, durable, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
@@ -35,7 +35,7 @@ func TestOnHoldOnlyNamesOnDiskGetLoans(t *testing.T) {
 	if f.l.StoredVersion() != version {
 		t.Error("the row rests on memory that is not on disk")
 	}
-	f.l.Saved() // the disk took what Remember had noted
+	f.l.Saved() // the save of the borrowers that Remember added has succeeded
 	f.l.Hold(false)
 	r = f.publish()
 	if toC := loanTo(r.Sections[0].Loans, c); toC != 3*unit || f.l.StoredVersion() != version {

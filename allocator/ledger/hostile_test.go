@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// anyRow draws a plausible row of another node and, often, spoils a field or two.
+// anyRow draws a plausible row of another node, and often corrupts one or two fields.
 func anyRow(t *rapid.T, f *fixture) *Row {
 	number := rapid.OneOf(rapid.Uint64Range(0, 5), rapid.SampledFrom([]uint64{incA, incA + 1, MaxSeq, MaxSeq + 1, MaxIncarnation, math.MaxUint64})).Draw(t, "number")
 	id := NodeID(rapid.OneOf(rapid.IntRange(0, 4), rapid.SampledFrom([]int{-1, 6, math.MaxInt32})).Draw(t, "id"))
@@ -66,8 +66,8 @@ func anyRow(t *rapid.T, f *fixture) *Row {
 	return r
 }
 
-// Whatever is merged, nothing panics or wraps: steps never rise, what is lent and
-// the own part stay within the base, and other nodes accept what is published.
+// No merged row causes a panic or an overflow. Steps never rise, the lent and unlent parts stay
+// within the base, and other nodes accept the published rows.
 func TestAnyRowIsHandledAndWhatIsPublishedIsWellFormed(t *testing.T) {
 	outcomes := map[Outcome]int{}
 	lent, held := 0, 0

@@ -2,24 +2,24 @@ package ledger
 
 import "errors"
 
-// IncarnationRandomBits is how much of an incarnation is random. With the millisecond,
-// that keeps the lives of a node distinct (rule "unique-life").
+// IncarnationRandomBits is the number of random bits in an incarnation number. Together with the
+// start time in milliseconds, they keep a node's incarnations distinct (rule "unique-life").
 const IncarnationRandomBits = 21
 
-// NewIncarnation makes the incarnation of a life that starts at wall-clock time
-// bootMillis (ms since 1970, up to the year 2109): the time in the high bits, so
-// that lives rise in order, and 21 bits of random. Uniqueness is needed for
-// safety. A clock that was set back does no harm as long as the disk or the witnesses
-// know the former life: the node then starts again above it.
+// NewIncarnation returns the incarnation number for a process that starts at wall-clock time
+// bootMillis (ms since 1970, up to the year 2109). The high bits hold the time, so that the numbers
+// increase, and the low 21 bits are random. Safety requires unique numbers. A clock that was set
+// back does no harm as long as the state file or the peers have recorded the previous incarnation:
+// the node then restarts with a higher number.
 func NewIncarnation(bootMillis uint64, random uint32) uint64 {
 	const timeBits = 63 - IncarnationRandomBits
 	t := bootMillis & (1<<timeBits - 1)
 	return max(1, t<<IncarnationRandomBits|uint64(random)>>(32-IncarnationRandomBits))
 }
 
-// IncarnationAbove is NewIncarnation raised above floor, the highest incarnation
-// known of the name: for a restart after the clock was set back, or after the
-// own name was seen higher. It fails only when floor leaves no room.
+// IncarnationAbove is like NewIncarnation, but returns a number above floor, the highest known
+// incarnation of this node. Use it after the clock was set back, or after a peer reported a higher
+// incarnation of this node. It fails only if floor is too close to MaxIncarnation.
 func IncarnationAbove(floor, bootMillis uint64, random uint32) (uint64, error) {
 	if inc := NewIncarnation(bootMillis, random); inc > floor {
 		return inc, nil

@@ -107,7 +107,7 @@ func TestRuleForceByMember_OnlyWhoWasAMemberThroughoutMayForceDuringAChange(t *t
 	if !g.l.MayForce() {
 		t.Error("after a restart that remembers the same")
 	}
-	f.adopt(epochOf(3, f.l.Epoch(), bases)) // its parent came in force without this node's word
+	f.adopt(epochOf(3, f.l.Epoch(), bases)) // this epoch's parent was activated without this node's acknowledgement
 	if f.l.MayForce() {
 		t.Error("under an epoch that does not follow the active one")
 	}

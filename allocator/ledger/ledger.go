@@ -16,15 +16,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
 )
 
-// Ledger is the conservation state of one node for all budgets. See the package comment.
+// Ledger tracks one node's ceilings, loans and config epochs for all budgets. See the package
+// comment.
 type Ledger struct {
 	cfg    Config
-	epoch  *Epoch // the adopted one, as it was handed over
-	last   *Row   // newest own row
+	epoch  *Epoch // the adopted epoch, as the caller passed it
+	last   *Row   // the newest row that this node published
 	digest uint32
 	steps  []loanbook.Step // scratch
 
-	// The parts. Each knows only those above it.
+	// The components. Each depends only on those listed before it.
 	books       *loanbook.Books
 	peers       *peers.Table
 	chain       *epochchain.Chain
@@ -35,9 +36,9 @@ type Ledger struct {
 	lending     *lending.Manager
 }
 
-// New starts a life of this node under epoch e at lease-clock reading now. With
-// Config.Stored, e must be the stored epoch; adopt a newer one afterwards. New also
-// returns the errors of Config.Validate and Epoch.Validate.
+// New starts an incarnation of this node under epoch e at lease-clock time now. With Config.Stored,
+// e must be the stored epoch; adopt a newer one afterwards. New also returns the errors of
+// Config.Validate and Epoch.Validate.
 func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("ledger config: %w", err)
@@ -89,7 +90,7 @@ func assemble(cfg Config) *Ledger {
 	return l
 }
 
-// grow extends what is indexed by NodeID to the directory's length.
+// grow extends all slices that are indexed by NodeID to the directory's length.
 func (l *Ledger) grow() {
 	if n := l.cfg.Directory.Len(); n > l.peers.Len() {
 		l.peers.Grow(n)
@@ -98,9 +99,9 @@ func (l *Ledger) grow() {
 	}
 }
 
-// Control takes the steps that time and merged rows allow: proof, end of quarantine,
-// acknowledgement, activation. Call it after merging and at [Ledger.NextEvent]. Only
-// Control raises the usable ceiling.
+// Control advances the protocol as far as the time and the merged rows allow: it proves a restarted
+// node, ends its quarantine, and acknowledges and activates the adopted epoch. Call it after
+// merging and at [Ledger.NextEvent]. Only Control raises the usable ceiling.
 func (l *Ledger) Control(now int64) {
 	if l.incarnation.Superseded() {
 		return
@@ -113,7 +114,8 @@ func (l *Ledger) Control(now int64) {
 		l.disk.Changed()
 	}
 	l.voter.Control(now)
-	// In quarantine the amount lent is unknown (rule "recall-before-ack").
+	// During the restart quarantine, the amount that the previous incarnation lent is unknown, so
+	// the node cannot acknowledge (rule "recall-before-ack").
 	//mutant:recall-before-ack/quarantine set true at 2
 	if l.chain.AckDue(now) && !l.incarnation.Quarantined() && !l.tenure.Unbound() && l.books.Recalled(now) {
 		l.chain.Acknowledge()
@@ -126,7 +128,8 @@ func (l *Ledger) Control(now int64) {
 	}
 }
 
-// tryProve proves this life if it can, and learns from its witnesses which lives have ended.
+// tryProve marks this incarnation as proved if enough peers (witnesses) have confirmed it. It then
+// records the newest incarnation of each node that those witnesses report.
 func (l *Ledger) tryProve(now int64) {
 	witnesses, proved := l.incarnation.TryProve(now)
 	if !proved {
@@ -152,10 +155,9 @@ func (l *Ledger) activate() {
 	l.disk.Changed()
 }
 
-// NextEvent returns the lease-clock reading at which Control next has something
-// to do if no row arrives: the end of the quarantine, of a loan (the own part may
-// rise) or of the wait for a forced member; math.MaxInt64 if nothing is due.
-// The result is after now.
+// NextEvent returns the lease-clock time at which Control must run next if no row arrives: the end
+// of the quarantine, of a loan (the unlent base may then rise) or of the wait for a member that was
+// declared dead. It is always after now, and math.MaxInt64 if nothing is due.
 func (l *Ledger) NextEvent(now int64) int64 {
 	if l.incarnation.Superseded() {
 		return math.MaxInt64
@@ -163,13 +165,13 @@ func (l *Ledger) NextEvent(now int64) int64 {
 	return min(l.incarnation.NextEvent(now), l.chain.NextEvent(now), l.books.NextEvent(now), l.voter.NextEvent(now))
 }
 
-// ErrIncarnation says that Restart was given an incarnation that is not above
-// every one known of this node's name.
+// ErrIncarnation means that Restart was given an incarnation number that is not above all known
+// incarnations of this node.
 var ErrIncarnation = errors.New("incarnation is not above the highest known")
 
-// Restart begins a new life in the same process after Merge returned [OwnNameHigher]. inc
-// must be above HighestOwn. The new life keeps the epoch but counts as having no memory:
-// it is in quarantine, and gets its base back only by activation.
+// Restart begins a new incarnation in the same process, after Merge returned [OwnNameHigher]. inc
+// must be above HighestOwn. The new incarnation keeps the epoch but counts as having lost its
+// persisted state: it is in quarantine, and regains its base only by activating the epoch again.
 func (l *Ledger) Restart(now int64, inc uint64) error {
 	if inc <= l.HighestOwn() || inc > MaxIncarnation {
 		return fmt.Errorf("restart as %d over %d: %w", inc, l.HighestOwn(), ErrIncarnation)
@@ -184,8 +186,8 @@ func (l *Ledger) Restart(now int64, inc uint64) error {
 	return nil
 }
 
-// Renew ends this life and begins the next with its memory, exactly as a crash and a
-// restart from disk would. inc must be above HighestOwn.
+// Renew ends this incarnation and begins the next with the same persisted state, exactly as a crash
+// and a restart from disk would. inc must be above HighestOwn.
 func (l *Ledger) Renew(now int64, inc uint64) error {
 	s := l.Stored()
 	if err := l.Restart(now, inc); err != nil {
@@ -195,21 +197,22 @@ func (l *Ledger) Renew(now int64, inc uint64) error {
 	return nil
 }
 
-// Incarnation returns this life's incarnation.
+// Incarnation returns this node's current incarnation number.
 func (l *Ledger) Incarnation() uint64 { return l.peers.Own().Inc }
 
-// HighestOwn returns the highest incarnation of this node's name that this node has
-// learned of, its own included. A restart must choose one above it.
+// HighestOwn returns the highest known incarnation number of this node's name, the current one
+// included. A restart must choose a higher number.
 func (l *Ledger) HighestOwn() uint64 { return l.incarnation.Highest() }
 
-// Usable reports whether this node is proved and out of quarantine, so that it
-// knows what is in force and may use its base.
+// Usable reports whether this node may use its base: peers have confirmed its config epoch (it is
+// proved), and its restart quarantine is over.
 func (l *Ledger) Usable() bool { return l.incarnation.Usable() }
 
-// Unconfirmed reports whether a row of a peer that has not heard of this life yet
-// would cut the quarantine short. A node that speaks first will get none.
+// Unconfirmed reports whether the restart quarantine could be shortened by a peer's row that still
+// names this node's previous incarnation. If this node publishes first, peers record the new
+// incarnation and no such row arrives.
 func (l *Ledger) Unconfirmed() bool { return l.incarnation.Unconfirmed() }
 
-// MemoryOld reports whether the memory that this process started from was found
-// to be an old copy, and the node is not proved since.
+// MemoryOld reports whether the state file from which this process started turned out to be an
+// outdated copy, and peers have not confirmed (proved) the node since.
 func (l *Ledger) MemoryOld() bool { return l.incarnation.StateOutdated() }

@@ -10,7 +10,7 @@ import (
 
 func TestRuleSameLife_LoanByALenderThatHeardAFormerIncarnationIsNotUsed(t *testing.T) {
 	f := three(t)
-	f.publish() // this life has a row 1, as the former had
+	f.publish() // the new incarnation reuses sequence number 1
 	r := f.row(b, incB, 1, 0, f.epoch, Loan{a, 5 * unit})
 	r.Heard[a] = Heard{incA - 1, 1}
 	f.merge(r)
@@ -88,7 +88,7 @@ func TestRuleNewestRow_AnOlderRowIsNeverAppliedAfterANewer(t *testing.T) {
 	f := three(t)
 	f.publish()
 	older := f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit})
-	f.merge(f.row(b, incB, 2, 1, f.epoch)) // recalled
+	f.merge(f.row(b, incB, 2, 1, f.epoch)) // b recalls the loan
 	if got := f.l.Merge(f.now, older); got != Stale {
 		t.Errorf("outcome %v", got)
 	}
@@ -106,7 +106,7 @@ func TestRuleCountInFlight_OutstandingIsTheMostThatMayStillArrive(t *testing.T) 
 	f.lendToB(10)
 	second := f.lendToB(5)
 	f.settle(2, 18, 10)
-	f.lendToB(5) // 8 is not free before 10 is heard of; it stays 5
+	f.lendToB(5) // the loan stays 5: the 8 is not free until b acknowledges the newer row
 	f.wantOut(10)
 	f.merge(f.row(b, incB, 2, second.Seq, f.epoch))
 	f.wantOut(5)
@@ -121,15 +121,15 @@ func TestRuleCountInFlight_OutstandingIsTheMostThatMayStillArrive(t *testing.T) 
 func TestRuleRelease_AReleaseFreesOnlyRowsPublishedBeforeItWasHeard(t *testing.T) {
 	f := three(t)
 	f.meet()
-	f.lendToB(6) // had heard b's row 1
+	f.lendToB(6) // this row acknowledges b's row 1
 	f.merge(f.row(b, incB, 3, 1, f.epoch))
-	f.lendToB(6) // had heard b's row 3
+	f.lendToB(6) // this row acknowledges b's row 3
 	release := func(seq, q uint64) {
 		r := f.row(b, incB, seq, 2, f.epoch)
 		r.Sections[0].Caps = []Cap{{a, q, unit}}
 		f.merge(r)
 	}
-	release(4, 3) // "of rows that had not heard my row 3 I use at most 1"
+	release(4, 3) // b promises to use at most 1 of loans published before a received b's row 3
 	f.wantOut(6)
 	release(5, 4)
 	f.wantOut(1)
@@ -141,17 +141,17 @@ func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderHeardIt(t *testing.T)
 	f.meet()
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 6 * unit}))
 	f.wantEnforced(16)
-	if change := f.settle(12, 8, 10); change < 4*unit { // needs 2 above its own 10
+	if change := f.settle(12, 8, 10); change < 4*unit { // a needs 2 above its own 10
 		t.Errorf("change %d", change)
 	}
-	f.wantEnforced(12) // at once
+	f.wantEnforced(12) // the release takes effect immediately
 	row := f.publish()
 	if got := capOn(row.Sections[0].Caps, b); got.Amount != 2*unit || got.Seq > row.Seq {
 		t.Errorf("release %+v in row %d", got, row.Seq)
 	}
-	f.merge(f.row(b, incB, 3, 1, f.epoch, Loan{a, 6 * unit})) // b had not heard it
+	f.merge(f.row(b, incB, 3, 1, f.epoch, Loan{a, 6 * unit})) // b has not received the release yet
 	f.wantEnforced(12)
-	f.merge(f.row(b, incB, 4, row.Seq, f.epoch, Loan{a, 6 * unit})) // b has, and lends again
+	f.merge(f.row(b, incB, 4, row.Seq, f.epoch, Loan{a, 6 * unit})) // b has received the release, and lends again
 	f.wantEnforced(16)
 	if caps := f.publish().Sections[0].Caps; caps != nil {
 		t.Errorf("release still announced: %v", caps)
@@ -161,7 +161,7 @@ func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderHeardIt(t *testing.T)
 func TestRuleTermFromSend_ALeaseStartsWhenTheHeardRowWasPublished(t *testing.T) {
 	f := three(t)
 	f.publish()
-	f.now = 1500 * ms // the loan is long on its way
+	f.now = 1500 * ms // the row with the loan is delayed
 	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit}))
 	steps := f.l.Steps(f.now, 0, nil)
 	if end := int64(term - guard); len(steps) != 2 || steps[0] != (Step{end, 15 * unit}) || steps[1].Rate != 10*unit {
@@ -266,7 +266,7 @@ func TestRuleQuarantine_ARestartedNodeNeitherUsesNorLendsItsBaseInQuarantine(t *
 	f.publish()
 	f.merge(f.row(b, incB, 1, 1, f.epoch))
 	f.settle(0, 20, 10, 10, 10)
-	f.publish() // all is lent to b
+	f.publish() // the entire base is lent to b
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
 	seq := g.publish().Seq
@@ -297,19 +297,19 @@ func TestRuleOwnBaseOnly_BorrowedCapacityIsNeverLent(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 10 * unit}))
-	f.l.book(0).RequestLoan(int(c), 15*unit) // whatever the settlement may ask
+	f.l.book(0).RequestLoan(int(c), 15*unit) // request more than a's own base, bypassing Settle
 	r := f.publish()
 	if got := loanTo(r.Sections[0].Loans, c); got != 10*unit {
 		t.Errorf("lends %d of a base of 10 units", got)
 	}
-	f.wantEnforced(10) // what b lent
+	f.wantEnforced(10) // only the loan from b remains
 }
 
 func TestRuleCountEachLife_ANewIncarnationDoesNotAcknowledgeForTheOld(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
-	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch)) // the new life heard the row too
+	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch)) // b's new incarnation also acknowledges the row
 	f.wantOut(6)
 	r := f.row(b, incB+1, 2, f.seq(), f.epoch)
 	r.Sections[0].Caps = []Cap{{a, 2, 0}}
@@ -337,7 +337,7 @@ func TestOnlyFreshMembersGetLoans(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.publish()
-	f.merge(f.row(d, 4000, 1, 1, f.epoch)) // no member
+	f.merge(f.row(d, 4000, 1, 1, f.epoch)) // d is not a member
 	f.l.book(0).RequestLoan(int(b), 3*unit)
 	f.l.book(0).RequestLoan(int(d), 3*unit)
 	if got := f.publish().Sections[0].Loans; len(got) != 1 || got[0].To != b {

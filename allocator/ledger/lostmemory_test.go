@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// ackedWithoutState merges b's acknowledgement of ep, given before b is proved.
+// ackedWithoutState merges b's acknowledgement of ep, sent while b has lost its persisted state and
+// is not yet proved.
 func (f *fixture) ackedWithoutState(ep *Epoch) {
 	f.Helper()
 	r := f.row(b, incB, 1, 0, ep)

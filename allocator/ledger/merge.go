@@ -5,7 +5,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Outcome says what became of a row given to [Ledger.Merge].
+// Outcome is the result of passing a row to [Ledger.Merge].
 type Outcome uint8
 
 // The outcomes of Merge.
@@ -14,19 +14,19 @@ const (
 	Applied Outcome = iota
 	// Stale: not newer than the row already merged.
 	Stale
-	// BelowFloor: of a life that is known to be over.
+	// BelowFloor: the row is from an incarnation that is known to have ended.
 	BelowFloor
-	// Malformed: breaks a bound or contradicts what this node knows of itself.
+	// Malformed: the row violates a bound or contradicts this node's own state.
 	Malformed
-	// UnknownEpoch: newer, but its epoch's body is needed to read it. Give the
-	// epoch to Adopt, then merge again.
+	// UnknownEpoch: the row is new, but cannot be read without its config epoch. Pass the epoch to
+	// Adopt, then merge again.
 	UnknownEpoch
-	// OwnNameHigher: the row shows a later life of this name (rule "unique-life"), or an
-	// earlier one that the state file does not know, which makes the file an old copy
-	// ([Status].MemoryOld). The ledger enforces and publishes nothing until Restart.
+	// OwnNameHigher: the row reports a later incarnation of this node (rule "unique-life"), or an
+	// earlier one that is missing from the state file, which means that the file is an outdated
+	// copy ([Status].MemoryOld). The ledger enforces and publishes nothing until Restart.
 	OwnNameHigher
-	// Unsaved: of a life not known before, which cannot be remembered at present
-	// (see [Ledger.Hold]). It counts as lost.
+	// Unsaved: the row is from a new incarnation of a peer, which cannot be recorded because saves
+	// are failing (see [Ledger.Hold]). The row counts as lost.
 	Unsaved
 )
 
@@ -36,9 +36,9 @@ func (o Outcome) String() string {
 	return names[min(o, Unsaved+1)]
 }
 
-// Merge applies a row received at lease-clock reading now, unless a row of its node that
-// is at least as new has been applied (rule "newest-row"). The row may have been relayed,
-// and may belong to any known epoch. The ledger keeps it, so it must not change.
+// Merge applies a row received at lease-clock time now, unless a row of the same node that is at
+// least as new has been applied (rule "newest-row"). The row may have been relayed, and may belong
+// to any known epoch. The ledger keeps r, so the caller must not modify it.
 func (l *Ledger) Merge(now int64, r *Row) Outcome {
 	l.grow()
 	self, n := l.cfg.Self, l.peers.Len()
@@ -50,7 +50,7 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 	}
 	k := int(r.Node)
 	switch h := (peers.Heard{Inc: r.Inc, Seq: r.Seq}); {
-	case r.Node == self: // an echo, or a row of a former life or of a second process
+	case r.Node == self: // this node's own row relayed back, or one of an earlier incarnation or a duplicate node
 		if l.supersede(h) {
 			return OwnNameHigher
 		}
@@ -81,8 +81,8 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 	return Applied
 }
 
-// supersede stops this life, and reports so, if h shows that another has taken its place.
-// It then has no own part, no loans and no rows.
+// supersede stops this incarnation and returns true if h shows that another incarnation has
+// replaced it. The node then has no base and no loans, and publishes no rows.
 func (l *Ledger) supersede(h peers.Heard) bool {
 	if !l.incarnation.Supersede(h) {
 		return false
@@ -91,8 +91,8 @@ func (l *Ledger) supersede(h peers.Heard) bool {
 	return true
 }
 
-// raiseFloor notes that a life of k is known (kept on disk: a restarted node
-// must not take up rows of a life that it knew to be over).
+// raiseFloor records incarnation inc of k, so that rows of earlier incarnations are rejected. The
+// floor is persisted, because those rows must still be rejected after this node restarts.
 func (l *Ledger) raiseFloor(k int, inc uint64) {
 	if inc > l.peers.Floor(k) {
 		l.peers.SetFloor(k, inc)
@@ -101,16 +101,16 @@ func (l *Ledger) raiseFloor(k int, inc uint64) {
 	}
 }
 
-// PeerRow returns the newest merged row of k, nil if none in this life. It must
-// not be changed.
+// PeerRow returns the newest row of k that this incarnation has merged, or nil. The caller must not
+// modify it.
 func (l *Ledger) PeerRow(k NodeID) *Row { return unwrapRow(l.peers.Row(int(k))) }
 
-// WholeRow returns the newest merged row of k that carries Heard, or nil. It must not be
-// changed.
+// WholeRow returns the newest merged row of k that carries the full Heard vector, or nil. The
+// caller must not modify it.
 func (l *Ledger) WholeRow(k NodeID) *Row { return unwrapRow(l.peers.FullRow(int(k))) }
 
-// Age returns how long ago at now the newest row of k was merged, -1 if none was
-// in this life.
+// Age returns the nanoseconds since the newest row of k was merged, or -1 if this incarnation has
+// merged none.
 func (l *Ledger) Age(now int64, k NodeID) int64 {
 	if l.peers.Row(int(k)) == nil {
 		return -1
@@ -118,16 +118,15 @@ func (l *Ledger) Age(now int64, k NodeID) int64 {
 	return now - l.peers.MergedAt(int(k))
 }
 
-// Live reports whether k takes part in the allocation: its newest row was merged
-// within the live window, and that row heard a row of this life that was
-// published within it. This node is live.
+// Live reports whether k takes part in the allocation: k's newest row was merged within the
+// liveness window (Config.Live), and acknowledges a row that this incarnation published within that
+// window. This node itself is always live.
 func (l *Ledger) Live(now int64, k NodeID) bool {
 	l.grow()
 	return k == l.cfg.Self || l.peers.Live(now, int(k))
 }
 
-// HighestOf returns the highest incarnation of k that this node knows of, 0 for
-// none.
+// HighestOf returns the highest known incarnation of k, or 0 if none is known.
 func (l *Ledger) HighestOf(k NodeID) uint64 {
 	if k == l.cfg.Self {
 		return l.incarnation.Highest()
@@ -135,8 +134,8 @@ func (l *Ledger) HighestOf(k NodeID) uint64 {
 	return l.peers.Highest(int(k))
 }
 
-// EchoOf returns when this node published the row that r had heard. It knows that for
-// rows of this life, for at least a term.
+// EchoOf returns the time at which this node published the row that r acknowledges. The time is
+// available for rows of this incarnation, for at least one term.
 func (l *Ledger) EchoOf(r *Row) (published int64, ok bool) {
 	return l.peers.Sent(peers.Heard(r.heardOf(l.cfg.Self)))
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// oldCopy is node a started from a file that its life incA saved; a later life
-// incA+1 existed, of which the file knows nothing.
+// oldCopy returns node a, started from a state file that incarnation incA saved. The file is
+// outdated, because incarnation incA+1 ran afterwards.
 func oldCopy(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t, durable, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
@@ -17,7 +17,7 @@ func oldCopy(t *testing.T) *fixture {
 	}, f.dir, f.epoch)
 }
 
-// knowsLater makes r tell that its publisher heard the life between.
+// knowsLater makes r acknowledge incarnation incA+1, which is missing from a's state file.
 func knowsLater(r *Row) *Row {
 	r.Heard[a] = Heard{incA + 1, 77}
 	return r
@@ -44,7 +44,8 @@ func TestStateOutdatedByALaterIncarnationIsNotUsed(t *testing.T) {
 			if !s.MemoryOld || !s.Recovering || mirrorsOf(f.l).incarnation.shortQuarantine || !f.l.Stored().Recovering {
 				t.Errorf("status %+v, shortcut %v: want a start without memory", s, mirrorsOf(f.l).incarnation.shortQuarantine)
 			}
-			// It is known now: the same news again is no reason to begin again.
+			// The missing incarnation is recorded, so a second report of it causes no further
+			// restart.
 			if got := f.l.Merge(f.now, knowsLater(f.row(b, incB, 6, 0, f.epoch))); got != Applied {
 				t.Errorf("the second time: %v", got)
 			}
@@ -69,8 +70,8 @@ func TestTheStoredIncarnationDoesNotOutdateTheState(t *testing.T) {
 	}
 }
 
-// confirm merges a row of a peer that had heard the life that the memory is of,
-// and not yet this one.
+// confirm merges a peer's row that still acknowledges the incarnation in a's state file, and not
+// the current one.
 func (f *fixture) confirm(from NodeID, inc, seq uint64, ep *Epoch) {
 	f.Helper()
 	r := f.row(from, inc, seq, 0, ep)
@@ -78,7 +79,7 @@ func (f *fixture) confirm(from NodeID, inc, seq uint64, ep *Epoch) {
 	f.merge(r)
 }
 
-// An old copy may lack names that a later life lent to.
+// An outdated state file may lack borrowers to which a later incarnation lent.
 func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterIncarnation(t *testing.T) {
 	for name, confirmed := range map[string]bool{"confirmed": true, "nobody tells of former lives": false} {
 		t.Run(name, func(t *testing.T) {
@@ -117,7 +118,7 @@ func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheStateDoesNotKnow(t *testin
 				t.Fatal("over before b has heard of this life")
 			}
 			f.merge(f.row(b, incB, 5, f.publish().Seq, ep))
-			// d may hold a loan of a life that had adopted the later epoch.
+			// d may hold a loan from an incarnation of a that had adopted the later epoch.
 			if f.l.incarnation.Quarantined() != adopts {
 				t.Errorf("in quarantine: %v", f.l.incarnation.Quarantined())
 			}

@@ -7,34 +7,34 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
-// Pressure is what a node reports about one budget beyond its demand. It only advises the
-// allocation and has no effect on safety.
+// Pressure is additional information about one budget's load that a node reports with its demand.
+// It only guides the allocation and has no effect on safety.
 type Pressure struct {
-	// Section is the budget's place in the row.
+	// Section is the budget's index in Row.Sections.
 	Section int
-	// Repeats is the second, lower demand per class, in steps of DemandGrain; nil
-	// for none.
+	// Repeats is the demand of early retries per class, which has lower priority, in multiples of
+	// DemandGrain. It is nil if there is none.
 	Repeats []allocator.Rate
-	// Tenants has bit k set while a tenant of class k wants more than its part.
+	// Tenants has bit k set while a tenant of class k demands more than its fair share.
 	Tenants uint64
-	// Refusing says that the node has just refused a request of a slow budget.
+	// Refusing is set if the node has just refused a request of a budget with a low rate.
 	Refusing bool
 }
 
-// MaxPressures is for how many budgets a row reports pressure. Every packet carries
-// all of it, and should still fit in a datagram.
+// MaxPressures is the maximum number of budgets for which a row reports pressure. Every packet
+// carries all entries, and should still fit in a datagram.
 const MaxPressures = 48
 
-// None reports whether there is nothing to say.
+// None reports whether p is empty.
 func (p Pressure) None() bool { return p.Repeats == nil && p.Tenants == 0 && !p.Refusing }
 
-// Equal reports whether both say the same.
+// Equal reports whether p and o have the same content.
 func (p Pressure) Equal(o Pressure) bool {
 	return p.Section == o.Section && p.Tenants == o.Tenants && p.Refusing == o.Refusing && slices.Equal(p.Repeats, o.Repeats)
 }
 
-// SetPressure sets what the next rows say of budget p.Section. Rows share
-// p.Repeats, so the caller must not change it afterwards.
+// SetPressure sets the pressure that the next rows report for budget p.Section. Rows share
+// p.Repeats, so the caller must not modify it afterwards.
 func (l *Ledger) SetPressure(p Pressure) { l.book(p.Section).Pressure = loanbook.Pressure(p) }
 
 // pressures lists the pressure for the next row.

@@ -16,7 +16,7 @@ func TestBootstrapUsesTheBaseAtOnceAndNeverMore(t *testing.T) {
 		t.Errorf("first row %+v", r)
 	}
 	f.l.SetDemand(0, []allocator.Rate{60 * unit})
-	f.settle(10, 10, 10) // nobody heard
+	f.settle(10, 10, 10) // no peer's row has arrived
 	f.publish()
 	f.wantEnforced(10)
 }
@@ -48,7 +48,7 @@ func TestARestartWithDiskKeepsItsCeilingAfterQuarantineAndProof(t *testing.T) {
 	}
 	g.now = leaseWait(g.l, term)
 	g.witnessed(g.epoch, 1)
-	g.wantEnforced(0) // one witness and the former life may both be forced out of five
+	g.wantEnforced(0) // out of five, a forced removal could cover both the only witness and the previous incarnation
 	g.witnessed(g.epoch, 2)
 	g.wantEnforced(10)
 }
@@ -82,7 +82,7 @@ func TestRuleWitnessRemembers_StatelessNodesDoNotVouchForOneAnother(t *testing.T
 
 func TestRuleWitnessRemembers_LostStateStaysLostOverARestart(t *testing.T) {
 	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
-	s := store(t, f.l) // written by a life that never was proved
+	s := store(t, f.l) // saved by an incarnation that was never proved
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
 	g.l.Control(0)
 	if !g.publish().Recovering || !g.l.incarnation.Quarantined() {
@@ -96,11 +96,11 @@ func TestASingleNodeWithDiskNeedsNoWitness(t *testing.T) {
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
 	g.l.Control(0)
-	g.wantEnforced(10) // it had lent to nobody
+	g.wantEnforced(10) // the node had no borrowers, so it needs no quarantine
 }
 
-// A single node takes two others in at once and is restarted before it could
-// activate that: nobody else is of the parent, so the joiners' word is enough.
+// A single node adds two members in one epoch, and restarts before it activates that epoch. The
+// parent epoch has no other member, so the joining nodes are enough as witnesses.
 func TestAJoiningNodeCanWitnessTheOnlyMemberOfTheParent(t *testing.T) {
 	former := newFixture(t, func(c *Config) { c.Bootstrap, c.Durable = true, true }, map[NodeID]allocator.Rate{a: 30})
 	wider := epochOf(2, former.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
@@ -119,9 +119,9 @@ func TestAJoiningNodeCanWitnessTheOnlyMemberOfTheParent(t *testing.T) {
 	f.wantEnforced(10)
 }
 
-// An epoch that the former life did not activate may have a lesser sibling that
-// forces that life out and gives its base away: the witnesses acknowledged it,
-// moved on to this one, and somebody activates it by their older rows.
+// If the previous incarnation did not activate its epoch, a lower concurrent epoch may declare that
+// incarnation dead and reassign its base. The witnesses may have acknowledged the lower epoch
+// before they moved on, and another node could still activate it from their older rows.
 func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewIncarnation(t *testing.T) {
 	former := newFixture(t, func(c *Config) { c.Bootstrap, c.Durable = true, true }, five)
 	next := epochOf(2, former.epoch, five)
@@ -131,7 +131,7 @@ func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewIncarnati
 	}, former.dir, next)
 	f.now = f.l.incarnation.QuarantineEnd()
 	seq := f.publish().Seq
-	for i := range 4 { // all know the new life, and none acknowledged
+	for i := range 4 { // all peers have recorded the new incarnation, but none has acknowledged the epoch
 		r := f.row(b+NodeID(i), incB+uint64(i)*1000, 900+seq, seq, next)
 		r.Acked = false
 		f.merge(r)
@@ -161,22 +161,22 @@ func TestRuleWitnessQuorum_AWitnessMustHaveHadASayInWhatCouldReplaceTheEpoch(t *
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, dir, e2)
 	g.now = leaseWait(g.l, term)
 	seq := g.publish().Seq
-	for i, id := range []NodeID{d, e} { // enough of e2, but joiners: a sibling epoch never asks them
+	for i, id := range []NodeID{d, e} { // a quorum of e2, but they are new members, which a concurrent epoch would not wait for
 		r := g.row(id, incC+uint64(i), 1, seq, e2)
-		r.Extra = []NodeID{a, b, c, d, e} // not active there yet
+		r.Extra = []NodeID{a, b, c, d, e} // this peer has not activated the epoch yet
 		g.merge(r)
 	}
 	if g.l.incarnation.Proved() {
 		t.Error("proved by joiners")
 	}
-	g.merge(g.row(b, incB, 1, seq, e2)) // of both rosters
+	g.merge(g.row(b, incB, 1, seq, e2)) // b is a member of both epochs
 	if !g.l.incarnation.Proved() {
 		t.Error("not proved by a member of both rosters")
 	}
 }
 
-// a forgets that it acknowledged what came after: b, of the parent only, never had
-// to acknowledge that, so its word is not enough.
+// Node a has lost its state, and may have acknowledged a child of e2. b is a member of the parent
+// epoch only and need not acknowledge that child, so b is not a sufficient witness.
 func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 20, b: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, c: 20})
@@ -198,8 +198,8 @@ func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t
 	}
 }
 
-// A node that activated an epoch stopped waiting for those who left with it: their
-// word is not needed any more, and they may have stopped.
+// Once some node has activated an epoch, the members that it removed are not needed as witnesses.
+// They may have stopped.
 func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, d: 10, e: 10})
@@ -228,12 +228,12 @@ func TestRuleProof_AForcedOutNodeThatReturnsUsesNothing(t *testing.T) {
 	e2 := g.child(map[NodeID]allocator.Rate{b: 15, c: 15})
 	e2.Forced = map[NodeID]uint64{a: incA}
 	g.l.learn(e2)
-	g.witnessed(e2, 2) // they are at an epoch that it has not adopted
+	g.witnessed(e2, 2) // the witnesses run an epoch that the restarted node has not adopted
 	g.wantEnforced(0)
 }
 
-// Only b knows a's new life, and b dies. The operator truthfully forces out b and a's
-// former life. No remaining node has heard of the new one.
+// Only b has recorded a's new incarnation, and b dies. The operator correctly declares b and a's
+// previous incarnation dead. No remaining node has a record of the new incarnation.
 func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 	f := newFixture(t, bootstrapped, five)
 	s := store(t, f.l)
@@ -255,7 +255,7 @@ func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 	}
 	cc.now = leaseWait(cc.l, term)
 	cc.l.Control(cc.now)
-	cc.wantEnforced(20) // and likewise d and e: the whole budget
+	cc.wantEnforced(20) // d and e enforce the same, which adds up to the entire budget
 	if mine != 0 {
 		t.Errorf("a enforces %d beside a budget given to others", mine)
 	}
@@ -284,13 +284,13 @@ func TestRuleShortQuarantine_TheShortQuarantineWaitsForTheNamesLentTo(t *testing
 		t.Error("the first loan to a name must be on disk before it is published")
 	}
 	s := store(t, f.l)
-	// b left the roster since.
+	// b has since been removed from the membership roster.
 	e2 := f.child(map[NodeID]allocator.Rate{a: 15, c: 15})
 	s.Epoch, s.Active, s.Wait = e2.ID, e2.ID, []string{"a", "c"}
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, e2)
 	g.confirm(c, incC, 4, e2)
 	seq := g.publish().Seq
-	g.merge(g.row(c, incC, 5, seq, e2)) // the whole roster
+	g.merge(g.row(c, incC, 5, seq, e2)) // c is the only other member
 	if !g.l.incarnation.Proved() {
 		t.Fatal("not proved")
 	}

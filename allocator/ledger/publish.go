@@ -10,19 +10,20 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
-// GuestsMax is how many nodes outside the roster a row acknowledges. Rows spell their
-// names out, so further ones wait until these have joined.
+// GuestsMax is the maximum number of non-members (nodes that ask to join) whose rows a row
+// acknowledges. The row must carry their names in full, so further nodes wait until these have
+// joined.
 const GuestsMax = 16
 
-// guestBytes bounds their names together, so that the row still fits in a datagram.
+// guestBytes bounds the total length of the non-members' names in a row, so that the row still fits
+// in a datagram.
 const guestBytes = 448
 
-// Publish makes the next row. The lease clock must be read into now before the row is
-// sent (rule "term-from-send"). The row's seq is the next one, or seqHint if that is
-// higher and within MaxSeq; hints from a shared clock keep all nodes' seqs close. Steps
-// then excludes the new loans: lower the data plane, save Stored if its version changed,
-// and only then send. A row that is never sent is harmless. Publish returns nil after
-// [OwnNameHigher].
+// Publish returns this node's next row. now must be read from the lease clock before the row is
+// sent (rule "term-from-send"). The row gets the next sequence number, or seqHint if that is higher
+// and within MaxSeq; hints from a shared clock keep the sequence numbers of all nodes close. Steps
+// then excludes the new loans: lower the data plane, save Stored if its version changed, and only
+// then send. A row that is never sent is harmless. Publish returns nil after [OwnNameHigher].
 func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 	if l.incarnation.Superseded() {
 		return nil
@@ -60,8 +61,8 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 // SetDigest sets the digest that the next rows carry.
 func (l *Ledger) SetDigest(d uint32) { l.digest = d }
 
-// rowClock is a lease-clock reading as rows carry it. Zero means absent, so it is sent as
-// one millisecond less; readers allow for an error of two.
+// rowClock converts a lease-clock time to the value of Row.Clock. Zero means absent, so a zero
+// result is sent as one millisecond less; readers allow for an error of 2 ms.
 func rowClock(now int64) uint32 {
 	if c := uint32(now / 1_000_000); c != 0 {
 		return c
@@ -69,7 +70,7 @@ func rowClock(now int64) uint32 {
 	return 1<<32 - 1
 }
 
-// fillSection writes what b has just published into s, a section of r.
+// fillSection writes the ceiling, demand, loans and releases of b into s, a section of r.
 func (l *Ledger) fillSection(now int64, b *loanbook.Book, r *Row, s *Section) {
 	s.Ceiling, s.Demand = l.lending.Offered(now, b), make([]allocator.Rate, len(b.Demand))
 	if !l.books.Frozen() {
@@ -98,8 +99,8 @@ func (l *Ledger) fillSection(now int64, b *loanbook.Book, r *Row, s *Section) {
 	}
 }
 
-// heardVector lists the newest merged row of every node, but for those that have gone and
-// the guests beyond GuestsMax. To them it looks as if their rows were lost.
+// heardVector lists the newest merged row of every node. It omits nodes that have left, and
+// non-members beyond GuestsMax, which see the same as if their rows were lost.
 func (l *Ledger) heardVector(now int64) []Heard {
 	heard := make([]Heard, l.peers.Len())
 	for k := range heard {

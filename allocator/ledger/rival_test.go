@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// ackedTogether merges acknowledgements of ep by nodes that have heard a and one another.
+// ackedTogether merges acknowledgements of ep from nodes that have received rows from a and from
+// each other.
 func (f *fixture) ackedTogether(ep *Epoch, ids ...NodeID) {
 	f.Helper()
 	seq := f.publish().Seq

@@ -6,56 +6,57 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Row is what one node publishes about its budgets. It never changes
+// Row is the gossip message that a node publishes periodically about its budgets. It never changes
 // for a given (Node, Inc, Seq), so it may be kept, relayed and merged by pointer.
 type Row struct {
 	Node     NodeID
 	Inc, Seq uint64
-	// Term is the lender's lease length. A borrower uses the shorter of this and its own.
+	// Term is the duration of the publisher's loans. A borrower uses the shorter of this and its
+	// own term.
 	Term  time.Duration
 	Epoch EpochID
 	// Acked says that the publisher acknowledged Epoch (rule "recall-before-ack").
 	Acked bool
-	// Recovering marks a publisher without memory of its former life: it is no
-	// witness for others.
+	// Recovering is set if the publisher lost its persisted state and peers have not yet confirmed
+	// its epoch. Such a node cannot witness the restart of another.
 	Recovering bool
 	// Clock is the publisher's lease clock when it made the row, in milliseconds, rounded
 	// down, modulo 2^32 (49 days); 0 means absent. Peers use it only to measure drift.
 	Clock uint32
-	// Digest of the publisher's view and targets, shown to operators as
-	// agreement; nothing is decided by it.
+	// Digest is a hash of the publisher's view and targets. It shows operators whether nodes agree,
+	// and no decision depends on it.
 	Digest uint32
-	// Heard is indexed by NodeID: the newest row of each node merged by the
-	// publisher. A zero entry means none, as does one that a shorter slice does
-	// not reach. Merging is applying, so it is also the acknowledgement of that
-	// row's loans. An entry with an incarnation but Seq 0 says that no row of
-	// that life was merged, only that the life is known (from disk or from a
-	// witness). Heard is either complete or nil; nil means that this copy of the
-	// row does not carry it, and then the row proves and activates nothing.
+	// Heard lists, by NodeID, the newest row of each node that the publisher has merged. An entry
+	// therefore also acknowledges the loans in that row. A zero entry, or an index beyond the
+	// slice, means none. An entry with an incarnation but Seq 0 means that the incarnation is known
+	// (from disk or from a peer), but none of its rows was merged. Heard is either complete or nil.
+	// nil means that this copy of the row omits it, and the row then counts neither for the proof
+	// of a restart nor for the activation of an epoch.
 	Heard []Heard
-	// Only is set in a copy made for one peer, which carries that peer's entry
-	// of Heard in place of all. It is enough for loans, acknowledgements and
-	// liveness between the two. Heard is nil then.
+	// Only is set in a copy of the row made for one peer. It holds that peer's entry of Heard, and
+	// Heard is nil. That entry is enough for loans, acknowledgements and liveness between the two
+	// nodes.
 	Only *Entry
-	// Extra is the publisher's wait set (rule "wait-set"). It omits the members that Epoch
-	// adds until the publisher has activated it.
+	// Extra is the publisher's wait set: the nodes that must acknowledge Epoch (rule "wait-set").
+	// It omits the members that Epoch adds until the publisher has activated the epoch.
 	Extra []NodeID
 	// Sections, one for each budget, in the epoch's order.
 	Sections []Section
-	// Pressures of the budgets that have any, in the same order.
+	// Pressures lists the budgets that report pressure, in the order of Sections.
 	Pressures []Pressure
-	// Tagged is the optional parts. The publisher may add to it until the row is sent.
+	// Tagged holds the optional extension fields. The publisher may add to it until the row is
+	// sent.
 	Tagged Tagged
 }
 
-// Entry is what a row's publisher had heard of one node.
+// Entry is one element of Row.Heard: the newest row of node Of that the publisher had merged.
 type Entry struct {
 	Of NodeID
 	Heard
 }
 
-// heardOf returns what the publisher had heard of id, as far as this copy of
-// the row says.
+// heardOf returns the newest row of node id that r's publisher had merged, or zero if this copy of
+// r omits that entry.
 func (r *Row) heardOf(id NodeID) Heard {
 	if r.Only != nil && r.Only.Of == id {
 		return r.Only.Heard
@@ -66,13 +67,13 @@ func (r *Row) heardOf(id NodeID) Heard {
 	return Heard{}
 }
 
-// Heard names one row by its publisher's incarnation and sequence number.
+// Heard identifies one row by its publisher's incarnation and sequence number.
 type Heard struct{ Inc, Seq uint64 }
 
 // Section is one budget's part of a row.
 type Section struct {
-	// Ceiling is the base the publisher may use or lend now: 0 in quarantine,
-	// before proof and before activation.
+	// Ceiling is the part of its base that the publisher may use or lend. It is 0 after a restart
+	// until the node is proved, out of quarantine and has an active epoch.
 	Ceiling allocator.Rate
 	// Demand per class, in steps of 1000 micro-units (DemandGrain).
 	Demand []allocator.Rate
@@ -80,18 +81,18 @@ type Section struct {
 	Caps   []Cap  // sorted by Lender
 }
 
-// DemandGrain is the resolution of published demand. Every node, the publisher
-// included, allocates from the published figure.
+// DemandGrain is the resolution of published demand. Every node, the publisher included, computes
+// the allocation from the rounded value.
 const DemandGrain allocator.Rate = 1000
 
-// Loan is base lent to one node.
+// Loan is a part of the publisher's base that it leases to one node for a term.
 type Loan struct {
 	To     NodeID
 	Amount allocator.Rate
 }
 
-// Cap is a release (rule "release"): "of every row that Lender published before it
-// heard my row Seq, I use at most Amount".
+// Cap is a release: a borrower's promise that returns capacity early (rule "release"). The borrower
+// uses at most Amount of any loan that Lender published before it received the borrower's row Seq.
 type Cap struct {
 	Lender NodeID
 	Seq    uint64

@@ -9,10 +9,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// rowLists is a Row as [peers.Lists].
+// rowLists adapts a Row to [peers.Lists].
 type rowLists Row
 
-// toPeerRow returns r as the parts read it. y is the layout of its epoch.
+// toPeerRow converts r to the form that the internal components read. y is the layout of r's epoch.
 func (r *Row) toPeerRow(self NodeID, y *loanbook.Layout) peers.Row {
 	return peers.Row{
 		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: model.EpochID(r.Epoch), Acked: r.Acked, Recovering: r.Recovering,
@@ -20,7 +20,7 @@ func (r *Row) toPeerRow(self NodeID, y *loanbook.Layout) peers.Row {
 	}
 }
 
-// unwrapRow is the reverse of read.
+// unwrapRow is the inverse of toPeerRow.
 func unwrapRow(r *peers.Row) *Row {
 	if r == nil {
 		return nil
@@ -83,8 +83,8 @@ func capOn(caps []Cap, lender NodeID) model.Release {
 	return model.Release{}
 }
 
-// wellFormed checks what can be checked without the row's epoch, for n known names. Heard
-// vectors may contain a life without a seq, never a seq without a life.
+// wellFormed runs the checks that do not need the row's epoch. n is the number of known node names.
+// An entry of Heard may have an incarnation without a sequence number, but not the reverse.
 func (r *Row) wellFormed(n int) bool {
 	if r.Node < 0 || int(r.Node) >= n || r.Inc == 0 || r.Inc > MaxIncarnation || r.Seq == 0 || r.Seq > MaxSeq {
 		return false
@@ -104,14 +104,14 @@ func (h Heard) wellFormed() bool {
 	return h.Inc <= MaxIncarnation && h.Seq <= MaxSeq && (h.Inc != 0 || h.Seq == 0)
 }
 
-// isFor refuses a copy that was made for another peer. Merged, it would end
-// every loan from its publisher, since it does not say what the publisher has
-// heard of this node; and the copy for this node could then not be applied.
+// isFor returns false for a copy of a row that was made for another peer. Such a copy acknowledges
+// no row of this node, so merging it would end every loan from its publisher. The copy for this
+// node would then be rejected as stale.
 func (r *Row) isFor(self NodeID) bool {
 	return r.Only == nil || r.Heard == nil && r.Only.Of == self && r.Only.wellFormed()
 }
 
-// fits checks the sections against the row's epoch and n known names.
+// fits checks the row's sections against its epoch. n is the number of known node names.
 func (r *Row) fits(e *model.Epoch, n int) bool {
 	if len(r.Sections) != len(e.Budgets) {
 		return false
@@ -147,7 +147,8 @@ func goodLoans(loans []Loan, lender NodeID, n int) bool {
 	return true
 }
 
-// goodCaps also refuses a promise about rows that the borrower has not reached.
+// goodCaps validates the releases in r. It also rejects a release whose sequence number is higher
+// than r's own.
 func goodCaps(caps []Cap, r *Row, n int) bool {
 	last := NodeID(-1)
 	for _, c := range caps {

@@ -26,7 +26,7 @@ func TestSurplusGoesToNeedInRosterOrder(t *testing.T) {
 	for i, id := range []NodeID{b, c, d, e} {
 		f.merge(f.row(id, incB+uint64(i), 1, seq, f.epoch))
 	}
-	if change := f.settle(2, 15, 8, 12, 13); change != 8*unit { // a has 8, b needs 5, d 2, e 3
+	if change := f.settle(2, 15, 8, 12, 13); change != 8*unit { // a has a surplus of 8; b needs 5, d 2 and e 3
 		t.Errorf("change %d", change)
 	}
 	f.wantLoans(Loan{b, 5}, Loan{d, 2}, Loan{e, 1})
@@ -53,10 +53,10 @@ func TestALenderBeforeOthersInTheRosterServesFirst(t *testing.T) {
 func TestALenderKeepsItsOwnTarget(t *testing.T) {
 	f := three(t)
 	f.meet()
-	f.lendToB(6) // b's old life may be using it
+	f.lendToB(6) // b's previous incarnation may be using the loan
 	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch))
 	f.settle(7, 13, 10)
-	f.wantLoans() // 4 are free and 7 are wanted here
+	f.wantLoans() // only 4 are not lent, and a's own target is 7
 	f.wantEnforced(4)
 }
 
@@ -108,7 +108,7 @@ func TestViewDistinguishesNoReportFromZeroDemand(t *testing.T) {
 	}
 	f.now = 1500 * ms
 	f.merge(f.row(c, incC, 2, f.seq(), f.epoch))
-	f.now = int64(term) + 1 // b silent; c heard lately, but it last heard of a row too long ago
+	f.now = int64(term) + 1 // b has sent nothing; c's row is recent, but acknowledges too old a row of a
 	f.l.View(f.now, 0, &v)
 	if v.Live[1] || v.Live[2] || v.Ceilings[1] != 0 || !v.Live[0] || v.Ceilings[0] != 10*unit {
 		t.Errorf("view %+v", v)
@@ -172,7 +172,7 @@ func TestMergeRefusesWhatIsMalformed(t *testing.T) {
 	if got := f.l.Merge(f.now, nil); got != Malformed {
 		t.Errorf("nil: %v", got)
 	}
-	f.merge(f.row(b, incB, 2, 1, f.epoch)) // its real row still prevails
+	f.merge(f.row(b, incB, 2, 1, f.epoch)) // b's valid row is still applied
 }
 
 func TestMergeReportsWhyARowIsNotApplied(t *testing.T) {
@@ -226,7 +226,7 @@ func TestStatusReportsNodesAndLoans(t *testing.T) {
 	f.merge(r)
 	var s Status
 	f.l.Status(f.now, &s)
-	f.l.Status(f.now, &s) // reuse changes nothing
+	f.l.Status(f.now, &s) // reusing s gives the same result
 	if !s.Proved || !s.Acked || s.Quarantine != 0 || s.Active != f.epoch.ID || len(s.Members) != 3 ||
 		s.Members[1].Age != 100*time.Millisecond || s.Members[2].Digest != 77 || !s.Members[2].Live {
 		t.Errorf("status %+v", s)

@@ -6,19 +6,20 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Standing is the state of a life, for simulators and operators.
+// Standing is the protocol state of this node's incarnation, for simulators and operators.
 type Standing struct {
 	Proved     bool
 	Recovering bool
 	Acked      bool
 	Frozen     bool
 	Superseded bool
-	// Quarantine is in force; it ends at QuarantineEnd at the latest.
+	// Quarantine is set while the node waits for its previous incarnation's loans to expire. The
+	// wait ends at QuarantineEnd at the latest.
 	Quarantine    bool
 	QuarantineEnd int64
 }
 
-// Standing returns where this life stands.
+// Standing returns the protocol state of this incarnation.
 func (l *Ledger) Standing() Standing {
 	s := Standing{
 		Proved: l.incarnation.Proved(), Recovering: l.incarnation.Recovering(), Acked: l.chain.Acked(),
@@ -30,8 +31,8 @@ func (l *Ledger) Standing() Standing {
 	return s
 }
 
-// Status is a snapshot for operators, filled by [Ledger.Status]; it reuses its
-// slices. Nothing decides by it.
+// Status is a snapshot for operators, filled by [Ledger.Status], which reuses its slices. No
+// decision depends on it.
 type Status struct {
 	Incarnation, Seq uint64
 	Epoch, Active    EpochID
@@ -40,14 +41,14 @@ type Status struct {
 	Recovering       bool
 	Frozen           bool
 	Superseded       bool
-	// MemoryOld: the durable state was found to be an old copy, and this node is
-	// not proved since.
+	// MemoryOld is set if the state file turned out to be an outdated copy, and peers have not
+	// confirmed (proved) this node since.
 	MemoryOld bool
-	// Quarantine is the longest that it still lasts; 0 when over.
+	// Quarantine is the maximum remaining time of the restart quarantine; 0 when it is over.
 	Quarantine time.Duration
 	Members    []MemberStatus // by roster position of the current epoch
 	Budgets    []BudgetStatus
-	Loans      []LoanStatus // newest rows of live members, this node's first
+	Loans      []LoanStatus // from the newest rows of live members, this node's first
 }
 
 // MemberStatus is one member of the current roster.
@@ -55,8 +56,8 @@ type MemberStatus struct {
 	Node     NodeID
 	Self     bool
 	Live     bool
-	Inc, Seq uint64        // of its newest row, 0 if none
-	Age      time.Duration // of that row since it was merged; -1 if none
+	Inc, Seq uint64        // of the member's newest row, 0 if none
+	Age      time.Duration // time since that row was merged; -1 if none
 	Epoch    EpochID
 	Acked    bool
 	Digest   uint32
@@ -67,7 +68,7 @@ type BudgetStatus struct {
 	Name     string
 	Base     allocator.Rate // in the current epoch
 	Ceiling  allocator.Rate // usable now: 0 in quarantine and before proof
-	Lent     allocator.Rate // most that borrowers may be using
+	Lent     allocator.Rate // maximum that borrowers may be using
 	Borrowed allocator.Rate // in use now
 }
 

@@ -13,38 +13,40 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
 )
 
-// Stored is what a node remembers over a restart. It must be on disk before the next row
+// Stored is the state that a node persists across restarts. It must be on disk before the next row
 // is sent (rule "save-first").
 type Stored struct {
-	// Incarnation is the highest that this name ever used.
+	// Incarnation is the highest incarnation number ever used under this node name.
 	Incarnation uint64 `json:"incarnation"`
-	// Term of the loans that may still be out.
+	// Term is the duration of the loans that may still be outstanding.
 	Term time.Duration `json:"term_ns"`
-	// Epoch is the adopted one and Body its canonical encoding.
+	// Epoch is the adopted config epoch, and Body is its canonical encoding.
 	Epoch EpochID `json:"epoch"`
 	Body  []byte  `json:"body"`
 	// Active is the last activated epoch, zero if none.
 	Active EpochID `json:"active"`
-	// Strayed: epochs were adopted since that were not children of Active or did
-	// not list this node, so that it may not declare others dead.
+	// Strayed is set if the node has adopted an epoch, after Active, that is not a child of Active
+	// or does not list this node. The node then may not declare others dead.
 	Strayed bool `json:"strayed,omitempty"`
-	// Replaceable: Epoch changes the roster, and not all who stayed are known to have
-	// activated it.
+	// Replaceable is set if Epoch changes the membership, and not all remaining members are known
+	// to have activated it. A forced removal could still replace the epoch.
 	Replaceable bool `json:"replaceable,omitempty"`
-	// Recovering: the memory was lost once and is not proved since. It lasts
-	// over restarts, else an unproved node would count as one that remembers.
+	// Recovering is set if the node once lost its persisted state and has not been proved
+	// (confirmed by peers) since. The flag is persisted, because otherwise the next incarnation
+	// would treat this incomplete state as complete.
 	Recovering bool `json:"recovering"`
 	// Ceilings by budget.
 	Ceilings []StoredCeiling `json:"ceilings"`
-	// Wait is the wait set.
+	// Wait is the wait set: the nodes that must acknowledge Epoch before it is activated.
 	Wait []string `json:"wait"`
 	// Floors are the highest incarnations known of other nodes.
 	Floors []StoredFloor `json:"floors"`
-	// LentTo are the nodes that may be using loans. LentUnknown says that there may be
-	// others, because the quarantine is not over.
+	// LentTo lists the nodes that may be using loans from this node. LentUnknown is set if there
+	// may be others, because the restart quarantine is not over.
 	LentTo      []string `json:"lent_to"`
 	LentUnknown bool     `json:"lent_unknown"`
-	// Votes is nil without takeover. A version that does not know it must not use the state.
+	// Votes is nil without takeover. A release that does not know this field must not use the
+	// state.
 	Votes *StoredVotes `json:"votes,omitempty"`
 }
 
@@ -62,16 +64,19 @@ type StoredFloor struct {
 
 // StoredVotes is the part of [Stored] for takeover (rule "votes-remembered").
 type StoredVotes struct {
-	// Term is the longest of the votes that may still count.
+	// Term is the longest duration of any vote by this node that may still count.
 	Term time.Duration `json:"term_ns"`
-	// Gone are the nodes last voted gone or left, and Left those that have handed over.
+	// Gone lists the nodes that this node last voted gone or left. Left lists the nodes that have
+	// handed over their base in a planned stop.
 	Gone []string `json:"gone,omitempty"`
 	Left []string `json:"left,omitempty"`
-	// Forgotten: the lists may be incomplete, because an earlier life lost its memory.
+	// Forgotten is set if Gone and Left may be incomplete, because an earlier incarnation lost its
+	// persisted state.
 	Forgotten bool `json:"forgotten,omitempty"`
-	// InForce: the ceilings have soft parts.
+	// InForce is set if takeover applies to the stored ceilings, so that a part of each needs a
+	// majority of votes.
 	InForce bool `json:"in_force,omitempty"`
-	// Returning: the others may be using the whole base.
+	// Returning is set if other nodes may be using this node's entire base.
 	Returning bool `json:"returning,omitempty"`
 }
 
@@ -96,12 +101,11 @@ func (s *Stored) validate() error {
 	return errors.Join(errs...)
 }
 
-// StoredVersion rises whenever Stored changed in a way that must be on disk
-// before the next row leaves. It is 1 at the start of a life, before anything is
-// on disk: the incarnation itself must be remembered.
+// StoredVersion increases whenever Stored has a change that must be on disk before the next row is
+// sent. It starts at 1, because the new incarnation number itself must be saved.
 func (l *Ledger) StoredVersion() uint64 { return l.disk.Version() }
 
-// Stored returns what must be remembered now. The lists are sorted by name.
+// Stored returns the state to persist. Its lists are sorted by name.
 func (l *Ledger) Stored() Stored {
 	d, c := l.cfg.Directory, l.chain.Persisted()
 	s := Stored{
@@ -110,7 +114,7 @@ func (l *Ledger) Stored() Stored {
 		Wait: d.sortedNames(c.Wait), LentTo: d.sortedNames(l.disk.Borrowers()), LentUnknown: l.incarnation.LentUnknown(),
 	}
 	if l.incarnation.Quarantined() {
-		s.Term = l.incarnation.FormerTerm() // the former life's loans may still be out
+		s.Term = l.incarnation.FormerTerm() // the previous incarnation's loans may still be outstanding
 	}
 	if v := l.voter.Persisted(); v != nil {
 		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning}
@@ -128,7 +132,7 @@ func (l *Ledger) Stored() Stored {
 	return s
 }
 
-// resume hands each part what it remembers of the former life.
+// resume restores each component from the state that the previous incarnation persisted.
 func (l *Ledger) resume(now int64, s *Stored) {
 	d := l.cfg.Directory
 	wait, lent := d.internAll(s.Wait), d.internAll(s.LentTo)
@@ -158,30 +162,30 @@ func (l *Ledger) resume(now int64, s *Stored) {
 	l.voter.Start(now, votes)
 }
 
-// ErrHeld says that an epoch was not adopted because it could not be remembered.
-// It can be read all the same.
+// ErrHeld means that an epoch was not adopted because the state cannot be saved. Rows published
+// under the epoch can still be read.
 var ErrHeld = errors.New("the memory cannot be saved")
 
-// Hold says whether the memory cannot be saved at present. While it is on, Merge
-// refuses rows of new lives with [Unsaved], Adopt returns [ErrHeld], loans go
-// only to names that are on disk already, and Control neither proves this node
-// nor ends its quarantine nor activates an epoch.
+// Hold sets whether saving the state currently fails. While it is on, Merge rejects rows of new
+// incarnations with [Unsaved], Adopt returns [ErrHeld], loans go only to borrowers that are already
+// on disk, and Control does not prove this node, end its quarantine or activate an epoch.
 func (l *Ledger) Hold(on bool) { l.disk.SetSavesFailing(on) }
 
-// NewLife reports whether merging r would add a life to Stored.
+// NewLife reports whether r is from a new incarnation of a peer, so that merging it would change
+// Stored.
 func (l *Ledger) NewLife(r *Row) bool {
 	return r.Node != l.cfg.Self && int(r.Node) < l.peers.Len() && r.Inc > l.peers.Floor(int(r.Node))
 }
 
-// Remember adds the borrowers and votes of the next row to Stored, and reports whether one
-// is not on disk yet. If so, save, call [Ledger.Saved] or [Ledger.Hold], then publish.
-// Without Remember, StoredVersion changes in Publish.
+// Remember adds the borrowers and votes of the next row to Stored, and reports whether any of them
+// is not yet on disk. If so, save, call [Ledger.Saved] or [Ledger.Hold], then publish. Without
+// Remember, StoredVersion changes in Publish.
 func (l *Ledger) Remember(now int64) (save bool) {
 	votes, borrowers := l.voter.RecordVotes(now), l.lending.RecordBorrowers(now)
 	return votes || borrowers
 }
 
-// Saved says that Stored, as it is now, is on disk.
+// Saved records that the current value of Stored is on disk.
 func (l *Ledger) Saved() {
 	l.disk.Saved()
 	l.voter.Saved()

@@ -2,7 +2,7 @@ package ledger
 
 import "encoding/binary"
 
-// Tag names an optional part of a row. The numbers are part of the wire format.
+// Tag identifies an optional extension field of a row. The numbers are part of the wire format.
 type Tag uint8
 
 // The tags in use.
@@ -22,9 +22,9 @@ const (
 	tagCount = 16
 )
 
-// Tagged is the optional parts of a row, as they are sent: for each part the varint
-// 16*length + tag, then its bytes. Every form of a row carries all of its parts. The
-// feature that owns a tag checks the bytes, and parts with unknown tags are ignored.
+// Tagged holds the optional extension fields (parts) of a row in wire format: for each, the varint
+// 16*length + tag, then its bytes. Every encoding of a row carries all of them. The feature that
+// owns a tag validates the bytes, and unknown tags are ignored.
 type Tagged []byte
 
 // With returns t with one more part. An empty part adds nothing. Like append, it may
@@ -36,8 +36,8 @@ func (t Tagged) With(tag Tag, part []byte) Tagged {
 	return append(binary.AppendUvarint(t, uint64(len(part))*tagCount+uint64(tag%tagCount)), part...)
 }
 
-// Part returns the first part with the tag, or nil. The result must not be changed.
-// A part that is cut short counts as absent.
+// Part returns the first part with the tag, or nil. The caller must not modify the result. A
+// truncated part counts as absent.
 func (t Tagged) Part(tag Tag) []byte {
 	for len(t) > 0 {
 		head, n := binary.Uvarint(t)

@@ -2,15 +2,16 @@ package ledger
 
 import "github.com/subak-io/subak/allocator"
 
-// Vote is what a row says of another member. The numbers are part of the wire format.
+// Vote is a node's takeover vote on another member, which its rows carry. The numbers are part of
+// the wire format.
 type Vote uint8
 
 // The votes.
 const (
 	NoVote Vote = iota
-	Alive       // the member may use its soft part
-	Gone        // the others may use its soft part
-	Left        // it has handed over: the others may use its whole base
+	Alive       // the member may use the soft part of its base
+	Gone        // other nodes may use the soft part of the member's base
+	Left        // the member stopped as planned: other nodes may use its entire base
 )
 
 // String names the vote for logs and metrics.
@@ -28,41 +29,47 @@ func (l *Ledger) Verdict(now int64, k NodeID) Vote { return Vote(l.tenure.Verdic
 // VotesDue reports whether peers are waiting for the votes of the next row. Publish soon.
 func (l *Ledger) VotesDue(now int64) bool { return l.voter.Due(now) }
 
-// RenewOften asks peers to renew their votes at every tick for the next term, as they do
-// while this node has demand. Tenure then reaches far enough ahead to pass capacity on.
+// RenewOften asks peers to renew their votes for this node at every tick during the next term, as
+// they do while this node has demand. The votes then last long enough for this node to delegate
+// capacity.
 func (l *Ledger) RenewOften(now int64) { l.voter.RenewOften(now) }
 
-// AwaitsVotes reports whether this node has yet to bind itself to the adopted epoch, and
-// so cannot acknowledge it. When it does, Steps may fall.
+// AwaitsVotes reports whether this node does not yet require a majority of the adopted epoch's
+// members for takeover, and so cannot acknowledge that epoch (rule "both-rosters"). Steps may fall
+// once it does.
 func (l *Ledger) AwaitsVotes() bool { return l.tenure.Unbound() }
 
-// Leave begins a planned stop. In the budgets that have takeover, the node recalls its
-// loans and then gives its whole base to the others for the rest of this life. Keep
-// publishing while [Ledger.HandingOver] is true.
+// Leave begins a planned stop. In the budgets that have takeover, the node recalls its loans and
+// then hands its entire base to the other nodes for the rest of this incarnation. Keep publishing
+// while [Ledger.HandingOver] is true.
 func (l *Ledger) Leave() { l.tenure.Leave() }
 
-// HandingOver reports whether a leaving node should keep running: it can hand over within
-// a term, and some member that it hears has not confirmed that yet.
+// HandingOver reports whether a leaving node should keep running: it can hand over its base within
+// a term, and some live member has not yet confirmed the handover.
 func (l *Ledger) HandingOver(now int64) bool { return l.voter.HandingOver(now) }
 
-// DeferHandover delays the handover until the given time, when other data planes no longer
-// use this node's base.
+// DeferHandover delays the handover until the given time. By then, proxies with delegated capacity
+// must have stopped using this node's base.
 func (l *Ledger) DeferHandover(until int64) { l.tenure.DeferHandover(until) }
 
-// DeferPortions keeps this node from using other nodes' bases until the given time, when
-// other data planes no longer use the former life's portions. Call it before Control.
+// DeferPortions keeps this node from using absent nodes' bases until the given time. By then,
+// proxies must have stopped using such capacity that the previous incarnation delegated to them.
+// Call it before Control.
 func (l *Ledger) DeferPortions(until int64) { l.tenure.DeferPortions(until) }
 
-// Tenure is where a node stands with the votes on it. It is zero without takeover.
+// Tenure is the state of the takeover votes on a node. A node has tenure while a majority votes it
+// alive. The value is zero without takeover.
 type Tenure struct {
 	On   bool // takeover is in force at this node
-	Held bool // its soft part counts
-	// Until is when that ends unless votes are renewed: math.MaxInt64 if it needs none.
+	Held bool // the node may use the soft part of its base
+	// Until is when tenure ends unless votes are renewed, or math.MaxInt64 if the node needs no
+	// votes.
 	Until int64
-	// Votes for it and votes needed, in the roster where it has the fewest to spare.
+	// Votes is the number of alive votes for the node, and Needed the size of a majority. During a
+	// membership change, they refer to the roster with the smallest margin.
 	Votes, Needed int
-	// Returning: it has no base at all until it gets tenure, after a handover or a start
-	// without memory.
+	// Returning is set after a handover or a start without persisted state. The node then has no
+	// base at all until a majority votes it alive.
 	Returning           bool
 	Leaving, HandedOver bool
 }
@@ -81,12 +88,12 @@ func (l *Ledger) Tenure(now int64) Tenure {
 	return s
 }
 
-// Parts says what takeover does to one budget at one node. The ceiling in force is
-// Hard + Soft - GivenUp + Taken.
+// Parts breaks down the effect of takeover on one budget at one node. The ceiling in force is Hard
+// + Soft - GivenUp + Taken.
 type Parts struct {
-	Hard, Soft allocator.Rate // of its base: without and with a need for votes
-	GivenUp    allocator.Rate // of its base, for lack of tenure or by a handover
-	Taken      allocator.Rate // of the bases of absent nodes
+	Hard, Soft allocator.Rate // the parts of the node's base that need no votes, and that need a majority
+	GivenUp    allocator.Rate // unusable part of the base, for lack of votes or after a handover
+	Taken      allocator.Rate // taken over from the bases of absent nodes
 }
 
 // Parts returns this node's parts of budget b. They are zero without takeover, and while
@@ -107,9 +114,9 @@ type Portion struct {
 	Amount   allocator.Rate
 }
 
-// Portions returns how the bases of absent nodes in budget b are divided, by this node's
-// verdicts and the active epoch. It lists only this node and live nodes that report more
-// than their base, and nothing while this node takes no portion.
+// Portions returns how the bases of absent nodes in budget b are divided, according to the votes
+// that this node has received and the active epoch. It lists only this node and live nodes that
+// report a ceiling above their base, and is empty while this node takes no portion.
 func (l *Ledger) Portions(now int64, b int) (list []Portion) {
 	if l.Parts(now, b).Taken > 0 {
 		l.tenure.EachPortion(now, l.book(b), func(from, to int, amount allocator.Rate) {

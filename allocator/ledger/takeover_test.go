@@ -12,20 +12,20 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// voters are real ledgers with bases of 12 units, on one clock.
+// voters is a cluster of real ledgers with bases of 12 units, on one clock.
 type voters struct {
 	*testing.T
 	all   []*Ledger // nil while stopped
 	epoch *Epoch
 	dir   *Directory
 	now   int64
-	hears func(from, to NodeID) bool // nil for all
-	busy  NodeID                     // wants everything; -1 for none
+	hears func(from, to NodeID) bool // nil if all links work
+	busy  NodeID                     // the node that demands the entire budget, or -1
 }
 
 const (
 	round = 100 * time.Millisecond
-	// termAndMargin is a term with its margins, and some rounds for the news.
+	// termAndMargin is one term with its safety margins, plus a few rounds for rows to spread.
 	termAndMargin = term + 5*round
 )
 
@@ -60,7 +60,7 @@ func (v *voters) start(id NodeID, mod func(*Config)) {
 	}
 }
 
-// stop ends a process and returns what starts it again with its memory.
+// stop ends a process, and returns the option that restarts it from its persisted state.
 func (v *voters) stop(id NodeID) func(*Config) {
 	s := store(v.T, v.all[id])
 	v.all[id] = nil
@@ -172,7 +172,7 @@ func TestRuleLoanWithinTenure_ALoanInAMinorityEndsWithTheLendersTenure(t *testin
 
 func TestRuleVoteGap_ATermLiesBetweenAliveAndGoneEachWay(t *testing.T) {
 	v := newVoters(t, 3, 100)
-	v.hears = func(_, to NodeID) bool { return to != c } // a's votes may still reach it later
+	v.hears = func(_, to NodeID) bool { return to != c } // c receives nothing, but a's votes could still be in flight to it
 	v.run(2*term + round)
 	v.wantVote(a, c, NoVote)
 	v.run(termAndMargin)
@@ -330,7 +330,7 @@ func TestRuleHandover_ItWaitsForLoansAndThenFreesTheWholeBase(t *testing.T) {
 	}
 }
 
-// afterHandover has c hand over and stop. It returns c's memory and last row.
+// afterHandover makes c hand over its base and stop. It returns c's persisted state and last row.
 func afterHandover(t *testing.T) (v *voters, state func(*Config), last *Row) {
 	v = newVoters(t, 3, 50)
 	v.all[c].Leave()

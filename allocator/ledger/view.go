@@ -7,19 +7,20 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// View is what a node knows of one budget: the input of the allocation. It is
-// filled by [Ledger.View] and reuses its slices.
+// View is one node's view of all members' ceilings and demand for one budget: the input of the
+// allocation. [Ledger.View] fills it and reuses its slices.
 type View struct {
 	// Self is this node's roster position, -1 if it is not a member.
 	Self int
 	// N is the number of roster positions, K of classes.
 	N, K int
-	// Live by roster position: heard lately, and heard us lately. This node is.
+	// Live says, by roster position, which nodes have recently exchanged rows with this node in
+	// both directions. This node itself is always live.
 	Live []bool
 	// Ceilings in force by roster position; 0 for nodes that are not live.
 	Ceilings []allocator.Rate
-	// Demand, class-major: [k*N+i]; 0 for nodes that are not live. Live tells
-	// "no report" apart from "reported 0".
+	// Demand is class-major, [k*N+i], and 0 for nodes that are not live. Use Live to distinguish
+	// "no report" from "reported 0".
 	Demand []allocator.Rate
 	// Weights by roster position.
 	Weights []int64
@@ -27,8 +28,8 @@ type View struct {
 	Pressures []PressureAt
 }
 
-// View fills v with what is known of budget b at now, own entry included. A
-// frozen node is outside the pool: ceiling 0 and no demand, as its rows say.
+// View fills v with the state of budget b at now, including this node's own entry. A frozen node
+// neither lends nor borrows, so it has ceiling 0 and no demand, as in its rows.
 func (l *Ledger) View(now int64, b int, v *View) {
 	bk := l.book(b)
 	v.Self, v.N, v.K = l.chain.Position(), len(l.epoch.Roster), len(bk.Demand)
@@ -52,7 +53,8 @@ func (l *Ledger) View(now int64, b int, v *View) {
 	}
 }
 
-// noteRow adds a section of the row of the node at position i; -1 stands for none.
+// noteRow adds the given section of r, the row of the node at roster position i. A section of -1
+// adds nothing.
 func (v *View) noteRow(i int, r *Row, section int) {
 	if section < 0 {
 		return
@@ -76,18 +78,17 @@ func (v *View) noteDemand(i int, perClass []allocator.Rate) {
 	}
 }
 
-// notePressure adds what the node at position i says, unless that is about other
-// classes, as it may be under another epoch.
+// notePressure adds the pressure of the node at roster position i. It skips an entry with a
+// different number of classes, which may come from another config epoch.
 func (v *View) notePressure(i int, p Pressure) {
 	if !p.None() && (p.Repeats == nil || len(p.Repeats) == v.K) {
 		v.Pressures = append(v.Pressures, PressureAt{i, p})
 	}
 }
 
-// SetDemand sets this node's demand for budget b by class, rounded up to
-// [DemandGrain]: what View, the rows and so every node's allocation use. It
-// panics if the number of classes is not the budget's; negative demand counts
-// as 0.
+// SetDemand sets this node's demand for budget b by class, rounded up to [DemandGrain]. View and
+// the rows, and therefore every node's allocation, use this value. Negative demand counts as 0. It
+// panics if the number of classes differs from the budget's.
 func (l *Ledger) SetDemand(b int, perClass []allocator.Rate) {
 	bk := l.book(b)
 	if len(perClass) != len(bk.Demand) {

@@ -1,4 +1,5 @@
-// Package ballot writes and reads a node's votes as bytes of a row. It has no state.
+// Package ballot encodes and decodes the takeover votes that a node sends in its gossip row.
+// Package takeover decides the votes, and package entitlement counts them. It has no state.
 package ballot
 
 import (
@@ -9,33 +10,33 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Vote is what a row says of another member, numbered as ledger.Vote.
+// Vote is a node's takeover vote on another member, with the same numbers as ledger.Vote.
 type Vote uint8
 
 // The votes.
 const (
 	NoVote Vote = iota
-	Alive       // the member may use its soft part
-	Gone        // the others may use its soft part
-	Left        // it has handed over: the others may use its whole base
+	Alive       // the member may use the soft part of its base
+	Gone        // other nodes may use the soft part of the member's base
+	Left        // the member stopped as planned: other nodes may use its entire base
 )
 
-// Ballot is the part of a row with TagTakeover:
+// Ballot holds a node's votes. It is the extension field of a row with TagTakeover:
 //
 //	flags       one byte
 //	loan term   one byte, only with flagShort: 1 to 255, in 256ths of the row's term
 //	exceptions  the rest
 //
-// Nodes are numbered by seat: the roster of the row's epoch, then its parent's roster.
-// Without an exception, a seat of the first is voted Alive and one of the second gets no
-// vote. Each exception is the varint 4*(seats skipped) + vote. With flagBitmap, the rest
-// is instead one bit for each seat, lowest first, and the flags' two high bits are the vote.
+// A node's seat is its index in the roster of the row's epoch followed by the parent epoch's
+// roster. By default, a seat in the first roster is voted Alive, and a seat in the second gets no
+// vote. Each exception to that default is the varint 4*(seats skipped) + vote. With flagBitmap, the
+// rest is instead one bit for each seat, lowest first, and the two high bits of flags are the vote.
 type Ballot []byte
 
 // The flags.
 const (
-	// Busy asks peers not to send fewer rows while they are idle, because the publisher
-	// has demand or quotas, or its tenure is about to end.
+	// Busy asks idle peers not to reduce their rate of rows, because the publisher needs fresh
+	// votes: it has demand or proxy quotas, or its majority is about to expire.
 	Busy = 1 << iota
 	Leaving
 	HandedOver
@@ -45,16 +46,16 @@ const (
 	bitmapVoteShift = 6
 )
 
-// FullTerm is the loan term of a row whose loans are not shortened.
+// FullTerm is the loan term, in 256ths, of a row whose loans are not shortened.
 const FullTerm = 256
 
-// Exception is the vote on one seat.
+// Exception is a vote that differs from the default for its seat (see [Ballot]).
 type Exception struct {
 	Seat int
 	Vote Vote
 }
 
-// New encodes a ballot. The exceptions ascend by seat.
+// New encodes a ballot. The exceptions must be sorted by seat.
 func New(flags byte, loanTerm int, list []Exception) Ballot {
 	b := append(make(Ballot, 0, 8), flags)
 	if loanTerm < FullTerm {
@@ -92,7 +93,8 @@ func (b Ballot) LoanTerm(term time.Duration) time.Duration {
 // PartOfTerm returns n 256ths of term.
 func PartOfTerm(term time.Duration, n int) time.Duration { return term * time.Duration(n) / FullTerm }
 
-// Each visits the exceptions of a ballot under e, and reports whether it is well formed.
+// Each calls visit for each non-default vote of a ballot published under epoch e, and reports
+// whether the ballot is well formed.
 func (b Ballot) Each(e *model.Epoch, visit func(k int, v Vote)) bool {
 	head := min(1, len(b))
 	if b.Has(flagShort) {
@@ -131,10 +133,10 @@ func (b Ballot) Each(e *model.Epoch, visit func(k int, v Vote)) bool {
 	return true
 }
 
-// WellFormed reports whether b can be read under e.
+// WellFormed reports whether b can be decoded with the rosters of epoch e.
 func (b Ballot) WellFormed(e *model.Epoch) bool { return len(b) == 0 || b.Each(e, func(int, Vote) {}) }
 
-// On returns the vote on k of a ballot under e.
+// On returns the vote on node k in a ballot published under epoch e.
 func (b Ballot) On(e *model.Epoch, k int) (vote Vote) {
 	if len(b) > 0 && e.Position(k) >= 0 {
 		vote = Alive

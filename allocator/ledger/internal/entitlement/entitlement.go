@@ -1,9 +1,15 @@
-// Package entitlement turns the votes that a node has received into what it may use and lend.
+// Package entitlement counts the takeover votes that a node has received, and computes how much
+// capacity they allow it to use and lend.
 //
-// With takeover, the soft part of a base counts only while a majority votes its node
-// alive. While a majority votes the node gone, the others divide that part. After a
-// handover they divide the whole base. The result is a list of steps in each book, which
-// end by themselves when the votes do. A Tenure has one owner.
+// With takeover, a base has a hard part, which needs no votes, and a soft part, which its node may
+// use only while a majority votes it alive (the node has tenure). While a majority votes the node
+// gone, the other nodes divide the soft part into portions. After a handover (a planned stop) they
+// divide the entire base. The result is a rate schedule in each loan book, whose steps end when the
+// votes expire.
+//
+// Package takeover supplies the votes. entitlement.go counts them, portions.go builds the
+// schedules, rosters.go handles membership changes, and handover.go planned stops. A Tenure is not
+// safe for concurrent use.
 package entitlement
 
 import (
@@ -18,7 +24,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// Tenure is the count of votes at one node.
+// Tenure counts the takeover votes that one node has received.
 type Tenure struct {
 	cfg         model.Config
 	peers       *peers.Table
@@ -27,40 +33,41 @@ type Tenure struct {
 	books       *loanbook.Books
 	disk        *persist.State
 
-	// These last as long as the process.
+	// These fields survive Begin and End.
 	leaving                    bool
 	handOverFrom, portionsFrom int64
 
 	count
 }
 
-// count is what lasts from Begin to End. It is zero without takeover.
+// count is the state that Begin initializes and End clears. It is zero without takeover.
 type count struct {
 	nodes []votesOn
-	now   int64 // of the last tally
+	now   int64 // time of the last Tally
 
-	// rosters are the active epoch, if this life has a ceiling from it, and the epochs that
-	// the node has bound itself to since (rule "both-rosters").
+	// rosters lists the epochs whose majorities this node needs: the active epoch, if this
+	// incarnation has a ceiling from it, and the epochs that TryBind has added since (rule
+	// "both-rosters").
 	rosters    []electorate
-	returning  bool // no hard part before the next tenure (rule "handover-ends")
+	returning  bool // even the hard part is unusable until a majority votes this node alive (rule "handover-ends")
 	returned   bool // see Unsaved
 	handedOver bool
 
-	stale   bool    // the fields below, and each book's steps, need a tally
-	until   int64   // the soft part counts until then
-	ends    []int64 // ascending: until, and when majorities against other nodes end
-	absent  int     // number of those nodes
-	horizon int64   // capacity that ends sooner than this is not lent
+	stale   bool    // Tally must recompute the fields below and each loan book's steps
+	until   int64   // when this node's majority of alive votes expires
+	ends    []int64 // sorted: until, and when each majority against another node expires
+	absent  int     // number of nodes that a majority votes gone
+	horizon int64   // capacity that expires within this duration is not lent
 
-	sorted []int64         // scratch of majority
-	steps  []loanbook.Step // scratch of govern
+	sorted []int64         // scratch space of majorityOf
+	steps  []loanbook.Step // scratch space of updateSteps
 }
 
-// votesOn says when the votes that concern one other node end for this node.
+// votesOn holds the expiry times of the votes by and on one other node.
 type votesOn struct {
-	supports             int64   // its vote that this node is alive
-	goneVotes, leftVotes []int64 // on it, by voter
-	goneUntil, leftUntil int64   // majorities of those
+	supports             int64   // expiry of that node's vote that this node is alive
+	goneVotes, leftVotes []int64 // expiry of the votes on that node, by voter
+	goneUntil, leftUntil int64   // expiry of the majorities of those votes
 }
 
 // New returns a Tenure that counts nothing before Begin.
@@ -68,8 +75,8 @@ func New(cfg model.Config, t *peers.Table, c *epochchain.Chain, l *restart.Incar
 	return &Tenure{cfg: cfg, peers: t, chain: c, incarnation: l, books: s, disk: d}
 }
 
-// Begin starts to count, from no votes. returning says that the others may be using the
-// whole base.
+// Begin starts counting, with no votes. returning is set if other nodes may be using this node's
+// entire base.
 func (t *Tenure) Begin(now int64, returning bool) {
 	t.count = count{now: now, returning: returning, stale: true, until: model.Never}
 	t.Grow()
@@ -83,21 +90,21 @@ func (t *Tenure) End() { t.count = count{} }
 
 func (t *Tenure) counting() bool { return t.nodes != nil }
 
-// Grow makes room for all nodes of the table. Call it only between Begin and End.
+// Grow extends the vote counts to all nodes of the peer table. Call it only between Begin and End.
 func (t *Tenure) Grow() {
 	for len(t.nodes) < t.peers.Len() {
 		t.nodes = append(t.nodes, votesOn{supports: model.Never, goneUntil: model.Never, leftUntil: model.Never})
 	}
 }
 
-// RecordAlive records that the voter votes this node alive, until end.
+// RecordAlive records that voter votes this node alive until end.
 func (t *Tenure) RecordAlive(voter int, end int64) {
 	if c := &t.nodes[voter]; end > c.supports {
 		c.supports, t.stale = end, true
 	}
 }
 
-// RecordAgainst records a vote against k that this node may rely on until end.
+// RecordAgainst records a Gone or Left vote on k, which this node may rely on until end.
 func (t *Tenure) RecordAgainst(voter, k int, v ballot.Vote, end int64) {
 	extend := func(votes []int64) []int64 {
 		for len(votes) <= voter {
@@ -115,11 +122,11 @@ func (t *Tenure) RecordAgainst(voter, k int, v ballot.Vote, end int64) {
 	}
 }
 
-// Recount makes the next Tally count again, though no vote has changed.
+// Recount makes the next Tally recompute its results even if no vote has changed.
 func (t *Tenure) Recount() { t.stale = true }
 
-// Tally turns the votes into each book's own steps. Between two changes of epoch these
-// only grow, so loans and quotas that fit them once always do.
+// Tally computes from the votes each loan book's schedule of usable capacity. Between two changes
+// of epoch a schedule only grows, so loans and proxy quotas that fit it once always fit.
 func (t *Tenure) Tally(now int64) {
 	if !t.counting() {
 		return
@@ -143,7 +150,7 @@ func (t *Tenure) countMajorities(now int64) {
 	t.until = t.majority(t.support)
 	t.ends, t.absent = append(t.ends[:0], t.until), 0
 	term := t.cfg.Term
-	var lastVotes []int64 // the nodes behind one partition mostly have the same votes
+	var lastVotes []int64 // nodes behind the same partition usually have the same votes, so reuse the result
 	var lastEnd int64
 	majority := func(votes *[]int64) int64 {
 		if len(*votes) == 0 || slices.Max(*votes) <= now {
@@ -180,7 +187,7 @@ func (t *Tenure) countMajorities(now int64) {
 	t.ends = slices.Compact(t.ends)
 }
 
-// support is when k's vote that this node is alive ends.
+// support returns when k's vote that this node is alive expires.
 func (t *Tenure) support(k int) int64 {
 	if k == t.cfg.Self {
 		return model.Forever
@@ -188,10 +195,10 @@ func (t *Tenure) support(k int) int64 {
 	return t.nodes[k].supports
 }
 
-// Until returns when the soft part stops counting, unless votes are renewed.
+// Until returns when this node must stop using the soft part of its base, unless votes are renewed.
 func (t *Tenure) Until() int64 { return t.until }
 
-// Horizon returns how long capacity must last to be lent.
+// Horizon returns the minimum remaining duration that capacity needs in order to be lent.
 func (t *Tenure) Horizon() int64 { return t.horizon }
 
 // TalliedAt returns the time of the last Tally.
@@ -211,7 +218,7 @@ func (t *Tenure) Verdict(now int64, k int) ballot.Vote {
 // NextEvent returns when the next Tally or TryHandOver is due.
 func (t *Tenure) NextEvent(now int64) int64 {
 	if t.stale {
-		return now + 1 // the own votes of the last row are not counted yet
+		return now + 1 // this node's votes in its last row are not counted yet
 	}
 	next := model.Ahead(now, t.portionsFrom)
 	for _, end := range t.ends {

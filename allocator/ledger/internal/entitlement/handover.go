@@ -9,14 +9,16 @@ func (t *Tenure) Leaving() bool { return t.leaving }
 // DeferHandover delays the handover until the given time.
 func (t *Tenure) DeferHandover(until int64) { t.handOverFrom = max(t.handOverFrom, until) }
 
-// mayHandOver requires tenure, so that a majority knows this life, and an active epoch, so
-// that no later life gets a base under an earlier one.
+// mayHandOver reports whether this node may give its base to the others. It needs a majority of
+// alive votes, so that a majority has recorded this incarnation, and an active epoch, so that no
+// later incarnation gets a base under an earlier epoch.
 func (t *Tenure) mayHandOver(now int64) bool {
 	//mutant:handover/quarantine set true at 1
 	return t.incarnation.Usable() && t.chain.IsActive() && !t.disk.SavesFailing() && t.InForce() && now < t.until
 }
 
-// TryHandOver is rule "handover".
+// TryHandOver gives a leaving node's base to the other nodes, once none of its loans is outstanding
+// (rule "handover").
 func (t *Tenure) TryHandOver(now int64) {
 	if !t.leaving || t.handedOver || now < t.handOverFrom || !t.mayHandOver(now) {
 		return
@@ -31,7 +33,7 @@ func (t *Tenure) TryHandOver(now int64) {
 	t.disk.Changed()
 }
 
-// HandedOver reports whether this life has given its bases to the others.
+// HandedOver reports whether this incarnation has given its bases to the other nodes.
 func (t *Tenure) HandedOver() bool { return t.handedOver }
 
 // HandsOverSoon reports whether this node has handed over or can do so within a term.
@@ -39,12 +41,12 @@ func (t *Tenure) HandsOverSoon(now int64) bool {
 	return t.leaving && t.chain.IsActive() && (t.handedOver || t.mayHandOver(now)) && t.handOverFrom <= now+int64(t.cfg.Term)
 }
 
-// Returning reports whether the others may be using the whole base.
+// Returning reports whether other nodes may be using this node's entire base.
 func (t *Tenure) Returning() bool { return t.returning }
 
-// Unsaved reports whether that has ended since Saved. A save is then useful, but no row
-// depends on it.
+// Unsaved reports whether Returning has become false since the last call of Saved. A save is then
+// useful, but no row depends on it.
 func (t *Tenure) Unsaved() bool { return t.returned }
 
-// Saved says that the memory is on disk.
+// Saved records that the state is on disk.
 func (t *Tenure) Saved() { t.returned = false }

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// updateSteps gives b the steps that the votes allow.
+// updateSteps sets b's schedule of usable capacity from the current majorities.
 func (t *Tenure) updateSteps(now int64, b *loanbook.Book) {
 	own := t.steps[:0]
 	hard, hasTakeover := t.HardPart(b)
@@ -31,8 +31,8 @@ func (t *Tenure) updateSteps(now int64, b *loanbook.Book) {
 	b.SetOwnSteps(now, own, t.horizon)
 }
 
-// HardPart is the part of b's ceiling that needs no vote. governed says that b has
-// takeover in some epoch that binds this node.
+// HardPart returns the part of b's ceiling that needs no votes. hasTakeover is set if b has
+// takeover in any epoch whose majority this node needs.
 func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bool) {
 	hard = b.Ceiling()
 	for _, r := range t.rosters {
@@ -49,8 +49,8 @@ func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bo
 // DeferPortions keeps this node from using other nodes' bases until the given time.
 func (t *Tenure) DeferPortions(until int64) { t.portionsFrom = max(t.portionsFrom, until) }
 
-// portion is what this node may use of other nodes' bases at the given time: the least of
-// its portions under the epochs that bind it.
+// portion returns how much of absent nodes' bases this node may use at the given time: the minimum
+// of its portions over all epochs whose majority it needs.
 func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 	if t.absent == 0 || t.books.Frozen() || t.now < t.portionsFrom || !t.rostersComplete() {
 		return 0
@@ -67,9 +67,9 @@ func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 	return minimum
 }
 
-// divide is rule "portions". It returns what the absent members leave, and the bases of
-// all others. A node that uses a portion has tenure, so it is among the others in every
-// node's view, and the portions add up to at most what is free.
+// divide returns the capacity that absent members free up, and the sum of all other members' bases
+// (rule "portions"). A node that uses a portion has a majority of alive votes, so every node counts
+// it among the others, and the portions add up to at most the free capacity.
 func (t *Tenure) divide(at int64, e *model.Epoch, spec *model.Budget) (free, others allocator.Rate) {
 	for i, k := range e.Roster {
 		if t.remains(at, k) {
@@ -86,7 +86,7 @@ func (t *Tenure) remains(at int64, k int) bool {
 	return k == t.cfg.Self || t.Verdict(at, k) == ballot.NoVote
 }
 
-// freedBy is the part of k's base, at that roster position, that the others may use.
+// freedBy returns the part of k's base that other nodes may use. position is k's roster position.
 func (t *Tenure) freedBy(at int64, k int, spec *model.Budget, position int) allocator.Rate {
 	switch t.Verdict(at, k) {
 	case ballot.Left:
@@ -98,8 +98,8 @@ func (t *Tenure) freedBy(at int64, k int, spec *model.Budget, position int) allo
 	}
 }
 
-// EachPortion visits the portions of b that this node and its live peers use. This node
-// must be taking one.
+// EachPortion calls visit for each portion of an absent node's base of b that this node or a live
+// peer uses. Call it only while this node uses a portion.
 func (t *Tenure) EachPortion(now int64, b *loanbook.Book, visit func(from, to int, amount allocator.Rate)) {
 	r := t.rosters[0]
 	spec := r.takeoverOf(b)

@@ -7,12 +7,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Rule "both-rosters". A node binds itself to an epoch before it acknowledges it. From
-// then until an activation it needs the majorities of that roster too, and uses the least
-// that any of the epochs gives it. An activation needs every acknowledgement, so all nodes
-// that use votes at one time have a roster in common.
+// This file implements rule "both-rosters". Before a node acknowledges a config epoch, it binds
+// itself to it: until the next activation it also needs majorities of that epoch's members, and
+// uses the minimum capacity that any of its bound epochs gives it. An activation needs every
+// acknowledgement, so all nodes that rely on votes at the same time have a membership roster in
+// common.
 
-// electorate is an epoch that binds this node.
+// electorate is a config epoch from whose members this node needs majorities.
 type electorate struct {
 	epoch *model.Epoch
 	self  int  // roster position, or -1
@@ -41,7 +42,8 @@ func (r electorate) takeoverOf(b *loanbook.Book) *model.Budget {
 	return &list[i]
 }
 
-// majorityOf returns until when more than half of a roster's votes last (rule "majority").
+// majorityOf returns the time until which more than half of the votes of e's members are valid
+// (rule "majority").
 func (t *Tenure) majorityOf(e *model.Epoch, end func(voter int) int64) int64 {
 	t.sorted = t.sorted[:0]
 	for _, k := range e.Roster {
@@ -55,7 +57,8 @@ func (t *Tenure) majorityOf(e *model.Epoch, end func(voter int) int64) int64 {
 	return t.sorted[len(t.sorted)/2]
 }
 
-// majority is the earliest of majorityOf over the rosters that bind this node.
+// majority returns the earliest majorityOf over all epochs from whose members this node needs a
+// majority.
 func (t *Tenure) majority(end func(voter int) int64) int64 {
 	until := int64(model.Forever)
 	for _, r := range t.rosters {
@@ -66,8 +69,8 @@ func (t *Tenure) majority(end func(voter int) int64) int64 {
 	return until
 }
 
-// Votes returns the votes for this node and those needed, in the roster where it has the
-// fewest to spare.
+// Votes returns the number of alive votes for this node and the size of a majority, in the
+// membership roster with the smallest margin.
 func (t *Tenure) Votes(now int64) (fewest, of int) {
 	for _, r := range t.rosters {
 		votes, needed := 0, len(r.epoch.Roster)/2+1
@@ -85,17 +88,18 @@ func (t *Tenure) Votes(now int64) (fewest, of int) {
 	return fewest, of
 }
 
-// InForce reports whether an epoch with takeover binds this node.
+// InForce reports whether this node depends on the votes of any epoch with takeover.
 func (t *Tenure) InForce() bool {
 	return slices.ContainsFunc(t.rosters, func(r electorate) bool { return r.votes })
 }
 
-// rostersComplete reports whether the rosters begin with the active epoch's.
+// rostersComplete reports whether t.rosters begins with the active epoch.
 func (t *Tenure) rostersComplete() bool {
 	return len(t.rosters) > 0 && t.rosters[0].epoch.ID == t.chain.Active()
 }
 
-// Unbound reports whether this node has yet to bind itself to the adopted epoch.
+// Unbound reports whether the adopted epoch is still missing from the epochs whose majorities this
+// node needs.
 func (t *Tenure) Unbound() bool {
 	return t.counting() && (len(t.rosters) == 0 || t.rosters[len(t.rosters)-1].epoch != t.chain.Epoch())
 }
@@ -105,7 +109,8 @@ func (t *Tenure) bindRoster() {
 	t.books.MarkChanged()
 }
 
-// TryBind binds this node to the adopted epoch when it is time.
+// TryBind adds the adopted epoch to those whose majorities this node needs, once readyToBind allows
+// it.
 func (t *Tenure) TryBind(now int64) {
 	if !t.Unbound() || t.incarnation.Quarantined() || !t.readyToBind(now) {
 		return
@@ -114,13 +119,13 @@ func (t *Tenure) TryBind(now int64) {
 		if t.disk.SavesFailing() {
 			return
 		}
-		t.disk.Changed() // InForce is stored
+		t.disk.Changed() // InForce changes, and is part of the persisted state
 	}
 	t.bindRoster()
 }
 
-// readyToBind delays the step while it would leave capacity idle, and the epoch could not
-// be activated anyway. It has no bearing on the sum.
+// readyToBind returns false while requiring a majority of the adopted epoch would leave capacity
+// idle, and the epoch could not be activated yet anyway. Safety does not depend on this delay.
 func (t *Tenure) readyToBind(now int64) bool {
 	r := t.currentElectorate()
 	switch {
@@ -129,7 +134,8 @@ func (t *Tenure) readyToBind(now int64) bool {
 	case len(r.epoch.Forced) > 0 && t.absent > 0 && now < t.chain.ForceEnd():
 		return false
 	}
-	// A member that cannot read the epoch must not put takeover in force for the others.
+	// Turn takeover on only once every member has adopted the epoch, since a member may be unable
+	// to read it.
 	known := !slices.ContainsFunc(r.epoch.Roster, func(k int) bool {
 		row := t.peers.Row(k)
 		return k != t.cfg.Self && !t.chain.ForcedOut(k) && (row == nil || row.Epoch != r.epoch.ID)
@@ -140,7 +146,7 @@ func (t *Tenure) readyToBind(now int64) bool {
 	return known && now >= t.chain.AdoptedAt()+3*t.cfg.LeaseWait(t.cfg.Term) // the votes may never come
 }
 
-// Adopt follows the adoption of an epoch.
+// Adopt updates the vote counts after a new epoch is adopted.
 func (t *Tenure) Adopt(now int64) {
 	if !t.incarnation.Proved() {
 		t.rosters = nil // rule "no-carry-over"
@@ -152,7 +158,8 @@ func (t *Tenure) Adopt(now int64) {
 	t.Tally(now)
 }
 
-// Activate follows an activation: from now on only the adopted epoch binds this node.
+// Activate must be called when an epoch is activated. Afterwards this node needs majorities only of
+// that epoch's members.
 func (t *Tenure) Activate() {
 	if t.counting() {
 		t.rosters = nil

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// MayActivate reports whether all concerned have acknowledged an epoch that is not active
-// yet (rule "raise-last").
+// MayActivate reports whether the adopted epoch is not yet active, and all nodes in its wait set
+// have acknowledged it (rule "raise-last").
 func (c *Chain) MayActivate(now int64) bool {
 	if !c.acked || c.IsActive() {
 		return false
@@ -22,7 +22,7 @@ func (c *Chain) MayActivate(now int64) bool {
 	return c.NoRestartMissed(w)
 }
 
-// NoRestartMissed reports whether no restart of a node in w may have been missed.
+// NoRestartMissed reports whether activation cannot have missed the restart of a node in w.
 func (c *Chain) NoRestartMissed(w model.Set) bool {
 	//mutant:stale-ack set false
 	if !c.incarnationsClosed(w) {
@@ -32,11 +32,11 @@ func (c *Chain) NoRestartMissed(w model.Set) bool {
 	return c.IsActive() || !c.rivalMayHideRestart(w)
 }
 
-// WaitClosure is this node's wait set plus, transitively, the wait sets that its members
-// published under the current epoch. That adds the rosters of sibling epochs which this
-// node never saw (rule "wait-set"). Once a member has activated the epoch, the nodes that
-// left have acknowledged it and may have stopped, so only the roster and the nodes forced
-// out remain.
+// WaitClosure returns the nodes that must acknowledge the current epoch: this node's wait set plus,
+// transitively, the wait sets that its members published under that epoch. That adds the members of
+// concurrent epochs which this node never saw (rule "wait-set"). Once a member has activated the
+// epoch, the removed nodes have acknowledged it and may have stopped, so only the members and the
+// nodes declared dead remain.
 func (c *Chain) WaitClosure() model.Set {
 	if c.cur.Auto && c.seenActive == c.cur.ID {
 		return slices.Clone(c.cur.Members)
@@ -70,14 +70,15 @@ func (c *Chain) WaitClosure() model.Set {
 	return w
 }
 
-// waitOf returns the wait set in r, until the next call.
+// waitOf returns the wait set that row r carries. The result is valid until the next call.
 func (c *Chain) waitOf(r *peers.Row) []int {
 	c.scratch = r.AppendWait(c.scratch[:0])
 	return c.scratch
 }
 
-// Announced returns the wait set as rows carry it. Those who join are listed only after
-// activation, so that a row shows it; every reader under this epoch waits for them anyway.
+// Announced returns the wait set in the form that rows carry. New members are listed only after
+// activation, so that peers can detect the activation from the row. Every node under this epoch
+// waits for the new members anyway.
 func Announced[ID ~int32](c *Chain) []ID {
 	ids, active := make([]ID, 0, c.wait.Count()), c.IsActive()
 	for k, in := range c.wait {
@@ -98,7 +99,7 @@ func (c *Chain) ShowsActive(r *peers.Row) bool {
 	return len(wait) > 0 && slices.ContainsFunc(c.cur.Removed, func(k int) bool { return !slices.Contains(wait, k) })
 }
 
-// someMemberShows reports whether ok holds for a member's newest whole row under the
+// someMemberShows reports whether ok holds for the newest full row of any member that is under the
 // current epoch.
 func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
 	return slices.ContainsFunc(c.cur.Roster, func(k int) bool {
@@ -107,9 +108,9 @@ func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
 	})
 }
 
-// HasAcked reports whether k counts as having acknowledged the current epoch. Both its
-// newest row and its newest whole row must say so (rule "exact-epoch"). A node that is
-// forced out counts once its loans have expired (rule "force-waits").
+// HasAcked reports whether k counts as having acknowledged the current epoch. Both its newest row
+// and its newest full row must acknowledge it (rule "exact-epoch"). A node that was declared dead
+// counts once its loans have expired (rule "force-waits").
 func (c *Chain) HasAcked(now int64, k int) bool {
 	if c.ForcedOut(k) {
 		//mutant:force-waits set true
@@ -122,21 +123,21 @@ func (c *Chain) HasAcked(now int64, k int) bool {
 		f != nil && (f.Seq == r.Seq || f.Epoch == c.cur.ID && f.Acked)
 }
 
-// ForcedOut reports whether the operator's declaration covers every known life of k
-// (rule "force-one-life").
+// ForcedOut reports whether the operator has declared every known incarnation of k dead (rule
+// "force-one-life").
 func (c *Chain) ForcedOut(k int) bool {
 	inc, forced := c.cur.Forced[k]
 	//mutant:force-one-life set true at 2
 	return forced && c.peers.Floor(k) <= inc
 }
 
-// ForceEnd is when the loans of the forced nodes have expired. Their terms may be unknown
-// here. But no borrower uses a loan for longer than its own term, and every borrower is
-// heard before activation, so the longest term heard is enough.
+// ForceEnd returns when the loans of the nodes declared dead have expired. This node may not know
+// their terms. But no borrower uses a loan for longer than its own term, and a row of every
+// borrower arrives before activation, so the longest term in those rows is enough.
 func (c *Chain) ForceEnd() int64 { return c.adoptedAt + c.cfg.LeaseWait(c.peers.LongestTerm()) }
 
-// incarnationsClosed reports that no row mentions a later life of a member of w than the
-// one that acknowledged or was forced out (rules "stale-ack" and "force-one-life").
+// incarnationsClosed reports whether no row mentions a later incarnation of a node in w than the
+// one that acknowledged the epoch or was declared dead (rules "stale-ack" and "force-one-life").
 func (c *Chain) incarnationsClosed(w model.Set) bool {
 	for x, in := range w {
 		if !in {
@@ -152,7 +153,7 @@ func (c *Chain) incarnationsClosed(w model.Set) bool {
 	return true
 }
 
-// knownIncarnation is the life of x that an activation takes into account.
+// knownIncarnation returns the incarnation of x that an activation takes into account.
 func (c *Chain) knownIncarnation(x int) uint64 {
 	if x == c.cfg.Self {
 		return c.peers.Own().Inc
@@ -165,13 +166,13 @@ func (c *Chain) knownIncarnation(x int) uint64 {
 	return inc
 }
 
-// MayHideRestart is the rule "lost-witness": the acknowledgement of a node without
-// memory counts only when it is proved, or when all the others in w have heard of its
-// present life. It reports whether k's acknowledgement does not count for that reason.
+// MayHideRestart reports whether k's acknowledgement does not count because k lost its persisted
+// state (rule "lost-witness"). It counts only once k is proved, or once all other nodes in w have
+// recorded k's current incarnation.
 //
-// Before it lost its memory, k may have been the last to know of a restart of x. If
-// x has heard of k's present life, any later life of x began too late for that. A
-// node that is forced out has usually heard nothing, so that k must be proved.
+// Before it lost its state, k may have been the only node with a record of a restart of some node
+// x. If x has recorded k's current incarnation, any later incarnation of x began too late for that.
+// A node that was declared dead has usually recorded nothing, so in that case k must be proved.
 func (c *Chain) MayHideRestart(k int, w model.Set) bool {
 	r := c.peers.FullRow(k)
 	//mutant:lost-witness set # || len($0.cur.Forced) > 0
@@ -187,13 +188,15 @@ func (c *Chain) MayHideRestart(k int, w model.Set) bool {
 	return false
 }
 
-// rivalMayHideRestart is the rule "rival-change": an epoch that takes the place of another
-// change is activated only when all in w have heard of one another's present lives.
+// rivalMayHideRestart implements rule "rival-change": an epoch that replaces a concurrent change
+// (its rival) is activated only when all nodes in w have recorded each other's current
+// incarnations.
 //
-// The rival may be in force somewhere, with another roster. A node can acknowledge this
-// epoch, lose its memory and come back under the rival. If its witnesses lose their
-// memory too, the rosters of this epoch may prove them without knowing of that restart.
-// So their proof is not enough here. But the old acknowledgement cannot have heard of them.
+// The rival may be in force somewhere, with different members. A node can acknowledge this epoch,
+// lose its persisted state and restart under the rival. If its witnesses lose their state too, the
+// members of this epoch may prove them without any record of that restart. So their proof is not
+// enough here. But the node's old acknowledgement cannot list the witnesses' new incarnations,
+// which this check detects.
 func (c *Chain) rivalMayHideRestart(w model.Set) bool {
 	if !c.hasRival(w) || c.someMemberShows(c.showsNewRoster) {
 		return false
@@ -212,8 +215,8 @@ func (c *Chain) rivalMayHideRestart(w model.Set) bool {
 	return false
 }
 
-// hasRival reports whether the current epoch was made above another change, or waits for
-// somebody whom only another change lists.
+// hasRival reports whether the current epoch was created to replace a concurrent change, or waits
+// for a node that only a concurrent change lists.
 func (c *Chain) hasRival(w model.Set) bool {
 	for k, in := range w {
 		if in && !c.cur.Members.Has(k) && !c.cur.Former.Has(k) {

@@ -2,20 +2,21 @@ package epochchain
 
 import "github.com/subak-io/subak/allocator/ledger/internal/model"
 
-// Where members change the roster themselves, epochs follow each other quickly, removed
-// nodes stop at once, and names are never used again. This file keeps such nodes out of
-// wait sets, rows and the state file.
+// With automatic membership, epochs follow each other quickly, removed nodes stop immediately, and
+// node names are never reused. This file keeps removed nodes out of wait sets, rows and the state
+// file.
 
-// floorTerms is for how many terms the life of a silent outsider stays in the state file.
+// floorTerms is for how many loan terms the state file keeps the incarnation of a non-member that
+// sends no rows.
 const floorTerms = 20
 
 // SeenActive records that some node has activated the adopted epoch.
 func (c *Chain) SeenActive() { c.seenActive = c.cur.ID }
 
-// CatchUp uses the fact that the maker of e had activated its parent
-// (rule "active-parent"). If the adopted epoch is not above that parent, nobody needs to
-// be waited for on its account. Call it before adopting e. It reports whether the adopted
-// epoch has become the active one.
+// CatchUp uses the fact that the node which created e had activated e's parent (rule
+// "active-parent"). If the adopted epoch is not newer than that parent, its wait set can be
+// cleared. Call it before adopting e. It reports whether the adopted epoch has become the active
+// one.
 func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
 	if !c.cur.Auto || e.Parent.Less(c.cur.ID) {
 		return false
@@ -28,8 +29,8 @@ func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
 	return true
 }
 
-// Outsiders sorts the known nodes that have no part in the adopted epoch into guests, which
-// ask to join, and those that have gone. started is when this life began.
+// Outsiders divides the known nodes that the adopted epoch does not involve into guests, which are
+// asking to join, and nodes that are gone. started is when this incarnation began.
 func (c *Chain) Outsiders(now, started int64) (guests, gone []int) {
 	if !c.cur.Auto {
 		return nil, nil
@@ -52,5 +53,5 @@ func (c *Chain) Outsiders(now, started int64) (guests, gone []int) {
 	return guests, gone
 }
 
-// LongGone reports whether the state file may leave k out.
+// LongGone reports whether k left so long ago that the state file may omit it.
 func (c *Chain) LongGone(k int) bool { return c.cur.Auto && c.departed.Has(k) && !c.wait.Has(k) }

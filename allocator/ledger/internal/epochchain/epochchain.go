@@ -1,6 +1,11 @@
-// Package epochchain follows the epochs: which one this node has adopted, whether it has
-// acknowledged it, whom that waits for, and when it may be activated. It reads the peers'
-// rows and knows nothing of rates. A Chain has one owner.
+// Package epochchain tracks a node's progress through the config epochs: which epoch it has
+// adopted, whether it has acknowledged it, and when it may activate it.
+//
+// Activation needs the acknowledgement of every node in the wait set, which holds all nodes that
+// may have a base in an epoch since the last activation. The package reads rows from package peers
+// and does not deal with rates. activation.go has the conditions for activation, formerroster.go a
+// rule for restarts during a membership change, and auto.go the cleanup for automatic membership. A
+// Chain is not safe for concurrent use.
 package epochchain
 
 import (
@@ -10,27 +15,28 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Chain is where one node stands in the chain of epochs.
+// Chain is one node's position in the sequence of config epochs.
 type Chain struct {
 	cfg   model.Config
 	peers *peers.Table
 
 	cur       *model.Epoch
-	position  int           // own roster position in cur, -1
+	position  int           // this node's roster position in cur, or -1
 	active    model.EpochID // last activated epoch, zero if none
 	strayed   bool          // see Strayed
 	acked     bool
 	adoptedAt int64
-	ackFrom   int64     // epochs are acknowledged from then on
+	ackFrom   int64     // no epoch is acknowledged before this time
 	wait      model.Set // nodes whose acknowledgement cur needs
-	// replaceable: cur changes the roster, and a forced removal may still take its place.
+	// replaceable is set while cur changes the membership and a forced removal could still replace
+	// cur.
 	replaceable bool
 	seenActive  model.EpochID // see SeenActive
-	departed    model.Set     // outsiders that have long been silent
+	departed    model.Set     // non-members that have sent no row for a long time
 	scratch     []int
 }
 
-// Persisted is what a Chain keeps over a restart. ledger.Stored explains the fields.
+// Persisted is the state that a Chain keeps across a restart. ledger.Stored explains the fields.
 type Persisted struct {
 	Active               model.EpochID
 	Strayed, Replaceable bool
@@ -49,15 +55,16 @@ func (c *Chain) Adopt(now int64, e *model.Epoch) {
 	c.wait.Add(e.ParentRoster...)
 }
 
-// Persisted returns what must be remembered. Its wait set must not be changed.
+// Persisted returns the state to save. The caller must not modify its wait set.
 func (c *Chain) Persisted() Persisted { return Persisted{c.active, c.strayed, c.replaceable, c.wait} }
 
-// Resume takes over the memory of the former life.
+// Resume restores the state that the previous incarnation persisted.
 func (c *Chain) Resume(m Persisted) {
 	c.active, c.strayed, c.replaceable, c.wait = m.Active, m.Strayed, m.Replaceable, m.Wait
 }
 
-// StartWithoutState begins a life that has the current epoch, but knows nothing of an active one.
+// StartWithoutState begins an incarnation that keeps the adopted epoch but has no record of an
+// active one.
 func (c *Chain) StartWithoutState(now int64) {
 	c.active, c.strayed, c.acked, c.adoptedAt = model.EpochID{}, true, false, now
 }
@@ -65,32 +72,33 @@ func (c *Chain) StartWithoutState(now int64) {
 // Epoch returns the adopted epoch.
 func (c *Chain) Epoch() *model.Epoch { return c.cur }
 
-// AdoptedAt returns when this life adopted it.
+// AdoptedAt returns when this incarnation adopted the current epoch.
 func (c *Chain) AdoptedAt() int64 { return c.adoptedAt }
 
-// Position returns this node's position in its roster, or -1.
+// Position returns this node's position in the adopted epoch's roster, or -1.
 func (c *Chain) Position() int { return c.position }
 
 // Active returns the last epoch that this node activated, zero if none.
 func (c *Chain) Active() model.EpochID { return c.active }
 
-// IsActive reports whether that is the adopted one.
+// IsActive reports whether this node has activated the adopted epoch.
 func (c *Chain) IsActive() bool { return c.active == c.cur.ID }
 
-// Strayed reports whether this node has adopted an epoch that is no child of the active one
-// or does not list it (rule "force-by-member").
+// Strayed reports whether this node has adopted an epoch that is not a child of the active epoch,
+// or that does not list this node (rule "force-by-member").
 func (c *Chain) Strayed() bool { return c.strayed }
 
 // Acked reports whether this node has acknowledged the adopted epoch.
 func (c *Chain) Acked() bool { return c.acked }
 
-// AckDue reports whether the acknowledgement is still to come, and is not deferred.
+// AckDue reports whether this node has yet to acknowledge the adopted epoch, and DeferAck does not
+// delay that.
 func (c *Chain) AckDue(now int64) bool { return !c.acked && now >= c.ackFrom }
 
 // DeferAck delays acknowledgements until the given time.
 func (c *Chain) DeferAck(until int64) { c.ackFrom = max(c.ackFrom, until) }
 
-// Acknowledge says that this node keeps no more than its bases in the adopted epoch.
+// Acknowledge records that this node uses and lends no more than its bases in the adopted epoch.
 func (c *Chain) Acknowledge() { c.acked = true }
 
 // Activate makes the adopted epoch the active one.

@@ -1,6 +1,9 @@
-// Package lending decides which loans this node makes, takes and gives back. It settles
-// the targets against the peers' rows, and checks each loan against the standing of this
-// life, the roster, the disk and the votes before it enters a book. A Desk has one owner.
+// Package lending decides which loans (capacity leases) this node makes, accepts and releases.
+//
+// settle.go compares the target rates with the peers' rows, and market.go matches the nodes'
+// surpluses with their needs. lending.go checks each loan against the restart state, the
+// membership, the disk and the takeover votes before it records the loan in package loanbook. A
+// Manager is not safe for concurrent use.
 package lending
 
 import (
@@ -18,7 +21,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// Manager makes and takes the loans of one node.
+// Manager makes and accepts the loans of one node.
 type Manager struct {
 	cfg         model.Config
 	peers       *peers.Table
@@ -35,12 +38,13 @@ type Manager struct {
 	lenders []int // roster positions
 }
 
-// New returns the desk for these books.
+// New returns a Manager that records loans in the given loan books.
 func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Incarnation, s *loanbook.Books, d *persist.State, t *entitlement.Tenure) *Manager {
 	return &Manager{cfg: cfg, peers: p, chain: c, incarnation: l, books: s, disk: d, tenure: t}
 }
 
-// Ceiling is what may be used or lent of b at the given time, loans aside.
+// Ceiling returns the rate of b that this node may use or lend at the given time, not counting
+// loans in either direction.
 func (d *Manager) Ceiling(at int64, b *loanbook.Book) allocator.Rate {
 	if !d.incarnation.Usable() {
 		return 0
@@ -48,7 +52,8 @@ func (d *Manager) Ceiling(at int64, b *loanbook.Book) allocator.Rate {
 	return b.OwnAt(at)
 }
 
-// Offered is the ceiling that this node brings to the pool.
+// Offered returns the ceiling that this node publishes for the allocation. It is 0 while the node
+// is frozen or is handing over its base.
 func (d *Manager) Offered(now int64, b *loanbook.Book) allocator.Rate {
 	if d.books.Frozen() || d.tenure.Leaving() && b.HasTakeover() {
 		return 0
@@ -56,7 +61,8 @@ func (d *Manager) Offered(now int64, b *loanbook.Book) allocator.Rate {
 	return d.Ceiling(now, b)
 }
 
-// Apply takes the loans, acknowledgements and releases for this node from r, the newest row of k.
+// Apply records the loans, acknowledgements and releases that r, the newest row of k, contains for
+// this node.
 func (d *Manager) Apply(k int, r *peers.Row) {
 	lease, mine := d.peers.Lease(r)
 	for _, b := range d.books.All() {
@@ -71,7 +77,8 @@ func (d *Manager) Apply(k int, r *peers.Row) {
 	}
 }
 
-// Preview returns what Apply would make of the loan of b from k, and when that would end.
+// Preview returns the amount and the end of the loan of b from k, as they would be after Apply(k,
+// r).
 func (d *Manager) Preview(b *loanbook.Book, k int, r *peers.Row) (amount allocator.Rate, end int64) {
 	lease, _ := d.peers.Lease(r)
 	if !lease.Valid || d.refuses(k) {
@@ -84,7 +91,7 @@ func (d *Manager) Preview(b *loanbook.Book, k int, r *peers.Row) (amount allocat
 	return amount, lease.End
 }
 
-// refuses reports whether a loan of k may not be used.
+// refuses reports whether this node must not use loans from k.
 func (d *Manager) refuses(k int) bool { return d.books.Frozen() || d.peers.Distrusted(k) }
 
 // mayLend reports whether this node is in a state to make loans.
@@ -99,8 +106,8 @@ func (d *Manager) mayBorrow(now int64, k int) bool {
 		now < d.peers.MergedAt(k)+d.cfg.LeaseWait(d.cfg.Term)
 }
 
-// RecordBorrowers puts the borrowers of a row made at now into the memory, and reports whether one
-// is not on disk yet.
+// RecordBorrowers adds the borrowers of a row published at now to the state to persist, and reports
+// whether any of them is not yet on disk.
 func (d *Manager) RecordBorrowers(now int64) (save bool) {
 	if !d.mayLend() {
 		return false
@@ -116,8 +123,8 @@ func (d *Manager) RecordBorrowers(now int64) (save bool) {
 	return save
 }
 
-// Lend enters the loans of the row in the making into b, which then has them as Published.
-// A loan expires relative to when the borrower was last heard, so repeating it to a silent
+// Lend records the loans of the next row in b, whose Published method then returns them. A loan
+// expires relative to the arrival of the borrower's last row, so repeating it to an unresponsive
 // borrower does not prolong it (rule "term-from-hearing").
 func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	plan := d.feasible(now, b)
@@ -132,8 +139,8 @@ func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	b.Publish(d.Offered(now, b), plan)
 }
 
-// feasible returns the part of the wanted loans of b that the next row may list, until the
-// next call.
+// feasible returns the part of b's requested loans that the next row may list. The result is valid
+// until the next call.
 func (d *Manager) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
 	if !d.mayLend() {
 		return nil
@@ -150,7 +157,7 @@ func (d *Manager) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
 	return d.plan
 }
 
-// lendable is how much of b the next row may lend in all.
+// lendable returns the total rate of b that the next row may lend.
 func (d *Manager) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	switch {
 	case !b.HasTakeover():
@@ -158,8 +165,8 @@ func (d *Manager) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	case d.tenure.Leaving():
 		return 0
 	case !d.keepsTakeover(b):
-		// Takeover is being turned off. An older version may read or relay the row, and
-		// would miss that its loans are shorter.
+		// Takeover is being turned off. An older release may read or relay the row and would ignore
+		// a shortened loan term, so lend only capacity that never expires.
 		return b.OwnAt(model.Forever)
 	}
 	return b.OwnAt(now + d.tenure.Horizon())
@@ -169,8 +176,9 @@ func (d *Manager) keepsTakeover(b *loanbook.Book) bool {
 	return b.Index() >= 0 && d.chain.Epoch().Budgets[b.Index()].Takeover
 }
 
-// termFor returns the longest term, in 256ths, with which the planned loans end before
-// the capacity that they come from (rule "loan-within-tenure"). 0 means not to make them.
+// termFor returns the longest loan term, in 256ths of the full term, with which the planned loans
+// expire before the votes that back their capacity (rule "loan-within-tenure"). 0 means that the
+// loans must not be made.
 func (d *Manager) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) int {
 	if len(plan) == 0 || !b.HasTakeover() {
 		return ballot.FullTerm
@@ -184,7 +192,7 @@ func (d *Manager) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) 
 	return n
 }
 
-// LoanTerm is the term of all loans in a row made at now, in 256ths.
+// LoanTerm returns the term of all loans in a row published at now, in 256ths of the full term.
 func (d *Manager) LoanTerm(now int64) int {
 	n := ballot.FullTerm
 	for _, b := range d.books.Listed() {

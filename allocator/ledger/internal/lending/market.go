@@ -7,16 +7,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// This part turns the targets of one budget into loans, changing as few of the present
-// ones as it can (rule "deterministic"). Nodes are roster positions here. Its results only
-// advise: no loan that it asks for can break the budget. A Market has one owner.
-
-// Market is the scratch of one settlement. Call Reset, then Join for every live node, Add
-// for every loan between them, then CancelUnneeded and Match.
+// Market turns the target rates of one budget into loans, changing as few of the existing loans as
+// it can (rule "deterministic"). It identifies nodes by roster position. Its results are only
+// requests, so they cannot make the cluster exceed the budget.
+//
+// Call Reset, then Join for every live node, Add for every loan between them, then CancelUnneeded
+// and Match.
 type Market struct {
 	live     []bool
-	surplus  []allocator.Rate // what a node has above its target
-	need     []allocator.Rate // what a node lacks to its target
+	surplus  []allocator.Rate // a node's ceiling above its target
+	need     []allocator.Rate // a node's target above its ceiling
 	in, lent []allocator.Rate
 	loans    [][]model.Loan // by lender, sorted by borrower
 }
@@ -36,7 +36,7 @@ func (m *Market) Reset(n int) {
 	}
 }
 
-// Join enters the live node i.
+// Join adds the live node at roster position i.
 func (m *Market) Join(i int, ceiling, target allocator.Rate) {
 	m.live[i], m.surplus[i], m.need[i] = true, max(0, ceiling-target), max(0, target-ceiling)
 }
@@ -44,13 +44,13 @@ func (m *Market) Join(i int, ceiling, target allocator.Rate) {
 // Live reports whether i has joined.
 func (m *Market) Live(i int) bool { return m.live[i] }
 
-// Need returns what i lacks to its target.
+// Need returns by how much node i's target exceeds its ceiling.
 func (m *Market) Need(i int) allocator.Rate { return m.need[i] }
 
-// Loans returns the loans of lender i, sorted by borrower. Some may be of nothing.
+// Loans returns the loans of lender i, sorted by borrower. Some amounts may be 0.
 func (m *Market) Loans(i int) []model.Loan { return m.loans[i] }
 
-// Add enters amount from lender i to borrower j.
+// Add records a loan of amount from lender i to borrower j.
 func (m *Market) Add(i, j int, amount allocator.Rate) {
 	m.in[j] = model.AddSat(m.in[j], amount)
 	m.lent[i] = model.AddSat(m.lent[i], amount)
@@ -80,8 +80,8 @@ func (m *Market) reduce(i, x int, amount allocator.Rate) {
 	m.lent[i] -= amount
 }
 
-// cancelExcess ends loans to borrowers that have more than they need: first for
-// lenders that lent more than their surplus, then for all.
+// cancelExcess reduces the loans of borrowers that have more than they need. It starts with lenders
+// that have lent more than their surplus.
 func (m *Market) cancelExcess() {
 	for _, onlyOver := range [...]bool{true, false} {
 		//mutant:deterministic shuffle
@@ -112,8 +112,8 @@ func (m *Market) recall() {
 	}
 }
 
-// Match pairs what surplus is left with what need is left, in roster order (the
-// north-west corner), as far as the lender self.
+// Match pairs the remaining surplus with the remaining need in roster order (the north-west corner
+// rule). It stops after lender self, since later lenders do not affect this node's loans.
 func (m *Market) Match(self int) {
 	j := 0
 	for i := 0; i <= self; i++ {

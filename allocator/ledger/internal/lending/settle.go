@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Settle turns the targets of b, by roster position, into releases and wanted loans. last is
-// this node's newest row. It returns by how much the next row would differ from that, and
-// how much it released.
+// Settle turns the targets of b, by roster position, into releases and requested loans. last is
+// this node's newest row. It returns by how much the next row would differ from last, and how much
+// it released.
 func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
 	before, self := b.Released(), d.chain.Position()
 	if b.ResetRequests(0); d.incarnation.Superseded() {
@@ -29,8 +29,8 @@ func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, 
 	return b.PendingChange(d.Offered(now, b), d.feasible(now, b)), b.Released() - before
 }
 
-// loadMarket fills the market from the newest rows: who is live, what each has above or below
-// its target, and the loans between live members, with announced releases counted as done.
+// loadMarket fills the market from the newest rows: the live members, their ceilings and targets,
+// and the loans between them. Announced releases are already subtracted.
 func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) {
 	e, m := d.chain.Epoch(), &d.market
 	m.Reset(len(e.Roster))
@@ -64,8 +64,8 @@ func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Ra
 	}
 }
 
-// unreleased is how much of x, a loan in the lender's newest row, remains after the
-// release of the borrower, who is live.
+// unreleased returns how much of loan x, from the lender's newest row, remains after the borrower's
+// release. The borrower must be live.
 func (d *Manager) unreleased(b *loanbook.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
 	c, inc := b.Releases()[lender], d.peers.Own().Inc
 	if x.To != d.cfg.Self {
@@ -79,8 +79,8 @@ func (d *Manager) unreleased(b *loanbook.Book, lender int, row peers.Lists, x mo
 	return x.Amount
 }
 
-// release gives back capacity borrowed above this node's target. It starts with the loans
-// that the settlement ends, so that borrower and lenders mostly choose the same ones.
+// release returns capacity borrowed above this node's target. It starts with the loans that the
+// market cancels, so that borrower and lenders usually choose the same ones.
 func (d *Manager) release(now int64, b *loanbook.Book) {
 	e, self, m := d.chain.Epoch(), d.chain.Position(), &d.market
 	over, next := b.Borrowed(now), d.peers.Own().Seq+1

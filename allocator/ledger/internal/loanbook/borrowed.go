@@ -5,17 +5,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// borrowed is a loan in use: it counts while the clock is before end, which is
-// already Guard early.
+// borrowed is a loan that this node uses until end. Config.Guard is already subtracted from end.
 type borrowed struct {
 	amount allocator.Rate
 	end    int64
 }
 
-// Lease is what a lender's row says about the time its loans may be used.
+// Lease says until when the loans in a lender's row may be used.
 type Lease struct {
-	Heard uint64 // own seq that the lender had heard, 0 if none of this life
-	Valid bool   // and this node still knows when it sent that row
+	Heard uint64 // sequence number of this incarnation's row that the lender acknowledged, or 0
+	Valid bool   // the send time of that row is still known, so End is set
 	End   int64
 }
 
@@ -39,7 +38,7 @@ func (b *Book) Borrow(lender int, amount allocator.Rate, s Lease) {
 	b.in[lender] = borrowed{amount, s.End}
 }
 
-// From returns the loan from lender and when it ends, which may be past.
+// From returns the loan from lender and its end, which may have passed.
 func (b *Book) From(lender int) (amount allocator.Rate, end int64) {
 	return b.in[lender].amount, b.in[lender].end
 }
@@ -54,8 +53,9 @@ func (b *Book) Borrowed(now int64) (total allocator.Rate) {
 	return total
 }
 
-// Release lowers the loan from lender to rest at once, if it is more. Row next will promise
-// to use no more of any row that the lender published before hearing it (rule "release").
+// Release immediately lowers the loan from lender to rest, if it is larger. This node's row with
+// sequence number next will promise to use at most rest of any loan that the lender published
+// before receiving that row (rule "release").
 func (b *Book) Release(lender int, rest allocator.Rate, next uint64) {
 	if x := &b.in[lender]; x.amount > rest {
 		b.releasedNow = model.AddSat(b.releasedNow, x.amount-rest)
@@ -64,8 +64,8 @@ func (b *Book) Release(lender int, rest allocator.Rate, next uint64) {
 	}
 }
 
-// Trim gives back up to about over of the loan from lender, but leaves it about rest, in
-// whole grains. It returns what remains of over.
+// Trim releases up to over of the loan from lender, but keeps at least rest. The kept amount is
+// then rounded down to the loan granularity. It returns how much of over remains to be released.
 func (b *Book) Trim(now int64, lender int, over, rest allocator.Rate, next uint64) allocator.Rate {
 	x := b.in[lender]
 	if over <= 0 || x.amount <= rest || now >= x.end {
@@ -80,5 +80,5 @@ func (b *Book) Trim(now int64, lender int, over, rest allocator.Rate, next uint6
 // Releases returns the releases in force, by lender. They must not be changed.
 func (b *Book) Releases() []model.Release { return b.caps }
 
-// Released returns how much was given back since the newest own row.
+// Released returns how much this node has released since it published its last row.
 func (b *Book) Released() allocator.Rate { return b.releasedNow }

@@ -10,15 +10,15 @@ import (
 // rows of peers need.
 const layoutsMax = 64
 
-// Layout says which book each section of a row is about. A row lists its sections in the
-// order of its own epoch; books are matched by name, because a budget's place may differ
-// between epochs.
+// Layout maps the sections of a gossip row to loan books. A row lists its sections in the order of
+// its own config epoch. Books are matched by name, because a budget's index may differ between
+// epochs.
 type Layout struct {
 	epoch *model.Epoch
 	books []*Book // by section; nil for a budget that has no book here
 }
 
-// Epoch returns the epoch whose rows y reads.
+// Epoch returns the config epoch that y describes.
 func (y *Layout) Epoch() *model.Epoch { return y.epoch }
 
 // Section returns which section of a row is about b, or -1.
@@ -39,8 +39,8 @@ func (s *Books) Layout(id model.EpochID) *Layout {
 	return nil
 }
 
-// AddLayout registers e, so that rows under it can be read. To make room, it forgets the oldest
-// layout that is not needed.
+// AddLayout registers epoch e, so that rows published under it can be read. When the cache is full,
+// it evicts the oldest layout that is not needed.
 func (s *Books) AddLayout(e *model.Epoch, needed func(*Layout) bool) {
 	if len(s.layouts) >= layoutsMax+s.nodes {
 		if i := slices.IndexFunc(s.layouts, func(y *Layout) bool { return !needed(y) }); i >= 0 {
@@ -52,7 +52,7 @@ func (s *Books) AddLayout(e *model.Epoch, needed func(*Layout) bool) {
 	s.layouts = append(s.layouts, y)
 }
 
-// bind finds the books of the layouts' sections among the present ones.
+// bind points each section of the layouts to the current loan book of the same name.
 func (s *Books) bind(layouts ...*Layout) {
 	for _, y := range layouts {
 		for i := range y.books {

@@ -5,17 +5,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// lentRow is one published loan that the borrower may be using: it counts until
-// the clock reads end.
+// lentRow is one published loan that the borrower may be using. It counts as lent until end.
 type lentRow struct {
-	seq                      uint64 // of the own row
-	borrowerInc, borrowerSeq uint64 // the borrower's row that the own row had heard
+	seq                      uint64 // of this node's row that listed the loan
+	borrowerInc, borrowerSeq uint64 // the borrower's row that this node's row acknowledged
 	amount                   allocator.Rate
 	end                      int64
 }
 
-// Outstanding is the most that all borrowers together may be using at now. It prunes
-// expired rows.
+// Outstanding returns the maximum rate that all borrowers together may be using at now. It prunes
+// expired loans.
 func (b *Book) Outstanding(now int64) allocator.Rate {
 	if b.outKnown && now < b.outUntil {
 		return b.outTotal
@@ -42,13 +41,13 @@ func (b *Book) outTo(j int, now int64) allocator.Rate {
 	return b.LentAt(now, j)
 }
 
-// LentAt is the most that borrower j may be using at the given time: for each of its lives
-// the largest unexpired loan, because any of those rows may still arrive
+// LentAt returns the maximum rate that borrower j may be using at the given time. For each of j's
+// incarnations it counts the largest unexpired loan, because any of those rows may still arrive
 // (rules "count-in-flight" and "count-each-life").
 func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
 	var inc uint64
 	var maximum allocator.Rate
-	for _, e := range b.out[j] { // borrowerInc never falls along the list
+	for _, e := range b.out[j] { // borrowerInc never decreases along the list
 		if e.end <= at {
 			continue
 		}
@@ -62,7 +61,7 @@ func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
 	return total + maximum
 }
 
-// LastEnd returns when all loans out have ended (rule "fallback-waits").
+// LastEnd returns when all outstanding loans have ended (rule "fallback-waits").
 func (b *Book) LastEnd() (end int64) {
 	for _, rows := range b.out {
 		for i := range rows {
@@ -73,8 +72,8 @@ func (b *Book) LastEnd() (end int64) {
 	return end
 }
 
-// renewable is the amount outstanding to life inc of borrower j. A new row can lend that
-// much without raising the count.
+// renewable returns the amount outstanding to incarnation inc of borrower j. A new row can lend
+// that much without raising the outstanding total.
 func (b *Book) renewable(j int, inc uint64, now int64) (maximum allocator.Rate) {
 	for _, e := range b.out[j] {
 		if e.borrowerInc == inc && e.end > now {
@@ -84,15 +83,14 @@ func (b *Book) renewable(j int, inc uint64, now int64) (maximum allocator.Rate) 
 	return maximum
 }
 
-// Lend records loan x of the own row seq, which is about to be published and has heard row
-// heard of the borrower. The loan counts until the clock reads end.
+// Lend records loan x, which this node is about to publish in its row seq. heard is the sequence
+// number of the borrower's row that the new row acknowledges. The loan counts as lent until end.
 //
-// An earlier row e1 to the same incarnation is dropped when the new row e2 has
-// at least its amount, expiry and heard seq. That changes no sum: while e2 is
-// there it is at least e1 in the maximum, and e2 outlives e1 under every rule:
-// it expires no earlier; an acknowledgement removes rows below a seq, and e2's
-// is higher; a release lowers rows below a heard seq, and where it lowers e2 it
-// lowers e1 to no more than e2. So a steady loan is a list of one.
+// An earlier entry e1 for the same incarnation is dropped when the new entry e2 has at least its
+// amount, expiry and borrowerSeq. That changes no sum, because e2 dominates e1 in the maximum and
+// outlasts it under every rule. It expires no earlier. An acknowledgement removes entries below a
+// sequence number, and e2's is higher. A release lowers entries below a borrowerSeq, and where it
+// lowers e2 it lowers e1 to no more than e2. So a constant loan needs only one entry.
 func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 	e, list := lentRow{seq, x.inc, heard, x.give, end}, b.out[x.To]
 	n := len(list)
@@ -115,9 +113,9 @@ func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 	b.outKnown = false
 }
 
-// Acknowledge records that life inc of borrower j has merged this node's row seq and
-// announces release c (zero for none). Loans to other lives of j can only expire
-// (rule "count-each-life").
+// Acknowledge records that incarnation inc of borrower j has merged this node's row seq and
+// announces release c (zero for none). Loans to other incarnations of j can only expire (rule
+// "count-each-life").
 func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	list := b.out[j]
 	if len(list) == 0 {

@@ -1,9 +1,13 @@
-// Package loanbook keeps this node's books of loans, one for each budget: its ceiling, what it
-// has lent, what it has borrowed and what it has given back.
+// Package loanbook keeps one loan book for each budget of this node: the ceiling, and the capacity
+// that the node has lent, borrowed and released.
 //
-// A book counts a loan out for as long as the borrower may be using it, and a loan in only
-// for as long as the lender surely counts it. It is told whether the base is usable and
-// who may borrow. A Shelf and its books have one owner.
+// A book errs on the safe side. It counts a loan as lent for as long as the borrower may be using
+// it, and as borrowed only for as long as the lender certainly counts it. Package lending decides
+// whether the base is usable and which nodes may borrow.
+//
+// lent.go is the lender's side and borrowed.go the borrower's. plan.go limits the loans of the next
+// row, books.go holds the books of all budgets, and layout.go maps a row's sections to them. The
+// types are not safe for concurrent use.
 package loanbook
 
 import (
@@ -13,22 +17,23 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Book is the account of one budget.
+// Book tracks this node's ceiling and loans for one budget.
 type Book struct {
-	// What the rows report of the budget. It only advises the allocation.
+	// The load that this node's rows report for the budget. It only guides the allocation.
 	Demand   []allocator.Rate
 	Pressure Pressure
 
 	name        string
 	granularity allocator.Rate // loans are multiples of it
-	index       int            // position in the current epoch; -1 when dropped by it
-	base        allocator.Rate // this node's in the current epoch
+	index       int            // position in the current epoch; -1 if that epoch removed the budget
+	base        allocator.Rate // this node's base in the current epoch
 	ceiling     allocator.Rate // base that may be used or lent once proved and out of quarantine
 
-	// own replaces ceiling while takeover is in force: the hard part, plus the soft part
-	// and portions until their votes end. Otherwise it is empty.
+	// own is the schedule that replaces ceiling while takeover is in force: the part of the base
+	// that needs no votes, plus the capacity that depends on votes until those expire. Otherwise it
+	// is empty.
 	own         []Step
-	ownReported Step // its first step when moved was last set for it
+	ownReported Step // the first step of own when it last set changed
 
 	in   []borrowed      // by lender
 	caps []model.Release // by lender
@@ -39,12 +44,12 @@ type Book struct {
 	outUntil int64
 	outKnown bool
 
-	loans       []model.Loan   // of the newest own row, sorted by To
-	pubCeiling  allocator.Rate // of the newest own row
-	want        []model.Loan   // what the settlement asks for, in roster order
-	keep        allocator.Rate // own target: new loans leave this much
-	releasedNow allocator.Rate // given back since the newest own row
-	changed     bool           // see News
+	loans       []model.Loan   // listed in this node's newest row, sorted by To
+	pubCeiling  allocator.Rate // the ceiling in this node's newest row
+	want        []model.Loan   // the loans that Settle requested, in roster order
+	keep        allocator.Rate // this node's target; new loans leave this much unlent
+	releasedNow allocator.Rate // released since this node's newest row
+	changed     bool           // see TakeChanged
 }
 
 // Pressure has the fields of ledger.Pressure.
@@ -55,14 +60,15 @@ type Pressure struct {
 	Refusing bool
 }
 
-// Step is a rate that holds while the lease clock reads less than Until.
+// Step is a rate that applies while the lease clock is before Until.
 type Step struct {
 	Until int64
 	Rate  allocator.Rate
 }
 
-// granularityOf is the grain of loans of a budget with these bases: the greatest power of two
-// within a millionth of the budget, at least 1. Coarse amounts are short on the wire.
+// granularityOf returns the unit to which loans of a budget with these bases are rounded: the
+// greatest power of two within a millionth of the budget, at least 1. Rounded amounts take fewer
+// bytes on the wire.
 func granularityOf(bases []allocator.Rate) allocator.Rate {
 	var total allocator.Rate
 	for _, r := range bases {
@@ -86,16 +92,17 @@ func (b *Book) grow(n int) {
 // Name returns the budget's name.
 func (b *Book) Name() string { return b.name }
 
-// Index returns the budget's position in the current epoch, or -1 if that has dropped it.
+// Index returns the budget's position in the current epoch, or -1 if that epoch removed the budget.
 func (b *Book) Index() int { return b.index }
 
 // Base returns this node's base in the current epoch.
 func (b *Book) Base() allocator.Rate { return b.base }
 
-// Ceiling returns the part of the base that the epochs allow so far, votes aside.
+// Ceiling returns the part of the base that the config epochs currently allow, regardless of
+// takeover votes.
 func (b *Book) Ceiling() allocator.Rate { return b.ceiling }
 
-// TakeChanged reports whether Steps or the settlement may have changed since the last call.
+// TakeChanged reports whether Steps or Settle may give different results since the last call.
 func (b *Book) TakeChanged() bool {
 	changed := b.changed
 	b.changed = false
@@ -105,8 +112,9 @@ func (b *Book) TakeChanged() bool {
 // HasTakeover reports whether takeover is in force for this budget.
 func (b *Book) HasTakeover() bool { return len(b.own) > 0 }
 
-// SetOwnSteps replaces the ceiling by a copy of the steps that the votes allow; none end that.
-// Every row renews votes. That is news only a few times within the horizon.
+// SetOwnSteps replaces the ceiling by a copy of own, the schedule that the takeover votes allow. An
+// empty schedule restores the ceiling. Every row renews votes, so a mere extension makes
+// TakeChanged true only a few times per horizon.
 func (b *Book) SetOwnSteps(now int64, own []Step, horizon int64) {
 	if b.own = append(b.own[:0], own...); len(own) == 0 {
 		return
@@ -117,7 +125,8 @@ func (b *Book) SetOwnSteps(now int64, own []Step, horizon int64) {
 	}
 }
 
-// OwnAt is what a usable node may use or lend of b at the given time, loans aside.
+// OwnAt returns the rate of b that the node may use or lend at the given time, not counting loans.
+// The caller checks that the base is usable.
 func (b *Book) OwnAt(at int64) allocator.Rate {
 	for _, s := range b.own {
 		if at < s.Until || s.Until == model.Forever {
@@ -151,8 +160,8 @@ func (b *Book) Steps(now int64, usable bool, dst []Step) []Step {
 	return dst
 }
 
-// appendOwn adds to dst the unlent amounts that end with a majority
-// (rule "soft-part-expires").
+// appendOwn adds to dst the unlent amounts that expire with a majority of takeover votes (rule
+// "soft-part-expires").
 func (b *Book) appendOwn(now int64, dst []Step) []Step {
 	for i := 1; i < len(b.own); i++ {
 		s, out := b.own[i-1], b.Outstanding(now)

@@ -7,30 +7,31 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Planned is one loan of the row in the making.
+// Planned is one loan that the next row will list.
 type Planned struct {
 	To         int
-	inc        uint64 // of the borrower
+	inc        uint64 // the borrower's incarnation
 	want, give allocator.Rate
 }
 
-// ResetRequests forgets the loans that were asked for. New ones will leave this node its target.
+// ResetRequests clears the requested loans, and sets the rate that new loans must leave to this
+// node.
 func (b *Book) ResetRequests(target allocator.Rate) { b.want, b.keep = b.want[:0], target }
 
-// RequestLoan asks for a loan in the next rows, rounded down to the grain.
+// RequestLoan requests a loan in the next rows, rounded down to the loan granularity.
 func (b *Book) RequestLoan(to int, amount allocator.Rate) {
 	if amount -= amount % b.granularity; amount > 0 {
 		b.want = append(b.want, model.Loan{To: to, Amount: amount})
 	}
 }
 
-// Requested returns the loans that were asked for. They must not be changed.
+// Requested returns the requested loans. The caller must not modify them.
 func (b *Book) Requested() []model.Loan { return b.want }
 
-// Plan appends to dst[:0] the part of the wanted loans that the next row may list. New loans
-// never take the outstanding total above limit (rule "own-base-only"). Renewals come first,
-// because they add nothing to that total. borrower returns the life of a node that may
-// borrow, and 0 for any other.
+// Plan appends to dst[:0] the part of the requested loans that the next row may list. New loans
+// never raise the outstanding total above limit (rule "own-base-only"). Renewals come first,
+// because they add nothing to that total. borrower returns the incarnation of a node that may
+// borrow, and 0 for any other node.
 func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64, dst []Planned) []Planned {
 	dst = dst[:0]
 	//mutant:own-base-only add $0.Borrowed($1)
@@ -57,8 +58,8 @@ func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64
 	return kept
 }
 
-// CoveredUntil returns the first instant from now on at which the loans that are out, and
-// the planned ones if they lasted, would exceed the book's own steps.
+// CoveredUntil returns the first time, from now on, at which the outstanding loans plus the planned
+// ones (taken as permanent) would exceed the capacity that the takeover votes allow.
 func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
 	from := now
 	for _, s := range b.own {
@@ -80,7 +81,8 @@ func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
 	return model.Forever
 }
 
-// PendingChange is how much a row with this ceiling and plan would differ from the newest one.
+// PendingChange returns by how much a row with this ceiling and plan would differ from this node's
+// newest row.
 func (b *Book) PendingChange(ceiling allocator.Rate, plan []Planned) allocator.Rate {
 	change := model.AddSat(b.releasedNow, distance(ceiling, b.pubCeiling))
 	var renewed, listed allocator.Rate
@@ -92,12 +94,12 @@ func (b *Book) PendingChange(ceiling allocator.Rate, plan []Planned) allocator.R
 	for _, x := range b.loans {
 		listed += x.Amount
 	}
-	return model.AddSat(change, listed-renewed) // loans that would go altogether
+	return model.AddSat(change, listed-renewed) // the loans that the new row would omit
 }
 
 func distance(a, b allocator.Rate) allocator.Rate { return max(a, b) - min(a, b) }
 
-// Publish notes the ceiling and the loans that the newest own row lists.
+// Publish records the ceiling and the loans that this node's newest row lists.
 func (b *Book) Publish(ceiling allocator.Rate, plan []Planned) {
 	b.loans, b.pubCeiling, b.releasedNow = b.loans[:0], ceiling, 0
 	for _, x := range plan {
@@ -106,10 +108,11 @@ func (b *Book) Publish(ceiling allocator.Rate, plan []Planned) {
 	slices.SortFunc(b.loans, func(x, y model.Loan) int { return x.To - y.To })
 }
 
-// Unlist notes that the newest own row has no section about this budget.
+// Unlist records that this node's newest row has no section for this budget.
 func (b *Book) Unlist() { b.loans = nil }
 
-// Published returns the loans of the newest own row, sorted by borrower, until the next.
+// Published returns the loans in this node's newest row, sorted by borrower. The result is valid
+// until the next Publish.
 func (b *Book) Published() []model.Loan { return b.loans }
 
 // LoanTo finds the amount lent to id in a list sorted by borrower.

@@ -7,10 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Books is the books of all budgets. The zero value is empty.
+// Books holds the loan books of all budgets. The zero value is empty.
 type Books struct {
-	// books[:listed] are the budgets in the order of the current epoch; the rest were
-	// dropped by it and wait for their loans to end.
+	// books[:listed] are the budgets of the current epoch, in its order. The rest belong to budgets
+	// that the epoch removed, and are kept until their loans end.
 	books   []*Book
 	listed  int
 	nodes   int
@@ -18,7 +18,7 @@ type Books struct {
 	frozen  bool
 }
 
-// All returns the listed books, then the dropped ones.
+// All returns the books of the current epoch, followed by those of removed budgets.
 func (s *Books) All() []*Book { return s.books }
 
 // Listed returns the books of the current epoch, in its order.
@@ -34,7 +34,7 @@ func (s *Books) Named(name string) *Book {
 	return nil
 }
 
-// Grow makes room for n nodes.
+// Grow extends all books to n nodes.
 func (s *Books) Grow(n int) {
 	s.nodes = n
 	for _, b := range s.books {
@@ -42,9 +42,9 @@ func (s *Books) Grow(n int) {
 	}
 }
 
-// Adopt makes e the current epoch, with this node at roster position self or -1. Books are
-// matched by name; those of budgets that e lacks stay until it is activated. Ceilings fall
-// to the new bases at once and rise only on activation (rule "raise-last").
+// Adopt makes e the current epoch, with this node at roster position self or -1. Books are matched
+// by name; those of budgets that e lacks stay until it is activated. Ceilings fall to the new bases
+// immediately and rise only on activation (rule "raise-last").
 func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 	books := make([]*Book, 0, len(e.Budgets)+len(s.books))
 	for i := range e.Budgets {
@@ -76,7 +76,7 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 			//mutant:raise-last set #2
 			b.ceiling = min(b.ceiling, b.base)
 		} else {
-			b.ceiling = 0 // rule "no-carry-over": it may be an ancestor's base, given away since
+			b.ceiling = 0 // rule "no-carry-over": the ceiling may come from an old epoch and have been reassigned since
 		}
 	}
 }
@@ -99,21 +99,22 @@ func (s *Books) Recalled(now int64) bool {
 
 // Activate raises the ceilings to the bases of the current epoch.
 func (s *Books) Activate() {
-	s.books = s.Listed() // acknowledged, so nothing is lent from the rest
+	s.books = s.Listed() // the epoch is acknowledged, so removed budgets have no loans
 	s.bind(s.layouts...)
 	for _, b := range s.books {
 		b.ceiling = b.base
 	}
 }
 
-// Restore sets the ceiling of a budget to what a former life had, up to the base.
+// Restore sets a budget's ceiling to the value that the previous incarnation persisted, limited to
+// the base.
 func (s *Books) Restore(name string, ceiling allocator.Rate) {
 	if b := s.Named(name); b != nil {
 		b.ceiling = min(ceiling, b.base)
 	}
 }
 
-// Restart empties the books for a new life. Only the demand stays.
+// Restart clears the books for a new incarnation. Only the demand stays.
 func (s *Books) Restart() {
 	s.books = s.Listed()
 	s.bind(s.layouts...)
@@ -123,14 +124,15 @@ func (s *Books) Restart() {
 	}
 }
 
-// DropBorrowed stops the use of all loans, for a life that publishes no more.
+// DropBorrowed stops the use of all borrowed capacity, for an incarnation that has been superseded.
 func (s *Books) DropBorrowed() {
 	for _, b := range s.books {
 		clear(b.in)
 	}
 }
 
-// Freeze takes this node out of the pool, or back in. Row next gives back all that is borrowed.
+// Freeze stops or resumes all lending and borrowing. When it stops them, the row with sequence
+// number next releases all borrowed capacity.
 func (s *Books) Freeze(on bool, next uint64) {
 	if s.frozen = on; on {
 		for k := range s.nodes {
@@ -139,17 +141,17 @@ func (s *Books) Freeze(on bool, next uint64) {
 	}
 }
 
-// Frozen reports whether this node is out of the pool.
+// Frozen reports whether lending and borrowing are stopped.
 func (s *Books) Frozen() bool { return s.frozen }
 
-// Release releases all loans from lender, from row next on.
+// Release releases all loans from lender, starting with this node's row with sequence number next.
 func (s *Books) Release(lender int, next uint64) {
 	for _, b := range s.books {
 		b.Release(lender, 0, next)
 	}
 }
 
-// MarkChanged makes every book report News.
+// MarkChanged makes the next TakeChanged of every book return true.
 func (s *Books) MarkChanged() {
 	for _, b := range s.books {
 		b.changed = true
@@ -171,7 +173,8 @@ func (s *Books) LendsTo(k int) bool {
 	return slices.ContainsFunc(s.books, func(b *Book) bool { return len(b.out[k]) > 0 })
 }
 
-// HasOpenLoans reports whether a loan or a release is open with a node from first to before end.
+// HasOpenLoans reports whether a loan or a release is outstanding with any node in the range
+// [first, end).
 func (s *Books) HasOpenLoans(first, end int) bool {
 	for _, b := range s.books {
 		for k := first; k < min(end, s.nodes); k++ {
@@ -183,7 +186,7 @@ func (s *Books) HasOpenLoans(first, end int) bool {
 	return false
 }
 
-// NextEvent returns when the next loan out ends.
+// NextEvent returns when the next outstanding loan from this node expires.
 func (s *Books) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
 	for _, b := range s.books {

@@ -10,7 +10,8 @@ func (a EpochID) Less(b EpochID) bool {
 	return a.Version < b.Version || a.Version == b.Version && a.Hash < b.Hash
 }
 
-// Epoch is what the rules read of a valid ledger.Epoch, which explains the fields.
+// Epoch holds the fields of a valid ledger.Epoch that the protocol rules read. ledger.Epoch
+// explains them.
 type Epoch struct {
 	ID, Parent           EpochID
 	Roster, ParentRoster []int
@@ -21,8 +22,8 @@ type Epoch struct {
 
 	// Set by Index.
 	Members Set
-	Former  Set   // the members of the parent; of this epoch if it is a root
-	Removed []int // those of Former that are no members
+	Former  Set   // the members of the parent epoch, or of this epoch if it is the first
+	Removed []int // the nodes in Former that are not in Members
 	place   []int32
 }
 
@@ -35,7 +36,7 @@ type Budget struct {
 	SoftPPM  int64
 }
 
-// Index fills in what follows from the rosters. The epoch must not change afterwards.
+// Index computes the fields that derive from the rosters. The epoch must not change afterwards.
 func (e *Epoch) Index() {
 	e.Members.Add(e.Roster...)
 	e.place = make([]int32, len(e.Members))
@@ -63,7 +64,8 @@ func (e *Epoch) Position(k int) int {
 // Joins reports whether e adds k to the roster.
 func (e *Epoch) Joins(k int) bool { return e.Members.Has(k) && !e.Former.Has(k) }
 
-// Soft returns the soft part of the base at a roster position.
+// Soft returns the soft part of the base at a roster position: the part that other nodes may take
+// over if that member fails.
 func (b *Budget) Soft(position int) allocator.Rate {
 	return Fraction(b.Base[position], allocator.Rate(b.SoftPPM), allocator.Rate(allocator.Whole))
 }

@@ -1,6 +1,6 @@
-// Package model has the values that the parts of a ledger share: epochs, sets of nodes,
-// loans, and the arithmetic of terms. A node is its number in the directory. Nothing here
-// changes by itself, and an Epoch may be shared.
+// Package model defines the values that the ledger's components share: config epochs, sets of
+// nodes, loans, and the arithmetic of loan terms. Nodes are identified by their ID in the ledger's
+// directory. The package has no state, and an Epoch may be shared.
 package model
 
 import (
@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Readings of the lease clock.
+// Special values of the lease clock.
 const (
-	Never   = math.MinInt64 / 4 // before every reading, with room to subtract
+	Never   = math.MinInt64 / 4 // before every real time, and far enough from the minimum for subtraction
 	Forever = math.MaxInt64
 )
 
@@ -28,16 +28,17 @@ type Config struct {
 	EpsPPM            int64
 }
 
-// LeaseWait is how long this node must wait until a lease that has already started has
-// ended on every clock: term(1+eps)+guard, rounded up (rule "drift-margin").
+// LeaseWait returns how long this node must wait until a loan or vote that has already started has
+// expired on every clock: term*(1+eps) + guard, rounded up (rule "drift-margin").
 func (c *Config) LeaseWait(term time.Duration) int64 {
 	t := int64(term)
 	//mutant:drift-margin set 0 at 2
 	return t + (t*c.EpsPPM+999_999)/1_000_000 + int64(c.Guard)
 }
 
-// TermEnd is when a loan or a vote with a peer's term ends for this node, given when this
-// node sent the row that the peer had heard (rules "term-from-send" and "shorter-term").
+// TermEnd returns when this node must stop relying on a peer's loan or vote. sent is when this node
+// sent the row that the peer acknowledged, and granted is the peer's term (rules "term-from-send"
+// and "shorter-term").
 func (c *Config) TermEnd(sent int64, granted time.Duration) int64 {
 	//mutant:shorter-term set #1
 	term := min(c.Term, granted)
@@ -52,19 +53,20 @@ func Ahead(now, at int64) int64 {
 	return Forever
 }
 
-// Loan is base lent to one node.
+// Loan is a part of a node's base that it leases to another node.
 type Loan struct {
 	To     int
 	Amount allocator.Rate
 }
 
-// Release is a borrower's promise to a lender (rule "release"); Seq 0 is none.
+// Release is a borrower's promise to use at most Amount of loans that the lender published before
+// it received row Seq (rule "release"). Seq 0 means no release.
 type Release struct {
 	Seq    uint64
 	Amount allocator.Rate
 }
 
-// Set is a set of nodes, dense by number.
+// Set is a set of nodes, indexed by node ID.
 type Set []bool
 
 // Has reports whether k is in the set.
@@ -90,7 +92,7 @@ func (s Set) Count() (n int) {
 	return n
 }
 
-// AddSat adds without wrapping; both are at least 0.
+// AddSat returns a+b, saturating instead of overflowing. Both must be at least 0.
 func AddSat(a, b allocator.Rate) allocator.Rate {
 	//mutant:own-base-only set true
 	if s := a + b; s >= 0 {

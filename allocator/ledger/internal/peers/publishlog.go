@@ -2,14 +2,14 @@ package peers
 
 import "sort"
 
-// publishLogMax bounds the log. Losing the oldest entry is safe: a loan that
-// rests on it is then not used.
+// publishLogMax bounds the log. Dropping the oldest entry is safe: this node then does not use a
+// loan that acknowledges the dropped row.
 const publishLogMax = 4096
 
-// publishLog keeps the lease-clock reading taken before each row was sent. A borrower's
-// lease starts there (rule "term-from-send").
+// publishLog records the lease-clock time just before each of this node's rows was sent. A borrower
+// counts a loan's term from that time (rule "term-from-send").
 type publishLog struct {
-	entries []published // seq and at rise
+	entries []published // sorted by seq, and so by time
 }
 
 type published struct {
@@ -17,8 +17,7 @@ type published struct {
 	at  int64
 }
 
-// add appends row seq, read at the given time, and drops what is older than
-// keep before it.
+// add records that row seq was published at the given time, and drops entries older than at-keep.
 func (p *publishLog) add(seq uint64, at, keep int64) {
 	stale := 0
 	for stale < len(p.entries) && p.entries[stale].at < at-keep {
@@ -34,7 +33,7 @@ func (p *publishLog) add(seq uint64, at, keep int64) {
 	p.entries = append(p.entries, published{seq, at})
 }
 
-// at returns the reading of row seq, if it is still known.
+// at returns the publish time of row seq, if it is still in the log.
 func (p *publishLog) at(seq uint64) (int64, bool) {
 	es := p.entries
 	i := sort.Search(len(es), func(i int) bool { return es[i].seq >= seq })

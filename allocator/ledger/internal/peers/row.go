@@ -9,32 +9,33 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Heard names one row by its publisher's incarnation and sequence number.
+// Heard identifies one row by its publisher's incarnation and sequence number.
 type Heard struct{ Inc, Seq uint64 }
 
 // Before orders the rows of one node.
 func (h Heard) Before(o Heard) bool { return h.Inc < o.Inc || h.Inc == o.Inc && h.Seq < o.Seq }
 
-// Row is what the rules read of a well-formed ledger.Row, which explains the fields.
+// Row holds the fields of a well-formed ledger.Row that the protocol rules read. ledger.Row
+// explains them.
 type Row struct {
 	Inc, Seq          uint64
 	Term              time.Duration
 	Epoch             model.EpochID
 	Acked, Recovering bool
-	Echo              Heard // what the publisher had heard of this node
+	Echo              Heard // this node's newest row that the publisher had merged
 	Ballot            ballot.Ballot
-	Layout            *loanbook.Layout // nil in a row of [Table.FullRow]
+	Layout            *loanbook.Layout // nil in a row from [Table.FullRow]
 	Lists
 }
 
-// Lists reads the long parts of a row where they are, so that merging copies none of them.
+// Lists gives access to the lists in the original row, so that merging copies none of them.
 type Lists interface {
 	HeardOf(k int) Heard
 	AppendWait(dst []int) []int
 	// Offer returns the ceiling, and whether there are loans.
 	Offer(section int) (ceiling allocator.Rate, lends bool)
 	AppendLoans(section int, dst []model.Loan) []model.Loan
-	// Between returns the loan to k, and the release of k's loan.
+	// Between returns the publisher's loan to k, and the publisher's release of a loan from k.
 	Between(section, k int) (allocator.Rate, model.Release)
 }
 
@@ -46,7 +47,7 @@ func (r *Row) OfferOf(b *loanbook.Book) (ceiling allocator.Rate, lends bool) {
 	return 0, false
 }
 
-// With returns what r lends k of b, and its release of k's loan.
+// With returns, for budget b, the publisher's loan to k and its release of a loan from k.
 func (r *Row) With(k int, b *loanbook.Book) (loan allocator.Rate, release model.Release) {
 	if i := r.Layout.Section(b); i >= 0 {
 		return r.Between(i, k)

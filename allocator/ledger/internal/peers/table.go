@@ -1,6 +1,9 @@
-// Package peers keeps what this life and the other nodes have heard of each other: the
-// newest row of each, which of its lives are over, and when each own row was sent. Rows are
-// ordered by their publisher's life and seq, and aged by this node's clock. A Table has one owner.
+// Package peers stores the newest gossip row of each peer, the peer's highest known incarnation,
+// and the send times of this node's own rows.
+//
+// Rows are ordered by their publisher's incarnation and sequence number, and their age is measured
+// on this node's clock. The ledger's Merge fills the table, and the other components read it. A
+// Table is not safe for concurrent use.
 package peers
 
 import (
@@ -11,29 +14,31 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Table is the rows of one life of this node and of its peers.
+// Table holds the peers' newest rows and the send times of this incarnation's rows.
 type Table struct {
 	cfg        model.Config
-	inc, seq   uint64 // of the newest own row
+	inc, seq   uint64 // of this node's newest row
 	log        publishLog
 	peers      []peer
 	distrusted model.Set
 }
 
-// peer is what is known of one other node. A row without a life stands for none.
+// peer is the state of one other node. A row with incarnation 0 means no row.
 type peer struct {
 	row   Row    // newest by (inc, seq)
-	full  Row    // newest of the same life that says what it has heard of everybody
+	full  Row    // newest row of the same incarnation that carries the full Heard vector
 	at    int64  // clock reading when row was merged
 	floor uint64 // rows of lower incarnations are refused
-	// refusedUntil is until when rows tell it the floor, after one of its rows was below that.
+	// refusedUntil is set when a row of the peer is below floor. Until then, this node's rows
+	// report the floor to the peer.
 	refusedUntil int64
 }
 
-// New returns the empty table of life inc.
+// New returns an empty table for incarnation inc.
 func New(cfg model.Config, inc uint64) *Table { return &Table{cfg: cfg, inc: inc} }
 
-// Restart begins life inc. It keeps only which lives have ended, and who is distrusted.
+// Restart begins incarnation inc. It keeps only each peer's highest known incarnation and the set
+// of distrusted peers.
 func (t *Table) Restart(inc uint64) {
 	t.inc, t.seq, t.log = inc, 0, publishLog{}
 	for k := range t.peers {
@@ -41,23 +46,24 @@ func (t *Table) Restart(inc uint64) {
 	}
 }
 
-// Grow makes room for n nodes, which is at least Len.
+// Grow extends the table to n nodes. n must be at least Len.
 func (t *Table) Grow(n int) { t.peers = append(t.peers, make([]peer, n-len(t.peers))...) }
 
-// Len returns for how many nodes there is room.
+// Len returns the number of nodes in the table.
 func (t *Table) Len() int { return len(t.peers) }
 
-// Own names this life and its newest row.
+// Own returns this node's incarnation and the sequence number of its newest row.
 func (t *Table) Own() Heard { return Heard{t.inc, t.seq} }
 
-// Publish numbers the next own row, at least seq, and notes that it is sent after now.
+// Publish assigns this node's next sequence number, which is at least seq, and records now as the
+// row's send time.
 func (t *Table) Publish(now int64, seq uint64) {
 	t.seq = max(t.seq+1, seq)
 	//mutant:term-from-send/late-clock add 500e6 at 2
 	t.log.add(t.seq, now, max(t.cfg.LeaseWait(t.cfg.Term), int64(t.cfg.Live)))
 }
 
-// Sent returns when the own row h was published, if that is a recent row of this life.
+// Sent returns when this node published row h, if h is a recent row of this incarnation.
 func (t *Table) Sent(h Heard) (at int64, ok bool) {
 	if h.Inc != t.inc {
 		return 0, false
@@ -65,8 +71,8 @@ func (t *Table) Sent(h Heard) (at int64, ok bool) {
 	return t.log.at(h.Seq)
 }
 
-// Lease returns for how long the loans in r may be used. mine says that r has heard this
-// life: a seq means nothing without its incarnation (rule "same-life").
+// Lease returns until when the loans in r may be used. current is set if r acknowledges this node's
+// current incarnation; a sequence number of another incarnation is meaningless (rule "same-life").
 func (t *Table) Lease(r *Row) (s loanbook.Lease, current bool) {
 	//mutant:same-life set true
 	if r.Echo.Inc == t.inc {
@@ -78,7 +84,8 @@ func (t *Table) Lease(r *Row) (s loanbook.Lease, current bool) {
 	return s, current
 }
 
-// Refuse reports whether life inc of k is known to be over, and if so notes that it was heard.
+// Refuse reports whether incarnation inc of k is known to have ended. If so, it records the
+// rejection for RefusedLately.
 func (t *Table) Refuse(now int64, k int, inc uint64) bool {
 	p := &t.peers[k]
 	if inc < p.floor {
@@ -87,8 +94,9 @@ func (t *Table) Refuse(now int64, k int, inc uint64) bool {
 	return inc < p.floor
 }
 
-// RefusedLately reports whether k sends rows of a life below its floor. Its clock was probably
-// set back, and it restarts above the floor once a row names that.
+// RefusedLately reports whether k recently sent a row with an incarnation below its highest known
+// one. k's clock was probably set back. k restarts with a higher number once a row reports the
+// known incarnation to it.
 func (t *Table) RefusedLately(now int64, k int) bool {
 	return t.peers[k].refusedUntil != 0 && now < t.peers[k].refusedUntil
 }
@@ -100,13 +108,13 @@ func (t *Table) Stale(k int, h Heard) bool {
 	return !Heard{r.Inc, r.Seq}.Before(h)
 }
 
-// Put makes a copy of r the newest row of k. whole says that it has heard of everybody.
+// Put stores a copy of r as the newest row of k. full is set if r carries the full Heard vector.
 func (t *Table) Put(now int64, k int, r *Row, full bool) {
 	p := &t.peers[k]
 	p.row, p.at = *r, now
 	if full {
 		p.full = *r
-		p.full.Layout = nil // it may be forgotten before this row is
+		p.full.Layout = nil // the layout may be evicted while this row is still stored
 	} else if p.full.Inc != r.Inc {
 		p.full = Row{}
 	}
@@ -120,7 +128,8 @@ func (t *Table) Row(k int) *Row {
 	return &t.peers[k].row
 }
 
-// FullRow is like Row, for the newest row that says what k has heard of everybody.
+// FullRow is like Row, but returns k's newest row that carries the full Heard vector (its
+// acknowledgements of all nodes).
 func (t *Table) FullRow(k int) *Row {
 	if k >= len(t.peers) || t.peers[k].full.Inc == 0 {
 		return nil
@@ -128,17 +137,17 @@ func (t *Table) FullRow(k int) *Row {
 	return &t.peers[k].full
 }
 
-// MergedAt returns when the newest row of k was merged, 0 if none was.
+// MergedAt returns when the newest row of k was merged, or 0 if none was.
 func (t *Table) MergedAt(k int) int64 { return t.peers[k].at }
 
-// Floor returns the highest life of k that this node has taken note of.
+// Floor returns the highest incarnation of k that this node has recorded.
 func (t *Table) Floor(k int) uint64 { return t.peers[k].floor }
 
-// SetFloor notes that the lives of k below inc are over.
+// SetFloor records that all incarnations of k below inc have ended.
 func (t *Table) SetFloor(k int, inc uint64) { t.peers[k].floor = inc }
 
-// HeardOf names the newest merged row of k. Where a later life is known only from disk or
-// from a witness, it names that life without a seq (rule "stale-ack").
+// HeardOf identifies the newest merged row of k. If a later incarnation of k is known only from
+// disk or from a peer, it returns that incarnation with sequence number 0 (rule "stale-ack").
 func (t *Table) HeardOf(k int) Heard {
 	p := &t.peers[k]
 	if p.row.Inc < p.floor {
@@ -147,7 +156,8 @@ func (t *Table) HeardOf(k int) Heard {
 	return Heard{p.row.Inc, p.row.Seq}
 }
 
-// Highest returns the highest life of k that this node or any of the rows knows of.
+// Highest returns the highest incarnation of k that this node has recorded or any stored row
+// reports.
 func (t *Table) Highest(k int) uint64 {
 	if k >= len(t.peers) {
 		return 0
@@ -175,13 +185,14 @@ func (t *Table) UsesLayout(y *loanbook.Layout) bool {
 	return slices.ContainsFunc(t.peers, func(p peer) bool { return p.row.Layout == y })
 }
 
-// Fresh reports whether k was heard within the live window.
+// Fresh reports whether a row of k arrived within the liveness window.
 func (t *Table) Fresh(now int64, k int) bool {
 	p := &t.peers[k]
 	return p.row.Inc != 0 && now-p.at <= int64(t.cfg.Live)
 }
 
-// Live reports whether k is fresh, and had heard an own row sent within the live window.
+// Live reports whether a row of k arrived within the liveness window, and acknowledges a row that
+// this node sent within that window.
 func (t *Table) Live(now int64, k int) bool {
 	if !t.Fresh(now, k) {
 		return false
@@ -190,11 +201,11 @@ func (t *Table) Live(now int64, k int) bool {
 	return ok && now-at <= int64(t.cfg.Live)
 }
 
-// Distrust says whether k's clock drifts too much for loans and votes.
+// Distrust sets whether k's clock drifts too much for loans and votes.
 func (t *Table) Distrust(k int, on bool) {
 	t.distrusted.Add(k)
 	t.distrusted[k] = on
 }
 
-// Distrusted reports what Distrust was told of k.
+// Distrusted reports whether k's clock drifts too much for loans and votes.
 func (t *Table) Distrusted(k int) bool { return t.distrusted.Has(k) }

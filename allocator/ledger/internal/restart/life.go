@@ -1,7 +1,13 @@
-// Package restart decides when a life of this node may use its base: once it is proved, so
-// that no later epoch can miss it, and out of quarantine, so that the former life's loans
-// have ended. It also notices that another life has taken this one's place. It reads the
-// peers' rows and the chain of epochs, and changes neither. A Life has one owner.
+// Package restart decides when a restarted node may use its base again.
+//
+// Two conditions must hold. The new incarnation must be proved: enough peers (its witnesses) have
+// recorded it under the same config epoch, so that no later epoch can miss the restart (proof.go,
+// pair.go). And its quarantine must be over: the loans of the previous incarnation have ended
+// (quarantine.go). The package also detects that another incarnation has replaced this one
+// (incarnation.go).
+//
+// It reads packages peers and epochchain, and modifies neither. An Incarnation is not safe for
+// concurrent use.
 package restart
 
 import (
@@ -12,33 +18,34 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Incarnation is the standing of this node's present life.
+// Incarnation is the restart state of this node's current process.
 type Incarnation struct {
 	cfg     model.Config
-	durable bool // the memory is saved before rows leave
+	durable bool // the state is saved before rows are sent
 	peers   *peers.Table
 	chain   *epochchain.Chain
 
-	highest uint64 // incarnation of this node's name known to anyone heard
-	// superseded: a later life of this name is known. Nothing is enforced or published until
-	// Forget.
+	highest uint64 // highest incarnation of this node that it or any peer has reported
+	// superseded is set once a later incarnation of this node is known. Nothing is enforced or
+	// published until StartWithoutState.
 	superseded bool
 	proved     bool
-	recovering bool       // without memory of the former life, until proved
-	former     *Persisted // nil without it
-	// stateOutdated: the memory that this process started from was found to be an
-	// old copy, and the node is not proved since.
+	recovering bool       // the persisted state was lost, and the node has not been proved since
+	former     *Persisted // nil if there is no persisted state
+	// stateOutdated is set if the state file from which this process started turned out to be an
+	// outdated copy, and the node has not been proved since.
 	stateOutdated bool
 
 	quarantine     bool
 	startedAt      int64
-	quarantineTerm time.Duration // longest term that a loan of the former life may have
-	// shortQuarantine: a peer confirmed that the memory is no old copy, so that it names all to
-	// whom the former life may have lent.
+	quarantineTerm time.Duration // longest term that a loan of the previous incarnation may have
+	// shortQuarantine is set once a peer has confirmed that the state file is current. The file
+	// then lists all borrowers of the previous incarnation, so the quarantine may end early.
 	shortQuarantine bool
 }
 
-// Persisted is what a Life reads of the former one. ledger.Stored explains the fields.
+// Persisted is the previous incarnation's state that this package reads. ledger.Stored explains the
+// fields.
 type Persisted struct {
 	Incarnation             uint64
 	Term                    time.Duration
@@ -47,37 +54,37 @@ type Persisted struct {
 	LentTo                  model.Set
 }
 
-// New returns a life that must go on with Bootstrap, Resume or Forget.
+// New returns an Incarnation. Call Bootstrap, Resume or StartWithoutState next.
 func New(cfg model.Config, durable bool, t *peers.Table, c *epochchain.Chain) *Incarnation {
 	return &Incarnation{cfg: cfg, durable: durable, peers: t, chain: c, highest: t.Own().Inc}
 }
 
-// Bootstrap starts the first life of a node in a new cluster: the operator has stated
-// that no memory is missing and nothing is lent.
+// Bootstrap starts the first incarnation of a node in a new cluster: the operator has confirmed
+// that no state is missing and nothing is lent.
 func (l *Incarnation) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
 
-// Resume starts a life with the former one's memory, which must not change afterwards. The
-// chain has resumed already. It reports whether the stored ceilings will count, once the
+// Resume starts an incarnation from the persisted state m, which must not change afterwards. The
+// epoch chain must have resumed already. It reports whether the stored ceilings will apply once the
 // quarantine is over and the node is proved.
 //
-// The ceilings are dropped if the former life had not activated its epoch
-// (rule "no-carry-over"). The witnesses may have acknowledged a lower sibling epoch that
-// forces the former life out, and their old rows could still activate it. That cannot
-// happen if the parent has one or two members, since neither can be forced out.
+// The ceilings are dropped if the previous incarnation had not activated its epoch (rule
+// "no-carry-over"). The witnesses may have acknowledged a lower concurrent epoch that declares the
+// previous incarnation dead, and their old rows could still activate it. That cannot happen if the
+// parent epoch has one or two members, since neither can be declared dead.
 func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 	l.former, l.recovering = m, m.Recovering
 	//mutant:quarantine/own-term drop
 	l.quarantineTerm = m.Term
 	l.BeginQuarantine(now)
 	if w := l.chain.WaitClosure(); w.Count() == 0 || w.Count() == 1 && w.Has(l.cfg.Self) {
-		l.Confirm(m.Incarnation) // there is nobody to ask
+		l.Confirm(m.Incarnation) // there is no peer that could confirm the state file
 	}
 	parent := l.chain.Epoch().Former
 	//mutant:no-carry-over/stored set true
 	return l.chain.IsActive() || parent.Has(l.cfg.Self) && parent.Count() <= 2
 }
 
-// StartWithoutState starts the table's life without memory of the former one.
+// StartWithoutState starts the peer table's current incarnation without any persisted state.
 func (l *Incarnation) StartWithoutState(now int64) {
 	l.highest, l.former, l.shortQuarantine = l.peers.Own().Inc, nil, false
 	l.superseded, l.proved, l.recovering = false, false, true
@@ -87,28 +94,29 @@ func (l *Incarnation) StartWithoutState(now int64) {
 // Usable reports whether the base may be used or lent (rules "proof" and "quarantine").
 func (l *Incarnation) Usable() bool { return l.proved && !l.quarantine && !l.superseded }
 
-// Proved reports whether enough witnesses know this life.
+// Proved reports whether enough peers (witnesses) have recorded this incarnation.
 func (l *Incarnation) Proved() bool { return l.proved }
 
-// Recovering reports whether the memory was lost and the node is not proved since.
+// Recovering reports whether the persisted state was lost and the node has not been proved since.
 func (l *Incarnation) Recovering() bool { return l.recovering }
 
-// Superseded reports whether another life has taken this one's place.
+// Superseded reports whether another incarnation of this node has replaced this one.
 func (l *Incarnation) Superseded() bool { return l.superseded }
 
-// StateOutdated reports whether the memory was an old copy and the node is not proved since.
+// StateOutdated reports whether the state file was an outdated copy and the node has not been
+// proved since.
 func (l *Incarnation) StateOutdated() bool { return l.stateOutdated }
 
 // Highest returns the highest known incarnation of this node's name.
 func (l *Incarnation) Highest() uint64 { return l.highest }
 
-// StartedAt returns when this life began.
+// StartedAt returns when this incarnation began.
 func (l *Incarnation) StartedAt() int64 { return l.startedAt }
 
-// Supersede ends this life, and reports so, if h names a row of this node that cannot be
-// from its past (rule "unique-life"). Such a row came from a later life, from this one
-// before a snapshot was restored, or from a life that the state file does not know. The
-// file is then an old copy, such as a restored backup.
+// Supersede ends this incarnation and returns true if h identifies a row of this node that its own
+// history does not contain (rule "unique-life"). Such a row came from a later incarnation, from
+// this one before a snapshot was restored, or from an incarnation that is missing from the state
+// file. In the last case the file is an outdated copy, such as a restored backup.
 func (l *Incarnation) Supersede(h peers.Heard) bool {
 	own := l.peers.Own()
 	outdated := l.former != nil && h.Inc > l.former.Incarnation && h.Inc < own.Inc
@@ -119,7 +127,8 @@ func (l *Incarnation) Supersede(h peers.Heard) bool {
 	return true
 }
 
-// NextEvent returns when the quarantine or a pair's wait for a witness ends.
+// NextEvent returns when the quarantine ends, or when a member of a two-node cluster stops waiting
+// for a witness.
 func (l *Incarnation) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
 	if l.quarantine {

@@ -7,9 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// TryProve proves an unproved node once enough witnesses under the current epoch know this
-// life (rule "proof"). Any later epoch needs a witness's acknowledgement, which then reports
-// this life. It returns the witnesses, from whom the node must learn which lives have ended.
+// TryProve marks the node as proved once enough peers under the current epoch (its witnesses) have
+// recorded this incarnation (rule "proof"). Any later epoch needs the acknowledgement of some
+// witness, and that row then reports this incarnation. It returns the witnesses; the caller must
+// record the other nodes' incarnations that they report.
 func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
 	witnesses = l.withoutReplaced(l.currentWitnesses())
 	if alone := l.aloneInPair(now) && l.chain.FormerRosterKnows(witnesses, l.recovering); !alone && !l.enoughWitnesses(witnesses) {
@@ -19,7 +20,8 @@ func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
 	return witnesses, true
 }
 
-// currentWitnesses are the members of the current epoch and of its parent that vouch.
+// currentWitnesses returns the members of the current epoch and of its parent that confirm this
+// incarnation.
 func (l *Incarnation) currentWitnesses() (w model.Set) {
 	e := l.chain.Epoch()
 	for k := range l.peers.Len() {
@@ -31,8 +33,8 @@ func (l *Incarnation) currentWitnesses() (w model.Set) {
 	return w
 }
 
-// isWitness reports whether k vouches for this life. Its newest row may be a copy for one
-// peer, which omits the other lives, so its newest whole row must vouch too.
+// isWitness reports whether k confirms this incarnation. k's newest row may be a per-peer copy,
+// which omits the other nodes' incarnations, so its newest full row must confirm it too.
 func (l *Incarnation) isWitness(k int) bool {
 	return l.confirms(l.peers.Row(k)) && l.confirms(l.peers.FullRow(k))
 }
@@ -42,12 +44,13 @@ func (l *Incarnation) confirms(r *peers.Row) bool {
 	return l.chain.KnowsThisIncarnation(r) && !r.Recovering
 }
 
-// withoutReplaced is rule "replaced-witness": a witness does not count once another
-// witness has heard of a later life of it.
+// withoutReplaced removes each witness for which another witness reports a later incarnation (rule
+// "replaced-witness").
 //
-// A witness may vouch, lose its memory and be proved by a majority that has not
-// heard of this life yet. Fewer nodes then know this life than have vouched for it.
-// But one of that majority is among the later witnesses, and tells of the restart.
+// A witness may confirm this incarnation, lose its persisted state, and be proved by a majority
+// that has not yet recorded this incarnation. Fewer nodes then have a record of it than have
+// confirmed it. But one node of that majority is among the later witnesses, and reports the first
+// witness's restart.
 func (l *Incarnation) withoutReplaced(witnesses model.Set) model.Set {
 	kept := slices.Clone(witnesses)
 	for k := range witnesses {
@@ -61,10 +64,11 @@ func (l *Incarnation) withoutReplaced(witnesses model.Set) model.Set {
 	return kept
 }
 
-// enoughWitnesses is rule "witness-quorum". It requires a quorum of the epoch's members,
-// who must acknowledge any child, and of the parent's, who must acknowledge any sibling.
-// The first is enough once the epoch is active somewhere: all concerned are then past its
-// lower siblings, and carry its roster into the wait sets of higher ones.
+// enoughWitnesses implements rule "witness-quorum". It requires a quorum of the epoch's members,
+// which must acknowledge any child epoch, and a quorum of the parent's members, which must
+// acknowledge any concurrent epoch. The first is enough once some node has activated the epoch: all
+// affected nodes have then moved past the lower concurrent epochs, and add this epoch's members to
+// the wait sets of higher ones.
 func (l *Incarnation) enoughWitnesses(witnesses model.Set) bool {
 	e := l.chain.Epoch()
 	//mutant:former-roster set false at 2
@@ -79,20 +83,20 @@ func (l *Incarnation) enoughWitnesses(witnesses model.Set) bool {
 	return l.chain.IsActive() || l.quorumOf(e.Former, witnesses)
 }
 
-// quorumOf reports whether enough members of a roster are among the witnesses. All the
-// other members are always enough.
+// quorumOf reports whether enough members of a roster are among the witnesses. All the other
+// members are always enough.
 //
-// A node with memory and its witnesses must together be half of the roster, because a
-// forced removal covers fewer than half. Otherwise one could cover the former life and
-// every witness, and no remaining node would know of this life. A node outside the roster
-// does not count itself.
+// A node with persisted state and its witnesses must together be half of the roster, because a
+// forced removal covers fewer than half. Otherwise a removal could cover the previous incarnation
+// and every witness, and no remaining node would have a record of this incarnation. A node outside
+// the roster does not count itself.
 //
-// A node without memory needs a strict majority. If it had been a witness itself, that
-// majority contains the node it vouched for or another of that node's witnesses.
+// A node without persisted state needs a strict majority. If it had been a witness itself, that
+// majority contains the node that it confirmed, or another of that node's witnesses.
 //
-// A node with memory needs no witness if it is the only member, or one of two under an
-// inactive epoch: no change could have been made without it. A node without memory is
-// never proved alone, because it may have forgotten a larger roster.
+// A node with persisted state needs no witness if it is the only member, or one of two under an
+// inactive epoch: no change could have been made without it. A node without persisted state is
+// never proved alone, because the cluster may have had more members.
 func (l *Incarnation) quorumOf(roster, witnesses model.Set) bool {
 	total := roster.Count()
 	others := total

@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// BeginQuarantine starts the wait for a former life's loans (rule "quarantine").
+// BeginQuarantine starts the wait for the previous incarnation's loans to expire (rule
+// "quarantine").
 func (l *Incarnation) BeginQuarantine(now int64) {
 	//mutant:quarantine set false
 	l.quarantine = true
@@ -14,18 +15,19 @@ func (l *Incarnation) BeginQuarantine(now int64) {
 	l.quarantineTerm = max(l.quarantineTerm, l.cfg.Term)
 }
 
-// Quarantined reports whether that wait still lasts.
+// Quarantined reports whether the node is still waiting for the previous incarnation's loans to
+// end.
 func (l *Incarnation) Quarantined() bool { return l.quarantine }
 
-// FormerTerm returns the longest term that a former life may have had: 0 if this is the
-// first life for certain.
+// FormerTerm returns the longest loan term that an earlier incarnation may have used, or 0 if this
+// is certainly the first incarnation.
 func (l *Incarnation) FormerTerm() time.Duration { return l.quarantineTerm }
 
-// QuarantineEnd returns when the former life's loans have expired.
+// QuarantineEnd returns when the previous incarnation's loans have expired.
 func (l *Incarnation) QuarantineEnd() int64 { return l.startedAt + l.cfg.LeaseWait(l.quarantineTerm) }
 
-// LengthenQuarantine allows for a former life that lent for a longer term: no
-// borrower uses a loan for longer than its own term, which its rows carry.
+// LengthenQuarantine extends the quarantine to a peer's term, in case the previous incarnation lent
+// for that long. No borrower uses a loan for longer than its own term, which its rows carry.
 func (l *Incarnation) LengthenQuarantine(term time.Duration) {
 	if l.quarantine {
 		//mutant:quarantine/own-term drop
@@ -33,31 +35,32 @@ func (l *Incarnation) LengthenQuarantine(term time.Duration) {
 	}
 }
 
-// Confirm allows the short quarantine once a peer reports a life of this node that the
-// state file knows. That is evidence that the file's list of borrowers is complete.
+// Confirm allows the quarantine to end early if inc, a peer's record of this node's incarnation, is
+// not newer than the state file. That is evidence that the file's list of borrowers is complete.
 func (l *Incarnation) Confirm(inc uint64) {
 	if l.Unconfirmed() && inc != 0 && inc <= l.former.Incarnation {
 		l.shortQuarantine = true
 	}
 }
 
-// Unconfirmed reports whether Confirm could still allow the short quarantine.
+// Unconfirmed reports whether Confirm could still allow the quarantine to end early.
 func (l *Incarnation) Unconfirmed() bool {
 	m := l.former
 	return l.quarantine && !l.shortQuarantine && m != nil && l.durable && !m.LentUnknown && l.chain.Epoch().ID == m.Epoch
 }
 
-// Unconfirm rules the short quarantine out, for a new epoch. If the state file is an old
-// copy, the former life may have known that epoch and lent to members that the file does
-// not name.
+// Unconfirm prevents an early end of the quarantine after a new epoch is adopted. If the state file
+// is an outdated copy, the previous incarnation may have run that epoch and lent to members that
+// the file does not list.
 func (l *Incarnation) Unconfirm() { l.shortQuarantine = false }
 
-// LentUnknown reports whether nodes that the memory does not name may be using loans.
+// LentUnknown reports whether nodes that the persisted state does not list may be using loans from
+// this node.
 func (l *Incarnation) LentUnknown() bool { return l.quarantine && !l.shortQuarantine }
 
-// TryEndQuarantine ends it when the former life's loans have expired, or when every
-// borrower named on disk has dropped them (rule "short-quarantine"). It reports whether it
-// has just done so.
+// TryEndQuarantine ends the quarantine when the previous incarnation's loans have expired, or when
+// every borrower in the state file has dropped them (rule "short-quarantine"). It reports whether
+// this call ended it.
 func (l *Incarnation) TryEndQuarantine(now int64) bool {
 	if !l.quarantine || now < l.QuarantineEnd() && (!l.shortQuarantine || !l.formerLoansDropped()) {
 		return false
@@ -75,7 +78,8 @@ func (l *Incarnation) formerLoansDropped() bool {
 	return true
 }
 
-// mayUseFormerLoan reports whether k has yet to show that it merged a row of this life.
+// mayUseFormerLoan reports whether k may still use a loan from the previous incarnation, because it
+// has not acknowledged a row of this one.
 func (l *Incarnation) mayUseFormerLoan(k int) bool {
 	var h peers.Heard
 	if r := l.peers.Row(k); r != nil && r.Inc >= l.peers.Floor(k) {

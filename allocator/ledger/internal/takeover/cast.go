@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
-// voteOn returns the vote on k of a row made at now.
+// voteOn returns this node's vote on k in a row published at now. While saves fail, it withholds a
+// vote that would need a save.
 func (v *Voter) voteOn(now int64, k int) ballot.Vote {
 	c, vote := &v.nodes[k], v.desiredVote(now, k)
 	if v.disk.SavesFailing() && (c.unsaved || c.gone != (vote != ballot.Alive)) {
@@ -17,8 +18,9 @@ func (v *Voter) voteOn(now int64, k int) ballot.Vote {
 	return vote
 }
 
-// desiredVote is rule "vote-gap": Alive and Gone each wait until the other has expired
-// everywhere. That rests on clocks, so a distrusted peer gets neither.
+// desiredVote returns the vote on k, regardless of the disk. Alive and Gone each wait until the
+// opposite vote has expired on every node (rule "vote-gap"). That wait depends on clocks, so a peer
+// with a distrusted clock gets neither vote.
 func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 	c, member := &v.nodes[k], v.chain.Epoch().Members.Has(k)
 	switch {
@@ -37,14 +39,14 @@ func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 	return ballot.NoVote
 }
 
-// votesOn includes the nodes that a pending change removes, so that their soft parts stay
-// in use during the wait of a forced removal.
+// votesOn reports whether this node votes on k. That includes nodes that a pending epoch removes,
+// so that others can take over their capacity while a forced removal waits.
 func (v *Voter) votesOn(k int) bool {
 	e := v.chain.Epoch()
 	return k != v.cfg.Self && (e.Members.Has(k) || e.Former.Has(k) && !v.chain.IsActive())
 }
 
-// present reports whether k and this node hear each other.
+// present reports whether k and this node have recently received each other's rows.
 func (v *Voter) present(now int64, k int) bool {
 	r, c := v.peers.Row(k), &v.nodes[k]
 	if r == nil || c.gone && r.Ballot.Has(ballot.Leaving) {
@@ -53,29 +55,29 @@ func (v *Voter) present(now int64, k int) bool {
 	return now-v.peers.MergedAt(k) < v.cfg.LeaseWait(v.cfg.Term) && now-c.echo < 2*int64(v.cfg.Term)
 }
 
-// RecordVotes puts the votes of a row made at now into the memory, and reports whether a save
-// is needed or useful.
+// RecordVotes adds the votes of a row published at now to the state to persist, and reports whether
+// a save is needed or useful.
 func (v *Voter) RecordVotes(now int64) (save bool) {
 	return v.Voting() && !v.disk.SavesFailing() && (v.record(now) || v.unsaved || v.tenure.Unsaved())
 }
 
-// record puts the votes of a row made at now into the memory, and reports whether that row
-// depends on a save.
+// record adds the votes of a row published at now to the state to persist, and reports whether that
+// row depends on a save.
 func (v *Voter) record(now int64) (save bool) {
 	for k := range v.nodes {
 		c := &v.nodes[k]
 		if vote := v.voteOn(now, k); vote != ballot.NoVote && c.gone != (vote != ballot.Alive) {
 			c.gone, c.unsaved = vote != ballot.Alive, true
 		} else if c.gone && !v.votesOn(k) && now >= c.aliveFrom {
-			c.gone, c.unsaved = false, true // or the list would grow with every former member
+			c.gone, c.unsaved = false, true // otherwise the persisted list would grow with every former member
 		}
 		save = save || c.unsaved
 	}
 	return save
 }
 
-// Cast decides the votes of the row in the making. They count for this node too,
-// from the next Control on.
+// Cast decides the votes of the next row. This node counts its own votes too, from the next Control
+// on.
 func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 	e, wait := v.chain.Epoch(), v.cfg.LeaseWait(v.cfg.Term)
 	if !v.disk.SavesFailing() && v.record(now) {
@@ -127,10 +129,10 @@ func (v *Voter) flagsAt(now int64) (flags byte) {
 	return flags
 }
 
-// RenewOften makes this node's rows say for a term that it is busy.
+// RenewOften sets ballot.Busy in this node's rows for one term.
 func (v *Voter) RenewOften(now int64) { v.renewOftenUntil = now + int64(v.cfg.Term) }
 
-// Busy reports whether some node wanted every row at the last tally.
+// Busy reports whether, at the last tally, some node needed votes renewed at every tick.
 func (v *Voter) Busy() bool { return v.begun() && v.tenure.TalliedAt() < v.busyUntil }
 
 // Due reports whether peers are waiting for the votes of the next row.
@@ -139,7 +141,7 @@ func (v *Voter) Due(now int64) bool {
 		return false
 	}
 	for k := range v.nodes {
-		// A withdrawn vote runs out by itself.
+		// Withdrawing a vote needs no new row, because the vote expires.
 		if vote := v.voteOn(now, k); vote != ballot.NoVote && vote != v.nodes[k].cast {
 			return true
 		}

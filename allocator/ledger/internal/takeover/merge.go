@@ -32,7 +32,8 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	if alive {
 		v.tenure.RecordAlive(voter, end)
 	}
-	// Majorities against others then imply tenure (rule "portions").
+	// Count votes against others only from rows that vote this node alive. A majority against
+	// another node then implies a majority for this one (rule "portions").
 	//mutant:portions/no-tenure set true
 	if alive {
 		r.Ballot.Each(e, func(k int, vote ballot.Vote) {
@@ -44,12 +45,12 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	}
 }
 
-// mergeHandover notes that the publisher of r is leaving or has handed over. The second
-// counts only if r has heard this life: a former life of this node may already have voted
-// for the publisher's next one (rule "handover-ends").
+// mergeHandover records that the publisher of r is leaving or has handed over its base. A handover
+// counts only if r acknowledges this node's current incarnation, because an earlier incarnation may
+// already have voted the restarted publisher alive (rule "handover-ends").
 func (v *Voter) mergeHandover(k int, r *peers.Row) {
 	if r.Ballot.Has(ballot.Leaving) && v.books.BorrowedFrom(k) > 0 && !v.tenure.Leaving() {
-		v.rowDue = true // it waits for its recall to be acknowledged
+		v.rowDue = true // the leaving peer is waiting for this node to acknowledge its recall
 	}
 	//mutant:handover-ends/old-row set true at 3
 	if r.Ballot.Has(ballot.HandedOver) && r.Epoch == v.chain.Epoch().ID && r.Echo.Inc == v.peers.Own().Inc {
@@ -57,7 +58,7 @@ func (v *Voter) mergeHandover(k int, r *peers.Row) {
 	}
 }
 
-// NewIncarnation says that k has a new life, which has not handed over.
+// NewIncarnation records that k has restarted, which ends its handover.
 func (v *Voter) NewIncarnation(k int) {
 	if v.begun() {
 		v.nodes[k].left = false

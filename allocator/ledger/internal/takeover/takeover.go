@@ -1,6 +1,9 @@
-// Package takeover decides how this node votes on the others, remembers that over a
-// restart, and reads their ballots. It passes all votes on to a [entitlement.Tenure], which it
-// starts and stops. A Voter has one owner.
+// Package takeover decides whether this node votes each peer alive or gone, so that a majority can
+// take over the capacity of a failed node.
+//
+// cast.go chooses the votes, and merge.go reads the peers' ballots. takeover.go starts and stops
+// voting, and keeps the votes across a restart. All votes are passed to an [entitlement.Tenure],
+// which counts them. A Voter is not safe for concurrent use.
 package takeover
 
 import (
@@ -16,7 +19,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// Voter is one node's part in the votes.
+// Voter casts one node's takeover votes and reads those of its peers.
 type Voter struct {
 	cfg         model.Config
 	peers       *peers.Table
@@ -29,36 +32,36 @@ type Voter struct {
 	votes
 }
 
-// votes lasts from the adoption of an epoch with takeover until one without it is active
-// and this node's votes have expired. Otherwise it is zero.
+// votes is the voting state. It exists from the adoption of an epoch with takeover until an epoch
+// without takeover is active and this node's votes have expired. Otherwise it is zero.
 type votes struct {
 	nodes []candidate
 
-	// The votes of former lives have expired at formerEnd. Until then formerTerm is their
-	// term, and a node that has forgotten them is silent.
+	// The votes of earlier incarnations have expired at formerEnd. Until then formerTerm is their
+	// term, and the node casts no vote if votesUnknown is set.
 	formerEnd       int64
 	formerTerm      time.Duration
 	votesUnknown    bool
 	votesEnd        int64 // when all votes cast so far have expired
 	unsaved         bool  // a save is useful, but no row depends on it
-	flags           byte  // of the newest own row
-	busyUntil       int64 // until then some node wants every row, see ballot.Busy
+	flags           byte  // the ballot flags of this node's newest row
+	busyUntil       int64 // until then some node needs votes renewed at every tick, see ballot.Busy
 	renewOftenUntil int64 // see RenewOften
 	rowDue          bool  // a peer is waiting for the next row
 }
 
 // candidate is this node's vote on one other node.
 type candidate struct {
-	cast      ballot.Vote // in the newest own row
-	echo      int64       // when this node sent the newest row that the other has heard
-	goneFrom  int64       // rule "vote-gap"
+	cast      ballot.Vote // the vote in this node's newest row
+	echo      int64       // send time of this node's newest row that the peer has acknowledged
+	goneFrom  int64       // earliest time for a Gone vote, and below for an Alive vote (rule "vote-gap")
 	aliveFrom int64
 	gone      bool // the last vote was Gone or Left (stored)
-	unsaved   bool // gone may differ from the disk
-	left      bool // its newest life has handed over under the current epoch (stored)
+	unsaved   bool // the field gone may differ from its saved value
+	left      bool // the peer's newest incarnation has handed over under the current epoch (stored)
 }
 
-// Persisted is what a Voter keeps over a restart (rule "votes-remembered").
+// Persisted is the state that a Voter keeps across a restart (rule "votes-remembered").
 // ledger.StoredVotes explains the fields.
 type Persisted struct {
 	Term                          time.Duration
@@ -66,15 +69,15 @@ type Persisted struct {
 	Forgotten, InForce, Returning bool
 }
 
-// New returns a Voter that must go on with Start.
+// New returns a Voter. Call Start next.
 func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Incarnation, s *loanbook.Books, d *persist.State, t *entitlement.Tenure) *Voter {
 	return &Voter{cfg: cfg, peers: p, chain: c, incarnation: l, books: s, disk: d, tenure: t}
 }
 
 func (v *Voter) begun() bool { return v.nodes != nil }
 
-// begin starts to vote. The term of former lives' votes was at most the given one or the
-// quarantine's.
+// begin starts voting. It assumes that the votes of earlier incarnations had at most the given term
+// or the quarantine's term.
 func (v *Voter) begin(now int64, term time.Duration, votesUnknown, returning bool) {
 	term = max(term, v.incarnation.FormerTerm(), v.cfg.Term)
 	end := v.incarnation.StartedAt() + v.cfg.LeaseWait(term)
@@ -83,15 +86,15 @@ func (v *Voter) begin(now int64, term time.Duration, votesUnknown, returning boo
 	v.Grow()
 }
 
-// beginWithoutState starts to vote without knowing the votes of former lives.
+// beginWithoutState starts voting with no record of the votes of earlier incarnations.
 func (v *Voter) beginWithoutState(now int64) {
-	restarted := v.incarnation.FormerTerm() > 0 // otherwise this is the first life for certain
+	restarted := v.incarnation.FormerTerm() > 0 // otherwise this is certainly the first incarnation
 	returning := restarted && (v.chain.Active() == model.EpochID{} || v.chain.IsActive())
 	//mutant:votes-remembered/no-memory set false at 3
 	v.begin(now, v.formerTerm, restarted, returning)
 }
 
-// Grow makes room for all nodes of the table.
+// Grow extends the voting state to all nodes of the peer table.
 func (v *Voter) Grow() {
 	if !v.begun() {
 		return
@@ -102,7 +105,8 @@ func (v *Voter) Grow() {
 	}
 }
 
-// Start begins a life with the former one's votes, or with nil for none.
+// Start begins an incarnation with the previous incarnation's persisted votes, or nil if there are
+// none.
 func (v *Voter) Start(now int64, m *Persisted) {
 	if m != nil {
 		v.resume(now, m)
@@ -125,12 +129,12 @@ func (v *Voter) resume(now int64, m *Persisted) {
 	}
 	if m.InForce && !v.chain.IsActive() {
 		for _, b := range v.books.All() {
-			v.books.Restore(b.Name(), 0) // the roster that votes on it is not stored
+			v.books.Restore(b.Name(), 0) // the active epoch's roster, whose votes this ceiling needs, is not stored
 		}
 	}
 }
 
-// Persisted returns what must be remembered, nil without takeover.
+// Persisted returns the state to save, or nil without takeover.
 func (v *Voter) Persisted() *Persisted {
 	if !v.begun() {
 		return nil
@@ -142,7 +146,7 @@ func (v *Voter) Persisted() *Persisted {
 	return m
 }
 
-// Saved says that the memory is on disk.
+// Saved records that the state is on disk.
 func (v *Voter) Saved() {
 	v.unsaved = false
 	v.tenure.Saved()
@@ -156,7 +160,7 @@ func (v *Voter) Voting() bool {
 	return v.begun() && (!v.chain.IsActive() || v.tenure.InForce() || v.chain.Epoch().Takeover)
 }
 
-// Adopt follows the adoption of an epoch. before is the one that was adopted until now.
+// Adopt updates the votes after a new epoch is adopted. before is the previously adopted epoch.
 func (v *Voter) Adopt(now int64, before *model.Epoch) {
 	e, wasVoting := v.chain.Epoch(), v.begun() && before.Takeover
 	if !v.begun() {
@@ -167,7 +171,7 @@ func (v *Voter) Adopt(now int64, before *model.Epoch) {
 	}
 	for _, k := range e.Roster {
 		if c := &v.nodes[k]; !wasVoting || !before.Members.Has(k) {
-			c.goneFrom = max(c.goneFrom, now+v.cfg.LeaseWait(v.cfg.Term)) // it gets a term to appear
+			c.goneFrom = max(c.goneFrom, now+v.cfg.LeaseWait(v.cfg.Term)) // give the member one term to appear before voting it gone
 		}
 	}
 	for k := range v.nodes {
@@ -176,7 +180,8 @@ func (v *Voter) Adopt(now int64, before *model.Epoch) {
 	v.tenure.Adopt(now)
 }
 
-// Control takes the steps that time and the merged votes allow.
+// Control recounts the votes, and advances epoch changes and the handover as far as the time and
+// the votes allow.
 func (v *Voter) Control(now int64) {
 	if !v.begun() {
 		return
