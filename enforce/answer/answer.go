@@ -1,26 +1,27 @@
-// Package answer writes HTTP refusals and quota headers. The doors share it, so that
-// clients get the same response from each.
+// Package answer writes the HTTP responses for refused requests, and the rate limit headers for all
+// requests. All frontends use it, so that clients get the same response from each.
 //
-// To add a header to every refusal, change [Class.Deny]. Every door hands over one
-// [enforce.Binding]. fields.go renders it as quota fields and document.go as a problem document.
-// Envoy's door takes the same text, and encodes it as protobuf.
+// Every frontend passes in one [enforce.Binding], the limit to report. fields.go renders it as
+// headers and document.go as a problem document. grpc.go and sdk.go adapt refusals to gRPC clients
+// and to the SDKs of language models. The Envoy frontend uses the same text, encoded as protobuf.
+// To add a header to every refusal, change [Class.Deny].
 //
 // # Model
 //
-// A refusal is status 429, Retry-After in whole seconds, the quota fields that were chosen,
-// and a problem document (RFC 9457) of the RateLimit draft's type quota-exceeded. It names the
-// limit that refused. A gRPC call gets the same as a gRPC status.
+// A refusal has status 429, Retry-After in whole seconds, the configured quota headers, and a
+// problem document (RFC 9457) of the RateLimit draft's type quota-exceeded. It names the limit that
+// refused. A gRPC call gets the same information as a gRPC status.
 //
 // # Units
 //
-// Fields are in whole units and whole seconds, as the drafts want it: counts rounded down,
-// times rounded up and at least one second, because a client told "0" comes back at once. A
-// client that spreads what remains over the time until the reset never goes faster than the
-// policy, except at the end of an allowance's day or month.
+// Headers are in whole units and whole seconds, as the drafts require. Counts are rounded down.
+// Times are rounded up and are at least one second, because a client that reads "0" retries
+// immediately. A client that spreads the remaining quota over the time until the reset never
+// exceeds the policy's rate, except at the end of an allowance's day or month.
 //
 // # Concurrency
 //
-// A Class is immutable. Nothing here reads a clock or keeps anything.
+// A Class is immutable. The package reads no clock and keeps no state.
 package answer
 
 import (
@@ -37,10 +38,10 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Fields selects the quota fields of answers.
+// Fields selects the format of the rate limit headers in responses.
 type Fields uint8
 
-// The choices.
+// The values of Fields.
 const (
 	IETF    Fields = iota // RateLimit and RateLimit-Policy lists
 	Draft03               // RateLimit-Limit, -Remaining, -Reset
@@ -51,13 +52,14 @@ const (
 // QuotaExceeded is the registered problem type of the RateLimit draft.
 const QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exceeded"
 
-// Class answers for one class of a budget, or for one key limit.
+// Class renders the responses for one class of a budget, or for one key limit.
 type Class struct {
 	policy string // its name as a structured string, quotes included
 	style  Style
-	// Its names in quotes: for a sentence, and for a sentence inside a JSON string.
+	// The quoted names, for use in a message and in a message inside a JSON string.
 	plain, escaped names
-	// Its names as JSON. name lacks the closing quote, so that a limit's name can follow.
+	// The names as JSON fragments. name lacks the closing quote, so that a limit's name can be
+	// appended.
 	members, name string
 }
 
@@ -70,7 +72,8 @@ type Style uint8
 // The styles.
 const (
 	Plain Style = iota
-	// WithError repeats the detail where the SDKs of models read it, and tells them whether to retry.
+	// WithError repeats the detail in the JSON members that the SDKs of language models read, and
+	// adds headers that control their retries.
 	WithError
 )
 
@@ -94,7 +97,8 @@ func (s Style) NewKeyLimit(name string) *Class {
 // Policy returns the name of the class's policy in the RateLimit fields, quoted.
 func (c *Class) Policy() string { return c.policy }
 
-// Document returns the problem document of a refusal by the class, without figures.
+// Document returns the problem document for a refusal by the class, without the limit's amount or a
+// retry time.
 func (c *Class) Document() []byte {
 	return c.AppendDocument(nil, &enforce.Binding{Cause: cause.Class}, 0)
 }
@@ -106,8 +110,8 @@ type Refusal struct {
 	// Wait is the time until the request could pass. Jitter, in whole seconds, is added so
 	// that refused clients do not return together.
 	Wait, Jitter time.Duration
-	// Never means that waiting cannot help (see [Never]), so no Retry-After is sent. A Binding
-	// with a final cause implies it.
+	// Never means that waiting cannot help (see [Never]), so no Retry-After is sent. It is implied
+	// if the Binding's cause is final (permanent).
 	Never  bool
 	Quota  enforce.Quota // not read where Fields is Off
 	Fields Fields
@@ -141,7 +145,7 @@ func Never(r enforce.Reason) bool {
 	return r == enforce.CostOverBurst || r == enforce.BadCost || r == enforce.UnknownClass
 }
 
-// Refuse writes a whole refusal. Fields that are set already are sent too.
+// Refuse writes a complete refusal. Headers that are already set on w are sent too.
 func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
 	b := r.binding()
 	c.deny(w.Header(), r.Fields, &b, r.Jitter)
@@ -156,7 +160,8 @@ func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
 	documents.Put(buf)
 }
 
-// documents has buffers, because what is handed to a ResponseWriter cannot be on the stack.
+// documents pools the buffers for problem documents, because bytes passed to a ResponseWriter
+// escape to the heap.
 var documents = sync.Pool{New: func() any { return new([]byte) }} //nolint:gochecknoglobals // keeps no state
 
 // Deny sets the headers of a refusal, without status and body.
@@ -175,7 +180,8 @@ func (c *Class) deny(h http.Header, f Fields, b *enforce.Binding, jitter time.Du
 	c.Tell(h, f, *b)
 }
 
-// Admit is [Class.Tell] for a request that passes, and of which only the bucket is known.
+// Admit is like [Class.Tell], for an admitted request when only the state of its token bucket is
+// known.
 func (c *Class) Admit(h http.Header, f Fields, q enforce.Quota) {
 	c.Tell(h, f, binding.OfBucket(q.Rate, q.Cap).With(q.Tokens, q.Full))
 }
@@ -189,10 +195,10 @@ func Window(q enforce.Quota) int64 {
 	return max(1, (micro-1)/int64(q.Rate)+1)
 }
 
-// Reset returns the seconds after which an admitted client may count on its quota
-// again: t of RateLimit, where r is q.Tokens. That is when the bucket is full, but no
-// less than the time in which the class earns what is in it: a client that spreads r
-// over t must not go faster than q in w.
+// Reset returns the seconds until an admitted client's quota is restored: the parameter t of the
+// RateLimit header, whose r is q.Tokens. This is the time until the bucket is full, but at least
+// the time that the class needs to accrue q.Tokens. That way a client that spreads r requests over
+// t seconds does not exceed the policy's rate.
 func Reset(q enforce.Quota) int64 {
 	t := Seconds(q.Full)
 	if q.Tokens <= 0 || q.Cap <= 0 {
@@ -211,7 +217,7 @@ func Seconds(d time.Duration) int64 {
 	return max(1, int64((d-1)/time.Second)+1)
 }
 
-// Problem answers with a generic problem document.
+// Problem responds with a generic problem document.
 func Problem(w http.ResponseWriter, status int, detail string) { ProblemTo(w, nil, status, detail) }
 
 // ProblemTo is like Problem, but a gRPC call gets a gRPC status, with any Retry-After
@@ -263,8 +269,8 @@ func writeDocument(w http.ResponseWriter, status int, doc []byte) {
 	_, _ = w.Write(doc) // the client may be gone
 }
 
-// quote makes a structured-field string (RFC 9651, 3.3.3). Names are validated
-// elsewhere; what cannot be in one is dropped.
+// quote returns s as a structured-field string (RFC 9651, 3.3.3), dropping characters that such a
+// string cannot contain. Names are validated elsewhere.
 func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')

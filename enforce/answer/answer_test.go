@@ -19,7 +19,7 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 )
 
-// roundedUp is n/d as a whole number that is not less, one at least.
+// roundedUp returns n/d rounded up, and at least 1.
 func roundedUp(n, d int64) int64 {
 	q, rest := new(big.Int).QuoRem(big.NewInt(n), big.NewInt(d), new(big.Int))
 	if rest.Sign() > 0 {
@@ -43,7 +43,7 @@ func TestAWindowEarnsTheWholeBucket(t *testing.T) {
 			Cap:  rapid.Int64Range(0, 1<<62/int64(allocator.Unit)).Draw(t, "cap"),
 			Rate: allocator.Rate(rapid.Int64Range(0, int64(enforce.MaxRate)).Draw(t, "rate")),
 		}
-		want := int64(1) // what earns nothing has no window; w is a number of at least 1
+		want := int64(1) // a rate of zero has no window, but w must be at least 1
 		if q.Rate > 0 {
 			want = roundedUp(q.Cap*int64(allocator.Unit), int64(q.Rate))
 		}
@@ -73,7 +73,7 @@ func TestWhatRemainsIsNotPromisedFasterThanThePolicy(t *testing.T) {
 	})
 }
 
-// A bucket of a minute at 10/s from which one was taken is full again in 0.1 s.
+// A bucket that holds a minute at 10/s is full again 0.1 s after one token is taken.
 func TestALargeBurstIsNoInvitationToSpendItInASecond(t *testing.T) {
 	q := enforce.Quota{Rate: 10 * allocator.Unit, Cap: 600, Tokens: 599, Full: 100 * time.Millisecond}
 	for fields, want := range map[answer.Fields]map[string]string{
@@ -104,7 +104,8 @@ func TestARefusalForEverNamesNoTime(t *testing.T) {
 	}
 }
 
-// refused is what a client receives that is refused by a real server.
+// refused returns the headers and problem document that a client receives when a real server
+// refuses it.
 func refused(t *testing.T, r answer.Refusal) (h http.Header, doc map[string]any) {
 	t.Helper()
 	class := answer.NewClass("origin", "high")
@@ -185,7 +186,7 @@ func TestQuotaFieldsOfBothResponses(t *testing.T) {
 	}
 }
 
-// quotaFields are the fields that tell of a quota; nil if there are none.
+// quotaFields returns the rate limit headers in h, or nil if there are none.
 func quotaFields(h http.Header) map[string]string {
 	var got map[string]string
 	for key, v := range h {
@@ -199,8 +200,8 @@ func quotaFields(h http.Header) map[string]string {
 	return got
 }
 
-// A structured string is unquoted as RFC 9651, 4.2.5 wants it; ok is false where
-// that would fail.
+// unquoted parses a structured-field string as specified in RFC 9651, 4.2.5. ok is false if s is
+// invalid.
 func unquoted(s string) (text string, ok bool) {
 	if len(s) < 2 || s[0] != '"' || s[len(s)-1] != '"' {
 		return "", false

@@ -11,10 +11,10 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// names are those of a budget and a class, or that of a key limit, in quotes.
+// names holds the quoted names of a budget and a class, or of a key limit.
 type names struct{ budget, class, keyLimit string }
 
-// escape returns a text as it stands inside a JSON string.
+// escape returns text escaped for use inside a JSON string.
 func escape(text string) string {
 	b, _ := json.Marshal(text) // cannot fail for a string
 	return string(b[1 : len(b)-1])
@@ -42,8 +42,8 @@ func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Durat
 	return append(dst, "}\n"...)
 }
 
-// hasFigures reports whether a limit is known as it was written. A limiter that was not told
-// knows only its tenants' bounds.
+// hasFigures reports whether b describes the limit as it was configured. A limiter that was not
+// given its configured limit can describe only its per-tenant limits.
 func hasFigures(b *enforce.Binding) bool { return b.Unit != "" || b.Name != "" }
 
 // Detail says in one sentence which limit refused a request, and when to come back.
@@ -51,8 +51,8 @@ func (c *Class) Detail(b enforce.Binding, jitter time.Duration) string {
 	return string(appendDetail(nil, &c.plain, &b, jitter))
 }
 
-// sentence returns the words for a refusal. %b stands for the budget, %c for the class, %l for
-// the limit and %p for the limit in parentheses, if it is known.
+// sentence returns the message template for a refusal. %b stands for the budget, %c for the class,
+// %l for the limit, and %p for the limit in parentheses if it is known.
 func sentence(b *enforce.Binding) string {
 	if b.Name == "" && (b.Cause == cause.Allowance || b.Cause == cause.TenantAllowance) {
 		return "this node has not learned yet what is left of an allowance in budget %b"
@@ -151,7 +151,8 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 	return appendTime(append(dst, "; try again in "...), retryAfter(b, jitter))
 }
 
-// appendLimit writes a limit as a file would, such as 100/min or 200000 tokens/day.
+// appendLimit appends a limit in the syntax of the configuration file, such as 100/min or 200000
+// tokens/day.
 func appendLimit(dst []byte, b *enforce.Binding) []byte {
 	if b.Unit == pricing.Unit {
 		dst = pricing.AppendWords(dst, b.Quota)
@@ -162,7 +163,7 @@ func appendLimit(dst []byte, b *enforce.Binding) []byte {
 	switch {
 	case strings.HasSuffix(b.Name, "month"):
 		return append(dst, "month"...)
-	case strings.HasSuffix(b.Name, "day"), b.Window == 24*time.Hour: // a calendar's day may be an hour off
+	case strings.HasSuffix(b.Name, "day"), b.Window == 24*time.Hour: // a calendar day may have 23 or 25 hours
 		return append(dst, "day"...)
 	case b.Window == time.Hour:
 		return append(dst, "hour"...)

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// Tell writes the quota fields of the limit that binds a request. Where waiting cannot help, it
-// writes only the field that states the limit. The keys are in canonical form.
+// Tell sets the rate limit headers for b, the most restrictive limit of a request. If waiting
+// cannot help, it sets only the header that states the limit. Header names are in canonical form.
 func (c *Class) Tell(h http.Header, f Fields, b enforce.Binding) {
 	switch f {
 	case Off:
@@ -21,7 +21,7 @@ func (c *Class) Tell(h http.Header, f Fields, b enforce.Binding) {
 	default:
 		var buf [256]byte
 		policy := c.AppendPolicy(buf[:0], &b)
-		both := string(c.AppendState(policy, &b)) // one string for two values
+		both := string(c.AppendState(policy, &b)) // one allocation for both header values
 		v := []string{both[:len(policy)], both[len(policy):]}
 		if h["Ratelimit-Policy"] = v[:1:1]; !b.Cause.Final() {
 			h["Ratelimit"] = v[1:]
@@ -36,7 +36,8 @@ func triple(h http.Header, limit, remaining, reset string, b *enforce.Binding) {
 	}
 }
 
-// quotaOf returns a limit's number. The fields allow only whole ones, so dollars become cents.
+// quotaOf returns the amount of a limit. The headers allow only integers, so dollars are converted
+// to cents.
 func quotaOf(b *enforce.Binding) int64 {
 	if b.Unit == pricing.Unit {
 		return (b.Quota + pricing.Cent - 1) / pricing.Cent
@@ -91,7 +92,7 @@ func appendInteger(dst []byte, key string, n int64) []byte {
 	return strconv.AppendInt(append(dst, key...), min(n, integerMax), 10)
 }
 
-// appendWord drops what would need an escape in a field or in JSON.
+// appendWord appends word, dropping characters that would need escaping in a header or in JSON.
 func appendWord(dst []byte, word string) []byte {
 	for _, c := range []byte(word) {
 		if c >= 0x20 && c < 0x7f && c != '"' && c != '\\' {

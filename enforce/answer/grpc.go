@@ -10,7 +10,7 @@ import (
 // A gRPC client reads HTTP 429 as UNAVAILABLE and retries at once. So a call gets a
 // "trailers only" response: HTTP 200 without a body, with the gRPC status in the headers.
 
-// The status codes of gRPC that stand for an HTTP status.
+// The gRPC status codes to which HTTP statuses are mapped.
 const (
 	grpcInvalidArgument   = 3
 	grpcDeadlineExceeded  = 4
@@ -53,12 +53,12 @@ func isGRPC(r *http.Request) (kind string, ok bool) {
 	return v[0], ok && (rest == "" || strings.IndexByte("+;-", rest[0]) >= 0)
 }
 
-// PushbackField is the field, or trailer, that tells a retry policy of gRPC when to come
-// again.
+// PushbackField is the header or trailer from which a gRPC retry policy reads the delay before the
+// next attempt.
 const PushbackField = "grpc-retry-pushback-ms"
 
-// Pushback is its value: milliseconds, rounded up and at least one, or a negative number
-// where no wait would help.
+// Pushback returns the value for PushbackField: the wait in milliseconds, rounded up and at least
+// 1, or -1 if waiting cannot help.
 func Pushback(never bool, wait time.Duration) string {
 	if never {
 		return "-1"
@@ -66,7 +66,7 @@ func Pushback(never bool, wait time.Duration) string {
 	return strconv.FormatInt(max(1, int64((wait+time.Millisecond-1)/time.Millisecond)), 10)
 }
 
-// endCall answers a gRPC call by a status alone.
+// endCall responds to a gRPC call with only a status.
 func endCall(w http.ResponseWriter, kind string, code int, message string) {
 	h := w.Header()
 	h["Content-Type"] = []string{kind}
@@ -75,7 +75,7 @@ func endCall(w http.ResponseWriter, kind string, code int, message string) {
 	w.WriteHeader(http.StatusOK)
 }
 
-// grpcMessage escapes what a field cannot hold.
+// grpcMessage percent-encodes the characters that the Grpc-Message header cannot contain.
 func grpcMessage(s string) string {
 	const hex = "0123456789ABCDEF"
 	var b strings.Builder

@@ -51,7 +51,7 @@ func TestACallIsRefusedInTermsOfGRPC(t *testing.T) {
 			}
 		}
 	}
-	// What is no call gets HTTP.
+	// A request that is not a gRPC call gets a plain HTTP refusal.
 	for _, kind := range []string{"application/grpcx", "application/json", ""} {
 		if status, got := called(kind, func(w http.ResponseWriter, r *http.Request) { class.Refuse(w, answer.Refusal{Request: r}) }); status != 429 || got["Grpc-Status"] != "" {
 			t.Errorf("%q: status %d, %v", kind, status, got)

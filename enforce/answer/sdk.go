@@ -8,16 +8,18 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// The SDKs of OpenAI and Anthropic try a 429 twice more, unless X-Should-Retry forbids it. Some
-// versions sleep for all of Retry-After first, whatever their timeout. Others ignore one of a
-// minute or more, and come back within a second.
+// The SDKs of OpenAI and Anthropic retry a 429 twice, unless X-Should-Retry forbids it. Some
+// versions sleep for the entire Retry-After first, regardless of their timeout. Others ignore a
+// Retry-After of a minute or more, and retry within a second.
 const (
 	sdkMaxWait = time.Minute
-	// Both retries should not be spent before shares have followed the demand.
+	// sdkMinWait keeps an SDK from using up both retries before the nodes' shares have adapted to
+	// the demand.
 	sdkMinWait = 250 * time.Millisecond
 )
 
-// addSDKHeaders says whether a retry is worth its time, and then when, to the millisecond.
+// addSDKHeaders sets X-Should-Retry: false if a retry would be pointless or too late, and otherwise
+// the delay in Retry-After-Ms.
 func addSDKHeaders(h http.Header, b *enforce.Binding, jitter time.Duration) {
 	if b.Cause.Final() || b.Reset > sdkMaxWait {
 		h["X-Should-Retry"] = []string{"false"}
@@ -27,7 +29,8 @@ func addSDKHeaders(h http.Header, b *enforce.Binding, jitter time.Duration) {
 	h["Retry-After-Ms"] = []string{strconv.FormatInt(wait.Milliseconds(), 10)}
 }
 
-// appendError appends the members that SDKs show: OpenAI's read error, and Anthropic's message.
+// appendError appends the JSON members that SDKs display: "error" for OpenAI's, and "message" for
+// Anthropic's.
 func appendError(dst, detail []byte, b *enforce.Binding) []byte {
 	code := "rate_limit_exceeded"
 	if b.Renews {

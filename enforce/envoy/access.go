@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 )
 
-// logAccess writes the line of a call that was answered. Any value of a descriptor may be a
-// secret, so it has only the client's address, the tenant, and a key that is known to be none.
+// logAccess writes the access log entry for a call. Any descriptor value may be a secret, so the
+// entry includes only the client's address, the tenant, and keys that are known not to be secret.
 func (s *Service) logAccess(ctx context.Context, c *call) {
 	if !s.deps.Access.On() {
 		return
@@ -39,8 +39,8 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	s.deps.Access.Write(&e)
 }
 
-// explain fills in the descriptor that the answer speaks of, unless another was treated worse.
-// That happens in shadow mode.
+// explain fills in the log entry from the descriptor that determined the response. In shadow mode
+// another descriptor may have a worse outcome, and is then logged instead.
 func (c *call) explain(e *accesslog.Entry) {
 	if c.tree.decisive {
 		c.tree.explain(e)
@@ -58,7 +58,7 @@ func (c *call) explain(e *accesslog.Entry) {
 		}
 	}
 	if c.keyHold.Log(e) && e.Decision != accesslog.Refused {
-		if e.Decision = accesslog.Refused; c.decided { // only a limit in shadow mode objects
+		if e.Decision = accesslog.Refused; c.decided { // the call passed, so the refusing key limit is in shadow mode
 			e.Decision = accesslog.Shadowed
 		}
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
-// checkHits is the most hits of a check. Envoy sends 1 unless a rule says 0.
+// checkHits is the largest number of hits that counts as a check, as opposed to a reported cost.
+// Envoy sends 1 unless a rule sets 0.
 const checkHits = 1
 
 // hitsOf returns the hits of a descriptor.
@@ -19,8 +20,9 @@ func (q *request) hitsOf(d *descriptor) uint64 {
 	return max(q.hits, 1)
 }
 
-// split returns the hits that a descriptor must be able to pay, and those that are booked in any
-// case. A cost afterwards is answered like a check of 0.
+// split returns the hits that must fit the limits for the descriptor to pass (asked), and those
+// that are charged regardless (done). A cost reported after the request gets the same response as a
+// check of 0 hits.
 func (c *call) split(d *descriptor, afterwards bool) (asked, done uint64) {
 	hits := c.hitsOf(d)
 	if afterwards && hits > checkHits {
@@ -29,7 +31,8 @@ func (c *call) split(d *descriptor, afterwards bool) (asked, done uint64) {
 	return hits, 0
 }
 
-// chargeReported charges the costs that a call reports, whatever its answer is.
+// chargeReported charges the costs that a call reports for completed work, whether or not the call
+// is admitted.
 func (s *Service) chargeReported(c *call) {
 	c.reported = c.reported[:0]
 	for i := range c.results {
@@ -50,11 +53,13 @@ func (s *Service) chargeReported(c *call) {
 	c.keyHold.Book()
 }
 
-// domainShown is how much of a domain's name a warning has. The caller chooses that name.
+// domainShown is the maximum length of a domain name in a warning. The name is chosen by the
+// client.
 const domainShown = 64
 
-// detectLateCosts looks for the sign of costs afterwards without the setting: a descriptor's cost is
-// refused, and then its check passes. One suspect at a time is enough, since that goes on.
+// detectLateCosts detects a gateway that reports costs after each request although CostsAfterwards
+// is not set: a descriptor's cost is refused, and then its next check passes. Tracking one
+// descriptor at a time is enough, because the pattern repeats.
 func (s *Service) detectLateCosts(c *call, ok bool) {
 	suspect := s.suspect.Load()
 	if ok && suspect == 0 || s.Unbooked() != "" {
@@ -73,7 +78,8 @@ func (s *Service) detectLateCosts(c *call, ok bool) {
 	}
 }
 
-// warn logs once. A check of 1 may also be a cheap request among dear ones, so it raises no alarm.
+// warn logs the missing CostsAfterwards setting once. Unless certain, it raises no alarm, because a
+// check of 1 hit may just be a cheap request among expensive ones.
 func (s *Service) warn(domain string, certain bool) {
 	if certain {
 		s.unbooked.Store(&domain)
@@ -84,8 +90,8 @@ func (s *Service) warn(domain string, certain bool) {
 	}
 }
 
-// Unbooked returns a domain that checks with 0 and has had costs refused, although
-// CostsAfterwards is not set for them, or "" if this service has seen none.
+// Unbooked returns a domain that appears to need CostsAfterwards, or "" if there is none. Such a
+// domain sends checks of 0 hits and has had costs refused, which were therefore never charged.
 func (s *Service) Unbooked() string {
 	if domain := s.unbooked.Load(); domain != nil {
 		return *domain

@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// raw is a client's codec that sends ready bytes and reads none, so that the load
-// costs as little as it can, and the same for every server.
+// raw is a client codec that sends pre-encoded bytes and decodes nothing, so that generating load
+// costs little, and the same for every server.
 type raw struct{}
 
 func (raw) Name() string { return "proto" }
@@ -92,7 +92,7 @@ func (c *child) cpu(b *testing.B) (sum time.Duration) {
 	return sum
 }
 
-// load makes calls for a while, some at a time on every connection, and returns
+// load makes calls for the duration span, with each calls in flight per connection. It returns
 // calls per second and the server's CPU time per call.
 func (c *child) load(b *testing.B, msg []byte, span time.Duration, each int) (rate float64, cpu time.Duration) {
 	ctx, cancel := context.WithCancel(b.Context())
@@ -117,8 +117,8 @@ func (c *child) load(b *testing.B, msg []byte, span time.Duration, each int) (ra
 	return float64(n) / took.Seconds(), used / time.Duration(max(n, 1))
 }
 
-// BenchmarkBesideABareServer loads an always-OK grpc-go server and the door in
-// turns and reports the medians of their ratios.
+// BenchmarkBesideABareServer alternates between loading an always-OK grpc-go server and this
+// frontend, and reports the medians of their ratios.
 func BenchmarkBesideABareServer(b *testing.B) {
 	msg, err := proto.Marshal(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*ratelimitcommon.RateLimitDescriptor{
 		describe(entry("path", "/api/v1/items/42"), entry("remote_address", "192.0.2.7")),

@@ -56,17 +56,17 @@ func series(t testing.TB, s *Service) (n int) {
 
 func heap() uint64 {
 	runtime.GC()
-	runtime.GC() // the first one only empties the pools into their victims
+	runtime.GC() // the first collection only moves sync.Pool contents to the victim caches
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
 
-// The cap: the tenants' table (about 48 bytes a key, full before the
-// first reading) and the marks of refused clients (8 bytes each, 128 KiB), and
-// nothing per value.
+// The only memory allowed is the tenant table (about 48 bytes per key, and full before the first
+// measurement) and the marks of refused clients (8 bytes each, 128 KiB in total). Nothing may be
+// stored per descriptor value.
 func TestAMillionDescriptorValuesLeaveNoTraceInMemoryOrMetrics(t *testing.T) {
-	s := boundedService(t, func(c *Config) { c.QuietStatus, c.Headers = true, gate.HeadersOff }) // a fourth of the time
+	s := boundedService(t, func(c *Config) { c.QuietStatus, c.Headers = true, gate.HeadersOff }) // cuts the test's run time to a quarter
 	raw, err := proto.Marshal(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*ratelimitcommon.RateLimitDescriptor{{
 		Entries: []*ratelimitcommon.RateLimitDescriptor_Entry{{Key: "remote_address", Value: "0000000"}},
 	}}})

@@ -15,11 +15,11 @@ import (
 // call is the state of one RPC. It is pooled, so nothing may keep a reference into it.
 type call struct {
 	request
-	pool     *Door    // whose pool it comes from
+	pool     *Door    // the frontend whose pool this call returns to
 	results  []result // by descriptor
 	tickets  []admit.Ticket
-	reported []admit.Ticket // the costs that it reports
-	decided  bool           // the tickets have outcomes, and not those of their last use
+	reported []admit.Ticket // tickets for the costs of completed work that the call reports
+	decided  bool           // the tickets' outcomes belong to this call, not to a previous use of the pooled object
 	now      int64
 	out      out
 
@@ -30,19 +30,21 @@ type call struct {
 	tree treeCall
 }
 
-// result is the result for one descriptor.
+// result is the outcome for one descriptor.
 type result struct {
 	class  *class // nil: nothing can be charged
-	ticket int    // index, -1 for none
-	ok     bool   // ignoring the other descriptors
-	denied bool   // by OnUnknown
-	exempt bool   // by a rule that allows
-	tenant string // the entry that names it
+	ticket int    // index into call.tickets, or -1
+	ok     bool   // this descriptor passes, regardless of the others
+	denied bool   // refused by OnUnknown
+	exempt bool   // matched a rule with Allow
+	tenant string // the descriptor key whose value names the tenant
 	reason enforce.Reason
-	// afterwards says that its costs are booked. done is the one that it reports, in units of its class.
+	// afterwards is set if CostsAfterwards applies to the descriptor. done is the cost that it
+	// reports for completed work, in units of its class.
 	afterwards bool
 	done       int64
-	// For the answer: the limit that binds it, of its class or of a key. answers is nil if none does.
+	// The following fields describe the descriptor's most restrictive limit, a class or a key
+	// limit, for the response. answers is nil if no limit applies.
 	answers *answer.Class
 	label   string
 	ofKey   bool
@@ -50,7 +52,7 @@ type result struct {
 	cost    int64
 }
 
-// serve answers a decoded call, and logs it.
+// serve decides a decoded call, encodes the response, and writes the access log entry.
 func (s *Service) serve(ctx context.Context, c *call) {
 	c.keyHold = s.keys.Open()
 	s.evaluate(ctx, c)
@@ -58,8 +60,8 @@ func (s *Service) serve(ctx context.Context, c *call) {
 	c.keyHold.Close()
 }
 
-// evaluate judges a decoded call and writes the response to c.out. It reports whether the call passes
-// without shadow mode.
+// evaluate decides a decoded call and writes the response to c.out. It reports whether the call
+// would pass without shadow mode.
 func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	c.out = c.out[:0]
 	c.results, c.tickets = c.results[:0], c.tickets[:0]
@@ -69,7 +71,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 		s.writeUnread(c)
 		return false
 	}
-	if c.count == 0 { // the protocol wants one; it is judged like an unknown one
+	if c.count == 0 { // the protocol requires a descriptor, so treat the call as having an unknown one
 		s.counters.bare.Add(1)
 		c.descriptors = append(c.descriptors, descriptor{})
 	}
@@ -82,7 +84,8 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 		allowed, j.denied = allowed && j.ok, !j.ok
 		c.results, afterwards = append(c.results, j), afterwards || j.afterwards
 	}
-	// A call that OnUnknown or a key denies is not demand: no share could admit it.
+	// A call that OnUnknown or a key limit refuses does not count as demand, because a larger share
+	// would not admit it.
 	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
 	c.now = s.deps.Now()
 	ok := c.decided && s.decide(c) && allowed
@@ -113,8 +116,8 @@ func (s *Service) count(ok bool) {
 	}
 }
 
-// classify finds what a descriptor is charged to and adds the charge. The answer's
-// ok is false where nothing can be charged and OnUnknown does not let it pass.
+// classify finds the class that a descriptor is charged to, and adds a ticket for the charge. The
+// result's ok is false if there is no such class and OnUnknown does not let the descriptor pass.
 func (s *Service) classify(c *call, d *descriptor) result {
 	pairs := c.pairs[d.from:d.to]
 	to, known, afterwards := s.matcher.find(c.domain, pairs)
@@ -125,7 +128,7 @@ func (s *Service) classify(c *call, d *descriptor) result {
 	if to != nil {
 		p = s.targets[to.at]
 	}
-	if known && to != nil && p.class == nil { // its budget is gone
+	if known && to != nil && p.class == nil { // the target's budget does not exist on this node
 		known = false
 		if f := s.matcher.fallback; f != nil {
 			p = s.targets[f.at]
@@ -149,7 +152,7 @@ func (s *Service) classify(c *call, d *descriptor) result {
 		s.counters.negative.Add(1)
 	default:
 		j.ticket = len(c.tickets)
-		c.tickets = slices.Grow(c.tickets, 1)[:j.ticket+1] // a used ticket need not be cleared
+		c.tickets = slices.Grow(c.tickets, 1)[:j.ticket+1] // fill overwrites a reused ticket, so it need not be cleared
 		asked, done := c.split(d, afterwards)
 		j.done = min(int64(done), enforce.MaxCost/p.cost) * p.cost
 		s.fill(&c.tickets[j.ticket], c, d, p, asked)
@@ -172,7 +175,7 @@ func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, a
 	}
 }
 
-// decide makes all charges or none and says which.
+// decide charges all of the call's tickets or none, and reports whether it charged them.
 func (s *Service) decide(c *call) bool {
 	ok := admit.DecideAll(c.now, c.tickets)
 	for i := range c.results {
@@ -185,15 +188,16 @@ func (s *Service) decide(c *call) bool {
 		if t.Peek && j.done == 0 {
 			s.counters.peeks.Add(1)
 		}
-		if !t.Peek || j.afterwards && j.done == 0 { // such a check is its request's one decision
+		// With CostsAfterwards, a check is the only decision made about its request, so count it.
+		if !t.Peek || j.afterwards && j.done == 0 {
 			j.class.counts[t.Cause()].Add(1)
 		}
 	}
 	return ok
 }
 
-// client returns the hash that identifies repeats, or 0 if the descriptor lacks the client
-// key.
+// client returns the hash by which early retries of a refused descriptor are recognised, or 0 if
+// the descriptor lacks the key Config.Client.
 func (s *Service) client(domain string, pairs []Pair) uint64 {
 	if _, ok := firstValue(pairs, s.cfg.Client); !ok {
 		return 0

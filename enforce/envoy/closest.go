@@ -6,17 +6,18 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// A call that both the tree and the budgets and key limits have admitted gets the figures of the limit
-// that it will meet first.
+// If the envoyproxy/ratelimit descriptor tree, the budgets and the key limits all admit a call, the
+// response reports the limit that the client will reach first.
 
-// replaces reports whether the figures of an admitted descriptor take the place of the tree's status, which
-// may be nil. A class does so only where the tree has no limit: its remainder is of one node, and returns in moments.
+// replaces reports whether an admitted descriptor's own limit should be reported instead of the
+// descriptor tree's status st, which may be nil. A budget class replaces it only if the tree has no
+// limit, because a class's remaining tokens are those of one node and refill within moments.
 func (j *result) replaces(st *ratelimit.Status) bool {
 	return j.answers != nil && j.limit.Exists() && (st == nil || st.Limit == nil || j.ofKey && j.limit.Remaining < int64(st.Remaining))
 }
 
-// writeTreeHeaders writes the quota fields of the closest limit. judged says that the budgets and key
-// limits have seen the call too.
+// writeTreeHeaders writes the quota headers of the limit that is closest to being reached. decided
+// is set if the budgets and key limits have also checked the call.
 func (s *Service) writeTreeHeaders(c *call, decided bool) {
 	o, t := &c.out, &c.tree
 	if !decided || !c.decisive().replaces(t.Closest()) {

@@ -65,7 +65,7 @@ func TestATreesRefusalNamesAKeyLimitThatRefusesForLonger(t *testing.T) {
 		s := newFixture(t, 100, 100).treed(t, envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, n, 1)
 		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "+ ++")
 		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "- -+")
-		wantCodes(t, ask(t, s, edge(key("a"))), "+ +") // the call before has taken nothing from the key
+		wantCodes(t, ask(t, s, edge(key("a"))), "+ +") // the previous call was not charged to the key
 		res := ask(t, s, edge(vip(), key("a")))
 		if got := signs(res) + " " + header(res, "retry-after"); got != want || n.Count(keylimit.Refused) != 0 {
 			t.Errorf("2 in %v beside 1 a day: got %q and %d refusals of the key, want %q and none", period, got, n.Count(keylimit.Refused), want)

@@ -18,10 +18,10 @@ import (
 type Config struct {
 	// Name labels the service in metrics.
 	Name string
-	// Shadow decides and counts as usual and answers OK to everything.
+	// Shadow decides and counts as usual, but responds OK to every call.
 	Shadow bool
-	// OnUnknown handles descriptors that get no class from a domain or rule: charge
-	// Default, answer OVER_LIMIT, or admit them uncharged.
+	// OnUnknown handles descriptors that get no class from a domain or rule: charge Default,
+	// respond with OVER_LIMIT, or admit them uncharged.
 	OnUnknown gate.Unknown
 	// Default is the target under gate.UnknownDefault. Its Tenant names
 	// a descriptor key like a rule's.
@@ -29,15 +29,16 @@ type Config struct {
 	// Domains are looked up by name.
 	Domains []Domain
 	// Client is a descriptor key that identifies a client, such as remote_address. Equal
-	// descriptors with that key can count as repeats. With "", every request is new.
+	// descriptors with that key can count as repeats (early retries) of a refused one. With "",
+	// every request counts as new.
 	Client string
 	// Headers selects the quota fields that are added to responses.
 	Headers gate.HeaderMode
-	// QuietAdmitted leaves them off admitted requests.
+	// QuietAdmitted omits the quota headers for admitted requests.
 	QuietAdmitted bool
 	// QuietStatus leaves only the code in each descriptor's status.
 	QuietStatus bool
-	// NoBody leaves the problem document off refusals.
+	// NoBody omits the problem document from refusals.
 	NoBody bool
 	// Metadata adds budget, class and reason of the decision as dynamic
 	// metadata, for access logs. Clients do not see it.
@@ -57,7 +58,7 @@ type Domain struct {
 	// Rules are tried in order for each descriptor; the first that matches
 	// decides.
 	Rules []Rule
-	// CostsAfterwards is that of a Rule, for all descriptors of the domain.
+	// CostsAfterwards sets Rule.CostsAfterwards for all descriptors of the domain.
 	CostsAfterwards bool
 }
 
@@ -74,10 +75,11 @@ type Rule struct {
 	Tenant string // descriptor key whose value names the tenant; "" means none
 	// TenantKey and TenantPriority are the descriptor keys of an [enforce.Flow]; "" means none.
 	TenantKey, TenantPriority string
-	// Allow lets the descriptors pass uncharged. Only Match counts besides.
+	// Allow lets matching descriptors pass uncharged. All other fields except Match are then
+	// ignored.
 	Allow bool
-	// CostsAfterwards takes more than one hit for the cost of work that is done. It is booked
-	// whatever the answer, as a debt if need be.
+	// CostsAfterwards treats more than one hit as the cost of work that is already done. That cost
+	// is charged regardless of the response, even if it puts the limit in debt.
 	CostsAfterwards bool
 }
 
@@ -88,23 +90,24 @@ type Target struct {
 	Tenant        string // descriptor key whose value names the tenant; "" means none
 	// TenantKey and TenantPriority are as in a Rule.
 	TenantKey, TenantPriority string
-	// Allow marks the target of a rule that allows. It has no budget, and is not among Matcher.Targets.
+	// Allow marks the target of a rule with Allow. It has no budget, and is not among
+	// Matcher.Targets.
 	Allow bool
 
-	at int // its place in Matcher.Targets
+	at int // index in Matcher.Targets
 }
 
 // Deps are a service's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Missing is called by New and Renew for each target that Limits lacks. OnUnknown then
-	// applies to its descriptors, and a missing default refuses. If Missing is nil, such a
-	// target is an error.
+	// Missing is called by New and Renew for each target that Limits lacks. OnUnknown then applies
+	// to that target's descriptors; if the default target is missing, they are refused. If Missing
+	// is nil, a missing target is an error.
 	Missing func(Target)
-	// Now is the lease clock's reading.
+	// Now reads the lease clock, which is the clock that the limiters' schedules use.
 	Now func() int64
-	// Hash hashes a tenant's name. All doors of a node must use the same secret seed. nil
-	// means a random one.
+	// Hash hashes a tenant's name. All frontends of a node must use the same secret seed. nil means
+	// a random seed.
 	Hash func(string) uint64
 	// Rand returns random bits for jitter; nil means none. Called concurrently.
 	Rand func() uint64

@@ -18,14 +18,15 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Door is the RateLimitService of one server. Its Service is replaced as a whole
-// when rules or limiters change; calls under way finish with the one they met.
+// Door is the gRPC frontend that implements RateLimitService for one server. Its Service is
+// replaced when the rules or limiters change; calls in flight finish with the Service that they
+// started with.
 type Door struct {
 	service atomic.Pointer[Service]
 	calls   sync.Pool
 }
 
-// NewDoor returns a door with its first service.
+// NewDoor returns a frontend that serves s.
 func NewDoor(s *Service) *Door {
 	d := &Door{}
 	d.service.Store(s)
@@ -35,11 +36,11 @@ func NewDoor(s *Service) *Door {
 // Service returns the present service.
 func (d *Door) Service() *Service { return d.service.Load() }
 
-// Swap puts another service in force and returns the one before.
+// Swap installs s and returns the previous service.
 func (d *Door) Swap(s *Service) *Service { return d.service.Swap(s) }
 
-// Register implements Part. The registrar must be a Server's: another one's codec
-// does not know how to read a call.
+// Register implements Part. The registrar must belong to a Server, because only a Server's codec
+// can decode this package's calls.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
 	r.RegisterService(&grpc.ServiceDesc{
 		ServiceName: ratelimitv3.RateLimitService_ServiceDesc.ServiceName,
@@ -52,7 +53,7 @@ func (d *Door) Register(r grpc.ServiceRegistrar) {
 // keepRaw is the largest buffer that a pooled call keeps.
 const keepRaw = 16 << 10
 
-// handle answers one call. codec.Marshal returns the call to the pool.
+// handle serves one RPC. codec.Marshal returns the call object to the pool.
 func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryServerInterceptor) (res any, err error) {
 	d := srv.(*Door)
 	c, _ := d.calls.Get().(*call)
@@ -110,7 +111,7 @@ func (k codec) Marshal(v any) (mem.BufferSlice, error) {
 	if !ok {
 		return k.CodecV2.Marshal(v)
 	}
-	b := append(make([]byte, 0, len(c.out)), c.out...) // the transport keeps it
+	b := append(make([]byte, 0, len(c.out)), c.out...) // copy, because the transport retains the slice
 	c.pool.put(c)
 	return mem.BufferSlice{mem.SliceBuffer(b)}, nil
 }

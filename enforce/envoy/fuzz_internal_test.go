@@ -14,7 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// fuzzService has every kind of rule, and every part of an answer on.
+// fuzzService returns a service with every kind of rule, and with every optional part of the
+// response enabled.
 func fuzzService(t testing.TB) *Service {
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{Share: 500_000, Keys: 64}, {}}}, 0)
 	lim.SetSchedule(0, []enforce.Step{{Until: 1 << 62, Total: 3e6, Classes: []allocator.Rate{1e6, 2e6}}})
@@ -38,8 +39,8 @@ func fuzzService(t testing.TB) *Service {
 	return s
 }
 
-// FuzzRequest gives the door any bytes for a call. What protobuf can read the
-// door reads alike, and answers in a form that protobuf can read.
+// FuzzRequest feeds arbitrary bytes to the decoder. Whatever protobuf can decode must be decoded
+// identically, and get a response that protobuf can decode.
 func FuzzRequest(f *testing.F) {
 	for _, r := range seedRequests() {
 		b, err := proto.Marshal(r)
@@ -69,7 +70,7 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// checkAnswer answers a call and reads the answer as an Envoy would.
+// checkAnswer decides a call and decodes the response as an Envoy would.
 func checkAnswer(t *testing.T, s *Service, c *call) {
 	n := c.count
 	s.evaluate(context.Background(), c)
@@ -95,7 +96,7 @@ func checkAnswer(t *testing.T, s *Service, c *call) {
 	}
 }
 
-// FuzzStrings gives the door hostile names, values and hits in well-formed calls.
+// FuzzStrings sends well-formed calls with hostile names, values and hits.
 func FuzzStrings(f *testing.F) {
 	f.Add("edge", "path", "/a/b", uint64(1), byte(0))
 	f.Add("edge", "k", "v", uint64(1<<63), byte(7))

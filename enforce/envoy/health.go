@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// healthPoll is how often watchers look at the readiness.
+// healthPoll is how often a Watch stream polls the node's readiness.
 const healthPoll = 250 * time.Millisecond
 
 // health is the gRPC health service. It keeps no state of its own, so it cannot disagree

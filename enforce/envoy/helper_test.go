@@ -29,8 +29,8 @@ const (
 	codeOver = ratelimitv3.RateLimitResponse_OVER_LIMIT
 )
 
-// fixture is one budget "origin" with classes high and low, and a clock that
-// stands still unless a test moves it.
+// fixture is one budget "origin" with the classes high and low, and a clock that moves only when a
+// test advances it.
 type fixture struct {
 	t      testing.TB
 	lim    *enforce.Limiter
@@ -38,7 +38,8 @@ type fixture struct {
 	limits gate.Budgets
 }
 
-// newFixture fills both classes' buckets: perSecond units each, at that rate.
+// newFixture gives the two classes rates of high and low units per second, and fills each bucket
+// with one second's worth.
 func newFixture(t testing.TB, high, low int64) *fixture {
 	return newFixtureOf(t, enforce.LimiterConfig{Classes: 2}, high, low)
 }
@@ -54,8 +55,8 @@ func newFixtureOf(t testing.TB, cfg enforce.LimiterConfig, high, low int64) *fix
 
 func (w *fixture) deps() envoy.Deps { return envoy.Deps{Limits: w.limits, Now: w.now.Load} }
 
-// rules charge class high to pay (five units) and vip, class low to the rest of
-// the domain edge and to the unknown.
+// rules returns a configuration that charges the pay() descriptor (five units) and the vip()
+// descriptor to class high, and all others to class low.
 func rules() envoy.Config {
 	return envoy.Config{
 		Name: "envoys", Default: envoy.Target{Budget: "origin", Class: "low"},
@@ -103,7 +104,7 @@ func ask(t testing.TB, s *envoy.Service, r *request) *response {
 	return res
 }
 
-// signs are the call's and each descriptor's: + for OK, - for OVER_LIMIT.
+// signs returns the codes of the call and of each descriptor: + for OK, - for OVER_LIMIT.
 func signs(res *response) string {
 	text := []byte{sign(res.GetOverallCode()), ' '}
 	for _, st := range res.GetStatuses() {
@@ -153,7 +154,7 @@ func wantHeaders(t testing.TB, res *response, want map[string]string) {
 	}
 }
 
-// left are the tokens of both classes.
+// left returns the remaining tokens of both classes.
 func (w *fixture) left() [2]int64 {
 	return [2]int64{w.lim.Quota(w.now.Load(), 0).Tokens, w.lim.Quota(w.now.Load(), 1).Tokens}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
-// payKeys makes the keys of a classified call pay, and reports whether they admit it.
+// payKeys charges the key limits of a classified call, and reports whether they admit it.
 func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	if c.keyHold == nil {
 		return true
@@ -36,8 +36,8 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	return c.keyHold.Pay(ctx)
 }
 
-// probeClasses follows a refusal by a key or by the tree. It marks the descriptors whose classes would
-// refuse the call for longer, and reports whether there are any.
+// probeClasses is called after a key limit or the descriptor tree has refused the call. It marks
+// the descriptors whose classes would refuse it for longer, and reports whether there are any.
 func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
 	for i := range c.results {
 		j := &c.results[i]
@@ -55,12 +55,13 @@ func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
 	return longer
 }
 
-// applyKeyLimits lets a descriptor speak of one of its keys, where that binds it rather than its class.
+// applyKeyLimits makes each descriptor's result report a key limit instead of its class, if the key
+// limit is more restrictive.
 func (c *call) applyKeyLimits(ok bool) {
 	for i := 0; !c.keyHold.Empty() && i < len(c.results); i++ {
 		j, binding := &c.results[i], c.keyHold.ToldFor(i)
 		if ok {
-			binding.Limit.Cause = cause.None // the door is in shadow mode
+			binding.Limit.Cause = cause.None // the call passes, so any refusal was overridden by shadow mode
 		}
 		if binding.Answers == nil || j.denied {
 			continue

@@ -33,13 +33,13 @@ func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
 		st.GetCurrentLimit().GetRequestsPerUnit() != 2 || st.GetCurrentLimit().GetUnit().String() != "MINUTE" {
 		t.Errorf("status %v", st)
 	}
-	wantCodes(t, ask(t, s, edge(hits(key("a"), 0))), "+ +") // only asks
+	wantCodes(t, ask(t, s, edge(hits(key("a"), 0))), "+ +") // zero hits check without charging
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	res = ask(t, s, edge(key("b"), key("a")))
 	if wantCodes(t, res, "- +-"); header(res, "retry-after") != "60" || !strings.Contains(string(res.GetRawBody()), `"key_limit":"per-key"`) {
 		t.Errorf("refusal %v", res)
 	}
-	wantCodes(t, ask(t, s, edge(hits(key("b"), 2))), "+ +") // b has paid nothing
+	wantCodes(t, ask(t, s, edge(hits(key("b"), 2))), "+ +") // key b has not been charged so far
 	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")    // calls without a key share one
 	wantCodes(t, ask(t, s, edge(key(""))), "- -")
 	wantCodes(t, ask(t, s, edge()), "- ")
@@ -56,9 +56,9 @@ func TestACallPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 	l.CostOf = "origin"
 	s := w.keyed(cfg, keylimittest.New(t, true, l))
 	wantCodes(t, ask(t, s, edge(pay())), "+ +")
-	wantCodes(t, ask(t, s, edge(vip())), "- -") // by its class
+	wantCodes(t, ask(t, s, edge(vip())), "- -") // refused by its class
 	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")
-	wantCodes(t, ask(t, s, edge(web())), "- -") // by its key
+	wantCodes(t, ask(t, s, edge(web())), "- -") // refused by its key limit
 	w.wantLeft(0, 98)
 	wantCodes(t, ask(t, s, edge(describe(entry("path", "/health")))), "+ +")
 }
@@ -91,7 +91,8 @@ func TestAFrontendInShadowModeCountsWhatKeysWouldRefuse(t *testing.T) {
 	}
 }
 
-// The node's clock stands still, so only the deadline can end the wait for the silent others.
+// The node's clock is stopped, so only the call's deadline can end the wait for the unresponsive
+// peers.
 func TestEnvoyGetsAResponseBeforeItsDeadline(t *testing.T) {
 	l := keylimittest.Limit(5)
 	l.Strict = true

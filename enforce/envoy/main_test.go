@@ -19,8 +19,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// TestMain also plays the servers that the benchmark measures: each is a process
-// of its own, so that its CPU time is its own.
+// TestMain also runs the servers that the benchmark measures. Each is a separate process, so that
+// its CPU time can be measured alone.
 func TestMain(m *testing.M) {
 	switch os.Getenv("ENVOY_TEST_SERVER") {
 	case "":
@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// bare answers OK to everything: the floor.
+// bare responds OK to every call. It is the benchmark's baseline.
 type bare struct {
 	ratelimitv3.UnimplementedRateLimitServiceServer
 }

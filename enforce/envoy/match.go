@@ -131,7 +131,7 @@ func (m *Matcher) Find(domain string, pairs []Pair) (t *Target, known bool) {
 	return t, known
 }
 
-// find is Find, and also says whether the descriptor's costs come afterwards.
+// find is like Find, and also reports whether CostsAfterwards applies to the descriptor.
 func (m *Matcher) find(domain string, pairs []Pair) (t *Target, known, afterwards bool) {
 	d := m.domains[domain]
 	if d == nil {
@@ -145,7 +145,7 @@ func (m *Matcher) find(domain string, pairs []Pair) (t *Target, known, afterward
 	if d.class != nil {
 		return d.class, len(d.rules) == 0, d.afterwards
 	}
-	// A domain may be listed only so that key limits book its costs.
+	// A domain without rules may be listed only to enable CostsAfterwards for key limits.
 	return m.fallback, d.afterwards && len(d.rules) == 0, d.afterwards
 }
 

@@ -15,8 +15,8 @@ type collector struct {
 	calls, decisions, refusals, unknown, ignored, peeks, failures *prometheus.Desc
 }
 
-// NewCollector collects what the present services of a process count. Series are
-// bounded by the configuration: services, classes, reasons.
+// NewCollector returns a collector for the metrics of a process's current services. The number of
+// series is bounded by the configuration: services, classes and reasons.
 func NewCollector(services func() []*Service) prometheus.Collector {
 	return &collector{
 		services: services,

@@ -9,8 +9,8 @@ import (
 
 func isMethod(key string) bool { return key == "method" || key == ":method" }
 
-// addOverridden appends a copy of a descriptor for each method override under which another rule
-// decides it. The call then pays for both, but the answer has no status for the copies.
+// addOverridden appends a copy of a descriptor for each method override that selects a different
+// rule. The call is then charged for both, but the response has no status for the copies.
 func (s *Service) addOverridden(c *call, d descriptor) {
 	pairs := c.pairs[d.from:d.to]
 	methods := overridesIn(pairs)
@@ -34,7 +34,8 @@ func (s *Service) addOverridden(c *call, d descriptor) {
 	}
 }
 
-// overridesIn reads the entries that are named like the headers, and the query of the path.
+// overridesIn returns the method overrides in a descriptor: those in entries named like an override
+// header, and those in the query of the path.
 func overridesIn(pairs []Pair) (methods []string) {
 	for _, p := range pairs {
 		if methodoverride.IsHeader(p.Key) {

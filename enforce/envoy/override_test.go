@@ -27,6 +27,6 @@ func TestADescriptorWithAMethodOverridePaysForBothMethods(t *testing.T) {
 	w.wantLeft(0, 98)
 	call("POST", "path", "/a?_method=DELETE", "- +")
 	call("POST", "x-method-override", "PUT", "+ +")
-	call("POST", "path", "/a?_method=PUT", "- -") // by the key limit
+	call("POST", "path", "/a?_method=PUT", "- -") // refused by the key limit
 	w.wantLeft(0, 97)
 }

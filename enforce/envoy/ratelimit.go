@@ -18,28 +18,30 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// With Deps.RateLimit, a call first meets the tree of envoyproxy/ratelimit's configuration. What
-// that admits goes on to the budgets and the key limits. The answer is the tree's, unless they refuse
-// or have less left (closest.go), or would refuse for longer than the tree does (refused.go).
+// With Deps.RateLimit, a call is first checked against the descriptor tree of an
+// envoyproxy/ratelimit configuration. Calls that the tree admits go on to the budgets and key
+// limits. The response is the tree's, unless a budget or key limit refuses the call, has less
+// remaining (closest.go), or would refuse for longer than the tree does (refused.go).
 
-// treeDescriptors is maxDescriptors with a tree. Envoy Gateway sends one for each rule of a policy.
+// treeDescriptors replaces maxDescriptors if an envoyproxy/ratelimit configuration is loaded. Envoy
+// Gateway sends one descriptor for each rule of a policy.
 const treeDescriptors = 4096
 
-// chargedDescriptors is the bound if budgets or key limits may judge the call too. They compare
-// each descriptor with those before it, so their time grows with the square.
+// chargedDescriptors is the maximum number of descriptors if budgets or key limits may also apply
+// to the call. They compare each descriptor with all earlier ones, which takes quadratic time.
 const chargedDescriptors = 256
 
-// treeHealthName is the service that probes made for envoyproxy/ratelimit ask about.
+// treeHealthName is the service name used by health checks written for envoyproxy/ratelimit.
 const treeHealthName = "ratelimit"
 
-// treeCall is the part of a call that only a tree needs.
+// treeCall is the part of a call's state that only the envoyproxy/ratelimit descriptor tree needs.
 type treeCall struct {
 	ratelimit.Call
 	entries  []tree.Entry
-	decisive bool // the access log tells of the tree's answer
+	decisive bool // the access log reports the tree's decision
 }
 
-// maxDescriptorsRead returns how many descriptors of a call are read.
+// maxDescriptorsRead returns the maximum number of descriptors that are decoded from a call.
 func (s *Service) maxDescriptorsRead() int {
 	if s.deps.RateLimit != nil {
 		return treeDescriptors
@@ -52,10 +54,11 @@ func (s *Service) mayCharge(domain string) bool {
 	return s.matcher.domains[domain] != nil || s.matcher.fallback != nil || s.deps.Keys.Limits() != nil
 }
 
-// serveAny is serve for a service that may have a tree.
+// serveAny is like serve, but first checks the envoyproxy/ratelimit descriptor tree if there is
+// one.
 func (s *Service) serveAny(ctx context.Context, c *call) error {
 	if c.count > chargedDescriptors && s.mayCharge(c.domain) {
-		c.descriptors = c.descriptors[:0] // it is refused as if unread, and nothing counts it
+		c.descriptors = c.descriptors[:0] // the call is then refused as oversized, and counts against no limit
 	}
 	if c.tree.decisive = false; s.deps.RateLimit == nil || c.count > len(c.descriptors) {
 		s.serve(ctx, c)
@@ -66,7 +69,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 		return status.Error(codes.Unavailable, err.Error())
 	case err != nil:
 		s.counters.malformed.Add(1)
-		return status.Error(codes.Unknown, err.Error()) // the code of envoyproxy/ratelimit
+		return status.Error(codes.Unknown, err.Error()) // envoyproxy/ratelimit uses this status code too
 	}
 	c.keyHold = s.keys.Open()
 	defer c.keyHold.Close()
@@ -90,7 +93,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	}
 	err := s.writeTree(c, charges && ok)
 	if charges && s.cfg.Metadata {
-		s.writeMetadata(&c.out, c.decisive()) // protobuf joins the two
+		s.writeMetadata(&c.out, c.decisive()) // protobuf merges this with any metadata that writeTree wrote
 	}
 	return err
 }
@@ -111,8 +114,8 @@ func (c *call) forTree() *ratelimit.Call {
 	return &t.Call
 }
 
-// writeTree writes the tree's answer over any other. judged says that budgets and key limits have
-// admitted the call, and have figures for it.
+// writeTree replaces c.out with the descriptor tree's response. decided is set if the budgets and
+// key limits have also admitted the call, so that their remaining quota is available.
 func (s *Service) writeTree(c *call, decided bool) error {
 	c.out = c.out[:0]
 	o, t := &c.out, &c.tree
@@ -197,7 +200,7 @@ func (o *out) treeLimit(st *ratelimit.Status) {
 	o.end(at)
 }
 
-// explain names the limit that was exceeded.
+// explain fills in the log entry with the tree's limit that was exceeded, if any.
 func (t *treeCall) explain(e *accesslog.Entry) {
 	if !t.Over && !t.Shadowed {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 )
 
-// afterTreeRefusal shows a call that the tree has refused to the budgets and key limits. It books the
-// costs afterwards, because that work has been done, and charges nothing else. It reports whether
+// afterTreeRefusal passes a call that the descriptor tree has refused to the budgets and key
+// limits. It charges only costs reported for completed work (CostsAfterwards). It reports whether
 // one of those limits would refuse the call for longer than the tree does.
 func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bool) {
 	hasCosts := slices.ContainsFunc(c.descriptors, func(d descriptor) bool {
@@ -25,7 +25,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	for i := range c.descriptors {
 		c.results = append(c.results, s.classify(c, &c.descriptors[i]))
 	}
-	if c.keyHold != nil && !hasCosts { // the keys are only probed, and count no refusal
+	if c.keyHold != nil && !hasCosts { // only probe the key limits, without charging them or counting a refusal
 		c.keyHold.Yields, c.keyHold.Waits = true, true
 	}
 	if s.payKeys(ctx, c) {
@@ -34,7 +34,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	if c.now = s.deps.Now(); hasCosts {
 		s.chargeReported(c)
 	}
-	if s.cfg.Shadow || slices.ContainsFunc(c.results, func(j result) bool { return !j.ok }) { // OnUnknown names no wait
+	if s.cfg.Shadow || slices.ContainsFunc(c.results, func(j result) bool { return !j.ok }) { // a refusal by OnUnknown has no retry time
 		return false
 	}
 	longest := c.tree.longestRefusal()
@@ -44,7 +44,8 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	return c.probeClasses(&longest) || waitsLonger
 }
 
-// longestRefusal returns how long the tree refuses a call, in the form in which keys say that.
+// longestRefusal returns the descriptor tree's longest refusal of the call, in the form that key
+// limits use.
 func (t *treeCall) longestRefusal() (longest keyapi.Told) {
 	for i := range t.Statuses {
 		switch st := &t.Statuses[i]; {

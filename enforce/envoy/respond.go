@@ -19,12 +19,12 @@ const (
 	codeOver = uint64(ratelimitv3.RateLimitResponse_OVER_LIMIT)
 )
 
-// write writes the response to a judged call.
+// write encodes the response to a decided call.
 func (s *Service) write(c *call, ok bool) {
 	fields := s.cfg.Headers != gate.HeadersOff && !(ok && s.cfg.QuietAdmitted)
 	if ok {
 		for i := range c.results {
-			c.results[i].ok = true // in shadow mode it need not be
+			c.results[i].ok = true // shadow mode overrides a refusal
 		}
 	}
 	if !s.cfg.QuietStatus || fields || !ok {
@@ -62,7 +62,7 @@ func (s *Service) write(c *call, ok bool) {
 	}
 }
 
-// writeUnread refuses a call with too many descriptors to judge.
+// writeUnread refuses a call that has too many descriptors to decode.
 func (s *Service) writeUnread(c *call) {
 	c.out.varint(responseCode, code(s.cfg.Shadow))
 	for range c.count {
@@ -79,28 +79,28 @@ func code(ok bool) uint64 {
 	return codeOver
 }
 
-// findBindings finds the limit that binds each descriptor.
+// findBindings finds the most restrictive budget limit of each descriptor.
 func (c *call) findBindings() {
 	for i := range c.results {
 		j := &c.results[i]
 		if j.class == nil {
 			continue
 		}
-		if j.ticket < 0 { // its hits were ignored
+		if j.ticket < 0 { // the descriptor's negative hits were ignored
 			t := admit.Ticket{Limiter: j.class.limiter, Request: admit.Request{Class: j.class.index}}
 			j.limit = t.Left(c.now)
 			continue
 		}
 		t := &c.tickets[j.ticket]
 		if j.cost = t.Request.Cost; j.ok {
-			j.limit = t.Left(c.now) // also where only the door's shadow mode lets it pass
+			j.limit = t.Left(c.now) // also if the descriptor passes only because of the service's shadow mode
 		} else {
 			j.limit = t.Binding(c.now)
 		}
 	}
 }
 
-// decisive returns the descriptor that binds the call.
+// decisive returns the result of the descriptor with the most restrictive limit.
 func (c *call) decisive() *result {
 	d := &c.results[0]
 	for i := range c.results {
@@ -111,13 +111,13 @@ func (c *call) decisive() *result {
 	return d
 }
 
-// binds reports whether the client should hear of j rather than of another descriptor.
+// binds reports whether j is more restrictive than other, and so should be reported to the client.
 func (j *result) binds(other *result) bool {
 	switch {
 	case j.ok != other.ok:
 		return other.ok
 	case j.answers == nil || other.answers == nil:
-		return j.ok == (other.answers == nil) // no wait helps a refused one without a class
+		return j.ok == (other.answers == nil) // a refused descriptor without a class is refused permanently
 	}
 	return admit.Binds(&j.limit, j.cost, &other.limit, other.cost)
 }
@@ -125,7 +125,8 @@ func (j *result) binds(other *result) bool {
 // never reports whether the descriptor would be refused after any wait.
 func (j *result) never() bool { return !j.ok && (j.answers == nil || j.limit.Cause.Final()) }
 
-// writeStatus writes a DescriptorStatus. The limit is what the gate's fields call q and w.
+// writeStatus writes a DescriptorStatus. Its limit corresponds to q and w in the RateLimit-Policy
+// header.
 func (s *Service) writeStatus(o *out, j *result) {
 	o.varint(statusCode, code(j.ok))
 	if j.answers == nil || s.cfg.QuietStatus {
@@ -190,8 +191,8 @@ func (s *Service) writeRetry(c *call, decisive *result) (jitter time.Duration) {
 	return jitter
 }
 
-// writeFields writes the quota fields: of every class in the IETF's lists, of the
-// decisive one in the older triples.
+// writeFields writes the quota headers: for every class in the IETF list format, and only for the
+// decisive descriptor in the older three-header formats.
 func (s *Service) writeFields(c *call, decisive *result) {
 	switch s.cfg.Headers {
 	case gate.HeadersDraft03:
@@ -219,7 +220,8 @@ func (o *out) triple(d *result, limit, remaining, reset string) {
 	o.header(reset, strconv.AppendInt(b[:0], answer.Seconds(d.limit.Reset), 10))
 }
 
-// list writes one header with an item for each class: that of the descriptor that binds it.
+// list writes one header with an item per class, taken from that class's most restrictive
+// descriptor.
 func (c *call) list(name string, item func(*answer.Class, []byte, *enforce.Binding) []byte) {
 	o := &c.out
 	start := len(*o)
@@ -240,12 +242,12 @@ func (c *call) list(name string, item func(*answer.Class, []byte, *enforce.Bindi
 	o.end(value)
 	o.end(at)
 	if n == 0 {
-		*o = (*o)[:start] // nothing to tell
+		*o = (*o)[:start] // omit an empty header
 	}
 }
 
-// bindingResult returns the descriptor that binds the class of descriptor i, or nil if an earlier one
-// has that class or i has none.
+// bindingResult returns the most restrictive result among the descriptors that share descriptor i's
+// class. It returns nil if an earlier descriptor has that class, or if descriptor i has none.
 func (c *call) bindingResult(i int) *result {
 	j := &c.results[i]
 	for k := range c.results {

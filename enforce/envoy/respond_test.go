@@ -32,7 +32,7 @@ func TestWhatRemainsIsNotPromisedFasterThanThePolicy(t *testing.T) {
 	w := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Burst: time.Minute}, 10, 10)
 	res := ask(t, w.service(rules()), edge(web()))
 	wantHeaders(t, res, map[string]string{"ratelimit-policy": `"origin/low";q=600;w=60`, "ratelimit": `"origin/low";r=599;t=60`})
-	// Envoy makes its own X-RateLimit-Reset of this.
+	// Envoy derives its own X-RateLimit-Reset header from this field.
 	if got := res.Statuses[0].DurationUntilReset.AsDuration(); got != time.Minute {
 		t.Errorf("the status resets in %v, want 1m", got)
 	}

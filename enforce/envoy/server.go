@@ -21,8 +21,8 @@ import (
 	"github.com/subak-io/subak/internal/base/socket"
 )
 
-// Part is a gRPC service that a Server offers. A part with long streams ends them
-// when the server's Shutdown begins, or they are cut off when it ends.
+// Part is a gRPC service that a Server offers. A part with long-lived streams should end them when
+// the server's Shutdown begins; otherwise they are aborted when it ends.
 type Part interface {
 	Register(grpc.ServiceRegistrar)
 }
@@ -43,8 +43,8 @@ type ServerConfig struct {
 	// Connections is the number of connections; more wait to be accepted. 0
 	// means 4096.
 	Connections int
-	// IdleTimeout closes a connection without calls; 0 means never: an Envoy
-	// keeps one for its life.
+	// IdleTimeout closes a connection without calls. 0 means never, because an Envoy keeps its
+	// connection for as long as it runs.
 	IdleTimeout time.Duration
 	// MaxAge asks a client to connect again after about this long, so that it finds new servers.
 	// Its calls are cut after a further MaxAgeGrace. 0 means never.
@@ -54,24 +54,25 @@ type ServerConfig struct {
 }
 
 const (
-	handshakeMax = 10 * time.Second // TLS and HTTP/2, before a connection counts
-	pingAfter    = 30 * time.Second // of silence, to find dead peers
+	handshakeMax = 10 * time.Second // for the TLS and HTTP/2 handshakes of a new connection
+	pingAfter    = 30 * time.Second // idle time before a ping, to detect dead peers
 	pingTimeout  = 10 * time.Second
-	pingMin      = 5 * time.Second // between a client's pings
+	pingMin      = 5 * time.Second // minimum time between a client's pings
 	headBytes    = 16 << 10
 	// The windows of flow control are fixed. To size them, gRPC would send a ping after nearly every call.
 	// A larger message still gets the window that it needs.
 	streamWindow, connWindow = 64 << 10, 4 << 20
-	// workers keep their stacks from call to call. Growing a new one takes an eighth of a call's CPU
-	// time. A call that finds no idle worker gets a goroutine of its own.
+	// workers is the number of long-lived handler goroutines, which keep their stacks between
+	// calls. Growing a new stack takes an eighth of a call's CPU time. A call that finds no idle
+	// worker gets its own goroutine.
 	workers = 32
 )
 
-// Server is a gRPC server with health and reflection. Health agrees with Ready,
-// for the whole ("") and for every part by name.
+// Server is a gRPC server with the health and reflection services. The health status follows
+// ServerConfig.Ready, for the entire server ("") and for every part by name.
 type Server struct {
 	plan   *serverPlan
-	once   sync.Once // of build
+	once   sync.Once // guards build
 	grpc   *grpc.Server
 	health *health
 	conns  int
@@ -87,7 +88,7 @@ func NewServer(cfg ServerConfig, parts ...Part) *Server {
 	return &Server{plan: &serverPlan{cfg, parts}, conns: cmp.Or(max(cfg.Connections, 0), 4096)}
 }
 
-// build waits for the first use, because a grpc.Server starts its workers when it is made.
+// build creates the grpc.Server on first use, because creating one starts its worker goroutines.
 func (s *Server) build() {
 	s.once.Do(func() {
 		s.grpc = grpc.NewServer(s.plan.options()...)
@@ -146,8 +147,8 @@ func (c ServerConfig) rescueStream(srv any, ss grpc.ServerStream, _ *grpc.Stream
 	return next(srv, ss)
 }
 
-// Listen opens "IP:PORT" or "unix:PATH". A socket file that nobody serves any more
-// is replaced; a new one is for its owner and group.
+// Listen opens "IP:PORT" or "unix:PATH". A stale socket file is replaced. A new socket file is
+// accessible to its owner and group.
 func Listen(ctx context.Context, address string) (net.Listener, error) {
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
 		return socket.Listen(ctx, path)
@@ -165,9 +166,8 @@ func (s *Server) Serve(l net.Listener) error {
 	return err
 }
 
-// Shutdown reports not ready, takes no new connections and calls and waits for
-// those under way until ctx ends; what is left then is cut off, and it returns
-// ctx's error.
+// Shutdown reports not ready, stops accepting connections and calls, and waits for calls in flight.
+// If ctx ends first, it aborts the remaining calls and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.build()
 	s.health.close()
@@ -180,12 +180,12 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		go s.grpc.Stop() // both end with the last handler, which may take longer
+		go s.grpc.Stop() // Stop and GracefulStop both block until the last handler returns
 		return ctx.Err()
 	}
 }
 
-// Close cuts everything off.
+// Close closes all connections immediately.
 func (s *Server) Close() {
 	s.build()
 	s.health.close()

@@ -35,7 +35,7 @@ import (
 	"github.com/subak-io/subak/enforce/tlsfiles"
 )
 
-// serve runs a server at an address and returns what to dial.
+// serve runs a server at an address and returns the target to dial.
 func serve(t testing.TB, s *envoy.Server, address string) string {
 	t.Helper()
 	l, err := envoy.Listen(t.Context(), address)
@@ -129,7 +129,7 @@ func write(t testing.TB, name string, b []byte) string {
 	return name
 }
 
-// mutual writes a server's files.
+// mutual writes the certificate, key and client CA files for a server with mutual TLS.
 func mutual(t testing.TB, a *authority) tlsfiles.Config {
 	dir := t.TempDir()
 	cert, key := a.issue(10)
@@ -234,7 +234,7 @@ func TestMutualTLSLetsNobodyElseIn(t *testing.T) {
 	}
 	w.wantLeft(100, 100)
 
-	cert, key := a.issue(11) // renewed: connections from now on meet the new one
+	cert, key := a.issue(11) // renew the certificate; later connections get the new one
 	write(t, cfg.CertFile, cert)
 	write(t, cfg.KeyFile, key)
 	if changed, err := files.Reload(); !changed || err != nil {

@@ -19,23 +19,23 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Service answers rate limit calls by the rules of one configuration.
+// Service decides rate limit calls by the rules of one configuration.
 type Service struct {
 	cfg      Config
 	deps     Deps
-	seed     maphash.Seed // of the clients' hashes
+	seed     maphash.Seed // for hashing descriptors
 	matcher  *Matcher
 	targets  []boundTarget // by Target.at
 	classes  []*class
 	counters *counters
 	keys     *keycheck.Door
 
-	suspect  atomic.Uint64 // the hash of the descriptor whose cost was refused last; see watch
+	suspect  atomic.Uint64 // hash of the descriptor whose cost was last refused; see detectLateCosts
 	unbooked atomic.Pointer[string]
 }
 
-// boundTarget is a target as this service charges it; class is nil where the limiters
-// do not have it.
+// boundTarget is a Target resolved against the limiters. class is nil if they lack the target's
+// class.
 type boundTarget struct {
 	class  *class
 	cost   int64
@@ -52,14 +52,14 @@ type class struct {
 	counts       *cause.Counts // of descriptors
 }
 
-// counters has the counters, which survive Renew.
+// counters holds the service's metrics. It survives Renew.
 type counters struct {
 	admitted, refused, shadowed            atomic.Int64 // calls
 	unknownDomain, unknownDescriptor, bare atomic.Int64
 	limits, negative                       atomic.Int64 // ignored
 	peeks                                  atomic.Int64
 	malformed, oversized, panics           atomic.Int64
-	warned                                 atomic.Bool // of costs afterwards
+	warned                                 atomic.Bool // the warning about CostsAfterwards has been logged
 	// decisions is keyed by budget and class. Only New and Renew use the map.
 	decisions map[[2]string]*cause.Counts
 }
@@ -129,8 +129,8 @@ func (s *Service) class(to *Target) (*class, error) {
 	return c, nil
 }
 
-// ShouldRateLimit judges one call, all of its descriptors or none. Without Deps.RateLimit it never
-// fails: an Envoy that fails open would let the request pass.
+// ShouldRateLimit decides one call, charging all of its descriptors or none. Without Deps.RateLimit
+// it never returns an error, because an Envoy that fails open would then let the request pass.
 func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
 	c := call{request: request{maxRead: s.maxDescriptorsRead()}}
 	var err error
@@ -150,7 +150,7 @@ func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitR
 // unknown counts a descriptor that the configuration does not name.
 func (s *Service) unknown(domain string) {
 	if s.deps.RateLimit != nil && s.cfg.OnUnknown == gate.UnknownAllow {
-		return // it is the tree's
+		return // the descriptor is meant for the envoyproxy/ratelimit configuration
 	}
 	if s.matcher.domains[domain] == nil {
 		s.counters.unknownDomain.Add(1)

@@ -83,7 +83,7 @@ func TestTheStatusHasLimitRemainderAndReset(t *testing.T) {
 }
 
 func TestHeadersAndBodyMatchThoseOfTheGate(t *testing.T) {
-	big := hits(vip(), 100) // one more than is left
+	big := hits(vip(), 100) // one more hit than there are tokens left
 	for _, tc := range []struct {
 		name string
 		mode gate.HeaderMode
@@ -156,7 +156,7 @@ func TestQuietModesLeaveOutWhatIsNotNeeded(t *testing.T) {
 	}
 }
 
-// Nothing unknown passes in silence.
+// Every unknown descriptor must be counted, even if it passes.
 func TestUnknownDescriptorsFollowOnUnknownAndAreCounted(t *testing.T) {
 	other := &request{Domain: "other", Descriptors: []*descriptor{pay(), web()}}
 	strict := rules()
@@ -166,7 +166,7 @@ func TestUnknownDescriptorsFollowOnUnknownAndAreCounted(t *testing.T) {
 		on         gate.Unknown
 		call       *request
 		codes      string
-		high, low  int64 // left of 100
+		high, low  int64 // tokens left, out of 100
 		what       string
 		unknown    float64
 		retryAfter bool
@@ -275,7 +275,7 @@ func TestShadowModeResponsesOKToEverythingAndCountsTheTruth(t *testing.T) {
 	cfg.OnUnknown = gate.UnknownDeny
 	wantCodes(t, ask(t, w.service(cfg), &request{Domain: "x", Descriptors: []*descriptor{web()}}), "+ +")
 
-	b := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Shadow: true}, 7, 7) // the budget's own
+	b := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Shadow: true}, 7, 7) // shadow mode set on the budget, not on the service
 	s = b.service(rules())
 	for range 3 {
 		wantCodes(t, ask(t, s, edge(pay(), web())), "+ ++")
@@ -337,7 +337,7 @@ func TestARenewedServiceServesTheNewRulesAndGoesOnCounting(t *testing.T) {
 		t.Error("swapped another one")
 	}
 	ask(t, door.Service(), edge(pay()))
-	ask(t, old, edge(pay())) // a call that the old one still had
+	ask(t, old, edge(pay())) // a call that was still in flight at the old service
 	w.wantLeft(90, 95)
 	if h, l := metric(t, s, "decisions_total", "class=high", "reason=admitted"), metric(t, s, "decisions_total", "class=low", "reason=admitted"); h != 2 || l != 1 {
 		t.Errorf("decisions %v and %v, want 2 and 1", h, l)
@@ -355,7 +355,7 @@ func TestAMissingTargetFollowsOnUnknown(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		on    gate.Unknown
-		gone  bool // the default's budget too
+		gone  bool // the default's budget is missing too
 		codes string
 		low   int64
 	}{
@@ -439,7 +439,7 @@ func TestATenantIsNamedByTheValueOfItsKeyAndBoundByItself(t *testing.T) {
 		t.Errorf("retry-after %q, want 1: a third of a second", got)
 	}
 	wantCodes(t, ask(t, s, edge(from("b"), web())), "+ ++")
-	wantCodes(t, ask(t, s, edge(vip(), vip(), vip(), vip())), "+ ++++") // nobody's
+	wantCodes(t, ask(t, s, edge(vip(), vip(), vip(), vip())), "+ ++++") // these descriptors have no tenant
 	w.wantLeft(92, 99)
 	if got := metric(t, s, "decisions_total", "class=high", "reason=tenant-empty"); got != 1 {
 		t.Errorf("%v refused for the tenant, want 1", got)

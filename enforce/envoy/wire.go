@@ -36,17 +36,17 @@ const (
 	structFields, mapKey, mapValue, valueString = 1, 1, 2, 3
 )
 
-// maxDescriptors is how many descriptors of one call are read. A call with more
-// is refused: they are made by the Envoy's configuration, a handful at most.
+// maxDescriptors is the maximum number of descriptors in a call. A call with more is refused.
+// Descriptors come from Envoy's configuration, so there are usually only a handful.
 const maxDescriptors = 32
 
 // descriptor is one descriptor of a call: pairs[from:to].
 type descriptor struct {
 	from, to int
-	hits     uint64 // its own, where set
+	hits     uint64 // the descriptor's own hits_addend; valid if set is true
 	set      bool
-	negative bool // hits would be given back
-	limit    bool // it brings a limit of its own: requests in a unit
+	negative bool // is_negative_hits: the caller asks for a refund
+	limit    bool // the descriptor has a limit override, given by requests and unit
 	unit     uint8
 	requests uint32
 }
@@ -56,7 +56,7 @@ type request struct {
 	raw         []byte
 	domain      string
 	hits        uint64
-	maxRead     int // descriptors that are read; 0 means maxDescriptors
+	maxRead     int // maximum number of descriptors to decode; 0 means maxDescriptors
 	count       int // descriptors in the message
 	descriptors []descriptor
 	pairs       []Pair
@@ -141,11 +141,10 @@ func (p *Pair) decode(b []byte) error {
 	})
 }
 
-// view is a string that shares its bytes with a message: it is not to be kept
-// beyond the call.
+// view returns a string that aliases b. It must not be retained after the call.
 func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// field is one field of a message; of varint and bytes the one that typ says.
+// field is one protobuf field. typ determines whether varint or bytes is valid.
 type field struct {
 	num    protowire.Number
 	typ    protowire.Type
@@ -153,7 +152,8 @@ type field struct {
 	bytes  []byte
 }
 
-// fields calls visit for each field of a message, in order, until it says false.
+// fields calls visit for each field of a message, in order. It returns errWire if the message is
+// malformed or visit returns false.
 func fields(b []byte, visit func(field) bool) error {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)

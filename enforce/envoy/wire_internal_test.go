@@ -40,7 +40,8 @@ func TestDecodeReadsWhatProtobufReads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Fields of later versions, and fields in pieces, as protobuf allows.
+		// Add unknown fields, as a later protocol version may, and concatenate messages, as
+		// protobuf allows.
 		b = protowire.AppendVarint(protowire.AppendTag(b, 99, protowire.VarintType), 1)
 		b = protowire.AppendFixed64(protowire.AppendTag(b, 98, protowire.Fixed64Type), 1)
 		if rapid.Bool().Draw(t, "twice") {

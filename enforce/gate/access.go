@@ -11,14 +11,15 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 )
 
-// recorder notes what the access log says about an answer.
+// recorder wraps a ResponseWriter to capture the status, size and duration of the response for the
+// access log.
 type recorder struct {
 	http.ResponseWriter
 	began   time.Time
 	status  int
 	bytes   int64
-	problem *proxy.Problem // if the gate has answered with one
-	ended   bool           // without a panic, by which the proxy aborts an answer
+	problem *proxy.Problem // set if the gate itself sent an error response
+	ended   bool           // the handler returned normally; the proxy aborts a response by panicking
 }
 
 func (w *recorder) WriteHeader(status int) {
@@ -45,7 +46,7 @@ func (w *recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets an http.ResponseController flush and set deadlines.
 func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// serveLogged is serve with a line in the access log.
+// serveLogged calls serve and writes an access log entry for the request.
 func (g *Gate) serveLogged(w http.ResponseWriter, r *http.Request, c *call) {
 	rec := &recorder{ResponseWriter: w, began: time.Now()}
 	defer g.logAccess(rec, r, c)
@@ -62,7 +63,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 		return
 	}
 	f := &c.request
-	if f.Method == "" { // turned away before it was read
+	if f.Method == "" { // the request was rejected before it was parsed
 		f.Read(r, &g.trust)
 	}
 	e.Client, e.Method, e.Host, e.Path = f.Client, f.Method, f.Host, f.Path
@@ -77,7 +78,8 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 	g.deps.Access.Write(&e)
 }
 
-// explain fills in who has paid or was refused, and why. problem may be nil.
+// explain fills in the log entry's budget, class, tenant and cost, and the decision with its cause.
+// problem may be nil.
 func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 	if e.Tenant = c.request.Team; !c.bill.Free() {
 		charge, ticket := c.bill.Logged()

@@ -167,7 +167,7 @@ func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 		p := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			select {
 			case probes <- struct{}{}:
-			default: // so the first has been counted
+			default: // the first probe has been counted by now
 				stop()
 			}
 			w.WriteHeader(http.StatusServiceUnavailable)

@@ -73,8 +73,8 @@ func (z *zone) answer(m dnsmessage.Message) []byte {
 	return packed
 }
 
-// replicas are servers at 127.0.0.1, .2 and .3 with one port, behind the name app.test. Each
-// answers with the last digit of its address.
+// replicas are servers at 127.0.0.1, .2 and .3 on one port, behind the name app.test. Each responds
+// with the last digit of its address.
 type replicas struct {
 	*fixture
 	*zone
@@ -125,7 +125,7 @@ func newReplicas(t *testing.T, scheme string, cfg gate.Config, addresses ...stri
 	return r
 }
 
-// answers sends n requests, and counts the bodies of good answers and the statuses of others.
+// answers sends n requests, and counts successful responses by body and the others by status.
 func answers(g *gate.Gate, n int, session string) map[string]int {
 	got := map[string]int{}
 	for range n {

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
-// scripted stands for the network to the backends one and two.
+// scripted is a fake transport to the backends "one" and "two".
 type scripted func(*http.Request) (status int, _ error)
 
 func (s scripted) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -25,7 +25,8 @@ func (s scripted) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: status, Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-// over returns a gate whose first call goes to the backend one. If own is set, each has its own budget.
+// over returns a gate whose first request goes to backend "one". If own is set, each backend has
+// its own budget.
 func (a *account) over(t *testing.T, network scripted, own bool, charges []gate.Charge) *gate.Gate {
 	cfg := gate.Config{Name: "edge", Default: gate.Target{Budget: "origin", Class: "low"}, Charges: charges}
 	for _, name := range []string{"one", "two"} {
@@ -67,7 +68,7 @@ func TestOnlyARepeatableCallIsResentAfterABackendMayHaveProcessedIt(t *testing.T
 		}{"429": {429, nil, true}, "no connection": {0, errNoConnection, true}, "500": {500, nil, false}, "no answer": {0, io.ErrUnexpectedEOF, false}} {
 			for _, own := range []bool{false, true} {
 				charges, repeated := tokensOf("tokens"), false
-				if own { // and nothing else reads the body
+				if own { // the backends' budgets are then the only reason to read the body
 					charges = nil
 				}
 				g := twoAccounts(t).over(t, func(r *http.Request) (int, error) {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	statusField   = "X-Subak-Status"   // the status a proxy should give the client
-	decisionField = "X-Subak-Decision" // debug: why
+	statusField   = "X-Subak-Status"   // the status that the calling proxy should send to its client
+	decisionField = "X-Subak-Decision" // with Config.Debug: the reason for the decision
 )
 
 var errNoRule = &proxy.Problem{Status: http.StatusForbidden, Detail: "no rule matches this request"}
 
-// refuse answers a request that a limit has refused.
+// refuse sends the 429 response to a request that a rate limit has refused.
 func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, c *call) {
 	if !c.bodyRead {
 		g.limitDrain(w, r)
@@ -43,8 +43,8 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 	return binding.Answers, r
 }
 
-// binding returns the limit that binds a decided request, among those of its keys and its budgets.
-// Bill.Told asks the Binding of each ticket.
+// binding returns the most restrictive of the key limits and budgets that apply to a decided
+// request. For budgets, the bill reads the Binding of each ticket.
 func (c *call) binding(now int64) keyapi.Told {
 	binding := c.keyHold.Told()
 	if c.billHasOutcome() {
@@ -55,11 +55,11 @@ func (c *call) binding(now int64) keyapi.Told {
 
 func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
 
-// forward gives an admitted request the answer of a backend.
+// forward sends an admitted request to a backend and relays the response to the client.
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()
-	defer func() { // another backend may bring its own
+	defer func() { // a closure, because failover may replace c.measurement and c.watch
 		c.measurement.End()
 		c.watch.End(c.measurement)
 	}()
@@ -82,16 +82,16 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// addQuota writes the quota fields of a request that was admitted. res is the backend's answer, whose
-// fields are in h, or nil. now must be recent: as of an earlier time, a bucket seems short of
-// tokens that it has.
+// addQuota writes the rate limit headers of an admitted request. res is the backend's response,
+// whose headers are already in h, or nil. now must be recent: a bucket that is read with an old
+// timestamp reports fewer tokens than it has.
 func (g *Gate) addQuota(h http.Header, res *http.Response, c *call, now int64) {
 	if g.cfg.Headers == HeadersOff {
 		return
 	}
 	switch binding := c.binding(now); {
 	case binding.Answers == nil:
-	case res == nil || g.sharedAccount: // a team is told its own limits, whatever the provider says of the account
+	case res == nil || g.sharedAccount: // teams see their own limits, never those of the provider account that they share
 		binding.Answers.Tell(h, g.cfg.Headers, binding.Limit)
 	default:
 		addQuotaBeside(h, res.StatusCode, g.cfg.Headers, &binding)
@@ -110,18 +110,18 @@ func (g *Gate) explain(h http.Header, decided *call) {
 		c, ticket := bill.Shown()
 		reason := reasonOf(ticket)
 		text := fmt.Sprintf("budget=%q, class=%q, cost=%d, reason=%s, from=%d", c.To.Budget, c.To.Name, c.Cost, reason, ticket.From())
-		if ticket.Cause() != cause.Cause(reason) { // it says more than the reason
+		if ticket.Cause() != cause.Cause(reason) { // the cause is more specific than the reason
 			text += ", cause=" + ticket.Cause().String()
 		}
 		h[decisionField] = []string{text}
 	}
 }
 
-// respondToCheck answers a forward-auth request: 200 to let the original request through, the
-// configured refusal status otherwise.
+// respondToCheck responds to a forward-auth request with 200 if the original request may pass, and
+// otherwise with the configured refusal status.
 //
-// No response has a body: nginx and Caddy would close the connection after it, and their
-// clients get the proxy's body anyway. Optional headers are left out for speed.
+// The response never has a body: nginx and Caddy would close the connection after one, and their
+// clients get the proxy's own body anyway. Optional headers are omitted for speed.
 func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	status := c.verdict
 	if g.cfg.Debug && status != http.StatusBadRequest {
@@ -141,8 +141,9 @@ func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	w.WriteHeader(http.StatusOK) // as cheap as 204, and every proxy accepts it
 }
 
-// refuseCheck refuses with the configured status. If that is not 429, X-Subak-Status
-// carries the status for the client, and lets the proxy tell a refusal from its own errors.
+// refuseCheck refuses a forward-auth request with the configured status. If that status is not 429,
+// X-Subak-Status carries the status meant for the client, and lets the proxy distinguish a refusal
+// from its own errors.
 func (g *Gate) refuseCheck(w http.ResponseWriter, r *http.Request, status int) {
 	h := w.Header()
 	g.addConfiguredHeaders(h, r)
@@ -154,13 +155,13 @@ func (g *Gate) refuseCheck(w http.ResponseWriter, r *http.Request, status int) {
 	w.WriteHeader(status)
 }
 
-// reject answers a request that goes to no backend.
+// reject sends an error response to a request that is not forwarded and whose body is unread.
 func (g *Gate) reject(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
 	g.limitDrain(w, r)
 	g.writeProblem(w, r, p)
 }
 
-// rejectProxied is reject for a request whose body may have been kept.
+// rejectProxied is like reject, for a request whose body may already have been buffered.
 func (g *Gate) rejectProxied(w http.ResponseWriter, r *http.Request, c *call, p *proxy.Problem) {
 	if !c.bodyRead {
 		g.limitDrain(w, r)
@@ -184,10 +185,11 @@ func (g *Gate) writeProblem(w http.ResponseWriter, r *http.Request, p *proxy.Pro
 	g.style.ProblemTo(w, r, p.Status, p.Detail)
 }
 
-// requestOrigin is the value of an added field that stands for the request's Origin.
+// requestOrigin is the placeholder in Config.AddHeaders for the value of the request's Origin
+// header.
 const requestOrigin = "$http_origin"
 
-// addConfiguredHeaders adds Config.AddHeaders to a response that the gate makes itself.
+// addConfiguredHeaders adds Config.AddHeaders to a response that the gate generates itself.
 func (g *Gate) addConfiguredHeaders(h http.Header, r *http.Request) {
 	for name, value := range g.added {
 		if value[0] == requestOrigin {

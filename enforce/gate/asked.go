@@ -16,21 +16,26 @@ import (
 )
 
 const (
-	// askType is one that a web page cannot make a browser send to another site.
+	// askType is the Content-Type that ServeAsk requires. A web page cannot make a browser send it
+	// to another site, which prevents cross-site requests.
 	askType = "application/octet-stream"
-	// keepField marks a decision, and has the seconds for which the proxy may repeat it.
+	// keepField is the response header that marks a response as a decision. Its value is the number
+	// of seconds for which the proxy may cache the decision.
 	keepField = "X-Subak-Keep"
-	// maxRefusalTTL lets a key that was reset or raised pass within a second, as at the other doors.
+	// maxRefusalTTL bounds how long a proxy caches a refusal, so that a key that was reset or given
+	// a higher limit passes within a second, as at the other frontends.
 	maxRefusalTTL = time.Second
-	// askTimeout is less than the proxies wait.
+	// askTimeout is shorter than the time for which nginx and HAProxy wait for the decision.
 	askTimeout = 900 * time.Millisecond
-	// askBytesMax is far above the heads that nginx and HAProxy accept.
+	// askBytesMax bounds a request description. It is far above the header sizes that nginx and
+	// HAProxy accept.
 	askBytesMax = 1 << 20
 )
 
-// ServeAsk decides a request for a proxy that otherwise decides by itself, keys and budgets alike.
-// r describes it as docs/reference/keys-at-frontends.md says, and must come from a trusted peer. mayKeep says
-// that the proxy knows what a refusal depends on.
+// ServeAsk checks a request against both key limits and budgets, on behalf of a proxy that decides
+// its other requests locally. r describes the request in the format of
+// docs/reference/keys-at-frontends.md, and must come from a trusted peer. mayKeep means that the
+// proxy knows which parts of a request a refusal depends on, and so may cache refusals.
 func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	if r.Method != http.MethodPost || r.Header.Get("Content-Type") != askType {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
@@ -40,7 +45,7 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	defer cancel()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(DefaultHeaderTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askBytesMax))
-	w.Header()[keepField] = []string{"0"} // also on errors: a client must not be able to make the proxy fall back
+	w.Header()[keepField] = []string{"0"} // set on errors too, or a client could provoke one to make the proxy use its fallback
 	lines := strings.Split(string(body), "\n")
 	if err != nil || len(lines) < 4 {
 		g.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")
@@ -49,14 +54,16 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	g.handle(w, parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep})
 }
 
-// parseDescribedRequest reads client, method, target and host, and then the headers.
+// parseDescribedRequest builds a request from lines that hold the client address, method, target
+// and host, followed by one header per line.
 func parseDescribedRequest(lines []string) *http.Request {
 	r := &http.Request{Method: lines[1], RequestURI: lines[2], Host: lines[3], URL: &url.URL{}, Header: http.Header{}}
 	if client, err := netip.ParseAddr(lines[0]); err == nil {
 		r.RemoteAddr = netip.AddrPortFrom(client, 0).String()
 	}
 	for _, line := range lines[4:] {
-		// The proxies pass on the fields that Connection names, so these count.
+		// nginx and HAProxy forward the headers that Connection lists, so drop Connection to keep
+		// those headers visible to the rules.
 		if name, value, ok := strings.Cut(line, ": "); ok && !strings.EqualFold(name, "Host") && !strings.EqualFold(name, "Connection") {
 			r.Header.Add(name, value)
 		}
@@ -68,7 +75,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	c.request.Read(r, &match.Trust{})
 	g.match(c)
 	c.verdict = g.decide(r.Context(), c, nil)
-	r.Header.Del("Content-Type") // the proxy takes status 200 for an admission, so a gRPC call gets 429 too
+	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too
 	switch c.verdict {
 	case http.StatusOK:
 		if !g.cfg.QuietAdmitted {
@@ -85,7 +92,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// refusalTTL returns for how long a refusal holds for the same keys.
+// refusalTTL returns how long the proxy may reuse this refusal for requests with the same keys.
 func (c *call) refusalTTL() time.Duration {
 	switch binding := c.keyHold.Told(); {
 	case !c.mayKeep || !binding.Lasts || c.budgetWaitsLonger:

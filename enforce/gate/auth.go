@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
-// authenticate takes the key out of a request, before anything can forward or log it, and notes
-// whose it is. It answers a request that is not let in, and then reports false.
+// authenticate removes the API key from a request before it can be forwarded or logged, and records
+// the key's team. If the request is not authorized, it sends a 401 and returns false.
 func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) bool {
 	member, err := g.cfg.Teams.Take(r)
 	c.request.Team, c.request.KeyID = member.Team, member.KeyID
@@ -20,7 +20,7 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 	}
 	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
 	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
-		return true // a browser sends no key with it, and it gets none of a backend
+		return true // browsers send no key with a preflight, and the backend's key is not added to it
 	}
 	g.counters.unauthorized.Add(1)
 	c.verdict = http.StatusUnauthorized
@@ -29,7 +29,8 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 	return false
 }
 
-// freePreflight is false for a request of a team, which gets the backend's key.
+// freePreflight reports whether a request is a CORS preflight that passes uncharged. An
+// authenticated request never is, because it is forwarded with the backend's key.
 func (g *Gate) freePreflight(f *match.Request) bool {
 	return g.cfg.FreePreflights && f.Team == "" && f.Preflight()
 }

@@ -79,7 +79,7 @@ func TestOnlyWhatABrowserSendsIsAFreePreflight(t *testing.T) {
 		want         int
 	}{
 		{"X-None: 1", "", 200}, {"X-None: 1", `{"model":"m"}`, 401}, {"Upgrade: websocket", "", 401}, {"X-HTTP-Method-Override: GET", "", 401},
-		{asSearch, "", 200}, {asSearch, "", 429}, // these get the backend's key, so they pay
+		{asSearch, "", 200}, {asSearch, "", 429}, // these requests are forwarded with the backend's key, so they are charged
 	} {
 		r, w := httptest.NewRequest("OPTIONS", "/v1/chat/completions", strings.NewReader(c.body)), httptest.NewRecorder()
 		for _, line := range []string{"Origin: http://app.example", "Access-Control-Request-Method: POST", c.header} {

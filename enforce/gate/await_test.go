@@ -17,7 +17,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// cold is a proxy with an open waiting room and no share, in virtual time.
+// cold is a proxy on a node that has just started: its wait queue is open, and it has no share yet.
+// It runs in virtual time.
 type cold struct {
 	*gate.Gate
 	room              queue.Room

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// stub answers without a network.
+// stub is a transport that responds without a network.
 type stub struct{}
 
 func (stub) RoundTrip(*http.Request) (*http.Response, error) {
@@ -28,9 +28,9 @@ func (d *discard) Header() http.Header         { return d.header }
 func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(int)             {}
 
-// BenchmarkGate is the whole handler without a network. "check" shows what
-// classification and decision cost; "proxy" is mostly the outgoing request;
-// "refused" is what a flood costs.
+// BenchmarkGate measures the entire handler without a network. "check" shows the cost of
+// classification and decision, "proxy" mostly that of the outgoing request, and "refused" the cost
+// per request of a flood.
 func BenchmarkGate(b *testing.B) {
 	for _, tc := range []struct {
 		name  string

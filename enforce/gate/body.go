@@ -12,28 +12,30 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// bodyMode is what a request's body is needed for.
+// bodyMode says whether a request body must be buffered or parsed before the request is forwarded.
 type bodyMode uint8
 
 const (
-	// bodyStreamed bodies are sent as they arrive.
+	// bodyStreamed forwards the body as it arrives.
 	bodyStreamed bodyMode = iota
-	// bodyBuffered bodies may have to go to a second backend.
+	// bodyBuffered buffers the body, because it may have to be sent to a second backend.
 	bodyBuffered
-	// bodyParsed bodies give an estimate, or are changed. One that cannot be read is sent as it is.
+	// bodyParsed parses the body to estimate its cost or to modify it. A body that cannot be parsed
+	// is forwarded unchanged.
 	bodyParsed
-	// bodyRequired bodies decide a rule, a key limit or a price. One that cannot be read is refused.
+	// bodyRequired parses the body to select a rule, a key limit or a price. A body that cannot be
+	// parsed is refused.
 	bodyRequired
 )
 
-// KeepsBodies reports whether the listener may hold whole bodies in memory. A reload that changes
-// this needs a new Server.
+// KeepsBodies reports whether the listener may buffer entire request bodies in memory. A reload
+// that changes the result needs a new Server.
 func (c Config) KeepsBodies() bool {
 	return len(c.Backends) > 0 && (c.style() == answer.WithError || c.Wait > 0 || haveBudgets(c.Backends) ||
 		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) }))
 }
 
-// bodyModeOf returns what the charges and the backends of a call need of its body.
+// bodyModeOf returns the body handling that a request's charges and backends require.
 func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
 	switch {
 	case c.exempt || g.denies(c):
@@ -47,14 +49,16 @@ func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
 	return bodyStreamed
 }
 
-// countsTokens reports whether the charges of a call, or those of a backend, measure tokens.
+// countsTokens reports whether any of charges, or any charge of the request's backends, is measured
+// in model tokens.
 func (c *call) countsTokens(charges []charging.Charge) bool {
 	some := func(list []charging.Charge) bool { return slices.ContainsFunc(list, charging.Charge.CountsTokens) }
 	return some(charges) || slices.ContainsFunc(c.backends.charges, some)
 }
 
-// bufferBody holds the request's body in memory until it is answered, and may wait for room. It may be
-// called again. From then on, net/http notices if an HTTP/1 client hangs up.
+// bufferBody keeps the request body in memory until the response, blocking if no memory is free. It
+// is idempotent. Once the body has been read, net/http can detect that an HTTP/1 client has
+// disconnected.
 func (c *call) bufferBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
 	if c.body == nil && c.problem == nil {
 		c.body, c.problem = p.Keep(w, r, cmp.Or(c.request.Team, c.request.ClientName()))
@@ -63,14 +67,15 @@ func (c *call) bufferBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request
 	return c.problem == nil
 }
 
-// readModelRequest finds what the request asks of a model. It reports false if it has set c.problem.
+// readModelRequest parses the request as a call to a language model. It returns false if it has set
+// c.problem.
 func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.Request, how bodyMode) bool {
 	if how == bodyRequired && proxy.IsCall(r) {
 		c.request.Problem = "the limits here depend on the model, which cannot be read from a call of gRPC or Connect"
 		return true
 	}
 	if mayBeUnbounded(r) {
-		if llm.UsesNoTokens(r) { // a file for the provider to store
+		if llm.UsesNoTokens(r) { // for example, a file upload for the provider to store
 			if ask, _ := llm.Read(r, nil); ask.Free {
 				c.request.Ask = new(ask)
 			}
@@ -91,7 +96,8 @@ func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.R
 	return true
 }
 
-// mayBeUnbounded reports whether a body may be a large file or one half of a conversation.
+// mayBeUnbounded reports whether the body may be a large file or the client's half of a
+// bidirectional stream.
 func mayBeUnbounded(r *http.Request) bool {
 	if r.ContentLength >= 0 && r.ContentLength <= proxy.BodyMax {
 		return false

@@ -143,8 +143,8 @@ func TestCheckShowsTheQuotaOfAdmittedRequestsWhereAsked(t *testing.T) {
 	}
 }
 
-// A proxy asks for every request of its clients: a connection for each would be
-// more expensive than the decision.
+// A proxy sends a check for every client request, and a new connection for each would cost more
+// than the decision.
 func TestCheckKeepsTheConnectionWhateverItAnswers(t *testing.T) {
 	w := newFixture(t, 10, 2)
 	u := serve(t, w.gate(gate.Config{Check: gate.Check{Enabled: true, RefusalStatus: 403}, TrustedHops: 1}))

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// classOf tells by the limiter's counts where one request went.
+// classOf sends one request, and finds the class that was charged from the limiter's counts.
 func classOf(t *testing.T, cfg gate.Config, r *http.Request) string {
 	t.Helper()
 	w := newFixture(t, 1000, 1000)
@@ -159,7 +159,7 @@ func TestFirstRuleThatMatchesDecidesAndCosts(t *testing.T) {
 	}
 }
 
-// A claim counts only as far as a trusted hop vouches for it.
+// An X-Forwarded-For entry is accepted only if a trusted hop added it.
 func TestClientAddressIsTheHopThatIsVouchedFor(t *testing.T) {
 	for _, tc := range []struct {
 		name    string

@@ -35,7 +35,7 @@ type Config struct {
 	Backends []Backend
 	// Steering, if not nil, chooses the backends in place of their weights.
 	Steering *Steering
-	// Check is the forward-auth endpoint.
+	// Check configures the forward-auth endpoint.
 	Check Check
 	// TrustedHops is how many proxies in front of this listener append to X-Forwarded-For.
 	// The client is that many entries from the right; entries further left may be forged. 0
@@ -52,21 +52,22 @@ type Config struct {
 	ProxyProtocolFrom []netip.Prefix
 	// Headers selects the quota fields of responses.
 	Headers HeaderMode
-	// QuietAdmitted leaves them off admitted responses (about 0.4 us each).
+	// QuietAdmitted omits the quota headers from responses to admitted requests, which saves about
+	// 0.4 us each.
 	QuietAdmitted bool
 	// OnUnknown says what happens to a request that no rule matches.
 	OnUnknown Unknown
-	// Default is its target under UnknownDefault.
+	// Default is charged for requests that no rule matches, if OnUnknown is UnknownDefault.
 	Default Target
 	// Rules are tried in order; the first that matches decides.
 	Rules []Rule
-	// RetryBy says which requests count as repeats of a refused one.
+	// RetryBy says which requests count as repeats (early retries) of a refused request.
 	RetryBy RetryBy
 	// RetryJitter adds up to this much at random to Retry-After, so that
 	// refused clients do not come back together. Whole seconds are sent.
 	RetryJitter time.Duration
-	// ResponseTimeout is how long a backend may take to start its answer:
-	// 0 means a minute, negative forever.
+	// ResponseTimeout is how long a backend may take to start its response. 0 means one minute; a
+	// negative value means no limit.
 	ResponseTimeout time.Duration
 	// AddHeaders are added to the responses that the gate makes itself, such as CORS
 	// headers on refusals. The value $http_origin stands for the request's Origin; without
@@ -75,8 +76,8 @@ type Config struct {
 	// FreePreflights lets the preflights of browsers (CORS) pass uncharged, whatever the
 	// rules say. Any client can send them.
 	FreePreflights bool
-	// Debug adds the X-Subak-Decision field, which names the reason. It tells
-	// clients how they are classified: not for the open internet.
+	// Debug adds the X-Subak-Decision header with the reason for each decision. It reveals to
+	// clients how they are classified, so do not use it on the open internet.
 	Debug bool
 	// TLS, if not nil, makes this a listener for TLS, with HTTP/2 and HTTP/1.1.
 	// Used by NewServer.
@@ -85,7 +86,7 @@ type Config struct {
 	Limits Limits
 	// Retry says when a request is tried at another backend.
 	Retry Retry
-	// Charges are what requests pay besides their target.
+	// Charges are additional budget classes that requests are charged to, besides their target.
 	Charges []Charge
 	// Concurrency limits the requests in flight by tenant and backend.
 	Concurrency Concurrency
@@ -100,7 +101,8 @@ type Config struct {
 	Egress Target
 	// Tenant identifies a request's tenant, for classes that limit tenants.
 	Tenant TenantSource
-	// Teams, if not nil, has the keys of which a request must show one. Its team is then the tenant.
+	// Teams, if not nil, holds the API keys of the teams. Every request must present one, and the
+	// key's team becomes the request's tenant.
 	Teams *teams.Keys
 }
 
@@ -108,11 +110,13 @@ type Config struct {
 type Backend struct {
 	URL    *url.URL // scheme http, https or h2c
 	Weight int
-	// SetHeaders, if not nil, replace the client's in requests to this backend and to no other. An
-	// empty value removes a header. TRACE is then refused, and errors do not show a credential.
+	// SetHeaders, if not nil, override the client's headers in requests to this backend only. An
+	// empty value removes a header. With SetHeaders, TRACE requests are refused and credentials are
+	// redacted from error responses.
 	SetHeaders *http.Header
-	// Budgets, if not nil, are the backend's own. Among backends of which one has any, a request
-	// goes to one that has room, and to another after a 429 or 5xx. It may then be processed twice.
+	// Budgets, if not nil, are charged only for requests that go to this backend. If any backend in
+	// a list has budgets, a request goes to a backend with free capacity, and fails over to another
+	// after a 429 or 5xx. The request may then be processed twice.
 	Budgets *BackendBudgets
 }
 
@@ -121,15 +125,15 @@ func (b Backend) Address() string { return proxy.Backend{URL: b.URL}.Address() }
 
 // Check configures the forward-auth endpoint.
 //
-// The request to judge is described by X-Original-Method and X-Original-URI
-// (nginx) or by X-Forwarded-Method, -Uri and -Host (Traefik, Caddy), which count
-// only from a trusted hop: with TrustedHops 0 the check request is judged as it
-// is. A request that carries both kinds is forged and is refused.
+// The original request is described by X-Original-Method and X-Original-URI (nginx) or by
+// X-Forwarded-Method, -Uri and -Host (Traefik, Caddy). These headers are accepted only from a
+// trusted hop: with TrustedHops 0, the check request itself is classified. A request that carries
+// both kinds of header is forged and is refused.
 type Check struct {
 	Enabled bool
 	Path    string // "" means /v1/check
-	// RefusalStatus is the status of a refusal: 403 for nginx, whose auth_request turns
-	// anything but 2xx, 401 and 403 into a 500 ; 0 means 429.
+	// RefusalStatus is the status of a refusal; 0 means 429. Use 403 for nginx, whose auth_request
+	// turns anything but 2xx, 401 and 403 into a 500.
 	RefusalStatus int
 	// AdmittedFields adds the quota fields to admitted checks too. That costs time, and
 	// proxies pass them on only if configured to.
@@ -142,17 +146,19 @@ type Target struct {
 	Cost          int64
 }
 
-// Charge is what a request pays to one more class. All charges of a request are made, or
-// none. A Charge that names the request's own target replaces that target's cost.
+// Charge is an additional cost that a request pays to another class. Either all charges of a
+// request are made, or none. A Charge that names the request's own target replaces that target's
+// cost.
 //
-// A forward-auth check sees no body and no answer, so it pays Cost.
+// A forward-auth check sees neither the body nor the response, so it pays the fixed Cost.
 type Charge struct {
 	Budget, Class string
 	cost.Rule
-	// Timeout cuts a measured request that takes longer in all. 0 means never.
+	// Timeout aborts a request with a measured cost once its total duration exceeds this value. 0
+	// means never.
 	Timeout time.Duration
-	// AskUsage makes OpenAI's completion streams report their usage, and hides the event
-	// that this adds.
+	// AskUsage makes OpenAI's completion streams report their token usage, and hides the resulting
+	// extra event from the client.
 	AskUsage bool
 }
 
@@ -165,18 +171,18 @@ type Rule struct {
 	Tenant  TenantSource // zero means the listener's
 	// Wait is Config.Wait for these requests: 0 means the listener's, negative none.
 	Wait time.Duration
-	// Backends get the rule's requests; nil means the listener's. Target may be zero if the
-	// backends have budgets of their own, and so may Config.Default.
+	// Backends receive the rule's requests; nil means the listener's backends. If the backends have
+	// their own budgets, Target may be zero. The same holds for Config.Default.
 	Backends []Backend
-	// Allow lets the requests pass uncharged. Only Match counts besides.
+	// Allow lets matching requests pass uncharged. All other fields except Match are then ignored.
 	Allow bool
 }
 
-// Match is a conjunction; an empty field matches everything. In patterns, *
-// stands for any run of characters, slashes included.
+// Match selects requests. All non-empty fields must match. In patterns, * stands for any run of
+// characters, including slashes.
 type Match struct {
-	Methods []string          // any of them; a request with a method override also pays as that method
-	Path    string            // pattern; compared with all that an origin may take the decoded path for
+	Methods []string          // any of these; a request with a method override is also charged under the overriding method
+	Path    string            // pattern; compared with every way in which an origin may interpret the path
 	Host    string            // pattern; without port, case ignored
 	Headers map[string]string // name to pattern; every value sent must match
 	Network []netip.Prefix    // the client is in any of them
@@ -197,27 +203,30 @@ const (
 // Unknown says what happens to a request that no rule matches.
 type Unknown uint8
 
-// The choices.
+// The values of Unknown.
 const (
 	UnknownDefault Unknown = iota // charge the default target
 	UnknownDeny                   // 403
 	UnknownAllow                  // let it through uncharged
 )
 
-// RetryBy says how repeats are recognised.
+// RetryBy selects how the gate recognises a repeat: a refused request that is retried before its
+// Retry-After.
 type RetryBy uint8
 
-// The choices.
+// The values of RetryBy.
 const (
-	// RetryByRequest: the same client address, method, host and URI.
+	// RetryByRequest treats requests with the same client address, method, host and URI as the
+	// same.
 	RetryByRequest RetryBy = iota
-	// RetryByAddress: the same client address, even if many users share it.
+	// RetryByAddress treats all requests from one client address as the same, even if many users
+	// share the address.
 	RetryByAddress
 	// RetryOff counts every request as demand.
 	RetryOff
 )
 
-// Budget is one budget's limiter with its names.
+// Budget is a limiter together with the names of its budget and classes.
 type Budget struct {
 	Name    string
 	Classes []string // in the limiter's order
@@ -241,21 +250,21 @@ func (bs Budgets) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 // Deps are a gate's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Missing is called by New and Renew for each target that Limits lacks. OnUnknown then
-	// applies to its requests, and a missing default refuses. If Missing is nil, such a
-	// target is an error.
+	// Missing is called by New and Renew for each target that Limits lacks. OnUnknown then applies
+	// to that target's requests; if the default target is missing, they are refused. If Missing is
+	// nil, a missing target is an error.
 	Missing func(Target)
-	// Now is the lease clock's reading, the same one the limiters' schedules
-	// are given in.
+	// Now reads the lease clock, which is the clock that the limiters' schedules use.
 	Now func() int64
-	// Hash hashes a tenant's name. All doors of a node must use the same secret seed. nil
-	// means a random one.
+	// Hash hashes a tenant's name. All frontends of a node must use the same secret seed. nil means
+	// a random seed.
 	Hash func(string) uint64
 	// Rand returns random bits for jitter; nil means none. Called concurrently.
 	Rand func() uint64
-	// Transport carries requests to backends; nil means a tuned one for each of their addresses.
+	// Transport carries requests to backends. nil means one tuned transport per backend address.
 	Transport http.RoundTripper
-	// Resolver finds those addresses, unless Transport is set; nil means the system's.
+	// Resolver resolves the names of backends unless Transport is set. nil means the system
+	// resolver.
 	Resolver *net.Resolver
 	// Log gets backend failures: the start and end of an outage, and at debug level each
 	// request that failed; nil discards.
@@ -264,10 +273,12 @@ type Deps struct {
 	Access *accesslog.Log
 	// Keys has the key limits of a node, or is nil.
 	Keys *keylimit.Service
-	// Prices has those of a node, and Spending its bills. Without Spending, no call is priced.
+	// Prices holds the node's model prices, and Spending its monthly bills. If Spending is nil, no
+	// request is priced.
 	Prices   *pricing.Prices
 	Spending *spending.Book
-	// Room is where the proxied requests of a node wait; nil means one for this gate and its successors.
+	// Room is the node's wait queue for proxied requests. nil means a new queue, shared by this
+	// gate and those that Renew derives from it.
 	Room *queue.Room
 }
 

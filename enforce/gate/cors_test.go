@@ -11,7 +11,7 @@ var readable = map[string]string{
 	"access-control-allow-origin": "$http_origin", "Access-Control-Expose-Headers": "Retry-After", "Vary": "Origin",
 }
 
-// A script can read an answer only if it names the script's site.
+// A browser script can read a response only if its CORS headers name the script's origin.
 func TestResponsesOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
 	const site = "https://app.example"
 	broken := serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
@@ -36,7 +36,7 @@ func TestResponsesOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
 		tc.cfg.AddHeaders = readable
 		u := serve(t, w.gate(tc.cfg))
 		allowed, exposed := site, "Retry-After"
-		if tc.want == 200 { // the backend's answer is its own
+		if tc.want == 200 { // the gate adds no headers to a backend's response
 			allowed, exposed = "", ""
 		}
 		a := send(t, "GET", u, tc.path, "Origin: "+site)
@@ -65,7 +65,7 @@ func TestPreflightsPassUnchargedWhereTheOperatorSaysSo(t *testing.T) {
 		if got := metric(t, collector(g), "budget_gate_preflights_total"); free && got != 2 {
 			t.Errorf("%v counted, want 2", got)
 		}
-		// What only looks like one is charged.
+		// A request that only resembles a preflight is charged.
 		wantStatus(t, send(t, "OPTIONS", u, "/", question[0]), 429)
 		wantStatus(t, send(t, "GET", u, "/", question...), 429)
 	}

@@ -24,7 +24,7 @@ func newPipeServer(t *testing.T, cfg gate.Config, h http.HandlerFunc) pipeServer
 	return pipeServer{srv, socket}
 }
 
-// connect returns a connection without a buffer: a write ends when the server has read it.
+// connect returns an unbuffered connection: a write returns when the server has read it.
 func (s pipeServer) connect(t *testing.T) net.Conn {
 	client, server := net.Pipe()
 	s.socket.conns <- server
@@ -49,7 +49,7 @@ func TestARequestThatCrossesTheShutdownIsAnsweredAsTheLast(t *testing.T) {
 				synctest.Wait()
 				began, done := time.Now(), make(chan error, 1)
 				go func() { done <- s.Shutdown(context.Background()) }()
-				time.Sleep(300 * time.Millisecond) // the way from another continent
+				time.Sleep(300 * time.Millisecond) // the network delay from another continent
 				for _, c := range []net.Conn{kept, fresh} {
 					io.WriteString(c, tc.request)
 					b, _ := io.ReadAll(c)

@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// egressGate has a bytes budget "out" with one class "all" of the given rate in
-// bytes per second beside the request budget. Its clock stands still.
+// egressGate returns a gate that has, besides the request budget, an egress budget "out" with one
+// class "all" at the given bytes per second. Its clock is stopped.
 func egressGate(t *testing.T, rate allocator.Rate, lim gate.Limits, h http.HandlerFunc) (w *fixture, g *gate.Gate, out *enforce.Limiter) {
 	w = newFixture(t, 100, 100)
 	out = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)

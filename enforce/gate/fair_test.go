@@ -22,7 +22,7 @@ func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
 	for name, c := range map[string]struct {
 		source        gate.TenantSource
 		flood, client from
-		want          int // of the client, in 10 s
+		want          int // the client's admitted requests in 10 s
 	}{
 		"addresses by default": {gate.TenantSource{}, from{host: "1"}, from{host: "2"}, 100},
 		"weights by name":      {all, from{"1", "a", "", "u=0"}, from{"1", "acme", "", ""}, 150},

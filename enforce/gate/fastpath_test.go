@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// checks is a listener that only answers checks, and a connection to it.
+// checks starts a listener that serves only forward-auth checks, and returns a connection to it.
 func checks(t *testing.T, files *gate.TLS, dial func(address string) (net.Conn, error)) (net.Conn, *bufio.Reader) {
 	t.Helper()
 	w := newFixture(t, 1_000_000, 1_000_000)
@@ -35,8 +35,8 @@ func checks(t *testing.T, files *gate.TLS, dial func(address string) (net.Conn, 
 	return c, bufio.NewReader(c)
 }
 
-// Requests with a body go from the fast path to net/http with their connection, in the
-// middle of what came in.
+// A request with a body moves its connection from the fast path to net/http, possibly in the middle
+// of the buffered input.
 func TestChecksOnOneConnectionAreAnsweredHoweverTheirBytesCome(t *testing.T) {
 	const (
 		get     = "GET /v1/check HTTP/1.1\r\nHost: x\r\nX-Original-URI: /a\r\n\r\n"
@@ -86,8 +86,8 @@ func TestChecksOnOneConnectionAreAnsweredHoweverTheirBytesCome(t *testing.T) {
 	}
 }
 
-// A client that sends half of the next request and then nothing must not keep the
-// answer to the first from it.
+// A client that sends half of its next request and then stalls must still get the response to the
+// previous one.
 func TestHalfOfTheNextCheckHoldsUpNoResponse(t *testing.T) {
 	c, r := checks(t, nil, func(a string) (net.Conn, error) { return net.Dial("tcp", a) })
 	for i := range 50 {
@@ -106,7 +106,7 @@ func TestHalfOfTheNextCheckHoldsUpNoResponse(t *testing.T) {
 	}
 }
 
-// ofChecks serves h as the handler of a listener that only answers checks.
+// ofChecks serves h as the handler of a listener that serves only forward-auth checks.
 func ofChecks(t *testing.T, lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.Server) {
 	return serveWith(t, gate.Config{Name: "checks", Limits: lim, Check: gate.Check{Enabled: true}}, h)
 }
@@ -213,7 +213,7 @@ func TestAPanicEndsOneConnectionOfChecks(t *testing.T) {
 	}
 }
 
-// Clients that take their time: the connection must end; how soon does not matter here.
+// The server must close the connection of a slow client. The test does not check how soon.
 func TestSlowAndIdleCheckersAreCutOff(t *testing.T) {
 	const soon, half = 20 * time.Millisecond, "GET /v1/check HTTP/1.1\r\nHost:"
 	for name, tc := range map[string]struct {
@@ -251,7 +251,7 @@ func TestSlowAndIdleCheckersAreCutOff(t *testing.T) {
 func TestACheckerThatTakesNoResponsesIsCutOff(t *testing.T) {
 	arrived := make(chan struct{}, 1)
 	u, srv := ofChecks(t, gate.Limits{WriteStall: 20 * time.Millisecond}, func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write(make([]byte, 16<<20)) // more than the kernel holds
+		_, _ = w.Write(make([]byte, 16<<20)) // more than the kernel's socket buffers hold
 		arrived <- struct{}{}
 	})
 	rawBytes(t, u, plainCheck)
@@ -269,7 +269,8 @@ func TestAHeadThatIsTooLargeForACheckIsA431(t *testing.T) {
 	}
 }
 
-// A reload that replaces a server ends its accepting a while before it is shut down.
+// When a reload replaces a server, the old one stops accepting connections some time before it is
+// shut down.
 func TestAcceptedConnectionsAreServedAfterTheListenerCloses(t *testing.T) {
 	files, pool := certificate(t)
 	for _, own := range []*gate.TLS{nil, files} {

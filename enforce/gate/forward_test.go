@@ -63,7 +63,7 @@ func TestWebSocketPassesThroughAsOneRequest(t *testing.T) {
 	}
 }
 
-// An h2c upgrade would open a tunnel full of requests that nobody judges.
+// An h2c upgrade would open a tunnel whose requests bypass all limits.
 func TestUpgradeToHTTP2IsNotForwarded(t *testing.T) {
 	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo)))}))
@@ -80,7 +80,7 @@ func TestStreamReachesTheClientAsItIsWritten(t *testing.T) {
 			fmt.Fprint(w, "data: x\n\n")
 			http.NewResponseController(w).Flush()
 			select {
-			case <-seen: // only what got through lets the next one out
+			case <-seen: // the backend writes the next piece only after the client has received this one
 			case <-r.Context().Done():
 				return
 			}
@@ -128,7 +128,7 @@ func TestRequestBodyIsStreamedNotBuffered(t *testing.T) {
 		if _, err := pw.Write([]byte{c}); err != nil {
 			t.Fatal(err)
 		}
-		if b := <-got; b != c { // before the next one is even sent
+		if b := <-got; b != c { // the backend receives each byte before the next is sent
 			t.Fatalf("backend got %q, want %q", b, c)
 		}
 	}
@@ -146,7 +146,7 @@ func TestHTTP2(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		backend *url.URL
-		want    string // what the backend was spoken to in
+		want    string // the protocol that the backend saw
 	}{
 		{"to an HTTP/1.1 backend", plain, "HTTP/1.1"},
 		{"to an h2c backend", &h2c, "HTTP/2.0"},
@@ -196,7 +196,7 @@ type outage struct {
 	down atomic.Bool
 }
 
-// newOutage begins down.
+// newOutage returns an outage whose host is initially down.
 func newOutage(u *url.URL) *outage {
 	o := &outage{host: u.Host}
 	o.down.Store(true)
@@ -431,7 +431,7 @@ func TestTLSBackendWithAPathPrefix(t *testing.T) {
 
 func TestAnOutageIsLoggedAtItsBeginAndItsEndOnly(t *testing.T) {
 	w := newFixture(t, 1000, 1000)
-	var logged strings.Builder // written by one handler at a time: send waits for each answer
+	var logged strings.Builder // needs no lock, because send waits for each response
 	backend := serve(t, http.HandlerFunc(echo))
 	o := newOutage(backend)
 	deps := w.deps()

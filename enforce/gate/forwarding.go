@@ -11,16 +11,18 @@ import (
 )
 
 const (
-	// A peer counts as a proxy once it has forwarded for this many clients.
+	// proxyClients is how many distinct clients a peer must forward for to count as a proxy.
 	proxyClients = 3
-	// watchedPeers bounds the memory. A listener has only a few proxies in front of it.
+	// watchedPeers bounds the number of peers tracked. A listener has only a few proxies in front
+	// of it.
 	watchedPeers = 32
-	// proxyReportPeriod is how long a proxy is reported after its last request.
+	// proxyReportPeriod is how long an untrusted proxy is still reported after its last request.
 	proxyReportPeriod = 10 * time.Minute
 )
 
-// proxyWatch notices a proxy whose X-Forwarded-For is ignored although a limit counts by client address.
-// All clients of that proxy then share one limit.
+// proxyWatch detects a misconfiguration: a limit counts by client address, but requests come
+// through a proxy whose X-Forwarded-For is not trusted. All clients of that proxy then share one
+// limit.
 type proxyWatch struct {
 	mu      sync.Mutex // guards all fields
 	clients map[netip.Addr][]netip.Addr
@@ -28,8 +30,9 @@ type proxyWatch struct {
 	seen    int64 // when proxy last forwarded, on the lease clock
 }
 
-// watchForwarding looks at a request whose keys are known. Only peers with private addresses count,
-// so that a client on the internet cannot cause a report by sending the header.
+// watchForwarding checks whether a request came through an untrusted proxy. Call it after the
+// request's key limits have been matched. Only peers with private addresses count, so that a client
+// on the internet cannot trigger a report by sending X-Forwarded-For.
 func (g *Gate) watchForwarding(c *call) {
 	if f := &c.request; !f.Trusted && !c.viaServeAsk && (g.tenantByClient || c.keyHold.ReadsClient()) && isInternal(f.Client) {
 		if client := match.LastForwarded(f.Header); client.IsValid() {
@@ -38,14 +41,15 @@ func (g *Gate) watchForwarding(c *call) {
 	}
 }
 
-// isInternal includes 100.64.0.0/10 (RFC 6598), from which some clouds take the addresses of pods.
+// isInternal reports whether a is a private, loopback or link-local address. It includes
+// 100.64.0.0/10 (RFC 6598), which some clouds use for pods.
 func isInternal(a netip.Addr) bool {
 	shared := netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64}), 10)
 	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || shared.Contains(a)
 }
 
 func (w *proxyWatch) record(peer, client netip.Addr, now int64) {
-	if !w.mu.TryLock() { // a sample is enough, and no request should wait for it
+	if !w.mu.TryLock() { // sampling is enough, so never block a request on this lock
 		return
 	}
 	defer w.mu.Unlock()
@@ -62,8 +66,8 @@ func (w *proxyWatch) record(peer, client netip.Addr, now int64) {
 	}
 }
 
-// UntrustedProxy describes a proxy whose clients all count as one, with the fix. It is empty if none
-// was seen lately.
+// UntrustedProxy returns a warning, with its fix, about an untrusted proxy whose clients all share
+// one limit. It returns "" if no such proxy was seen recently.
 func (g *Gate) UntrustedProxy() string {
 	g.proxies.mu.Lock()
 	proxy, seen := g.proxies.proxy, g.proxies.seen

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// FuzzHeaders throws every field that a gate reads at it. It must neither panic
-// nor decide anything but the statuses it knows.
+// FuzzHeaders fuzzes every header that a gate reads. The gate must not panic, and must respond with
+// one of the expected statuses.
 func FuzzHeaders(f *testing.F) {
 	f.Add("10.0.0.1, [::1]:80", "/a/../b?c", "", "POST", "h.example:80", "1.2.3.4:5", 2)
 	f.Add(",,,", "", "http://x/%2e%2e/", "", "[::1", "@", 1)

@@ -24,37 +24,37 @@ type Gate struct {
 	cfg           Config
 	deps          Deps
 	bodyStall     time.Duration // 0 means no limit
-	added         http.Header   // to the gate's own answers, by canonical name
+	added         http.Header   // headers added to the gate's own responses, by canonical name
 	style         answer.Style
-	sharedAccount bool // clients share an account at the backends; see own.go
+	sharedAccount bool // clients share one provider account at the backends; see teamlimits.go
 
 	trust       match.Trust
 	rules       match.Rules
-	charges     [][]charging.Charge // of each rule
+	charges     [][]charging.Charge // indexed by rule
 	fallback    []charging.Charge   // for requests that no rule matches; nil without a default
-	backendSets []backendSet        // of each rule, and last of the default
+	backendSets []backendSet        // indexed by rule; the last entry is for the default
 	readsModels bool                // some rule matches by model
 	keys        *keycheck.Door
-	tenant      charging.TenantSource // of the listener
+	tenant      charging.TenantSource // the listener's setting
 
 	readsMethods   bool // some rule matches by method
-	tenantByClient bool // some tenant is a client's address
+	tenantByClient bool // the listener or some rule identifies tenants by client address
 	proxies        proxyWatch
 
-	// Renew derives these from those of the gate before.
+	// Renew derives the following fields from those of the previous gate.
 	biller   *charging.Biller
 	proxy    *proxy.Proxy
 	counters *counters
 }
 
-// counters counts the requests that no rule decides.
+// counters holds the gate's request counts other than the per-class decisions. It survives Renew.
 type counters struct {
 	unknown      atomic.Int64
 	forged       atomic.Int64 // check requests that contradict themselves
-	preflights   atomic.Int64 // that passed uncharged
-	malformed    atomic.Int64 // their target or host cannot be judged
+	preflights   atomic.Int64 // CORS preflights that passed uncharged
+	malformed    atomic.Int64 // requests with an invalid target or host
 	waits        waitCounters
-	unauthorized atomic.Int64 // that showed no key of a team
+	unauthorized atomic.Int64 // requests without a valid team key
 }
 
 // New compiles a configuration against the limiters. It returns every error.
@@ -69,12 +69,12 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 	return empty.Renew(cfg, deps.Limits)
 }
 
-// Renew returns a gate for another configuration or other limiters. It goes on with g's
-// counters, estimates, seats and shedding, and with the health and idle connections of the
-// backends that stay.
+// Renew returns a gate for a new configuration or new limiters. The new gate inherits g's counters,
+// cost estimates, concurrency slots and load shedding level, and the health and idle connections of
+// the backends that remain.
 //
-// g finishes its requests; close it once it gets no new ones. To go on with g instead, close
-// the new gate: it changes nothing before its first request. Renew must not be called
+// g finishes its requests; close it once it receives no new ones. To keep using g instead, close
+// the new gate, which has no side effects before its first request. Renew must not be called
 // concurrently.
 func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
@@ -103,8 +103,8 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	return next, nil
 }
 
-// Close drops the idle connections to backends, but for those that an open gate from Renew
-// shares.
+// Close drops the idle connections to backends, except those shared with another open gate through
+// Renew.
 func (g *Gate) Close() { g.proxy.Close() }
 
 func logOf(log *slog.Logger, listener string) *slog.Logger {
@@ -134,8 +134,8 @@ func (g *Gate) compileRules() error {
 	return errors.Join(errs...)
 }
 
-// chargesOf returns all that a rule's requests pay, with the listener's settings as defaults.
-// It returns nil if they pay nothing, or if one of the budgets is missing.
+// chargesOf returns all charges for a rule's requests, with the listener's settings as defaults. It
+// returns nil if the requests are free, or if one of the budgets is missing.
 func (g *Gate) chargesOf(r Rule) ([]charging.Charge, error) {
 	if r.Allow {
 		return nil, nil
@@ -159,8 +159,8 @@ func (g *Gate) chargesOf(r Rule) ([]charging.Charge, error) {
 	return charges, err
 }
 
-// compileCharges returns the charge of a target, unless that is zero, and the others. It returns
-// nil only if one of the budgets is missing.
+// compileCharges returns the charge for target, unless target is zero, followed by the charges for
+// others. It returns nil only if one of the budgets is missing.
 func (g *Gate) compileCharges(target Target, others []Charge, tenant TenantSource) ([]charging.Charge, error) {
 	first := charging.Charge{Cost: max(target.Cost, 1), Tenant: tenant.canonical()}
 	if target.Budget != "" {
@@ -208,7 +208,8 @@ func (t TenantSource) canonical() charging.TenantSource {
 	return charging.TenantSource(t)
 }
 
-// style returns the problem documents that a listener's clients can read.
+// style returns the format of error bodies that the listener's clients expect: that of model SDKs,
+// or plain.
 func (c *Config) style() answer.Style {
 	forModel := func(list []Charge) bool {
 		return slices.ContainsFunc(list, func(c Charge) bool { return c.Measure.CountsTokens() })

@@ -28,7 +28,8 @@ func (h *healthy) Check(context.Context, *healthpb.HealthCheckRequest) (*healthp
 	return &healthpb.HealthCheckResponse{}, nil
 }
 
-// retryPolicy retries what the service config says at once, unless it is told otherwise.
+// retryPolicy is a gRPC service config that retries almost immediately, unless the server sends a
+// pushback.
 const retryPolicy = `{"methodConfig": [{"name": [{}], "retryPolicy": {"maxAttempts": 5, "initialBackoff": "0.001s",
 	"maxBackoff": "0.001s", "backoffMultiplier": 1, "retryableStatusCodes": ["RESOURCE_EXHAUSTED", "UNAVAILABLE"]}}]}`
 
@@ -66,7 +67,8 @@ func TestARetryPolicyWaitsAsLongAsItIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Ten at once, and then one every 0.1 s: none of those asks more than twice.
+	// Ten calls pass at once, and then one every 0.1 s. None of the later calls needs more than two
+	// attempts.
 	if c := w.counts(1); svc.calls.Load() != 30 || c.Refused > 20 {
 		t.Errorf("%d served, %d refused; want 30 and at most 20", svc.calls.Load(), c.Refused)
 	}
@@ -84,8 +86,8 @@ func TestACallIsRefusedForWhatItIs(t *testing.T) {
 		"it is let alone": {gate.Config{Default: gate.Target{Budget: "origin", Class: "high"}}, codes.OK},
 	} {
 		t.Run(name, func(t *testing.T) {
-			// No retries: when the answer to its last attempt arrives before it has sent the
-			// message, grpc-go reports EOF in place of the status.
+			// Disable retries: if the response to the last attempt arrives before the message is
+			// sent, grpc-go reports EOF instead of the status.
 			_, call := callThrough(t, newFixture(t, 10, 0), tc.cfg, "{}")
 			if err := call(); status.Code(err) != tc.want {
 				t.Errorf("%v, want %v", err, tc.want)

@@ -20,7 +20,7 @@ import (
 const (
 	aGet  = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 	aPost = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nabc"
-	// generous bounds waits that only a broken product uses up.
+	// generous is a timeout that expires only if the code under test is broken.
 	generous = 20 * time.Second
 )
 

@@ -17,9 +17,9 @@ type backendFarm struct {
 	*fixture
 	proxy *gate.Gate
 	table *route.Table // nil without steering
-	// status gives a backend's answer to a user. 0 refuses the connection.
+	// status returns the status with which a backend responds to a user. 0 refuses the connection.
 	status func(backend, user string) int
-	header http.Header // of answers other than 200
+	header http.Header // added to responses other than 200
 	hits   map[string]int
 }
 
@@ -55,7 +55,8 @@ func (f *backendFarm) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// after waits, and sends n requests from users in turn, each named by a letter.
+// after advances the clock by d, and sends n requests that cycle through users, each named by a
+// letter.
 func (f *backendFarm) after(d time.Duration, n int, users string) map[string]int {
 	f.now.Add(int64(d))
 	f.hits = map[string]int{}
@@ -67,7 +68,8 @@ func (f *backendFarm) after(d time.Duration, n int, users string) map[string]int
 	return f.hits
 }
 
-// only gives some backends a status, and all others 200.
+// only returns a status function under which the given backends respond with status, and all others
+// with 200.
 func only(backends string, status int) func(string, string) int {
 	return func(backend, _ string) int {
 		if strings.Contains(backends, backend) {
@@ -142,7 +144,7 @@ func TestOneClientsOwnErrorsTakeNoBackendFromTheOthers(t *testing.T) {
 		for _, status := range []int{429, 500} {
 			f := newFarm(t, "abc", steered, func(_, user string) int { return map[string]int{"x": status, "y": 200}[user] })
 			f.header = http.Header{"Retry-After": {"60"}}
-			f.after(0, 300, "x") // alone at first, so that nothing speaks for the backends
+			f.after(0, 300, "x") // only this client at first, so that no successful request shows the backends to be healthy
 			f.after(0, 6, "y")
 			for range 5 {
 				f.after(time.Second, 300, "x")

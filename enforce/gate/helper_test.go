@@ -21,17 +21,18 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// fixture is one budget "origin" with classes high and low, and a clock that
-// stands still unless a test moves it.
+// fixture is one budget "origin" with the classes high and low, and a clock that moves only when a
+// test advances it.
 type fixture struct {
 	t      testing.TB
 	lim    *enforce.Limiter
 	now    atomic.Int64
-	clock  func() int64 // in the place of now, if not nil
+	clock  func() int64 // replaces now, if not nil
 	limits gate.Budgets
 }
 
-// newFixture fills both classes' buckets: perSecond units each, at that rate.
+// newFixture gives the two classes rates of high and low units per second, and fills each bucket
+// with one second's worth.
 func newFixture(t testing.TB, high, low int64) *fixture {
 	w := &fixture{t: t, lim: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)}
 	h, l := allocator.Rate(high)*allocator.Unit, allocator.Rate(low)*allocator.Unit
@@ -92,7 +93,7 @@ func to(urls ...*url.URL) (bs []gate.Backend) {
 	return bs
 }
 
-// echo answers with what it got, as JSON.
+// echoed is the JSON response of echo, which describes the request that it received.
 type echoed struct {
 	Host, Method, URI string
 	Header            http.Header
@@ -107,7 +108,7 @@ type response struct {
 	body string
 }
 
-// send makes one request; header lines are "Name: value", and Host is Host.
+// send makes one request. Each header is a "Name: value" line; a Host line sets the request's host.
 func send(t testing.TB, method string, u *url.URL, path string, header ...string) response {
 	t.Helper()
 	req, err := http.NewRequest(method, u.String()+path, nil)
@@ -156,7 +157,7 @@ func wantHeader(t testing.TB, a response, name, want string) {
 	}
 }
 
-// counts returns a class's figures.
+// counts returns the limiter's counts for a class.
 func (w *fixture) counts(class int) enforce.Counts {
 	dst := make([]enforce.Counts, 2)
 	w.lim.Counts(dst)

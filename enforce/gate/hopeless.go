@@ -8,11 +8,13 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// A request with Wait that cannot be admitted in time, given those ahead of it, is refused at once. The
-// queue works that out from the needs of each request and the supplies that the first one reports.
+// A request that may wait, but cannot be admitted before its deadline because of the requests ahead
+// of it, is refused immediately. The wait queue predicts this from each request's cost (its needs)
+// and from the available capacity that the request at the head of the queue reports (the supplies).
 
-// settleTime is how long the first request waits before it trusts the remainders of its keys. Requests that
-// arrived with it may have paid those, and give that back when another limit refuses them.
+// settleTime is how long the request at the head of the queue waits before it trusts the remaining
+// amounts of its key limits. Concurrent requests may have charged those keys provisionally, and
+// refund them when another limit refuses.
 const settleTime = 50 * time.Millisecond
 
 func (c *call) needs() []queue.Need {
@@ -22,7 +24,8 @@ func (c *call) needs() []queue.Need {
 	return c.bill.AppendNeeds(c.keyHold.AppendNeeds(nil))
 }
 
-// addSupplies completes the look of a request that was refused again.
+// addSupplies adds the available capacity of the request's limits to found, after a retry was
+// refused again.
 func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.Look, waited time.Duration) {
 	if c.wait.limit == 0 {
 		return
@@ -32,13 +35,14 @@ func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.Look, wait
 		return
 	}
 	found.Supplies = c.keyHold.AppendSupplies(ctx, nil)
-	if !g.deps.Room.Cold() { // the first share may come with a full bucket
+	if !g.deps.Room.Cold() { // on a node that has just started, the first share may come with a full bucket
 		found.Supplies = g.biller.AppendSupplies(found.Supplies, &c.bill)
 	}
 }
 
-// refuseFor refuses a request without a last try, which could take what is due to those ahead of it. It
-// reports false if the request does not pay that limit.
+// refuseFor refuses a request because of the limit named in short. It skips the usual final
+// attempt, which could take capacity from the requests ahead in the queue. It returns false if that
+// limit does not apply to the request.
 func (c *call) refuseFor(g *Gate, short queue.Shortfall) bool {
 	c.setMayWait(false)
 	c.budgetWaitsLonger = false
@@ -46,7 +50,7 @@ func (c *call) refuseFor(g *Gate, short queue.Shortfall) bool {
 		if !g.biller.RefuseFor(&c.bill, short) {
 			return false
 		}
-		c.keyHold.Close() // its verdicts are from before the wait
+		c.keyHold.Close() // the key limits' results date from before the wait
 		c.keyHold = nil
 	}
 	c.verdict = http.StatusTooManyRequests

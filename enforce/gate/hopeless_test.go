@@ -20,8 +20,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// flood sends 100 requests, some time apart, and checks how many pass. The others must be refused at once,
-// and told to come back after about some seconds.
+// flood sends 100 requests, gap apart, and checks how many pass. The others must be refused
+// immediately, with a Retry-After of about retryAfter seconds.
 func flood(t *testing.T, g *gate.Gate, gap time.Duration, passes, retryAfter int) {
 	t.Helper()
 	var (
@@ -72,7 +72,7 @@ func TestRequestsThatCannotGetTheirKeyInTimeAreRefusedAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				row.limit.Name, row.limit.Per, row.limit.Default.Amounts = "per-key", []policy.Source{{From: policy.Header, Name: "X-Team"}}, row.amounts
-				for i, m := range keylimittest.Three(t, 250*time.Microsecond) { // at the key's owner, and elsewhere
+				for i, m := range keylimittest.Three(t, 250*time.Microsecond) { // at the node that owns the key, and at the other nodes
 					m.Set(keylimit.NewLimits([]policy.Limit{row.limit}, keylimit.Setting{Counter: m.Counter, Wall: time.Now}))
 					cfg := gate.Config{Name: "edge", Wait: 10 * time.Second, OnUnknown: gate.UnknownAllow, Backends: to(&url.URL{Scheme: "http", Host: "backend"})}
 					g, err := gate.New(cfg, gate.Deps{Keys: &m.Service, Transport: &waitingGate{}, Now: func() int64 { return 0 }})

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
-// payKeys makes the request's keys pay, and returns the status that stands for the result.
+// payKeys charges the request's key limits, and returns the result as an HTTP status.
 func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	if c.exempt {
 		return http.StatusOK
@@ -38,7 +38,8 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	return http.StatusTooManyRequests
 }
 
-// keyTenant returns where key limits find the tenant of a request that is not exempt.
+// keyTenant returns the tenant name, or the header holding it, that key limits use for a request
+// that is not exempt.
 func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	source := g.tenantSource(c)
 	switch {
@@ -52,5 +53,6 @@ func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	return keycheck.Tenant{Header: source.Header}
 }
 
-// billHasOutcome reports whether the bill has an outcome that the client may be told.
+// billHasOutcome reports whether the request's budgets have a decision that may be reported to the
+// client.
 func (c *call) billHasOutcome() bool { return (!c.keyRefused || c.budgetWaitsLonger) && !c.bill.Free() }

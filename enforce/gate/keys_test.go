@@ -21,7 +21,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// keyed is a gate with key limits, in front of a backend that reports the cost that it is asked to.
+// keyed is a gate with key limits, in front of a backend that reports the cost given in the
+// request.
 type keyed struct {
 	*fixture
 	*keylimittest.Node
@@ -110,7 +111,7 @@ func TestARequestPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 	byClient.Name = "per-client"
 	k := newKeyed(t, gate.Config{Rules: []gate.Rule{{Match: gate.Match{Path: "/dear"}, Target: gate.Target{Budget: "origin", Class: "high", Cost: 2}}}},
 		byClient, keylimittest.Limit(3))
-	wantHeader(t, k.do("/dear"), "RateLimit-Policy", `"origin/high";q=2;w=1`) // the budget binds
+	wantHeader(t, k.do("/dear"), "RateLimit-Policy", `"origin/high";q=2;w=1`) // the budget is the tighter limit
 	for range 10 {
 		wantStatus(t, k.do("/dear"), 429)
 	}
@@ -156,8 +157,8 @@ func TestNoSpellingOfARequestEscapesItsKeyLimit(t *testing.T) {
 	wantStatus(t, k.do("POST /login"), 200)
 }
 
-// Each case spends a key with its first request. The second one is the same key (429), another
-// (200), or cannot be read (400).
+// In each case the first request uses up a key's limit. The second request has the same key (429),
+// a different key (200), or an invalid key (400).
 func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 	long := strings.Repeat("k", 60_000)
 	of := func(from policy.From, name string) []policy.Source { return []policy.Source{{From: from, Name: name}} }
@@ -217,7 +218,7 @@ func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 		a := k.do(second[0], second[1:]...)
 		if a.StatusCode != c.want {
 			t.Errorf("%v: %.60q after %.60q: status %d, want %d: %s", c.per, c.second, c.first, a.StatusCode, c.want, a.body)
-		} else if c.want == 429 { // support staff must be able to name the key that they see
+		} else if c.want == 429 { // operators must be able to name the key as it appears in a request
 			if again, err := l.Spell(k.LastRefused()); err != nil || again != k.LastRefused() {
 				t.Errorf("the key %.60q is spelled %.60q: %v", k.LastRefused(), again, err)
 			}
@@ -233,7 +234,7 @@ func TestOnlyAKnownPlanFromATrustedPeerReplacesTheLimit(t *testing.T) {
 	wantStatus(t, k.do("/", "X-Plan: invented"), 429)
 	wantStatus(t, k.do("/", "X-Plan: staff", "From: 10.0.0.1:1"), 429)
 	wantStatus(t, k.do("/", "X-Plan: pro", "X-Plan: staff"), 400)
-	wantHeader(t, k.do("/", "X-Plan: pro"), "RateLimit", `"per-key";r=0;t=60`) // the count stays
+	wantHeader(t, k.do("/", "X-Plan: pro"), "RateLimit", `"per-key";r=0;t=60`) // changing the plan does not reset the key's count
 	wantStatus(t, k.do("/", "X-Plan: staff"), 200)
 }
 
@@ -276,13 +277,13 @@ func TestAKeyPaysWhatTheBudgetIsChargedInTheEnd(t *testing.T) {
 	a := k.do("/", "X-Cost: 5")
 	wantHeader(t, a, "RateLimit-Policy", `"per-key";q=100;qu="tokens";w=60`)
 	wantHeader(t, a, "RateLimit", `"per-key";r=65;t=60`)
-	wantStatus(t, k.do("/", "X-Cost: 160"), 200) // 95 of it are a debt
+	wantStatus(t, k.do("/", "X-Cost: 160"), 200) // 95 of these units overdraw the limit
 	k.Pass(time.Minute)
 	wantStatus(t, k.do("/", "X-Cost: 1"), 429)
 	k.Pass(time.Minute)
 	wantStatus(t, k.do("/", "X-Cost: 1"), 200)
 
-	k = start(1000) // every estimate is above the whole limit, and leaves no debt
+	k = start(1000) // every estimate exceeds the entire limit, and must leave no debt
 	for range 3 {
 		wantHeader(t, k.do("/", "X-Cost: 7"), "RateLimit", `"per-key";r=93;t=60`)
 		k.Pass(time.Minute)

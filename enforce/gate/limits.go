@@ -19,12 +19,12 @@ type Limits struct {
 	// HeaderBytes is the maximum size of a request's head. Default 64 KiB. A larger one
 	// gets 431. Raising it costs that much per connection at worst.
 	HeaderBytes int
-	// BodyBytes is the maximum size of a request's body; beyond it the answer is 413.
-	// Default none: bodies are streamed, not buffered.
+	// BodyBytes is the maximum size of a request body; a larger one gets 413. By default there is
+	// no limit, because bodies are streamed, not buffered.
 	BodyBytes int64
-	// InFlight is the number of requests served at once, all protocols and
-	// WebSockets included; beyond it the answer is 503 with Retry-After, nothing
-	// is charged, and no demand is counted. Default none.
+	// InFlight is the maximum number of requests served at once, over all protocols and including
+	// WebSockets. Further requests get 503 with Retry-After, are not charged, and do not count as
+	// demand. Default none.
 	InFlight int
 	// Connections is the number of connections open at once; beyond it new ones
 	// are closed as soon as they are accepted. Default none.
@@ -42,8 +42,8 @@ type Limits struct {
 	// IdleTimeout is how long a connection may wait for its next request. Default
 	// 2 min.
 	IdleTimeout time.Duration
-	// StreamIdle is how long both sides may be silent in a gRPC call, an upgraded
-	// connection or an answer that has begun. Default none.
+	// StreamIdle is how long both sides may be idle in a gRPC call, an upgraded connection or a
+	// response that has begun. Default none.
 	StreamIdle time.Duration
 }
 
@@ -70,7 +70,7 @@ func (l Limits) validate() error {
 	return errors.Join(errs...)
 }
 
-// withDefaults replaces zeros by defaults, and "no limit" by 0.
+// withDefaults replaces zero values with the defaults, and negative values ("no limit") with 0.
 func (l Limits) withDefaults() Limits {
 	l.HeaderBytes = cmp.Or(l.HeaderBytes, DefaultHeaderBytes)
 	l.HeaderTimeout = cmp.Or(l.HeaderTimeout, DefaultHeaderTimeout)
@@ -83,8 +83,8 @@ func (l Limits) withDefaults() Limits {
 
 // Concurrency limits one listener's requests in flight. 0 means no limit.
 type Concurrency struct {
-	PerTenant  int // beyond it the answer is 429
-	PerBackend int // if all backends are full, the answer is 503
+	PerTenant  int // further requests of the tenant get 429
+	PerBackend int // if all backends are full, requests get 503
 	// Queue is how many requests may wait instead, each for at most QueueTimeout.
 	Queue        int
 	QueueTimeout time.Duration
@@ -93,8 +93,8 @@ type Concurrency struct {
 // Retry says how often a request goes to another backend after a failure to connect. The
 // request is charged only once.
 type Retry struct {
-	// Attempts is how many more there are after the first: 0 means 1, negative
-	// none, at most 10.
+	// Attempts is the number of additional attempts, at most 10. 0 means 1; a negative value means
+	// none.
 	Attempts int
 }
 
@@ -103,15 +103,17 @@ const attemptsMax = 10
 // TenantSource says how to identify a request's tenant. The zero value means no tenant, or
 // in a fair class the client's address.
 type TenantSource struct {
-	// Header is the name of a field whose value names the tenant. It counts only
-	// from TrustedPeers, where there are any: a client that may choose its tenant
-	// gets a fresh share with each new name.
+	// Header names the request header whose value is the tenant. If TrustedPeers is set, the header
+	// is accepted only from those peers, because a client that can choose its tenant gets a fresh
+	// share with each new name.
 	Header string
-	// Client takes the client's address, an IPv6 one by its /64.
+	// Client uses the client's address as the tenant. IPv6 addresses are grouped by /64.
 	Client bool
-	// Key is the name of a field whose values share the tenant's part of a fair class. It
-	// counts as Header does. Without it, the tenant's client addresses share that part.
+	// Key names a request header that subdivides a tenant in a fair class: its distinct values
+	// share the tenant's capacity. It is trusted under the same conditions as Header. Without it,
+	// the tenant's client addresses share that capacity.
 	Key string
-	// Priority is the name of a field for [enforce.ParsePriority]. It counts from any client.
+	// Priority names a request header that is parsed by [enforce.ParsePriority]. It is accepted
+	// from any client.
 	Priority string
 }

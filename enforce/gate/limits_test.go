@@ -179,7 +179,7 @@ func TestConnectionsBeyondTheLimitAreClosedAndFreedSlotsAreReused(t *testing.T) 
 		t.Errorf("%v refused, want 1", got)
 	}
 	a.Close()
-	for { // until the server has noticed
+	for { // until the server has noticed the closed connection
 		d, dr := rawBytes(t, u, "")
 		if get(d, dr) == nil {
 			break
@@ -188,13 +188,13 @@ func TestConnectionsBeyondTheLimitAreClosedAndFreedSlotsAreReused(t *testing.T) 
 	}
 }
 
-// Slow clients: with a limit of some milliseconds the connection must end; how
-// soon does not matter here.
+// With a timeout of a few milliseconds, the server must close a slow client's connection. The test
+// does not check how soon.
 func TestASlowHeadIsCutOff(t *testing.T) {
 	w := newFixture(t, 10, 10)
 	u, _, _ := w.limited(gate.Limits{HeaderTimeout: 20 * time.Millisecond}, reads)
 	_, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\nX-Slow")
-	if text, err := io.ReadAll(r); len(text) > 0 || err != nil && !errors.Is(err, syscall.ECONNRESET) { // a reset, if it closed before reading
+	if text, err := io.ReadAll(r); len(text) > 0 || err != nil && !errors.Is(err, syscall.ECONNRESET) { // the client sees a reset if the server closed before reading
 		t.Fatalf("want no answer, so that the client tries again; got %q, %v", text, err)
 	}
 	if a := w.counts(1).Offered; a != 0 {
@@ -255,7 +255,7 @@ func TestASlowBodyOverHTTP2EndsItsStream(t *testing.T) {
 	}
 }
 
-// endless writes until it is stopped, and says so.
+// endless returns a handler that writes until a write fails, and then closes stopped.
 func endless(stopped chan<- struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		defer close(stopped)
@@ -350,7 +350,7 @@ func TestAnIdleConnectionIsClosed(t *testing.T) {
 	}
 }
 
-// waitFor polls what another goroutine is about to do.
+// waitFor polls until done returns true.
 func waitFor(t testing.TB, done func() bool) {
 	t.Helper()
 	for range 10_000 {

@@ -235,7 +235,7 @@ func TestAskedUsageIsHiddenFromClientsThatDidNotAsk(t *testing.T) {
 	}
 }
 
-// backendFunc stands for all backends, in a bubble's time.
+// backendFunc is a fake transport to all backends, for use in a synctest bubble.
 type backendFunc func(*http.Request) (time.Duration, error)
 
 func (f backendFunc) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/base/promseries"
 )
 
-// collector collects families of series from the present things of one kind. The first label
-// of each series names its thing.
+// collector collects metric families from the current set of objects of type T, such as gates. The
+// first label of each series names the object.
 type collector[T any] struct {
 	label    string
 	things   func() []T
@@ -24,7 +24,7 @@ type family[T any] struct {
 	read  func(T, put)
 }
 
-// put takes one series, with the values of its other labels.
+// put emits one series, given its value and the values of all labels after the first.
 type put func(value int64, labels ...string)
 
 // add adds a family. It is a counter if its name ends in _total, and else a gauge.
@@ -32,7 +32,7 @@ func (c *collector[T]) add(name, help string, read func(T, put), labels ...strin
 	c.families = append(c.families, family[T]{promseries.NewFamily(name, help, append([]string{c.label}, labels...)...), read})
 }
 
-// one adds a family that has one series for each thing.
+// one adds a metric family with a single series per object.
 func (c *collector[T]) one(name, help string, read func(T) int64) {
 	c.add(name, help, func(thing T, put put) { put(read(thing)) })
 }
@@ -54,8 +54,8 @@ func (c *collector[T]) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// NewCollector collects what the present gates of a process count. Series are
-// bounded by the configuration: listeners, classes, backends, reasons.
+// NewCollector returns a collector for the metrics of a process's current gates. The number of
+// series is bounded by the configuration: listeners, classes, backends and reasons.
 func NewCollector(gates func() []*Gate) prometheus.Collector {
 	c := &collector[*Gate]{label: "listener", things: gates, name: func(g *Gate) string { return g.cfg.Name }}
 	collectDecisions(c)
@@ -101,7 +101,8 @@ func collectDecisions(c *collector[*Gate]) {
 	measured("gate_measured_units_total", "What those requests paid in the end.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Units.Load() })
 }
 
-// measured is empty without backends, because a check measures nothing.
+// measured returns the outcomes of requests with a measured cost, by budget. It returns nil for a
+// listener without backends, because forward-auth checks measure nothing.
 func (g *Gate) measured() map[string]*charging.Outcomes {
 	if len(g.cfg.Backends) == 0 {
 		return nil
@@ -150,8 +151,8 @@ func collectProxy(c *collector[*Gate]) {
 	})
 }
 
-// NewServerCollector collects what the present servers of a process count, one
-// per listener name.
+// NewServerCollector returns a collector for the metrics of a process's current servers, of which
+// there must be one per listener name.
 func NewServerCollector(servers func() []*Server) prometheus.Collector {
 	c := &collector[*Server]{label: "listener", things: servers, name: func(s *Server) string { return s.name }}
 	c.one("gate_connections", "Open client connections.", func(s *Server) int64 { return s.server.Counts().Open })
@@ -179,9 +180,10 @@ func NewServerCollector(servers func() []*Server) prometheus.Collector {
 	return c
 }
 
-// NewLimitCollector collects the present limiters' cumulative figures, in units of cost.
+// NewLimitCollector returns a collector for the cumulative counts of the current limiters, in units
+// of cost.
 func NewLimitCollector(budgets func() Budgets) prometheus.Collector {
-	type reading struct { // taken once, so that the figures of a class fit together
+	type reading struct { // one snapshot per scrape, so that the counts of a class are consistent
 		Budget
 		counts []enforce.Counts
 	}

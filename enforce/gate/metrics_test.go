@@ -29,7 +29,7 @@ func TestLimitCollectorReportsTheLimitersFigures(t *testing.T) {
 	}
 }
 
-// What clients send makes no series.
+// Values sent by clients must not create metric series.
 func TestSeriesAreBoundedByTheConfiguration(t *testing.T) {
 	w := newFixture(t, 10, 1000)
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), TrustedHops: 1})

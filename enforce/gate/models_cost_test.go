@@ -66,7 +66,7 @@ func newAllowed(t *testing.T, backend http.HandlerFunc, changes ...func(*gate.Co
 	return a
 }
 
-// call returns when the request has been settled.
+// call sends a request, and returns once its final cost has been charged.
 func (a *allowed) call(method, path, body string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	a.gate.ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))
@@ -134,7 +134,7 @@ func TestOnlyTheBucketPaysForMaxTokensThatTheProviderKeeps(t *testing.T) {
 		w.Header().Set("Openai-Processing-Ms", "5")
 		io.WriteString(w, `{"usage":{"prompt_tokens":30,"completion_tokens":12}}`)
 	})
-	for range 3 { // more than the key has, if it paid for max_tokens
+	for range 3 { // this would exceed the key's limit if the key were charged max_tokens
 		if w := a.chat(`{"model":"m","max_tokens":3333}`); w.Code != 200 {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
@@ -173,7 +173,7 @@ func TestABackendThatRefusesStreamOptionsIsAskedOnlyOnce(t *testing.T) {
 		requests      int64
 	}{
 		{"tells", textEvent + usageEvent, 2}, {"tells", textEvent + usageEvent, 1},
-		{"hides", textEvent, 2}, {"hides", textEvent, 2}, // or one provoked error would hide the usage for good
+		{"hides", textEvent, 2}, {"hides", textEvent, 2}, // otherwise one provoked error would disable usage reporting permanently
 		{"wrong", "no such model\n", 1},
 	} {
 		w := a.chat(fmt.Sprintf(`{"model":%q,"stream":true}`, tc.model))
@@ -207,7 +207,7 @@ func TestASessionIsNotCompressedAndEndsWhenItsKeyHasSpentItsMonth(t *testing.T) 
 			break
 		}
 	}
-	if turns < 3 || turns > 4 { // the message with which it is cut may still arrive
+	if turns < 3 || turns > 4 { // the message that triggers the cut-off may still arrive
 		t.Errorf("%d turns of 2,000 tokens for a key with %d", turns, monthlyTokens)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// prices returns those in force, or nil.
+// prices returns the current price list, or nil.
 func (g *Gate) prices() *pricing.List {
 	if g.deps.Prices == nil {
 		return nil
@@ -16,8 +16,8 @@ func (g *Gate) prices() *pricing.List {
 	return g.deps.Prices.Load()
 }
 
-// openCostMeter finds the price of a request, if its tokens will be measured. It reports false if it has
-// set c.problem.
+// openCostMeter looks up the price of a request whose tokens will be measured. It returns false if
+// it has set c.problem.
 func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 	if g.deps.Spending == nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
 		return true
@@ -27,7 +27,8 @@ func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 	return c.checkPrice(err)
 }
 
-// checkPrice turns a missing price into c.problem. No SDK repeats a call after its status.
+// checkPrice turns a missing-price error into c.problem, and reports whether there was none. It
+// uses status 403, which no SDK retries.
 func (c *call) checkPrice(missing error) bool {
 	if missing != nil {
 		c.problem = &proxy.Problem{Status: http.StatusForbidden, Detail: missing.Error()}

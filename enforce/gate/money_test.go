@@ -29,7 +29,7 @@ func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
 		}
 	}))
 	price := pricing.NewPrice("lark", map[pricing.Kind]pricing.Rate{pricing.Input: 1000 * pricing.Dollar, pricing.Output: 1000 * pricing.Dollar})
-	spend := keylimittest.Limit(pricing.Dollar, policy.Source{From: policy.Tenant}) // which pays for one call
+	spend := keylimittest.Limit(pricing.Dollar, policy.Source{From: policy.Tenant}) // enough for one call
 	spend.Unit, spend.CostOf = pricing.Unit, policy.Priced
 
 	w, tokens := newFixture(t, 0, 1000), newFixture(t, 0, 1_000_000)

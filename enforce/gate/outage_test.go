@@ -25,7 +25,7 @@ func logsOnce(t *testing.T, backend *url.URL) func(path, want string) {
 	}
 	t.Cleanup(g.Close)
 	ask := func(path string) {
-		defer func() { _ = recover() }() // an answer that breaks off aborts the handler
+		defer func() { _ = recover() }() // a truncated response aborts the handler with a panic
 		g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", path, nil))
 	}
 	return func(path, want string) {

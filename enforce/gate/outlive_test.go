@@ -20,7 +20,7 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 )
 
-// replace does what a node does at an epoch or a reload.
+// replace renews and closes a gate, as a node does on a new config epoch or a reload.
 func (w *fixture) replace(old *gate.Gate, cfg gate.Config) *gate.Gate {
 	w.t.Helper()
 	g, err := old.Renew(cfg, w.limits)
@@ -37,7 +37,7 @@ func answersAtOnce(*http.Request) (time.Duration, error) { return 0, nil }
 func TestARenewedGateShedsAsBefore(t *testing.T) {
 	for name, tc := range map[string]struct {
 		next        shed.Load
-		then, later int // of 100
+		then, later int // out of 100 requests
 	}{
 		"the same limit":              {shed.Load{Memory: 1}, 100, 100},
 		"another that is exceeded":    {shed.Load{Memory: 2}, 100, 100},
@@ -156,8 +156,8 @@ func TestOnlyTheNewestGateThatServesSetsTheSeats(t *testing.T) {
 	})
 }
 
-// One request is at the backend and another waits for its seat, when an epoch replaces the
-// limiter and renumbers the classes.
+// One request is at the backend and another waits for a concurrency slot when a new config epoch
+// replaces the limiter and renumbers the classes.
 func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 	measured := []gate.Charge{{Budget: "origin", Class: "low", Rule: cost.Rule{Measure: cost.Time, Max: 5000}}}
 	for name, tc := range map[string]struct {
@@ -199,7 +199,8 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 	}
 }
 
-// Whoever reads a bucket as of an earlier time finds it short by all that has overflowed since.
+// A bucket that is read with an old timestamp appears short by all tokens that have overflowed
+// since then.
 func TestASlowResponseReportsTheCurrentQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newFixture(t, 100, 100).bubbleGate(&gate.Config{Headers: gate.HeadersX}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })

@@ -16,20 +16,22 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// What a team is told of its limits, in place of what the provider says of the whole account.
+// This file reports a team's own limits to that team, in place of the limits that the provider
+// reports for the shared account.
 
-// teamLimitsPath is where a team asks for its figures. No provider has it.
+// teamLimitsPath is the endpoint at which a team reads its limits and spending. No provider's API
+// uses this path.
 const teamLimitsPath = "/subak/limits"
 
-// hideAccount removes the headers about the provider's account from an answer.
+// hideAccount removes the headers that describe the provider's account from a response.
 func (g *Gate) hideAccount(h http.Header) {
 	if g.sharedAccount {
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return proxy.AboutAccount(name) })
 	}
 }
 
-// addTeamHeaders writes the tightest limits in requests and in tokens, under the names that the
-// request's SDK knows.
+// addTeamHeaders writes the team's tightest request limit and token limit, under the header names
+// that the client's SDK reads.
 func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 	if !g.sharedAccount || g.cfg.Headers == HeadersOff {
 		return
@@ -66,7 +68,7 @@ func addSDKHeaders(h http.Header, anthropic bool, unit string, t *keyapi.Told) {
 	h[name+"-Limit"], h[name+"-Remaining"], h[name+"-Reset"] = v[:1:1], v[1:2:2], v[2:]
 }
 
-// teamLimits is the answer at teamLimitsPath.
+// teamLimits is the JSON response of teamLimitsPath.
 type teamLimits struct {
 	Team   string      `json:"team"`
 	Limits []teamLimit `json:"limits"`
@@ -92,13 +94,14 @@ type teamLimit struct {
 	Unit          string      `json:"unit"`
 	Limit         json.Number `json:"limit"`
 	WindowSeconds int64       `json:"window_s"`
-	Used          json.Number `json:"used,omitempty"` // of a key limit, over all nodes
+	Used          json.Number `json:"used,omitempty"` // key limits only; summed over all nodes
 	Remaining     json.Number `json:"remaining"`
 	ResetSeconds  int64       `json:"reset_s"`
 	Blocked       bool        `json:"blocked,omitempty"`
 }
 
-// serveTeamLimits tells a team its key limits, and what binds it in each budget. That costs it nothing.
+// serveTeamLimits responds with a team's key limits and its most restrictive limit in each budget.
+// The request is not charged.
 func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header()["Allow"] = []string{"GET, HEAD"}
@@ -123,7 +126,8 @@ func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) 
 	_ = json.NewEncoder(w).Encode(figures) // the client may be gone
 }
 
-// monthOf returns nil if the node keeps no bills.
+// monthOf returns a team's spending in the current month, or nil if the node does not record
+// spending.
 func (g *Gate) monthOf(team string) *teamMonth {
 	if g.deps.Spending == nil {
 		return nil

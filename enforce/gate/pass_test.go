@@ -96,7 +96,8 @@ func TestHopByHopFieldsEndHereAndTheOthersPass(t *testing.T) {
 	}
 }
 
-// A client must not be judged by a field that it has this hop take away.
+// Rules must not match on a header that the client lists in Connection, because the backend never
+// sees it.
 func TestRulesIgnoreAHeaderThatConnectionNames(t *testing.T) {
 	w := newFixture(t, 10, 0)
 	u := serve(t, w.gate(gate.Config{
@@ -130,7 +131,7 @@ func TestHEADAndEmptyResponsesKeepTheirFields(t *testing.T) {
 		}
 	}))
 	u := serve(t, w.gate(gate.Config{Backends: to(backend)}))
-	// All on one connection: a wrong length would show in the next answer.
+	// Use one connection for all cases, so that a wrong length would corrupt the next response.
 	c, r := rawBytes(t, u, "")
 	for _, tc := range []struct {
 		method, path, length, body string
@@ -192,8 +193,8 @@ func TestExpectContinueReachesTheBackendAndTheBodyWaitsForIt(t *testing.T) {
 	}
 }
 
-// eager is a transport that has read the body before it tells of the backend's 100, as
-// may happen to any.
+// eager is a transport that reads the body before it reports the backend's 100 Continue, as any
+// transport may.
 type eager struct{}
 
 func (eager) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -215,7 +216,7 @@ func TestAClientIsToldToContinueOnce(t *testing.T) {
 	t.Cleanup(g.Close)
 	for expect, want := range map[string]string{
 		"Expect: 100-continue\r\n": "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n",
-		"":                         "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n", // the backend's own idea
+		"":                         "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n", // the backend sends 100 although the client did not ask for it
 	} {
 		c, r := rawBytes(t, serve(t, g), "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n"+expect+"\r\n")
 		io.WriteString(c, "abc")

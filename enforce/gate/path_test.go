@@ -18,7 +18,8 @@ func pathRule(pattern, class string, cost int64) gate.Rule {
 	return gate.Rule{Match: gate.Match{Path: pattern}, Target: gate.Target{Budget: "origin", Class: class, Cost: cost}}
 }
 
-// billed asks about a path by forward-auth, and returns what high and low were charged.
+// billed sends a forward-auth check for a path, and returns the amounts charged to the classes high
+// and low.
 func billed(t *testing.T, unknown gate.Unknown, uri string, rules ...gate.Rule) (status int, cost [2]int64) {
 	w := newFixture(t, 100, 100)
 	r, rec := httptest.NewRequest("GET", "/v1/check", nil), httptest.NewRecorder()
@@ -108,7 +109,8 @@ func TestAResponseIsPacedByTheEgressOfEveryRuleThatIsCharged(t *testing.T) {
 	}
 }
 
-// The origins are models made of the standard library, which share no code with the gate.
+// The origins' path handling is modelled with the standard library, and shares no code with the
+// gate.
 func TestNoSpellingCostsLessThanWhatAnOriginServesForIt(t *testing.T) {
 	decoded := func(p string) string { p, _ = url.PathUnescape(p); return p }
 	parameters := regexp.MustCompile(";[^/]*")

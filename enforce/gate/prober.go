@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 )
 
-// Prober checks every address of the backends, and finds out when one is back. With steering,
-// it also measures the routes.
+// Prober health-checks every address of the backends, and detects when a failed one has recovered.
+// With steering, it also measures the latency of each route.
 type Prober struct {
 	Table    *route.Table // nil without steering
 	Backends []Backend
@@ -20,18 +20,20 @@ type Prober struct {
 	// Path is requested with GET. If it is empty, a probe only opens a connection.
 	Path   string
 	Metric orca.Metric
-	// Always keeps probing backends that are up. Otherwise the requests watch those.
+	// Always keeps probing healthy backends. Otherwise their failures are detected only by
+	// requests.
 	Always bool
 	// Host replaces the backend's own name as Host, and as the server name in TLS.
 	Host string
 	// Headers are sent with the request for Path.
 	Headers map[string]string
 
-	gate *Gate // nil unless a gate made it
+	gate *Gate // nil unless created by Gate.Prober
 }
 
-// Prober returns a prober for the gate's backends. It also serves the gates that Renew makes,
-// while their backends are the same. Without one, requests find out when a backend is back.
+// Prober returns a prober for the gate's backends. It also serves the gates that Renew derives, as
+// long as their backends are the same. Without a prober, trial requests detect that a backend has
+// recovered.
 func (g *Gate) Prober() *Prober {
 	p := &Prober{Table: g.Routes(), Backends: slices.Clone(g.cfg.Backends), Interval: time.Second, gate: g}
 	if g.cfg.Steering != nil {
@@ -47,20 +49,22 @@ func (p *Prober) Run(ctx context.Context) {
 		probe.Header.Set(name, value)
 	}
 	if g := p.gate; g != nil && p.Table == g.Routes() && slices.Equal(p.Backends, g.cfg.Backends) {
-		// With other budgets or other backends, a probe would speak for an origin that it has not seen.
+		// Report probe results to adaptive budgets only if all rules share these backends and no
+		// backend has its own budget. Otherwise a probe would affect the limit of an origin that it
+		// has not measured.
 		if !slices.ContainsFunc(g.backendSets, func(w backendSet) bool { return w.charges != nil || w.proxy != g.proxy }) {
 			probe.Saw = g.biller.Probed
 		}
 		g.proxy.Watch(ctx, probe)
 		return
 	}
-	// These are not a gate's backends, so only the table learns the results.
+	// These are not a gate's backends, so the results go only to the routing table.
 	start, cfg := time.Now(), Config{Backends: p.Backends, Steering: &Steering{Table: p.Table}}
 	own := proxy.New(proxy.Deps{Now: func() int64 { return int64(time.Since(start)) }}).Renew(cfg.proxy(), logOf(nil, ""))
 	defer own.Close()
 	own.Watch(ctx, probe)
 }
 
-// BackendFaults has a sentence, with a fix, for each address of a backend that is down or
-// failing. It leaves out the backends that the routing table shows as unusable.
+// BackendFaults returns one message, with a suggested fix, for each backend address that is down or
+// failing. It omits backends that the routing table already shows as unusable.
 func (g *Gate) BackendFaults() []string { return g.proxy.Faults() }

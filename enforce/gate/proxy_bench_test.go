@@ -17,8 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// bare answers every request on its connections with the same bytes: a backend
-// that costs as little as one can.
+// bare starts a minimal backend that responds to every request with the same bytes.
 func bare(t testing.TB) *url.URL {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -54,7 +53,7 @@ func skipHead(r *bufio.Reader) error {
 	}
 }
 
-// tuned is what a careful operator makes of httputil.ReverseProxy.
+// tuned returns an httputil.ReverseProxy configured for performance, as a baseline.
 func tuned(backend *url.URL) http.Handler {
 	return &httputil.ReverseProxy{
 		Rewrite: func(pr *httputil.ProxyRequest) {
@@ -90,8 +89,7 @@ func plainServer(t testing.TB, h http.Handler) *url.URL {
 	return &url.URL{Scheme: "http", Host: ln.Addr().String()}
 }
 
-// load keeps connections busy with small GETs until n are answered, and returns
-// the time of each.
+// load sends n small GETs over conns connections, and returns the latency of each.
 func load(t testing.TB, u *url.URL, conns, n int) []time.Duration {
 	var wg sync.WaitGroup
 	times := make([][]time.Duration, conns)
@@ -128,18 +126,17 @@ func load(t testing.TB, u *url.URL, conns, n int) []time.Duration {
 	return all
 }
 
-// usedCPU is what this process used: client, proxy and backend together.
+// usedCPU returns the CPU time of this process, which includes client, proxy and backend.
 func usedCPU() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkProxy compares the gate with a tuned and an untuned ReverseProxy over
-// real sockets, interleaved, and reports the medians over rounds of ratios within
-// a round: of requests per second (more is better), of the 99th percentile and of
-// the CPU of client, proxy and backend together (less is). One iteration is one
-// round of all three.
+// BenchmarkProxy compares the gate with a tuned and an untuned ReverseProxy over real sockets. One
+// iteration is a round in which all three run. It computes ratios within each round and reports
+// their medians, for requests per second (higher is better), 99th percentile latency, and the
+// combined CPU time of client, proxy and backend (lower is better).
 func BenchmarkProxy(b *testing.B) {
 	for _, conns := range []int{16, 64} {
 		b.Run(fmt.Sprintf("conns=%d", conns), func(b *testing.B) {
@@ -164,7 +161,7 @@ func BenchmarkProxy(b *testing.B) {
 				var took [3]time.Duration
 				var last, used [3]float64
 				for i := range urls {
-					i = (i + round) % len(urls) // nobody is always first
+					i = (i + round) % len(urls) // rotate the order, so that no proxy always runs first
 					begin, before := time.Now(), usedCPU()
 					times := load(b, urls[i], conns, n)
 					took[i], used[i] = time.Since(begin), float64(usedCPU()-before)

@@ -17,7 +17,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// beforeSocket starts a proxy for a backend that treats each connection in its own way.
+// beforeSocket starts a proxy in front of a raw TCP backend that handles each connection with
+// treat.
 func beforeSocket(t *testing.T, treat func(c net.Conn, r *bufio.Reader)) *url.URL {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -41,7 +42,7 @@ func beforeSocket(t *testing.T, treat func(c net.Conn, r *bufio.Reader)) *url.UR
 	return serve(t, newFixture(t, 1000, 1000).gate(gate.Config{Backends: to(backend)}))
 }
 
-// headOf reads a head, and keeps the case of its names.
+// headOf reads an HTTP head, preserving the case of header names.
 func headOf(r *bufio.Reader) string {
 	var head strings.Builder
 	for {
@@ -77,11 +78,11 @@ func TestTheResponseOfABackendThatHangsUpOnAnUploadReachesTheClient(t *testing.T
 
 func TestAPostDoesNotMeetABackendThatIsClosingAnIdleConnection(t *testing.T) {
 	t.Parallel()
-	const keepAlive = 2 * time.Second // gunicorn's
+	const keepAlive = 2 * time.Second // gunicorn's default
 	u := beforeSocket(t, func(c net.Conn, r *bufio.Reader) {
 		for last := time.Now(); ; last = time.Now() {
 			req, err := http.ReadRequest(r)
-			if err != nil || time.Since(last) >= keepAlive { // the request has crossed the close
+			if err != nil || time.Since(last) >= keepAlive { // the request arrived as the backend closed the connection
 				return
 			}
 			io.Copy(io.Discard, req.Body)
@@ -114,7 +115,7 @@ func TestARequestIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) 
 				filling.Wait()
 			case "/crash":
 				return
-			case "/stale": // as after a firewall has forgotten the idle connections
+			case "/stale": // as if a firewall had dropped the idle connections
 				if used {
 					return
 				}
@@ -136,7 +137,7 @@ func TestARequestIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) 
 	}
 	for range idle / 2 {
 		clients.Go(func() { send("GET /fill") })
-		clients.Go(func() { send("POST /fill") }) // these have connections of their own
+		clients.Go(func() { send("POST /fill") }) // these requests use separate connections
 	}
 	clients.Wait()
 	for request, want := range map[string]int{"GET /crash": http.StatusBadGateway, "POST /crash": http.StatusBadGateway, "GET /stale": http.StatusOK} {

@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
-// callersBy has ways to tell an origin who asks, none of which the listener is configured to read.
+// callersBy lists ways in which an origin may identify callers. The listener is configured to read
+// none of them.
 var callersBy = map[string]func(caller string) *http.Request{
 	"credentials": func(caller string) *http.Request { return askingAs("/", "Authorization", caller) },
 	"own header":  func(caller string) *http.Request { return askingAs("/", "X-Customer", caller) },
@@ -28,11 +29,11 @@ func askingAs(target, name, value string) *http.Request {
 	return r
 }
 
-// windows is a transport to backends that allow each account so many requests in an hour.
+// windows is a fake transport to backends that allow each account limit requests per hour.
 type windows struct {
 	limit   int
 	stated  bool
-	account string // that the next request is charged to
+	account string // the account that the next request is charged to
 	used    map[string]int
 	hits    map[string]int // by backend
 }

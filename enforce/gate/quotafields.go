@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 )
 
-// A backend may have limits of its own, and state them in its answer. The client must not be told that
-// it has more left than it has, nor get the fields of two limits as if they were of one.
+// A backend may have its own rate limits, and report them in its response headers. This file merges
+// those headers with the gate's, so that the client never sees more remaining quota than it has,
+// nor a mix of headers from two limits that looks like one.
 
 // The fields that belong together. Each family is replaced as a whole.
 //
@@ -24,14 +25,14 @@ var (
 	}
 )
 
-// addQuotaBeside writes the quota fields of an admitted request into a backend's answer, unless the
-// backend has refused the request or states a tighter limit.
+// addQuotaBeside adds the gate's quota headers to a backend's response, unless the backend has
+// refused the request or reports a tighter limit.
 func addQuotaBeside(h http.Header, status int, fields HeaderMode, binding *keyapi.Told) {
 	theirs := readRemainder(h)
 	yields := refusedByLimit(h, status) || theirs.tighterThan(binding)
 	policy, list := h["Ratelimit-Policy"], h["Ratelimit"]
 	switch {
-	case fields == HeadersIETF && theirs.named: // a list names each of its limits, so both fit; the tighter is first
+	case fields == HeadersIETF && theirs.named: // the list format names each limit, so include both, the tighter one first
 		binding.Answers.Tell(h, fields, binding.Limit)
 		h["Ratelimit-Policy"], h["Ratelimit"] = inOrder(h["Ratelimit-Policy"], policy, yields), inOrder(h["Ratelimit"], list, yields)
 	case !yields:
@@ -66,15 +67,16 @@ func removeFamily(h http.Header, fields HeaderMode) {
 	}
 }
 
-// remainder is the least that a backend says a client has left.
+// remainder is the smallest remaining quota that a backend's response reports.
 type remainder struct {
-	stated   bool    // the answer has some quota field
+	stated   bool    // the response has at least one rate limit header
 	named    bool    // RateLimit is a list of named limits
-	requests float64 // infinite if no field says
-	reset    float64 // seconds, or 0 if that limit does not say
+	requests float64 // +Inf if no header reports it
+	reset    float64 // in seconds; 0 if not reported for that limit
 }
 
-// tighterThan prefers, of two limits with the same remainder, the one that renews later.
+// tighterThan reports whether the backend's limit has fewer requests left than the gate's. On a
+// tie, the limit that resets later is the tighter one.
 func (r *remainder) tighterThan(binding *keyapi.Told) bool {
 	ours := float64(binding.Limit.Remaining / max(binding.Cost, 1))
 	return r.requests < ours || r.requests == ours && r.reset > binding.Limit.Reset.Seconds()
@@ -97,7 +99,8 @@ func readRemainder(h http.Header) remainder {
 				r.readList(line)
 				continue
 			}
-			// Tokens cannot be compared with requests, unless none are left.
+			// A count of model tokens is not comparable with a count of requests, unless it is
+			// zero.
 			if left, ok := leadingNumber(line); ok && (left == 0 || !strings.Contains(name, "Tokens")) {
 				reset, _ := leadingNumber(h.Get(strings.Replace(name, "Remaining", "Reset", 1)))
 				r.record(left, reset)
@@ -134,7 +137,8 @@ func (r *remainder) readItem(item, separator string) (found bool) {
 	return found
 }
 
-// record takes in one limit. Its reset may be a Unix time, in seconds or in milliseconds.
+// record keeps the given limit if it is the tightest so far. reset is a number of seconds, or a
+// Unix time in seconds or milliseconds.
 func (r *remainder) record(left, reset float64) {
 	const unixSeconds, unixMilliseconds = 1e9, 1e12
 	if reset >= unixMilliseconds {
@@ -148,7 +152,8 @@ func (r *remainder) record(left, reset float64) {
 	}
 }
 
-// leadingNumber reads a number that parameters or further values may follow. A negative one stands for no limit.
+// leadingNumber parses the number before the first ; or , in text. A negative number means no
+// limit, and yields false.
 func leadingNumber(text string) (n float64, ok bool) {
 	if end := strings.IndexAny(text, ";,"); end >= 0 {
 		text = text[:end]

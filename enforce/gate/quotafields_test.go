@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
-// Each answer has either all of the backend's fields or all of ours, of a key that has 99 of 100 left for 60 s.
+// Each response must have either all of the backend's quota headers or all of the gate's. The
+// gate's key has 99 of 100 left for 60 s.
 func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 	const (
 		ourX       = "X-Ratelimit-Limit: 100|X-Ratelimit-Remaining: 99|X-Ratelimit-Reset: 60"
@@ -21,7 +22,7 @@ func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 		ourList    = `Ratelimit-Policy: "per-key";q=100;w=60|Ratelimit: "per-key";r=99;t=60`
 		looseX     = "X-Ratelimit-Limit: 5000|X-Ratelimit-Remaining: 4000|X-Ratelimit-Reset: 9|X-Ratelimit-Used: 1000"
 		manyTokens = "X-Ratelimit-Remaining-Requests: 500|X-Ratelimit-Remaining-Tokens: 50"
-		theirs     = "" // the answer is the backend's
+		theirs     = "" // expect the backend's headers unchanged
 	)
 	in := func(d time.Duration) string { return fmt.Sprint(time.Now().Add(d).Unix()) }
 	backend := to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -21,7 +21,7 @@ func mustURL(s string) *url.URL {
 	return u
 }
 
-// spent is a gate whose low class has nothing left.
+// spent returns a gate whose low class has no tokens left.
 func spent(t *testing.T, cfg gate.Config) (*fixture, *url.URL) {
 	w := newFixture(t, 10, 2)
 	cfg.Backends = to(serve(t, http.HandlerFunc(echo)))
@@ -96,7 +96,7 @@ func TestJitterIsAddedToRetryAfterWithinItsBound(t *testing.T) {
 	for range 8 {
 		a := send(t, "GET", u, "/")
 		seen[a.Header.Get("Retry-After")] = true
-		wantHeader(t, a, "RateLimit", `"origin/low";r=0;t=10`) // the truth, without jitter
+		wantHeader(t, a, "RateLimit", `"origin/low";r=0;t=10`) // the actual reset time, without jitter
 	}
 	if want := map[string]bool{"10": true, "11": true, "12": true, "13": true}; !reflect.DeepEqual(seen, want) {
 		t.Fatalf("Retry-After values %v, want %v", seen, want)
@@ -165,7 +165,7 @@ func TestDebugFieldNamesTheCauseIfTheReasonHidesIt(t *testing.T) {
 	u := serve(t, w.gate(gate.Config{Debug: true, Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	for send(t, "GET", u, "/").StatusCode == http.StatusOK {
 	}
-	w.now.Add(int64(150 * time.Millisecond)) // one token, before the client was told to come back
+	w.now.Add(int64(150 * time.Millisecond)) // one token has accrued, but Retry-After has not passed
 	wantHeader(t, send(t, "GET", u, "/"), "X-Subak-Decision",
 		`budget="origin", class="low", cost=1, reason=class-empty, from=-1, cause=repeat`)
 	wantStatus(t, send(t, "GET", u, "/new"), http.StatusOK)

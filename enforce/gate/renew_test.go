@@ -30,7 +30,7 @@ func TestARenewedGateServesTheNewRulesAndGoesOnCounting(t *testing.T) {
 	if got := metric(t, collector(g), "budget_gate_unknown_total"); got != 2 {
 		t.Errorf("%v unknown, want 2: one before, one after", got)
 	}
-	send(t, "GET", serve(t, old), "/pay") // a request that the old gate still had
+	send(t, "GET", serve(t, old), "/pay") // a request that was still in flight at the old gate
 	if got := metric(t, collector(g), "budget_gate_decisions_total", "class=low", "reason=admitted"); got != 3 {
 		t.Errorf("%v decisions, want 3: the old gate's count too", got)
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// eventually waits for a condition that real sockets or goroutines bring about.
+// eventually polls until a condition holds, for tests that depend on real sockets or goroutines.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !holds(); time.Sleep(2 * time.Millisecond) {
@@ -32,7 +32,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// plainClient speaks HTTP/1.1, or HTTP/2 without TLS.
+// plainClient returns a client for HTTP/1.1, or for HTTP/2 without TLS.
 func plainClient(t *testing.T, major int) *http.Client {
 	transport := &http.Transport{Protocols: new(http.Protocols), MaxIdleConnsPerHost: 64}
 	transport.Protocols.SetHTTP1(major == 1)
@@ -89,7 +89,7 @@ func TestEveryPostReachesARealNginxOnceThoughItEndsConnections(t *testing.T) {
 	const clients, each = 8, 40
 	bodyOf := func(path string) string {
 		if strings.HasSuffix(path, "/7") {
-			return strings.Repeat(path, 3<<20/len(path)) // more than is kept
+			return strings.Repeat(path, 3<<20/len(path)) // larger than the replay buffer
 		}
 		if strings.HasSuffix(path, "1") || strings.HasSuffix(path, "4") {
 			return ""
@@ -137,8 +137,8 @@ func TestEveryPostReachesARealNginxOnceThoughItEndsConnections(t *testing.T) {
 	}
 }
 
-// bodiless is an HTTP/2 backend for requests without a body. It calls end for the nth stream,
-// counted from 1. Unless that reports to have ended it, the stream gets 200.
+// bodiless starts an HTTP/2 backend for requests without a body. It calls end for each stream, with
+// n counting from 1, and responds with 200 unless end returns true.
 func bodiless(t *testing.T, end func(f *http2.Framer, stream uint32, n int64) (ended bool)) (u *url.URL, streams *atomic.Int64) {
 	streams = new(atomic.Int64)
 	return serveFrames(t, func(f *http2.Framer) {
@@ -200,8 +200,8 @@ func answer200(f *http2.Framer, stream uint32) {
 	f.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: []byte{status200}, EndHeaders: true, EndStream: true})
 }
 
-// framed is an HTTP/2 backend. For the nth stream, counted from 1, it calls begun at its first
-// piece of body. Unless that reports to have ended it, the stream gets 200 after its body.
+// framed starts an HTTP/2 backend. It calls begun at the first DATA frame of each stream, with n
+// counting from 1. Unless begun returns true, the stream gets 200 after its body.
 func framed(t *testing.T, begun func(f *http2.Framer, stream uint32, n int64) (ended bool)) (u *url.URL, streams *atomic.Int64, bodies chan string) {
 	streams, bodies = new(atomic.Int64), make(chan string, 1)
 	return serveFrames(t, func(f *http2.Framer) {

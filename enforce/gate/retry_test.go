@@ -15,10 +15,11 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// unreachableURL is an address of which every dial is refused.
+// unreachableURL is an address to which refusingTransport refuses every connection.
 var unreachableURL = &url.URL{Scheme: "http", Host: "nowhere.invalid:80"}
 
-// refusingTransport dials, but not to nowhere; refused counts.
+// refusingTransport dials normally, except that it refuses connections to unreachableURL and counts
+// them in refused.
 func refusingTransport(refused *atomic.Int64) *http.Transport {
 	return &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if addr == unreachableURL.Host {
@@ -93,7 +94,7 @@ func TestRetriesEndWithTheAttemptsAllowed(t *testing.T) {
 	}
 }
 
-// Once a backend may have seen a request, only that backend's answer counts.
+// A request that a backend may have received must not be retried at another backend.
 func TestWhatABackendMayHaveSeenIsNotTriedElsewhere(t *testing.T) {
 	for _, method := range []string{"GET", "POST"} {
 		t.Run(method, func(t *testing.T) {
@@ -120,7 +121,7 @@ func TestWhatABackendMayHaveSeenIsNotTriedElsewhere(t *testing.T) {
 	}
 }
 
-// The backend here closes a kept connection when it is used again.
+// The backend closes a keep-alive connection when it is reused.
 func TestAKeptConnectionThatIsClosedIsReplaced(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -142,7 +143,7 @@ func TestAKeptConnectionThatIsClosedIsReplaced(t *testing.T) {
 					return
 				}
 				io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-				c.Read(buf) // the second request: no answer
+				c.Read(buf) // the second request gets no response
 			}()
 		}
 	}()
@@ -159,7 +160,7 @@ func TestAKeptConnectionThatIsClosedIsReplaced(t *testing.T) {
 	}
 }
 
-// statusBackend answers with what status holds.
+// statusBackend starts a backend that responds with the current value of status.
 func statusBackend(t *testing.T, status *atomic.Int64, hits *atomic.Int64) *url.URL {
 	return serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		hits.Add(1)
@@ -211,7 +212,7 @@ func TestAShortRunOfErrorsPutsAtMostHalfOfTheBackendsOut(t *testing.T) {
 	}
 	u := serve(t, w.gate(gate.Config{Backends: to(bs...)}))
 	for range 40 {
-		wantStatus(t, send(t, "GET", u, "/"), 503) // the backends' own
+		wantStatus(t, send(t, "GET", u, "/"), 503) // the 503 comes from a backend, not from the gate
 	}
 	out := 0
 	for i := range hits {

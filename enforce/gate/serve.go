@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
-// ServeHTTP judges and then forwards or refuses one request.
+// ServeHTTP checks one request against the limits, and then forwards or refuses it.
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.handle(w, r, &call{}) }
 
 func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
@@ -40,8 +40,9 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// serveProxy charges last. What Arrive turns away (a loop, too many in flight, too large a
-// body) and what gets no seat has paid nothing.
+// serveProxy handles a request in reverse proxy mode. Charging comes last, so a request pays
+// nothing if Arrive rejects it (a loop, too many in flight, too large a body) or if it gets no
+// concurrency slot.
 func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem := g.proxy.Arrive(r); problem != nil {
 		g.reject(w, r, problem)
@@ -73,7 +74,7 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// serveCheck judges the request that a forward-auth request describes.
+// serveCheck decides the original request that a forward-auth request describes.
 func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	if !c.request.ReadCheck(r, &g.trust) {
 		g.counters.forged.Add(1)
@@ -85,45 +86,46 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	g.respondToCheck(w, r, c)
 }
 
-// call is one request on its way through the gate. It stays on the stack.
+// call is the state of one request in the gate. It does not escape to the heap.
 type call struct {
 	viaServeAsk, mayKeep bool // see ServeAsk
 
 	request match.Request
 	bill    charging.Bill
-	// unmatched says that some reading of the path matches no rule, and ruled that some
-	// rule is charged.
+	// unmatched is set if some interpretation of the path matches no rule, and matchedRule if at
+	// least one rule matches.
 	unmatched, matchedRule bool
-	exempt                 bool                  // only rules that allow match
-	onlyOverridePays       bool                  // its own method is not exempt, but has no charge
-	keyHold                *keycheck.Tab         // nil without key limits
-	keyRefused             bool                  // so the bill was not decided
-	budgetWaitsLonger      bool                  // but a budget would refuse for longer than the key
-	body                   *proxy.Body           // nil unless it is kept
-	bodyRead               bool                  // as far as it will be
-	problem                *proxy.Problem        // why a proxied request was not decided
-	seat                   *proxy.Seat           // nil unless the proxy has seats
-	costMeter              *charging.Till        // nil unless it calls a model
-	measurement            *charging.Measurement // nil if all costs are fixed
-	watch                  *charging.Watch       // nil if no budget has adapt
-	verdict                int                   // of decide; 0 if the request did not get that far
-	backend                string                // the last that was tried
-	wait                   waitState
+	exempt                 bool // only rules with Allow match
+	// Only a method override is charged; the actual method is neither charged nor exempt.
+	onlyOverridePays  bool
+	keyHold           *keycheck.Tab         // nil without key limits
+	keyRefused        bool                  // a key limit refused the request, so its budgets were not charged
+	budgetWaitsLonger bool                  // with keyRefused: a budget would refuse for longer than the key limit
+	body              *proxy.Body           // nil unless the body is buffered
+	bodyRead          bool                  // no more of the body will be read
+	problem           *proxy.Problem        // why a proxied request was not decided
+	seat              *proxy.Seat           // nil unless the listener limits concurrency
+	costMeter         *charging.Till        // nil unless the request calls a language model
+	measurement       *charging.Measurement // nil if all costs are fixed
+	watch             *charging.Watch       // nil unless some budget has an adaptive limit
+	verdict           int                   // the result of decide; 0 if the request did not get that far
+	backend           string                // the host of the last backend tried
+	wait              waitState
 
-	backends *backendSet     // of its first rule
-	choice   charging.Choice // zero unless backends have budgets; no Order means all, in their turn
-	chosen   int             // the backend whose budgets it has paid
+	backends *backendSet     // those of the first matching rule
+	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
+	chosen   int             // index of the backend whose budgets were charged
 }
 
-// match writes the bill of a request whose body is not seen.
+// match fills in c.bill from the matching rules, without reading the request body.
 func (g *Gate) match(c *call) {
 	if c.request.Problem == "" {
 		g.biller.Write(&c.bill, &c.request, g.chargesFor(c))
 	}
 }
 
-// matchProxied is match, but reads the body if the charges need it. It reports false if it has
-// set c.problem.
+// matchProxied is like match, but reads the body if the rules or charges need it. It returns false
+// if it has set c.problem.
 func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) bool {
 	if c.request.Problem != "" {
 		return true
@@ -145,10 +147,10 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 	return c.problem == nil
 }
 
-// chargesFor returns the charges of the rules that match. Renew has compiled each rule's, and
-// those of the default as the fallback. That comes last, so that a rule's class ranks the request.
+// chargesFor returns the precompiled charges of all rules that match the request. The default's
+// charges come last if they apply, so that a rule's class determines the request's priority.
 func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
-	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // room on the stack
+	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // avoids a heap allocation
 	c.exempt, c.wait.limit = !unmatched, g.cfg.waitOf(rules, unmatched)
 	if c.backends = &g.backendSets[len(g.rules)]; len(rules) > 0 {
 		c.backends = &g.backendSets[rules[0]]
@@ -167,8 +169,9 @@ func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
 	return charges
 }
 
-// addOverrides adds what a request would pay under each method that it asks the backend to use. These
-// charges come last, so the request's own method decides its rank, its tenant and its backends.
+// addOverrides adds the charges for each method override of the request, such as
+// X-HTTP-Method-Override. They come last, so that the actual method determines the request's
+// priority, tenant and backends.
 func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charge {
 	for _, method := range g.rules.OtherMethods(&c.request) {
 		rules, unmatched := g.rules.MatchAs(&c.request, method, nil)
@@ -182,8 +185,9 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 	return charges
 }
 
-// tenantSource returns where a request's tenant is found, or nil if the bill's first charge has it. That
-// charge does not count if it is an override's, or a client could choose its tenant by sending one.
+// tenantSource returns where to find the request's tenant, or nil if the bill's first charge
+// already has it. A charge for a method override is not used for this, or a client could choose its
+// tenant by sending an override.
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
 	case c.onlyOverridePays:
@@ -194,13 +198,13 @@ func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	return nil
 }
 
-// denies reports whether a request is refused for want of a rule.
+// denies reports whether a request must be refused because no rule matches it.
 func (g *Gate) denies(c *call) bool {
 	return c.unmatched && g.fallback == nil && g.cfg.OnUnknown != UnknownAllow
 }
 
-// admit decides a proxied request. It leaves the result in c.verdict, or in c.problem if the
-// request got no seat.
+// admit decides a proxied request. It stores the result in c.verdict, or in c.problem if the
+// request got no concurrency slot.
 func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.mayWait(g.deps.Room) {
 		g.admitOrWait(w, r, c)
@@ -209,8 +213,9 @@ func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// admitOnce is one try: a seat, the key limits, and the bill. It charges last, so what gets no
-// seat has paid nothing. After a refusal the request holds no seat, and may try again.
+// admitOnce makes one admission attempt: it takes a concurrency slot (seat), and then charges the
+// key limits and the budgets. A request that gets no slot is therefore not charged. After a refusal
+// the request holds no slot, and may try again.
 func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.keyHold.Close()
 	c.keyHold, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
@@ -235,14 +240,14 @@ func (c *call) releaseSeat() {
 	}
 }
 
-// release gives back all that a proxied request holds.
+// release frees the concurrency slot and the buffered body of a proxied request.
 func (c *call) release() {
 	c.releaseSeat()
 	c.body.Free()
 }
 
-// decide admits or refuses a request, and returns the status that stands for that. proxied is
-// nil for a check.
+// decide admits or refuses a request, and returns the result as an HTTP status. proxied is nil for
+// a forward-auth check.
 func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (status int) {
 	if c.request.Problem != "" {
 		g.counters.malformed.Add(1)
@@ -258,7 +263,7 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		c.bill = charging.Bill{}
 		return http.StatusForbidden
 	}
-	status = g.payKeys(ctx, c) // first, so that what a key refuses is no demand on a budget
+	status = g.payKeys(ctx, c) // before the budgets, so that a request refused by a key limit does not count as demand
 	g.watchForwarding(c)
 	if !c.matchedRule && !c.wait.retrying && (len(g.rules) > 0 || c.keyHold == nil) {
 		g.counters.unknown.Add(1)
@@ -266,7 +271,8 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if status != http.StatusOK {
 		return status
 	}
-	if c.keyHold != nil && c.keyHold.Yields || c.keyHold == nil && g.yields(c) { // with keys, that was settled before they paid
+	// Queued requests go first; with key limits, payKeys has already determined this.
+	if c.keyHold != nil && c.keyHold.Yields || c.keyHold == nil && g.yields(c) {
 		g.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}

@@ -40,16 +40,16 @@ func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 // http.ErrServerClosed. It may be called once.
 func (s *Server) Serve(ln net.Listener) error { return s.server.Serve(ln) }
 
-// ShutdownGrace is how long Shutdown still takes requests on the connections that are open.
+// ShutdownGrace is how long Shutdown still accepts requests on connections that are already open.
 const ShutdownGrace = httpserver.Grace
 
-// Shutdown accepts no more connections and tells clients: HTTP/1.1 by Connection: close, and
-// HTTP/2 by GOAWAY. WebSockets get a close frame (1001, going away) 8 s before ctx's deadline,
-// or at once if it has none. Shutdown waits until ctx ends for what is under way, then returns
-// ctx's error and leaves the rest to Close.
+// Shutdown stops accepting connections and notifies clients, with Connection: close in HTTP/1.1 and
+// GOAWAY in HTTP/2. WebSockets get a close frame (1001, going away) 8 s before ctx's deadline, or
+// immediately if it has none. Shutdown waits for requests in flight. If ctx ends first, it returns
+// ctx's error and leaves the remaining connections to Close.
 func (s *Server) Shutdown(ctx context.Context) error { return s.server.Shutdown(ctx) }
 
-// Close cuts everything off.
+// Close closes all connections immediately.
 func (s *Server) Close() error { return s.server.Close() }
 
 // ReloadTLS reloads the certificate files now. After an error the previous ones stay in

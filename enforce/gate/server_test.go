@@ -174,7 +174,8 @@ func TestABadConfigurationMakesNoServer(t *testing.T) {
 	}
 }
 
-// holding is a backend that answers when it is let.
+// holding starts a backend that signals each request on arrived, and responds once it receives from
+// let.
 func holding(t *testing.T) (u *url.URL, arrived, let chan struct{}) {
 	arrived, let = make(chan struct{}, 1), make(chan struct{})
 	return serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -275,7 +276,7 @@ func TestShutdownIsBoundedAndCloseCutsTheRestOff(t *testing.T) {
 	}
 }
 
-// webSocket opens one through a gate whose backend is h.
+// webSocket opens a WebSocket through a gate whose backend is h.
 func webSocket(t *testing.T, h http.Handler) (c net.Conn, r *bufio.Reader, srv *gate.Server) {
 	w := newFixture(t, 10, 10)
 	cfg := gate.Config{Name: "edge", Backends: to(serve(t, h))}
@@ -289,22 +290,22 @@ func webSocket(t *testing.T, h http.Handler) (c net.Conn, r *bufio.Reader, srv *
 }
 
 func TestShutdownTellsWebSocketsBetweenTwoFrames(t *testing.T) {
-	// The client's bytes come back as the backend's: frames without masks.
+	// The backend echoes the client's bytes, so send unmasked frames, as a server would.
 	c, r, srv := webSocket(t, websocketEcho(t))
 	frame := "\x82\x7e\x01\x00" + string(make([]byte, 256))
-	io.WriteString(c, frame+frame[:100]) // one and a part
+	io.WriteString(c, frame+frame[:100]) // one frame and the start of a second
 	buf := make([]byte, len(frame)+100)
 	if _, err := io.ReadFull(r, buf); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
 	go func() { done <- srv.Shutdown(context.Background()) }()
-	io.WriteString(c, frame[100:]+frame) // the rest, and another
+	io.WriteString(c, frame[100:]+frame) // the rest of the second frame, and a third
 	rest := make([]byte, len(frame)-100)
 	if _, err := io.ReadFull(r, rest); err != nil || string(rest) != frame[100:] {
 		t.Fatalf("%q, %v", rest, err)
 	}
-	// Whole frames may come before the close frame, nothing after it.
+	// Complete frames may precede the close frame, but nothing may follow it.
 	got := make([]byte, 4)
 	for {
 		if _, err := io.ReadFull(r, got); err != nil {
@@ -321,7 +322,7 @@ func TestShutdownTellsWebSocketsBetweenTwoFrames(t *testing.T) {
 		}
 	}
 	io.WriteString(c, frame)
-	c.(*net.TCPConn).CloseWrite() // the client has had enough
+	c.(*net.TCPConn).CloseWrite() // the client ends its side
 	if b, _ := io.ReadAll(r); len(b) != 0 {
 		t.Errorf("%q after the close frame", b)
 	}

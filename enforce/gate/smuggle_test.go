@@ -17,8 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// recordingBackend is a backend that writes down the first line, the Host and the body of
-// every request as its bytes were.
+// recordingBackend records the raw request line, Host and body of every request.
 type recordingBackend struct {
 	mu   sync.Mutex
 	seen []string
@@ -50,7 +49,7 @@ func (w *recordingBackend) serve(t testing.TB) *url.URL {
 
 func (w *recordingBackend) connection(c net.Conn) {
 	defer c.Close()
-	// One request per connection: what follows it would have been smuggled.
+	// Expect one request per connection. Any bytes after it would be a smuggled request.
 	r := bufio.NewReader(c)
 	first, err := r.ReadString('\n')
 	if err != nil {
@@ -70,7 +69,7 @@ func (w *recordingBackend) connection(c net.Conn) {
 	fmt.Fprint(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
 }
 
-// statuses reads answers until the connection ends.
+// statuses reads responses until the connection ends, and returns their status codes.
 func statuses(r *bufio.Reader) (codes []int) {
 	for {
 		res, err := http.ReadResponse(r, nil)
@@ -82,8 +81,8 @@ func statuses(r *bufio.Reader) (codes []int) {
 	}
 }
 
-// Rules on which a smuggler would want to get past: /admin is a class of its own
-// without any capacity.
+// guardedGate returns a gate with rules that a request smuggler would try to bypass: /admin has its
+// own class, with no capacity.
 func guardedGate(t *testing.T) (*fixture, *recordingBackend, *url.URL) {
 	w := newFixture(t, 0, 1000)
 	b := &recordingBackend{}
@@ -158,7 +157,7 @@ func TestWhatCanBeReadInTwoWaysIsRefused(t *testing.T) {
 	}
 }
 
-// A body whose chunks are wrong is found out after the head has been judged.
+// Malformed chunks are detected only after the request has been admitted by its headers.
 func TestABodyWithAmbiguousChunksDoesNotReachTheBackendAsAWhole(t *testing.T) {
 	const head = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
 	for name, chunks := range map[string]string{
@@ -238,7 +237,7 @@ func TestEveryWayOfWritingAPathMeetsItsRule(t *testing.T) {
 	}
 }
 
-// HTTP/2 has its own ways of saying two things.
+// HTTP/2 has its own kinds of ambiguous request.
 func TestHTTP2RequestsWithTwoMeaningsAreRefused(t *testing.T) {
 	for name, fields := range map[string][]string{
 		"another host":     {":method", "GET", ":scheme", "http", ":authority", "a", ":path", "/", "host", "secret.example"},

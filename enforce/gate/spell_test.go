@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Otherwise subak key block reports success, and blocks a key that no request has.
+// If the spellings differed, "subak key block" would report success but block a key that no request
+// has.
 func TestAKeyCopiedFromARequestNamesThatRequestsKey(t *testing.T) {
 	of := func(from policy.From, name string) []policy.Source { return []policy.Source{{From: from, Name: name}} }
 	two := append(of(policy.Header, "A"), of(policy.Header, "B")...)

@@ -120,7 +120,7 @@ func TestTheLoadReportOfARealGRPCServerIsReadAndRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, service := range []string{"", "unknown"} { // an error has its trailers among the headers
+	for _, service := range []string{"", "unknown"} { // a gRPC error response carries its trailers among the headers
 		var trailer metadata.MD
 		_, callErr := grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: service}, grpc.Trailer(&trailer))
 		samples := make([]route.Sample, 1)

@@ -7,8 +7,8 @@ import (
 
 // Steering makes a gate choose backends by a routing table instead of by their weights.
 type Steering struct {
-	// Table has the backends in the order of Config.Backends. Its owner sets the plans and
-	// probes the backends that the gate ejects.
+	// Table lists the backends in the order of Config.Backends. The caller is responsible for
+	// setting its plans and for probing the backends that the gate ejects.
 	Table *route.Table
 	// Sticky identifies the requests that should go to the same backend.
 	Sticky Sticky
@@ -16,7 +16,8 @@ type Steering struct {
 	Metric orca.Metric
 }
 
-// Sticky names the key of a request by at most one of its fields.
+// Sticky selects the part of a request that serves as its affinity key. At most one field may be
+// set.
 type Sticky struct {
 	Header, Cookie string
 	Client         bool

@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// pipes is a listener in memory, so that hours can pass in virtual time.
+// pipes is an in-memory listener, so that hours can pass in virtual time.
 type pipes struct {
 	conns  chan net.Conn
 	closed chan struct{}

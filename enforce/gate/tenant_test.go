@@ -14,7 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// tenantFixture is a world whose class low, of 100/s, gives each tenant a tenth.
+// tenantFixture returns a fixture whose class low has 100/s and limits each tenant to a tenth of
+// that.
 func tenantFixture(t testing.TB) *fixture {
 	w := newFixture(t, 100, 100)
 	w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{}, {Share: 100_000}}}, 0)
@@ -24,8 +25,7 @@ func tenantFixture(t testing.TB) *fixture {
 	return w
 }
 
-// ask sends one request straight to the handler, from an address, and returns
-// the status and the answer's fields.
+// ask passes one request from the given address directly to the handler, and returns the response.
 func ask(g *gate.Gate, from, path string, keys ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", path, nil)
 	r.RemoteAddr = from
@@ -41,10 +41,10 @@ func TestOneTenantAloneCannotSpendTheClassAndIsToldWhenToComeBack(t *testing.T) 
 	const trusted, other = "10.1.2.3:99", "192.0.2.1:99"
 	for _, tc := range []struct {
 		name     string
-		from     func(i int) string // a flood
+		from     func(i int) string // the address of the i-th request of a flood
 		keys     func(i int) []string
 		path     string
-		stranger [2]string // from, key: a tenant of its own
+		stranger [2]string // address and key of a request from a different tenant
 	}{
 		{"by header", nil, func(int) []string { return []string{"a"} }, "/", [2]string{trusted, "b"}},
 		{"without the header all are one", nil, func(int) []string { return nil }, "/", [2]string{trusted, "b"}},

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// switches takes the protocol that it is offered, reads to the end, and only then replies.
+// switches accepts the offered protocol upgrade, reads until EOF, and only then replies.
 func switches(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Upgrade") == "" {
 		return

@@ -6,14 +6,15 @@ import (
 )
 
 const (
-	// keptHeadMax is the largest head that stays in memory for a body that nobody wants.
+	// keptHeadMax is the largest request head that stays in memory while an unwanted body is
+	// drained.
 	keptHeadMax = 8 << 10
-	fieldBytes  = 32 // what a field takes beside its text, as HTTP/2 counts it
+	fieldBytes  = 32 // the overhead per header, as HTTP/2 counts it
 )
 
-// limitDrain bounds how long net/http drains an unwanted body in order to reuse the connection.
-// It keeps the head meanwhile, and no limit counts such a request. So after a large head the
-// connection ends instead.
+// limitDrain bounds how long net/http drains an unread request body in order to reuse the
+// connection. The request's headers stay in memory meanwhile and count against no limit, so if they
+// are large, the connection is closed instead.
 func (g *Gate) limitDrain(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.ContentLength == 0:

@@ -13,19 +13,23 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// A proxied request waits for three reasons: its listener or rule has Wait, the node has no share
-// yet, or tokens are on their way from a peer. In each case it repeats admitOnce when the queue
-// says so. Those tries count only if they succeed. A wait in vain ends with one that counts,
-// unless the queue has found that the request cannot make it (hopeless.go).
+// A proxied request may wait for three reasons: its listener or rule sets Wait, the node has just
+// started and has no share yet, or tokens are being fetched from a peer. In each case the request
+// repeats admitOnce when the wait queue wakes it. These attempts are counted only if they succeed.
+// An unsuccessful wait ends with one final attempt that is counted, unless the queue has predicted
+// that the request cannot be admitted in time (earlyrefusal.go).
 
 const (
-	// maxColdWait outlasts the time for which a node calls itself cold.
+	// maxColdWait is how long a request may wait for the node's first share. It is longer than the
+	// start-up period during which the wait queue reports Cold.
 	maxColdWait = 4 * time.Second
-	// A share rises without notice, so a head looks at least every maxPollInterval. Early in its wait
-	// it looks more often, down to minPollInterval.
+	// The node's share can rise without a notification, so the request at the head of the queue
+	// retries at least every maxPollInterval. Early in its wait it retries more often, down to
+	// minPollInterval.
 	minPollInterval, maxPollInterval = 5 * time.Millisecond, 100 * time.Millisecond
-	// A key limit knows when it has room, but an operator may raise it, and other calls may give
-	// back their estimates.
+	// maxKeyPollInterval bounds the time between retries for a key limit. The limit's reset time is
+	// known, but capacity may come earlier if an operator raises the limit or other requests refund
+	// their estimates.
 	maxKeyPollInterval = time.Second
 )
 
@@ -34,29 +38,30 @@ var (
 	errStopping  = &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "this listener is stopping, and the request was not sent; try again", Retry: true}
 )
 
-// waitState is what a call knows of its wait.
+// waitState is the state of a request that may wait in the queue.
 type waitState struct {
-	limit    time.Duration // by its rule
-	mayWait  bool          // a refusal is not the last word
-	retrying bool          // it has tried before
-	inFlight bool          // it counts as in flight again
+	limit    time.Duration // the maximum wait that its rules allow
+	mayWait  bool          // a refusal is provisional, because the request may still wait
+	retrying bool          // an earlier attempt was refused
+	inFlight bool          // the request counts as in flight again
 	took     time.Duration
 }
 
-// waitCounters counts the requests in the queue, and those that have left it.
+// waitCounters counts the requests in the wait queue, and by outcome those that have left it.
 type waitCounters struct {
 	current atomic.Int64
 	ended   [len(waitEndings)]atomic.Int64
 }
 
-// waitEndings names a queue.Ending, and last an admission. queue.Infeasible counts as queue.Done.
+// waitEndings holds the metric label for each queue.Ending, and for waitAdmitted. queue.Hopeless is
+// counted as queue.Done.
 var waitEndings = [...]string{ //nolint:gochecknoglobals // never changes
 	queue.Done: "refused", queue.TimedOut: "late", queue.Full: "full", queue.Canceled: "gone", queue.Stopped: "stopped", waitAdmitted: "admitted",
 }
 
 const waitAdmitted = queue.Infeasible + 1
 
-// waitOf returns how long a request may wait: the least that its rules allow.
+// waitOf returns how long a request may wait: the minimum over its matching rules.
 func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
 	limit := c.Wait
 	for k, i := range rules {
@@ -92,8 +97,9 @@ func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 	g.admitOnce(r, c)
 }
 
-// yields reports whether a new request, whose keys are known, must let those who wait go first.
-// One without Wait never does: it would be refused for them.
+// yields reports whether a new request must let queued requests go first. Call it after the
+// request's key limits have been matched. A request without Wait never yields, because it would be
+// refused instead of queued.
 func (g *Gate) yields(c *call) bool {
 	return c.wait.limit > 0 && c.wait.mayWait && !c.wait.retrying && !g.deps.Room.Empty() && g.deps.Room.Ahead(c.queueEntry().Line)
 }
@@ -108,10 +114,12 @@ func (c *call) queueEntry() queue.Call {
 	return in
 }
 
-// queue lets a refused request wait, and reports whether it is still to have its last try.
+// queue blocks a refused request in the wait queue, and reports whether the request still needs its
+// final attempt.
 func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time.Duration) (needsFinalAttempt bool) {
 	began := time.Now()
-	// Only then does a client's leaving show. A body of unknown size may be a conversation.
+	// Read the body first, because net/http detects a client's disconnect only after that. Skip
+	// bodies of unknown size, which may be bidirectional streams.
 	if c.wait.limit > 0 && r.ContentLength > 0 && r.ContentLength <= proxy.BodyMax && !c.bufferBody(g.proxy, w, r) {
 		c.verdict = 0
 		return false
@@ -120,7 +128,7 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 	in := c.queueEntry()
 	in.Most, in.Stop, in.Needs = limit-time.Since(began), httpserver.Leaving(r.Context()), c.needs()
 
-	g.proxy.Depart() // it is no load on the backends
+	g.proxy.Depart() // a waiting request puts no load on the backends
 	g.counters.waits.current.Add(1)
 	ending, short := g.deps.Room.Wait(r.Context(), in, func(crowd queue.Crowd) queue.Look { return c.retryInQueue(g, r, crowd, began) })
 	g.counters.waits.current.Add(-1)
@@ -143,7 +151,7 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 	return c.verdict == http.StatusTooManyRequests
 }
 
-// retryInQueue is one more try of a request whose turn it is.
+// retryInQueue makes another admission attempt for a queued request whose turn has come.
 func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Crowd, began time.Time) queue.Look {
 	if !g.proxy.TryReturn() {
 		return queue.Look{Shared: true, Rest: minPollInterval}
@@ -171,7 +179,7 @@ func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Crowd, began t
 	return found
 }
 
-// outlook says what waiting can do for a call that was refused.
+// outlook estimates whether and when a refused request could be admitted if it waits.
 func (c *call) outlook(waited time.Duration) charging.Outlook {
 	if !c.keyRefused {
 		return c.bill.Outlook()
@@ -180,7 +188,7 @@ func (c *call) outlook(waited time.Duration) charging.Outlook {
 	o := charging.Outlook{Never: limit.Cause.Final(), Own: true, Due: maxKeyPollInterval}
 	if limit.Cause == cause.KeyLimit {
 		o.Sure, o.Due = limit.Reset, limit.Reset
-		if waited < settleTime { // the other amounts may only seem spent
+		if waited < settleTime { // concurrent requests may have charged the other limits only provisionally
 			o.Sure = min(o.Sure, c.keyHold.ShortestWait())
 		}
 	}
@@ -191,7 +199,7 @@ func (c *call) outlook(waited time.Duration) charging.Outlook {
 	return o
 }
 
-// remainingWait returns how much longer a refused call may wait, if that can help.
+// remainingWait returns how much longer a refused request may wait, or 0 if waiting cannot help.
 func (c *call) remainingWait(room *queue.Room, o charging.Outlook, waited time.Duration) time.Duration {
 	limit := max(c.wait.limit, o.Coming)
 	if room.Cold() && !c.keyRefused {

@@ -14,7 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// One node of three, with a full bucket of 60,000 tokens a minute, and an ample budget of calls that is not fair.
+// The node is one of three, with a full bucket for a limit of 60,000 tokens a minute. It also has
+// an ample budget of calls, without fair sharing.
 func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate, room, each = 333 * allocator.Unit, 57 * 333 * int64(allocator.Unit), 100

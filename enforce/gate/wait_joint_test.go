@@ -16,14 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// newModelWaitingGate also charges the tokens of a model's calls.
+// newModelWaitingGate returns a waitingGate that also charges the tokens of language model calls.
 func newModelWaitingGate(t *testing.T, limiter enforce.LimiterConfig) *waitingGate {
 	return newWaitingGate(t, limiter, gate.Config{Wait: time.Hour, Charges: []gate.Charge{
 		{Budget: "origin", Class: "all", Rule: cost.Rule{Cost: 1, Max: 10_000, Measure: cost.Tokens, Estimate: cost.ByModel}},
 	}})
 }
 
-// join gives the limiter the room of a minute, with some tokens in it.
+// join gives the limiter a shared bucket that holds one minute's capacity, and deposits tokens in
+// it.
 func (p *waitingGate) join(tokens int64) {
 	const rate, room = 10 * int64(allocator.Unit), 600 * int64(allocator.Unit)
 	s := p.limiter.Savings()

@@ -25,7 +25,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// waitingGate is a proxy whose requests wait, with a share of 10 a second, in virtual time.
+// waitingGate is a proxy with a share of 10 requests per second whose requests may wait. It runs in
+// virtual time.
 type waitingGate struct {
 	*gate.Gate
 	cfg     gate.Config
@@ -77,7 +78,7 @@ func (p *waitingGate) do(ctx context.Context, g *gate.Gate, team, path string) (
 	return w.Code, time.Since(began)
 }
 
-// batch starts requests one after another, and wants a status for each.
+// batch starts one request per path, in order, and expects the status want for each.
 func (p *waitingGate) batch(t *testing.T, paths []string, want int) {
 	for _, path := range paths {
 		g := p.Gate

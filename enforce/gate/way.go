@@ -14,22 +14,23 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// BackendBudgets are what a request pays only if it goes to one backend.
+// BackendBudgets are the charges that a request pays only if it goes to a particular backend.
 type BackendBudgets struct {
 	Target  Target // may be zero
 	Charges []Charge
 }
 
-// backendSet is the backends that the requests of one rule go to.
+// backendSet is the set of backends that serves the requests of one rule.
 type backendSet struct {
 	proxy   *proxy.Proxy
 	several bool
 	tenant  charging.TenantSource // of the rule, or else of the listener
-	// charges has the charges of each backend, and is nil if none has any.
+	// charges holds the charges of each backend. It is nil if no backend has budgets.
 	charges [][]charging.Charge
-	// eligible are the backends whose budgets are all in force. The others get no request that must pay.
+	// eligible lists the backends whose budgets all exist on this node. The other backends receive
+	// no request that is charged.
 	eligible []int
-	// poolID stands for all their budgets in the queue.
+	// poolID identifies the backends' budgets, taken together, in the wait queue.
 	poolID uint64
 }
 
@@ -46,7 +47,7 @@ func (c *Config) backendsOf(r *Rule) []Backend {
 	return c.Backends
 }
 
-// compileBackendSets makes the way of each rule, and last that of the default.
+// compileBackendSets builds one backend set per rule, followed by one for the default.
 func (g *Gate) compileBackendSets() error {
 	var errs []error
 	for _, r := range append(slices.Clone(g.cfg.Rules), Rule{}) {
@@ -70,7 +71,8 @@ func (g *Gate) compileBackendSets() error {
 	return nil
 }
 
-// attachProxies gives each way its proxy, once that is renewed.
+// attachProxies assigns each backend set its proxy. Call it after the listener's proxy has been
+// renewed.
 func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
 	group := 0
 	for i := range sets {
@@ -81,10 +83,12 @@ func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
 	}
 }
 
-// paysBackend reports whether the call's backend is chosen by its budgets.
+// paysBackend reports whether the request's backends have their own budgets, which then determine
+// the choice of backend.
 func (c *call) paysBackend() bool { return c.choice.Own != nil }
 
-// writeBill writes the bill of a proxied request. Until it is paid, any open backend stands for all.
+// writeBill fills in the bill of a proxied request. Until a backend is chosen, the charges of the
+// first eligible backend serve as a placeholder.
 func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	g.biller.Write(&c.bill, &c.request, charges)
 	if c.backends.charges == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
@@ -98,7 +102,7 @@ func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	g.biller.Aim(&c.bill, &c.request, c.backends.charges[c.backends.eligible[0]])
 }
 
-// pay makes the charges of the bill, with those of a backend that has room.
+// pay charges the request's bill, including the budgets of a backend that has capacity.
 func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted bool) {
 	if !c.paysBackend() {
 		c.measurement, admitted = biller.Pay(&c.bill, proxied)
@@ -124,14 +128,15 @@ func (c *call) options(r *http.Request) proxy.Call {
 	return o
 }
 
-// failsOver reports whether the call may go to another backend although one has answered it.
+// failsOver reports whether the request may be retried at another backend even after one has
+// responded.
 func (c *call) failsOver() bool {
 	ask := c.request.Ask
 	return c.paysBackend() || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
 }
 
-// send returns the first answer that is no failure, or else the last. Backends without budgets of
-// their own are the proxy's to choose.
+// send returns the first successful response, or else the last failure. It chooses among backends
+// that have their own budgets; the proxy chooses among all others.
 func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange) (*http.Response, *proxy.Problem) {
 	for moved := false; ; moved = true {
 		if c.paysBackend() {
@@ -153,8 +158,9 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 	}
 }
 
-// failOver admits a call at another backend if its last has failed, and reports whether it has. The
-// call pays that backend's charges only, and may use the rest of its wait for them.
+// failOver tries to admit a request at another backend after the last one has failed, and reports
+// whether it succeeded. The request pays only the new backend's charges, and may spend the rest of
+// its wait time waiting for them.
 func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response) bool {
 	others := c.backends.filterEligible(x.Others())
 	if len(others) == 0 {
@@ -176,8 +182,8 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 		failure.Header = res.Header
 	}
 	c.measurement, c.chosen = c.bill.Move(c.measurement, failure, &next.bill, next.measurement), next.chosen
-	c.measurement.Share(nil, c.costMeter) // it may be the first that the call has
-	return x.Again()                      // Others has held the body
+	c.measurement.Share(nil, c.costMeter) // this may be the request's first measurement
+	return x.Again()                      // succeeds, because x.Others has pinned the body
 }
 
 func (c *Config) validateBackendSets(bad func(field, format string, args ...any)) {

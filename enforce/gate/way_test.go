@@ -25,7 +25,7 @@ const (
 	chatUsage = `{"usage":{"total_tokens":42}}`
 )
 
-// deployment is a backend that notes the requests that it gets.
+// deployment is a backend that counts its requests and can be made to fail.
 type deployment struct {
 	gate.Backend
 	calls atomic.Int64
@@ -59,7 +59,7 @@ func answering(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { http.Error(w, `{"error":{"message":"no"}}`, status) }
 }
 
-// account is a listener whose budget is origin, with more budgets by name.
+// account is a listener with the budget "origin" and further budgets by name.
 type account struct {
 	*fixture
 	more    map[string]*fixture
@@ -83,7 +83,7 @@ func (a *account) open(cfg gate.Config) {
 	a.url, _ = serveWith(a.t.(*testing.T), cfg, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { a.current.Load().ServeHTTP(w, r) }))
 }
 
-// call returns when the handler has ended too, and so has made its last charge.
+// call sends a request, and returns once the handler has finished and made its last charge.
 func (a *account) call(t *testing.T, path, body string, header ...string) response {
 	t.Helper()
 	r, _ := http.NewRequest(http.MethodPost, a.url.String()+path, strings.NewReader(body))
@@ -234,7 +234,7 @@ func TestNoCallFailsWhileOneOfTwoDeploymentsDoesAndATeamPaysOnce(t *testing.T) {
 				}
 				a.open(cfg)
 				body := aChat
-				if name == "429" { // one outside the heap
+				if name == "429" { // use a body large enough to be buffered outside the Go heap
 					body += strings.Repeat(" ", 300<<10)
 				}
 				for range calls {
@@ -253,8 +253,8 @@ func TestNoCallFailsWhileOneOfTwoDeploymentsDoesAndATeamPaysOnce(t *testing.T) {
 	}
 }
 
-// closedPort returns an address of ours that refuses connections. The port stays taken by a
-// connection, so that no other test can get it.
+// closedPort returns a local address that refuses connections. An open client connection keeps the
+// port in use, so that no other test can listen on it.
 func closedPort(t *testing.T) string {
 	c, err := net.Dial("tcp", serve(t, http.NotFoundHandler()).Host)
 	if err != nil {
@@ -299,7 +299,7 @@ func TestABackendWhoseBudgetIsNotInForceGetsNoCall(t *testing.T) {
 		http.StatusOK:                 {one.paying("calls-b", "gone"), two.paying("calls-b", "tokens-b")},
 		http.StatusServiceUnavailable: {one.paying("gone", "tokens-b")},
 	} {
-		g, err := gate.New(gate.Config{Name: "edge", Backends: backends}, deps) // only they have budgets
+		g, err := gate.New(gate.Config{Name: "edge", Backends: backends}, deps) // only the backends have budgets
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -342,7 +342,7 @@ func TestInspectingTheFirstEventLeavesAStreamUnchanged(t *testing.T) {
 	}
 }
 
-// counted is an endless body that counts what is taken from it.
+// counted is an endless body that counts the bytes read from it.
 type counted struct{ bytes *atomic.Int64 }
 
 func (c counted) Read(p []byte) (int, error) {
@@ -360,7 +360,7 @@ func TestUploadsWaitingForMemoryBlockNoOtherOnTheirHTTP2Connection(t *testing.T)
 		io.Copy(io.Discard, r.Body)
 	}))
 	client, unread := plainClient(t, 2), new(atomic.Int64)
-	post(client, u.String(), nil) // so that there is one connection
+	post(client, u.String(), nil) // open the single connection that the uploads share
 	for range 16 {
 		go post(client, u.String()+"/waits", counted{unread})
 	}
@@ -371,7 +371,7 @@ func TestUploadsWaitingForMemoryBlockNoOtherOnTheirHTTP2Connection(t *testing.T)
 }
 
 func TestAClientThatHangsUpFreesItsSeatAndItsBackendWhileTheModelIsSilent(t *testing.T) {
-	var all sync.WaitGroup // most of their time is waiting
+	var all sync.WaitGroup // run the cases concurrently, since they mostly wait
 	defer all.Wait()
 	for _, major := range []int{1, 2} {
 		for _, when := range []string{"before the head", "before the first event", "after an event", "in the queue"} {
@@ -406,7 +406,7 @@ func TestAClientThatHangsUpFreesItsSeatAndItsBackendWhileTheModelIsSilent(t *tes
 				busy := func() float64 { return float64(open.Load()) + a.metric(t, "requests_waiting") }
 				eventually(t, "the call", func() bool { return busy() == 1 })
 				hangUp()
-				// That waits for less than TCP's keep-alive would need.
+				// eventually times out sooner than TCP keep-alive would detect the disconnect.
 				eventually(t, "its end", func() bool { return busy()+a.metric(t, "requests_in_flight")+a.metric(t, "kept_body_bytes") == 0 })
 				if d.calls.Load() > 1 {
 					t.Error("the call went to a second backend for nobody")

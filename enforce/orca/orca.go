@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Metric names the figure of a report that is a backend's utilization: a field such as
-// cpu_utilization, or an entry such as named_metrics.NAME or utilization.NAME.
+// Metric names the value in a load report that represents the backend's utilization: a field such
+// as cpu_utilization, or an entry such as named_metrics.NAME or utilization.NAME.
 type Metric string
 
 const (
@@ -32,13 +32,13 @@ const (
 	named       = "named_metrics."
 	resource    = "utilization."
 
-	// A backend may report more than 1 when it exceeds a soft limit. Far more is a percentage
-	// or a count.
+	// A backend may report a utilization above 1 when it exceeds a soft limit. A much larger value
+	// is probably a percentage or a count, and is rejected.
 	maxUtilization = 2
 	maxBytes       = 8 << 10
 )
 
-// ErrAbsent means that a valid report has neither of the figures that Auto stands for.
+// ErrAbsent means that a valid report has neither of the two fields that Auto reads.
 var ErrAbsent = errors.New("it has no utilization")
 
 // Valid reports whether a report can have the metric.
@@ -81,7 +81,7 @@ func (m Metric) Take(h http.Header) Report {
 	return r
 }
 
-// Read is Take that leaves the report where it is.
+// Read is like Take, but leaves the report in h.
 func (m Metric) Read(h http.Header) (r Report) {
 	if m == Off {
 		return r

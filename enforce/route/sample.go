@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce/orca"
 )
 
-// Sample is what happened on the route to one backend since the last [Table.Collect].
+// Sample holds the measurements for one backend since the last [Table.Collect].
 type Sample struct {
 	Health
 	// Sent counts the requests, Answered the responses, and Failed the responses with a
@@ -21,15 +21,15 @@ type Sample struct {
 	Probe time.Duration
 	// Report is the last load report.
 	Report orca.Report
-	// Looped says that a request came back to this listener.
+	// Looped is set if a request was routed back to this listener.
 	Looped bool
 }
 
-// Health is the part of a sample that outlasts Collect.
+// Health is the part of a sample that Collect does not reset.
 type Health struct {
 	// Down is the reason why the backend cannot be reached. A successful probe clears it.
 	Down string
-	// Failing is set while the proxy avoids the backend because of its answers.
+	// Failing is set while the proxy avoids the backend because of its error responses.
 	Failing bool
 }
 

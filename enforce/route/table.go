@@ -1,9 +1,10 @@
-// Package route connects the requests of a steered listener with the node's control loop.
-// The loop sets a [Plan] each tick and collects what the requests measured. Requests follow
-// the last plan, so they never wait for the loop.
+// Package route holds the routing table of a listener that steers requests among its backends by
+// load and latency. It connects the request path with the node's control loop: the loop sets a
+// [Plan] each tick and collects the requests' measurements (sample.go). Requests follow the latest
+// plan (table.go), so they never wait for the loop.
 //
-// Backends are identified by position. Instants are nanoseconds of the caller's clock, and
-// rates are requests per second. A [Table] is safe for concurrent use.
+// Backends are identified by index. Timestamps are nanoseconds on the caller's clock, and rates are
+// requests per second. A [Table] is safe for concurrent use.
 package route
 
 import (
@@ -25,9 +26,11 @@ type Set uint32
 // Has reports whether backend j is in the set.
 func (s Set) Has(j int) bool { return s>>j&1 != 0 }
 
-// A node may run ahead of an allotment by some time and some requests.
+// A node may briefly exceed a backend's allotted rate, by a margin in seconds plus a margin in
+// requests.
 const (
-	// Beyond spillAfter, requests go to other backends. Sticky ones stay for longer.
+	// Once a backend is more than spillAfter ahead of its allotted rate, requests spill over to
+	// other backends. Sticky requests have a larger margin.
 	spillAfter, spillStickyAfter = 0.1, 0.5 // seconds
 	// slack absorbs random arrivals at low rates.
 	slack = 4 // requests
@@ -37,14 +40,16 @@ const (
 type Plan struct {
 	// Split is each backend's fraction of the requests.
 	Split []float64
-	// Weights is a split that seldom changes, for sticky requests and for other proxies.
-	// Only a backend that is out of use has weight 0. It is nil until the routes are known.
+	// Weights is a slowly changing version of Split, for sticky requests and for external proxies.
+	// Only a backend that is out of use has weight 0. It is nil until the routes have been
+	// measured.
 	Weights []float64
 	// Allotment is the highest sustained rate to each backend.
 	Allotment []float64
 	// Order lists the backends that take the excess, cheapest first.
 	Order []int
-	// Burst is how far a node may run ahead of all allotments before it refuses requests.
+	// Burst is how far ahead of its allotted rate every backend may get before requests are
+	// refused.
 	Burst time.Duration
 }
 
@@ -65,8 +70,8 @@ type state struct {
 	backlog  float64 // requests sent ahead of the allotment
 }
 
-// NewTable returns a table that splits by capacity until it gets a plan. Nodes that use the
-// same names rank the backends alike for a sticky key. A capacity of 0 is unknown.
+// NewTable returns a table that splits requests by capacity until it gets a plan. Nodes that use
+// the same names map a sticky key to the same backend. A capacity of 0 means unknown.
 func NewTable(names []string, capacities []float64) *Table {
 	const unbounded = 1e12
 	t, shares, total := &Table{plan: Plan{Burst: time.Second}}, Shares(capacities), 0.0
@@ -81,8 +86,8 @@ func NewTable(names []string, capacities []float64) *Table {
 	return t
 }
 
-// Shares returns the proportions in which backends share sticky keys. They are the capacities,
-// of which an unknown one counts like the largest.
+// Shares returns the proportions in which backends share sticky keys. These are the capacities,
+// with an unknown capacity treated as equal to the largest.
 func Shares(capacities []float64) []float64 {
 	shares := slices.Clone(capacities)
 	for j, c := range capacities {
@@ -113,9 +118,9 @@ func (t *Table) Weights() []float64 {
 	return slices.Clone(t.plan.Weights)
 }
 
-// Pick chooses the backend for a request and charges its allotment. It returns -1 if no backend
-// has room. key is empty unless the request is sticky. failing has the backends that the
-// caller avoids because of their answers.
+// Pick chooses the backend for a request and counts the request against its allotted rate. It
+// returns -1 if no backend has capacity. key is empty unless the request is sticky. failing holds
+// the backends that the caller avoids because of their error responses.
 func (t *Table) Pick(now int64, key string, failing Set) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,7 +140,8 @@ func (t *Table) Pick(now int64, key string, failing Set) int {
 	return t.charge(j)
 }
 
-// Move replaces the result of Pick by a backend outside of full, or by -1.
+// Move undoes a Pick that returned from, and picks a backend that is not in full instead. It
+// returns -1 if there is none.
 func (t *Table) Move(from int, full Set) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,7 +171,8 @@ func (t *Table) drain(now int64) {
 	}
 }
 
-// ahead returns by how many seconds one more request would exceed an allotment.
+// ahead returns how many seconds ahead of its allotted rate backend j would be after one more
+// request.
 func (t *Table) ahead(j int) float64 {
 	if !t.routes[j].Usable() || !(t.plan.Allotment[j] > 0) {
 		return math.Inf(1)
@@ -173,7 +180,8 @@ func (t *Table) ahead(j int) float64 {
 	return (t.routes[j].backlog + 1 - slack) / t.plan.Allotment[j]
 }
 
-// roundRobin spaces each backend's requests evenly, which queues less than a random choice.
+// roundRobin picks a backend by smooth weighted round robin. Evenly spaced requests queue less than
+// randomly assigned ones.
 func (t *Table) roundRobin() int {
 	best, total := -1, 0.0
 	for j, f := range t.plan.Split {
@@ -210,8 +218,8 @@ func (t *Table) byKey(key uint64) int {
 	return best
 }
 
-// Home returns the backend outside of except that a key has by the capacities alone, or -1. It
-// charges nothing.
+// Home returns the backend to which a sticky key hashes by capacity alone, excluding except, or -1.
+// It does not count a request.
 func (t *Table) Home(key string, except Set) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -236,8 +244,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// spill returns the cheapest backend with room. If none has any, the request is part of a
-// burst, which all backends share in proportion to their allotments.
+// spill returns the cheapest backend with free capacity. If there is none, the request is part of a
+// burst, which all backends share in proportion to their allotted rates.
 func (t *Table) spill(except Set) int {
 	best, least := -1, t.plan.Burst.Seconds()
 	for _, j := range t.plan.Order {

@@ -1,8 +1,9 @@
-// Package seats limits the requests in flight, in all and for each tenant, with a short queue.
+// Package seats limits the number of requests in flight, in total and per tenant, with a short wait
+// queue. A seat is one concurrency slot. The reverse proxy of package gate uses it.
 //
-// A free seat goes to the waiting tenant that has the fewest, and within a tenant to the
-// oldest request. A full queue drops the newest request of the tenant with the most waiting.
-// So a tenant cannot keep others out by sending more.
+// A free seat goes to the waiting tenant that holds the fewest, and within a tenant to the oldest
+// request. A full queue drops the newest request of the tenant with the most waiting. So a tenant
+// cannot starve others by sending more.
 //
 // Memory is bounded by the requests in flight and in the queue.
 package seats
@@ -33,8 +34,8 @@ var (
 	ErrFull   = errors.New("the backends have too many requests in flight")
 )
 
-// Room counts the seats that are taken. The zero value has no limits. It is safe for
-// concurrent use.
+// Room is a fair semaphore: it counts the occupied seats and queues requests for them. The zero
+// value has no limits. It is safe for concurrent use.
 type Room struct {
 	mu      sync.Mutex
 	limits  Limits
@@ -58,7 +59,8 @@ func (r *Room) SetLimits(l Limits) {
 	r.seatWaiters()
 }
 
-// Enter takes a seat, waiting if the queue has room. After a nil error, call Leave.
+// Enter takes a seat, waiting for one if the queue is not full. If it returns nil, the caller must
+// call Leave.
 func (r *Room) Enter(ctx context.Context, tenant uint64) error {
 	w, timeout, err := r.arrive(tenant)
 	if w == nil {
@@ -80,7 +82,7 @@ func (r *Room) Enter(ctx context.Context, tenant uint64) error {
 	return <-w.result
 }
 
-// arrive seats or refuses a request, or returns its place in the queue.
+// arrive admits or refuses a request immediately, or else queues it and returns its waiter.
 func (r *Room) arrive(tenant uint64) (*waiter, time.Duration, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,7 +146,8 @@ func (r *Room) seatWaiters() {
 	}
 }
 
-// evictWaiter drops a request of a tenant that has at least two more waiting than this one.
+// evictWaiter drops the newest request of the tenant with the most waiting, if that tenant has at
+// least two more waiting than the given one.
 func (r *Room) evictWaiter(tenant uint64) bool {
 	drop, longest := -1, r.tenants[tenant].waiting+1
 	for i, w := range slices.Backward(r.queue) {

@@ -27,8 +27,8 @@ func Process(inFlight func() int64) func() Load {
 	}
 }
 
-// percentile90 returns the delay that a tenth of the new observations reach. One slow
-// observation is not enough, because any pause of the machine causes one.
+// percentile90 returns the 90th percentile of the observations added to h since before. A single
+// slow observation is ignored, because any pause of the machine causes one.
 func percentile90(h *metrics.Float64Histogram, before []uint64) time.Duration {
 	var all, slow uint64
 	for i, n := range h.Counts {

@@ -1,14 +1,15 @@
-// Package shed drops requests while the process is overloaded, the lowest class first.
+// Package shed drops requests while the process is overloaded, starting with the class of lowest
+// priority. The reverse proxy of package gate uses it.
 //
-// A level rises while a limit is exceeded and falls, more slowly, while none is. The range
-// of the level is divided equally among a budget's classes. A class loses a growing part
-// of its requests while the level passes through its stretch, and nothing before all lower
-// classes lose everything.
+// A shedding level rises while a load limit is exceeded, and falls more slowly while none is. The
+// level's range is divided into equal bands, one per class of a budget. As the level passes through
+// a class's band, the class loses a growing fraction of its requests. It loses none before all
+// lower classes lose everything.
 //
-// Delay alone never sheds the highest of several classes. Answering a flood of dropped
-// requests, or another process, can keep the delay up whatever that class does.
+// Scheduling delay alone never sheds the highest of several classes. Responding to a flood of
+// dropped requests, or another process, can keep the delay high regardless of that class.
 //
-// Requests themselves take the samples, so an idle process does no work.
+// The load is sampled on the request path, so an idle process does no work.
 package shed
 
 import (
@@ -35,9 +36,10 @@ func (l Load) exceeds(limit Load) bool {
 
 const (
 	interval = int64(100 * time.Millisecond)
-	// The level takes 2 s from nothing to full, and 5 s back.
+	// The shedding level takes 2 s to rise from 0 to full, and 5 s to fall back.
 	full, rise, fall = 1000, 50, 20
-	// stride is prime to full and near its golden section, which spreads the drops evenly.
+	// stride is coprime to full and close to full divided by the golden ratio, which spreads the
+	// drops evenly.
 	stride = 619
 )
 
@@ -49,15 +51,16 @@ type Shedder struct {
 	sampling sync.Mutex
 	due      atomic.Int64
 	level    atomic.Int64
-	topLevel atomic.Int64 // the level if delay did not count
+	topLevel atomic.Int64 // the level computed without scheduling delay, used for the highest class
 	turn     atomic.Uint64
 }
 
-// New returns a shedder that keeps the samples within limit. It never calls sample
+// New returns a shedder that drops requests to keep the load within limit. It never calls sample
 // concurrently.
 func New(limit Load, sample func() Load) *Shedder { return &Shedder{limit: limit, sample: sample} }
 
-// Drops reports whether to drop a request of a class, where 0 is the highest of classes.
+// Drops reports whether to drop a request. class is its priority among classes in total, with 0 the
+// highest.
 func (s *Shedder) Drops(now int64, class, classes int) bool {
 	if now >= s.due.Load() && s.sampling.TryLock() {
 		s.updateLevel(now)

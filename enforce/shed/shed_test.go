@@ -8,13 +8,13 @@ import (
 
 // Three classes offer 1000 requests a second each to a process that can serve fewer.
 func TestTheLowestClassGoesFirst(t *testing.T) {
-	for capacity, want := range map[int64][3][2]int{ // least and most per second, by class
+	for capacity, want := range map[int64][3][2]int{ // minimum and maximum admitted per second, by class
 		3100: {{1000, 1000}, {1000, 1000}, {1000, 1000}},
 		2500: {{1000, 1000}, {1000, 1000}, {350, 520}},
 		1500: {{1000, 1000}, {350, 520}, {0, 0}},
 		500:  {{350, 520}, {0, 0}, {0, 0}},
 	} {
-		backlog := int64(0) // thousandths of a request, of at most 100 clients
+		backlog := int64(0) // in thousandths of a request; at most 100 clients wait
 		s := New(Load{InFlight: capacity / 50}, func() Load { return Load{InFlight: backlog / 1000} })
 		var served [3]int
 		for ms := range int64(30_000) {

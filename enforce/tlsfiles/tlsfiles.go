@@ -1,14 +1,14 @@
-// Package tlsfiles keeps a server's certificate, key and client authorities in step with
-// their files.
+// Package tlsfiles loads a TLS server's certificate, key and client CAs from files, and reloads
+// them when the files change.
 //
-// A renewal rarely replaces all files at once, so they may not match for a moment. An
-// invalid set is counted and tried again at the next poll, while the previous one stays in
-// use. Handshakes read one pointer; a new set applies to handshakes that begin later.
-// Sessions do not survive a reload, so that a client whose authority is gone cannot resume
-// its way in.
+// A renewal rarely replaces all files at once, so they may not match for a moment. An invalid set
+// is counted and tried again at the next poll, while the previous one stays in use. Handshakes read
+// one pointer; a new set applies to handshakes that begin later. Sessions do not survive a reload,
+// so that a client whose CA was removed cannot get in by resuming one.
 //
-// Files are compared by content, not by time: some tools keep times, others touch files
-// they do not change. Everything is safe for concurrent use; nothing starts a goroutine.
+// Files are compared by content, not by modification time: some tools preserve times, and others
+// touch files that they do not change. Everything is safe for concurrent use; nothing starts a
+// goroutine.
 package tlsfiles
 
 import (
@@ -46,12 +46,12 @@ type Config struct {
 	// ClientName, if set, is a name that the certificate of every client must be valid for. It
 	// needs ClientCAFile.
 	ClientName string
-	// MinVersion is the oldest protocol spoken, tls.VersionTLS12 or
-	// tls.VersionTLS13; 0 means 1.2.
+	// MinVersion is the oldest protocol version accepted, tls.VersionTLS12 or tls.VersionTLS13; 0
+	// means 1.2.
 	MinVersion uint16
 }
 
-// Validate returns every error that shows without reading a file.
+// Validate returns every error that can be detected without reading a file.
 func (c Config) Validate() error {
 	var errs []error
 	if c.CertFile == "" {
@@ -76,8 +76,8 @@ type Files struct {
 	current atomic.Pointer[tls.Config]
 
 	loading  sync.Mutex
-	sum      [sha256.Size]byte // of the set in force, guarded by loading
-	bad      [sha256.Size]byte // of the set refused last, guarded by loading
+	sum      [sha256.Size]byte // hash of the files in use; guarded by loading
+	bad      [sha256.Size]byte // hash of the files last rejected; guarded by loading
 	reloads  atomic.Int64
 	failures atomic.Int64
 }
@@ -103,7 +103,7 @@ func (f *Files) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: f.minVersion(), NextProtos: f.protos,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return f.current.Load(), nil },
-		// Some servers insist on a certificate though one is found per client.
+		// Some servers require a certificate here, even though GetConfigForClient supplies one.
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return &f.current.Load().Certificates[0], nil
 		},
@@ -117,7 +117,8 @@ func (f *Files) Reload() (changed bool, err error) {
 	return changed, err
 }
 
-// reload also reports whether the error is new, for the log.
+// reload is like Reload, and also reports whether the error differs from the previous one, so that
+// each is logged once.
 func (f *Files) reload() (changed, newError bool, err error) {
 	f.loading.Lock()
 	defer f.loading.Unlock()

@@ -101,7 +101,8 @@ func served(t testing.TB, f *tlsfiles.Files, client *tls.Config) (string, error)
 	client.InsecureSkipVerify = true
 	client.ServerName = "localhost"
 	c := tls.Client(a, client)
-	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil { // client certificates are judged after the handshake
+	// The server's rejection of a client certificate arrives after the handshake.
+	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
 		return "", err
 	}
 	return c.ConnectionState().PeerCertificates[0].Subject.CommonName, nil

@@ -5,35 +5,37 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Reported admissions are charged to allowances and bills, so a wrong report is cut to what its
-// holder could have spent. A holder earns credit at the rate of its assignments. It may also
-// have admitted requests that this node knows nothing of: under a former life or another node,
-// or by Envoy's fallback. Such an excess is believed if the budget's limit could have admitted
-// it, and cut otherwise. Refusals cannot be checked, and neither can anything in shadow mode.
+// Reported admissions are charged to allowances and bills, so each report is capped to what its
+// holder (an Envoy or proxy) could have spent. A holder earns credit at the rate of its
+// assignments. It may also have admitted requests outside of those: under an assignment from a
+// previous incarnation of this node or from another node, or under Envoy's fallback. Such an excess
+// is accepted if the budget's limit could have admitted it, and is discarded otherwise. Refusals
+// cannot be verified, and neither can any count in shadow mode.
 
-// Cut describes a report that was not believed in full. The counts are admitted units.
+// Cut describes a usage report that was capped as implausible. The counts are admitted units.
 type Cut struct {
-	Holder, Budget, Class string // Holder is the peer's own text
+	Holder, Budget, Class string // Holder is untrusted text from the peer
 	Reported, Believed    int64
 }
 
-// A proxy counts for its class and for its tenants apart, and one count may lag.
+// A proxy counts admissions per class and per tenant separately, and one count may lag the other,
+// so each has its own credit.
 const (
 	ofClass = iota
 	ofTenants
 )
 
-// credit is the micro-units that a holder may still report.
+// credit is the amount, in micro-units, that a data plane may still report as admitted.
 type credit struct {
 	left         [2]int64
 	at           int64
-	shadowAt     int64 // when it was last told to admit everything; 0 if never
+	shadowAt     int64 // when it was last instructed to admit everything; 0 if never
 	unassignedAt int64 // when it last had no assignment, and so may have used its fallback
 }
 
 const creditMax = countMax * unit
 
-// earn brings the credit up to date. Call it before the holds change.
+// earn adds the credit accrued up to now under the given holds. Call it before the holds change.
 func (c *credit) earn(now int64, holds []enforce.Hold) {
 	for _, h := range holds {
 		if until := min(h.Until, now); until > c.at {
@@ -53,7 +55,8 @@ func (c *credit) add(micro int64) {
 	}
 }
 
-// unreportedFor is how long ago what a report counts may have been assigned.
+// unreportedFor returns the maximum age, in nanoseconds, of the assignments under which a report's
+// requests may have been admitted.
 func (s *sub) unreportedFor() int64 {
 	if s.poll != nil {
 		return proxyTTL + int64(s.pool.burst)
@@ -61,8 +64,8 @@ func (s *sub) unreportedFor() int64 {
 	return 2*int64(ReportInterval) + int64(s.pool.burst)
 }
 
-// capReport returns how many of the admitted units count. hadQuota is false for a holder that
-// says that it has never had an answer.
+// capReport returns how many of the reported admitted units are plausible. hadQuota is false if the
+// data plane states that it has never received a quota.
 func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuota bool) int64 {
 	if s.pool == nil || p.limit == nil {
 		return admitted
@@ -73,7 +76,7 @@ func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuo
 		return admitted
 	}
 	accepted := min(admitted, *left/unit)
-	// Credit that was not used does not pile up beyond what may still be unreported.
+	// Cap unused credit at the amount that may still be unreported.
 	*left = min(*left-accepted*unit, earned(s.held(now), window)+s.cost*unit)
 	if excess := admitted - accepted; excess > 0 && hadQuota {
 		limit, pending := p.limit(s.pool.budget), &s.pool.excess[count]
@@ -86,11 +89,12 @@ func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuo
 	return accepted
 }
 
-// acceptedExcess is the excess that was believed of all holders of a pot. It drains at the limit.
+// acceptedExcess is the amount beyond their credit that has been accepted from all data planes of a
+// pool. It is a leaky bucket that drains at the budget's limit.
 type acceptedExcess struct{ micro, at int64 }
 
-// capProxyReport lowers the admitted units of a bucket and of its tenants. Among tenants, the
-// highest counts are cut first.
+// capProxyReport caps the admitted units that a proxy reports for a bucket and for its tenants.
+// Among tenants, the highest counts are reduced first.
 func (p *planner) capProxyReport(now int64, s *sub, q *pollRequest, b *bucketUse) {
 	reported := units(b.Admitted, 1)
 	accepted := p.capReport(now, s, ofClass, reported, q.Got != 0)
@@ -113,11 +117,12 @@ func (p *planner) capProxyReport(now int64, s *sub, q *pollRequest, b *bucketUse
 	p.recordCut(now, s, q.Holder, reported, accepted)
 }
 
-// fallbackMax is the requests that a fallback is thought to admit between two reports.
+// fallbackMax is the maximum number of requests that a data plane's fallback is assumed to admit
+// between two reports.
 const fallbackMax = 100_000
 
-// recordCut counts a cut. It tells nobody if the holder's fallback explains it, or each restart
-// of the node would raise an alarm.
+// recordCut counts a capped report. It skips the onCut callback if the data plane's fallback
+// explains the excess, because otherwise every restart of the node would raise an alarm.
 func (p *planner) recordCut(now int64, s *sub, holder string, reported, accepted int64) {
 	if accepted == reported {
 		return

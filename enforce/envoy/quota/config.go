@@ -15,8 +15,8 @@ import (
 
 // Config describes one quota service. Name and Matcher are required.
 type Config struct {
-	// Name tells services of one node apart: each carves its own part of
-	// a class. It labels metrics. Renew cannot change it.
+	// Name distinguishes the quota services of one node, each of which delegates its own part of a
+	// class's rate. It labels metrics. Renew cannot change it.
 	Name string
 	// Matcher says which class a bucket id belongs to.
 	Matcher *envoy.Matcher
@@ -26,20 +26,20 @@ type Config struct {
 	OnUnknown gate.Unknown
 	// Shadow counts, and lets everything pass.
 	Shadow bool
-	// TTL is how long an assignment lasts unless renewed: whole seconds, since Envoy drops
-	// the rest; 1 s to TTLMax. 0 means 2 s. Raising it makes assignments outlive longer
-	// stalls of this node, and capacity move more slowly. Where the share depends on loans
-	// that end sooner, assignments last 1 s.
+	// TTL is how long an assignment lasts unless renewed. It must be whole seconds, since Envoy
+	// truncates it, from 1 s to TTLMax; 0 means 2 s. With a higher value, assignments survive
+	// longer stalls of this node, but capacity moves more slowly. If the node's share depends on
+	// loans (capacity leases) that end sooner, assignments last 1 s.
 	TTL time.Duration
-	// Transit is the longest delay with which Envoy applies or expires an assignment: at
-	// most a quarter of TTL. 0 means 250 ms. Raising it tolerates slower networks and
-	// busier Envoys, and keeps capacity that moves idle for as much longer.
+	// Transit is the longest delay with which Envoy applies or expires an assignment, at most a
+	// quarter of TTL. 0 means 250 ms. A higher value tolerates slower networks and busier Envoys,
+	// but capacity that is being reassigned stays idle for that much longer.
 	Transit time.Duration
 	// Idle is the time without requests after which a bucket is abandoned; Envoy reports it
 	// again with its next request. 0 means 5 min.
 	Idle time.Duration
-	// Streams, Buckets and AllBuckets bound the streams, the buckets of one and those of
-	// all together; 0 means 1024, 1024 and 16384. A bucket takes about 1 kB and its id.
+	// Streams, Buckets and AllBuckets bound the number of streams, of buckets per stream and of
+	// buckets in total; 0 means 1024, 1024 and 16384. A bucket takes about 1 kB plus its id.
 	Streams, Buckets, AllBuckets int
 }
 
@@ -74,10 +74,10 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Hold returns the longest time for which an assignment may be spent after it is sent. A
-// starting node leaves its base unused for that long, because of its former life's
-// assignments. It must fit in the term of loans, so that a dead node's Envoys stop before
-// peers take over.
+// Hold returns the longest time for which an assignment may be used after it is sent. A starting
+// node leaves its base rate unused for that long, because assignments from its previous incarnation
+// may still be in use. Hold must not exceed the term of loans (capacity leases), so that a dead
+// node's Envoys stop before its peers take over its capacity.
 func (c Config) Hold() time.Duration {
 	c = c.withDefaults()
 	t := timing{int64(c.TTL), int64(c.Transit)}
@@ -87,25 +87,26 @@ func (c Config) Hold() time.Duration {
 // Deps are a service's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Now is the lease clock's reading.
+	// Now reads the lease clock, which is the clock that the limiters' schedules use.
 	Now func() int64
-	// Hash hashes a tenant's name as the other doors do. If nil, tenants are not counted.
+	// Hash hashes a tenant's name in the same way as the node's other frontends. If nil, tenants
+	// are not counted.
 	Hash func(string) uint64
 	// Log is not used.
 	Log *slog.Logger
-	// Note, if set, saves the assignments for the node's next life. It is called before a
-	// change is sent, and once a second. Nothing is sent while it returns false.
+	// Note, if set, persists the assignments so that they survive a restart of the node. It is
+	// called before a change is sent, and once a second. Nothing is sent while it returns false.
 	Note func([]Assignment) bool
-	// Former is what Note was given last in the life before, at the lease clock's reading
+	// Former holds the assignments last passed to Note before the restart, at the lease clock time
 	// FormerAt. The limiters must reserve these rates (enforce.Limiter.Reserve).
 	Former   []Assignment
 	FormerAt int64
-	// AnswerFrom is when the quotas of a former life have run out. Until then proxies get
-	// an error rather than a rate of 0, and so keep their assignments or their fallback.
+	// AnswerFrom is the time by which the quotas issued before the restart have expired. Until then
+	// proxies get an error instead of a rate of 0, and so keep their assignments or their fallback.
 	AnswerFrom int64
-	// Limit returns a budget's limit over all nodes. If it is set, reports are cut to what their
-	// holders could have spent, and OnCut, if set, is told unless a fallback explains the excess.
-	// Neither may call the service.
+	// Limit returns a budget's limit over all nodes. If it is set, each usage report is capped to
+	// what its sender could have spent. OnCut, if set, is then called unless a fallback explains
+	// the excess. Neither function may call the service.
 	Limit func(budget string) allocator.Rate
 	OnCut func(Cut)
 }

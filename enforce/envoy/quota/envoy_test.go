@@ -14,16 +14,15 @@ const (
 	sec = 1000 * ms
 )
 
-// envoySim behaves as Envoy's filter does (global_client_impl.cc), its bugs included.
-// It keeps only whole seconds of a fill interval and of a time to live. It takes two
-// buckets for the same if their intervals differ in seconds alone. It starts any other
-// bucket as full as the one before, rounded down, or full if there was none. It loses the
-// counts of reports that could not be sent.
+// envoySim simulates Envoy's quota filter (global_client_impl.cc), including its bugs. It truncates
+// fill intervals and times to live to whole seconds. It treats two buckets as equal if their
+// intervals differ only in the seconds. It starts any other bucket as full as the previous one,
+// rounded down, or full if there was none. It loses the counts of reports that could not be sent.
 type envoySim struct {
 	domain  string
 	refills bool // every new bucket starts full: the worst case for the bound
 	buckets map[string]*bucketSim
-	lastID  *pb.BucketId // of the last request: identify is too slow to run for each
+	lastID  *pb.BucketId // caches the last request's id, because identify is too slow to run for each
 	lastKey string
 }
 
@@ -43,9 +42,8 @@ func newEnvoySim(domain string) *envoySim {
 	return &envoySim{domain: domain, buckets: map[string]*bucketSim{}}
 }
 
-// request decides one request; first says that its bucket is new, which is
-// reported at once. Without an assignment it is refused (DENY_ALL as
-// no_assignment_behavior).
+// request decides one request. first is true if its bucket is new, which Envoy reports immediately.
+// Without an assignment the request is refused (no_assignment_behavior is DENY_ALL).
 func (e *envoySim) request(now int64, id *pb.BucketId) (ok, first bool) {
 	if id != e.lastID {
 		e.lastID = id
@@ -88,7 +86,7 @@ func (b *bucketSim) admit(now int64) bool {
 	return true
 }
 
-// enforced is the rate that the bucket lets through now, in requests per second.
+// enforced returns the bucket's current rate, in requests per second.
 func (b *bucketSim) enforced(now int64) float64 {
 	b.expire(now)
 	switch {
@@ -122,7 +120,7 @@ func (e *envoySim) apply(now int64, r *pb.RateLimitQuotaResponse) {
 				full = min(1, (b.tokens+b.rate*float64(now-b.at)/1e9)/float64(old.MaxTokens))
 			}
 			b.tokens, b.at = math.Floor(full*float64(tb.MaxTokens)), now
-			b.rate = float64(tb.TokensPerFill.GetValue()) / float64(tb.FillInterval.Seconds) // by 0: Inf, as there
+			b.rate = float64(tb.TokensPerFill.GetValue()) / float64(tb.FillInterval.Seconds) // an interval of 0 gives Inf, as in Envoy
 		}
 		b.strategy = proto.Clone(q.RateLimitStrategy).(*typev3.RateLimitStrategy)
 		b.expires = now + q.AssignmentTimeToLive.Seconds*sec
@@ -134,7 +132,7 @@ func sameToEnvoy(a, b *typev3.TokenBucket) bool {
 		a.FillInterval.GetNanos() == b.FillInterval.GetNanos()
 }
 
-// report reads the counts and begins again, whether or not the result arrives.
+// report returns the counts and resets them, whether or not the report is delivered.
 func (e *envoySim) report(now int64, only string) *pb.RateLimitQuotaUsageReports {
 	r := &pb.RateLimitQuotaUsageReports{Domain: e.domain}
 	for key, b := range e.buckets {

@@ -17,8 +17,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// fleet is a node and its Envoys in virtual time, with a network between them
-// that keeps the order of each direction and delays as the service allows for.
+// fleet simulates a node and its Envoys in virtual time. The network between them preserves order
+// in each direction, and delays messages by no more than the service assumes.
 type fleet struct {
 	t       testing.TB
 	rng     *rand.Rand
@@ -28,20 +28,20 @@ type fleet struct {
 	envoys  []*member
 	lastID  int64
 
-	transit int64 // of assignments, at most
+	transit int64 // the maximum delay of an assignment
 	loss    float64
 	share   allocator.Rate
 	limit   allocator.Rate // the highest share so far
-	lease   int64          // how long the part above base is promised; 0 for ever
-	base    allocator.Rate // with lease: what is promised for ever
+	lease   int64          // how long the share above base is guaranteed; 0 means forever
+	base    allocator.Rate // with lease: the part of the share that is guaranteed forever
 
 	steps    int
-	admitted float64 // cost, all doors
-	least    float64 // of admitted minus the integral of the share, so far
+	admitted float64 // cost admitted by all frontends
+	least    float64 // the minimum so far of admitted minus the integral of the share
 	integral float64
-	worst    float64 // admitted in any window minus the integral there
-	peak     float64 // of the sum over the share
-	local    float64 // requests/s at the node's own door
+	worst    float64 // the largest excess of admitted cost over the share's integral in any window
+	peak     float64 // the highest ratio of the Envoys' total rate to the rate that they may use
+	local    float64 // requests per second at the node's own frontend
 }
 
 type member struct {
@@ -56,7 +56,7 @@ type member struct {
 	in, out  []packet
 	served   float64
 	assigned bool          // has had a rate
-	lapsed   time.Duration // without any rate since then
+	lapsed   time.Duration // time without any rate since the first assignment
 	reported uint64        // requests in reports that arrived
 }
 
@@ -105,12 +105,13 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 			interval: 5 * sec, due: math.MaxInt64,
 		})
 	}
-	f.limiter.Carvable(f.now, 0, "", f.now) // as an enabled door does
+	f.limiter.Carvable(f.now, 0, "", f.now) // enables delegation, as a node with this frontend does
 	f.schedule()
 	return f
 }
 
-// schedule puts the share in force as the core does: what is carved stays.
+// schedule applies f.share to the limiter as the node's core does, never going below the delegated
+// rate.
 func (f *fleet) schedule() {
 	f.limit = max(f.limit, f.share)
 	carved := f.limiter.Carved(f.now, nil)
@@ -127,7 +128,7 @@ func (f *fleet) schedule() {
 	f.share = min(f.share, total)
 }
 
-// inForce is what the whole node may admit now.
+// inForce returns the rate that the entire node may currently admit, including delegated rate.
 func (f *fleet) inForce() float64 {
 	var own [2]allocator.Rate
 	total := f.limiter.Share(f.now, own[:]) + f.limiter.Carved(f.now, nil)
@@ -174,7 +175,7 @@ func (f *fleet) turn() {
 
 func (f *fleet) deliver(m *member) {
 	for len(m.in) > 0 && m.in[0].at <= f.now {
-		if f.rng.Float64() >= f.loss { // its loss is that of the stream with all that follows
+		if f.rng.Float64() >= f.loss { // losing a message means losing the stream, with all later messages
 			m.sim.apply(f.now, m.in[0].reply)
 			m.in = m.in[1:]
 			continue
@@ -192,8 +193,8 @@ func (f *fleet) deliver(m *member) {
 	}
 }
 
-// cut loses a stream and all that is on its way; the node learns of it at once or
-// never (silence).
+// cut breaks a stream and drops its messages in transit. The node detects this either immediately
+// or never.
 func (f *fleet) cut(m *member) {
 	if m.stream != 0 && f.rng.IntN(2) == 0 {
 		f.planner.close(f.now, m.stream)
@@ -220,7 +221,7 @@ func (f *fleet) traffic(m *member) {
 	}
 	if f.now >= m.due {
 		m.due += m.interval
-		f.connect(m) // a lost stream comes back here and nowhere else
+		f.connect(m) // this is the only place where Envoy reopens a lost stream
 		f.send(m, m.sim.report(f.now, ""))
 	}
 	if f.rate(m) > 0 {
@@ -264,9 +265,9 @@ func (f *fleet) enforced() (sum float64) {
 	return sum
 }
 
-// check asserts the bound: what the Envoys enforce and what the node's own
-// buckets do add up to no more than the node's total, and the requests admitted
-// in any window to its integral and the burst.
+// check asserts two bounds. The rates enforced by the Envoys and by the node's own buckets add up
+// to at most the node's total. The requests admitted in any window are at most that total's
+// integral plus the burst.
 func (f *fleet) check() {
 	if f.planner.counters.cut > 0 {
 		f.t.Fatalf("at %v: an honest report was cut", time.Duration(f.now))

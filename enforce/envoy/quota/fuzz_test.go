@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// FuzzReports feeds whatever parses as usage reports, between turns, to a planner
-// with small bounds: it stays within them and never hands out more than there is.
+// FuzzReports feeds arbitrary usage reports to a planner with small limits, between planning turns.
+// The planner must stay within those limits and never assign more than the share.
 func FuzzReports(f *testing.F) {
 	seed := func(m *pb.RateLimitQuotaUsageReports) {
 		b, err := proto.Marshal(m)

@@ -12,23 +12,23 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// grant is a token bucket as Envoy can enforce it: whole tokens per whole
-// seconds. The zero grant is no rate: everything is refused.
+// grant is a token bucket in the form that Envoy can enforce: whole tokens per whole seconds. The
+// zero grant refuses everything.
 type grant struct {
-	tokens  uint32 // at most; also what a new bucket begins with
+	tokens  uint32 // the capacity, and also the initial fill of a new bucket
 	fill    uint32 // tokens for each interval
 	seconds uint32 // the interval
 }
 
 const (
-	secondsMax = 86_400 // of a fill interval: one request a day is the least rate
-	tries      = 32     // of intervals in seconds, or of tokens where they are longer
+	secondsMax = 86_400 // the longest fill interval, so the minimum rate is one request a day
+	tries      = 32     // candidates that grantFor tries: interval lengths, or token counts for rates below 1/s
 	nearEnough = 2048   // an error of 1/nearEnough is not worth a longer interval
 	unit       = int64(allocator.Unit)
 )
 
-// grantFor returns the largest rate that Envoy can enforce and that is at most rate, for
-// requests that cost units each. Its bucket is empty.
+// grantFor returns the largest rate that Envoy can enforce without exceeding rate, for requests of
+// the given cost. The caller sets the grant's tokens.
 func grantFor(rate allocator.Rate, cost int64) (g grant) {
 	micro := int64(rate) / cost // micro-requests per second
 	if micro <= 0 {
@@ -52,7 +52,7 @@ func grantFor(rate allocator.Rate, cost int64) (g grant) {
 	return g
 }
 
-// rate returns what the grant lets through, in units, rounded up.
+// rate returns the grant's rate in budget units, rounded up.
 func (g grant) rate(cost int64) allocator.Rate {
 	if g.fill == 0 {
 		return 0
@@ -73,12 +73,12 @@ func bucketSize(rate allocator.Rate, cost int64, burst time.Duration) uint32 {
 	return uint32(min(max(t, 1), math.MaxUint32))
 }
 
-// An assignment's bucket is 1/burstParts of the burst. The rest leaves room for replacing a
-// full bucket several times.
+// An assignment's bucket holds 1/burstParts of the budget's burst. The remainder allows for
+// replacing a full bucket several times.
 const burstParts = 8
 
-// earned returns what a rate comes to in some nanoseconds, in micro-units,
-// rounded down and at most 2^62.
+// earned returns the micro-units that accrue at rate in ns nanoseconds, rounded down and at most
+// 2^62.
 func earned(rate allocator.Rate, ns int64) int64 {
 	if rate <= 0 || ns <= 0 {
 		return 0

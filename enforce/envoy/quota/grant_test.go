@@ -42,9 +42,10 @@ func TestAGrantIsAtMostTheRateAndCloseToIt(t *testing.T) {
 			t.Fatalf("%d became %d per %d s: %d", rate, g.fill, g.seconds, g.rate(cost))
 		}
 		if g.fill == math.MaxUint32 {
-			return // as much as Envoy can count
+			return // the rate is capped by what Envoy can represent
 		}
-		// One part in 30 for slow rates, in a thousand from 30 requests per second.
+		// Rounding may lose one part in 30 at low rates, and one in 500 from 30 requests per
+		// second.
 		requests := rate / allocator.Rate(cost)
 		if requests >= 100 && g.rate(cost) < rate-rate/30-allocator.Rate(cost) || requests >= 30*allocator.Unit && g.rate(cost) < rate-rate/500-allocator.Rate(cost) {
 			t.Fatalf("%d became %d", rate, g.rate(cost))
@@ -52,8 +53,8 @@ func TestAGrantIsAtMostTheRateAndCloseToIt(t *testing.T) {
 	})
 }
 
-// Envoy truncates a fill interval to seconds, divides by it, and does not see
-// that two buckets differ in it unless the nanoseconds do.
+// Envoy truncates a fill interval to seconds and divides by it. It notices a change of the interval
+// only if the nanoseconds differ.
 func TestTwoGrantsAreNeverTheSameBucketToEnvoy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string) grant {
@@ -94,7 +95,7 @@ func TestFillIsMaxMinAndExact(t *testing.T) {
 			if out[i] < 0 || out[i] > want[i] {
 				t.Fatalf("%v of %v", out, want)
 			}
-			for j := range out { // nobody who lacks has less than another, but for rounding
+			for j := range out { // an unsatisfied demand gets no less than any other, except for rounding
 				if out[i] < want[i] && out[j] > out[i]+1 {
 					t.Fatalf("%v of %v", out, want)
 				}

@@ -8,25 +8,28 @@ import (
 	"sync/atomic"
 )
 
-// What questions may cost in memory. An HAProxy that reports 100,000 tenants is within all of it.
+// Memory limits for the poll requests of proxies. An HAProxy that reports 100,000 tenants stays
+// within all of them.
 const (
 	pollBytesMax = 8 << 20
-	// smallPollBytes is always read, so that large questions cannot keep others from their quotas.
+	// A poll of up to smallPollBytes is always read, so that large polls cannot keep other proxies
+	// from getting their quotas.
 	smallPollBytes = 16 << 10
-	// intakeBytesMax bounds all questions under way, beyond the first smallPollBytes of each.
+	// intakeBytesMax bounds the total size of the polls in flight, not counting the first
+	// smallPollBytes of each.
 	intakeBytesMax = 2 * pollBytesMax
 	tenantsEach    = 1 << 17
 )
 
 var errIntakeFull = errors.New("too many large questions are under way; ask again")
 
-// intake bounds the memory of the questions that are being read and answered.
+// intake bounds the memory of the poll requests that are being read and processed.
 type intake struct {
 	bytes atomic.Int64
-	large sync.Mutex // held while a large question is parsed and answered
+	large sync.Mutex // held while a large poll is parsed and processed
 }
 
-// take reads a body, and calls use with it unless that fails.
+// take reads a request body and, if that succeeds, passes it to use.
 func (in *intake) take(r io.Reader, use func(body []byte)) error {
 	counted := &countedBody{Reader: r, intake: in}
 	defer func() { in.bytes.Add(-counted.charged()) }()
@@ -60,9 +63,9 @@ func (b *countedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// checkLists counts the elements of a JSON text's lists before they are decoded: three bytes
-// of text would become a hundred of memory. The outermost lists count as buckets, and all
-// others as tenants.
+// checkLists bounds the number of array elements in a JSON text before it is decoded, because three
+// bytes of text could become a hundred bytes of memory. Elements of the outermost arrays count as
+// buckets, and all others as tenants.
 func checkLists(text []byte) error {
 	var buckets, tenants int
 	var lists uint64 // a bit for each open bracket, the innermost last: 1 for a list

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// busyFleet is Envoys that are asked at these rates and share 1000/s. They start a second
-// apart, so they report at different times.
+// busyFleet returns Envoys that receive requests at the given rates and share 1000/s. They start a
+// second apart, so they report at different times.
 func busyFleet(t *testing.T, seed uint64, ttl time.Duration, rates ...float64) *fleet {
 	f := newFleet(t, seed, len(rates), 1000*allocator.Unit)
 	cfg := f.planner.cfg
@@ -79,7 +79,7 @@ func TestAShortDipOfTheShareDoesNotLastATimeToLive(t *testing.T) {
 	f.until(1500*time.Millisecond, "it has the share again", func() bool { return f.enforced() > 990 })
 }
 
-// hangUp ends a stream so that both sides know.
+// hangUp closes a stream so that both sides notice.
 func (f *fleet) hangUp(m *member) {
 	f.planner.close(f.now, m.stream)
 	m.in, m.out, m.stream = nil, nil, 0
@@ -95,7 +95,8 @@ func TestALostStreamCostsAnEnvoyNothing(t *testing.T) {
 	}
 }
 
-// restart kills the node. Its next life knows what was noted, and takes streams after down.
+// restart kills the node. The new incarnation loads the persisted assignments, and accepts streams
+// after the duration down.
 func (f *fleet) restart(down time.Duration) {
 	former, carved, cfg := f.planner.assignments(), f.limiter.Carved(f.now, nil), f.planner.cfg
 	for _, m := range f.envoys {
@@ -129,7 +130,8 @@ func TestEnvoysThatLookTheSameResumeWhatEachOfThemHas(t *testing.T) {
 	f.wantSteady(25 * time.Second)
 }
 
-// lookAlike gives the Envoys one bucket id, so many names, and the longest time to live.
+// lookAlike gives all Envoys the same bucket id, only names distinct names, and the longest time to
+// live.
 func (f *fleet) lookAlike(names int) {
 	cfg := f.planner.cfg
 	cfg.TTL = TTLMax
@@ -139,7 +141,7 @@ func (f *fleet) lookAlike(names int) {
 	}
 }
 
-// Every step of the fleet checks the sum.
+// The assertion is in fleet.check, which verifies the sum of the rates at every step.
 func TestTheShareIsNotExceededWhicheverEnvoyReconnects(t *testing.T) {
 	var resumed uint64
 	for _, seed := range seeds(24) {

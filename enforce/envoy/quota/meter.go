@@ -14,13 +14,13 @@ import (
 // Reports are increments. Each is counted once, and lost ones are not recovered.
 type meter struct {
 	started  bool
-	measured bool           // a report has covered some time: demand is known
-	last     int64          // when the newest report came that ended an interval; lease clock
-	gap      int64          // ns between the two newest
+	measured bool           // some report has covered a non-zero interval, so demand is known
+	last     int64          // lease clock time of the latest report that ended an interval
+	gap      int64          // nanoseconds between the two latest reports
 	busy     int64          // time of the last non-zero report
 	carry    int64          // units not yet part of an interval
 	demand   allocator.Rate // units/s
-	used     allocator.Rate // what the split goes by: demand within an eighth
+	used     allocator.Rate // the demand used to split the pool; updated when demand differs from it by more than an eighth
 	backlog
 }
 
@@ -28,7 +28,7 @@ type meter struct {
 type backlog struct {
 	admitted, refused int64
 	fedAt, fedBy      int64
-	fractions         [2]int64 // micro-units of both counts that were due, but less than a unit
+	fractions         [2]int64 // fractional micro-units of the admitted and refused counts, carried over to the next feed
 }
 
 // ReportInterval is how often Envoy reports. It ignores reporting_interval.
@@ -40,7 +40,7 @@ const (
 	countMax = int64(1) << 40 // units in one report
 )
 
-// units bounds a count of requests from outside and turns it into units.
+// units converts an untrusted request count to budget units, capped at countMax.
 func units(n uint64, cost int64) int64 {
 	if n > uint64(countMax/cost) {
 		return countMax
@@ -48,8 +48,8 @@ func units(n uint64, cost int64) int64 {
 	return int64(n) * cost
 }
 
-// report takes one report. elapsed is what it says about its own interval,
-// believed for the first one only and within bounds.
+// report records one usage report from an Envoy. elapsed is the interval that the report claims to
+// cover. It is used only for the first report, and is clamped.
 func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 	m.count(now, admitted, refused)
 	gap := now - m.last
@@ -72,19 +72,20 @@ func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 	m.updateDemand(gap, cost, 0)
 }
 
-// poll takes the counts of a proxy's question.
+// poll records the counts from a poll request of nginx or HAProxy.
 func (m *meter) poll(now, admitted, refused, cost int64) {
 	m.count(now, admitted, refused)
 	if !m.started {
 		m.started, m.fedAt, m.last = true, now, now-int64(pollInterval)
 	}
 	gap := now - m.last
-	if admitted+refused > 0 { // otherwise the last unit would be put off for ever
+	if admitted+refused > 0 { // extending the deadline on empty polls would postpone the last unit forever
 		m.spread(now, max(gap, int64(pollInterval+fastPollInterval)))
 	}
 	if gap >= int64(pollInterval/2) {
 		m.last = now
-		// In so short an interval, a quiet proxy often has no request by chance.
+		// In so short an interval, a proxy with little traffic often has no request by chance, so
+		// pass the expected count too.
 		m.updateDemand(gap, cost, earned(m.demand, gap)/unit)
 	}
 }
@@ -99,11 +100,13 @@ func (m *meter) count(now, admitted, refused int64) {
 	m.carry = min(m.carry+n, countMax)
 }
 
-// spread makes the counts last until the next report, even if that is a little late.
+// spread schedules the counts to be fed evenly until the next report, allowing for it to be
+// slightly late.
 func (m *backlog) spread(now, gap int64) { m.fedBy = now + min(gap+gap/20, gapMax) }
 
-// updateDemand brings demand up to date: a change beyond chance at once, a small one
-// slowly. Chance is judged by the units counted, or by those expected if that is more.
+// updateDemand updates the demand estimate: immediately for a statistically significant change, and
+// slowly otherwise. The noise is estimated from the units counted, or from expected if that is
+// larger.
 func (m *meter) updateDemand(gap, cost, expected int64) {
 	n := m.carry
 	m.carry = 0
@@ -139,7 +142,7 @@ func (m *backlog) feed(now int64) (admitted, refused int64) {
 	return admitted, refused
 }
 
-// add takes over the counts of a bucket that is gone.
+// add merges in the backlog of a removed bucket.
 func (m *backlog) add(o backlog) {
 	m.admitted, m.refused = min(m.admitted+o.admitted, countMax), min(m.refused+o.refused, countMax)
 	m.fedAt, m.fedBy = max(m.fedAt, o.fedAt), max(m.fedBy, o.fedBy)
@@ -150,7 +153,7 @@ func (m *meter) silent(now int64) bool {
 	return now-m.last > 2*max(m.gap, int64(ReportInterval))+int64(time.Second)
 }
 
-// mulDiv returns a*b/c rounded down, and 2^62 where that is more or c is 0.
+// mulDiv returns a*b/c rounded down, or 2^62 if the result is larger or c is 0.
 func mulDiv(a, b, c int64) int64 { return wide.MulDiv(a, b, c, 1<<62) }
 
 func isqrt(n int64) int64 {

@@ -12,8 +12,9 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("budget_quota_"+name, help, append([]string{"service"}, labels...), nil)
 }
 
-// NewCollector collects what the present services of a process count. Series are
-// bounded by the configuration: services and classes, never bucket ids.
+// NewCollector returns a collector for the metrics of a process's current quota services. The
+// number of series is bounded by the configuration: labels are services and classes, never bucket
+// ids.
 func NewCollector(services func() []*Service) prometheus.Collector {
 	return &collector{
 		services:    services,

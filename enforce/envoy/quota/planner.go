@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	pairsMax   = 16   // of a bucket id
-	idBytesMax = 1024 // of its keys and values
+	pairsMax   = 16   // entries in a bucket id
+	idBytesMax = 1024 // total size of a bucket id's keys and values
 )
 
 // planner decides what every data plane is assigned. It reads no clock. Not safe for
@@ -28,16 +28,16 @@ type planner struct {
 	t            timing
 	streams      map[int64]*stream
 	proxies      map[string]*stream // by holder
-	lastResponse int64              // number of the last answer to a proxy
+	lastResponse int64              // sequence number of the last response to a proxy
 	pools        []*pool
-	unpooled     []*sub // belong to no pot
-	buckets      int    // of all streams
+	unpooled     []*sub // subscriptions that belong to no pool
+	buckets      int    // total over all streams
 	orphans      orphans
 	stopped      bool
 	counters     counters
 	limit        func(budget string) allocator.Rate // as in Deps
 	onCut        func(Cut)
-	out          []action // scratch of turn
+	out          []action // actions collected during turn
 }
 
 // stream is one data plane.
@@ -45,19 +45,19 @@ type stream struct {
 	id         int64
 	domain     string
 	envoy      string // its address and name
-	returned   bool   // it admitted requests before this stream, so it may have assignments
+	returned   bool   // the Envoy admitted requests before this stream opened, so it may still have assignments
 	returnedAt int64
 	subs       map[string]*sub
 }
 
-// counters counts what a service did.
+// counters holds the service's metrics.
 type counters struct {
 	reports, refused, unknown, late, cut  uint64
 	shrinks, growths, renewed             uint64
 	denied, abandoned, postponed, resumed uint64
 }
 
-// verb is what a data plane is told to do with a bucket.
+// verb is the kind of instruction that a data plane receives for a bucket.
 type verb uint8
 
 const (
@@ -67,7 +67,7 @@ const (
 	abandon
 )
 
-// action is one thing to tell a data plane.
+// action is one instruction to send to a data plane.
 type action struct {
 	stream *stream
 	id     *pb.BucketId
@@ -75,8 +75,8 @@ type action struct {
 	grant  grant
 	ttl    int64 // ns
 	sub    *sub  // nil for abandon
-	before int64 // sub.sentAt until this action
-	order  uint8 // shrinks before everything else
+	before int64 // the value of sub.sentAt before this action
+	order  uint8 // sort key: rate reductions are sent before all other actions
 }
 
 func newPlanner(cfg Config, limits enforce.Limits) *planner {
@@ -86,7 +86,8 @@ func newPlanner(cfg Config, limits enforce.Limits) *planner {
 	}
 }
 
-// open notes a new data plane; false where there are too many.
+// open registers a new data plane. It returns false if there are too many, or if the planner has
+// stopped.
 func (p *planner) open(id int64, domain, envoy string) bool {
 	if p.stopped || len(p.streams) >= p.cfg.Streams {
 		p.counters.refused++
@@ -115,7 +116,7 @@ func sortedSubs(st *stream) []*sub {
 	return slices.SortedFunc(maps.Values(st.subs), func(a, b *sub) int { return cmp.Compare(a.key, b.key) })
 }
 
-// drop forgets a subscription, but not what it may still be spending.
+// drop removes a subscription. Its unexpired assignments still count against the pool.
 func (p *planner) drop(now int64, s *sub) {
 	if s.pool != nil {
 		s.pool.leave(s, now)
@@ -126,7 +127,7 @@ func (p *planner) drop(now int64, s *sub) {
 	p.buckets--
 }
 
-// report takes one usage report, within the bounds of Config.
+// report records one usage report, creating its subscription if Config's limits allow.
 func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQuotaUsage) {
 	st := p.streams[id]
 	if st == nil {
@@ -165,7 +166,7 @@ func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQ
 	s.meter.report(now, accepted, units(u.GetNumRequestsDenied(), s.cost), elapsed, s.cost)
 }
 
-// identify makes one string of a bucket id, whose order does not matter.
+// identify returns a canonical key for a bucket id, and its entries in sorted order.
 func identify(id *pb.BucketId) (key string, pairs []envoy.Pair, ok bool) {
 	if len(id.GetBucket()) == 0 || len(id.GetBucket()) > pairsMax {
 		return "", nil, false
@@ -180,7 +181,7 @@ func identify(id *pb.BucketId) (key string, pairs []envoy.Pair, ok bool) {
 	}
 	slices.SortFunc(pairs, func(a, b envoy.Pair) int { return cmp.Compare(a.Key, b.Key) })
 	var b strings.Builder
-	for _, x := range pairs { // lengths first, so that no two ids look alike
+	for _, x := range pairs { // prefix each string with its length, so that different ids have different keys
 		for _, part := range [...]string{x.Key, x.Value} {
 			b.WriteByte(byte(len(part)))
 			b.WriteByte(byte(len(part) >> 8))
@@ -190,7 +191,7 @@ func identify(id *pb.BucketId) (key string, pairs []envoy.Pair, ok bool) {
 	return b.String(), pairs, true
 }
 
-// join matches a subscription and puts it in its pot.
+// join matches a subscription against the rules and adds it to its pool.
 func (p *planner) join(now int64, s *sub) {
 	t, known := p.cfg.Matcher.Find(s.stream.domain, s.pairs)
 	if !known {
@@ -208,7 +209,7 @@ func (p *planner) join(now int64, s *sub) {
 	s.at, s.resumeAs = now, s.resumeKey()
 }
 
-// poolOf finds or makes a target's pot; nil where there is no such limiter.
+// poolOf finds or creates a target's pool. It returns nil if the target has no limiter.
 func (p *planner) poolOf(t *envoy.Target) *pool {
 	for _, x := range p.pools {
 		if x.budget == t.Budget && x.name == t.Class {
@@ -223,7 +224,7 @@ func (p *planner) poolOf(t *envoy.Target) *pool {
 	return x
 }
 
-// renew puts another configuration and other limiters in force.
+// renew switches the planner to a new configuration and new limiters.
 func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 	p.cfg, p.limits = cfg, limits
 	p.t = timing{int64(cfg.TTL), int64(cfg.Transit)} // assignments already sent keep their TTL
@@ -252,8 +253,8 @@ func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 	}
 }
 
-// abandon tells a data plane to forget a bucket. If it is wanted again it is
-// reported again.
+// abandon instructs a data plane to delete a bucket. The data plane reports the bucket again at its
+// next request.
 func (p *planner) abandon(now int64, s *sub) {
 	if s.poll == nil {
 		p.out = append(p.out, action{stream: s.stream, id: s.id, verb: abandon})
@@ -262,10 +263,10 @@ func (p *planner) abandon(now int64, s *sub) {
 	p.drop(now, s)
 }
 
-// turn decides what is to be sent now. Each action has to leave within half of
-// Transit.
+// turn runs one planning round and returns the actions to send. Each must be sent within half of
+// Config.Transit.
 func (p *planner) turn(now int64) []action {
-	pending := p.out // what renew abandoned
+	pending := p.out // abandon actions queued by renew
 	p.out = nil
 	p.orphans.expire(now)
 	p.evictIdle(now, p.unpooled)
@@ -285,7 +286,7 @@ func (p *planner) turn(now int64) []action {
 	return out
 }
 
-// evictIdle abandons buckets that nobody has asked for in a while.
+// evictIdle abandons buckets that have had no requests for Config.Idle.
 func (p *planner) evictIdle(now int64, subs []*sub) {
 	for i := len(subs) - 1; i >= 0; i-- {
 		if s := subs[i]; s.idle(now, p.cfg.Idle) {
@@ -296,7 +297,8 @@ func (p *planner) evictIdle(now int64, subs []*sub) {
 
 func (p *planner) inShadow(x *pool) bool { return x.limiter.Shadow() || p.cfg.Shadow }
 
-// planPool plans one pot, carves its new profile and then queues the assignments.
+// planPool plans one pool, reserves the planned rates in the limiter, and then queues the
+// assignments.
 func (p *planner) planPool(now int64, x *pool) {
 	if p.inShadow(x) {
 		for _, s := range x.subs {
@@ -307,8 +309,8 @@ func (p *planner) planPool(now int64, x *pool) {
 		return
 	}
 	if !x.limiter.Carving() {
-		// Turn carving on and wait one turn: the node may be lowering the schedule right
-		// now, without a Pin.
+		// Enable delegation in the limiter and wait one turn: the node may be lowering the
+		// limiter's schedule concurrently, without having called Pin.
 		x.limiter.Carvable(now, x.class, x.delegator, now)
 		return
 	}
@@ -323,7 +325,7 @@ func (p *planner) planPool(now int64, x *pool) {
 	}
 	x.plan(now, total, p.t, p.stopped)
 	if !x.limiter.Carve(now, x.class, x.delegator, x.profile(now, horizon)) {
-		p.counters.postponed++ // the share changed meanwhile: the next turn knows
+		p.counters.postponed++ // the share changed during planning; the next turn will see the new value
 		return
 	}
 	for _, s := range x.subs {
@@ -331,8 +333,8 @@ func (p *planner) planPool(now int64, x *pool) {
 	}
 }
 
-// ttlFor returns the configured TTL if enough share is guaranteed for that long. Otherwise
-// it returns the shortest TTL, which loans may cover.
+// ttlFor returns the configured TTL if enough of the node's share is guaranteed for that long.
+// Otherwise it returns the shortest TTL, which borrowed capacity may cover too.
 func (p *planner) ttlFor(now int64, x *pool) int64 {
 	if p.t.ttl <= shortest {
 		return p.t.ttl
@@ -349,7 +351,7 @@ func (p *planner) ttlFor(now int64, x *pool) int64 {
 	return shortest
 }
 
-// send queues the draft, or a renewal of the current assignment.
+// send queues the subscription's newly planned assignment, or a renewal of the current one.
 func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	s.reserved, s.saved = s.next.reserved, s.next.saved
 	if s.poll != nil {
@@ -367,17 +369,17 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 			p.counters.growths++
 		}
 		s.current = s.next.give
-		s.credit.add(int64(s.current.tokens) * s.cost * unit) // Envoy may start it full
+		s.credit.add(int64(s.current.tokens) * s.cost * unit) // Envoy may start the new bucket full
 	case !s.next.live:
 		return
 	case s.assigned && now-s.sentAt >= renewal(min(ttl, s.ttl)):
 		p.counters.renewed++
 	case s.sentAt == 0 && s.returned() && now-s.stream.returnedAt < p.t.ttl:
-		return // a refusal would replace what it still has from its former stream
+		return // a refusal would replace the assignment that the Envoy still has from its previous stream
 	case !s.assigned && !s.next.due && s.reserved == 0 && now-s.sentAt >= renewal(ttl):
-		// It gets no share, so refuse explicitly, or Envoy would use its default. A bucket
-		// that is only waiting for capacity is left alone: it may have a former stream's
-		// assignment.
+		// The bucket gets no share, so refuse explicitly, or Envoy would use its default. A bucket
+		// that is only waiting for capacity is left alone, because it may have an assignment from a
+		// previous stream.
 		s.current = grant{}
 	default:
 		return
@@ -393,7 +395,8 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	p.out = append(p.out, a)
 }
 
-// markUnsent notes that actions never left. Their buckets are sent again in the next turn.
+// markUnsent records that actions were not sent, so that the next turn sends their assignments
+// again.
 func (p *planner) markUnsent(now int64, actions []action) {
 	for _, a := range actions {
 		if s := a.sub; s != nil {
@@ -403,8 +406,8 @@ func (p *planner) markUnsent(now int64, actions []action) {
 	}
 }
 
-// blankets lets everything pass, or nothing: for buckets that belong to no pot,
-// and in shadow mode.
+// blankets sends allow-all or deny-all rules, which are used for buckets that belong to no pool and
+// in shadow mode.
 func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 	for _, s := range subs {
 		if p.stopped || s.poll != nil || s.meter.silent(now) || s.assigned && now-s.sentAt < renewal(p.t.ttl) {
@@ -426,7 +429,7 @@ func (p *planner) idle(now int64) bool {
 	return len(p.streams)+len(p.proxies) == 0 && p.outstanding(now) == 0 && !counting
 }
 
-// outstanding is what all data planes together may be spending.
+// outstanding returns the total rate that all data planes may be spending.
 func (p *planner) outstanding(now int64) (sum allocator.Rate) {
 	for _, x := range p.pools {
 		sum += x.held(now)

@@ -32,7 +32,7 @@ func (f *fleet) until(limit time.Duration, what string, ok func() bool) time.Dur
 	return 0
 }
 
-// rate is what one Envoy enforces over all its buckets.
+// rate returns the total rate that one Envoy enforces over all its buckets.
 func (f *fleet) rate(m *member) (sum float64) {
 	for _, b := range m.sim.buckets {
 		sum += b.enforced(f.now)
@@ -109,7 +109,7 @@ func TestASilentEnvoyIsNotRenewed(t *testing.T) {
 		m.rate = 2000
 	}
 	f.run(10 * time.Second)
-	f.envoys[0].rate, f.envoys[0].due = 0, math.MaxInt64 // stopped; the stream stands
+	f.envoys[0].rate, f.envoys[0].due = 0, math.MaxInt64 // the Envoy stops reporting, but its stream stays open
 	f.run(2*ReportInterval + 4*time.Second)
 	if got := f.rate(f.envoys[1]); got < 900 {
 		t.Errorf("the other one has %.0f of 1000", got)
@@ -268,7 +268,7 @@ func TestARenewalMovesBucketsAndAbandonsThoseThatAreGone(t *testing.T) {
 	}
 }
 
-// noLow has no class low.
+// noLow is a set of limiters that lacks the class "low".
 type noLow struct{ onlyLimits }
 
 func (n noLow) Limiter(budget, class string) (*enforce.Limiter, int, bool) {

@@ -9,28 +9,28 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// pool is one class of one budget, and the subscriptions that share it.
+// pool is one class of one budget, and the subscriptions that share its rate.
 type pool struct {
 	budget, name string // of budget and class
-	delegator    string // the service's, as a carver
+	delegator    string // the service's name, under which the limiter tracks its delegated rate
 	limiter      *enforce.Limiter
 	class        int
 	burst        time.Duration
 	subs         []*sub // in order of arrival
-	// departed has the unexpired rates of subscriptions that are gone.
-	departed       []enforce.Hold // Rate ends at Until; Until rises
+	// departed holds the unexpired rates of removed subscriptions.
+	departed       []enforce.Hold // each Rate ends at its Until; sorted by Until
 	fed            int64          // units of demand fed to the limiter
-	departedCounts backlog        // of subscriptions that are gone
+	departedCounts backlog        // counts from removed subscriptions that are still to be fed to the limiter
 	local          localDemand
 	excess         [2]acceptedExcess
 }
 
-// localDemand estimates the demand that other doors of the node have for the class.
+// localDemand estimates the demand for the class at the node's other frontends.
 type localDemand struct {
 	seen   int64 // units offered so far, excluding Envoys' reports
 	at     int64
 	smooth allocator.Rate
-	used   allocator.Rate // what the split goes by: smooth within a tenth
+	used   allocator.Rate // the demand used to split the pool; updated when smooth differs from it by more than a tenth
 }
 
 const localSampleInterval = int64(200 * time.Millisecond)
@@ -59,7 +59,7 @@ func (o *localDemand) record(now, offered int64) {
 	}
 }
 
-// find looks the limiter up; false where there is none.
+// find looks up the pool's limiter, and reports whether it exists.
 func (p *pool) find(limits enforce.Limits) bool {
 	l, class, ok := limits.Limiter(p.budget, p.name)
 	if ok {
@@ -68,7 +68,8 @@ func (p *pool) find(limits enforce.Limits) bool {
 	return ok
 }
 
-// feedDemand passes reports on to the limiter and measures the demand at the other doors.
+// feedDemand passes reported counts to the limiter, and measures the demand at the node's other
+// frontends.
 func (p *pool) feedDemand(now int64) {
 	for _, s := range p.subs {
 		admitted, refused := s.meter.feed(now)
@@ -85,7 +86,7 @@ func (p *pool) feed(admitted, refused int64) {
 	p.fed += admitted + refused
 }
 
-// release returns the pot's rate to the node as assignments expire.
+// release returns the pool's rate to the node as the assignments expire.
 func (p *pool) release(now int64) {
 	for _, s := range p.subs {
 		s.next, s.reserved, s.saved, s.current = draft{}, 0, 0, grant{}
@@ -96,7 +97,7 @@ func (p *pool) release(now int64) {
 	p.limiter.Carve(now, p.class, p.delegator, p.profile(now, now))
 }
 
-// leave keeps what a subscription may still be spending.
+// leave removes a subscription from the pool, but keeps counting its unexpired assignments.
 func (p *pool) leave(s *sub, now int64) {
 	p.departedCounts.add(s.meter.backlog)
 	s.held(now)
@@ -115,7 +116,7 @@ func (p *pool) leave(s *sub, now int64) {
 	p.subs = slices.DeleteFunc(p.subs, func(x *sub) bool { return x == s })
 }
 
-// stranded is what subscriptions that are gone may still be spending.
+// stranded returns the rate that removed subscriptions may still be spending.
 func (p *pool) stranded(now int64) (sum allocator.Rate) {
 	p.departed = dropOver(p.departed, now)
 	for _, h := range p.departed {
@@ -124,7 +125,7 @@ func (p *pool) stranded(now int64) (sum allocator.Rate) {
 	return sum
 }
 
-// held is what all data planes may be spending of the pot.
+// held returns the total rate that data planes may be spending from the pool.
 func (p *pool) held(now int64) allocator.Rate {
 	sum := p.stranded(now)
 	for _, s := range p.subs {
@@ -133,8 +134,8 @@ func (p *pool) held(now int64) allocator.Rate {
 	return sum
 }
 
-// profile is what all may be spending until each instant, with the drafts sent
-// and their reservations kept until horizon.
+// profile returns the total rate that the pool's data planes may be spending, as a step function of
+// time. It assumes that the planned assignments are sent, and stay reserved until horizon.
 func (p *pool) profile(now, horizon int64) []enforce.Hold {
 	ends := map[int64]allocator.Rate{}
 	for _, h := range dropOver(p.departed, now) {
@@ -163,23 +164,24 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 	return out
 }
 
-// plan drafts what each subscription is to have, so that all fits into total, the rate that
-// the pot may have carved out until the horizon. Assignments shrink if the sum is too high
-// or another one needs the rate. They grow only into rate that no Envoy can be spending.
+// plan drafts each subscription's next assignment so that the sum fits in total, the rate that the
+// pool may delegate until the planning horizon. Assignments shrink if the sum is too high or
+// another subscription needs the rate. They grow only into rate that no Envoy can still be
+// spending.
 func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	live := p.renewable(now, t, stopped)
 	demand := p.demands(live, total)
 	padDemands(now, live, demand, total)
 	share := fairShares(demand, total)
 	levelSpare(live, demand, share)
-	total -= share[len(live)] // the own doors'
+	total -= share[len(live)] // the part for the node's other frontends
 	aims := make([]allocator.Rate, len(live))
 	lacks := make([]allocator.Rate, len(live))
 	over := -total
 	for i, s := range live {
 		if s.poll != nil {
 			lacks[i] = s.aimAt(now, share[i])
-			over += max(s.next.reserved, min(share[i], demand[i])) // spare rate is not worth cutting an Envoy
+			over += max(s.next.reserved, min(share[i], demand[i])) // do not shrink an Envoy's assignment just to give a proxy spare rate
 			continue
 		}
 		s.next.due = share[i] > 0
@@ -194,11 +196,12 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	}
 	for i, s := range live {
 		if room := s.held(now) + free + share[len(live)]; s.reserved == 0 && s.next.reserved > max(0, room) {
-			// Its renewals had paused, so they need room just as growth does.
+			// This subscription's renewals had paused, so resuming them needs free capacity, just
+			// as growth does.
 			s.shrink(max(0, room), s.overlap(now, t))
 		}
 		if s.next.send {
-			lacks[i] = 0 // was cut
+			lacks[i] = 0 // an assignment that was just reduced does not grow in the same turn
 		}
 	}
 	grow(now, live, lacks, free, total/allocator.Rate(2*(len(live)+1)))
@@ -209,9 +212,9 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	}
 }
 
-// grow raises reservations by what they lack: first out of what each still holds from
-// before a shrink, then out of free. A new bucket, whose demand will not be known before
-// its next report, gets up to start of what is free after that.
+// grow raises each reservation by up to lacks[i]: first from rate that the subscription still holds
+// from before a reduction, and then from free. A new bucket, whose demand is unknown until its next
+// report, then gets up to start from the remainder.
 func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.Rate) {
 	for i, s := range live {
 		own := min(lacks[i], max(0, s.held(now)-s.next.reserved+min(0, free)))
@@ -234,14 +237,14 @@ func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.
 	}
 }
 
-// renewable returns the subscriptions that assignments may be sent to, with
-// empty drafts. The others run out.
+// renewable resets the drafts and returns the subscriptions that may be sent assignments. The
+// assignments of the others are left to expire.
 func (p *pool) renewable(now int64, t timing, stopped bool) []*sub {
 	live := make([]*sub, 0, len(p.subs))
 	for _, s := range p.subs {
 		s.accrue(now)
 		if s.assigned && now-s.sentAt > t.renewWithin(s.ttl) {
-			s.assigned, s.current = false, grant{} // it may have run out: the next one is a new bucket
+			s.assigned, s.current = false, grant{} // the assignment may have expired, so the next one counts as a new bucket
 		}
 		s.next = draft{reserved: max(s.reserved, s.current.rate(s.cost)), saved: s.saved}
 		if stopped || s.silent(now) || now < s.frozenUntil {
@@ -254,9 +257,9 @@ func (p *pool) renewable(now int64, t timing, stopped bool) []*sub {
 	return live
 }
 
-// demands returns the demand of each of live, then that of the node's other doors, plus an
-// eighth for uncertainty. An idle subscription counts as one request per second so that it
-// can start; together these get at most an eighth of total.
+// demands returns the demand of each subscription in live, followed by that of the node's other
+// frontends, each increased by an eighth for uncertainty. An idle subscription counts as one
+// request per second so that it can start; together these minimums get at most an eighth of total.
 func (p *pool) demands(live []*sub, total allocator.Rate) []allocator.Rate {
 	out := make([]allocator.Rate, len(live)+1)
 	for i, s := range live {
@@ -270,14 +273,14 @@ func (p *pool) demands(live []*sub, total allocator.Rate) []allocator.Rate {
 // demandMax exceeds every share, and is small enough to be summed.
 const demandMax = enforce.MaxRate
 
-// aim returns how far a reservation may grow. It stays below the share if demand is low, to
-// leave room for newcomers.
+// aim returns the rate up to which a reservation may grow. It stays below share if demand is low,
+// to leave capacity for new subscriptions.
 func (p *pool) aim(s *sub, share, total allocator.Rate, n int) allocator.Rate {
 	return min(share, max(2*s.meter.used, total/allocator.Rate(2*(n+1))))
 }
 
-// lack is what a reservation should grow by: nothing while demand is met, or
-// where it is not worth a new bucket.
+// lack returns how much a reservation should grow. It is 0 while demand is met, or if the gain is
+// too small to justify a new bucket.
 func (p *pool) lack(have, aim, met allocator.Rate) allocator.Rate {
 	if have >= met || aim-have <= max(have/1024, allocator.Rate(unit)/100) {
 		return 0
@@ -285,8 +288,8 @@ func (p *pool) lack(have, aim, met allocator.Rate) allocator.Rate {
 	return aim - have
 }
 
-// cut lowers reservations that exceed their share by over in total, largest excess first.
-// Going below the rate already sent needs a smaller bucket.
+// cut lowers the reservations that exceed their fair share, largest excess first, until their sum
+// has fallen by over. Going below the rate already sent requires sending a smaller bucket.
 func (p *pool) cut(now int64, live []*sub, share []allocator.Rate, over allocator.Rate, t timing) {
 	order := make([]int, 0, len(live))
 	for i, s := range live {

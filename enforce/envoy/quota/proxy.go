@@ -11,35 +11,38 @@ import (
 	"github.com/subak-io/subak/enforce/envoy"
 )
 
-// nginx and HAProxy ask for their assignments (question.go). Their buckets share the pots
+// nginx and HAProxy poll for their assignments over HTTP (poll.go). Their buckets share the pools
 // with those of Envoys, under simpler rules:
 //
-//   - A proxy counts the time to live from when it asked, and the node from when it
-//     answered. So the proxy stops first, however slow the network is.
-//   - A question names the answer in force. Earlier answers stop counting, so a cut frees
-//     its rate with the next question.
-//   - A bucket begins empty and gains no tokens from a change, so nothing is saved up here.
+//   - A proxy counts the time to live from when it sent the poll, and the node from when it
+//     responded. So the proxy's assignment expires first, however slow the network is.
+//   - Each poll acknowledges the response that the proxy is enforcing. Earlier responses then stop
+//     counting, so a reduction frees its rate at the next poll.
+//   - A bucket starts empty and gains no tokens from a change, so the node need not accrue initial
+//     tokens for it.
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// fastPollInterval applies while a rate is moving from one proxy to another.
+	// fastPollInterval applies while rate is being moved from one proxy to another.
 	fastPollInterval = 50 * time.Millisecond
-	// proxyTTL is short because a proxy that dies keeps its rate from the others that long.
+	// proxyTTL is the lifetime of a proxy's quota. It is short because a dead proxy's rate is
+	// unavailable to the others for that long.
 	proxyTTL = int64(2 * time.Second)
-	// proxySilent is the time without a question after which nothing more is reserved.
+	// proxySilent is the time without a poll after which no more rate is reserved for a proxy.
 	proxySilent = int64(3 * pollInterval)
-	// proxyNew is how long a bucket is taken to be as busy as the busiest. It may belong to
-	// a reloaded HAProxy, which gets all of its predecessor's requests at once.
+	// proxyNew is how long a new bucket is assumed to have as much demand as the busiest one. It
+	// may belong to a reloaded HAProxy, which takes over all of its predecessor's requests at once.
 	proxyNew  = int64(2 * pollInterval)
 	maxIssued = 64
 )
 
-// pollState is the part of a subscription that only a proxy's bucket has.
+// pollState is the extra state of a subscription that belongs to a polling proxy (nginx or
+// HAProxy).
 type pollState struct {
 	since, polledAt int64
-	offer           enforce.Hold   // carved for the next answer
-	target          allocator.Rate // what it gets once the others have made room
-	issued          []issuedQuota  // that may be in force, oldest first
+	offer           enforce.Hold   // the rate reserved for the next response
+	target          allocator.Rate // the rate that it will get once other subscriptions have released theirs
+	issued          []issuedQuota  // quotas that the proxy may be enforcing, oldest first
 }
 
 type issuedQuota struct {
@@ -47,8 +50,8 @@ type issuedQuota struct {
 	enforce.Hold
 }
 
-// receivePoll takes a question's counts and confirmation. It returns the subscriptions to answer,
-// or false if there are too many proxies.
+// receivePoll records a poll's counts and its acknowledgement. It returns the subscriptions to
+// include in the response, or false if there are too many proxies.
 func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) {
 	st := p.proxies[q.Holder]
 	if st == nil {
@@ -81,7 +84,8 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 	return subs, true
 }
 
-// subscribe finds or makes a proxy's subscription; nil if there is no such class or no room.
+// subscribe finds or creates a proxy's subscription. It returns nil if the class does not exist or
+// there are too many buckets.
 func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 	key := fmt.Sprintf("%s/%s/%d", b.Budget, b.Class, b.Cost)
 	if s := st.subs[key]; s != nil {
@@ -102,8 +106,9 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 	return s
 }
 
-// confirm stops counting the answers before got. A number that this bucket was never given
-// confirms nothing: it may come from a former life of the node.
+// confirm stops counting the quotas issued before the response numbered got. A number that was
+// never sent for this bucket confirms nothing, because it may date from before a restart of the
+// node.
 func (s *sub) confirm(now, got int64) {
 	a := s.poll
 	at := slices.IndexFunc(a.issued, func(x issuedQuota) bool { return x.number == got })
@@ -114,13 +119,13 @@ func (s *sub) confirm(now, got int64) {
 	}
 }
 
-// respondToPoll hands out what the last turn has carved.
+// respondToPoll issues the rates that the last planning turn reserved.
 func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 	p.lastResponse++
 	out := pollResponse{Number: p.lastResponse, Again: pollInterval.Seconds(), Buckets: make([]bucketQuota, len(subs))}
 	for i, s := range subs {
 		rate, ttl := s.poll.offer.Rate, min(proxyTTL, p.t.ttlWithin(s.poll.offer.Until-now))
-		if ttl < proxySilent { // an assignment that ran out would start the proxy's fallback
+		if ttl < proxySilent { // send a rate of 0 instead, because an expired assignment would trigger the proxy's fallback
 			rate, ttl = 0, proxyTTL
 		}
 		if highest := max(s.held(now), s.poll.target); rate < highest-highest/8 {
@@ -141,7 +146,7 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 
 func (s *sub) give(x issuedQuota) {
 	a := s.poll
-	if len(a.issued) == maxIssued { // the second oldest stands for both
+	if len(a.issued) == maxIssued { // merge the two oldest entries
 		first, second := a.issued[0], &a.issued[1]
 		second.Rate, second.Until = max(first.Rate, second.Rate), max(first.Until, second.Until)
 		a.issued = a.issued[1:]
@@ -150,15 +155,15 @@ func (s *sub) give(x issuedQuota) {
 	s.holds = withHold(s.holds, x.Hold)
 }
 
-// evictProxies forgets the proxies whose last bucket has been evicted.
+// evictProxies removes the proxies whose last bucket has been evicted.
 func (p *planner) evictProxies() {
 	maps.DeleteFunc(p.proxies, func(_ string, st *stream) bool { return len(st.subs) == 0 })
 }
 
-// levelSpare splits again what share gives to the proxies and, last in it, to the node's
-// own doors. Beyond their demands all get the same, so that an idle proxy can take a sudden
-// rise. If the own doors are idle, a quarter of the spare rate stays free for them and for
-// new proxies.
+// levelSpare redistributes the spare rate among the proxies and the node's other frontends, which
+// are the last entry of share. Each gets the same amount above its demand, so that an idle proxy
+// can absorb a sudden rise. If the other frontends are idle, a quarter of the spare rate stays free
+// for them and for new proxies.
 func levelSpare(live []*sub, demand, share []allocator.Rate) {
 	var parties []int
 	for i, s := range live {
@@ -185,8 +190,9 @@ func levelSpare(live []*sub, demand, share []allocator.Rate) {
 	}
 }
 
-// padDemands raises the demands of new proxies (see proxyNew), and adds a few requests per
-// second for those in use. A quiet proxy's bucket would be too small for chance otherwise.
+// padDemands raises the demands of new proxies (see proxyNew), and adds a few requests per second
+// for proxies in use. Otherwise the bucket of a proxy with little traffic would be too small for
+// random bursts.
 func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator.Rate) {
 	var busiest allocator.Rate
 	for i, s := range live {
@@ -205,8 +211,8 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 	}
 }
 
-// aimAt drafts a proxy's reservation and returns what it lacks. A change costs a proxy
-// nothing, so it follows its share exactly.
+// aimAt drafts a proxy's reservation and returns how far it falls short of share. Changing a
+// proxy's rate has no cost, so the reservation tracks the share exactly.
 func (s *sub) aimAt(now int64, share allocator.Rate) (lack allocator.Rate) {
 	s.poll.target = share
 	s.next.reserved = min(share, s.reserved, s.held(now))

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// simProxy is nginx or HAProxy in virtual time.
+// simProxy simulates nginx or HAProxy in virtual time.
 type simProxy struct {
 	name                string
 	demand              float64
@@ -22,7 +22,7 @@ type simProxy struct {
 	counts              use
 	served, offered     float64
 
-	reply         *pollResponse // on its way
+	reply         *pollResponse // the response in transit
 	sent, arrives int64
 }
 
@@ -30,8 +30,8 @@ type simProxy struct {
 type mixed struct {
 	*fleet
 	proxies []*simProxy
-	lost    float64 // of answers
-	delay   int64   // of answers, at most
+	lost    float64 // the fraction of responses that are lost
+	delay   int64   // the maximum delay of a response
 }
 
 func newMixed(t *testing.T, seed uint64, envoys int, demands ...float64) *mixed {
@@ -93,7 +93,7 @@ func (m *mixed) converse(a *simProxy) {
 func (m *mixed) ask(a *simProxy, last bool) pollResponse {
 	subs, _ := m.planner.receivePoll(m.now, &pollRequest{a.name, a.got, last, []bucketUse{{Budget: "origin", Class: "high", Cost: 1, use: a.counts}}})
 	a.counts = use{}
-	if m.lost == 0 || m.rng.IntN(2) == 0 { // a busy service does not plan for every question
+	if m.lost == 0 || m.rng.IntN(2) == 0 { // a busy service does not plan for every poll
 		m.turn()
 	}
 	return m.planner.respondToPoll(m.now, subs)
@@ -178,7 +178,7 @@ func TestAResponseCountsUntilALaterOneIsConfirmed(t *testing.T) {
 	m := newMixed(t, 5, 0, 5000)
 	m.run(2 * time.Second)
 	a := m.proxies[0]
-	m.share, a.got = 0, 1<<50 // a number of another life of the node
+	m.share, a.got = 0, 1<<50 // a response number from another incarnation of the node
 	m.schedule()
 	for range 3 * maxIssued {
 		m.ask(a, false)

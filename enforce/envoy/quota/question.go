@@ -14,24 +14,26 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Path is where a listener answers the questions of proxies. docs/reference/quotas.md has the format.
+// Path is the endpoint at which proxies poll for their quotas. docs/reference/quotas.md has the
+// format.
 const Path = "/v1/quota"
 
 const (
 	pollReadTimeout = 5 * time.Second
 	holderBytesMax  = 64
-	// planGap keeps many proxies from causing a plan each.
+	// planGap is the minimum time between planning turns triggered by polls, so that many proxies
+	// do not cause one turn each.
 	planGap = int64(10 * time.Millisecond)
 )
 
 type pollRequest struct {
 	Holder  string      `json:"holder"`
 	Got     int64       `json:"got"`
-	Last    bool        `json:"last"` // the proxy admits nothing from now on
+	Last    bool        `json:"last"` // the proxy is stopping, and admits no more requests
 	Buckets []bucketUse `json:"buckets"`
 }
 
-// use is in units since the previous question.
+// use holds a proxy's counts since its previous poll, in budget units.
 type use struct {
 	Admitted uint64 `json:"admitted"`
 	Refused  uint64 `json:"refused"`
@@ -48,7 +50,7 @@ type bucketUse struct {
 
 type tenantUse struct {
 	Name string `json:"name"`
-	Rest bool   `json:"rest"` // all tenants for which the proxy had no room
+	Rest bool   `json:"rest"` // this entry sums all tenants that did not fit in the proxy's table
 	use
 }
 
@@ -95,8 +97,8 @@ func parsePoll(body []byte) (*pollRequest, error) {
 	return &q, nil
 }
 
-// ServeHTTP answers one question of a proxy. The caller must have checked that the peer is
-// trusted, since a question can claim a part of any class.
+// ServeHTTP serves one poll of a proxy. The caller must have checked that the peer is trusted,
+// since a poll can claim a part of any class.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
@@ -129,7 +131,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Content-Length", strconv.Itoa(len(body))) // the Lua clients read no chunks
+	w.Header().Set("Content-Length", strconv.Itoa(len(body))) // the Lua clients do not support chunked encoding
 	_, _ = w.Write(body)
 }
 
@@ -168,7 +170,7 @@ func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	return p.respondToPoll(now, subs), nil
 }
 
-// countTenants passes a bucket's tenants on to the node's usage.
+// countTenants adds a bucket's per-tenant counts to the node's usage statistics.
 func (s *Service) countTenants(b *bucketUse) {
 	l, class, ok := s.planner.limits.Limiter(b.Budget, b.Class)
 	if !ok {

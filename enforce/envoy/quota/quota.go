@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Service is the door. It implements envoy.Part.
+// Service is the frontend for the quota protocols. It implements envoy.Part.
 type Service struct {
 	pb.UnimplementedRateLimitQuotaServiceServer
 	deps   Deps
@@ -28,23 +28,23 @@ type Service struct {
 	lastID      int64
 	persisted   []Assignment
 	persistedAt int64
-	unsaved     bool // the last plan could not be noted
+	unsaved     bool // the last plan could not be persisted
 	plannedAt   int64
 	suspended   bool
 	kick        chan struct{} // capacity 1: there is something to plan
 }
 
-// sendQueue is the send queue of one stream.
+// sendQueue holds the batches waiting to be sent on one stream.
 type sendQueue struct {
 	batches  chan batch
-	queuedAt int64         // when batches last had room; guarded by Service.mu
+	queuedAt int64         // when a batch was last enqueued successfully; guarded by Service.mu
 	gone     chan struct{} // closed when the stream is to be cut off
 	cut      sync.Once
 }
 
 func (o *sendQueue) close() { o.cut.Do(func() { close(o.gone) }) }
 
-// batch is one response, and the instant by which it must have left.
+// batch is one response, and the deadline by which it must be sent.
 type batch struct {
 	actions []action
 	leaveBy int64
@@ -53,9 +53,9 @@ type batch struct {
 const (
 	turnEvery       = 50 * time.Millisecond
 	persistInterval = int64(time.Second)
-	batchesMax      = 8 // that wait for one stream
-	// stuckMax is how long a stream may take nothing before it is cut off. Cutting it sooner
-	// would not help: Envoy opens the next one only with its next report.
+	batchesMax      = 8 // queued batches per stream
+	// stuckMax is how long a stream may accept no batch before it is closed. Closing it sooner
+	// would not help, because Envoy reconnects only with its next report.
 	stuckMax    = int64(ReportInterval)
 	reportsEach = 1 << 14
 )
@@ -68,17 +68,16 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	p := newPlanner(cfg.withDefaults(), deps.Limits)
 	p.limit, p.onCut = deps.Limit, deps.OnCut
 	p.inherit(deps.Former, deps.FormerAt)
-	p.lastResponse = rand.Int64N(1 << 45) // so that the answers of a former life confirm nothing
+	p.lastResponse = rand.Int64N(1 << 45) // start at a random number, so that acknowledgements from before a restart match nothing
 	return &Service{
 		deps: deps, planner: p,
 		outs: map[int64]*sendQueue{}, kick: make(chan struct{}, 1),
 	}, nil
 }
 
-// Renew puts another configuration or other limiters in force: call it whenever limiters
-// were replaced. Streams go on, and what was assigned runs out as it would have; a bucket
-// that now belongs elsewhere is abandoned, and reported again by Envoy. An error changes
-// nothing.
+// Renew switches to a new configuration or new limiters; call it whenever the limiters are
+// replaced. Streams stay open, and existing assignments expire as usual. A bucket that now matches
+// a different target is abandoned, and Envoy reports it again. On error nothing changes.
 func (s *Service) Renew(cfg Config, limits enforce.Limits) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("quota %q: %w", cfg.Name, err)
@@ -101,8 +100,8 @@ func (s *Service) wake() {
 	}
 }
 
-// Run plans and sends until ctx ends, and returns nil then. What is assigned by
-// then runs out: see Drain.
+// Run plans and sends assignments until ctx ends, and then returns nil. Outstanding assignments are
+// left to expire; see Drain.
 func (s *Service) Run(ctx context.Context) error {
 	timer := time.NewTimer(turnEvery)
 	defer timer.Stop()
@@ -116,7 +115,7 @@ func (s *Service) Run(ctx context.Context) error {
 			timer.Reset(turnEvery)
 			continue
 		}
-		select { // nobody is there: no need to wake up
+		select { // no data plane is connected, so sleep until one reports
 		case <-ctx.Done():
 			return nil
 		case <-s.kick:
@@ -125,8 +124,8 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// turn plans and queues once. It reports whether another turn is needed without a new
-// report.
+// turn runs one planning round and queues its actions. It reports whether another round is needed
+// even without a new report.
 func (s *Service) turn() (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +138,7 @@ func (s *Service) turn() (more bool) {
 	}
 	now := s.deps.Now()
 	if p := s.planner; len(p.streams) == 0 && len(p.proxies) > 0 && now-s.plannedAt < int64(2*pollInterval) {
-		s.feed(now) // the proxies' questions cause enough plans
+		s.feed(now) // the proxies' polls already trigger planning often enough
 		return true
 	}
 	return s.turnLocked(now)
@@ -173,7 +172,8 @@ func (s *Service) turnLocked(now int64) (more bool) {
 	return !s.planner.idle(now)
 }
 
-// persist tells Deps.Note of the assignments if that is due, and reports whether they may leave.
+// persist passes the assignments to Deps.Note if they have changed or persistInterval has passed.
+// It reports whether they may be sent.
 func (s *Service) persist(now int64) bool {
 	if s.deps.Note == nil {
 		return true
@@ -189,7 +189,8 @@ func (s *Service) persist(now int64) bool {
 	return true
 }
 
-// lateLocked drops actions that Envoy would enforce for longer than they are counted.
+// lateLocked drops actions that missed their send deadline, because Envoy would enforce them for
+// longer than the node accounts for.
 func (s *Service) lateLocked(actions []action) {
 	s.planner.counters.late++
 	s.planner.markUnsent(s.deps.Now(), actions)
@@ -221,15 +222,15 @@ func (a *action) proto() *pb.RateLimitQuotaResponse_BucketAction {
 	return out
 }
 
-// Drain stops assigning and returns when no Envoy can be spending, at most TTL and Transit
-// later, or with ctx's error; streams are ended then, so that a server's shutdown need not
-// wait for them. Run must be running. After Suspend it returns at once.
+// Drain stops assigning, and returns when all assignments have expired, which takes at most TTL
+// plus Transit, or with ctx's error. It then closes the streams, so that a server's shutdown need
+// not wait for them. Run must be running. After Suspend it returns immediately.
 func (s *Service) Drain(ctx context.Context) error {
 	defer s.closeStreams()
 	s.mu.Lock()
 	s.planner.stopped = true
 	if !s.suspended {
-		s.turnLocked(s.deps.Now()) // returns what was reserved but not yet assigned
+		s.turnLocked(s.deps.Now()) // releases rate that was reserved but not yet assigned
 	}
 	s.wake()
 	s.mu.Unlock()
@@ -250,8 +251,8 @@ func (s *Service) Drain(ctx context.Context) error {
 	}
 }
 
-// Suspend ends all streams and stops assigning. Envoys keep their assignments until they
-// expire, and the node's next life can resume those saved by Deps.Note.
+// Suspend closes all streams and stops assigning. Envoys keep their assignments until they expire,
+// and after a restart the node can resume those saved by Deps.Note.
 func (s *Service) Suspend() {
 	s.mu.Lock()
 	s.suspended, s.planner.stopped = true, true
@@ -259,9 +260,9 @@ func (s *Service) Suspend() {
 	s.closeStreams()
 }
 
-// Feed passes the counts that are due on to the limiters. Call it just before demand is
-// sampled: counts that came only with each turn would look like bursts, and the estimate
-// would follow real changes slowly. It never waits.
+// Feed passes the reported counts that are due to the limiters. Call it just before demand is
+// sampled: counts fed only at each planning turn would look like bursts, and the demand estimate
+// would follow real changes slowly. It never blocks.
 func (s *Service) Feed() {
 	if s.mu.TryLock() {
 		defer s.mu.Unlock()

@@ -13,23 +13,24 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// An Envoy whose stream is lost keeps enforcing its assignments, and opens a new stream
-// with its next report. A new assignment replaces the old one there. So if we know that
-// it is the same Envoy, we can renew what it has without counting it twice.
+// An Envoy whose stream is lost keeps enforcing its assignments, and opens a new stream with its
+// next report. A new assignment replaces the old one there. So if the node knows that it is the
+// same Envoy, it can renew the assignment without counting it twice.
 //
-// The protocol has no name for an Envoy. We go by its IP address and NameField. Envoys
-// that look the same cannot be told apart: each resumes with the least that any of them
-// had, which is safe whichever one it is.
+// The protocol does not identify an Envoy, so the node uses its IP address and NameField. Envoys
+// for which both are equal are indistinguishable. Each of them resumes with the lowest rate that
+// any of them had, which is safe whichever one it is.
 
 // NameField is the gRPC metadata by which Envoys name themselves.
 const NameField = "x-subak-envoy"
 
-// unrecognised stands for an Envoy that never resumes.
+// unrecognised is the identity of an Envoy that cannot be identified, and therefore never resumes
+// an assignment.
 const unrecognised = "?"
 
 // Assignment is the last assignment sent for one bucket of one Envoy.
 type Assignment struct {
-	Key    string         `json:"key"` // stands for the Envoy, the bucket and what it is charged to
+	Key    string         `json:"key"` // a hash of the Envoy's identity, the bucket and its target
 	Budget string         `json:"budget"`
 	Rate   allocator.Rate `json:"rate"`
 	Demand allocator.Rate `json:"demand"`
@@ -37,8 +38,8 @@ type Assignment struct {
 	TTL    time.Duration  `json:"ttl_ns"` // 0: it is not being renewed, and cannot be resumed
 }
 
-// Fit lowers assignments until they add up to at most total. What they have above their
-// demand goes first.
+// Fit lowers assignments until their rates add up to at most total. Rate above an assignment's
+// demand is removed first.
 func Fit(list []*Assignment, total allocator.Rate) {
 	want, first, second := make([]allocator.Rate, len(list)), make([]allocator.Rate, len(list)), make([]allocator.Rate, len(list))
 	for i, a := range list {
@@ -59,26 +60,28 @@ func Fit(list []*Assignment, total allocator.Rate) {
 type orphan struct {
 	Assignment
 	sentAt int64
-	until  int64 // when its hold ends
-	pool   *pool // that counts it in left; nil if the limiter reserves it for a former life
+	until  int64 // when the assignment stops counting against the share
+	pool   *pool // the pool that counts it in departed; nil if it predates a restart and the limiter reserves it
 }
 
 // orphans are the assignments that can be resumed.
 type orphans struct {
 	byKey map[string][]orphan
 	count int
-	// unsureUntil: one was left out for lack of room, and its Envoy could be taken for another.
+	// No assignment is resumed before unsureUntil, because an orphan was dropped when the table was
+	// full, and its Envoy could be mistaken for another.
 	unsureUntil int64
 }
 
 const (
-	// maxFreeze is how long a resumed assignment is left as it is, so that the cluster hears
-	// of its demand before it is measured against the node's share.
+	// maxFreeze is how long a resumed assignment stays unchanged, so that its demand reaches the
+	// cluster before the assignment is fitted to the node's share.
 	maxFreeze = int64(time.Second)
-	// freezeMargin leaves a few turns between the end of the rest and the end of the assignment.
+	// freezeMargin leaves a few planning turns between the end of the freeze and the expiry of the
+	// assignment.
 	freezeMargin = int64(3 * turnEvery)
-	// orphanRetention is for how long after an assignment ends its Envoy may still report that it
-	// admitted requests.
+	// orphanRetention is how long after an assignment expires its Envoy may still report requests
+	// admitted under it.
 	orphanRetention = int64(ReportInterval + time.Second)
 )
 
@@ -106,14 +109,14 @@ func (o *orphans) expire(now int64) {
 	}
 }
 
-// resumeKey is the same for the same bucket on every stream of an Envoy.
+// resumeKey returns an identifier of the bucket that is the same on every stream of an Envoy.
 func (s *sub) resumeKey() string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q %d", s.stream.envoy, s.stream.domain, s.key, s.pool.budget, s.pool.name, s.cost))
 	return hex.EncodeToString(sum[:16])
 }
 
 func (s *sub) assignment() Assignment {
-	if s.poll != nil { // it is not resumed, but a next life must know that the rate is carved
+	if s.poll != nil { // a proxy's quota is never resumed, but after a restart the node must know that the rate is delegated
 		return Assignment{Budget: s.pool.budget, Rate: s.reserved}
 	}
 	a := Assignment{Key: s.resumeAs, Budget: s.pool.budget, Rate: s.current.rate(s.cost), Demand: s.meter.used, Tokens: s.current.tokens}
@@ -132,18 +135,19 @@ func (p *planner) orphan(now int64, s *sub) {
 	p.orphans.add(x, p.cfg.AllBuckets)
 }
 
-// inherit takes the assignments that a former life of the node noted at an instant.
+// inherit loads, as orphans, the assignments that the node persisted at time at, before it
+// restarted.
 func (p *planner) inherit(former []Assignment, at int64) {
 	for _, a := range former {
 		p.orphans.add(orphan{Assignment: a, sentAt: at - renewMax, until: at + persistInterval + p.t.reservedFor(int64(a.TTL))}, p.cfg.AllBuckets)
 	}
 }
 
-// assignments lists what a next life of the node needs to know, in a steady order.
+// assignments returns the assignments to persist across a restart, in a stable order.
 func (p *planner) assignments() []Assignment {
 	all := make([]Assignment, 0, len(p.orphans.byKey)+p.buckets)
 	for _, key := range slices.Sorted(maps.Keys(p.orphans.byKey)) {
-		all = append(all, Assignment{Key: key}) // so that its Envoy is not taken for another
+		all = append(all, Assignment{Key: key}) // keep the key, so that this orphan's Envoy is not mistaken for another
 	}
 	for _, x := range p.pools {
 		for _, s := range x.subs {
@@ -158,28 +162,29 @@ func (p *planner) resume(now int64, s *sub) {
 	if s.matched || s.poll != nil || s.stream.envoy == unrecognised {
 		return
 	}
-	s.matched = true // later its own orphan may be forgotten, or another Envoy's may appear
+	s.matched = true // match only once: later its own orphan may expire, or another Envoy's may appear
 	alike := p.orphans.byKey[s.resumeAs]
 	if len(alike) == 0 || !s.returned() || s.sentAt != 0 || now < p.orphans.unsureUntil {
 		return
 	}
-	// Take the orphan that expires first; the others cover the Envoys that are still away.
+	// Take the orphan that expires first. The others still cover the Envoys that have not
+	// reconnected.
 	slices.SortStableFunc(alike, func(a, b orphan) int { return cmp.Compare(a.until, b.until) })
 	x, highest := lowestOrphan(alike, s.pool.subs)
 	g := grantFor(x.Rate, s.cost)
 	g.tokens = min(x.Tokens, bucketSize(x.Rate, s.cost, s.pool.burst))
 	rate := g.rate(s.cost)
-	// An Envoy that probably has much more is better off keeping that until it ends.
+	// If the Envoy probably has a much higher rate, let it keep that assignment until it expires.
 	if now >= x.until || x.TTL == 0 || rate == 0 || x.Rate < min(highest, s.meter.used)/2 {
 		return
 	}
 	until, ok := s.pool.takeOver(now, &x, rate, alike[len(alike)-1].until)
 	if !ok {
-		s.matched = false // the node may be about to get its base back
+		s.matched = false // try again later, since a restarted node may be about to regain its base rate
 		return
 	}
 	for i := range alike {
-		alike[i].Rate = x.Rate // we do not know which of them is left
+		alike[i].Rate = x.Rate // it is unknown which of the identical Envoys has reconnected
 	}
 	p.orphans.set(s.resumeAs, alike[1:])
 	s.current, s.assigned, s.ttl, s.holds = g, true, int64(x.TTL), []enforce.Hold{{Until: until, Rate: rate}}
@@ -193,16 +198,16 @@ func (p *planner) resume(now int64, s *sub) {
 // returned reports whether the Envoy may have an assignment from another stream.
 func (s *sub) returned() bool { return s.stream.returned && !s.startedUnassigned }
 
-// lowestOrphan returns the first orphan, lowered to what every Envoy that looks the same has,
-// and the highest rate among the orphans. Envoys with a stream count too, because we may
-// not have noticed that it is lost.
+// lowestOrphan returns the first orphan, lowered to the minimum over all Envoys with the same
+// identity, and the highest rate among the orphans. Connected Envoys count too, because the loss of
+// their stream may not have been detected yet.
 func lowestOrphan(alike []orphan, subs []*sub) (x orphan, highest allocator.Rate) {
 	x = alike[0]
 	for _, y := range alike {
 		x.Rate, x.TTL, x.sentAt = min(x.Rate, y.Rate), min(x.TTL, y.TTL), min(x.sentAt, y.sentAt)
 		highest = max(highest, y.Rate)
 		if y.pool != x.pool {
-			x.Rate = 0 // counted in different places
+			x.Rate = 0 // do not resume if the orphans are accounted for in different pools
 		}
 	}
 	for _, s := range subs {
@@ -220,8 +225,8 @@ func rateAt(holds []enforce.Hold, t int64) allocator.Rate {
 	return 0
 }
 
-// takeOver stops counting a rate for an orphan. The caller must count it until the
-// instant that is returned, which is when the last of the orphans that look the same ends.
+// takeOver stops counting rate for an orphan. The caller must count that rate until the returned
+// time, at which the last orphan with the same identity expires.
 func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (until int64, ok bool) {
 	if x.pool == nil {
 		return p.limiter.TakeOver(now, p.class, p.delegator, rate)
@@ -231,7 +236,7 @@ func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (
 		return 0, false
 	}
 	if last > x.until && p.held(now) > p.limiter.Carvable(now, p.class, p.delegator, last) {
-		return 0, false // no room to count it for longer
+		return 0, false // the share is too small to reserve the rate for longer
 	}
 	if p.departed[i].Rate -= rate; p.departed[i].Rate == 0 {
 		p.departed = slices.Delete(p.departed, i, i+1)

@@ -85,7 +85,7 @@ func (l *loopback) open(t *testing.T) clientStream {
 	return stream
 }
 
-// assignment receives until a token bucket comes.
+// assignment receives from the stream until a token bucket arrives.
 func (l *loopback) assignment(t *testing.T, e *envoySim, stream clientStream) {
 	t.Helper()
 	for {
@@ -229,7 +229,7 @@ func TestAStreamThatTakesNothingIsCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, o := s.open(&pb.RateLimitQuotaUsageReports{Domain: "edge", BucketQuotaUsages: []*pb.RateLimitQuotaUsageReports_BucketQuotaUsage{usage(high, 1, 1)}}, "")
-	for range 30 { // nobody takes from o
+	for range 30 { // nothing reads from the send queue o
 		now += 500 * ms
 		s.report(1, &pb.RateLimitQuotaUsageReports{BucketQuotaUsages: []*pb.RateLimitQuotaUsageReports_BucketQuotaUsage{usage(high, 1, 1)}})
 		s.turn()
@@ -250,7 +250,7 @@ func TestALateBatchIsPlannedAgainAndTheStreamStays(t *testing.T) {
 		l := serveWith(t, Config{}, func(d *Deps) {
 			now := d.Now
 			d.Now = func() int64 { return now() + stall.Load() }
-			d.Note = func(all []Assignment) bool { // between the plan and its sending
+			d.Note = func(all []Assignment) bool { // runs after planning and before sending
 				if len(all) > 0 && all[0].Rate > 0 {
 					stall.Store(200 * ms)
 				}

@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// fillMaxMin splits total max-min: out[i] gets min(want[i], level) with the level at
-// which total is used up or everybody has what it wants. It is exact: what rounding
-// leaves over goes to those that want most, and of two alike to the later one.
+// fillMaxMin splits total by max-min fairness: out[i] is min(want[i], level), with level as high as
+// total allows. It is exact: the rounding remainder goes to the largest demands, and on a tie to
+// the later index.
 func fillMaxMin(out, want []allocator.Rate, total allocator.Rate) {
 	order := make([]int, len(want))
 	for i := range order {
@@ -23,7 +23,8 @@ func fillMaxMin(out, want []allocator.Rate, total allocator.Rate) {
 	}
 }
 
-// fairShares splits total max-min by demand, and the remainder in proportion to demand.
+// fairShares splits total by max-min fairness over demand, and any remainder in proportion to
+// demand.
 func fairShares(demand []allocator.Rate, total allocator.Rate) []allocator.Rate {
 	out := make([]allocator.Rate, len(demand))
 	fillMaxMin(out, demand, total)
@@ -35,7 +36,7 @@ func fairShares(demand []allocator.Rate, total allocator.Rate) []allocator.Rate 
 	if spare <= 0 || sum <= 0 {
 		return out
 	}
-	for i := range out { // spare means that out is demand, so sum is at most total
+	for i := range out { // with spare rate, out equals demand, so sum is at most total
 		hi, lo := bits.Mul64(uint64(spare), uint64(demand[i]))
 		q, _ := bits.Div64(hi, lo, uint64(sum))
 		out[i] += allocator.Rate(q)

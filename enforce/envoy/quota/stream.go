@@ -24,7 +24,7 @@ func (s *Service) closeStreams() {
 	}
 }
 
-// cutOff says why a stream was ended.
+// cutOff returns the gRPC error for a stream that the service has closed.
 func (s *Service) cutOff() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,9 +76,9 @@ func (s *Service) StreamRateLimitQuotas(stream grpc.BidiStreamingServer[pb.RateL
 	}
 }
 
-// caller tells Envoys apart as far as that is possible: by IP address and NameField.
-// Without a name, another machine's address may be that of a balancer which moves Envoys
-// between nodes. Taking one of them for another would exceed the budget.
+// caller identifies an Envoy by its IP address and NameField. A remote Envoy without a name is
+// unrecognised, because the address may be that of a load balancer that moves Envoys between nodes.
+// Mistaking one Envoy for another would exceed the budget.
 func caller(ctx context.Context) string {
 	var host string
 	if p, ok := peer.FromContext(ctx); ok {
@@ -117,7 +117,7 @@ func (s *Service) report(id int64, m *pb.RateLimitQuotaUsageReports) {
 	s.take(id, m)
 }
 
-// take hands reports on, with s.mu held.
+// take passes usage reports to the planner. s.mu must be held.
 func (s *Service) take(id int64, m *pb.RateLimitQuotaUsageReports) {
 	now := s.deps.Now()
 	for i, u := range m.GetBucketQuotaUsages() {

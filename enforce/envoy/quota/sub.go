@@ -17,7 +17,7 @@ type sub struct {
 	key    string
 	pairs  []envoy.Pair // of id, sorted by key
 	target *envoy.Target
-	pool   *pool // nil: it gets only a blanket rule
+	pool   *pool // nil if the bucket gets only an allow-all or deny-all rule
 	cost   int64
 
 	meter  meter
@@ -27,22 +27,23 @@ type sub struct {
 	resumeAs          string // see resumeKey
 	startedUnassigned bool   // its first report shows that it had no assignment
 	matched           bool   // it has been compared with the orphans
-	frozenUntil       int64  // it was resumed, and is left as it is until then
+	frozenUntil       int64  // a resumed assignment stays unchanged until this time
 
 	current  grant          // the newest grant sent; zero for none or a refusal
 	assigned bool           // the data plane certainly still has an assignment
 	sentAt   int64          // when current was sent or renewed
-	ttl      int64          // ns; of what was sent then
-	holds    []enforce.Hold // what it may be enforcing: Until rises, Rate falls
-	// reserved is at least the rate of current, and more while saving for a larger bucket.
+	ttl      int64          // of the last assignment sent, in nanoseconds
+	holds    []enforce.Hold // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
+	// reserved is at least the rate of current. It is higher while tokens accrue for a larger
+	// bucket.
 	reserved allocator.Rate
 	saved    int64 // micro-units
 	at       int64 // when saved was brought up to date
-	paidAt   int64 // when the newest smaller bucket has arrived and its tokens are paid for
+	paidAt   int64 // the time by which the latest smaller bucket has arrived and its initial tokens are paid for
 	next     draft
 }
 
-// draft is what the plan under way wants to send.
+// draft is the next assignment of a subscription, while a plan is being computed.
 type draft struct {
 	live        bool // assignments may be sent to it
 	due         bool // its share is positive
@@ -50,7 +51,7 @@ type draft struct {
 	give        grant
 	reserved    allocator.Rate
 	saved       int64
-	paybackTime int64 // ns for which the rate given up pays for the tokens of a smaller bucket
+	paybackTime int64 // nanoseconds that the released rate needs to pay for a smaller bucket's initial tokens
 }
 
 // held returns the highest rate that the data plane may be enforcing.
@@ -71,7 +72,8 @@ func (s *sub) silent(now int64) bool {
 	return s.meter.silent(now)
 }
 
-// idle reports whether the bucket can be forgotten. A proxy's stays as long as it asks.
+// idle reports whether the bucket can be evicted. A proxy's bucket stays as long as the proxy
+// polls.
 func (s *sub) idle(now int64, after time.Duration) bool {
 	if s.poll != nil {
 		return now-s.poll.polledAt > proxyTTL && s.held(now) == 0
@@ -79,7 +81,7 @@ func (s *sub) idle(now int64, after time.Duration) bool {
 	return now-s.meter.busy > int64(after)
 }
 
-// lastSent is when the assignment that the data plane has was sent; now if it has none.
+// lastSent returns when the data plane's current assignment was sent, or now if it has none.
 func (s *sub) lastSent(now int64) int64 {
 	if s.assigned {
 		return s.sentAt
@@ -108,12 +110,12 @@ func withHold(holds []enforce.Hold, h enforce.Hold) []enforce.Hold {
 	return append(holds[:n:n], h)
 }
 
-// accrue saves the rate that was reserved and certainly unused since the last call. Savings
-// are capped so that they fit in the budget's burst together with the bucket.
+// accrue adds to s.saved the tokens that were reserved and certainly unused since the last call.
+// The stored tokens are capped so that, together with the bucket, they fit in the budget's burst.
 func (s *sub) accrue(now int64) {
 	spare := s.reserved - s.held(s.at)
 	if s.assigned && s.at >= s.paidAt {
-		// A stream keeps its order: if the next bucket arrives at all, the newest one has.
+		// Streams preserve order, so the latest assignment arrives before any future one does.
 		spare = s.reserved - s.current.rate(s.cost)
 	}
 	s.saved += earned(spare, now-s.at)
@@ -122,7 +124,7 @@ func (s *sub) accrue(now int64) {
 	s.at = now
 }
 
-// enlarge drafts a larger bucket if its first tokens are saved up.
+// enlarge drafts a larger bucket if enough tokens have accrued to fill it.
 func (s *sub) enlarge() {
 	g := grantFor(s.next.reserved, s.cost)
 	g.tokens = bucketSize(s.next.reserved, s.cost, s.pool.burst)
@@ -165,7 +167,7 @@ func (s *sub) affordable(was allocator.Rate, overlap int64) allocator.Rate {
 	return max(0, r)
 }
 
-// perSecond is the rate that comes to micro-units in ns nanoseconds, rounded down.
+// perSecond returns the rate at which micro micro-units accrue in ns nanoseconds, rounded down.
 func perSecond(micro, ns int64) allocator.Rate {
 	return allocator.Rate(mulDiv(micro, 1e9, ns))
 }

@@ -2,24 +2,24 @@ package quota
 
 import "time"
 
-// timing is how long assignments last, ns.
+// timing computes the lifetimes of assignments. All values are in nanoseconds.
 type timing struct {
-	ttl     int64 // at most; whole seconds
+	ttl     int64 // the maximum time to live; a whole number of seconds
 	transit int64
 }
 
 // reservedFor returns how long after sending an assignment may still be enforced.
 func (t timing) reservedFor(ttl int64) int64 { return ttl + ttl/100 + t.transit }
 
-// ttlWithin returns a time to live that is reserved for at most span.
+// ttlWithin returns the longest time to live whose reservedFor does not exceed span.
 func (t timing) ttlWithin(span int64) int64 { return (span - t.transit) / 101 * 100 }
 
 // renewWithin returns how soon a renewal must be sent to arrive before the assignment
 // expires.
 func (t timing) renewWithin(ttl int64) int64 { return ttl - ttl/100 - t.transit }
 
-// horizon is the instant until which an assignment sent now may be enforced. It
-// is rounded up to one of few instants, so that profiles stay short.
+// horizon returns the time until which an assignment sent now may be enforced. It is rounded up to
+// a coarse grid, so that the pool's profile has few steps.
 func (t timing) horizon(now, ttl int64) int64 {
 	grid := t.grid()
 	return (now + t.reservedFor(ttl) + grid - 1) / grid * grid
@@ -27,12 +27,13 @@ func (t timing) horizon(now, ttl int64) int64 {
 
 func (t timing) grid() int64 { return t.reservedFor(t.ttl) / horizons }
 
-// renewal is the time between two sendings of the same assignment.
+// renewal returns the interval at which an unchanged assignment is sent again.
 func renewal(ttl int64) int64 { return min(ttl/4, renewMax) }
 
 const (
-	horizons = 48                 // instants in the longest hold; fewer than enforce.HoldsMax
-	shortest = int64(time.Second) // time to live
-	// renewMax keeps most of a long time to live for riding out a lost stream.
+	horizons = 48                 // grid points in the longest hold; fewer than enforce.HoldsMax
+	shortest = int64(time.Second) // the minimum time to live
+	// renewMax caps the renewal interval, so that most of a long time to live remains to survive a
+	// lost stream.
 	renewMax = int64(500 * time.Millisecond)
 )

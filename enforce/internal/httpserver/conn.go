@@ -11,20 +11,20 @@ import (
 	"time"
 )
 
-// conns are the open connections of one server, whoever serves them: net/http, the fast
-// path, or a handler that has taken one over.
+// conns tracks the open connections of one server, whether they are served by net/http, by the fast
+// path, or by a handler that has hijacked them.
 //
-// It also delays setting their read deadlines. net/http sets and clears two distant ones
-// for every request, and their timers cost about 5 % of a small response's CPU. So a
-// distant deadline is only recorded. A sweep every second arms those due within two
-// seconds. Deadlines stay exact, except that a paused process may be one sweep late.
-// Sweeps run only while there are connections.
+// It also defers setting their read deadlines. net/http sets and clears two distant deadlines for
+// every request, and their timers cost about 5 % of a small response's CPU. So a distant deadline
+// is only recorded, and a sweep every second arms those due within two seconds. Deadlines stay
+// exact, except that a paused process may be one sweep late. Sweeps run only while there are
+// connections.
 type conns struct {
 	begin  time.Time
 	coarse atomic.Int64 // time of the last sweep, nanoseconds after begin
 	heads  openHeads
 
-	mu   sync.Mutex // guards the following; locked before a connection's
+	mu   sync.Mutex // guards the following fields; acquired before conn.mu
 	all  map[*conn]struct{}
 	none chan struct{} // closed with the last connection; nil while there are none
 }
@@ -33,7 +33,8 @@ const sweepEvery = time.Second
 
 func newConns() *conns { return &conns{begin: time.Now(), all: map[*conn]struct{}{}} }
 
-// track tracks a connection until it is closed. It returns nil if there is no room.
+// track registers a connection until it is closed. It returns nil if the connection limit is
+// reached.
 func (s *conns) track(raw net.Conn, cfg *Config) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,14 +65,14 @@ func (s *conns) sweep(none <-chan struct{}) {
 		s.mu.Lock()
 		for c := range s.all {
 			c.mu.Lock()
-			_ = c.arm() // fails on one that is being closed
+			_ = c.arm() // fails only on a connection that is being closed
 			c.mu.Unlock()
 		}
 		s.mu.Unlock()
 	}
 }
 
-// drop forgets a connection, and ends the sweeps with the last.
+// drop unregisters a connection, and stops the sweeps if it was the last.
 func (s *conns) drop(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +83,7 @@ func (s *conns) drop(c *conn) {
 	}
 }
 
-// open returns the connections of this moment, and a channel that is closed when none is left.
+// open returns the currently open connections, and a channel that is closed when none is left.
 func (s *conns) open() (all []*conn, none <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,11 +105,11 @@ type conn struct {
 	of      *conns
 	head    head
 	stall   time.Duration // 0 means no limit
-	renewal atomic.Int64  // of the write deadline, in nanoseconds after begin
+	renewal atomic.Int64  // when to extend the write deadline, in nanoseconds after conns.begin
 
 	mu sync.Mutex
-	// want and armed are the read deadline that was set, and the one that the poller has,
-	// in nanoseconds after begin; 0 is none. Guarded by mu.
+	// want is the requested read deadline, and armed the one set on the socket, both in nanoseconds
+	// after conns.begin; 0 means none. Guarded by mu.
 	want, armed int64
 }
 

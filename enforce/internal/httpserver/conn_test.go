@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// armings counts what reaches the poller.
+// armings counts the read deadlines that are set on the underlying socket.
 type armings struct {
 	net.Conn
 	n int
@@ -28,7 +28,7 @@ func oldConns() *conns {
 	return s
 }
 
-// kept returns a connection that brings nothing, and closes it at the test's end.
+// kept returns a tracked connection on which nothing arrives, and a function that closes it.
 func kept(p *conns) (c *conn, below *armings, end func()) {
 	near, far := net.Pipe()
 	below = &armings{Conn: near}
@@ -102,8 +102,8 @@ func TestADeadlineThatIsSetBeforeEveryRequestIsNotHandedOn(t *testing.T) {
 	})
 }
 
-// A bubble with a goroutine left in it fails: so the looks end with the last
-// connection, and begin again with the next.
+// A synctest bubble fails if a goroutine outlives it. That verifies that the sweeps stop with the
+// last connection, and start again with the next.
 func TestSweepsRunWhileThereAreConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := oldConns()

@@ -1,6 +1,7 @@
 package httpserver
 
-// FirstRequest returns what a new connection hands on of data, unless that is HTTP/2.
+// FirstRequest returns the prefix of data that a new connection would pass to net/http, and whether
+// the connection is HTTP/1.
 func FirstRequest(data []byte) (passed []byte, http1 bool) {
 	var f framing
 	n := f.check(data)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// fastResponse is the http.ResponseWriter of the fast path. It buffers the whole response and
-// sets Content-Length and Date. It sends no 1xx response and guesses no content type.
+// fastResponse is the http.ResponseWriter of the fast path. It buffers the entire response and sets
+// Content-Length and Date. It sends no 1xx response and does not sniff the content type.
 type fastResponse struct {
 	header http.Header
 	status int
@@ -18,10 +18,10 @@ type fastResponse struct {
 	body   bytes.Buffer
 	last   bool // the connection is to be closed
 	date   []byte
-	second int64 // of date
+	second int64 // the Unix time that date represents
 }
 
-// ownFields are those that only the server can know.
+// ownFields are the headers that the server controls. A handler's values for them are not written.
 var ownFields = map[string]bool{"Connection": true, "Content-Length": true, "Date": true, "Trailer": true, "Transfer-Encoding": true}
 
 func (a *fastResponse) reset() {

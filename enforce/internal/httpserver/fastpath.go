@@ -18,12 +18,13 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// fastConn serves plain requests (see plain) on a listener that only answers checks. It
-// avoids the goroutine, contexts, buffers and maps that net/http prepares for each request
-// in case the handler waits, streams or hijacks.
+// fastConn serves simple requests (see plain) on a listener that serves only forward-auth checks.
+// It avoids the goroutine, contexts, buffers and maps that net/http prepares for each request in
+// case the handler blocks, streams or hijacks.
 //
-// At the first other request, net/http gets the connection permanently, with that request's
-// bytes. So the fast path rejects nothing, and unusual input is handled as on any listener.
+// At the first request that is not simple, the connection is handed to net/http permanently, with
+// that request's bytes. So the fast path rejects nothing, and unusual input is handled as on any
+// listener.
 type fastConn struct {
 	net.Conn
 	cfg     *Config
@@ -35,14 +36,14 @@ type fastConn struct {
 	peer    string
 	in      *bufio.Reader
 	out     fastResponse
-	framing framing // of the heads so far
+	framing framing // validates the request heads read so far
 	state   atomic.Uint32
 }
 
 // The states of a fastConn. The reader and Shutdown compete to leave fastWaiting; the
 // winner owns the connection.
 const (
-	fastWaiting uint32 = iota // for a request, or the rest of one
+	fastWaiting uint32 = iota // waiting for a request, or for the rest of one
 	fastBusy
 	fastOver
 )
@@ -56,8 +57,8 @@ const fastPiecesMax = 8
 
 var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fastHeadMax) }}
 
-// serveFast answers plain requests. It returns the connection for net/http at the first
-// other request, or nil when the connection has ended.
+// serveFast serves simple requests on the fast path. At the first other request it returns the
+// connection to hand to net/http. It returns nil when the connection has ended.
 func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *guarded) {
 	c := &fastConn{
 		Conn: conn, cfg: &s.cfg, http: s.http, leaving: s.leaving, stopped: s.stopped, awaited: headOf(conn),
@@ -127,8 +128,9 @@ func (c *fastConn) head() (buffered []byte, whole int, err error) {
 	}
 }
 
-// needsMore reports whether net/http would wait for the rest of an unfinished head. If it would
-// answer at once, so must the fast path: a head with bare LF line ends never gets its CRLF CRLF.
+// needsMore reports whether net/http would wait for the rest of an unfinished head. If net/http
+// would respond immediately, the fast path must not wait either: for example, a head with bare LF
+// line ends never gets its CRLF CRLF.
 func (c *fastConn) needsMore(unfinished []byte) bool {
 	trial := framing{second: c.framing.second}
 	if len(unfinished) > c.cfg.HeaderBytes || trial.check(unfinished) < len(unfinished) {
@@ -139,7 +141,8 @@ func (c *fastConn) needsMore(unfinished []byte) bool {
 	return rest.wanted
 }
 
-// missingRest stands for the bytes that a client has not sent yet.
+// missingRest is a reader that stands in for the bytes not yet received, and records whether the
+// parser asked for them.
 type missingRest struct{ wanted bool }
 
 func (m *missingRest) Read([]byte) (int, error) {
@@ -170,7 +173,7 @@ func (c *fastConn) plain(head []byte) *http.Request {
 	return r
 }
 
-// respond serves one request, and reports whether there may be another.
+// respond serves one request, and reports whether the connection stays open.
 func (c *fastConn) respond(r *http.Request) (more bool) {
 	c.awaited.reset()
 	c.out.reset()
@@ -182,7 +185,7 @@ func (c *fastConn) respond(r *http.Request) (more bool) {
 	}
 	_ = c.SetReadDeadline(now.Add(c.cfg.IdleTimeout))
 	c.state.Store(fastWaiting)
-	return c.stopped.Err() == nil // else Shutdown may have looked while this was busy
+	return c.stopped.Err() == nil // Shutdown may have skipped this connection while it was busy
 }
 
 // logPanic logs a panic of the handler; it ends this connection and nothing else.

@@ -20,8 +20,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// script is a connection whose client sends pieces, then nothing more, and keeps
-// what it is sent.
+// script is a fake connection that delivers the given pieces and then nothing more, and records the
+// server's output.
 type script struct {
 	pieces [][]byte
 	mu     sync.Mutex
@@ -58,7 +58,7 @@ func (*script) SetDeadline(time.Time) error      { return nil }
 func (*script) SetReadDeadline(time.Time) error  { return nil }
 func (*script) SetWriteDeadline(time.Time) error { return nil }
 
-// scripts is a listener for them.
+// scripts is a listener that accepts script connections.
 type scripts struct {
 	conns chan net.Conn
 	over  context.Context
@@ -77,10 +77,11 @@ func (l *scripts) Accept() (net.Conn, error) {
 func (l *scripts) Close() error { l.close(); return nil }
 func (*scripts) Addr() net.Addr { return &net.TCPAddr{} }
 
-// fastResponses counts the requests that did not come by way of net/http's server.
+// fastResponses counts the requests that were served on the fast path.
 var fastResponses atomic.Int64
 
-// echoRequest answers with all that a handler can see of a request, and in several ways.
+// echoRequest responds with everything that a handler can see of a request, in several styles of
+// response.
 func echoRequest(w http.ResponseWriter, r *http.Request) {
 	if r.Context().Value(http.ServerContextKey) == nil {
 		fastResponses.Add(1)
@@ -114,7 +115,7 @@ func echoRequest(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serverPair are a server that answers checks alone, and one that leaves it all to net/http.
+// serverPair is one server with the fast path, and one that uses only net/http.
 type serverPair struct{ fast, plain *scripts }
 
 func newServerPair(t testing.TB) serverPair {
@@ -138,7 +139,7 @@ func newServerPair(t testing.TB) serverPair {
 	return serverPair{fast: start(Config{Fast: true}), plain: start(Config{})}
 }
 
-// ask returns all that a server has to say to pieces.
+// ask sends pieces on a new connection, and returns the server's entire output.
 func (l *scripts) ask(pieces [][]byte) string {
 	c := &script{pieces: slices.Clone(pieces), closed: make(chan struct{})}
 	l.conns <- c
@@ -148,7 +149,7 @@ func (l *scripts) ask(pieces [][]byte) string {
 	return c.got.String()
 }
 
-// normalizeResponses puts the fields of every answer in order, and takes their date away.
+// normalizeResponses sorts the headers of every response, and removes the Date header.
 func normalizeResponses(text string) string {
 	parts := strings.Split(text, "\r\n\r\n")
 	for i, p := range parts {
@@ -159,17 +160,17 @@ func normalizeResponses(text string) string {
 	return strings.Join(parts, "\r\n\r\n")
 }
 
-// badRequest is net/http's last word to what it cannot read.
+// badRequest is the response with which net/http closes a connection that it cannot parse.
 const badRequest = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
 
-// same wants the same answers from both, up to the connection's end. One thing may differ. After
-// an answer, net/http closes without a word unless it can read four more bytes, and says 400 to
-// what is misframed later. Which it is depends on how the bytes are split, and the fast path
-// splits them anew.
+// same asserts that both servers send the same responses until the connection ends, with one
+// exception. After a response, net/http closes silently unless it can read four more bytes, and
+// sends 400 for a later framing error. Which of the two happens depends on how the input is split,
+// and the fast path splits it differently.
 func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte) {
 	whole := bytes.Join(pieces, nil)
 	if bytes.HasPrefix(whole, []byte("PRI ")) {
-		return // HTTP/2 sends frames when it likes
+		return // the timing of HTTP/2 frames is not deterministic
 	}
 	got, want := tw.fast.ask(pieces), tw.plain.ask(pieces)
 	if normalizeResponses(got) == normalizeResponses(want) {
@@ -182,7 +183,7 @@ func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte
 	t.Fatalf("to %q in %d pieces:\n%q\nwant\n%q", whole, len(pieces), got, want)
 }
 
-// plainHeads is how many of the heads are plain requests.
+// plainHeads is the number of entries in heads that qualify for the fast path.
 const plainHeads = 9
 
 var heads = []string{
@@ -230,7 +231,8 @@ var heads = []string{
 	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 4990) + "\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 7000) + "\r\n\r\n",
 	"nonsense", "G", "",
-	// Behind the first of these heads: where its end and its middle are taken for each other, it is whole.
+	// After the first of these heads, this incomplete head would look complete if its end were
+	// confused with its middle.
 	strings.Repeat("x", 27) + "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 20) + "\r\n",
 }
 
@@ -267,7 +269,7 @@ func TestTheFastPathAnswersLikeNetHTTP(t *testing.T) {
 	})
 }
 
-// FuzzFastPath wants whatever comes in to get the same answers as from net/http.
+// FuzzFastPath checks that any input gets the same responses from the fast path as from net/http.
 func FuzzFastPath(f *testing.F) {
 	for _, h := range heads {
 		f.Add([]byte(heads[1]+h+heads[0]), uint16(len(heads[1])+len(h)/2))

@@ -5,21 +5,20 @@ import (
 	"strconv"
 )
 
-// framing follows the messages of one HTTP/1 connection as their bytes come in, and stops
-// at the first that is framed in a way that two servers may read differently, which would
-// allow request smuggling. net/http accepts some of these, as RFC 9112 permits. framing
-// rejects:
+// framing tracks the message boundaries of one HTTP/1 connection as its bytes arrive. It stops at
+// the first message that two servers could frame differently, which would allow request smuggling.
+// net/http accepts some such messages, as RFC 9112 permits. framing rejects:
 //
 //   - a line that does not end in CRLF, or has a CR elsewhere;
-//   - a field continued on the next line;
-//   - more than one Content-Length, even the same, or one that is no plain number;
-//   - a Transfer-Encoding other than a single "chunked", or in HTTP/1.0;
+//   - a header continued on the next line;
+//   - more than one Content-Length, even with equal values, or one that is not a plain number;
+//   - a Transfer-Encoding other than a single "chunked", or any in HTTP/1.0;
 //   - Content-Length together with Transfer-Encoding, or either in a trailer;
-//   - the preface of HTTP/2 behind a request;
-//   - a chunk size that is not hexadecimal digits alone, but for an extension of reasonable
+//   - the HTTP/2 preface after a request;
+//   - a chunk size that is anything but hexadecimal digits and an optional extension of reasonable
 //     length, or a chunk that does not end where its size says.
 //
-// It decides nothing else; what passes is parsed by net/http. Used by one reader at a time.
+// It checks nothing else; net/http parses the bytes that pass. It is used by one reader at a time.
 type framing struct {
 	state   framingState
 	left    uint64 // bytes to go of a body or chunk
@@ -42,11 +41,11 @@ const (
 	atChunk
 	atChunkEnd
 	atTrailer
-	opaque // HTTP/2: not ours to read
+	opaque // the connection is HTTP/2, and is not inspected
 )
 
 const (
-	lineMax      = HeaderBytesMax + 4096 // net/http's own limit is below
+	lineMax      = HeaderBytesMax + 4096 // above net/http's own limit
 	lineKept     = 1 << 10               // the largest buffer that a connection keeps for its next line
 	chunkLineMax = 256                   // size and extensions
 	blankMax     = 256                   // bytes of line ends between two requests
@@ -107,7 +106,7 @@ func (f *framing) check(p []byte) int {
 	return len(p)
 }
 
-// between reports whether all that came in are whole requests.
+// between reports whether the input so far ends exactly at the end of a request.
 func (f *framing) between() bool {
 	return f.state == atRequest && f.second && len(f.line) == 0 && f.problem == ""
 }
@@ -123,7 +122,7 @@ func (f *framing) bodyDone() {
 	f.state, f.second = atRequest, true
 }
 
-// read takes one line, with its end.
+// read processes one line, including its line terminator.
 func (f *framing) read(line []byte) (problem string) {
 	if len(line) < 2 || bytes.IndexByte(line, '\r') != len(line)-2 {
 		return "a line does not end in CRLF, or has a CR in it"

@@ -36,8 +36,8 @@ func TestFramingPassesWhatEverybodyReadsAlike(t *testing.T) {
 	}
 }
 
-// misframed are requests that two servers may frame differently; each begins with
-// what may still be handed on.
+// misframed lists requests that two servers may frame differently. The first string of each is the
+// prefix that may still be passed on.
 var misframed = map[string][2]string{
 	"bare LF after the request line": {"", "GET / HTTP/1.1\nHost: a\r\n\r\n"},
 	"bare LF after a field":          {"GET / HTTP/1.1\r\n", "Host: a\n\r\n"},
@@ -84,7 +84,7 @@ func TestFramingStopsAtWhatCanBeReadTwoWays(t *testing.T) {
 	}
 }
 
-// handed is what a connection hands on when its bytes come in pieces.
+// handed returns the bytes that a connection passes on when its input arrives in the given pieces.
 func handed(f *framing, pieces [][]byte) (out []byte) {
 	for _, p := range pieces {
 		n := f.checkAll(p)
@@ -111,7 +111,7 @@ func TestFramingDoesNotDependOnHowTheBytesComeIn(t *testing.T) {
 			pieces, rest = append(pieces, rest[:n]), rest[n:]
 		}
 		got := handed(&split, pieces)
-		// The begin of the bad line may have gone through before its end came in.
+		// The start of the invalid line may have been passed on before its end arrived.
 		if split.problem != whole.problem || !bytes.HasPrefix(got, want) || whole.problem == "" && len(got) != len(want) {
 			t.Fatalf("in %d pieces: %q (%s), whole: %q (%s)", len(pieces), got, split.problem, want, whole.problem)
 		}
@@ -121,8 +121,8 @@ func TestFramingDoesNotDependOnHowTheBytesComeIn(t *testing.T) {
 	})
 }
 
-// FuzzFraming wants net/http to find the same requests in what passes as the
-// strict reading does: the same number, and the same bytes in their bodies.
+// FuzzFraming checks that net/http finds the same requests as the strict parser in the bytes that
+// pass: the same number, with the same bodies.
 func FuzzFraming(f *testing.F) {
 	for _, parts := range misframed {
 		f.Add([]byte(parts[0] + parts[1]))

@@ -15,39 +15,39 @@ import (
 	"time"
 )
 
-// When a request ends. This holds for every connection of a Server.
+// This comment defines when a request ends, on any connection of a Server.
 //
-// A request ends when its answer has been sent. It ends earlier only if
+// A request normally ends when its response has been sent. It ends earlier only if
 //
 //  1. it cannot be completed: its head or body is malformed, too large or cut off, or
 //     an upload stalls (proxy/inbound.go);
-//  2. the client cannot get the answer: the connection is reset, a write fails or
+//  2. the client cannot receive the response: the connection is reset, a write fails or
 //     stalls, or the client cancels in HTTP/2. Closing either half of an HTTP/2
 //     connection cancels, because flow control needs both;
-//  3. the backend fails, or does not begin its answer in time (proxy/forward.go);
+//  3. the backend fails, or does not begin its response in time (proxy/forward.go);
 //  4. neither side of a stream sends for Limits.StreamIdle, if that is set (proxy/idle.go);
 //  5. the Server is closed. Shutdown alone ends no request.
 //
-// Nothing that an HTTP/1 client sends, or stops sending, after a complete request
-// ends it. net/http cancels a request at any read error, EOF included, so guarded
-// shows it nothing that follows a request until that request is answered. The fast
-// path does not read while it answers. A tunnel passes EOF on to the backend.
+// Nothing that an HTTP/1 client sends, or stops sending, after a complete request ends that
+// request. net/http cancels a request at any read error, including EOF, so guarded hides all input
+// that follows a request until the response is complete. The fast path does not read while it
+// responds. A tunnel passes EOF on to the backend.
 //
-// A client that has left and one that only closed its sending half both send a FIN.
-// Only a write tells them apart: the one that has left replies with a reset. Every
-// answer begins with the same byte, so that byte is sent early when the backend is
-// slow. Once the answer has begun, its next piece or TCP keep-alive causes the reset.
-// That takes over a minute if a model is silent. So with Config.KeepsBodies, a FIN and then
-// silentProbes without a piece of the answer mean that the client has left.
+// A client that has disconnected and one that has only closed its sending half both send a FIN.
+// Only a write distinguishes them, because the former replies with a reset. Every response begins
+// with the same byte, so that byte is sent early when the backend is slow. Once the response has
+// begun, its next piece or a TCP keep-alive causes the reset. That takes over a minute if a
+// language model sends nothing. So with Config.KeepsBodies, a FIN followed by silentProbes probes
+// without any response data counts as a disconnect.
 const (
 	silentProbes = 6
 
-	probeAfter = time.Second // most answers come sooner, and stay in one piece
+	probeAfter = time.Second // most responses begin sooner, and so need no early first byte
 	probeEvery = 250 * time.Millisecond
 	firstByte  = "H" // of "HTTP/1.x"
 
-	watchAfter = 50 * time.Millisecond // saves a quick answer on a kept connection one read
-	aheadMax   = 4 << 10               // beyond this, what follows a request stays with the kernel
+	watchAfter = 50 * time.Millisecond // saves one read for a fast response on a keep-alive connection
+	aheadMax   = 4 << 10               // further input after a request is left in the kernel's buffer
 	lingerMax  = 500 * time.Millisecond
 )
 
@@ -58,7 +58,7 @@ var errFraming = errors.New("the connection's framing is ambiguous")
 type guarded struct {
 	net.Conn
 	head         *head
-	begin        time.Time // of the server
+	begin        time.Time // when the server was created
 	leaving      <-chan struct{}
 	draining     <-chan struct{}
 	misframed    *atomic.Int64
@@ -71,25 +71,25 @@ type guarded struct {
 	timer   *time.Timer
 	ended   bool // the client has closed its sending half
 
-	complete    atomic.Bool // a whole request was handed on and is not yet answered
+	complete    atomic.Bool // a complete request was passed to net/http, and its response is not finished
 	surplus     atomic.Bool // the client may have sent more than was read
-	reused      atomic.Bool // a request was answered before
-	last        atomic.Bool // an answer has said that the connection ends with it
-	late        atomic.Bool // the time for a head has run out within a line
+	reused      atomic.Bool // the connection has served a request before
+	last        atomic.Bool // a response was sent with Connection: close
+	late        atomic.Bool // the header timeout expired in the middle of a line
 	hijacked    atomic.Bool
 	closed      atomic.Bool
 	pausing     atomic.Bool
-	interrupted atomic.Bool   // net/http wants its pending Read back
+	interrupted atomic.Bool   // net/http is aborting its pending Read
 	wake        chan struct{} // closed or interrupted may have changed
 
 	writing    sync.Mutex
-	responding bool // the final answer has begun; guarded by writing
+	responding bool // the final (non-1xx) response has begun; guarded by writing
 	probed     bool // firstByte of the next write is sent already; guarded by writing
 	silent     int  // probes since the last write; guarded by writing
 }
 
-// Read returns the bytes before a framing error, and then only errFraming, which net/http
-// answers with 400.
+// Read returns the bytes before a framing error, and from then on only errFraming, to which
+// net/http responds with 400.
 func (c *guarded) Read(p []byte) (int, error) {
 	switch {
 	case len(p) == 0 || c.hijacked.Load() || c.framing.state == opaque:
@@ -102,7 +102,7 @@ func (c *guarded) Read(p []byte) (int, error) {
 	for c.framing.problem == "" {
 		n, err := c.next(p)
 		if n = c.pass(p[:n]); n > 0 {
-			return n, nil // an error comes again with the next read
+			return n, nil // any error recurs on the next read
 		}
 		if err != nil {
 			if c.framing.inHead() && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -125,8 +125,8 @@ func (c *guarded) next(p []byte) (int, error) {
 	return n, nil
 }
 
-// pass moves the bytes of the present request to the front of p and returns their
-// number. It keeps what follows that request.
+// pass moves the bytes of the current request to the front of p and returns their number. It saves
+// any bytes after that request in c.ahead.
 func (c *guarded) pass(p []byte) int {
 	if len(p) == 0 {
 		return 0
@@ -135,7 +135,7 @@ func (c *guarded) pass(p []byte) int {
 		p = p[:copy(p, p[blank:])]
 	}
 	n := c.framing.check(p)
-	if c.framing.state == atField { // the head goes on
+	if c.framing.state == atField { // the head is still incomplete
 		c.head.grow(fieldWeight * bytes.Count(p[:n], []byte{'\n'}))
 	}
 	switch {
@@ -152,8 +152,8 @@ func (c *guarded) pass(p []byte) int {
 	return n
 }
 
-// watchClient is the read by which net/http watches the client during an answer. It returns
-// when the client is gone, or when net/http interrupts it.
+// watchClient implements the background read by which net/http detects a disconnect during a
+// response. It returns when the client is gone, or when net/http interrupts it.
 func (c *guarded) watchClient(buf []byte) error {
 	if c.reused.Load() {
 		if err := c.pause(watchAfter); err != nil {
@@ -165,7 +165,7 @@ func (c *guarded) watchClient(buf []byte) error {
 		if n > 0 {
 			c.surplus.Store(true)
 			c.ahead = slices.Grow(append(c.ahead, buf[:n]...), 512)
-			buf = c.ahead[len(c.ahead):cap(c.ahead)] // net/http's has room for one byte
+			buf = c.ahead[len(c.ahead):cap(c.ahead)] // net/http's buffer holds only one byte
 		}
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			c.ended = true
@@ -178,7 +178,8 @@ func (c *guarded) watchClient(buf []byte) error {
 	return c.AwaitReset()
 }
 
-// pause waits for d. It ends early, with an error, where a read would.
+// pause waits for d. Like a read, it returns early with an error if the connection is closed or
+// interrupted.
 func (c *guarded) pause(d time.Duration) error {
 	if c.timer == nil {
 		c.timer = time.NewTimer(d)
@@ -192,7 +193,7 @@ func (c *guarded) pause(d time.Duration) error {
 			over = true
 		}
 	}
-	c.pausing.Store(false) // first: an interruption is seen below, or reaches the socket
+	c.pausing.Store(false) // clear this first, so that an interruption is either seen below or applied to the socket
 	switch {
 	case c.closed.Load():
 		return net.ErrClosed
@@ -202,7 +203,8 @@ func (c *guarded) pause(d time.Duration) error {
 	return nil
 }
 
-// AwaitReset watches a client from which nothing more can be read.
+// AwaitReset periodically probes a client from which nothing more can be read, and returns when it
+// is gone.
 func (c *guarded) AwaitReset() error {
 	for wait := probeAfter; ; wait = probeEvery {
 		if err := c.pause(wait); err != nil {
@@ -217,7 +219,7 @@ func (c *guarded) AwaitReset() error {
 // probe returns an error if the client is known to be gone.
 func (c *guarded) probe() (err error) {
 	if !c.writing.TryLock() {
-		return nil // the write under way will find out
+		return nil // the write in progress will detect a reset
 	}
 	defer c.writing.Unlock()
 	if c.silent++; c.finMeansGone && c.responding && c.silent > silentProbes && !c.hijacked.Load() && c.ended {
@@ -241,8 +243,9 @@ func (c *guarded) socket() net.Conn {
 }
 
 func (c *guarded) Write(p []byte) (int, error) {
-	// net/http takes the part of a line for a whole one, and answers 400. No client repeats that,
-	// although the delay may be this process's own. Other late heads get no answer either.
+	// After a timeout in the middle of a line, net/http parses the partial line and responds with
+	// 400. No client retries a 400, although this process may have caused the delay. So suppress
+	// the response, as for any other header timeout.
 	if c.late.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
@@ -260,7 +263,8 @@ func (c *guarded) Write(p []byte) (int, error) {
 	return max(0, sent+n-(len(text)-len(p))), err
 }
 
-// opening returns what to send for the first bytes of a final answer.
+// opening returns the bytes to send for the start of a final response. During shutdown it inserts
+// Connection: close.
 func (c *guarded) opening(p []byte) []byte {
 	select {
 	case <-c.leaving:
@@ -273,15 +277,15 @@ func (c *guarded) opening(p []byte) []byte {
 	return p
 }
 
-// interim reports whether p is a whole 1xx answer, so that another head follows it.
+// interim reports whether p is a complete 1xx response, which another response head will follow.
 func interim(p []byte) bool {
 	return bytes.HasPrefix(p, []byte("HTTP/1.1 1")) && bytes.HasSuffix(p, []byte("\r\n\r\n"))
 }
 
-// responseDone lets the next request through.
+// responseDone marks the end of a response, so that net/http can read the next request.
 func (c *guarded) responseDone() {
 	if !c.complete.Swap(false) {
-		return // HTTP/2, whose loop must not wait for a write
+		return // HTTP/2, whose serve loop must not block on the write lock
 	}
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -323,29 +327,30 @@ func (c *guarded) Close() error {
 	return c.Conn.Close()
 }
 
-// linger reads what the client still sends, and then closes. Closing a socket with
-// unread bytes resets it, and the client loses the end of its answer (RFC 9112, 9.6).
+// linger drains the client's remaining input, and then closes. Closing a socket with unread bytes
+// resets it, and the client loses the end of its response (RFC 9112, 9.6).
 func (c *guarded) linger() {
 	socket := c.socket()
 	defer socket.Close()
 	if c.CloseWrite() == nil && socket.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
-		_, _ = io.Copy(io.Discard, socket) // any end will do
+		_, _ = io.Copy(io.Discard, socket) // EOF, a timeout and an error all mean that the socket can be closed
 	}
 }
 
-// guardedTLS also tells net/http about the TLS below.
+// guardedTLS is a guarded connection that also exposes its TLS state to net/http.
 type guardedTLS struct {
 	*guarded
 	tls *tls.Conn
 }
 
-// ConnectionState tells net/http what Request.TLS is.
+// ConnectionState provides the value that net/http stores in Request.TLS.
 func (c *guardedTLS) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
 
-// follow tells a connection what net/http does with it.
+// follow is the http.Server's ConnState hook. It passes state changes on to the connection's
+// wrappers.
 func follow(c net.Conn, state http.ConnState) {
 	headOf(c).await(state == http.StateNew || state == http.StateIdle)
-	if g, ok := c.(interface{ follow(http.ConnState) }); ok { // not HTTP/2 over TLS
+	if g, ok := c.(interface{ follow(http.ConnState) }); ok { // HTTP/2 connections over TLS are not wrapped
 		g.follow(state)
 	}
 }

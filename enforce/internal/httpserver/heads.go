@@ -9,19 +9,19 @@ import (
 	"sync/atomic"
 )
 
-// Whatever a connection receives while it has no request is part of an unfinished head: of
-// HTTP/1, of HTTP/2, or a TLS handshake. Its weight is the number of those bytes. Each takes up
-// to four bytes of memory, because buffers grow in steps and two parsers have a copy.
+// All bytes that a connection receives while it has no active request belong to an unfinished head:
+// HTTP/1 or HTTP/2 headers, or a TLS handshake. The head's weight is the number of those bytes.
+// Each takes up to four bytes of memory, because buffers grow in steps and two parsers hold a copy.
 const (
-	headsCapacity = 12 << 20 // the weight of all heads of a server
-	minLargeHeads = 4        // heads of the largest size have room in any case
-	headFree      = 4 << 10  // usual heads weigh less, and take no lock
-	fieldWeight   = 32       // a field of HTTP/1 also takes an entry in a map
+	headsCapacity = 12 << 20 // the maximum total weight of a server's unfinished heads
+	minLargeHeads = 4        // the capacity is raised to fit this many heads of the maximum size
+	headFree      = 4 << 10  // a head up to this weight, as most are, is not tracked and takes no lock
+	fieldWeight   = 32       // extra weight per HTTP/1 header, for its map entry
 )
 
-// openHeads bounds the memory of a server's unfinished heads. When they weigh too much, the
-// connection that has waited longest is closed. Clients that finish their heads are gone from
-// the line before they reach its front, however large the heads are.
+// openHeads bounds the memory of a server's partially received request heads. When their total size
+// exceeds the capacity, the connection that has waited longest is closed. Clients that finish their
+// heads promptly leave the queue before they reach its front, however large the heads are.
 type openHeads struct {
 	capacity int64
 	evicted  atomic.Int64
@@ -31,11 +31,12 @@ type openHeads struct {
 	weight int64
 }
 
-// head is what one connection has sent towards its next request. A nil head counts nothing.
+// head tracks how much of its next request head a connection has sent. The methods of a nil head do
+// nothing.
 type head struct {
 	of      *openHeads
 	conn    io.Closer
-	serving atomic.Bool // or closed
+	serving atomic.Bool // the connection has an active request, or is closed
 	weight  atomic.Int64
 
 	// Guarded by openHeads.mu.
@@ -58,7 +59,7 @@ func headOf(c net.Conn) *head {
 	return nil
 }
 
-// await says whether the connection waits for a request.
+// await records whether the connection is waiting for a request.
 func (h *head) await(waiting bool) {
 	if h == nil {
 		return
@@ -68,7 +69,7 @@ func (h *head) await(waiting bool) {
 	}
 }
 
-// reset ends a head.
+// reset stops counting the head's weight, because the head is complete or its connection is closed.
 func (h *head) reset() {
 	if h != nil && h.weight.Swap(0) > headFree {
 		h.of.mu.Lock()
@@ -77,23 +78,25 @@ func (h *head) reset() {
 	}
 }
 
-// grow adds to the weight, and closes connections until all heads have room.
+// grow adds to the head's weight, and closes the oldest connections until all heads fit the
+// capacity.
 func (h *head) grow(weight int) {
 	if h == nil || h.serving.Load() || h.weight.Add(int64(weight)) <= headFree {
 		return
 	}
 	for _, old := range h.of.count(h) {
 		h.of.evicted.Add(1)
-		_ = old.conn.Close() // fails on one that has just been closed
+		_ = old.conn.Close() // fails only on a connection that has just been closed
 	}
 }
 
-// count takes note of a head's weight, and returns those that must go.
+// count updates the total with a head's weight, and returns the heads whose connections must be
+// closed.
 func (s *openHeads) count(h *head) (evicted []*head) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	weight := h.weight.Load()
-	if h.serving.Load() || weight <= headFree { // it has ended meanwhile
+	if h.serving.Load() || weight <= headFree { // the head was completed in the meantime
 		return nil
 	}
 	if h.element == nil {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	textHeaderMax = 107         // of version 1
-	warnEvery     = time.Minute // a load balancer that sends no header does so on every connection
+	textHeaderMax = 107         // the maximum length of a version 1 header
+	warnEvery     = time.Minute // limits the log rate, because a misconfigured load balancer fails on every connection
 )
 
 // relayed is a connection from a load balancer that names its client by the PROXY protocol.
@@ -26,7 +26,7 @@ type relayed struct {
 	ahead  []byte // what was read beyond the header
 }
 
-// relays is what a server has seen of the PROXY protocol.
+// relays counts a server's PROXY protocol failures, and limits the rate of their warnings.
 type relays struct {
 	failures atomic.Int64
 	nextWarn atomic.Int64 // in nanoseconds after conns.begin
@@ -76,7 +76,8 @@ func (s *Server) readRelay(c *conn, r *relayed) (ok bool) {
 		_ = c.Close()
 		return false
 	}
-	if client, ok := header.SourceAddr.(*net.TCPAddr); ok && header.Command.IsProxy() { // else the load balancer itself asks
+	// Otherwise the connection is the load balancer's own, such as a health check.
+	if client, ok := header.SourceAddr.(*net.TCPAddr); ok && header.Command.IsProxy() {
 		r.client = client
 	}
 	r.ahead, _ = in.Peek(in.Buffered())
@@ -84,8 +85,8 @@ func (s *Server) readRelay(c *conn, r *relayed) (ok bool) {
 	return true
 }
 
-// awaitLine fills in up to the end of a line, because the library refuses a header of version 1
-// that comes in pieces.
+// awaitLine buffers input up to the end of a line, because the library rejects a version 1 header
+// that arrives in pieces.
 func awaitLine(in *bufio.Reader) {
 	for {
 		if have, _ := in.Peek(in.Buffered()); bytes.IndexByte(have, '\n') >= 0 {

@@ -1,15 +1,16 @@
-// Package httpserver serves the connections of one listener: HTTP/1.1, HTTP/2 over TLS, and
-// HTTP/2 in clear text with prior knowledge. It knows nothing of rules or backends.
+// Package httpserver serves the connections of one listener: HTTP/1.1, HTTP/2 over TLS, and HTTP/2
+// in clear text with prior knowledge. Package gate supplies the handler; this package knows nothing
+// of rules or backends.
 //
-// net/http parses the requests and calls the handler. Below it, each connection is wrapped
-// to bound a client that stalls (conn.go), and in HTTP/1 to refuse ambiguous
-// framing (framing.go) and to decide when a request ends (guarded.go). A handler that
-// answers at once gets plain requests without net/http's server (fastpath.go). Unfinished
-// heads share a bounded amount of memory (heads.go). A load balancer may name the client
-// (proxyprotocol.go). shutdown.go has the order in which connections end.
+// net/http parses the requests and calls the handler. Below it, each connection is wrapped to time
+// out a client that stalls (conn.go), and in HTTP/1 to refuse ambiguous framing (framing.go) and to
+// decide when a request ends (guarded.go). For a handler that never blocks, simple requests bypass
+// net/http's server (fastpath.go). Partially received request heads share a bounded amount of
+// memory (heads.go). A load balancer may supply the client's address (proxyprotocol.go).
+// shutdown.go has the order in which connections end.
 //
-// A Server is safe for concurrent use. Its goroutines end with Serve, except those of
-// connections, which end with Shutdown or Close.
+// A Server is safe for concurrent use. Its goroutines end with Serve, except those of connections,
+// which end with Shutdown or Close.
 package httpserver
 
 import (
@@ -39,8 +40,8 @@ type Config struct {
 	// Fast lets plain requests bypass net/http's server. The handler must neither wait nor
 	// stream.
 	Fast bool
-	// KeepsBodies says that the handler may leave a body unread until it has room for it, and that
-	// its answers are dear; see streamWindow and silentProbes.
+	// KeepsBodies means that the handler may leave a body unread until it has memory to buffer it,
+	// and that its responses are expensive to produce; see streamWindow and silentProbes.
 	KeepsBodies bool
 	// ProxyProtocolFrom are the peers that must begin with a header of the PROXY protocol.
 	ProxyProtocolFrom []netip.Prefix
@@ -53,8 +54,9 @@ const HeaderBytesMax = 16 << 20
 // nine bytes from a client reserve a megabyte.
 const frameMax = 16 << 10
 
-// What a handler leaves unread counts against the window of its HTTP/2 connection. If that were less
-// than the windows of all streams, requests that wait for room would stop those that are to free it.
+// Body bytes that a handler leaves unread count against the flow control window of the HTTP/2
+// connection. That window must cover the windows of all streams, or requests that wait for memory
+// would block the requests that could free it.
 const streamsMax, streamWindow = 250, 128 << 10
 
 // Server serves one listener.
@@ -62,16 +64,16 @@ type Server struct {
 	cfg   Config
 	http  *http.Server
 	files *tlsfiles.Files // nil without TLS
-	tls   *tls.Config     // likewise
+	tls   *tls.Config     // nil without TLS
 	log   *slog.Logger
 	conns *conns
 	relay relays
 
 	refused, misframed, handshakes atomic.Int64
 
-	leaving stage // no connection is accepted, and each answer is the last of its connection
-	stopped stage // no request is read; it ends handshakes, idle connections and the watch over files
-	ending  stage // WebSockets are told to go
+	leaving stage // no connection is accepted, and each response closes its connection
+	stopped stage // no request is read; handshakes, idle connections and the TLS file watcher end
+	ending  stage // WebSockets receive a close frame
 }
 
 // New returns a server for h, and reads the TLS files.
@@ -163,7 +165,8 @@ func (s *Server) guard(c net.Conn) *guarded {
 	}
 }
 
-// prepare runs the PROXY protocol, the TLS handshake and the fast path, where they apply.
+// prepare reads the PROXY header, performs the TLS handshake and runs the fast path, as configured,
+// and then hands the connection to net/http.
 func (s *Server) prepare(c *conn) {
 	if r, ok := c.Conn.(*relayed); ok && !s.readRelay(c, r) {
 		return
@@ -196,7 +199,7 @@ func (s *Server) prepare(c *conn) {
 	}
 }
 
-// handshake closes c and returns nil if it fails.
+// handshake performs the TLS handshake. On failure it closes c and returns nil.
 func (s *Server) handshake(c *conn) *tls.Conn {
 	ctx, cancel := context.WithTimeout(s.stopped, s.cfg.HeaderTimeout)
 	defer cancel()
@@ -243,12 +246,12 @@ func (l *single) Addr() net.Addr { return l.LocalAddr() }
 // Close implements net.Listener; the connection stays open.
 func (l *single) Close() error { return nil }
 
-// Counts are what a server has seen of connections.
+// Counts holds a server's connection statistics.
 type Counts struct {
 	Open, Refused, Misframed, FailedHandshakes, Evicted, BadProxyHeaders int64
 }
 
-// Counts returns the present figures.
+// Counts returns the current connection statistics.
 func (s *Server) Counts() Counts {
 	return Counts{s.conns.count(), s.refused.Load(), s.misframed.Load(), s.handshakes.Load(), s.conns.heads.evicted.Load(), s.relay.failures.Load()}
 }

@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	// Grace is how long a server that shuts down still reads requests. Closing an idle connection
-	// loses a request that is on its way, and a client does not repeat a POST. So connections in
-	// use end by Connection: close, and only those that stay idle for so long are closed.
+	// Grace is how long a server that is shutting down still reads requests. Closing an idle
+	// connection loses any request in transit, and clients do not retry a POST. So active
+	// connections are ended by Connection: close, and only those that stay idle for Grace are
+	// closed.
 	Grace = 500 * time.Millisecond
-	// closeNotice is how long before the deadline a WebSocket is told to go. Until then it may end
-	// by itself, like any other answer.
+	// closeNotice is how long before the shutdown deadline a WebSocket receives a close frame.
+	// Until then it may end by itself, like any other response.
 	closeNotice = 8 * time.Second
 )
 
@@ -35,13 +36,15 @@ func (s *Server) baseContext(net.Listener) context.Context {
 	return context.WithValue(context.Background(), leavingKey{}, s.leaving.Done())
 }
 
-// Leaving returns what is closed when the server of a request begins to shut down, or nil.
+// Leaving returns a channel that is closed when the request's server begins to shut down, or nil if
+// the request is not from a Server.
 func Leaving(request context.Context) <-chan struct{} {
 	leaving, _ := request.Value(leavingKey{}).(<-chan struct{})
 	return leaving
 }
 
-// Shutdown accepts no more connections, tells the clients, and waits for them until ctx ends.
+// Shutdown stops accepting connections, notifies the clients, and waits until their connections
+// have closed or ctx ends.
 func (s *Server) Shutdown(ctx context.Context) error {
 	grace := Grace
 	s.leaving.begin()
@@ -57,16 +60,17 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	last, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
-	_ = s.conns.awaitNone(last) // idle connections usually outlast it
+	_ = s.conns.awaitNone(last) // usually times out, because idle connections stay open
 	s.stopped.begin()
 	err := s.http.Shutdown(ctx)
-	if late := s.conns.awaitNone(ctx); late != nil { // those that net/http does not keep
+	// Connections that net/http does not track: hijacked ones, and those on the fast path.
+	if late := s.conns.awaitNone(ctx); late != nil {
 		return late
 	}
 	return err
 }
 
-// Close cuts everything off.
+// Close closes all connections immediately.
 func (s *Server) Close() error {
 	s.leaving.begin()
 	s.stopped.begin()
@@ -74,7 +78,7 @@ func (s *Server) Close() error {
 	err := s.http.Close()
 	left, _ := s.conns.open()
 	for _, c := range left {
-		_ = c.Close() // fails on one that has just been closed
+		_ = c.Close() // fails only on a connection that has just been closed
 	}
 	return err
 }
@@ -95,9 +99,9 @@ func (s *conns) awaitNone(ctx context.Context) error {
 
 const closeField = "Connection: close\r\n"
 
-// withClose adds closeField to the beginning of an HTTP/1.1 answer. It returns nil for anything
-// else, and if net/http has decided about the connection itself. net/http cannot be told to add
-// the field without also closing the idle connections.
+// withClose inserts closeField after the status line of an HTTP/1.1 response. It returns nil if p
+// is not such a response, or already has a Connection header. net/http cannot be made to add the
+// header without also closing the idle connections.
 func withClose(p []byte) []byte {
 	head, _, _ := bytes.Cut(p, []byte("\r\n\r\n"))
 	fields := bytes.IndexByte(p, '\n') + 1

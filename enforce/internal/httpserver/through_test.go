@@ -18,7 +18,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// wire writes what it is sent as a backend would read it, and answers 200.
+// wire is a transport that records each request as a backend would receive it, and responds with
+// 200.
 type wire struct {
 	sent bytes.Buffer
 }
@@ -30,10 +31,9 @@ func (b *wire) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: 200, Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-// FuzzRequestHead throws the bytes of a request at the way from the connection to
-// the backend. Whatever they are, one of three must hold: the connection is given
-// up, the request is refused, or the backend reads exactly one request, which the
-// rules send to the very classes that were charged.
+// FuzzRequestHead sends arbitrary bytes along the path from the connection to the backend. One of
+// three outcomes must hold: the connection is closed, the request is refused, or the backend reads
+// exactly one request, which the rules map to the same classes that were charged.
 func FuzzRequestHead(f *testing.F) {
 	for _, s := range []string{
 		"GET / HTTP/1.1\r\nHost: a\r\n\r\n",

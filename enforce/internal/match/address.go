@@ -11,29 +11,29 @@ import (
 // Address is a request's host and path.
 type Address struct {
 	Host     string // in normal form, as it is forwarded, with its port
-	Hostname string // without
+	Hostname string // Host without the port
 	Path     string // as it was sent, and is forwarded
 
-	text          string   // the path's usual reading; see path.go
-	otherReadings []string // other readings; nearly always none
+	text          string   // the standard interpretation of the path; see path.go
+	otherReadings []string // other interpretations of the path; nearly always none
 }
 
 // addressOf parses a request's target and host. problem is empty if they are valid.
 func addressOf(r *http.Request) (a Address, problem string) {
-	if h := r.Header["Host"]; len(h) > 0 { // only HTTP/2 lets one through, beside :authority
+	if h := r.Header["Host"]; len(h) > 0 { // only HTTP/2 leaves a Host header in the map, alongside :authority
 		if len(h) > 1 || !strings.EqualFold(h[0], r.Host) {
 			return a, "the host is given twice"
 		}
 	}
 	target := r.RequestURI
-	if target == "" { // made by a program, not read by a server
+	if target == "" { // the request was constructed by a program, not parsed by a server
 		target = r.URL.RequestURI()
 	}
 	problem = a.set(target, r.Host)
 	return a, problem
 }
 
-// set takes a request's target, a path or a URL, and its host.
+// set parses a request's target, which is a path or a URL, and its host.
 func (a *Address) set(target, host string) (problem string) {
 	var ok bool
 	if a.Host, a.Hostname, ok = normalHost(host); !ok {
@@ -48,14 +48,15 @@ func (a *Address) set(target, host string) (problem string) {
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
 			return "the request target is neither a path nor an HTTP URL"
 		}
-		_, path, _ = strings.Cut(path[len(u.Scheme+"://"):], "/") // u has it respelled
+		// Take the path from the raw text, because url.Parse has re-encoded it.
+		_, path, _ = strings.Cut(path[len(u.Scheme+"://"):], "/")
 		path = "/" + path
 	}
 	return a.setPath(path)
 }
 
-// normalHost brings a Host to lower case, without a trailing dot, and with its
-// port if it has one; bare is the same without.
+// normalHost returns a Host header in lower case, without a trailing dot, and with its port if it
+// has one. bare is the same without the port.
 func normalHost(h string) (host, bare string, ok bool) {
 	name, port := h, ""
 	at := strings.LastIndexByte(h, ':')

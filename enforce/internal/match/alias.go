@@ -8,12 +8,13 @@ import (
 	"github.com/subak-io/subak/internal/base/glob"
 )
 
-// pathPattern is the path of a rule, for readings and for their aliases; see path.go.
+// pathPattern is a rule's compiled path pattern, in the forms needed to match paths and their
+// aliases; see path.go.
 type pathPattern struct {
 	text    string
 	written glob.Pattern
 	folded  glob.Pattern
-	parent  glob.Pattern // /api for /api/*; folded for any other
+	parent  glob.Pattern // /api for the pattern /api/*; otherwise the same as folded
 	exact   bool         // it has no *
 }
 
@@ -22,7 +23,8 @@ func newPathPattern(p string) pathPattern {
 	folded := fold(p)
 	parent := strings.TrimSuffix(folded, "/*")
 	if strings.HasSuffix(folded, "*") && !strings.HasSuffix(p, "*") || strings.Contains(p, ";") {
-		// Folding has cut off what the rule is about, and it would match far more.
+		// fold has removed a significant part of the pattern, which would then match far too much.
+		// Fold only the case.
 		folded = strings.ToLower(p)
 		parent = folded
 	}
@@ -32,17 +34,18 @@ func newPathPattern(p string) pathPattern {
 	}
 }
 
-// aliases are the paths that a tolerant router may take a reading for.
+// aliases are the paths that a lenient router may treat as equivalent to a given path.
 type aliases struct {
 	folded string
-	// related are other paths that often lead to the same handler; unused ones are empty.
-	// They do not count where a rule names the reading exactly: rules for both /report and
+	// related holds other paths that often lead to the same handler; unused entries are empty. Most
+	// are omitted if a rule matches the path exactly, because rules for both /report and
 	// /report.pdf show that the two differ.
 	related [6]string
 	named   bool
 }
 
-// aliasesOf allocates nothing for a path in lower case. sent is the path as it came.
+// aliasesOf returns the aliases of one interpretation of a path. sent is the path as the client
+// sent it. It does not allocate for a path in lower case.
 func aliasesOf(reading, sent string, named bool) aliases {
 	p := fold(reading)
 	a := aliases{folded: p, named: named}
@@ -90,9 +93,9 @@ func (a *aliases) match(p *pathPattern) bool {
 	return false
 }
 
-// fold drops from a path what some router ignores: case (Express, IIS), a trailing
-// slash, parameters and blanks around a segment (Spring), dots and ::$DATA at its end
-// (Windows), and segments that carry a session, such as (S(id)) (ASP.NET).
+// fold removes from a path everything that some router ignores: case (Express, IIS), a trailing
+// slash, parameters and spaces around a segment (Spring), dots and ::$DATA at the end of a segment
+// (Windows), and session segments such as (S(id)) (ASP.NET).
 func fold(p string) string {
 	switch simple, lower := foldsEasily(p); {
 	case simple && lower:
@@ -114,8 +117,8 @@ func fold(p string) string {
 	return trimSlash(mergeSlashes(strings.Join(names, "/")))
 }
 
-// foldsEasily reports whether fold has only case and a trailing slash to see to, and
-// whether the path is in lower case already.
+// foldsEasily reports whether fold only needs to handle case and a trailing slash, and whether the
+// path is already in lower case.
 func foldsEasily(p string) (simple, lower bool) {
 	lower = true
 	for i := range len(p) {

@@ -63,11 +63,11 @@ func parseHop(s string) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// ClientName names the client as a tenant.
+// ClientName returns the client's address in the form used as a tenant name.
 func (f *Request) ClientName() string { return clientaddr.TenantName(f.Client) }
 
-// HopByHop reports whether a field is between two hops, whatever Connection says
-// (RFC 9110, 7.6.1).
+// HopByHop reports whether a header is always hop-by-hop, even if Connection does not list it (RFC
+// 9110, 7.6.1).
 func HopByHop(name string) bool {
 	switch name {
 	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Proxy-Authorization",

@@ -2,9 +2,9 @@ package match
 
 import "slices"
 
-// Covers reports whether any origin may take a request for one that the rule describes. A key
-// limit applies to all of those. Unlike a rule of a class it only ever restricts, so one value of
-// a header is enough, whoever has sent it.
+// Covers reports whether any origin could interpret the request as one that the rule describes. Key
+// limits use this looser test. Unlike a rule that selects a class, a key limit only ever restricts,
+// so one matching header value is enough, from any peer.
 func (r *Rule) Covers(f *Request) bool {
 	if !r.coversMethod(f) || !r.host.Matches(f.Hostname) || len(r.network) > 0 && !within(r.network, f.Client) {
 		return false
@@ -28,7 +28,7 @@ func (h *headerGlob) matchesAny(f *Request) bool {
 }
 
 func (r *Rule) coversReading(f *Request, path string) bool {
-	if path == "" { // a descriptor without one
+	if path == "" { // an Envoy descriptor without a path
 		return false
 	}
 	if r.path.written.Matches(path) {
@@ -43,14 +43,14 @@ func (f *Request) FoldedPath() string {
 	if len(f.otherReadings) == 0 {
 		return fold(f.text)
 	}
-	text, _ := reading(f.Path, splitsAtSlash|splitsAtBackslash|cutsParameters) // setPath has found no problem in it
+	text, _ := reading(f.Path, splitsAtSlash|splitsAtBackslash|cutsParameters) // cannot fail, because setPath has validated the path
 	return fold(text)
 }
 
 // Vouched reports whether the request's headers come from a peer that may set them.
 func (f *Request) Vouched() bool { return f.vouched }
 
-// Describe fills a zero Request from what an Envoy says. Each argument may be empty.
+// Describe fills a zero Request from the values of an Envoy descriptor. Each argument may be empty.
 func (f *Request) Describe(method, target, host, client string) {
 	f.Method, f.URI, f.vouched = method, target, true
 	f.Client, _ = parseHop(client) // anything else counts as no address

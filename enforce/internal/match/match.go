@@ -1,9 +1,10 @@
-// Package match reads who sends a request and what it asks for, and finds the rules that
-// describe it. It knows nothing of budgets.
+// Package match parses the client, host and path of a request, and finds the rules that match it.
+// The frontends and key limits use it; it knows nothing of budgets.
 //
-// A request is read as every origin may read it, so that no spelling escapes a rule
-// (address.go, path.go, alias.go, method.go). Only trusted peers are believed about clients and
-// header values (client.go). A usual request is read and matched without an allocation.
+// A request is interpreted in every way that an origin server might, so that no spelling of a URL
+// bypasses a rule (address.go, path.go, alias.go, method.go). Client addresses and header values
+// are accepted only from trusted peers (client.go). A typical request is parsed and matched without
+// an allocation.
 //
 // Everything here is a pure function. Rules are immutable, and safe for concurrent use.
 package match
@@ -24,12 +25,12 @@ type Request struct {
 	Address
 	Header  http.Header // without the fields that Connection names
 	Client  netip.Addr  // invalid when unknown
-	Trusted bool        // its forwarding headers count
-	Problem string      // why the request cannot be judged, if it cannot
-	// Team is whose key the request has shown, and KeyID tells that key from the team's others.
-	// Neither is a secret. Both are empty at a listener that asks for no key.
+	Trusted bool        // the request's forwarding headers are trusted
+	Problem string      // why the request is invalid; empty if it is valid
+	// Team is the team whose API key the request presented, and KeyID distinguishes that key from
+	// the team's others. Neither is a secret. Both are empty at a listener that requires no key.
 	Team, KeyID string
-	// Ask is what it asks of a language model; nil if its body was not read.
+	// Ask is the parsed language model request, or nil if the body was not read.
 	Ask *llm.Ask
 
 	anyModel bool // see TurnsOnModel
@@ -39,10 +40,10 @@ type Request struct {
 	overridesRead bool
 }
 
-// Trust says whose headers are believed; see TrustedHops and TrustedPeers in gate.Config.
+// Trust says which peers' headers are trusted; see TrustedHops and TrustedPeers in gate.Config.
 type Trust struct {
 	Hops  int
-	Auto  bool // in place of Hops: as many as are in Peers
+	Auto  bool // instead of Hops, skip all hops whose addresses are in Peers
 	Peers []netip.Prefix
 }
 
@@ -70,10 +71,10 @@ func (f *Request) locate(r *http.Request) {
 	f.Address, f.Problem = addressOf(r)
 }
 
-// ReadCheck is Read for the request that a forward-auth check asks about. nginx describes it
-// in one family of fields, Traefik and Caddy in the other. Whichever the proxy does not set,
-// it passes on from the client, so a check with both is forged, and not ok. Without either,
-// or without a trusted hop, the check stands for itself.
+// ReadCheck is like Read, for the original request that a forward-auth check describes. nginx
+// describes it in the X-Original-* headers, and Traefik and Caddy in X-Forwarded-*. A proxy passes
+// on from the client whichever family it does not set, so a check with both is forged, and ok is
+// false. With neither, or without a trusted hop, the check request itself is read.
 func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 	if f.identify(r, t); !f.Trusted {
 		f.locate(r)
@@ -118,10 +119,12 @@ type Pattern struct {
 
 // Rule is a compiled Pattern.
 type Rule struct {
-	// Void rules leave their requests unmatched, because their budget is not in force.
+	// Void is set if the rule's budget does not exist. Requests that match the rule then count as
+	// unmatched.
 	Void bool
-	// Cheap rules cost less than the default. A path that reaches one only by losing its
-	// trailing slash is unmatched as well, so that the slash saves nothing.
+	// Cheap is set if the rule costs less than the default. A path that matches such a rule only
+	// after its trailing slash is removed also counts as unmatched, so that adding the slash saves
+	// nothing.
 	Cheap bool
 
 	methods []string
@@ -129,7 +132,7 @@ type Rule struct {
 	host    glob.Pattern
 	headers []headerGlob
 	network []netip.Prefix
-	model   *glob.Pattern // nil for any, or none
+	model   *glob.Pattern // nil matches any model, and requests without one
 }
 
 type headerGlob struct {
@@ -155,9 +158,9 @@ func Compile(m Pattern) Rule {
 // Rules are tried in order.
 type Rules []Rule
 
-// Match appends to found the index of each rule that a request is charged by: nearly always
-// one or none, and path.go says why there can be more. unmatched says that the default
-// applies too, because some reading of the path matches no rule.
+// Match appends to found the index of each rule that a request is charged by. There is nearly
+// always one or none; path.go explains why there can be more. unmatched is true if the default
+// applies too, because some interpretation of the path matches no rule.
 func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 	found, unmatched = rs.matchReading(f, f.text, found)
 	for _, path := range f.otherReadings {
@@ -168,7 +171,7 @@ func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 	return found, unmatched
 }
 
-// matchReading adds the first rule that matches one reading of the path, and the rules
+// matchReading appends the first rule that matches one interpretation of the path, and the rules
 // that match only an alias of it.
 func (rs Rules) matchReading(f *Request, path string, found []int) (_ []int, unmatched bool) {
 	first := rs.first(f, path)
@@ -207,10 +210,11 @@ func (rs Rules) first(f *Request, path string) int {
 	return -1
 }
 
-// shadowed reports whether an earlier rule takes all paths of rule i for this request, such
-// as one for the same path and verified clients: no spelling would reach rule i.
+// shadowed reports whether, for this request, an earlier rule matches all paths of rule i, so that
+// no spelling of the path would reach rule i. An example is an earlier rule for the same path that
+// is limited to verified clients.
 func (rs Rules) shadowed(i int, f *Request) bool {
-	return rs.first(f, rs[i].path.text) != i // only a * matches a *
+	return rs.first(f, rs[i].path.text) != i // using the pattern as a path works because only a wildcard matches a literal *
 }
 
 // matchesRest reports whether all but the path matches.
@@ -259,8 +263,8 @@ func (f *Request) TrustedValue(name string) string {
 	return ""
 }
 
-// Preflight reports whether a request is a CORS preflight. With an override, a backend may take
-// it for anything else.
+// Preflight reports whether a request is a CORS preflight. A request with a method override is not,
+// because a backend may treat it as any other method.
 func (f *Request) Preflight() bool {
 	return f.Method == http.MethodOptions && len(f.Header["Origin"]) > 0 && len(f.Header["Access-Control-Request-Method"]) > 0 &&
 		len(f.overrides()) == 0

@@ -7,8 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
-// overrides returns the methods that a backend may use in place of the request's own. They are read
-// on first use, so only rules with methods pay for it.
+// overrides returns the methods that a backend may use instead of the request's own, such as from
+// X-HTTP-Method-Override. They are parsed on first use, so only rules that match on methods incur
+// the cost.
 func (f *Request) overrides() []string {
 	if !f.overridesRead {
 		_, query, _ := strings.Cut(f.URI, "?")

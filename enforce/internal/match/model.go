@@ -8,7 +8,8 @@ func (r *Rule) matchesModel(f *Request) bool {
 	return f.anyModel || f.Ask != nil && f.Ask.Model != "" && r.model.Matches(strings.ToLower(f.Ask.Model))
 }
 
-// TurnsOnModel reports whether the rules of a request depend on its model, which is not read yet.
+// TurnsOnModel reports whether the rules that match a request depend on its language model, so that
+// the body must be read first.
 func (rs Rules) TurnsOnModel(f *Request) (turns bool) {
 	f.anyModel = true
 	found, unmatched := rs.Match(f, make([]int, 0, 4))
@@ -20,7 +21,7 @@ func (rs Rules) TurnsOnModel(f *Request) (turns bool) {
 	for _, i := range found {
 		turns = turns || rs[i].model != nil
 	}
-	for i := 0; unmatched && i < len(rs); i++ { // a void rule hides those that follow it
+	for i := 0; unmatched && i < len(rs); i++ { // Match does not return a Void rule, but such a rule still hides later ones
 		turns = turns || rs[i].Void && rs[i].model != nil && rs[i].Covers(f)
 	}
 	f.anyModel = false

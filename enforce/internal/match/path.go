@@ -5,33 +5,34 @@ import (
 	"strings"
 )
 
-// What a path means.
+// This comment defines how request paths are matched.
 //
-// A path goes to the backend as it was sent, and is charged as every resource that an
-// origin may take it for. Origins differ in two steps:
+// A path is forwarded to the backend unchanged, and is charged as every resource that an origin
+// server may resolve it to. Origins differ in two steps:
 //
-//   - They split and decode a path differently. Each way gives a reading (this file).
-//     Every reading is charged to its first matching rule, or else to the default.
-//   - Their routers are tolerant of case, format suffixes and more (alias.go). A rule
-//     that matches only with such tolerance is charged too, but replaces nothing.
+//   - They split and decode a path differently. Each way yields one interpretation, called a
+//     reading (this file). Every reading is charged to its first matching rule, or else to the
+//     default.
+//   - Their routers are lenient about case, format suffixes and more (alias.go). A rule that
+//     matches only with such leniency is charged too, but replaces no other charge.
 //
-// So a respelling can add a charge and never drops one. Slashes are the exception:
-// repeated ones count as one, and /a/ is /a unless a rule names it.
+// So respelling a path can add a charge, but never removes one. Slashes are the exception: repeated
+// ones count as one, and /a/ is /a unless a rule names it.
 //
-// A path that no honest client sends is refused: one that leaves the root, hides a dot
-// segment behind %2F, %5C or a ;parameter, or has a control character, a backslash, a
-// fragment or a malformed escape.
+// A path that no honest client sends is refused: one that leaves the root, hides a dot segment
+// behind %2F, %5C or a ;parameter, or has a control character, a backslash, a fragment or a
+// malformed escape.
 
-// quirks are the ways in which an origin's reading differs from the usual one, which
-// decodes all but %2F and %5C, merges slashes and resolves dot segments.
+// quirks is a set of ways in which an origin's path parsing differs from the standard one, which
+// decodes all escapes except %2F and %5C, merges slashes and resolves dot segments.
 type quirks uint8
 
 const (
 	splitsAtSlash     quirks = 1 << iota // %2F separates segments: nginx, WSGI
-	splitsAtBackslash                    // so does %5C: IIS
+	splitsAtBackslash                    // %5C separates segments: IIS
 	cutsParameters                       // ;x=1 is no part of a segment: Tomcat, Spring
-	keepsEscapes                         // %61 is not a: Express, Rails
-	keepsParents                         // .. is a name: Express, object stores
+	keepsEscapes                         // %61 is not decoded to "a": Express, Rails
+	keepsParents                         // .. is an ordinary segment: Express, object stores
 	countsEmpty                          // .. removes an empty segment too: RFC 3986
 )
 
@@ -43,7 +44,8 @@ const (
 
 	upperHex = "0123456789ABCDEF"
 
-	// readingsBytesMax bounds the work for the other readings of one path.
+	// readingsBytesMax bounds the bytes processed to compute the alternative interpretations of one
+	// path.
 	readingsBytesMax = 256 << 10
 )
 
@@ -71,7 +73,7 @@ func unhex(c byte) byte {
 	return 16
 }
 
-// setPath takes a path as it was sent.
+// setPath validates a path as the client sent it, and computes its interpretations.
 func (a *Address) setPath(raw string) (problem string) {
 	if raw == "" || raw[0] != '/' {
 		return "the path does not begin with a slash"
@@ -102,7 +104,7 @@ func (a *Address) setPath(raw string) (problem string) {
 	return ""
 }
 
-// isNormal reports whether a path is its own only reading.
+// isNormal reports whether every origin interprets the path literally.
 func isNormal(p string) bool {
 	for i := range len(p) {
 		c := p[i]
@@ -116,8 +118,8 @@ func isNormal(p string) bool {
 	return true
 }
 
-// relevantQuirks checks the bytes of a path, and returns the habits that may change
-// its reading.
+// relevantQuirks validates the bytes of a path, and returns the quirks that could change its
+// interpretation.
 func relevantQuirks(raw string) (open quirks, problem string) {
 	var before byte
 	for i := 0; i < len(raw); i++ {
@@ -155,7 +157,7 @@ func relevantQuirks(raw string) (open quirks, problem string) {
 // neverEscaped reports whether URL libraries leave a byte as it is; some escape ~.
 func neverEscaped(c byte) bool { return unreserved(c) && c != '~' }
 
-// reading returns what an origin with these habits takes a checked path for.
+// reading returns the path to which an origin with the given quirks resolves a validated raw path.
 func reading(raw string, how quirks) (text, problem string) {
 	names := make([]string, 0, 16)
 	directory := false
@@ -219,8 +221,8 @@ func decode(segment string, how quirks) string {
 
 func appendEscape(to []byte, c byte) []byte { return append(to, '%', upperHex[c>>4], upperHex[c&15]) }
 
-// EscapeInvalid escapes the bytes that no URL may have. With one of them in RawPath,
-// net/url would spell the whole path its own way.
+// EscapeInvalid escapes the bytes that are not allowed in a URL. If RawPath contained one, net/url
+// would re-encode the entire path.
 func EscapeInvalid(path string) string {
 	var out []byte
 	for _, c := range []byte(path) {

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// unsizedFirst is how much of a body of unknown length is read before it asks for room. If it
-	// goes on, it must ask for BodyMax.
+	// unsizedFirst is how much of a body of unknown length is read before memory is reserved for
+	// it. A longer body must reserve BodyMax.
 	unsizedFirst = 128 << 10
-	// heapMax is the largest body in Go's heap. The collector would let larger ones take twice
-	// their room, and give that back late.
+	// heapMax is the largest body that is stored in Go's heap. With the garbage collector, larger
+	// ones could take twice their size, and would be freed late.
 	heapMax = 256 << 10
 )
 
 var (
-	// ErrLeft is the problem of a request whose client has hung up.
+	// ErrLeft is the Problem for a request whose client has disconnected.
 	ErrLeft         = &Problem{Status: http.StatusBadGateway, Detail: "the client has left"}
 	errAboveBodyMax = &Problem{
 		Status: http.StatusRequestEntityTooLarge, Last: true,
@@ -31,26 +31,28 @@ var (
 	}
 )
 
-// Body is the whole body of a request in memory, so that it can be read before it is sent, wait,
-// and be sent more than once. A nil Body is that of a request which has none, or is not kept.
+// Body is an entire request body buffered in memory, so that it can be parsed before it is sent,
+// wait in a queue, and be sent more than once. A nil Body means that the request has no body, or
+// that it is not buffered.
 type Body struct {
 	pool    *bodyPool
 	from    inbound
-	current atomic.Pointer[bodyCopy] // of the last attempt
+	current atomic.Pointer[bodyCopy] // the reader of the latest attempt
 	reservation
 
 	mu     sync.RWMutex // held to read data on any goroutine but the handler's, and to release it
 	data   []byte
-	mapped []byte // what to unmap, if data is not in the heap
+	mapped []byte // the memory mapping to release, if data is not in the heap
 }
 
-// keepable reports whether Keep would read anything. A call of gRPC is a conversation.
+// keepable reports whether a request has a body that Keep would buffer. A streaming gRPC call is
+// never buffered.
 func keepable(r *http.Request) bool {
 	return r.ContentLength != 0 && r.Body != nil && r.Body != http.NoBody && !IsCall(r)
 }
 
-// Keep reads a request's body, and waits for room if the listener has none. Room is shared fairly
-// among owners. The caller must free the body.
+// Keep buffers a request's body, blocking if the listener's memory for bodies is exhausted. That
+// memory is shared fairly among owners, such as teams or clients. The caller must free the body.
 func (p *Proxy) Keep(w http.ResponseWriter, r *http.Request, owner string) (*Body, *Problem) {
 	if !keepable(r) {
 		return nil, nil
@@ -81,9 +83,10 @@ func (p *Proxy) Keep(w http.ResponseWriter, r *http.Request, owner string) (*Bod
 	return nil, problem
 }
 
-// fill reads the start of the body before it asks for room. So a client that sends nothing holds nothing.
+// fill reads the body into b. It reads the first bytes before it reserves memory, so a client that
+// sends nothing holds no reservation.
 func (b *Body) fill(ctx context.Context, size int64) *Problem {
-	b.data = make([]byte, 0, min(uint64(size), smallBytes)+1) // one more, for the read that finds the end
+	b.data = make([]byte, 0, min(uint64(size), smallBytes)+1) // one extra byte, for the read that detects EOF
 	whole, problem := b.readTo(cap(b.data))
 	if size < 0 && !whole && problem == nil {
 		b.data = slices.Grow(b.data, unsizedFirst-len(b.data))
@@ -116,7 +119,7 @@ func (b *Body) fill(ctx context.Context, size int64) *Problem {
 	return problem
 }
 
-// readTo reads until the body has so many bytes, or is whole.
+// readTo reads until b.data has end bytes, or the body is complete.
 func (b *Body) readTo(end int) (whole bool, _ *Problem) {
 	for len(b.data) < end {
 		n, err := b.from.Read(b.data[len(b.data):end])
@@ -149,7 +152,7 @@ func (b *Body) Bytes() []byte {
 	return b.data
 }
 
-// Free gives the body's room back. It may be called again.
+// Free releases the body's memory. It is idempotent.
 func (b *Body) Free() {
 	if b != nil {
 		b.pool.drop(b)
@@ -165,7 +168,7 @@ func (b *Body) release() {
 	b.data, b.mapped = nil, nil
 }
 
-// splice is a change to a body: text takes the place of cut bytes from at.
+// splice is an edit of a body: text replaces cut bytes starting at offset at.
 type splice struct {
 	at, cut int
 	text    string
@@ -175,11 +178,11 @@ type splice struct {
 type bodyCopy struct {
 	*Body
 	splice
-	grace time.Duration // see room.spare
+	grace time.Duration // see bodyPool.markEvictable
 	total int
 	sent  atomic.Int64
 
-	pinned bool // guarded by room.mu
+	pinned bool // guarded by bodyPool.mu
 }
 
 func (c *bodyCopy) Read(p []byte) (n int, err error) {
@@ -214,7 +217,7 @@ func (c *bodyCopy) readAt(p []byte, at int) (n int, _ error) {
 
 func (c *bodyCopy) Close() error { return nil }
 
-// bufferedBody is the part of an exchange that only one with a kept body has.
+// bufferedBody is the extra state of an exchange whose request body is buffered.
 type bufferedBody struct {
 	body *Body
 	splice
@@ -222,14 +225,14 @@ type bufferedBody struct {
 	last  *bodyCopy
 }
 
-// sendBuffered makes a kept body that of the outgoing request.
+// sendBuffered makes b the body of the outgoing request.
 func (x *Exchange) sendBuffered(b *Body) {
 	x.buffered = &bufferedBody{body: b}
 	if x.failover != nil && len(x.proxy.pool.backends) > 1 {
 		x.buffered.grace = failoverGrace
 	}
 	x.body.read.Store(int64(len(b.data)))
-	delete(x.out.Header, "Expect") // the client has been told to go on
+	delete(x.out.Header, "Expect") // the client has already been sent 100 Continue
 	if x.passesTrailers() {
 		x.out.Trailer = x.body.trailers(&x.proxy.cfg, x.in.Trailer)
 		x.body.finish()
@@ -237,11 +240,11 @@ func (x *Exchange) sendBuffered(b *Body) {
 	x.buffered.copyTo(x)
 }
 
-// copyTo gives the next attempt the body from its start.
+// copyTo gives the next attempt a new reader, positioned at the start of the body.
 func (w *bufferedBody) copyTo(x *Exchange) {
 	w.last = &bodyCopy{Body: w.body, splice: w.splice, grace: w.grace, total: int(x.BodyBytes()) - w.cut + len(w.text)}
 	w.body.current.Store(w.last)
-	if x.out.Body = w.last; x.out.Trailer == nil || x.out.ContentLength >= 0 { // HTTP/2 may have both
+	if x.out.Body = w.last; x.out.Trailer == nil || x.out.ContentLength >= 0 { // HTTP/2 allows both a length and trailers
 		x.out.ContentLength = int64(w.last.total)
 	}
 	if w.last.total == 0 {
@@ -249,8 +252,8 @@ func (w *bufferedBody) copyTo(x *Exchange) {
 	}
 }
 
-// Body returns the kept body, or nil if it is sent as it arrives. It must not be used after Send,
-// unless Again has succeeded.
+// Body returns the buffered request body, or nil if the body is streamed. It must not be used after
+// Send, unless Again has succeeded.
 func (x *Exchange) Body() []byte {
 	if x.buffered == nil {
 		return nil
@@ -258,8 +261,8 @@ func (x *Exchange) Body() []byte {
 	return x.buffered.body.data
 }
 
-// Splice sends text in the place of cut bytes from at, and reports whether the body is one that is
-// kept. Call it before Send; it replaces an earlier one.
+// Splice replaces cut bytes of the outgoing body, starting at offset at, with text. It returns
+// false if the body is not buffered. Call it before Send; it replaces any earlier Splice.
 func (x *Exchange) Splice(at, cut int, text string) bool {
 	if x.buffered != nil {
 		x.buffered.splice = splice{at, cut, text}
@@ -268,7 +271,7 @@ func (x *Exchange) Splice(at, cut int, text string) bool {
 	return x.buffered != nil
 }
 
-// delivered reports whether the last attempt has taken all of the body.
+// delivered reports whether the transport has read the entire body in the last attempt.
 func (x *Exchange) delivered() bool {
 	if w := x.buffered; w != nil {
 		return int(w.last.sent.Load()) == w.last.total

@@ -13,8 +13,9 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 )
 
-// A request passes the shedder and takes its seat before it is charged. So a request that is
-// turned away here pays nothing, and no queue can release a burst of paid requests.
+// A request passes load shedding and takes its concurrency slot (seat) before it is charged. So a
+// request that is rejected here pays nothing, and no queue can release a burst of requests that are
+// already paid for.
 
 // Concurrency is a gate.Concurrency, which explains the fields.
 type Concurrency struct {
@@ -22,20 +23,21 @@ type Concurrency struct {
 	QueueTimeout                 time.Duration
 }
 
-// concurrency is the requests in flight at a listener.
+// concurrency counts and limits the requests in flight at a listener.
 type concurrency struct {
 	inFlight atomic.Int64
 	seats    seats.Room
 	shedder  *shed.Shedder
-	made     int // configurations with limits so far; only Renew uses it
+	made     int // the number of configurations with limits so far; only Renew uses it
 
-	mu        sync.Mutex // guards what follows, and the seats at each host
+	mu        sync.Mutex // guards the following fields, and host.seated
 	inForce   int        // the number of the configuration whose limits apply
 	shedLimit shed.Load
 }
 
-// A shedder's limit is fixed, and its level must outlive a change of ours. So it is shown only
-// whether each of ours is exceeded: by 2 against a limit of 1.
+// newConcurrency creates the listener's single shedder. A shedder's limit is fixed, but its level
+// must survive a reload that changes the configured limits. So it gets a limit of 1, and samples
+// that are 2 where a configured limit is exceeded and 0 elsewhere.
 func newConcurrency() *concurrency {
 	c := &concurrency{}
 	sample := shed.Process(c.inFlight.Load)
@@ -55,8 +57,8 @@ func over[T ~int64](load, limit T) T {
 	return 0
 }
 
-// limiting returns what puts the limits of cfg in force, unless a later configuration's are.
-// It returns nil if cfg has none.
+// limiting returns a function that applies cfg's concurrency and shedding limits, unless those of a
+// later configuration already apply. It returns nil if cfg has no such limits.
 func (c *concurrency) limiting(cfg *Config, backends *pool) func() {
 	n := cfg.Concurrency
 	if len(cfg.Backends) == 0 || cfg.Shed == (shed.Load{}) && n.PerTenant == 0 && n.PerBackend == 0 {
@@ -103,13 +105,13 @@ func (p *Proxy) Arrive(r *http.Request) *Problem {
 	return nil
 }
 
-// Depart ends what Arrive began.
+// Depart stops counting a request as in flight.
 func (p *Proxy) Depart() { p.concurrency.inFlight.Add(-1) }
 
 // Return counts a request as in flight again, after it has departed in order to wait.
 func (p *Proxy) Return() { p.concurrency.inFlight.Add(1) }
 
-// TryReturn is Return unless too many are in flight.
+// TryReturn is like Return, but fails if too many requests are in flight.
 func (p *Proxy) TryReturn() bool {
 	if n := p.concurrency.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
 		p.Depart()
@@ -127,7 +129,8 @@ func (p *Proxy) Queued() int64 { return int64(p.concurrency.seats.Waiting()) }
 // HasSeats reports whether requests must call TakeSeat.
 func (p *Proxy) HasSeats() bool { return p.applyLimits != nil }
 
-// A client that is turned away with 503 is not over a limit: the node or its backends are.
+// These errors use 503 where the node or its backends are at capacity, and 429 only where the
+// client is over its own limit.
 var (
 	errInFlight     = busy(http.StatusServiceUnavailable, "the proxy has too many requests in flight")
 	errOverloaded   = busy(http.StatusServiceUnavailable, "the proxy is overloaded")
@@ -140,15 +143,15 @@ func busy(status int, why string) *Problem {
 	return &Problem{Status: status, Detail: why + "; try again later", Retry: true}
 }
 
-// Seat is a request's place among those in flight.
+// Seat is a concurrency slot, held by one request in flight.
 type Seat struct {
 	concurrency *concurrency
 	tenant      uint64
 	backend     *backend
 }
 
-// TakeSeat returns a seat or a problem, and may wait in the queue. Class 0 is the highest of
-// classes.
+// TakeSeat acquires a concurrency slot or returns a Problem, and may wait in the queue. class is
+// the request's priority among classes in total, with 0 the highest.
 func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int) (*Seat, *Problem) {
 	p.applyLimits()
 	event, problem := Overloaded, errOverloaded
@@ -179,8 +182,9 @@ func (s *Seat) Leave() {
 	s.concurrency.seats.Leave(s.tenant)
 }
 
-// moveTo moves the seat to b, or to another backend of the pool if b has the most already.
-// It returns nil if no other backend than its present one has room.
+// moveTo moves the seat to backend b, or to another backend of the pool if b already has limit
+// requests in flight. It returns nil if no backend other than the seat's current one has a free
+// slot.
 func (s *Seat) moveTo(b *backend, p *pool, limit int) *backend {
 	if limit == 0 || b == nil || b == s.backend {
 		return b
@@ -201,8 +205,8 @@ func (s *Seat) moveTo(b *backend, p *pool, limit int) *backend {
 	return b
 }
 
-// leastLoaded returns the emptiest backend but for not, or with steering one that has allotment
-// left. crowd.mu must be held.
+// leastLoaded returns the least-loaded backend with a free slot, excluding skip. With steering, it
+// returns one that is also below its allotted rate. concurrency.mu must be held.
 func (p *pool) leastLoaded(full, skip *backend, limit int) (best *backend) {
 	var unfit route.Set
 	standing := p.best(nil)

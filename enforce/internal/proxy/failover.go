@@ -13,33 +13,35 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// A plain request goes to a second backend only if the first cannot have processed it. One with
-// Call.Failover also goes there after a 429, and with Call.Repeatable after any failure that the
-// client has not seen yet.
+// An ordinary request is retried at a second backend only if the first cannot have processed it.
+// With Call.Failover it is also retried after a 429, and with Call.Repeatable after any failure
+// that has not been relayed to the client yet.
 
 const (
-	// failoverGrace is how long a body that was sent keeps its room whoever needs it. A provider
-	// that refuses a call says so at once.
+	// failoverGrace is how long a buffered body is protected from eviction after it has been sent.
+	// That is enough for failover, because a provider that refuses a call does so immediately.
 	failoverGrace = 2 * time.Second
 	// firstEventMax is how much of a stream is read to see whether it begins with an error.
 	firstEventMax = 4 << 10
 )
 
-// failover is the part of an exchange that only one with Call.Failover has.
+// failover is the extra state of an exchange with Call.Failover.
 type failover struct {
 	tried []*backend
 	// aimed says that the caller chooses the backends, because each has its own budgets.
 	aimed bool
-	// failed says that another backend may do better than the last attempt, and status how that
-	// ended: 0 without an answer.
+	// failed is set if another backend might succeed where the last attempt did not. status is that
+	// attempt's status, or 0 if it got no response.
 	failed bool
 	status int
-	// refused says that the last attempt was not processed. Only then may a request go on that is not repeatable.
+	// refused is set if the backend did not process the last attempt. A request that is not
+	// repeatable may fail over only in that case.
 	refused, repeatable bool
 }
 
-// Order returns the backends that a request may go to now, as indexes of Config.Backends. The one
-// whose turn it is comes first. It is for a caller that chooses by itself; see [Exchange.Aim].
+// Order returns the backends that a request may currently go to, as indexes of Config.Backends,
+// starting with the next one in round-robin order. It is for callers that choose the backend
+// themselves; see [Exchange.Aim].
 func (p *Proxy) Order(r *http.Request, f *match.Request) []int {
 	req := requestOf(r, f)
 	return p.pool.order(&req, nil)
@@ -54,10 +56,10 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 	}
 	fits := func(b *backend) bool { return b.addresses.state() <= best && !slices.Contains(tried, b) }
 	first := 0
-	if tried != nil { // to take a turn would bring the next request to the backend that has failed
+	if tried != nil { // do not advance the round robin, or the next request would go to the backend that has just failed
 		first = tried[len(tried)-1].index + 1
 	}
-	for i := 0; tried == nil && i < len(p.table); i++ { // as byWeight, which says why
+	for i := 0; tried == nil && i < len(p.table); i++ { // consume the turns of unhealthy backends, as byWeight does
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
 		if first = b.index; fits(b) {
 			break
@@ -71,13 +73,13 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 			order = append(order, b.index)
 		}
 	}
-	if order == nil && tried == nil { // the standings have changed meanwhile
+	if order == nil && tried == nil { // the backends' health changed during the scan
 		return []int{first}
 	}
 	return order
 }
 
-// trialDue reports whether a request could claim a trial of a backend that is out.
+// trialDue reports whether r could serve as a trial request for an unhealthy address of b.
 func (p *pool) trialDue(b *backend, r *request) bool {
 	return slices.ContainsFunc(b.addresses.list(), func(e *endpoint) bool {
 		return (e.state() != unreachable || b.addresses.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))
@@ -86,15 +88,15 @@ func (p *pool) trialDue(b *backend, r *request) bool {
 
 // Aim makes the next Send go to one backend and to no other. It needs Call.Failover.
 func (x *Exchange) Aim(index int) {
-	x.traceWrites() // a later backend's budgets may need Watch
+	x.traceWrites() // a later backend's budgets may call Watch, when it is too late to install the trace
 	x.failover.aimed, x.next = true, x.proxy.pool.backends[index]
 	if x.next.addresses.state() != inUse {
 		x.claimTrial(x.next, 0)
 	}
 }
 
-// Others returns the backends that may get a request which its last one has failed, best first. It
-// is empty if the request has not failed, or cannot go elsewhere.
+// Others returns the backends to which a failed request may fail over, best first. It is empty if
+// the last attempt did not fail, or if the request cannot be retried.
 func (x *Exchange) Others() []int {
 	f := x.failover
 	if f == nil || !f.failed || !f.refused && !f.repeatable || len(f.tried) > x.proxy.cfg.Retries || x.in.Context().Err() != nil || x.idle.expired() {
@@ -107,7 +109,7 @@ func (x *Exchange) Others() []int {
 	return others
 }
 
-// Failure returns the status with which the last attempt has failed, or 0 if it got no answer.
+// Failure returns the status of the failed last attempt, or 0 if it got no response.
 func (x *Exchange) Failure() int { return x.failover.status }
 
 // holdBody makes sure that rewind will succeed, without disturbing the attempt that has been made.
@@ -118,8 +120,9 @@ func (x *Exchange) holdBody() bool {
 	return x.body.src == nil || x.res == nil && x.rewind()
 }
 
-// Again drops the answer, if there is one, and prepares another Send. That goes to the same backend,
-// unless Aim names another. If Again reports false, the body is gone and the answer stands.
+// Again discards the response, if any, and prepares another Send, which goes to the same backend
+// unless Aim names another. If Again returns false, the request body is unavailable and the
+// response remains valid.
 func (x *Exchange) Again() bool {
 	if !x.holdBody() {
 		return false
@@ -127,7 +130,8 @@ func (x *Exchange) Again() bool {
 	if x.res != nil {
 		x.res.Body.Close()
 	}
-	// The transport may still be writing the attempt before, so the next gets its own request.
+	// The transport may still be writing the previous attempt, so the next one gets a copy of the
+	// request.
 	if x.out = new(*x.out); x.bare != nil {
 		x.out.Header = x.bare
 	}
@@ -148,7 +152,7 @@ func (f *failover) send(x *Exchange, b *backend) (*http.Response, *Problem) {
 			x.replay.settle()
 			res, problem = x.handleResponse(res)
 		} else {
-			f.failed = again || x.body.src == nil // a body that is sent as it arrives is gone
+			f.failed = again || x.body.src == nil // a streamed body cannot be sent again
 		}
 		if f.aimed || !f.moveOn(x) {
 			if err != nil {
@@ -159,7 +163,7 @@ func (f *failover) send(x *Exchange, b *backend) (*http.Response, *Problem) {
 	}
 }
 
-// moveOn prepares an attempt at another backend, and reports whether there is to be one.
+// moveOn prepares an attempt at another backend, and reports whether one is possible.
 func (*failover) moveOn(x *Exchange) bool {
 	p, others := x.proxy.pool, x.Others()
 	if len(others) == 0 {
@@ -176,8 +180,9 @@ func (*failover) moveOn(x *Exchange) bool {
 	return true
 }
 
-// recordResponse returns the status that an answer stands for. A stream that begins with an error
-// stands for 502, whatever its head says. f may be nil.
+// recordResponse records whether a response is a failure, and returns its effective status. An
+// event stream that begins with an error event counts as 502, regardless of its status line. f may
+// be nil.
 func (f *failover) recordResponse(x *Exchange, res *http.Response) (status int) {
 	if status = effectiveStatus(res); f == nil {
 		return status
@@ -189,13 +194,14 @@ func (f *failover) recordResponse(x *Exchange, res *http.Response) (status int) 
 	return status
 }
 
-// beginsWithError waits for the first event of a stream, and leaves it to be read.
+// beginsWithError waits for the first server-sent event of a response, and reports whether it is an
+// error. The event is not consumed.
 func beginsWithError(x *Exchange, res *http.Response) bool {
 	if !IsEventStream(res.Header) || res.Header.Get("Content-Encoding") != "" {
 		return false
 	}
 	x.idle.start()
-	defer x.idle.pause() // until Relay: the call may have to wait for another backend
+	defer x.idle.pause() // paused until Relay, because the request may have to wait for another backend
 	events := bufio.NewReaderSize(res.Body, firstEventMax)
 	var end error
 	var seen []byte
@@ -203,7 +209,8 @@ func beginsWithError(x *Exchange, res *http.Response) bool {
 		_, end = events.Peek(len(seen) + 1)
 		seen, _ = events.Peek(events.Buffered())
 	}
-	if res.Body = (readCloser{events, res.Body}); end != nil { // Peek has taken that
+	// Peek has consumed the read error, so replay it after the buffered bytes.
+	if res.Body = (readCloser{events, res.Body}); end != nil {
 		res.Body = readCloser{io.MultiReader(bytes.NewReader(seen), failedReader{end}), res.Body}
 	}
 	return isErrorEvent(seen) || end != nil && len(bytes.TrimSpace(seen)) == 0 && x.in.Context().Err() == nil && !x.idle.expired()
@@ -214,8 +221,9 @@ func hasBlankLine(text []byte) bool {
 	return bytes.Contains(text, []byte("\n\n")) || bytes.Contains(text, []byte("\n\r\n")) || bytes.Contains(text, []byte("\r\r"))
 }
 
-// isErrorEvent reads the first event of text. Anthropic and OpenAI's responses name it error. The
-// others send an object with a member of that name.
+// isErrorEvent reports whether the first server-sent event in text is an error. Anthropic's API and
+// OpenAI's Responses API name the event "error". Other APIs send a JSON object with an "error"
+// member.
 func isErrorEvent(text []byte) bool {
 	var data []byte
 	text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))

@@ -25,9 +25,9 @@ func forwarding(name string) bool {
 	return false
 }
 
-// isUnderscoreAlias reports whether a name is an underscore spelling of a header that the listener sets or
-// reads. CGI and WSGI servers treat both alike, so a client could forge the header that
-// way.
+// isUnderscoreAlias reports whether name is an underscore spelling of a header that the listener
+// sets or reads. CGI and WSGI servers treat both spellings alike, so a client could use one to
+// forge the header.
 func (c *Config) isUnderscoreAlias(name string) bool {
 	dashed := textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
 	return forwarding(dashed) || slices.Contains(c.RuleHeaders, dashed)

@@ -17,23 +17,24 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// Exchange is one admitted request on its way to a backend and back. It is one allocation,
-// and is not reused: the transport may still use parts of it after the response.
+// Exchange is the state of one admitted request while it is forwarded to a backend and its response
+// is relayed. It is one allocation, and is not reused, because the transport may still use parts of
+// it after the response.
 type Exchange struct {
 	proxy *Proxy
 	w     http.ResponseWriter
-	seat  *Seat // nil unless the proxy has seats
+	seat  *Seat // nil unless the listener limits concurrency
 	request
 
 	out      *http.Request
-	bare     http.Header // of out, without those of any backend; see dress
+	bare     http.Header // out's headers before any backend's own were added; see applyBackendHeaders
 	url      url.URL
 	body     inbound
 	trace    httptrace.ClientTrace
 	fields   [3]string // values of the forwarding fields
 	offers   []string  // protocols that the backend may switch to
 	idle     *idleTimer
-	buffered *bufferedBody // nil unless the body was kept before
+	buffered *bufferedBody // nil unless the body was buffered in advance
 	failover *failover     // nil without Call.Failover
 	steered  *steered      // nil without steering
 
@@ -41,33 +42,34 @@ type Exchange struct {
 
 	// Send sets these.
 	sent       bool
-	next       *backend      // that the next Send must use, or nil
+	next       *backend      // the backend that the next Send must use, or nil
 	backend    *backend      // of the last attempt
-	endpoint   *endpoint     // its address
-	trial      *endpoint     // that is out, and that the next attempt is to try
-	callerHash uint64        // see caller
+	endpoint   *endpoint     // the backend address of the last attempt
+	trial      *endpoint     // an unhealthy address that the next attempt should try, or nil
+	callerHash uint64        // caches the result of caller
 	replay     *replayBuffer // nil unless the body may have to be sent again
 	res        *http.Response
 	back       io.Writer // to the backend, if it has switched protocols
 
-	cancel      context.CancelCauseFunc // of the last attempt, if that may be over HTTP/2
-	connections int                     // that the transport has taken for it
-	overHTTP1   bool                    // our own transport has taken one for HTTP/1
+	cancel      context.CancelCauseFunc // cancels the last attempt; set only if it may use HTTP/2
+	connections int                     // how many connections the transport has taken for this attempt
+	overHTTP1   bool                    // the proxy's own transport has taken an HTTP/1 connection
 
-	mu    sync.Mutex // guards w against an informational answer that comes late
+	mu    sync.Mutex // guards w against a late 1xx response
 	final bool       // the attempt is over, guarded by mu
 }
 
 // Call has the options of an exchange.
 type Call struct {
-	Seat       *Seat // nil unless the proxy has seats
+	Seat       *Seat // nil unless the listener limits concurrency
 	Body       *Body // nil if the body is sent as it arrives
 	Failover   bool  // see failover.go
 	Repeatable bool  // with Failover: it does no harm if two backends process the request
 	Cuttable   bool  // Exchange.Cut may be called
 }
 
-// Prepare makes the outgoing request, all but the backend's address. Call End in any case.
+// Prepare builds the outgoing request, except for the backend's address. The caller must always
+// call End.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f)}
 	x.trace.Got1xxResponse = x.informational
@@ -125,7 +127,7 @@ func (x *Exchange) header(f *match.Request) http.Header {
 		delete(h, "Forwarded")
 	}
 	if !x.in.ProtoAtLeast(1, 1) {
-		delete(h, "Expect") // the body comes unasked (RFC 9110, 10.1.1)
+		delete(h, "Expect") // an HTTP/1.0 client sends its body without waiting (RFC 9110, 10.1.1)
 	}
 	if _, ok := h["User-Agent"]; !ok {
 		h["User-Agent"] = nil // or the transport adds its own
@@ -154,18 +156,18 @@ func (x *Exchange) header(f *match.Request) http.Header {
 	return h
 }
 
-// target points the outgoing request to a backend. Path and query go out as they were
-// sent, but for blanks: HTTP/2 lets those in, and they would split a request line.
+// target points the outgoing request at a backend. Path and query are forwarded unchanged, except
+// that spaces are escaped: HTTP/2 permits them, but they would split an HTTP/1 request line.
 func (x *Exchange) target(b *backend) {
 	u := &x.url
-	if u.Host != "" { // the transport may still be writing the attempt before
+	if u.Host != "" { // the transport may still be writing the previous attempt
 		u = new(url.URL)
 	}
 	u.Scheme, u.Host = b.scheme, b.name
 	u.Opaque = b.base + escapeBlanks(x.path)
 	if strings.HasPrefix(u.Opaque, "//") { // net/url would take that for a host
 		u.Opaque, u.RawPath = "", match.EscapeInvalid(u.Opaque)
-		u.Path, _ = url.PathUnescape(u.RawPath) // its escapes are checked
+		u.Path, _ = url.PathUnescape(u.RawPath) // cannot fail, because the escapes were validated earlier
 	}
 	u.RawQuery, u.ForceQuery = escapeBlanks(x.in.URL.RawQuery), x.in.URL.ForceQuery
 	if b.query != "" {
@@ -188,13 +190,13 @@ func (x *Exchange) setFinal(yes bool) {
 	x.mu.Unlock()
 }
 
-// informational passes on a 1xx answer. It runs on the transport's goroutine.
+// informational relays a 1xx response. It runs on the transport's goroutine.
 //
-// The 100 that a client waits for is not among them: net/http sends it when the
-// backend's has made the transport read the body, on another goroutine.
+// It skips a 100 Continue that the client is waiting for: net/http sends that itself, on another
+// goroutine, when the backend's 100 makes the transport read the body.
 func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	if !x.in.ProtoAtLeast(1, 1) {
-		return nil // HTTP/1.0 would take it for the answer (RFC 9110, 15.2)
+		return nil // an HTTP/1.0 client would mistake it for the final response (RFC 9110, 15.2)
 	}
 	if code == http.StatusContinue && hasToken(x.in.Header["Expect"], "100-continue") {
 		return nil
@@ -218,7 +220,8 @@ func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	return nil
 }
 
-// problem says why a request got no answer from a backend.
+// problem converts the error of a request that got no backend response into a Problem, and counts
+// it.
 func (x *Exchange) problem(err error) *Problem {
 	if problem := x.body.failure(); problem != nil {
 		x.proxy.counts[BadBody].Add(1)
@@ -248,5 +251,5 @@ func (x *Exchange) Sent() bool { return x.sent }
 // BodyBytes returns how much of the client's body was read. Any goroutine may call it.
 func (x *Exchange) BodyBytes() int64 { return x.body.read.Load() }
 
-// Cut ends an exchange that was prepared for it. Any goroutine may call it.
+// Cut aborts an exchange that was prepared with Call.Cuttable. Any goroutine may call it.
 func (x *Exchange) Cut(why *Cut) { x.idle.end(why) }

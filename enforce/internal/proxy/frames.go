@@ -59,17 +59,17 @@ func (f *closeSender) sendIfDue() {
 	}
 }
 
-// frames follows the frames of one direction of a WebSocket.
+// frames tracks the frame boundaries in one direction of a WebSocket.
 type frames struct {
 	head [14]byte
-	have int    // bytes of the head that are there
+	have int    // bytes of the frame header received so far
 	left uint64 // bytes to go of the payload
 }
 
 // between reports whether the last byte seen was the last of a frame.
 func (f *frames) between() bool { return f.have == 0 && f.left == 0 }
 
-// follow takes all of p.
+// follow consumes all of p.
 func (f *frames) follow(p []byte) {
 	for len(p) > 0 {
 		p = p[f.rest(p):]
@@ -95,7 +95,7 @@ func (f *frames) rest(p []byte) int {
 	return len(p)
 }
 
-// headLen is the length of the head, as far as what is there tells.
+// headLen returns the length of the frame header, as far as the bytes received so far determine it.
 func (f *frames) headLen() int {
 	if f.have < 2 {
 		return 2

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// Group is the backends of one rule. Their health is apart from that of the same URL in another
-// group: a provider may refuse one model and serve the next.
+// Group is the backends of one rule. Their health is tracked separately from that of the same URL
+// in another group, because a provider may refuse one model and serve another.
 type Group struct {
-	Name     string // by which the next configuration knows it
+	Name     string // identifies the group across reloads
 	Backends []Backend
 }
 

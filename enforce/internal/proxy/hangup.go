@@ -8,13 +8,13 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
-// drainTimeout bounds the wait for the reader of a broken connection, which may be held up
-// by a slow client.
+// drainTimeout bounds how long a failed write waits for the connection's reader, which may be
+// blocked by a slow client.
 const drainTimeout = time.Second
 
-// backendConn reports a failed write only when all that the backend has sent is read. A backend
-// that refuses an upload answers and hangs up, and net/http drops that answer if it learns
-// of the failed write first.
+// backendConn delays a write error until all data from the backend has been read. A backend that
+// refuses an upload responds and disconnects, and net/http discards that response if it sees the
+// write error first.
 type backendConn struct {
 	net.Conn
 	once    sync.Once

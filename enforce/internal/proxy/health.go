@@ -9,57 +9,59 @@ import (
 
 const (
 	// A failing address is avoided for its Retry-After, or else for backoffMin, doubling with each
-	// further failure up to backoffMax. Any good answer ends that.
+	// further failure up to backoffMax. Any successful response resets the backoff.
 	backoffMin, backoffMax = time.Second, 8 * time.Second
-	// retryAfterMax keeps one wrong header from costing a backend for hours. A backend that
-	// means it says so again to the next trial.
+	// retryAfterMax caps a backend's Retry-After, so that one wrong header cannot eject it for
+	// hours. A backend that needs longer sends the header again to the next trial request.
 	retryAfterMax = time.Minute
 
-	// streakMin failures in a row get an address avoided. If more than half would then be out,
-	// it takes streakMajority: backends that are overloaded together fail often but not always,
-	// and avoiding most of them would crush the rest.
+	// An address is avoided after streakMin consecutive failures, or after streakMajority if more
+	// than half of the addresses would then be out of use. Backends that are overloaded together
+	// fail often but not always, and avoiding most of them would overwhelm the rest.
 	streakMin, streakMajority = 5, 20
 
-	// Failures of fewer than callersMin callers may be the callers' own: their quota is spent,
-	// or their request meets a bug. They count only if the address has not just served someone
-	// else, which vouches for it for provenFor.
+	// Failures that affect fewer than callersMin callers may be specific to those callers: their
+	// quota is exhausted, or their request triggers a bug. Such failures do not eject an address
+	// that has served a different caller within provenFor.
 	callersMin, provenFor = 3, 10 * time.Second
 )
 
-// healthState ranks the addresses. Requests go to those with the best standing there is, so they
-// still go somewhere when all fail.
+// healthState ranks addresses from healthy to unreachable. Requests go to the addresses in the best
+// available state, so they are still sent somewhere when all addresses fail.
 type healthState int32
 
 const (
 	inUse       healthState = iota
-	avoided                 // for its answers
-	failsProbes             // though it accepts connections
+	avoided                 // because of its error responses
+	failsProbes             // it accepts connections, but fails its health checks
 	unreachable
 )
 
-// health is all that requests and probes have shown of one address, with or without steering.
-// Times are on the lease clock.
+// health tracks the results of requests and probes for one backend address, with or without
+// steering. Times are on the lease clock.
 type health struct {
-	// These two sum up the rest, so that a healthy address costs a request no lock.
-	rank     atomic.Int32 // a standing
-	troubled atomic.Bool  // a good answer would change something
+	// rank and troubled summarize the fields below, so that requests to a healthy address take no
+	// lock.
+	rank     atomic.Int32 // a healthState
+	troubled atomic.Bool  // there are failures on record that a successful response would clear
 
 	quotas quotas
 
 	mu sync.Mutex // guards what follows
-	// Why it is unreachable, fails its probes or is avoided; empty if it is not.
+	// The reasons why the address is unreachable, fails its probes or is avoided; each is empty if
+	// it does not apply.
 	dialFault, probeFault, responseFault string
 
 	until         int64 // when a request may try it again; 0 unless it is unreachable or avoided
 	retryAfterEnd int64 // the end of its Retry-After
-	trying        bool  // a trial is under way
-	trials        int   // times it went out without a good answer in between
+	trying        bool  // a trial request is in flight
+	trials        int   // ejections since the last successful response; the exponent of the backoff
 
 	streak      int      // failures in a row
-	callers     []uint64 // who met them, up to callersMin
-	newCallerAt int64    // when another caller may try it
-	provenUntil int64    // until when
-	last        uint64   // the caller of the last failure, until it is served; or 0
+	callers     []uint64 // the distinct callers affected by those failures, up to callersMin
+	newCallerAt int64    // the earliest time for a trial request by an unaffected caller
+	provenUntil int64    // until this time, a recent success outweighs failures of few callers
+	last        uint64   // the caller of the last failure, until that caller is served; otherwise 0
 	lastAt      int64
 }
 
@@ -91,8 +93,9 @@ func (h *health) fault() (healthState, string) {
 	return h.faultLocked()
 }
 
-// claimTrial reports whether a request may try an address that is out. One may in each backoffMin
-// after its time is up. So may a caller that it has not failed yet, while it has failed few.
+// claimTrial reports whether a request may be sent to an ejected address as a trial. One trial is
+// allowed per backoffMin once the backoff has expired. While fewer than callersMin callers have
+// seen failures, one is also allowed per backoffMin for an unaffected caller.
 func (h *health) claimTrial(now int64, caller uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,14 +112,14 @@ func (h *health) claimTrial(now int64, caller uint64) bool {
 	return false
 }
 
-// trialDue reports whether its time is up, and claims nothing.
+// trialDue reports whether the address's backoff has expired, without claiming the trial.
 func (h *health) trialDue(now int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.until != 0 && h.until <= now && h.probeFault == ""
 }
 
-// served notes a good answer.
+// served records a successful response.
 func (h *health) served(now int64, caller uint64) {
 	h.mu.Lock()
 	defer h.unlock()
@@ -134,15 +137,16 @@ func (h *health) readmitLocked() {
 	h.dialFault, h.responseFault, h.until, h.retryAfterEnd, h.trying, h.trials = "", "", 0, 0, false, 0
 }
 
-// failure is a bad answer, or none, to a request that reached its backend.
+// failure describes an error response, or a missing response, to a request that reached its
+// backend.
 type failure struct {
 	caller     uint64
 	why        string
-	retryAfter time.Duration // 0 without
+	retryAfter time.Duration // 0 if the response had no Retry-After
 }
 
-// failed notes a failure, and avoids the address if that makes streak in a row. repeated says
-// that the failure before was the same caller's, which has not been served since.
+// failed records a failure, and ejects the address after streak consecutive failures. repeated is
+// true if the previous failure had the same caller, who has not been served since.
 func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 	h.mu.Lock()
 	defer h.unlock()
@@ -164,8 +168,8 @@ func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 	return true, repeated
 }
 
-// backOffLocked sets the time of the next trial. Requests that were under way when the address
-// went out do not prolong it.
+// backOffLocked sets the time of the next trial request. Failures of requests that were already in
+// flight when the address was ejected do not extend the backoff.
 func (h *health) backOffLocked(now int64) {
 	if h.until > now && !h.trying {
 		return
@@ -174,8 +178,8 @@ func (h *health) backOffLocked(now int64) {
 	h.trials++
 }
 
-// notConnected notes a connection that could not be made. If only requests can show that the
-// fault is over, as with a certificate, the address counts as avoided.
+// notConnected records a failure to connect. The caller passes the state avoided if only a request
+// can show that the problem is over, as with an invalid certificate.
 func (h *health) notConnected(now int64, s healthState, why string) {
 	h.mu.Lock()
 	defer h.unlock()
@@ -188,8 +192,8 @@ func (h *health) notConnected(now int64, s healthState, why string) {
 	h.backOffLocked(now)
 }
 
-// probed notes the verdict of the probes, which is empty if they pass. The address has accepted
-// their connection. That says nothing about its answers to requests.
+// probed records the result of probes that could connect; fault is empty if they pass. It clears a
+// connection failure, but says nothing about the address's responses to requests.
 func (h *health) probed(fault string) {
 	h.mu.Lock()
 	defer h.unlock()
@@ -198,8 +202,8 @@ func (h *health) probed(fault string) {
 	}
 }
 
-// readmit takes an avoided address back, unless it has asked for time. Its streak stays, so its
-// next failure puts it out again.
+// readmit puts an avoided address back in use, unless its Retry-After is still running. Its failure
+// streak is kept, so its next failure ejects it again.
 func (h *health) readmit(now int64) {
 	h.mu.Lock()
 	defer h.unlock()

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// idleTimer ends a stream in which neither side sends for Config.StreamIdle, or that is
-// cut. Where neither can happen it is nil, and its methods do nothing. Safe for concurrent use.
+// idleTimer aborts a stream when neither side has sent for Config.StreamIdle, or when Exchange.Cut
+// is called. It is nil if neither can happen, and its methods then do nothing. It is safe for
+// concurrent use.
 type idleTimer struct {
 	limit   time.Duration
 	timer   *time.Timer
@@ -35,7 +36,8 @@ func (t *idleTimer) end(cause *Cut) {
 		t.cause = cause
 		close(t.over)
 		t.cancel()
-		// The transport of HTTP/2 does not look at the context while it waits for the body.
+		// The HTTP/2 transport ignores the context while it waits for the body, so close the body
+		// too.
 		_ = t.body.Close()
 		t.body.release()
 	})
@@ -48,14 +50,14 @@ func (t *idleTimer) start() {
 	}
 }
 
-// touch notes that one side has sent something.
+// touch restarts the timer, because one side has sent data.
 func (t *idleTimer) touch() {
 	if t != nil && t.running.Load() {
 		t.timer.Reset(t.limit)
 	}
 }
 
-// Write implements io.Writer by touch.
+// Write implements io.Writer. It discards p and restarts the timer.
 func (t *idleTimer) Write(p []byte) (int, error) {
 	t.touch()
 	return len(p), nil

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// inbound is a client's body on its way to the backend. The transport reads it on
-// a goroutine of its own, which may outlive the handler.
+// inbound wraps a client's request body while it is forwarded to the backend. The transport reads
+// it on a separate goroutine, which may outlive the handler.
 type inbound struct {
 	src     io.ReadCloser // nil without a body
 	control *http.ResponseController
@@ -23,10 +23,10 @@ type inbound struct {
 	sized   bool          // its length is known
 	stall   time.Duration // 0 means no limit
 	idle    *idleTimer
-	limit   int64 // bytes allowed
+	limit   int64 // the maximum body size in bytes
 	read    atomic.Int64
 	started atomic.Bool
-	aborted atomic.Bool // the wait for the client was ended from this side
+	aborted atomic.Bool // the proxy interrupted the wait for the client
 	bad     atomic.Pointer[Problem]
 
 	reading sync.Mutex // held while src is read
@@ -34,13 +34,13 @@ type inbound struct {
 	mu      sync.Mutex // guards ended, and deadlines after the handler's return
 	ended   bool
 	whole   bool      // all of it was read
-	stream  bool      // it is no upload: the client may be silent
+	stream  bool      // the body is a bidirectional stream, not an upload, so the client may be idle
 	renewal time.Time // when to extend the deadline; HTTP/1 only
 
 	from, to http.Header // trailers: the client's, and those passed on
 }
 
-// What can be wrong with a client's body.
+// Errors in a client's request body.
 var (
 	errTooLarge  = &Problem{Status: http.StatusRequestEntityTooLarge, Detail: "the body is too large", Last: true}
 	errBodyStall = &Problem{Status: http.StatusRequestTimeout, Detail: "timed out waiting for the request body", Last: true}
@@ -54,12 +54,12 @@ func (b *inbound) init(w http.ResponseWriter, r *http.Request, cfg *Config, idle
 		b.idle.start()
 	}
 	b.control = http.NewResponseController(w)
-	// An answer may come before the body ends, and must not wait for it.
-	_ = b.control.EnableFullDuplex() // HTTP/2 always is
+	// A response may begin before the request body ends, and must not wait for it.
+	_ = b.control.EnableFullDuplex() // HTTP/2 is always full duplex
 }
 
-// IsCall reports whether a request is a call of gRPC or Connect that may stream. Both
-// sides of one can be silent before the answer has begun.
+// IsCall reports whether a request is a gRPC or Connect call that may stream. In such a call, both
+// sides may be idle before the response has begun.
 func IsCall(r *http.Request) bool {
 	if r.ProtoMajor < 2 || r.ContentLength >= 0 {
 		return false
@@ -68,8 +68,8 @@ func IsCall(r *http.Request) bool {
 	return strings.HasPrefix(kind, "application/grpc") || strings.HasPrefix(kind, "application/connect+")
 }
 
-// beginResponse is called before the head of the answer is written. A body of unknown
-// length that is still open is one half of a two-way stream from now on.
+// beginResponse must be called before the response head is written. From then on, an unfinished
+// body of unknown length is treated as one half of a bidirectional stream.
 func (b *inbound) beginResponse(w http.ResponseWriter) {
 	if b.src == nil {
 		return
@@ -142,15 +142,15 @@ func (b *inbound) Close() error {
 	if !b.http2 {
 		return nil
 	}
-	b.aborted.Store(true) // before begun is asked: a first read that comes now sees it
+	b.aborted.Store(true) // set before checking begun, so that a concurrent first Read sees it
 	if !b.begun() {
 		return nil
 	}
 	return b.src.Close()
 }
 
-// release ends the wait for an HTTP/1 client whose answer from an HTTP/2 backend is
-// over; see Close.
+// release interrupts a pending read from an HTTP/1 client once the response from an HTTP/2 backend
+// has ended; see Close.
 func (b *inbound) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -237,9 +237,8 @@ func (b *inbound) deadline(on bool) {
 	}
 }
 
-// trailers prepares the trailers to pass on: those that were announced and cannot be
-// mistaken for a header that rules read (RFC 9110, 6.5.1). Their values come with the end
-// of the body.
+// trailers returns the trailers to forward: those that were announced and cannot be mistaken for a
+// header that rules read (RFC 9110, 6.5.1). Their values are filled in at the end of the body.
 func (b *inbound) trailers(cfg *Config, announced http.Header) http.Header {
 	b.from, b.to = announced, make(http.Header, len(announced))
 	for name := range announced {

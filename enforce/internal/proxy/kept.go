@@ -8,19 +8,21 @@ import (
 )
 
 const (
-	// replayMax bounds what is kept of one body. A backend grants no window to a stream that it
-	// will not process, so the start of a body is enough: nginx takes 64 KiB of it, Go 1 MiB.
+	// replayMax bounds the replay buffer of one body. A backend grants no flow control window to a
+	// stream that it will not process, so the start of a body is enough: nginx accepts 64 KiB of
+	// it, and Go 1 MiB.
 	replayMax = 2 << 20
-	// replayFirst is the first room for a body of unknown length, and replayPiece the most that is
-	// read ahead of the transport.
+	// replayFirst is the initial buffer size for a body of unknown length, and replayPiece the
+	// maximum that is read ahead of the transport.
 	replayFirst, replayPiece = 1 << 10, 32 << 10
 )
 
-// unprocessed returns the cost of a resend if err says that the backend has not processed the
-// request and never will (RFC 9113, 8.7), and otherwise 0.
+// unprocessed returns a positive value if err means that the backend has not processed the request
+// and never will (RFC 9113, 8.7), and otherwise 0. The value is what a resend counts against
+// resendsMax.
 //
-// net/http exports none of these errors. Request.GetBody would make it resend by itself, but
-// also after a PROTOCOL_ERROR, which promises nothing, and with pauses of seconds.
+// net/http exports none of these errors. Setting Request.GetBody would make it resend by itself,
+// but also after a PROTOCOL_ERROR, which guarantees nothing, and with pauses of seconds.
 func unprocessed(err error) int {
 	if err == nil {
 		return 0
@@ -37,9 +39,10 @@ func unprocessed(err error) int {
 	return 0
 }
 
-// enableReplay makes the body one that can be sent again. It is still sent as it arrives.
+// enableReplay records the request body as it is streamed, so that it can be sent again.
 func (x *Exchange) enableReplay() {
-	// A read that outlasts its attempt would fill in trailers while the next one reads them.
+	// Skip HTTP/2 bodies with trailers: a read that outlives its attempt would fill in the trailers
+	// while the next attempt reads them.
 	if x.replay != nil || x.buffered != nil || x.out.Body == nil || x.body.http2 && x.out.Trailer != nil {
 		return
 	}
@@ -67,36 +70,39 @@ func (x *Exchange) rewind() bool {
 	if x.body.begun() {
 		return false
 	}
-	x.body.aborted.Store(false) // the failed attempt has closed it, unread
+	x.body.aborted.Store(false) // the failed attempt closed the body without reading it
 	return true
 }
 
-// replayBuffer is a body together with what has been read of it, until the answer begins or room runs out.
+// replayBuffer wraps a streamed request body and keeps the bytes read so far, until the response
+// begins or memory runs out.
 type replayBuffer struct {
 	src  io.ReadCloser
 	size int64 // negative if unknown
-	// async reads on another goroutine. A failed attempt ends only when its read does, and closing
-	// an HTTP/2 client's body for that would lose the rest.
+	// async makes src be read on a separate goroutine. Otherwise a failed attempt would end only
+	// when its read does, and closing an HTTP/2 client's body to force that would lose the rest of
+	// the body.
 	async bool
 	pool  *bodyPool
 
-	mu      sync.Mutex // guards what follows, and the fields of the copies
+	mu      sync.Mutex // guards the following fields, and those of each replayReader
 	changed sync.Cond
 	keeping bool
-	data    []byte // from the start of the body; its capacity is borrowed from the room
-	err     error  // that followed data
-	filling bool   // src is being read into the room behind data
+	data    []byte // the start of the body; its capacity is borrowed from pool
+	err     error  // the read error that followed data
+	filling bool   // a read from src into data's spare capacity is in progress
 	current *replayReader
 }
 
-// replayReader is the body of one attempt.
+// replayReader reads a replayBuffer for one attempt.
 type replayReader struct {
 	*replayBuffer
 	at            int
 	begun, closed bool
 }
 
-// rewind returns the body from its start, or nil if that is gone. Earlier copies end.
+// rewind returns a new reader from the start of the body, or nil if the start is not buffered. It
+// invalidates earlier readers.
 func (k *replayBuffer) rewind() io.ReadCloser {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -108,7 +114,7 @@ func (k *replayBuffer) rewind() io.ReadCloser {
 	return k.current
 }
 
-// settle says that there will be no other attempt. k may be nil.
+// settle stops buffering, because there will be no further attempt. k may be nil.
 func (k *replayBuffer) settle() {
 	if k == nil {
 		return
@@ -120,7 +126,7 @@ func (k *replayBuffer) settle() {
 	}
 }
 
-// end frees the room and ends a wait for the client. k may be nil.
+// end releases the buffer and interrupts any pending read from the client. k may be nil.
 func (k *replayBuffer) end() {
 	if k == nil {
 		return
@@ -138,7 +144,8 @@ func (k *replayBuffer) dropLocked() {
 	k.keeping, k.data, k.current.at = false, nil, 0
 }
 
-// growLocked makes room for a read, and reports whether the bounds allow that.
+// growLocked ensures that the buffer has spare capacity for a read, and reports whether the memory
+// limits allow that.
 func (k *replayBuffer) growLocked() bool {
 	have := cap(k.data)
 	if len(k.data) < have {
@@ -146,7 +153,7 @@ func (k *replayBuffer) growLocked() bool {
 	}
 	want := max(2*have, replayFirst)
 	if k.size >= int64(have) {
-		want = int(min(k.size+1, int64(max(want, replayPiece)))) // one more, for the read that finds the end
+		want = int(min(k.size+1, int64(max(want, replayPiece)))) // one extra byte, for the read that detects EOF
 	}
 	if want = min(want, replayMax); want == have {
 		return false
@@ -158,12 +165,12 @@ func (k *replayBuffer) growLocked() bool {
 	return true
 }
 
-// fill reads into the room behind data.
+// fill reads from src into the given spare capacity of k.data.
 func (k *replayBuffer) fill(room []byte) {
 	n, err := k.src.Read(room)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.data != nil { // or the exchange has ended
+	if k.data != nil { // data is nil if the exchange has ended
 		k.data = k.data[:len(k.data)+n]
 	}
 	k.err, k.filling = err, false
@@ -177,7 +184,8 @@ func (c *replayReader) Read(p []byte) (int, error) {
 	return c.src.Read(p)
 }
 
-// readBuffered reads through data, or says that nothing is kept any more.
+// readBuffered reads through the buffer. direct is true if buffering has stopped, and the caller
+// must read from src instead.
 func (c *replayReader) readBuffered(p []byte) (n int, direct bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -215,8 +223,8 @@ func (c *replayReader) readBuffered(p []byte) (n int, direct bool, err error) {
 	}
 }
 
-// Close leaves the client's body open while there may be another attempt. It leaves an unread
-// copy open too, because the transport closes that and then takes it to another connection.
+// Close leaves the client's body open while another attempt is possible. It also leaves an unread
+// reader open, because the transport closes such a body and then retries it on another connection.
 func (c *replayReader) Close() error {
 	c.mu.Lock()
 	c.closed = c.closed || c.begun

@@ -15,37 +15,39 @@ import (
 
 const (
 	dialTimeout = 3 * time.Second
-	// shortIdleTimeout is below the time for which servers keep an idle connection: 2 s in gunicorn, and
-	// 5 s in Node.js, uvicorn and Apache.
+	// shortIdleTimeout is below the keep-alive timeouts of common servers: 2 s in gunicorn, and 5 s
+	// in Node.js, uvicorn and Apache.
 	shortIdleTimeout = 1500 * time.Millisecond
 )
 
-// link has the connections to a backend, apart for each of its addresses. With one set for
-// all, a single HTTP/2 connection would carry everything, and outlast its address in DNS.
+// link holds the connections to a backend, with separate transports for each of its addresses. With
+// one transport for all, a single HTTP/2 connection would carry all requests, and would stay in use
+// after its address has left DNS.
 type link struct {
 	linkKey
 	deps  Deps
-	users atomic.Int64    // backends of open pools
-	open  context.Context // ends when there are none
+	users atomic.Int64    // how many backends of open pools use the link
+	open  context.Context // cancelled when the link has no users
 	end   context.CancelFunc
 
-	mu        sync.Mutex                                 // held to replace wires
+	mu        sync.Mutex                                 // held to replace byAddress
 	byAddress atomic.Pointer[map[netip.Addr]*transports] // never changed in place
 }
 
-// linkKey is all that a link's connections depend on.
+// linkKey holds all settings that a link's connections depend on.
 type linkKey struct {
 	scheme, host string
 	timeout      time.Duration
 }
 
-// transports has the connections to one address.
+// transports holds the HTTP transports for one backend address.
 type transports struct {
 	transport http.RoundTripper
-	// shortIdle speaks only HTTP/1.1, and closes idle connections before the backend does. It takes
-	// upgrades, which HTTP/2 lacks, and requests that would be lost if they crossed that close.
+	// shortIdle uses only HTTP/1.1, and closes idle connections before the backend does. It carries
+	// upgrades, which HTTP/2 lacks, and requests that could not be retried if they raced with the
+	// backend's close.
 	shortIdle http.RoundTripper
-	fresh     http.RoundTripper // like brief, with a new connection for each request; see errStale
+	fresh     http.RoundTripper // like shortIdle, but with a new connection for each request; see errStale
 	closeIdle func()
 }
 
@@ -56,7 +58,8 @@ func newLink(key linkKey, deps Deps) *link {
 	return l
 }
 
-// to returns the wire to one of a site's addresses. Making one drops those of former addresses.
+// to returns the transports for one of the addresses in s. When it creates them, it also drops
+// those of addresses that have left s.
 func (l *link) to(s *addressSet, address netip.Addr) *transports {
 	if w := (*l.byAddress.Load())[address]; w != nil {
 		return w
@@ -116,7 +119,7 @@ func dialing(d *net.Dialer, address netip.Addr) dialFunc {
 	}
 }
 
-// at replaces a host by address, if that is valid.
+// at replaces the host in hostPort with address, if address is valid.
 func at(address netip.Addr, hostPort string) string {
 	if !address.IsValid() {
 		return hostPort

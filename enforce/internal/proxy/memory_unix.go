@@ -13,4 +13,4 @@ func mapMemory(bytes int) []byte {
 	return memory
 }
 
-func unmapMemory(memory []byte) { _ = syscall.Munmap(memory) } // fails only for what was not mapped
+func unmapMemory(memory []byte) { _ = syscall.Munmap(memory) } // fails only for memory that was not mapped

@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// outageEvery keeps a backend that comes and goes to few lines of log.
+// outageEvery limits the log rate for a flapping backend.
 const outageEvery = int64(10 * time.Second)
 
-// outageLog decides which failures of a backend are logged: each cause once until the
-// backend answers again, and at most once in outageEvery.
+// outageLog decides which failures of a backend are logged: each cause once until the backend
+// recovers, and at most once per outageEvery.
 type outageLog struct {
 	open atomic.Bool // a failure was logged, and no recovery since
 
@@ -41,7 +41,7 @@ func (o *outageLog) failed(now int64, cause string) bool {
 	return true
 }
 
-// recovered reports whether a good answer ends an outage that was logged.
+// recovered records a successful response, and reports whether it ends an outage that was logged.
 func (o *outageLog) recovered() bool {
 	if !o.open.Load() {
 		return false
@@ -57,7 +57,7 @@ func (x *Exchange) warn(msg, cause string, err error) {
 	x.proxy.pool.warn(x.backend, x.endpoint, msg, cause, err)
 }
 
-// warn logs a failure of a backend's address, unless the log has it already.
+// warn logs a failure of a backend's address, unless the same failure was logged already.
 func (p *pool) warn(b *backend, e *endpoint, msg, cause string, err error) {
 	if !e.outage.failed(p.Now(), msg+cause) {
 		return
@@ -69,8 +69,8 @@ func (p *pool) warn(b *backend, e *endpoint, msg, cause string, err error) {
 	p.log.Warn(msg, args...)
 }
 
-// recovered notes that an address has given a whole, good answer. While it fails its probes,
-// that ends no outage.
+// recovered logs the end of an outage after a complete, successful response from an address. The
+// outage continues while the address fails its probes.
 func (p *pool) recovered(b *backend, e *endpoint) {
 	if e.state() != failsProbes && e.outage.recovered() {
 		p.log.Info("backend answers again", logged(b, e)...)
@@ -105,8 +105,8 @@ func timedOut(err error) bool {
 	return ok && e.Timeout()
 }
 
-// causeOf names the kind of a failure. The error's own text has ports and times in
-// it, so it differs from request to request.
+// causeOf maps an error to one of a fixed set of descriptions. The error's own text contains ports
+// and times, so it differs between requests.
 func causeOf(err error) string {
 	switch {
 	case isA[x509.UnknownAuthorityError](err), isA[x509.SystemRootsError](err):

@@ -8,8 +8,9 @@ import (
 
 // A request picks a backend, by weight or by steering, and then one of its addresses.
 
-// choose returns the backend for an attempt and seats the request there, or returns nil.
-// failed is nil for the first attempt, and is returned if there is no other.
+// choose returns the backend for an attempt and moves the request's concurrency slot to it, or
+// returns nil. failed is the backend of the previous attempt, or nil; it is returned if there is no
+// alternative.
 func (x *Exchange) choose(failed *backend) *backend {
 	var b *backend
 	if x.trial = nil; x.steered != nil {
@@ -24,8 +25,9 @@ func (x *Exchange) choose(failed *backend) *backend {
 	return seated
 }
 
-// byWeight uses up the turns of backends that are out. If it only looked past them, the next
-// in the list would get all their requests.
+// byWeight picks a backend by weighted round robin, excluding skip. It consumes the turns of
+// unhealthy backends: if it only looked past them, the next backend in the list would get all their
+// requests.
 func (x *Exchange) byWeight(skip *backend) *backend {
 	p := x.proxy.pool
 	if len(p.backends) == 1 {
@@ -40,13 +42,13 @@ func (x *Exchange) byWeight(skip *backend) *backend {
 			return b
 		}
 	}
-	return p.healthiest(skip) // other requests took the good turns
+	return p.healthiest(skip) // concurrent requests took the turns of all healthy backends
 }
 
-// claimTrial reports whether the request is to try one of a backend's addresses that are out.
-// The trial must have been due for overdue nanoseconds.
+// claimTrial reports whether this request should be the trial for one of b's ejected addresses. The
+// trial must have been due for at least overdue nanoseconds.
 func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
-	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // it may have moved
+	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // the backend may have new addresses
 	for _, e := range b.addresses.list() {
 		if x.tries(b, e, overdue) {
 			x.trial = e
@@ -56,8 +58,8 @@ func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 	return false
 }
 
-// tries leaves an unreachable address to the probes, if there are any: a request might wait
-// seconds for its connection.
+// tries reports whether this request may be the trial for address e. An unreachable address is left
+// to the probes, if there are any, because a request could wait seconds for the connection.
 func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
 	if e.state() == unreachable && b.addresses.watchers.Load() > 0 {
 		return false
@@ -66,7 +68,8 @@ func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
 	return e.claimTrial(now, x.caller()) || e.untried(now, &x.request, true)
 }
 
-// address returns the address of b for an attempt. It returns nil if there is only failed.
+// address returns the address of b to use for an attempt, excluding failed. It returns nil if there
+// is no other.
 func (x *Exchange) address(b *backend, failed *endpoint) *endpoint {
 	if e := x.trial; e != nil {
 		x.trial = nil
@@ -96,7 +99,8 @@ func (x *Exchange) address(b *backend, failed *endpoint) *endpoint {
 	return best
 }
 
-// rendezvous is rendezvous hashing: a key moves only if its address goes, or to one that is new.
+// rendezvous picks an address for key by rendezvous hashing, so a key moves only if its address is
+// removed, or to a newly added address.
 func rendezvous(key string, list []*endpoint, fits func(*endpoint) bool) (best *endpoint) {
 	hash, highest := xxhash.Sum64String(key), uint64(0)
 	for _, e := range list {
@@ -108,7 +112,7 @@ func rendezvous(key string, list []*endpoint, fits func(*endpoint) bool) (best *
 	return best
 }
 
-// healthiest returns a backend with the best standing, other than not if there is another.
+// healthiest returns a backend in the best health state, excluding skip unless it is the only one.
 func (p *pool) healthiest(skip *backend) *backend {
 	best, rank := skip, unreachable+1
 	for _, b := range p.backends {
@@ -121,10 +125,11 @@ func (p *pool) healthiest(skip *backend) *backend {
 	return best
 }
 
-// best returns the standing of the backends that get requests, leaving out not.
+// best returns the best health state among the backends, excluding skip.
 func (p *pool) best(skip *backend) healthState { return p.healthiest(skip).addresses.state() }
 
-// serves reports whether a backend gets requests. best is that of its pool.
+// serves reports whether a backend currently receives requests. best is the best health state in
+// its pool.
 func (p *pool) serves(b *backend, best healthState) bool {
 	if p.routes != nil && best < failsProbes && p.ejected(b) {
 		return false

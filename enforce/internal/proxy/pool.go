@@ -17,7 +17,7 @@ import (
 const (
 	// WeightMax is the largest weight of a backend.
 	WeightMax = 1_000_000
-	slotsMax  = 4096 // entries of the round-robin table at most
+	slotsMax  = 4096 // the maximum size of the round-robin table
 
 	never time.Duration = math.MaxInt64
 )
@@ -50,31 +50,31 @@ type pool struct {
 	closing           sync.Once
 	hasBackendHeaders bool // some backend has headers of its own
 
-	// These are shared with the pools before and after.
+	// The following fields are shared across Renew with earlier and later pools.
 	turn  *atomic.Uint64
 	hosts map[string]*host // only renew uses the map
 }
 
-// backend is an upstream in one pool. What it points to outlives the pool.
+// backend is an upstream server in one pool. The objects that it points to can outlive the pool.
 type backend struct {
 	index    int    // in the pool
 	url      string // as configured
 	name     string // its host and port
-	hostPort string // the same with the scheme's port as the default
+	hostPort string // like name, but with the scheme's default port filled in
 	scheme   string
 	base     string          // path prefix, escaped, without a slash at its end
 	query    string          // of the configured URL, sent before the client's
-	headers  *backendHeaders // nil without headers of its own
+	headers  *backendHeaders // nil unless the backend has SetHeaders
 
 	addresses *addressSet
 	host      *host
 	link      *link
 }
 
-// host is what all backends of one name count together.
+// host holds the counters shared by all backends with the same host and port.
 type host struct {
 	failures atomic.Int64
-	seated   int // guarded by crowd.mu
+	seated   int // requests in flight; guarded by concurrency.mu
 }
 
 // renew returns the pool of another configuration.
@@ -97,7 +97,8 @@ func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
 	return next
 }
 
-// inherit returns a backend for the next pool, with all that p knows of it.
+// inherit returns a backend for the next pool, reusing the addresses, health and connections that p
+// has for it.
 func (p *pool) inherit(u *url.URL, own *backendHeaders, timeout time.Duration) *backend {
 	if p.hosts[u.Host] == nil {
 		p.hosts[u.Host] = &host{}
@@ -108,7 +109,7 @@ func (p *pool) inherit(u *url.URL, own *backendHeaders, timeout time.Duration) *
 	}
 	key := linkKey{u.Scheme, u.Host, timeout}
 	for _, old := range p.backends {
-		if old.url == b.url && old.headers.equal(own) { // two keys at one provider fail apart
+		if old.url == b.url && old.headers.equal(own) { // two API keys at one provider have separate health
 			b.addresses = old.addresses
 		}
 		if old.link.linkKey == key && old.link.open.Err() == nil {
@@ -128,7 +129,7 @@ func wireScheme(u *url.URL) string {
 	return u.Scheme
 }
 
-// close may be called again: it then drops what has become idle since.
+// close releases the pool's connections. Calling it again closes those that have become idle since.
 func (p *pool) close() {
 	p.closing.Do(func() {
 		for _, b := range p.backends {

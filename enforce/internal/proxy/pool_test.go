@@ -25,8 +25,8 @@ func TestRoundRobinIsExactAndSmooth(t *testing.T) {
 				t.Fatalf("weights %v give counts %v", weights, counts)
 			}
 		}
-		// Smooth: in any prefix everyone is within one request per rival of
-		// its due.
+		// Smoothness: in any prefix of the table, each backend's count deviates from its exact
+		// share by at most one request per backend.
 		clear(counts)
 		for n, i := range table {
 			counts[i]++

@@ -24,9 +24,9 @@ import (
 
 const (
 	probeTimeout = 3 * time.Second
-	// probeFailures in a row put an address out.
+	// probeFailures is the number of consecutive failed probes that ejects an address.
 	probeFailures = 2
-	// firstProbes measure each steered route at the start.
+	// firstProbes is the number of probes that measure each steered route at the start.
 	firstProbes = 3
 )
 
@@ -37,19 +37,21 @@ type Probe struct {
 	Header     http.Header
 	Metric     orca.Metric
 	Always     bool
-	// Saw, if set, is told what each request for Path says about the backends' capacity.
+	// Saw, if set, receives the outcome of each HTTP probe, as a signal of the backends' capacity.
 	Saw func(adapt.Outcome)
 }
 
-// Watch probes every address of every backend until ctx ends. It goes on to serve later proxies,
-// for the backends whose URL stays.
+// Watch probes every address of every backend until ctx ends. The results also apply to proxies
+// derived by Renew, for the backends whose URL is unchanged.
 func (p *Proxy) Watch(ctx context.Context, probe Probe) {
 	var wg sync.WaitGroup
 	for _, b := range p.pool.backends {
 		w := &watcher{Probe: probe, pool: p.pool, backend: b, probers: map[*endpoint]*prober{}}
 		wg.Go(func() { w.run(ctx) })
 	}
-	for _, group := range p.groups { // probe's path and headers are meant for other backends
+	// Only test the connection, because probe's path and headers are meant for the listener's
+	// backends.
+	for _, group := range p.groups {
 		wg.Go(func() { group.Watch(ctx, Probe{Interval: probe.Interval}) })
 	}
 	wg.Wait()
@@ -68,7 +70,7 @@ type prober struct {
 	*watcher
 	endpoint    *endpoint
 	transport   *http.Transport
-	passed, bad int           // ever, and in a row
+	passed, bad int           // passed probes in total, and consecutive failed probes
 	latency     time.Duration // of this round's probe, if it passed
 }
 
@@ -91,7 +93,7 @@ func (w *watcher) run(ctx context.Context) {
 	}
 }
 
-// round probes the addresses that need it, and tells steering the result.
+// round probes the addresses that need it, and reports the result to the routing table.
 func (w *watcher) round(ctx context.Context) {
 	b, routes, list := w.backend, w.pool.routes, w.backend.addresses.list()
 	w.keepOnly(list)
@@ -138,12 +140,12 @@ func (w *watcher) proberOf(e *endpoint) *prober {
 	return w.probers[e]
 }
 
-// badStatus is the error of a probe that was answered.
+// badStatus is the error of a probe that got an error response.
 type badStatus string
 
 func (s badStatus) Error() string { return string(s) }
 
-// probe probes once, and gives the verdict to the address's health.
+// probe sends one probe, and updates the address's health with the result.
 func (p *prober) probe(ctx context.Context) {
 	e := p.endpoint
 	latency, connected, err := p.roundTrip(ctx)
@@ -222,7 +224,8 @@ func (p *prober) roundTrip(ctx context.Context) (latency time.Duration, connecte
 	latency = time.Since(*began.Load())
 	_, _ = io.CopyN(io.Discard, res.Body, bufferBytes) // so that the connection can be reused
 	if res.StatusCode >= http.StatusBadRequest {
-		// The status shows this to every reader, and a query may hold a token.
+		// Omit the query, which may hold a token: this message is shown to everyone who can read
+		// the node's status.
 		return 0, true, badStatus(fmt.Sprintf("it answers %d to GET %s", res.StatusCode, req.URL.EscapedPath()))
 	}
 	if routes := p.pool.routes; routes != nil {

@@ -1,31 +1,33 @@
-// Package proxy carries one listener's admitted requests to its backends, and their answers
-// back. It knows nothing of rules or budgets, and writes no answer of its own: it returns a
-// [Problem].
+// Package proxy is the reverse proxy behind package gate: it forwards one listener's admitted
+// requests to its backends, and relays their responses. It knows nothing of rules or budgets, and
+// writes no error response itself, but returns a [Problem].
 //
-// A request counts as in flight from [Proxy.Arrive], takes a [Seat] if seats are limited
-// (crowd.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go).
-// Its body is sent as it arrives, or kept whole before (body.go). One [room] bounds the memory of
-// both. A call to a model may go to another backend after a failure (failover.go).
+// A request counts as in flight from [Proxy.Arrive], takes a [Seat] if concurrency is limited
+// (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go). Its
+// body is either streamed, with a small buffer for resends (replay.go), or buffered entirely in
+// advance (body.go). One [bodyPool] bounds the memory of both. A call to a language model may go to
+// another backend after a failure (failover.go).
 //
 // # Backends
 //
-// A backend's name has addresses (site.go), each with its connections (link.go) and one health
-// (health.go). Requests (verdict.go) and probes (probe.go) change that health, and pick.go
-// reads it. Steering gets a summary for each backend in its routing table. A rule may have
-// backends of its own (groups.go).
+// A backend's name resolves to addresses (addresses.go), each with its own connections (link.go)
+// and health state (health.go). Requests (verdict.go) and probes (probe.go) update that state, and
+// pick.go reads it. With steering, the routing table gets a summary for each backend. A rule may
+// have its own backends (groups.go).
 //
-// # What outlives a change
+// # State that survives a reload
 //
-// A Proxy is one configuration, and never changes. [Proxy.Renew] makes the next, and the two
-// share all that still applies:
+// A Proxy represents one configuration, and is immutable. [Proxy.Renew] creates its successor, and
+// the two share:
 //
-//   - the counters, the seats, the shedder's level and the turn among the backends;
-//   - a backend's addresses and their health, while its URL and its own headers are the same;
-//   - its idle connections, while its scheme, host and the response timeout are the same.
+//   - the counters, the concurrency slots, the shedding level and the round-robin position;
+//   - a backend's addresses and their health, if its URL and its own headers are unchanged;
+//   - a backend's idle connections, if its scheme, its host and the response timeout are unchanged.
 //
-// The owner of the routing table passes that on.
+// The caller is responsible for carrying over the routing table.
 //
-// A Proxy is safe for concurrent use, but for Renew. An Exchange belongs to its handler.
+// A Proxy is safe for concurrent use, except for Renew. An Exchange belongs to its handler's
+// goroutine.
 package proxy
 
 import (
@@ -48,8 +50,8 @@ type Config struct {
 	RewriteHost bool
 	// OnlyTeams withholds the backends' own headers from a request without a team.
 	OnlyTeams bool
-	// RuleHeaders are the canonical names of the fields that rules and tenants read. A client
-	// must not get them to the backend under another spelling, or as trailers.
+	// RuleHeaders are the canonical names of the headers that rules and tenant sources read. A
+	// client must not be able to send them to the backend under another spelling, or as trailers.
 	RuleHeaders []string
 
 	// From here on, 0 means no limit.
@@ -73,13 +75,14 @@ type Proxy struct {
 	pool              *pool
 	groups            []*Proxy // of cfg.Groups
 	hasBackendHeaders bool     // some backend of any pool has headers of its own
-	// applyLimits is nil unless the configuration limits seats or sheds. It waits for the first
-	// request, because a proxy is discarded if another part of a reload fails.
+	// applyLimits is nil unless the configuration limits concurrency or sheds load. It is first
+	// called by a request, not by Renew, because a new proxy is discarded if another part of a
+	// reload fails.
 	applyLimits func()
 	*sharedState
 }
 
-// sharedState is what all proxies of a listener share, whatever their configurations.
+// sharedState is shared by all of a listener's proxies, across reloads.
 type sharedState struct {
 	via         *via
 	concurrency *concurrency
@@ -94,8 +97,8 @@ func New(deps Deps) *Proxy {
 	return &Proxy{pool: empty, sharedState: &sharedState{via: newVia(), concurrency: newConcurrency()}}
 }
 
-// Renew returns the proxy for another configuration. That changes nothing for p until the
-// new one gets a request, so it may still be discarded. Both must be closed.
+// Renew returns the proxy for a new configuration. p is unaffected until the new proxy gets a
+// request, so the new one may still be discarded. Both must be closed.
 func (p *Proxy) Renew(cfg Config, log *slog.Logger) *Proxy {
 	next := &Proxy{cfg: cfg, pool: p.pool.renew(&cfg, log), sharedState: p.sharedState}
 	p.renewGroups(next, log)
@@ -113,7 +116,8 @@ func (p *Proxy) Close() {
 	}
 }
 
-// Problem is why a request gets an answer of ours.
+// Problem describes an error response that the listener generates itself, instead of relaying a
+// backend's.
 type Problem struct {
 	Status int
 	Detail string
@@ -128,18 +132,18 @@ type Event uint8
 
 // The events.
 const (
-	Gone     Event = iota // a client left before its answer
+	Gone     Event = iota // a client disconnected before the response
 	Retried               // an attempt after the first
 	Resent                // a backend declared a request unprocessed
 	Looped                // a request came back to this listener
 	Declined              // an offer to upgrade was not forwarded
 	BadBody               // too large, too slow or malformed
-	// A request was turned away.
+	// A request was rejected before it was charged.
 	OverInFlight
 	TenantFull
 	BackendsFull
 	Overloaded
-	// An answer was cut short.
+	// A response was cut short.
 	CutByClient
 	CutByBackend
 	CutByEgress
@@ -151,7 +155,8 @@ const (
 // Count returns how often an event has happened at the listener.
 func (p *Proxy) Count(e Event) int64 { return p.counts[e].Load() }
 
-// Failures returns the attempts that got no answer, by the host of each present backend.
+// Failures returns the number of attempts that got no response, by the host of each current
+// backend.
 func (p *Proxy) Failures() map[string]int64 {
 	byHost := map[string]int64{}
 	for pool := range p.pools {

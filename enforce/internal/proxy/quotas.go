@@ -11,17 +11,18 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// quotas tells whether the 429s of an address come from the quota of one caller, model or route.
-// Such a refusal says nothing about the address's health.
+// quotas determines whether an address's 429 responses come from a quota for one caller, model or
+// route. Such a refusal says nothing about the address's health.
 type quotas struct {
-	sampling atomic.Bool // so that an address without 429s costs a request no lock
+	sampling atomic.Bool // false without recent 429s, so that requests skip the lock
 
 	mu       sync.Mutex      // guards what follows
 	refusals *adapt.Refusals // nil until the first 429
-	trialAt  int64           // when the next untried request may go to the address
+	trialAt  int64           // the earliest time for the next trial request; see endpoint.untried
 }
 
-// overOwnQuota notes a 429, and reports whether the address serves other requests meanwhile.
+// overOwnQuota records a 429, and reports whether it is specific to this request, because the
+// address still serves other requests.
 func (x *Exchange) overOwnQuota(e *endpoint) bool {
 	q, scope := &e.quotas, x.scope("")
 	q.mu.Lock()
@@ -33,7 +34,7 @@ func (x *Exchange) overOwnQuota(e *endpoint) bool {
 	return q.refusals.Refused(x.proxy.pool.Now(), &scope)
 }
 
-// recordServed notes a good answer, if it closely follows a 429.
+// recordServed records a successful response, if the address has recently returned a 429.
 func (x *Exchange) recordServed(e *endpoint) {
 	q := &e.quotas
 	if !q.sampling.Load() {
@@ -46,8 +47,9 @@ func (x *Exchange) recordServed(e *endpoint) {
 	q.sampling.Store(q.refusals.Sampling())
 }
 
-// untried reports whether a request may try an address that is avoided for its 429s, because it
-// differs from all that were refused. One may in each backoffMin, and claim takes that turn.
+// untried reports whether r may be sent as a trial to an address that is avoided for its 429s,
+// because r differs from all refused requests. One such trial is allowed per backoffMin, and claim
+// consumes it.
 func (e *endpoint) untried(now int64, r *request, claim bool) bool {
 	q := &e.quotas
 	if !q.sampling.Load() {
@@ -70,7 +72,7 @@ func (e *endpoint) untried(now int64, r *request, claim bool) bool {
 	return true
 }
 
-// request is what a backend may keep separate quotas for.
+// request holds the properties of a request by which a backend may keep separate quotas.
 type request struct {
 	in     *http.Request
 	path   string // as the client sent it
@@ -94,5 +96,6 @@ func (r *request) scope(tenant string) adapt.Scope {
 	return all.Scope()
 }
 
-// Scope describes the request to budgets with adapt. tenant may be empty.
+// Scope returns the request's caller, model and route, for budgets with an adaptive limit. tenant
+// may be empty.
 func (x *Exchange) Scope(tenant string) adapt.Scope { return x.scope(tenant) }

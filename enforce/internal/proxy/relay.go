@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// Head copies the answer's end-to-end fields to the client's, and returns those, so that the
-// caller can add its own.
+// Head copies the backend response's end-to-end headers to the client's response, and returns the
+// latter's header map so that the caller can add to it.
 func (x *Exchange) Head() http.Header {
 	h := x.w.Header()
 	for name, v := range match.EndToEnd(x.res.Header) {
@@ -26,22 +26,23 @@ func (x *Exchange) Head() http.Header {
 	return h
 }
 
-// Pacer pays for the bytes of an answer before they are sent.
+// Pacer charges the bytes of a response to an egress budget before they are sent.
 type Pacer interface {
 	// Piece returns how many of n bytes to pay for at once, one at least.
 	Piece(n int) int
-	// Take pays for a piece of up to n bytes and returns its length. It waits for at most
-	// stall, or with 0 as long as ctx, and then fails with a *Cut.
+	// Take charges a piece of up to n bytes and returns its length. It blocks for at most stall, or
+	// until ctx ends if stall is 0, and then fails with a *Cut.
 	Take(ctx context.Context, n int, stall time.Duration) (int, error)
 }
 
-// Relay sends the answer to the client. pacer may be nil. A problem means that nothing was
-// sent. If the body breaks off, Relay aborts the handler, so that the client sees that.
+// Relay sends the backend's response to the client. pacer may be nil. If it returns a Problem,
+// nothing was sent. If the body is truncated, Relay aborts the handler with a panic, so that the
+// client notices.
 func (x *Exchange) Relay(pacer Pacer) *Problem {
 	res, h := x.res, x.w.Header()
 	defer res.Body.Close()
 	if x.idle.start(); x.buffered != nil && x.delivered() {
-		x.buffered.body.Free() // a stream may last for minutes
+		x.buffered.body.Free() // release the request body early, because a streamed response may last for minutes
 	}
 	out := responseWriter{ctx: x.in.Context(), to: x.w, idle: x.idle, pacer: pacer, pacerTimeout: x.proxy.cfg.WriteStall}
 	if res.StatusCode == http.StatusSwitchingProtocols {
@@ -101,7 +102,7 @@ func (x *Exchange) relayBody(out *responseWriter, trailers bool) error {
 	if out.stream || trailers || out.stall > 0 {
 		out.control = http.NewResponseController(x.w)
 	}
-	if (out.stream || trailers) && out.control.Flush() != nil { // the head, and chunks rather than a length
+	if (out.stream || trailers) && out.control.Flush() != nil { // send the head now, which also selects chunked encoding
 		return ErrClient
 	}
 	if x.res.ContentLength == 0 || x.in.Method == http.MethodHead {
@@ -125,7 +126,7 @@ func IsEventStream(h http.Header) bool {
 	return len(ct) > 0 && strings.HasPrefix(ct[0], "text/event-stream")
 }
 
-// Cut is a reason for ending an answer early that is not the backend's fault.
+// Cut is a reason for ending a response early that is not the backend's fault.
 type Cut struct {
 	Counts Event
 	Why    string
@@ -139,7 +140,7 @@ var (
 	errIdle   = &Cut{CutByIdle, "neither side sent anything for limits.stream_idle"}
 )
 
-// countCut counts an answer that ends too early.
+// countCut counts a response that ended early, by cause.
 func (x *Exchange) countCut(err error) {
 	if cut, ok := errors.AsType[*Cut](err); ok {
 		x.proxy.counts[cut.Counts].Add(1)
@@ -149,21 +150,21 @@ func (x *Exchange) countCut(err error) {
 	x.warn("backend broke off its answer", causeOf(err), err)
 }
 
-// bufferBytes is the size of a copy buffer, and so the most that a client must read within
+// bufferBytes is the size of a copy buffer, and so the maximum that a client must read within
 // WriteStall.
 const bufferBytes = 32 << 10
 
 // responseWriter writes a response body, paced by the egress budget and bounded by WriteStall. In
-// HTTP/1, the server's connection sets the deadlines. An HTTP/2 stream can also block on flow
-// control, so it needs its own.
+// HTTP/1, the server's connection sets the write deadlines. An HTTP/2 stream can also block on flow
+// control, so it needs its own deadline.
 type responseWriter struct {
 	ctx          context.Context // ends a wait for the pacer
 	to           io.Writer
 	idle         *idleTimer
-	pacer        Pacer         // nil without
-	pacerTimeout time.Duration // for the pacer
+	pacer        Pacer         // nil without an egress budget
+	pacerTimeout time.Duration // the maximum wait for the pacer
 	stream       bool          // flush every piece
-	stall        time.Duration // 0 where the connection's own is enough
+	stall        time.Duration // the write timeout; 0 if the connection's own timeout is enough
 	control      *http.ResponseController
 }
 

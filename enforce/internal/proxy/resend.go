@@ -9,14 +9,15 @@ import (
 	"net/url"
 )
 
-// Over HTTP/2, net/http sends a request again by itself if that has no body, or if its connection
-// ended before the stream began. It cannot be told not to. It pauses for 1, 2, 4 ... 32 seconds
-// between such tries, and has no bound while each gets a new connection. So an attempt is
-// cancelled when the transport takes a second connection for it, which is before it writes
-// anything there, and [Exchange.insist] decides about the next one.
+// Over HTTP/2, net/http resends a request by itself if the request has no body, or if its
+// connection ended before the stream began. This cannot be disabled. It pauses for 1, 2, 4 ... 32
+// seconds between such tries, and has no bound while each gets a new connection. So an attempt is
+// cancelled when the transport takes a second connection for it, which is before it writes anything
+// there, and [Exchange.sendWithResends] decides whether to resend.
 
-// errStreamRetried ends an attempt that the transport was about to repeat. It does not say why, so
-// the request does not count as unprocessed, and goes to no other backend.
+// errStreamRetried ends an attempt that the HTTP/2 transport was about to retry. The transport does
+// not reveal the reason, so the request does not count as unprocessed, and goes to no other
+// backend.
 var errStreamRetried = errors.New("the HTTP/2 stream ended without an answer")
 
 // Over HTTP/1, net/http repeats a request without a body if its idle connection was closed and its method
@@ -30,8 +31,9 @@ var errStale = errors.New("the idle connection was closed")
 // exchangeKey finds the exchange in the context of its outgoing request.
 type exchangeKey struct{}
 
-// stopRepeat is a transport's Proxy. That is the only hook that can end a request before it takes a
-// connection. It runs on the handler's goroutine.
+// stopRepeat serves as http.Transport.Proxy, which is the only hook that can abort a request before
+// it takes a connection. It blocks the transport's own HTTP/1 retries, and runs on the handler's
+// goroutine.
 func stopRepeat(r *http.Request) (proxy *url.URL, err error) {
 	if x, ok := r.Context().Value(exchangeKey{}).(*Exchange); ok && x.overHTTP1 && r.Body == nil {
 		err = errStale

@@ -10,22 +10,24 @@ import (
 )
 
 const (
-	// BodyMax is the largest body that is kept whole. Anthropic takes 32 MB, and OpenAI 50.
+	// BodyMax is the largest request body that is buffered. Anthropic accepts 32 MB, and OpenAI 50
+	// MB.
 	BodyMax = 64 << 20
-	// KeptMax bounds all that a listener keeps of bodies.
+	// KeptMax bounds the total memory of a listener's buffered bodies.
 	KeptMax = 96 << 20
-	// The last lightReserve of it is for owners that hold at most lightBytes, so that one team's
-	// pictures never keep another's calls waiting.
+	// The last lightReserve bytes of KeptMax are reserved for owners that hold at most lightBytes,
+	// so that one team's large images never block another team's calls.
 	lightReserve, lightBytes = 16 << 20, 4 << 20
-	// smallBytes is a body that never waits: it is no more than its connection costs.
+	// A body of up to smallBytes never waits for memory, because it costs no more than its
+	// connection.
 	smallBytes = 16 << 10
-	// An upload gets grantBytes at once, so that few are under way and each ends soon. It is read
-	// in steps of stepBytes.
+	// An upload is granted grantBytes at a time, so that few uploads are in progress and each
+	// finishes soon. It is read in steps of stepBytes.
 	grantBytes, stepBytes = 4 << 20, 256 << 10
-	// While others wait, an upload whose step takes longer than brisk gives back what it has not
-	// filled, and one whose step takes longer than patience ends.
+	// While other uploads wait for memory, an upload whose step takes longer than slowStep loses
+	// its unused reservation, and one whose step takes longer than stepTimeout is aborted.
 	slowStep, stepTimeout = time.Second, 5 * time.Second
-	// queueMax is how many uploads may wait for room.
+	// queueMax is how many uploads may wait for memory.
 	queueMax        = 1024
 	reclaimInterval = 100 * time.Millisecond
 )
@@ -35,34 +37,35 @@ var (
 	errSlow     = &Problem{Status: http.StatusRequestTimeout, Detail: "the body arrives too slowly, and others wait for its memory", Last: true}
 )
 
-// bodyPool is the one bound on the bodies that a listener keeps, whatever it keeps them for.
+// bodyPool bounds the memory of all request bodies that a listener buffers, for any purpose.
 //
-// An upload gets more room only if all that it still needs is free. So the one that got room last
-// can always end, and uploads never wait for each other in a circle.
+// An upload is granted more memory only if enough is free for its entire remainder. So the upload
+// with the latest grant can always finish, and uploads cannot deadlock.
 type bodyPool struct {
 	used atomic.Int64 // borrow changes it without mu, but only far below the bound
 
-	mu      sync.Mutex // guards what follows, and each body's place; locked before a body's own
+	mu      sync.Mutex // guards the following fields, and each body's reservation; acquired before Body.mu
 	byOwner map[string]int64
 	bodies  map[*Body]struct{}
 	queue   []*Body     // in the order of arrival
 	timer   *time.Timer // runs while the queue is not empty
 }
 
-// reservation is what the room knows of a body.
+// reservation is the bodyPool's state for one body.
 type reservation struct {
 	owner       string
-	size        int64         // at most
-	held        int64         // counted in used
+	size        int64         // the body's maximum size
+	held        int64         // bytes reserved, as counted in bodyPool.used
 	filling     int64         // the end of the step that is being read
-	reading     bool          // it waits for its client
-	stalled     time.Duration // for how long others have waited during that step
-	slow        bool          // it gets its room step by step
-	evictableAt time.Time     // from when it may be dropped; zero until it has been sent
+	reading     bool          // the upload is waiting for data from its client
+	stalled     time.Duration // how long other uploads have waited for memory during the current step
+	slow        bool          // the upload is granted memory only one step at a time
+	evictableAt time.Time     // when the body may be evicted; zero until it has been sent
 	granted     chan struct{} // closed when it leaves the queue
 }
 
-// reserve gives b room up to byte end, and may wait for that.
+// reserve reserves the first end bytes of b, whose maximum size is size, blocking until memory is
+// free.
 func (r *bodyPool) reserve(ctx context.Context, b *Body, size, end int64) *Problem {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +93,8 @@ func (r *bodyPool) reserve(ctx context.Context, b *Body, size, end int64) *Probl
 	return nil
 }
 
-// grantLocked gives b room for its step or more, if the rest of it would fit too.
+// grantLocked reserves memory for at least b's current step, provided that the entire rest of b
+// would fit too.
 func (r *bodyPool) grantLocked(b *Body) bool {
 	free := KeptMax - r.used.Load()
 	if r.byOwner[b.owner]-b.held+b.size > lightBytes {
@@ -122,7 +126,7 @@ func (r *bodyPool) holdLocked(b *Body, bytes int64) {
 	}
 }
 
-// serveLocked gives room to those in the queue that fit.
+// serveLocked grants memory to the queued uploads that fit.
 func (r *bodyPool) serveLocked() {
 	r.queue = slices.DeleteFunc(r.queue, func(b *Body) bool {
 		fits := r.grantLocked(b)
@@ -133,10 +137,11 @@ func (r *bodyPool) serveLocked() {
 	})
 }
 
-// reclaimLocked makes room for the queue, now and for as long as there is one. Slowness is counted
-// in its rounds, so that a pause of this process is not held against the clients.
+// reclaimLocked frees memory for queued uploads by evicting bodies that were sent and penalizing
+// slow uploads. It reschedules itself while the queue is not empty. Stall time is counted in these
+// rounds, not by the clock, so that a pause of this process does not count against the clients.
 func (r *bodyPool) reclaimLocked(passed time.Duration) {
-	r.serveLocked() // with what borrowers have given back
+	r.serveLocked() // use the memory that replay buffers have returned
 	now := time.Now()
 	for b := range r.bodies {
 		if b.reading {
@@ -164,7 +169,7 @@ func (r *bodyPool) reclaimLocked(passed time.Duration) {
 	}
 }
 
-// filled notes that b is whole, and gives back the room that it did not need.
+// filled records that b is complete, and releases its unused reservation.
 func (r *bodyPool) filled(b *Body, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,8 +179,9 @@ func (r *bodyPool) filled(b *Body, bytes int64) {
 	}
 }
 
-// markEvictable notes that a copy has been sent to its end. The body stays for another attempt, but after
-// grace only while nobody needs its room: a model may take minutes to answer.
+// markEvictable records that a body has been sent completely. The body stays buffered for another
+// attempt, but after grace it may be evicted if its memory is needed, because a model may take
+// minutes to respond.
 func (r *bodyPool) markEvictable(c *bodyCopy, grace time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,8 +190,8 @@ func (r *bodyPool) markEvictable(c *bodyCopy, grace time.Duration) {
 	}
 }
 
-// pin undoes spare for a copy, also if that is yet to come, and reports whether the body is
-// still there.
+// pin protects a body from eviction, overriding any past or future markEvictable for c. It reports
+// whether the body is still buffered.
 func (r *bodyPool) pin(c *bodyCopy) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,8 +212,8 @@ func (r *bodyPool) dropLocked(b *Body) {
 	}
 }
 
-// borrow takes room for a body that is sent as it arrives, if plenty is free. Such a body can do
-// without, and so never waits, not even for the lock: every plain upload comes here.
+// borrow reserves memory for the replay buffer of a streamed body, if plenty is free. That buffer
+// is optional, so borrow never blocks. It is lock-free because every ordinary upload calls it.
 func (r *bodyPool) borrow(bytes int64) bool {
 	for used := r.used.Load(); used+bytes <= KeptMax-BodyMax; used = r.used.Load() {
 		if r.used.CompareAndSwap(used, used+bytes) {
@@ -219,5 +225,5 @@ func (r *bodyPool) borrow(bytes int64) bool {
 
 func (r *bodyPool) giveBack(bytes int64) { r.used.Add(-bytes) }
 
-// KeptBytes returns the memory of the bodies that are kept.
+// KeptBytes returns the memory used by buffered request bodies.
 func (p *Proxy) KeptBytes() int64 { return p.bodies.used.Load() }

@@ -19,8 +19,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// upload is a client that sends so many bytes, pausing before each step, and then ends or stalls.
-// It writes nothing into the buffer, so that gigabytes cost no time.
+// upload is a client that sends a number of bytes, pausing before each step, and then ends or
+// stalls. It writes nothing into the buffer, so that gigabytes cost no time.
 type upload struct {
 	http.ResponseWriter
 	left  int64
@@ -72,8 +72,8 @@ func mustKeep(t *testing.T, p *Proxy, owner string, bytes int64) *Body {
 
 func newBufferingProxy() *Proxy { return New(Deps{}).Renew(Config{}, slog.New(slog.DiscardHandler)) }
 
-// entries counts the bodies that wait, or else those that have room and their owners. The room's
-// timer may run at any moment, so it takes the lock.
+// entries counts the queued bodies if waiting is set, and otherwise the bodies with a reservation
+// plus their owners. It takes the lock, because the pool's timer may run at any moment.
 func entries(p *Proxy, waiting bool) int {
 	p.bodies.mu.Lock()
 	defer p.bodies.mu.Unlock()

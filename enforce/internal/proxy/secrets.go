@@ -14,28 +14,30 @@ import (
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
-// A backend's own headers usually hold a provider's key. They are written into a copy of the
-// request's headers for each attempt, so no other backend, rule or log meets them. What could
-// bring them back to a client is closed here too.
+// The headers configured for a backend usually hold a provider's API key. They are written into a
+// copy of the request's headers for each attempt, so no other backend, rule or log sees them. This
+// file also blocks the ways in which they could be reflected to a client.
 
 const (
-	// secretMin is the length from which a word of a header is hidden. Shorter ones occur by chance.
+	// secretMin is the minimum length of a word in a credential header for it to be redacted.
+	// Shorter words occur by chance.
 	secretMin = 12
-	// errorBytesMax is how much of an error's body is searched. Providers send a few hundred bytes.
+	// errorBytesMax is how much of an error response's body is searched for secrets. Providers send
+	// a few hundred bytes.
 	errorBytesMax = 64 << 10
 
 	keyRefused = `{"type":"error","error":{"type":"authentication_error","message":` +
 		`"the provider does not accept the gateway's own key for this call; your team's key is fine, so tell whoever runs the gateway"}}` + "\n"
 )
 
-// backendHeaders is the headers that one backend gets.
+// backendHeaders holds the headers that are set on all requests to one backend.
 type backendHeaders struct {
 	header  http.Header // an empty value removes the header
 	secrets []string
-	hasKey  bool // it replaces the client's credentials
+	hasKey  bool // the headers include an API key, which replaces the client's credentials
 }
 
-// newBackendHeaders returns nil for no headers.
+// newBackendHeaders returns nil if h is nil or empty.
 func newBackendHeaders(h *http.Header) *backendHeaders {
 	if h == nil || len(*h) == 0 {
 		return nil
@@ -64,9 +66,10 @@ func (o *backendHeaders) writeTo(h http.Header) {
 		return
 	}
 	if o.hasKey {
-		// A client must not choose another account, with its own key or among those that ours may use.
+		// A client must not select another provider account, either with its own key or among the
+		// accounts that the backend's key can use.
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return teams.IsKeyHeader(name) || namesAccount(name) })
-		// Nor may it ask for errors in a coding that redactBody cannot read.
+		// Restrict the response to encodings that redactBody can search for secrets.
 		if accepted := h["Accept-Encoding"]; hasToken(accepted, "gzip") && !strings.Contains(accepted[0], "gzip;q=0") {
 			h["Accept-Encoding"] = []string{"gzip"}
 		} else if accepted != nil {
@@ -89,13 +92,13 @@ func namesAccount(name string) bool {
 	return false
 }
 
-// AboutAccount reports whether a header of an answer names the provider's account, or tells of the
+// AboutAccount reports whether a response header names the provider's account, or reports the rate
 // limits that all teams share there.
 func AboutAccount(name string) bool {
 	return namesAccount(name) || strings.Contains(name, "Ratelimit") || strings.Contains(name, "Rate-Limit") || strings.HasPrefix(name, "Anthropic-Priority-")
 }
 
-// HasKey reports whether a backend gets a key of its own.
+// HasKey reports whether any backend is configured with its own API key.
 func (p *Proxy) HasKey() bool {
 	return slices.ContainsFunc(p.pool.backends, func(b *backend) bool { return b.headers != nil && b.headers.hasKey }) ||
 		slices.ContainsFunc(p.groups, (*Proxy).HasKey)
@@ -103,7 +106,7 @@ func (p *Proxy) HasKey() bool {
 
 var errTrace = &Problem{Status: http.StatusMethodNotAllowed, Detail: "this proxy does not pass on TRACE: the answer would show the backend's own headers"}
 
-// echoes reports whether a backend may answer a request with a copy of it.
+// echoes reports whether a backend may respond with a copy of the request, as for TRACE.
 func echoes(r *http.Request) bool {
 	is := func(method string) bool {
 		return strings.EqualFold(method, http.MethodTrace) || strings.EqualFold(method, "TRACK")
@@ -111,11 +114,13 @@ func echoes(r *http.Request) bool {
 	return is(r.Method) || slices.ContainsFunc(methodoverride.Of(r.Header, r.URL.RawQuery), is)
 }
 
-// passesTrailers is false for a team's request. Its trailers arrive after the gate has removed the
-// copies of its key, and no provider reads any.
+// passesTrailers reports whether the request's trailers are forwarded. Those of a team's request
+// are not: they arrive after the gate has removed all copies of the team's key, and no provider
+// reads any.
 func (x *Exchange) passesTrailers() bool { return len(x.in.Trailer) > 0 && x.team == "" }
 
-// applyBackendHeaders gives the outgoing request the headers of one backend, and of no other.
+// applyBackendHeaders sets backend b's own headers on the outgoing request, and removes those of
+// any previous backend.
 func (x *Exchange) applyBackendHeaders(b *backend) {
 	if x.bare == nil {
 		x.bare = x.out.Header
@@ -126,8 +131,8 @@ func (x *Exchange) applyBackendHeaders(b *backend) {
 	}
 }
 
-// redact takes the backend's secrets out of its answer's head, and out of the body of an error or
-// a redirect. Providers quote a wrong key, and name the account when they refuse.
+// redact removes the backend's secrets from the response headers, and from the body of an error or
+// redirect. Providers quote an invalid key, and name the account when they refuse a request.
 func (x *Exchange) redact(res *http.Response) {
 	o := x.backend.headers
 	o.redactHead(res.Header)
@@ -142,14 +147,15 @@ func (x *Exchange) redact(res *http.Response) {
 	}
 }
 
-// redactHead removes the headers that show a secret. o may be nil.
+// redactHead removes the headers that contain a secret. o may be nil.
 func (o *backendHeaders) redactHead(h http.Header) {
 	if o != nil {
 		maps.DeleteFunc(h, func(_ string, values []string) bool { return slices.ContainsFunc(values, o.shownIn) })
 	}
 }
 
-// redactTrailer keeps the rest of each value, because gRPC gives its errors there. o may be nil.
+// redactTrailer masks secrets in trailers but keeps the rest of each value, because gRPC reports
+// its errors there. o may be nil.
 func (o *backendHeaders) redactTrailer(h http.Header) {
 	if o == nil {
 		return
@@ -170,7 +176,7 @@ func (o *backendHeaders) redactBody(res *http.Response) {
 	sent, err := io.ReadAll(io.LimitReader(res.Body, errorBytesMax))
 	text := sent
 	if z, notGzip := gzip.NewReader(bytes.NewReader(sent)); coding == "gzip" && notGzip == nil {
-		text, _ = io.ReadAll(io.LimitReader(z, errorBytesMax)) // what is cut off is searched too
+		text, _ = io.ReadAll(io.LimitReader(z, errorBytesMax)) // ignore the error, so that a truncated body is searched too
 	}
 	if clean := withoutAccount(o.hide(string(text)), res.Header); clean != string(text) {
 		replaceBody(res, []byte(clean))
@@ -192,7 +198,8 @@ func (o *backendHeaders) hide(text string) string {
 	return text
 }
 
-// withoutAccount hides the names that the head gives the account, and OpenAI's in its refusals.
+// withoutAccount redacts from text the account names found in the headers h, and the organization
+// id that OpenAI includes in its refusals.
 func withoutAccount(text string, h http.Header) string {
 	for name, values := range h {
 		if namesAccount(name) && len(values[0]) >= secretMin {
@@ -222,7 +229,8 @@ type failedReader struct{ err error }
 
 func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
 
-// loggable returns an error without the backend's secrets. net/http quotes a malformed answer.
+// loggable returns err with the backend's secrets redacted. net/http's errors quote a malformed
+// response.
 func (b *backend) loggable(err error) any {
 	if b.headers != nil && b.headers.shownIn(err.Error()) {
 		return b.headers.hide(err.Error())

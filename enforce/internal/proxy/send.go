@@ -8,19 +8,20 @@ import (
 )
 
 const (
-	// A request that a backend declares unprocessed goes there again until it has cost
-	// resendsMax. A GOAWAY costs 1: a server that ends connections after a few requests turns
-	// away many, and still makes progress. A refused stream costs refusalCost.
+	// A request that a backend declares unprocessed is resent to that backend until the resends'
+	// total cost reaches resendsMax. A GOAWAY costs 1, because a server that closes connections
+	// after a few requests rejects many and still makes progress. A refused stream costs
+	// refusalCost.
 	resendsMax, refusalCost = 64, 16
 	// Each resend but the first waits resendPause for each unit of cost so far.
 	resendPause = time.Millisecond
-	// addressesFor is how long a request may go from one address of a backend to the next.
+	// addressesFor is how long a request may keep trying further addresses of one backend.
 	addressesFor = 2 * dialTimeout
 )
 
-// Send sends the request to the backend whose turn it is, and to another if that has processed
-// none of it. It returns the head of the answer or a problem. After an answer, call Head and
-// then Relay; its body may be wrapped before.
+// Send sends the request to the next backend, and retries at another if the first has not processed
+// it. It returns the response, whose body is still unread, or a Problem. After a response, call
+// Head and then Relay; the response body may be wrapped before that.
 func (x *Exchange) Send() (*http.Response, *Problem) {
 	b := x.next
 	if x.next = nil; b == nil {
@@ -43,7 +44,7 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 		if again && left > 0 {
 			next = x.choose(b)
 		}
-		if next == b || next == nil { // a refused connection is refused again
+		if next == b || next == nil { // retrying the same backend would fail in the same way
 			return nil, x.problem(err)
 		}
 		b = next
@@ -51,8 +52,8 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 	}
 }
 
-// sendTo tries a backend's addresses until one accepts a connection, as any client of its name
-// would. again says that the request may go to another backend.
+// sendTo tries a backend's addresses until one accepts a connection, as any HTTP client would.
+// again is true if the request may be retried at another backend.
 func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error) {
 	p, e := x.proxy.pool, x.address(b, nil)
 	var giveUp int64
@@ -68,7 +69,7 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 			giveUp = p.Now() + int64(addressesFor)
 		}
 		if b.addresses.state() == unreachable && e.address.IsValid() {
-			p.refreshAddresses(x.out.Context(), b, lookupSoonest, 0) // it may have moved
+			p.refreshAddresses(x.out.Context(), b, lookupSoonest, 0) // the backend may have new addresses
 		}
 		e = x.address(b, e)
 		if e == nil || p.Now() > giveUp || tried >= len(b.addresses.list()) && e.state() != inUse {
@@ -100,7 +101,7 @@ func (x *Exchange) sendWithResends() (*http.Response, error) {
 	}
 }
 
-// attempt passes on informational answers while it waits.
+// attempt makes one round trip to the chosen address, relaying any 1xx responses while it waits.
 func (x *Exchange) attempt() (res *http.Response, err error) {
 	b := x.backend
 	x.endAttempt()
@@ -113,7 +114,7 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 		res, err = wire.shortIdle.RoundTrip(x.out)
 	case b.link.scheme == "http": // only HTTP/2 can declare a request unprocessed
 		res, err = wire.transport.RoundTrip(x.out)
-	case b.link.deps.Transport != nil: // it may have its own reasons to take several connections
+	case b.link.deps.Transport != nil: // a caller's transport may take several connections for other reasons than a retry
 		x.enableReplay()
 		res, err = wire.transport.RoundTrip(x.out)
 	default:
@@ -138,7 +139,8 @@ func repeatable(r *http.Request) bool {
 	return false
 }
 
-// handleResponse records the head of an answer.
+// handleResponse updates the backend's health from a response head, redacts secrets, and validates
+// a protocol switch.
 func (x *Exchange) handleResponse(res *http.Response) (*http.Response, *Problem) {
 	x.measure(x.recordResponse(res), res.Header)
 	if x.res = res; x.backend.headers != nil {
@@ -155,8 +157,8 @@ func (x *Exchange) handleResponse(res *http.Response) (*http.Response, *Problem)
 	return res, nil
 }
 
-// failed records a failed attempt and reports whether the request may be sent elsewhere. That
-// requires that the backend has processed nothing, and that the whole body can still be had.
+// failed records a failed attempt, and reports whether the request may be sent elsewhere. That
+// requires that the backend has not processed it, and that the entire body is still available.
 func (x *Exchange) failed(err error) (again bool) {
 	gone := x.in.Context().Err() != nil
 	if gone {

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// lookupEvery is Envoy's default. Go's resolver does not tell a record's TTL.
+	// lookupEvery is the DNS refresh interval, equal to Envoy's default. Go's resolver does not
+	// expose a record's TTL.
 	lookupEvery = 5 * time.Second
 	// A request waits for the lookup if the last one is older than lookupStale, or if no address
 	// can be reached and it is older than lookupSoonest.
@@ -22,15 +23,16 @@ const (
 	lookupTimeout = 12 * time.Second
 )
 
-// addressSet is the addresses behind a backend's URL. They share the backend's requests evenly.
+// addressSet holds the addresses to which a backend's URL resolves. They share the backend's
+// requests evenly.
 type addressSet struct {
-	name       string // to look up; empty if there is nothing to look up
+	name       string // the host name to resolve; empty if no lookup is needed
 	endpoints  atomic.Pointer[[]*endpoint]
 	turn       atomic.Uint64
-	watchers   atomic.Int32 // probes that will notice when an address is reachable again
+	watchers   atomic.Int32 // the number of running probers, which detect when an address is reachable again
 	stale      atomic.Bool  // the last lookup failed, and the addresses are from an earlier one
-	resolved   atomic.Bool  // a lookup has ended
-	resolvedAt atomic.Int64 // when, by the lease clock
+	resolved   atomic.Bool  // at least one lookup has finished
+	resolvedAt atomic.Int64 // when the last lookup finished, by the lease clock
 
 	mu      sync.Mutex
 	pending chan struct{} // closed at the end of the lookup under way, or nil; guarded by mu
@@ -38,8 +40,8 @@ type addressSet struct {
 
 // endpoint is one address of a backend.
 type endpoint struct {
-	// address is invalid if the transport dials the URL's host itself: that is an address, or
-	// has never resolved, or the transport is the user's.
+	// address is the zero value if the transport dials the URL's host itself: when that host is an
+	// IP address or has never resolved, or when the caller supplied the transport.
 	address netip.Addr
 	seed    uint64 // for sticky keys, the same on all nodes
 	reached atomic.Bool
@@ -62,10 +64,11 @@ func newAddressSet(u *url.URL, deps Deps) *addressSet {
 	return s
 }
 
-// list is never empty, and must not be changed.
+// list returns the current addresses. The result is never empty, and must not be modified.
 func (s *addressSet) list() []*endpoint { return *s.endpoints.Load() }
 
-// healthiest returns an address with the best standing other than not, or nil if there is no other.
+// healthiest returns an address in the best health state, excluding skip, or nil if there is no
+// other.
 func (s *addressSet) healthiest(skip *endpoint) (best *endpoint) {
 	for _, e := range s.list() {
 		if e == skip {
@@ -83,8 +86,9 @@ func (s *addressSet) healthiest(skip *endpoint) (best *endpoint) {
 
 func (s *addressSet) state() healthState { return s.healthiest(nil).state() }
 
-// unusedFamily reports whether an address is unreachable only because the backend or this machine does
-// without its version of IP, as with a server at localhost that listens on 127.0.0.1. That is no fault.
+// unusedFamily reports whether an address is unreachable only because the backend or this machine
+// does not use its IP version, as with a server at localhost that listens only on 127.0.0.1. Such
+// an address is not reported as a failure.
 func (s *addressSet) unusedFamily(e *endpoint) (spare bool) {
 	if e.state() != unreachable {
 		return false
@@ -99,8 +103,9 @@ func (s *addressSet) unusedFamily(e *endpoint) (spare bool) {
 	return spare
 }
 
-// refreshAddresses starts a lookup if the last one is older than every. It waits for it, at most as long
-// as for a connection, if the last is older than patience or there has been none.
+// refreshAddresses starts a DNS lookup if the last one is older than every. If the last one is
+// older than waitAfter, or there has been none, it also waits for the result, for at most
+// dialTimeout.
 func (p *pool) refreshAddresses(ctx context.Context, b *backend, every, waitAfter time.Duration) {
 	s := b.addresses
 	if s.name == "" {
@@ -129,8 +134,9 @@ func (p *pool) refreshAddresses(ctx context.Context, b *backend, every, waitAfte
 	}
 }
 
-// lookUp replaces a site's addresses. A failure keeps them: DNS fails more often than all
-// servers move. It belongs to no request, and ends by its timeout or with its link.
+// lookUp resolves a backend's name and replaces its addresses. On failure it keeps the old ones,
+// because DNS fails more often than all servers move. It runs independently of any request, until
+// its timeout or until the backend's link is closed.
 func (p *pool) lookUp(b *backend) {
 	s := b.addresses
 	ctx, cancel := context.WithTimeout(b.link.open, lookupTimeout)
@@ -152,8 +158,8 @@ func (p *pool) lookUp(b *backend) {
 	s.pending = nil
 }
 
-// replace keeps the health of the addresses that stay. It sorts them, because DNS servers
-// rotate their answers.
+// replace installs new addresses, keeping the health of those that remain. It sorts them, because
+// DNS servers rotate their records.
 func (s *addressSet) replace(addresses []netip.Addr) {
 	known := map[netip.Addr]*endpoint{}
 	for _, e := range s.list() {

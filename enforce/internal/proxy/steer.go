@@ -25,12 +25,12 @@ type Sticky struct {
 	Client         bool
 }
 
-// steered is the part of an exchange that only a steering proxy has.
+// steered is the extra state of an exchange at a listener with steering.
 type steered struct {
 	*Steering
 	key string
-	// connected starts the latency. Handshakes are left out, or a seldom used route would
-	// seem several times as long as it is.
+	// connected is the time from which latency is measured. It excludes handshakes, or a rarely
+	// used route would seem several times slower than it is.
 	connected atomic.Int64
 }
 
@@ -65,11 +65,12 @@ func (x *Exchange) stickyKey() string {
 	return x.steered.key
 }
 
-// bySteering asks the routing table, and tells it which backends are avoided.
+// bySteering picks a backend from the routing table, excluding the backends that are avoided for
+// their errors.
 func (x *Exchange) bySteering(failed *backend) *backend {
 	p, s := x.proxy.pool, x.steered
 	best := p.best(nil)
-	if best == failsProbes { // more likely the probe is wrong than all backends
+	if best == failsProbes { // a misconfigured probe is more likely than a failure of all backends
 		return x.despiteProbes(failed)
 	}
 	var out route.Set
@@ -77,8 +78,8 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 		if b.addresses.state() != avoided || best == avoided {
 			continue
 		}
-		// Only a request can show that a reachable backend answers properly again. One that
-		// belongs elsewhere is taken only if no other has come for long.
+		// Only a trial request can show that a reachable backend has recovered. A sticky request
+		// that belongs to another backend is used for that only if the trial is long overdue.
 		overdue := int64(0)
 		if s.key != "" && s.Table.Home(s.key, 0) != j {
 			overdue = int64(backoffMax)
@@ -94,7 +95,8 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 	return failed
 }
 
-// among returns the best of some backends. If steering has none, it is the first.
+// among returns the routing table's choice among the given backends, or the first of them if it
+// chooses none.
 func (s *steered) among(p *pool, some []int) *backend {
 	var out route.Set
 	for j := range p.backends {
@@ -127,7 +129,7 @@ func (x *Exchange) despiteProbes(failed *backend) *backend {
 	return failed
 }
 
-// measure records the head of an answer for steering.
+// measure records a response's status, latency and load report in the routing table.
 func (x *Exchange) measure(status int, h http.Header) {
 	if s := x.steered; s != nil {
 		s.Table.Answered(x.backend.index, status, time.Duration(max(0, x.proxy.pool.Now()-s.connected.Load())))
@@ -135,7 +137,8 @@ func (x *Exchange) measure(status int, h http.Header) {
 	}
 }
 
-// takeLoadReport also keeps the report from the client.
+// takeLoadReport moves the backend's load report from h to the routing table, so the client does
+// not see it.
 func (x *Exchange) takeLoadReport(h http.Header) {
 	if s := x.steered; s != nil {
 		s.Table.Reported(x.backend.index, s.Metric.Take(h))

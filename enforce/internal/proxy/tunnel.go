@@ -13,10 +13,10 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
-// upgrades returns the protocols that a client offers to switch to, without those that
-// carry HTTP: any number of requests would pass uncharged in such a tunnel. Their offer
-// is declined as RFC 9110, 7.8 says, by answering in HTTP/1.1. An error would shut out
-// the clients that offer h2c or TLS with every request, as Java's do.
+// upgrades returns the protocols that a client offers to switch to, except those that carry HTTP,
+// because any number of requests could pass uncharged in such a tunnel. Those offers are declined
+// by responding in HTTP/1.1, as RFC 9110, 7.8 allows. An error would lock out clients that offer
+// h2c or TLS with every request, as Java's do.
 func (x *Exchange) upgrades() (offers []string) {
 	r := x.in
 	lines := r.Header["Upgrade"]
@@ -36,8 +36,8 @@ func (x *Exchange) upgrades() (offers []string) {
 	return offers
 }
 
-// spellWebSocket gives the fields of a handshake the case that RFC 6455 writes, in place of Go's
-// "Sec-Websocket". Many small servers and clients know no other.
+// spellWebSocket changes Go's canonical "Sec-Websocket" in header names to the spelling of RFC
+// 6455. Many small servers and clients accept no other.
 func spellWebSocket(h http.Header) {
 	for name, v := range h {
 		if rest, ok := strings.CutPrefix(name, "Sec-Websocket-"); ok {
@@ -47,8 +47,8 @@ func spellWebSocket(h http.Header) {
 	}
 }
 
-// tunnel joins client and backend after a 101. The whole of it is one request, and what
-// flows to the client goes through out.
+// tunnel connects client and backend after a 101 response. The entire tunnel counts as one request,
+// and data for the client is written through out.
 func (x *Exchange) tunnel(out responseWriter) *Problem {
 	res, h := x.res, x.w.Header()
 	x.proxy.pool.recovered(x.backend, x.endpoint)
@@ -70,8 +70,8 @@ func (x *Exchange) tunnel(out responseWriter) *Problem {
 	return nil
 }
 
-// join copies both ways until the backend ends or the client is gone. from has what the
-// client sent before the switch, and then the rest.
+// join copies data in both directions until the backend closes or the client is gone. from yields
+// the bytes that the client sent before the switch, and then the rest.
 func (x *Exchange) join(client net.Conn, from io.Reader, out responseWriter) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(x.in.Context()))
 	var copying sync.WaitGroup
@@ -83,16 +83,17 @@ func (x *Exchange) join(client net.Conn, from io.Reader, out responseWriter) {
 	}()
 	out.ctx, out.to = ctx, client
 	closer := &closeSender{to: client}
-	ours, _ := client.(httpserver.Hijacked) // nil under another server
+	ours, _ := client.(httpserver.Hijacked) // nil if the handler is not running in an httpserver.Server
 	var draining <-chan struct{}
-	if ours != nil && strings.EqualFold(x.res.Header.Get("Upgrade"), "websocket") { // we know no other close frame
+	// WebSocket is the only protocol for which the proxy can send a close frame.
+	if ours != nil && strings.EqualFold(x.res.Header.Get("Upgrade"), "websocket") {
 		out.to, draining = closer, ours.Draining()
 	}
 	copying.Go(func() {
 		defer cancel()
 		_, err := io.Copy(x.back, io.TeeReader(from, x.idle))
 		if err == nil && ours != nil && httpserver.CloseWrite(x.back) == nil {
-			_ = ours.AwaitReset() // the backend may have more to say
+			_ = ours.AwaitReset() // the client has half-closed, but the backend may still send
 		}
 	})
 	copying.Go(func() {

@@ -14,9 +14,10 @@ import (
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
-// What an attempt says about the health of its address.
+// This file updates the health of a backend address from the outcome of each attempt.
 
-// effectiveStatus sees through the 200 of a gRPC call that failed before its first message.
+// effectiveStatus returns the response's HTTP status. For a gRPC call that failed before its first
+// message, and so has status 200, it returns the HTTP equivalent of the gRPC status.
 func effectiveStatus(res *http.Response) int {
 	status := res.Header["Grpc-Status"]
 	if len(status) == 0 {
@@ -33,14 +34,15 @@ func effectiveStatus(res *http.Response) int {
 	return http.StatusBadRequest
 }
 
-// failing reports whether another backend might have done better. 501 and 505 are about the request.
+// failing reports whether a status suggests that another backend might succeed. 501 and 505 do not,
+// because the request causes them.
 func failing(status int) bool {
 	return status == http.StatusTooManyRequests ||
 		status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusHTTPVersionNotSupported
 }
 
-// retryAfter returns the time that an answer asks for, or 0. A date is compared with the
-// answer's own, so that the backend's clock may be wrong.
+// retryAfter returns the delay in a response's Retry-After header, or 0. A date is compared with
+// the response's Date header, so the backend's clock need not be correct.
 func retryAfter(h http.Header) time.Duration {
 	value := strings.TrimSpace(h.Get("Retry-After"))
 	if value == "" {
@@ -62,8 +64,8 @@ func retryAfter(h http.Header) time.Duration {
 	return max(0, time.Until(at))
 }
 
-// caller tells one user of the backends from another, as far as a backend could: by address,
-// tenant and credentials. It is never 0. Only addresses in trouble ask for it.
+// caller returns a non-zero hash that identifies the user as a backend could: by address, tenant
+// and credentials. It is computed only for requests to addresses with recent failures.
 func (x *Exchange) caller() uint64 {
 	if x.callerHash != 0 {
 		return x.callerHash
@@ -72,7 +74,7 @@ func (x *Exchange) caller() uint64 {
 	d.Reset()
 	address := x.client.As16()
 	if x.client.Is6() {
-		clear(address[8:]) // a site has all of these
+		clear(address[8:]) // one site owns an entire /64
 	}
 	_, _ = d.Write(address[:])
 	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, x.proxy.cfg.RuleHeaders} {
@@ -90,13 +92,14 @@ func (x *Exchange) caller() uint64 {
 
 func keepsAnswering(status int) string { return "it keeps answering " + strconv.Itoa(status) }
 
-// recordResponse notes the head of an answer, and returns the status that steering should count.
+// recordResponse updates the address's health from a response head, and returns the status that
+// steering should count.
 func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	p, e := x.proxy.pool, x.endpoint
 	e.connected()
 	if status = x.failover.recordResponse(x, res); failing(status) {
 		if status == http.StatusTooManyRequests && x.overOwnQuota(e) {
-			return http.StatusBadRequest // for steering too, it is the caller's own error
+			return http.StatusBadRequest // steering should also treat this as a client error
 		}
 		why := keepsAnswering(status)
 		if status == http.StatusLoopDetected {
@@ -112,8 +115,8 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided
 	if e.served(now, x.caller()); allOut {
-		// What all had in common is over, such as a database that was down. The first to
-		// show it must not get the load of all.
+		// All addresses were failing, so a common cause has ended, such as a database outage.
+		// Readmit them all, or the first to recover would get the entire load.
 		for other := range p.endpoints {
 			other.readmit(now)
 		}
@@ -121,8 +124,8 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	return status
 }
 
-// recordFailure notes a failure of a request that reached its backend, and reports whether it only
-// repeats the same caller's last one.
+// recordFailure records the failure of a request that reached its backend, and reports whether the
+// address's previous failure had the same caller.
 func (x *Exchange) recordFailure(why string, wait time.Duration) (repeated bool) {
 	p, streak := x.proxy.pool, streakMin
 	all, out := 0, 1
@@ -147,7 +150,7 @@ func (x *Exchange) recordFailure(why string, wait time.Duration) (repeated bool)
 	return repeated
 }
 
-// notConnected notes a connection that could not be made.
+// notConnected records a failure to connect to the current address.
 func (x *Exchange) notConnected(err error) {
 	p, b, s := x.proxy.pool, x.backend, avoided
 	if failedIn(err, "dial") && !fdlimit.IsShortage(err) {
@@ -162,8 +165,8 @@ func (x *Exchange) notConnected(err error) {
 	x.warn("backend cannot be reached", causeOf(err), err)
 }
 
-// ejectIfDown tells steering of a backend that has no address left which accepts connections and
-// passes its probes.
+// ejectIfDown ejects a backend from the routing table if none of its addresses accepts connections
+// and passes its probes.
 func (p *pool) ejectIfDown(b *backend) {
 	if p.routes == nil {
 		return
@@ -173,8 +176,8 @@ func (p *pool) ejectIfDown(b *backend) {
 	}
 }
 
-// Faults describes what is wrong with the backends, each as "backend NAME ...", but for what the
-// routing table shows already.
+// Faults describes each problem with the backends, in the form "backend NAME ...". It omits
+// problems that the routing table already shows.
 func (p *Proxy) Faults() (faults []string) {
 	for _, b := range p.pool.backends {
 		if p.pool.routes != nil && !p.pool.routes.Health(b.index).Usable() {

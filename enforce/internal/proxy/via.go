@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// via is how a listener signs the requests that it forwards (RFC 9110, 7.6.3). Its
-// name is random: nodes share their listeners' names, and a chain of them is no loop.
+// via is the listener's entry in the Via header of forwarded requests (RFC 9110, 7.6.3), which
+// detects loops. Its name is random, because nodes share their listeners' names and a chain of
+// nodes is not a loop.
 type via struct {
 	name    string
 	entries [3]string // for HTTP/1.0, 1.1 and 2
@@ -19,8 +20,9 @@ func newVia() *via {
 	return &via{name, [...]string{"1.0 " + name, "1.1 " + name, "2 " + name}}
 }
 
-// prior returns what the hops before have written. The proxy forwards a request's own
-// map of fields, so a Go program that serves one Request twice brings our entry back.
+// prior returns the Via entries of earlier hops. The proxy modifies a request's header map in
+// place, so a Go program that serves one Request twice passes this listener's own entry back in;
+// that entry is ignored.
 func (v *via) prior(h http.Header) []string {
 	lines := h["Via"]
 	for i := range v.entries {
@@ -41,7 +43,7 @@ func (v *via) signed(h http.Header) bool {
 	return false
 }
 
-// sign returns the fields h of r with this listener's entry.
+// sign returns r's headers h with this listener's Via entry added.
 func (v *via) sign(h http.Header, r *http.Request) http.Header {
 	i := min(r.ProtoMinor, 1)
 	if r.ProtoMajor >= 2 {

@@ -12,10 +12,10 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// watched is the part of an exchange whose budgets follow their origin.
+// watched is the extra state of an exchange whose budgets have adaptive limits.
 type watched struct {
-	// waiting starts the latency. It moves on when the request is written, because handshakes and
-	// a client's slow upload are no queue at the backend.
+	// waiting is the time from which latency is measured. It is reset once the request is written,
+	// because handshakes and a client's slow upload do not indicate queueing at the backend.
 	waiting atomic.Int64
 	outcome adapt.Outcome // of the last attempt
 }
@@ -26,20 +26,22 @@ func (x *Exchange) Watch() {
 	x.watched.Store(&watched{})
 }
 
-// traceWrites must first be called before any attempt: the transport reads the trace for as long as
-// it writes one, which may be after its answer.
+// traceWrites installs the trace hook for written requests. Its first call must precede all
+// attempts, because the transport reads the trace while it writes a request, which may continue
+// after the response.
 func (x *Exchange) traceWrites() {
 	if x.trace.WroteRequest != nil {
 		return
 	}
 	x.trace.WroteRequest = func(wrote httptrace.WroteRequestInfo) {
-		if wrote.Err == nil { // or it may be the attempt before, whose body has been taken away
+		if wrote.Err == nil { // an error may belong to the previous attempt, whose body was withdrawn
 			x.watchSending()
 		}
 	}
 }
 
-// Outcome returns what the last attempt says about the capacity of its backend, but for Cost, Who and Scope.
+// Outcome returns the last attempt's signal about the backend's capacity. The caller fills in Cost,
+// Who and Scope.
 func (x *Exchange) Outcome() adapt.Outcome {
 	out := x.watched.Load().outcome
 	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served { // a stream began with an error
@@ -54,7 +56,8 @@ func (x *Exchange) watchSending() {
 	}
 }
 
-// watchResponse must see the head before anything is removed from it.
+// watchResponse records an attempt's outcome. It must be called before any header is removed from
+// res.
 func (x *Exchange) watchResponse(res *http.Response, err error) {
 	w := x.watched.Load()
 	if w == nil {
@@ -74,7 +77,8 @@ func (x *Exchange) watchResponse(res *http.Response, err error) {
 	}
 }
 
-// report reports a probe, which has an answer, was late, or has failed otherwise.
+// report passes a probe's outcome to Saw. res is nil if the probe failed, and late is set if it
+// timed out.
 func (p *Probe) report(res *http.Response, late bool, latency time.Duration) {
 	switch {
 	case p.Saw == nil:
@@ -85,7 +89,7 @@ func (p *Probe) report(res *http.Response, late bool, latency time.Duration) {
 	}
 }
 
-// VerdictOf judges an answer by its status, and by the gRPC status that it has so far.
+// VerdictOf classifies a response by its HTTP status, and by its gRPC status if that has arrived.
 func VerdictOf(res *http.Response) adapt.Verdict {
 	if res.StatusCode != http.StatusOK {
 		return adapt.VerdictOf(res.StatusCode)
@@ -100,7 +104,7 @@ func VerdictOf(res *http.Response) adapt.Verdict {
 	return adapt.Served
 }
 
-// OverQuota reports whether an answer is a 429, or has gRPC's status for that so far.
+// OverQuota reports whether a response is a 429, or has the gRPC status RESOURCE_EXHAUSTED so far.
 func OverQuota(res *http.Response) bool {
 	return effectiveStatus(res) == http.StatusTooManyRequests || res.Trailer.Get("Grpc-Status") == "8"
 }
