@@ -25,8 +25,8 @@ func (k *checker) adapt(path string, a *Adapt) {
 	}
 }
 
-// adapting warns of a budget whose origin nothing in the file can watch. It is no error: other
-// nodes may have other doors, and a Go program reports outcomes itself.
+// adapting warns if a budget has adapt but no listener in the file sees its origin's responses.
+// This is not an error, because another node's listeners or a Go program may report the responses.
 func (d *linter) adapting() {
 	c := d.c
 	if len(c.Listeners)+len(c.Envoy) == 0 {
@@ -41,7 +41,7 @@ func (d *linter) adapting() {
 	}
 }
 
-// watches reports whether the listener can see answers of a budget's origin.
+// watches reports whether the listener sees the responses of a budget's origin.
 func (l *Listener) watches(budget string) bool {
 	names := func(c Charge) bool { return c.Budget == budget }
 	return len(l.Backends) > 0 && (slices.Contains(l.charged(), budget) || slices.ContainsFunc(l.Charges, names) || slices.ContainsFunc(l.BackendCharges(), names) ||

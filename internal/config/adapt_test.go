@@ -44,7 +44,7 @@ func TestAdaptWarnsIfNoFrontendSeesResponses(t *testing.T) {
 	const frontend = "listeners: [{name: l, listen: '127.0.0.1:0', budget: api, "
 	for rest, warns := range map[string]bool{
 		frontend + "check: {enabled: true}}]": true, frontend + "backends: [{url: 'http://b'}]}]": false,
-		"": false, // the file of a Go program
+		"": false, // no frontends, as in an embedding Go program
 	} {
 		c, err := withAdapt("true", rest)
 		if err != nil {

@@ -17,11 +17,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// modelTimeout is how long the SDKs of OpenAI and Anthropic wait for an answer.
+// modelTimeout is the response timeout of the OpenAI and Anthropic SDKs.
 const modelTimeout = 10 * time.Minute
 
-// Read reads the key file. The error is a [Faults]. If the file can be read but has only wrong
-// lines, the error comes with an empty list: a node does not start with it, but one that runs obeys it.
+// Read reads the key file. The error is a [Faults]. If every line is malformed, Read returns both
+// an error and an empty list: a starting node fails, while a running node applies the empty list.
 func (a Auth) Read() (*teams.List, error) {
 	wrong := func(line int, what, fix string) (*teams.List, error) {
 		return nil, Faults{yamlfile.Origin{File: a.KeyFile, Line: line}.Fault("auth.key_file", what, fix)}
@@ -53,8 +53,8 @@ func (c *Config) CheckKeyFiles() error {
 	return nil
 }
 
-// gateway checks what a listener has in order to stand between teams and a provider, and fills
-// in the defaults that follow from that.
+// gateway validates the listener settings for proxying teams to a model provider, and fills in the
+// defaults that depend on them.
 func (k frontendChecker) gateway(path string, l *Listener) {
 	k.auth(path, l)
 	if c := k.c; !k.Given("usage.names") && c.standalone && len(c.Envoy) == 0 && every(c.Listeners, func(l Listener) bool { return l.Auth != nil }) {
@@ -80,8 +80,8 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 	}
 }
 
-// isSecret reports whether a header that is added to answers can only be a mistake. Earlier
-// releases took any header, so a name that merely has "key" in it passes.
+// isSecret reports whether a header in add_headers is certainly a credential. Earlier releases
+// accepted any header, so a name that merely contains "key" is still allowed.
 func isSecret(name, value string) bool {
 	name = http.CanonicalHeaderKey(name)
 	return teams.IsKeyHeader(name) || name == "Proxy-Authorization" || strings.HasSuffix(name, "-Api-Key") || strings.HasSuffix(name, "-Subscription-Key") ||
@@ -123,7 +123,8 @@ func (k frontendChecker) auth(path string, l *Listener) {
 	}
 }
 
-// tenantOfTeam checks a tenant field at a listener whose tenants are its teams.
+// tenantOfTeam validates a tenant field on a listener with auth, where the team is always the
+// tenant.
 func (k frontendChecker) tenantOfTeam(path string, t *TenantSource) {
 	switch {
 	case t == nil:
@@ -134,8 +135,8 @@ func (k frontendChecker) tenantOfTeam(path string, t *TenantSource) {
 	}
 }
 
-// setHeaders checks the headers of a backend, and reports whether one is a provider's key. No
-// message repeats a value.
+// setHeaders validates a backend's set_headers, and reports whether one of them is a provider's API
+// key. Messages never include header values.
 func (k frontendChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 	for _, name := range slices.Sorted(maps.Keys(b.SetHeaders)) {
 		b.SetHeaders[name] = k.providerKey(yamlfile.Join(path+".set_headers", name), b, name, b.SetHeaders[name])
@@ -161,7 +162,7 @@ func (k frontendChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 	return hasKey
 }
 
-// backendPath checks what a backend's URL has beyond scheme, host and port.
+// backendPath validates the parts of a backend's URL other than scheme, host and port.
 func (k frontendChecker) backendPath(path string, u *url.URL) {
 	switch {
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
@@ -171,7 +172,7 @@ func (k frontendChecker) backendPath(path string, u *url.URL) {
 	}
 }
 
-// warnGateway finds what is unwise about the keys of a listener.
+// warnGateway warns about insecure or missing API keys on a listener.
 func (c *Config) warnGateway(l *Listener, warnf func(string, ...any)) {
 	open := !l.Listen.Addr().Unmap().IsLoopback()
 	for _, b := range l.eachBackend("") {
@@ -209,8 +210,8 @@ func (c *Config) warnGateway(l *Listener, warnf func(string, ...any)) {
 	}
 }
 
-// withoutValues returns backends whose headers can be printed. Only a reference shows, as it was
-// written: any header may be the one that lets a backend's clients in.
+// withoutValues returns a copy of backends with all set_headers values redacted, since any header
+// may be a credential. Printing later restores ${env:} and ${file:} references.
 func withoutValues(backends []Backend) []Backend {
 	backends = slices.Clone(backends)
 	for i := range backends {
@@ -225,7 +226,7 @@ func withoutValues(backends []Backend) []Backend {
 	return backends
 }
 
-// ownHeaders returns set_headers for the gate.
+// ownHeaders converts set_headers to the form that package gate takes.
 func (b *Backend) ownHeaders() *http.Header {
 	if len(b.SetHeaders) == 0 {
 		return nil
@@ -237,7 +238,8 @@ func (b *Backend) ownHeaders() *http.Header {
 	return &h
 }
 
-// misplaced says where a field belongs that was written elsewhere, if its nearest name would mislead.
+// misplaced returns the fix for an unknown field that belongs in another section, where suggesting
+// the most similar name would mislead.
 func misplaced(path, key string) (fix string) {
 	plain := strings.ReplaceAll(strings.ToLower(key), "-", "_")
 	inBackend := strings.Contains(path[strings.LastIndexByte(path, '.')+1:], "backends[")

@@ -13,13 +13,14 @@ import (
 
 func (b Backend) hasBudgets() bool { return b.Budget != "" || len(b.Charges) > 0 }
 
-// fixesModel reports whether the backend's URL has the part of a path where Azure or Bedrock find the model.
+// fixesModel reports whether the backend's URL already selects the model, as Azure and Bedrock
+// paths do.
 func (b Backend) fixesModel() bool {
 	u, err := url.Parse(b.URL)
 	return err == nil && (strings.Contains(u.Path+"/", "/openai/deployments/") || strings.Contains(u.Path+"/", "/model/"))
 }
 
-// ownCharges lists the budgets and classes that the backend's requests pay.
+// ownCharges lists the budgets and classes charged for requests sent to this backend.
 func (b *Backend) ownCharges() []Charge {
 	if b.Budget == "" {
 		return b.Charges
@@ -27,7 +28,7 @@ func (b *Backend) ownCharges() []Charge {
 	return append([]Charge{{Budget: b.Budget, Class: b.Class}}, b.Charges...)
 }
 
-// withBackendCharges returns charges, and all that some backends charge by themselves.
+// withBackendCharges returns charges followed by the backends' own charges.
 func withBackendCharges(charges []Charge, backends []Backend) []Charge {
 	for _, b := range backends {
 		charges = slices.Concat(charges, b.ownCharges())
@@ -35,7 +36,8 @@ func withBackendCharges(charges []Charge, backends []Backend) []Charge {
 	return charges
 }
 
-// allHaveBudgets reports whether a request pays something whichever backend it goes to.
+// allHaveBudgets reports whether the list is not empty and every backend in it has its own budget
+// or charges.
 func allHaveBudgets(list []Backend) bool { return len(list) > 0 && every(list, Backend.hasBudgets) }
 
 func (l *Listener) backendsOf(r *ClassRule) []Backend {
@@ -62,7 +64,7 @@ func (l *Listener) eachBackend(path string) iter.Seq2[string, *Backend] {
 	}
 }
 
-// BackendCharges lists what the backends of a listener and of its rules charge by themselves.
+// BackendCharges lists the charges of all backends of the listener and its rules.
 func (l *Listener) BackendCharges() (all []Charge) {
 	for _, b := range l.eachBackend("") {
 		all = append(all, b.ownCharges()...)
@@ -70,16 +72,17 @@ func (l *Listener) BackendCharges() (all []Charge) {
 	return all
 }
 
-// resolvedRule is a rule, or the default, with the listener's settings filled in.
+// resolvedRule is a rule, or the listener's default, with inherited listener settings filled in.
 type resolvedRule struct {
 	path     string
-	model    string // the pattern that it matches, if any
+	model    string // the rule's model pattern, if any
 	budget   string
 	charges  []Charge
 	backends []Backend
 }
 
-// resolvedRules lists them all. It also reads a listener that has not been checked.
+// resolvedRules returns the listener's default and every rule that charges requests. It also works
+// on an unvalidated listener.
 func (l *Listener) resolvedRules(path string) (all []resolvedRule) {
 	if l.OnUnknown == ToDefault || l.OnUnknown == "" {
 		all = append(all, resolvedRule{path, "", cmp.Or(l.Default.Budget, l.Budget), l.Charges, l.Backends})
@@ -96,7 +99,8 @@ func (l *Listener) resolvedRules(path string) (all []resolvedRule) {
 	return all
 }
 
-// backendCosts shows charge the budgets of each backend, together with those that are paid with them.
+// backendCosts calls charge for each backend that has budgets, passing the rule's and the backend's
+// charges together.
 func (l *Listener) backendCosts(charge func(own string, charges []Charge)) {
 	for _, c := range l.resolvedRules("") {
 		for _, b := range c.backends {
@@ -122,7 +126,7 @@ func gateBackends(list []Backend) (out []gate.Backend, err error) {
 	return out, nil
 }
 
-// routing checks rules on models, the backends of rules, and the budgets of backends.
+// routing validates rules that match a model, per-rule backends and per-backend budgets.
 func (k frontendChecker) routing(path string, l *Listener) {
 	for i := range l.Rules {
 		k.ruleRouting(fmt.Sprintf("%s.rules[%d]", path, i), l, &l.Rules[i])
@@ -185,7 +189,8 @@ func (k frontendChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
 	}
 }
 
-// requireOwnBackendChoice refuses a field that chooses backends, where something else does or none is chosen.
+// requireOwnBackendChoice rejects a field that influences the choice of backend if steering or
+// concurrency.per_backend makes that choice, or if the listener serves checks.
 func (k frontendChecker) requireOwnBackendChoice(path string, l *Listener) {
 	switch {
 	case l.Steering.On():
@@ -197,7 +202,7 @@ func (k frontendChecker) requireOwnBackendChoice(path string, l *Listener) {
 	}
 }
 
-// chargedOnce refuses a budget that a request would pay by its rule and again by its backend.
+// chargedOnce rejects a budget that both a rule and its backend would charge for the same request.
 func (k frontendChecker) chargedOnce(c resolvedRule) {
 	for _, b := range c.backends {
 		for _, own := range b.ownCharges() {
@@ -209,7 +214,7 @@ func (k frontendChecker) chargedOnce(c resolvedRule) {
 	}
 }
 
-// isBackendBudget reports whether some backend has a budget as its own.
+// isBackendBudget reports whether any backend charges the budget.
 func (c *Config) isBackendBudget(budget string) bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool {
 		return slices.ContainsFunc(l.BackendCharges(), func(own Charge) bool { return own.Budget == budget })

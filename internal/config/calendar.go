@@ -19,7 +19,7 @@ func (k *checker) calendar() {
 	}
 }
 
-// warnCalendar is about zones whose names mislead.
+// warnCalendar warns about time zones with misleading names.
 func (k *checker) warnCalendar() {
 	switch zone := k.c.Cluster.TimeZone; {
 	case strings.HasPrefix(zone, "Etc/GMT+"), strings.HasPrefix(zone, "Etc/GMT-"):
@@ -29,8 +29,9 @@ func (k *checker) warnCalendar() {
 	}
 }
 
-// calendarOver returns the calendar of a file from [ParseChange]. In a whole configuration a
-// missing field means its default, as at a reload. A part of one changes only what it writes.
+// calendarOver returns the calendar after applying a file from [ParseChange] to the present
+// calendar. In a complete configuration an omitted field means its default, as in a reload. A
+// partial file changes only the fields that it sets.
 func (c *Config) calendarOver(present calendar.Spec) calendar.Spec {
 	s := c.Cluster.Calendar()
 	if c.keepsZone {

@@ -2,17 +2,19 @@ package config
 
 import "cmp"
 
-// ParseChange reads what a running cluster can take from a file: cluster.name,
-// the calendar, nodes, budgets, key limits and the costs that doors name. The file may be a whole
-// configuration, whose other fields are decoded but not checked, or those fields alone. If it lists no nodes, roster is used;
-// if it lists no budgets, Budgets stays empty. cluster.name may be missing. name is the
-// file's name in messages; "" is "the change". The error, if any, is a [Faults] with
-// everything that is wrong.
+// ParseChange parses a change to a running cluster. It reads the cluster-wide settings:
+// cluster.name (optional), the calendar, nodes, budgets, key limits and the costs named by
+// frontends. The file may contain only those, or be a complete configuration whose other fields are
+// decoded but not validated.
+//
+// If the file lists no nodes, roster is used. If it lists no budgets, Budgets stays empty. name is
+// the file's name in messages, and defaults to "the change". The error is a [Faults].
 func ParseChange(name string, data []byte, roster []Node) (*Config, error) {
 	return Values(nil).ParseChange(name, data, roster)
 }
 
-// ParseChange is the function of that name for a file with references.
+// ParseChange is like the function [ParseChange], but resolves ${env:} and ${file:} references from
+// v.
 func (v Values) ParseChange(name string, data []byte, roster []Node) (*Config, error) {
 	name = cmp.Or(name, "the change")
 	c, r := Default(), newReport(name)
@@ -30,7 +32,7 @@ func (v Values) ParseChange(name string, data []byte, roster []Node) (*Config, e
 }
 
 func (k *checker) change(roster []Node) {
-	if !k.Given("cluster.name") { // a whole configuration has such sections as a matter of course
+	if !k.Given("cluster.name") { // a complete configuration normally has these sections, so warn only for a partial file
 		for _, section := range []string{"node", "gossip", "protocol", "admin", "log", "access_log", "usage", "prices", "listeners", "envoy"} {
 			if k.Given(section) {
 				k.Warn(section, "is each node's own, and a change leaves it as it is; edit the nodes' files and reload them")
@@ -38,7 +40,7 @@ func (k *checker) change(roster []Node) {
 		}
 	}
 	k.c.droppedCosts, k.c.droppedRateLimit = k.c.frontendCosts(), k.c.HasRateLimit()
-	k.c.Listeners, k.c.Envoy = nil, nil // each node's own
+	k.c.Listeners, k.c.Envoy = nil, nil // frontends are per node, and no part of a change
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
 	}

@@ -22,7 +22,8 @@ const (
 	minShedMemory = 64 << 20
 )
 
-// jsonKey is one key of a path. A pattern for the whole path would compile to a megabyte.
+// jsonKey matches one key of a dotted JSON path. A regexp for the entire path would compile to a
+// megabyte.
 var jsonKey = regexp.MustCompile(`^[\pL_@][\pL\d_@-]*$`)
 
 func isJSONPath(path string) bool {
@@ -165,7 +166,7 @@ func (k frontendChecker) chargeMeasure(path string, c *Charge) {
 	}
 }
 
-// concurrencyAndShed checks a listener's concurrency and shed.
+// concurrencyAndShed validates a listener's concurrency and shed sections.
 func (k frontendChecker) concurrencyAndShed(path string, l *Listener) {
 	const noBackends = "applies to forwarded requests, and this listener has no backends"
 	switch c, at := l.Concurrency, path+".concurrency"; {

@@ -37,7 +37,7 @@ type checker struct {
 	self bool // node.name is required
 }
 
-// frontendChecker validates the listeners and the doors for Envoys, once the budgets are checked.
+// frontendChecker validates listeners and Envoy services. It runs after the budgets are validated.
 type frontendChecker struct{ *checker }
 
 // between reports a value outside a range.
@@ -46,7 +46,7 @@ func between[T int | int64 | time.Duration | Percent](r *yamlfile.Report, path s
 		return
 	}
 	top := fmt.Sprint(most)
-	if kind := reflect.TypeFor[T](); kind.PkgPath() == "" && most >= 1_000_000 { // a plain number
+	if kind := reflect.TypeFor[T](); kind.PkgPath() == "" && most >= 1_000_000 { // a plain integer, not a duration or percentage
 		top = humanize.Comma(int64(most))
 	}
 	r.Fault(path, fmt.Sprintf("%v is not between %v and %s", value, least, top), fix)
@@ -81,8 +81,8 @@ func check(r *yamlfile.Report, c *Config, self bool) {
 	}
 }
 
-// specs runs the validation of the allocator and the doors, so that their errors get a
-// line number too.
+// specs runs the allocator's and the frontends' own validation, so that their errors get a line
+// number too.
 func (k *checker) specs() {
 	refuse := func(path string, err error) {
 		if err != nil {
@@ -120,7 +120,7 @@ func (k *checker) name(path, name string) bool {
 	return what == ""
 }
 
-// unique reports each name that a list has twice.
+// unique validates the names in a list, and reports duplicates.
 func (k *checker) unique(list string, n int, name func(i int) string) {
 	first := map[string]int{}
 	for i := range n {
@@ -190,7 +190,7 @@ func (k *checker) node() {
 	}
 }
 
-// known checks a reference to something that has a name.
+// known reports an error unless name is one of names. what is the kind of name, such as "budget".
 func (k *checker) known(path, what, name string, names []string) bool {
 	if name != "" && slices.Contains(names, name) {
 		return true
@@ -236,7 +236,7 @@ func (k *checker) gossip() {
 	}
 }
 
-// hostPort checks host:port, name or IP.
+// hostPort validates a host:port address, where the host is a name or an IP address.
 func (k *checker) hostPort(path, s string) {
 	host, port, err := net.SplitHostPort(s)
 	n, bad := strconv.ParseUint(port, 10, 16)
@@ -248,7 +248,7 @@ func (k *checker) hostPort(path, s string) {
 	}
 }
 
-// decodeKey reads one gossip key. The error does not repeat the key.
+// decodeKey decodes one gossip key. The error never contains the key.
 func decodeKey(text string) ([]byte, error) {
 	key, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
@@ -283,7 +283,7 @@ func (k *checker) protocol() {
 	}
 }
 
-// minEps is the smallest eps with 1+eps >= (1+drift)/(1-drift), rounded up.
+// minEps returns the smallest eps with 1+eps >= (1+drift)/(1-drift), rounded up.
 func minEps(drift Percent) Percent {
 	rest := int64(Whole - drift)
 	return Percent((2*int64(drift)*int64(Whole) + rest - 1) / rest)
@@ -304,7 +304,7 @@ func (k *checker) admin() {
 	}
 }
 
-// ports finds two doors on one address.
+// ports reports two servers that listen on the same address.
 func (k *checker) ports() {
 	first := map[string]string{}
 	claim := func(path, address string) {

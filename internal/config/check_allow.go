@@ -1,7 +1,7 @@
 package config
 
-// allowsOnly refuses the fields that say what a request pays, on a rule that lets it pass for
-// nothing. The default cost may stand there, because config print writes it.
+// allowsOnly rejects charging fields on a rule with allow: true. It accepts the default cost,
+// because subak config print writes that field.
 func (k frontendChecker) allowsOnly(path string, cost int64, fields ...string) {
 	if cost != 1 {
 		fields = append(fields, "cost")

@@ -35,8 +35,8 @@ func (k *checker) budgets() {
 	k.countLimits()
 }
 
-// skipFrontends leaves the rules unchecked when a list that they refer to is too long.
-// The file is refused anyway, and searching that list for each rule takes seconds.
+// skipFrontends drops the frontends from validation when the list of budgets or classes is too
+// long. The file is rejected anyway, and searching such a list for each rule takes seconds.
 func (k *checker) skipFrontends() { k.c.Listeners, k.c.Envoy = nil, nil }
 
 func (k *checker) budget(path string, b *Budget) {
@@ -79,8 +79,8 @@ func (k *checker) classes(path string, b *Budget) {
 	k.reservations(path, b)
 }
 
-// singleClass gives a budget without classes its default class, and an only class
-// the whole limit. Everything after the check sees an ordinary list of classes.
+// singleClass adds the default class to a budget without classes, and reserves the entire limit for
+// a lone class. Later code can then assume an ordinary list of classes.
 func (k *checker) singleClass(list string, b *Budget) {
 	if len(b.Classes) == 0 {
 		b.Classes = []Class{{Name: DefaultClass}}
@@ -92,8 +92,8 @@ func (k *checker) singleClass(list string, b *Budget) {
 	}
 }
 
-// class checks one class and sets its level1 default, which depends on its
-// place and on the budget's mode.
+// class validates one class and sets its level1 default, which depends on the class's position and
+// the budget's mode.
 func (k *checker) class(path string, b *Budget, i int) {
 	class := &b.Classes[i]
 	between(k.Report, path+".lend", class.Lend, 0, Whole, "write 100% for all of it")
@@ -110,9 +110,9 @@ func (k *checker) class(path string, b *Budget, i int) {
 	}
 }
 
-// maxMinUnfit reports whether max-min inside a class would reward overstatement:
-// under a proportional class level, as soon as two classes compete for a third
-// one's spare capacity.
+// maxMinUnfit reports whether max-min sharing within a class would reward nodes for overstating
+// demand. That happens in mode paper, which divides spare capacity among classes proportionally,
+// once two classes can compete for a third's.
 func (b *Budget) maxMinUnfit() bool {
 	classes := len(b.Classes)
 	if b.Insurance > 0 {
@@ -121,7 +121,7 @@ func (b *Budget) maxMinUnfit() bool {
 	return b.Mode == Paper && classes >= 3
 }
 
-// reservations checks that the classes share out the limit exactly.
+// reservations checks that the classes' reserves add up to exactly the limit.
 func (k *checker) reservations(path string, b *Budget) {
 	var percents Percent
 	var rates allocator.Rate
@@ -151,7 +151,7 @@ func (k *checker) reservations(path string, b *Budget) {
 	}
 }
 
-// signedDifference writes the signed difference between want and got.
+// signedDifference formats want - got with its sign.
 func signedDifference(got, want int64, digits int, unit string) string {
 	if got > want {
 		return "-" + decimal(got-want, digits) + unit
@@ -210,9 +210,9 @@ func (k *checker) cell(path string, b *Budget, cell *Cell) {
 	}
 }
 
-// reservations turns the classes' portions into rates that add up to the limit,
-// percentages by largest remainder with ties to the higher priority. It reports
-// false when they do not share out the limit.
+// reservations converts the classes' reserves into rates that add up to the limit. Percentages are
+// rounded by largest remainder, with ties going to the higher priority. It returns false if the
+// reserves do not add up.
 func (b *Budget) reservations() ([]allocator.Rate, bool) {
 	out := make([]allocator.Rate, len(b.Classes))
 	parts := make([]int64, len(b.Classes))

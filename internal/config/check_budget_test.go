@@ -12,7 +12,7 @@ import (
 func TestABudgetWithoutClassesHasOneNamedDefault(t *testing.T) {
 	load := func(classes string) []Budget {
 		t.Helper()
-		// The first file has two classes: nothing of them may be left over.
+		// The first file has two classes, which the second file must replace completely.
 		c, err := Load([]string{write(t, small), write(t, "budgets: [{name: api, limit: 500/s"+classes+"}]")}, nil, nil)
 		if err != nil {
 			t.Fatal(err)

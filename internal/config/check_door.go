@@ -19,7 +19,7 @@ const (
 	maxAttempts    = 10
 )
 
-// tls checks the fields without reading the files.
+// tls validates a tls section without reading its files.
 func (k frontendChecker) tls(path string, t *TLS) {
 	switch {
 	case t.CertFile == "" && (t.KeyFile != "" || t.ClientCAFile != ""):

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// DefaultDrain is node.drain's default. It leaves time to hand over and save the counts before
-// Docker kills the process, after 10 s.
+// DefaultDrain is the default of node.drain. It leaves time to hand over and save counts before
+// Docker kills the process after 10 s.
 const DefaultDrain = 8 * time.Second
 
 func (k *checker) drain() {
@@ -20,7 +20,7 @@ func (k *checker) drain() {
 	}
 }
 
-// warnEdge finds settings of the access log and the PROXY protocol that do not do what they seem to.
+// warnEdge warns about ineffective or unsafe access log and PROXY protocol settings.
 func (c *Config) warnEdge(warnf func(string, ...any)) {
 	if c.AccessLog.File != "" && c.AccessLog.Requests == "none" {
 		warnf("access_log.file stays empty: set access_log.requests to refused or all")

@@ -104,7 +104,7 @@ func (k frontendChecker) descriptorRule(path string, d *Domain, r *DescriptorRul
 	budget, class := cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)
 	asDomain := r.Budget == "" && r.Class == "" && d.Class != ""
 	unknown := r.Budget == "" && d.Budget != "" && k.c.budget(d.Budget) == nil
-	if !asDomain && !unknown { // the domain's check reports those
+	if !asDomain && !unknown { // otherwise the error was reported for the domain
 		k.target(path, budget, class)
 	}
 	if at := path + ".costs_afterwards"; d.CostsAfterwards && !r.CostsAfterwards && k.Given(at) {
@@ -116,7 +116,7 @@ func (k frontendChecker) descriptorRule(path string, d *Domain, r *DescriptorRul
 	k.descriptorKey(path+".tenant", r.Tenant, "remote_address")
 }
 
-// descriptorKey checks a key that may be left out.
+// descriptorKey validates an optional Envoy descriptor key.
 func (k frontendChecker) descriptorKey(path, key, example string) {
 	if key != "" {
 		k.text(path, key, "write a key of the descriptors, such as "+example)

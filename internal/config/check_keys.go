@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	minKeyTable = 10_000 // a few counts for each slot of the table
+	minKeyTable = 10_000 // allows a few counters per slot of the key table
 	perFix      = "write {header: X-Api-Key} or {client: true}; there are also query, cookie, path, tenant and descriptor"
 )
 
@@ -34,7 +34,7 @@ func (k keyChecker) limits() {
 	limits, keys := k.c.KeyLimits, 0
 	for i := range limits {
 		if keys += len(limits[i].Keys); limits[i].policy().IPv6Prefix != 0 {
-			keys++ // an epoch stores the prefix as a key
+			keys++ // the config epoch stores the IPv6 prefix as one more key
 		}
 	}
 	switch {
@@ -119,7 +119,7 @@ func (k keyChecker) source(path string, s KeySource, fix string) {
 	}
 }
 
-// noErrorsBelow reports whether no field below path has a mistake, such as an unknown name.
+// noErrorsBelow reports whether no error, such as an unknown field, was recorded under path.
 func (k keyChecker) noErrorsBelow(path string) bool {
 	return !slices.ContainsFunc(k.Faults(), func(f Fault) bool { return strings.HasPrefix(f.Field, path+".") })
 }
@@ -130,7 +130,7 @@ func (k keyChecker) match(path string, m *KeyMatch) {
 	}
 	if r := m.request(); usesRequestLine(r) || len(r.Header) > 0 {
 		frontendChecker(k).match(path, &r)
-		m.Method = r.Method // now in upper case
+		m.Method = r.Method // match has converted the methods to upper case
 	}
 	for key, pattern := range m.Descriptor {
 		at := path + ".descriptor"
@@ -166,7 +166,7 @@ func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
 	}
 }
 
-// label checks a written key or the name of a plan, without repeating it.
+// label validates a literal key or a plan name. Messages omit the text, which may be a secret.
 func (k keyChecker) label(path, text string) {
 	switch {
 	case strings.TrimSpace(text) == "":
@@ -198,7 +198,8 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 	}
 }
 
-// kind checks that burst and window have amounts to work on. Days and months always follow the calendar.
+// kind checks that burst and window have an amount to apply to. They do not apply to amounts per
+// day or month, which follow the calendar.
 func (k keyChecker) kind(path string, p *policy.Limit) {
 	periods := periodsOf(p)
 	const calendarFix = "write an amount such as 100/min, or 24h in place of day"
@@ -215,8 +216,8 @@ func (k keyChecker) kind(path string, p *policy.Limit) {
 	}
 }
 
-// cost checks that a budget measures what the limit counts. A change without budgets is checked
-// against those in force, by the epoch.
+// cost checks that some budget measures the unit that the key limit counts. For a change that lists
+// no budgets, package epoch checks this against the cluster's current budgets.
 func (k keyChecker) cost(path string, p *policy.Limit) {
 	unit, names := cmp.Or(p.Unit, "requests"), budgetsIn(p.Unit, k.c.budgetUnits())
 	switch at := path + ".cost_of"; {

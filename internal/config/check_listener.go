@@ -69,8 +69,8 @@ func (k frontendChecker) listener(path string, l *Listener) {
 	k.gateway(path, l)
 }
 
-// listenerBudget gives the listener's budget to its default and to the rules that
-// name none. It reports false after an error that makes checking the default pointless.
+// listenerBudget copies the listener's budget to its default and to the rules that name none. It
+// returns false after an error that makes validating the default pointless.
 func (k frontendChecker) listenerBudget(path string, l *Listener) bool {
 	if l.Budget == "" {
 		return true
@@ -118,7 +118,8 @@ func (k frontendChecker) backend(path string, b *Backend) {
 	between(k.Report, path+".weight", b.Weight, 1, maxBackendWeight, "write a whole number from 1; remove a backend that should get nothing")
 }
 
-// forwardAuth validates the forward-auth check, which is on by default without backends.
+// forwardAuth validates the forward-auth check, which is enabled by default on a listener without
+// backends.
 func (k frontendChecker) forwardAuth(path string, l *Listener) {
 	if len(l.Backends) == 0 && !k.Given(path+".check.enabled") {
 		l.Check.Enabled = true
@@ -132,7 +133,7 @@ func (k frontendChecker) forwardAuth(path string, l *Listener) {
 	between(k.Report, path+".check.refusal_status", l.Check.RefusalStatus, 400, 499, "write 403 for nginx, 429 for Traefik and Caddy")
 }
 
-// onUnknown checks where a door sends what none of its rules matches.
+// onUnknown validates how a frontend handles requests that match no rule.
 func (k frontendChecker) onUnknown(path string, choice *OnUnknown, t *Target) {
 	given := *t != Target{} || k.Given(path+".default")
 	switch {
@@ -140,7 +141,7 @@ func (k frontendChecker) onUnknown(path string, choice *OnUnknown, t *Target) {
 		t.Class = k.c.classOrOnly(t.Budget, t.Class)
 		k.target(path+".default", t.Budget, t.Class)
 	case *choice != ToDefault:
-	case len(k.c.Budgets) == 0 && k.Given("key_limits"): // there is nothing else to pay
+	case len(k.c.Budgets) == 0 && k.Given("key_limits"): // only key limits exist, so there is no class to charge
 		*choice = Allow
 	case k.Given("key_limits"):
 		k.Fault(path+".default", "is missing", "write default: {budget: ..., class: ...}, or on_unknown: allow to apply only key_limits")

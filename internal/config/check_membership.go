@@ -13,11 +13,12 @@ const (
 	maxRemoveAfter = time.Hour
 )
 
-// RemoveAfterMin is the shortest membership.remove_after for a term. A new life needs
-// time to be heard, and an Envoy's quota must fit into what is left of a lease.
+// RemoveAfterMin returns the shortest allowed membership.remove_after for a loan term. A restarted
+// node needs time to reach its peers, and an Envoy quota must fit within the remaining membership
+// lease.
 func RemoveAfterMin(term time.Duration) time.Duration { return 3 * term }
 
-// membership checks the rules that the whole cluster shares.
+// membership validates the cluster-wide membership settings.
 func (k *checker) membership() {
 	m := &k.c.Membership
 	if !k.c.Nodes.Auto() {
@@ -36,7 +37,8 @@ func (k *checker) membership() {
 	}
 }
 
-// listedMembership checks the two settings that a list of nodes can use.
+// listedMembership validates membership for a fixed list of nodes, where only without_majority and
+// remove_after apply.
 func (k *checker) listedMembership() {
 	if k.Bad("nodes") || k.Bad("membership.without_majority") {
 		return
@@ -62,7 +64,7 @@ func (k *checker) recoveryHasADeadline() {
 	}
 }
 
-// withoutMajority refuses the ways to start a cluster that contradict the choice.
+// withoutMajority rejects bootstrap settings that contradict membership.without_majority.
 func (k *checker) withoutMajority() {
 	c, m := k.c, &k.c.Membership
 	if m.WithoutMajority.Recovers() && c.Cluster.Single && !c.Nodes.Auto() {
@@ -80,7 +82,7 @@ func (k *checker) withoutMajority() {
 	}
 }
 
-// ownMembership checks how this node takes part.
+// ownMembership validates the membership settings that are specific to this node.
 func (k *checker) ownMembership() {
 	c, m := k.c, &k.c.Membership
 	switch w := c.Node.Weight; {
@@ -110,7 +112,8 @@ func (k *checker) ownMembership() {
 	}
 }
 
-// CheckNodeName checks a name that was set after loading. With a list, being listed is enough.
+// CheckNodeName validates a node name that was set after loading. It is needed only with "nodes:
+// auto", because listed names are already validated.
 func CheckNodeName(name string) error {
 	k := &checker{Report: newReport("")}
 	if k.name("node.name", name) {

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// HasRateLimit reports whether a door counts by the configuration of envoyproxy/ratelimit.
+// HasRateLimit reports whether any Envoy service enforces envoyproxy/ratelimit configuration.
 func (c *Config) HasRateLimit() bool {
 	return c.droppedRateLimit || slices.ContainsFunc(c.Envoy, func(e Envoy) bool { return e.RateLimit != nil })
 }
@@ -14,7 +14,7 @@ func (c *Config) HasRateLimit() bool {
 func (k frontendChecker) rateLimit(frontend string, e *Envoy) {
 	path, r := frontend+".ratelimit", e.RateLimit
 	if e.OnUnknown == ToDefault && e.Default == (Target{}) && !k.Given(frontend+".default") {
-		e.OnUnknown = Allow // the files limit what no budget does
+		e.OnUnknown = Allow // the ratelimit files apply, so no budget is needed
 	}
 	if prefix, ok := map[Headers]string{"draft03": "RateLimit-", "x": "X-RateLimit-"}[e.Headers]; ok {
 		r.Settings.Headers = ratelimit.Headers{Limit: prefix + "Limit", Remaining: prefix + "Remaining", Reset: prefix + "Reset"}

@@ -18,13 +18,15 @@ import (
 )
 
 const (
-	// maxSteered bounds the backends of all steered listeners, each of which adds to every row.
+	// maxSteered limits the total number of steered backends, because each one enlarges every
+	// gossip message.
 	maxSteered  = 64
 	maxPenalty  = 10 * time.Second
 	minInterval = 100 * time.Millisecond
 )
 
-// steering checks all listeners, after their budgets have been filled in.
+// steering validates the steering and probe settings of all listeners, after their budgets have
+// been filled in.
 func (k frontendChecker) steering() {
 	total := 0
 	for i := range k.c.Listeners {
@@ -46,7 +48,7 @@ func (k frontendChecker) steering() {
 		}
 		if on, ok := yamlfile.ParseBool(l.LoadMetric); ok && !on {
 			l.LoadMetric = "off"
-		} else if !strings.Contains(l.LoadMetric, ".") { // the name after a dot is the backend's own
+		} else if !strings.Contains(l.LoadMetric, ".") { // the backend defines the name after a dot, so its case matters
 			l.LoadMetric = strings.ToLower(l.LoadMetric)
 		}
 		if !l.Metric().Valid() {
@@ -58,8 +60,8 @@ func (k frontendChecker) steering() {
 	}
 }
 
-// unsteered refuses fields that would do nothing. With an explicit steering: off they may stay,
-// so that one line turns steering off.
+// unsteered rejects steering fields on a listener without steering. An explicit "steering: off"
+// allows them, so that one line can disable steering.
 func (k frontendChecker) unsteered(path string, l *Listener) {
 	if l.Steering != "" || k.Bad(path+".steering") {
 		return
@@ -101,8 +103,8 @@ func (k frontendChecker) steeredBackend(path string, l *Listener, j int) {
 	}
 }
 
-// findLoop names the listeners through which a backend leads to start, or returns "". Loops
-// through DNS or other machines show only when the node runs.
+// findLoop returns the chain of listeners through which a backend leads back to start, or "". Loops
+// through DNS names or other machines are detected only at run time.
 func (c *Config) findLoop(b Backend, start *Listener, seen map[*Listener]bool) string {
 	to, err := netip.ParseAddrPort(strings.Replace(b.Address(), "localhost:", "127.0.0.1:", 1))
 	if err != nil {

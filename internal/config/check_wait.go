@@ -24,7 +24,8 @@ func (k frontendChecker) waits(path string, l *Listener) {
 	}
 }
 
-// wait turns a rule's 0s into the gate's "none".
+// wait converts the rule's wait to the gate's encoding: 0 inherits from the listener, and a
+// negative value disables waiting.
 func (r *ClassRule) wait() time.Duration {
 	if r.Wait == nil {
 		return 0

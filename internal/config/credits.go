@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// classCredits refuses credits that could never move anything.
+// classCredits rejects a budget's credits setting if it is out of range or could have no effect.
 func (k *checker) classCredits(path string, b *Budget) {
 	switch path += ".credits"; {
 	case b.Credits == 0:

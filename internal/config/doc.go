@@ -1,34 +1,42 @@
-// Package config turns one YAML file, the environment and command-line flags
-// into a checked, typed configuration.
+// Package config loads a node's configuration from YAML files, the environment and command-line
+// flags, and validates it.
 //
-// # Model
+// Package yamlfile does the decoding. The result is converted into the cluster-wide epoch.Document
+// and into the settings of each frontend (HTTP listener or Envoy service).
 //
-// The structs of this package are the schema: the decoder walks the YAML tree
-// beside them by reflection, so a field exists in the file, in the environment
-// and as a flag as soon as it exists in a struct. Flags win over the
-// environment, the environment over the file, a later file over an earlier one,
-// and everything over the defaults in the struct tags.
+// # Files
 //
-// The name of a field outside a list gives its other two names: gossip.listen
-// is SUBAK_GOSSIP_LISTEN and --gossip-listen. The one exception is node.name,
-// which every process of a cluster sets: SUBAK_NODE and --node. Lists are
-// written with commas there. Secrets have no flag, because flags show in ps.
+//   - types*.go: the schema. Its field comments generate docs/reference/configuration.md.
+//   - load.go, change.go: loading a node's configuration, and a change to a running cluster.
+//   - check*.go: validation errors.
+//   - lint*.go, warn*.go: warnings about settings that are ineffective or risky.
+//   - units.go, spelling.go, keys_amount.go: parsers for rates, percentages and sizes.
+//   - document.go, specs.go, gates.go, envoys.go: conversion for other packages.
+//   - summary*.go, print.go: the output of subak config check and subak config print.
+//
+// # Precedence
+//
+// The structs are the schema, so a new struct field is immediately available in the file, in the
+// environment and as a flag. Flags override the environment, which overrides the files. A later
+// file overrides an earlier one. Defaults come from struct tags.
+//
+// The path of a field outside a list determines its other names: gossip.listen is
+// SUBAK_GOSSIP_LISTEN and --gossip-listen. A flag struct tag overrides that, as for node.name:
+// SUBAK_NODE and --node. Lists are comma-separated in variables and flags. Secrets have no flag,
+// because flags are visible in ps.
 //
 // # Errors
 //
-// Loading never stops at the first mistake. Every [Fault] carries the file and
-// line (or the variable, or the flag), the path of the field, what is wrong and
-// what to write instead. Unknown names are errors, never ignored: a typo in a
-// limiter's file must not mean "no limit".
+// Loading reports all errors, not only the first. Each [Fault] carries the file and line (or the
+// variable or flag), the field's path, the problem and the fix. Unknown fields are errors, because
+// a typo in a rate limiter's file must not mean "no limit".
 //
 // # Units
 //
-// Rates become [allocator.Rate] micro-units per second, percentages parts per
-// million, durations [time.Duration]; all from exact decimals, never through
-// floating point.
+// Rates become [allocator.Rate] micro-units per second, percentages become parts per million, and
+// durations become [time.Duration]. All are parsed as exact decimals, never through floating point.
 //
 // # Concurrency
 //
-// Loading is sequential. A loaded [Config] is never written again and may be
-// read from any goroutine.
+// A loaded [Config] is immutable, and may be read from any goroutine.
 package config

@@ -51,28 +51,28 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	if !r.OK() {
 		t.Fatal(r.Faults())
 	}
-	// No value of takeover means off, so the example has it as a comment.
+	// Takeover has no value that means off, so the example shows it commented out.
 	shown := map[string]bool{"budgets[].takeover": strings.Contains(Example(), "# takeover: ")}
 	for _, path := range r.Written() {
 		shown[regexp.MustCompile(`\[\d+\]`).ReplaceAllString(path, "[]")] = true
 	}
-	// So is ratelimit, which would need files or a server.
+	// ratelimit is commented out too, because it needs files or a server.
 	_, rateLimit, _ := strings.Cut(Example(), "    # ratelimit:")
 	eachField(reflect.TypeFor[Config](), "", func(path string, _ reflect.Type, field reflect.StructField) {
 		if strings.HasPrefix(path, "envoy[].ratelimit") {
 			shown[path] = strings.Contains(" ratelimit:"+rateLimit, yamlfile.FieldName(field)+":")
 		}
-		if strings.HasPrefix(path, "budgets[].adapt") { // and adapt, which is off by default
+		if strings.HasPrefix(path, "budgets[].adapt") { // commented out, because it is off by default
 			_, line, _ := strings.Cut(Example(), "# adapt: {")
 			line, _, _ = strings.Cut(line, "\n")
 			shown[path] = strings.Contains("adapt:"+line, yamlfile.FieldName(field)+":") && line != ""
 		}
-		if _, prices, _ := strings.Cut(Example(), "# prices:"); strings.HasPrefix(path, "prices") { // and prices, which refuse other models
+		if _, prices, _ := strings.Cut(Example(), "# prices:"); strings.HasPrefix(path, "prices") { // commented out, because prices would refuse other models
 			prices, _, _ = strings.Cut(prices, "\n\n")
 			shown[path] = strings.Contains("prices:"+prices, yamlfile.FieldName(field)+":")
 		}
-		// So are models, which a listener that answers checks cannot have. A backend's charges have the
-		// same fields as the listener's, and a rule's backends too.
+		// Model gateway fields are commented out, because a listener that serves checks cannot have
+		// them. A backend's charges and a rule's backends have the same fields as the listener's.
 		path = strings.Replace(path, "rules[].backends[].", "backends[].", 1)
 		path = strings.Replace(path, "backends[].charges[]", "charges[]", 1)
 		if slices.Contains([]string{"auth", "backends[].set_headers", "backends[].budget", "backends[].class", "backends[].charges", "rules[].backends", "rules[].match.model"}, strings.TrimPrefix(path, "listeners[].")) {
@@ -88,8 +88,8 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	})
 }
 
-// What the example sets outside of lists are the defaults, so that deleting a
-// line changes nothing; but for what a cluster must choose.
+// Outside of lists, the example sets only default values, so that deleting a line changes nothing.
+// Fields that every cluster must choose are exempt.
 func TestTheExampleSetsDefaults(t *testing.T) {
 	c, err := Parse("example.yaml", []byte(Example()))
 	if err != nil {
@@ -124,8 +124,8 @@ func TestTheExampleCommentsAFieldWhereItIsSet(t *testing.T) {
 	}
 }
 
-// Every field's Go comment says its default or that it is required, and where
-// there is a default tag, that very value.
+// Every field's comment must state its default, matching the default tag, or say that the field is
+// required.
 func TestEveryFieldIsDocumentedWithItsDefault(t *testing.T) {
 	docs := fieldDocs(t)
 	eachField(reflect.TypeFor[Config](), "", func(path string, parent reflect.Type, field reflect.StructField) {

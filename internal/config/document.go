@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Document is the part of a configuration that all nodes must agree on.
+// Document returns the part of the configuration that all nodes must agree on.
 func (c *Config) Document() *epoch.Document {
 	d := &epoch.Document{Cluster: c.Cluster.Name, Calendar: c.Cluster.Calendar(), Sizes: c.Sizes(), KeyLimits: c.KeyPolicy()}
 	for _, n := range c.Roster() {
@@ -49,7 +49,7 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	return d
 }
 
-// RosterOf is the present document's nodes in the form of a configuration.
+// RosterOf returns the nodes of a document as configuration entries.
 func RosterOf(present *epoch.Document) []Node {
 	nodes := make([]Node, len(present.Nodes))
 	for i, n := range present.Nodes {
@@ -58,11 +58,11 @@ func RosterOf(present *epoch.Document) []Node {
 	return nodes
 }
 
-// LiveFor is the age up to which a peer's row counts.
+// LiveFor returns the maximum age at which a peer's gossip row is still used.
 func (c *Config) LiveFor() time.Duration { return cmp.Or(c.Protocol.Live, c.Gossip.Term) }
 
-// makeAuto turns the document of a file with "nodes: auto" into the first epoch of a
-// cluster that this node founds. Running clusters use [epoch.Document.Over].
+// makeAuto turns the document of a file with "nodes: auto" into the first config epoch of a cluster
+// whose only member is this node. Running clusters use [epoch.Document.Over].
 func makeAuto(d *epoch.Document, c *Config) *epoch.Document {
 	m := &c.Membership
 	d.Auto = &epoch.Auto{MaxNodes: m.MaxNodes, JoinsPerSecond: m.JoinsPerSecond, RemoveAfter: m.RemoveAfter}

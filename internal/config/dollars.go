@@ -23,7 +23,7 @@ func cutDollars(amount string) (rest string, found bool) {
 	return rest, found
 }
 
-// notInDollars refuses dollars where only a key limit could count them.
+// notInDollars returns an error if s is in dollars, which only key limits support.
 func notInDollars(s string) error {
 	amount, _, _ := cutRate(s)
 	if _, found := cutDollars(amount); !found {
@@ -59,13 +59,14 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 	return nil
 }
 
-// lacksDollars reports whether an amount for a limit in dollars is a bare number. A shell makes
-// one of $250/month, and even 00/month of $500/month, so it must not be taken for dollars.
+// lacksDollars reports whether a dollar limit was given a bare number. That usually means a shell
+// expanded the dollar sign, turning $500/month into 00/month, so the number must not be read as
+// dollars.
 func (a KeyAmount) lacksDollars(unit string) bool {
 	return unit == pricing.Unit && a.Unit == "" && strings.ContainsAny(a.Written, "0123456789")
 }
 
-// unitWords names the unit of a key limit in a sentence.
+// unitWords returns a key limit's unit for use in messages.
 func unitWords(unit string) string {
 	if unit == pricing.Unit {
 		return "dollars"

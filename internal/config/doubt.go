@@ -10,14 +10,15 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// Spellings that are valid, and that people often write with another meaning in mind.
+// These patterns match valid spellings that people often use with a different meaning.
 var (
 	billions = regexp.MustCompile(`^(\d{1,3}(?:\.\d+)?) ?B$`)
-	// Few would write so much for a minute; 30r/m is nginx's spelling.
+	// A large amount "per m" probably means per month. Small ones, such as nginx's 30r/m, do mean
+	// per minute.
 	muchPerM = regexp.MustCompile(`^(\d{5,}|[\d.]+ ?[kKMGT])[^/]*/\s*m$`)
 )
 
-// ambiguousRateWarning returns a warning about the spelling of a rate or an allowance, or "".
+// ambiguousRateWarning returns a warning if a rate or allowance is probably misspelled, or "".
 func ambiguousRateWarning(text string) string {
 	text = strings.TrimSpace(text)
 	amount, per, _ := cutRate(text)
@@ -37,7 +38,8 @@ func (Amount) Warning(text string) string { return ambiguousRateWarning(text) }
 // Warning implements [yamlfile.Warner].
 func (Portion) Warning(text string) string { return ambiguousRateWarning(text) }
 
-// Warning implements [yamlfile.Warner]. A key's limit takes a month as it takes a minute.
+// Warning implements [yamlfile.Warner]. Key limits accept /month directly, so the advice omits
+// allowances.
 func (a KeyAmount) Warning(text string) string {
 	if a.Unit == pricing.Unit {
 		return a.dollarsWarning()
@@ -48,12 +50,12 @@ func (a KeyAmount) Warning(text string) string {
 // Warning implements [yamlfile.Warner].
 func (Allowance) Warning(text string) string { return ambiguousRateWarning(text) }
 
-// dollarsWarning returns a warning about an amount of money that was probably meant differently, or "".
-// Money is nearly always limited by the month, so an m is doubted at any size.
+// dollarsWarning returns a warning if an amount of money is probably a mistake, or "". Spending is
+// nearly always limited per month, so "/m" (per minute) gets a warning at any size.
 func (a KeyAmount) dollarsWarning() string {
 	const (
 		month          = 30 * day
-		monthlyDollars = 100e6 // more than a limit of a whole month can have
+		monthlyDollars = 100e6 // above the largest possible monthly limit
 	)
 	amount, per, _ := cutRate(a.Written)
 	amount, per = strings.TrimSpace(amount), strings.TrimSpace(per)
@@ -66,7 +68,7 @@ func (a KeyAmount) dollarsWarning() string {
 			return fmt.Sprintf("m means a minute, not a month; write %s/%sin to confirm that, or a number of days", amount, per)
 		}
 		return fmt.Sprintf("m means a minute, not a month; write %s/min to confirm that, or %s/month", amount, amount)
-	case yamlfile.NumberWarning(number) != "" && yamlfile.NumberWarning(a.Written) == "": // the decoder sees a number that comes first
+	case yamlfile.NumberWarning(number) != "" && yamlfile.NumberWarning(a.Written) == "": // the decoder already warns if the number starts the value
 		return yamlfile.NumberWarning(number)
 	case strings.HasSuffix(number, "M"):
 		return fmt.Sprintf("M means a million dollars in %s; to confirm that, write it with k or in digits", a.Written)
@@ -78,11 +80,11 @@ func (a KeyAmount) dollarsWarning() string {
 	return ""
 }
 
-// KeyAmountWarnings returns the warnings that a file would get for these amounts of a key.
+// KeyAmountWarnings returns the warnings that these key limit amounts would cause in a file.
 func KeyAmountWarnings(texts []string) (warnings []string) {
 	for _, text := range texts {
 		var a KeyAmount
-		if a.UnmarshalText([]byte(text)) != nil { // the node reports that
+		if a.UnmarshalText([]byte(text)) != nil { // the node reports parse errors
 			continue
 		}
 		for _, w := range []string{yamlfile.NumberWarning(text), a.Warning(text)} {

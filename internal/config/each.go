@@ -8,19 +8,20 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// TenantBurst returns how much time's worth of tenants.each a tenant of the budget has at once.
+// TenantBurst returns the size of a tenant's bucket, as a duration at the rate of tenants.each.
 func (b *Budget) TenantBurst(t *Tenants) time.Duration {
 	return cmp.Or(t.Burst, t.Each.Period, b.BurstInForce())
 }
 
-// TenantStart returns the whole units that a new tenant has under tenants.each; 0 for a percentage.
+// TenantStart returns the whole units in a new tenant's bucket under tenants.each, or 0 if each is
+// a percentage.
 func (b *Budget) TenantStart(t *Tenants) int64 {
 	units, _ := wide.Earned(int64(t.Each.Amount.Rate), b.TenantBurst(t))
 	return units
 }
 
-// addTenantSizes adds how the limits of the budget's tenants were written, where the epoch's
-// record cannot tell.
+// addTenantSizes adds the details of tenant limits that the epoch record cannot express: the period
+// of tenants.each, and whether a limit equal to the budget's was set explicitly.
 func (b *Budget) addTenantSizes(sizes epoch.Sizes) {
 	for _, class := range b.Classes {
 		if t := class.Tenants; t != nil && t.Each.Period > 0 {

@@ -5,8 +5,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// Service returns what the rate limit service of a door needs, and the matcher
-// of its quota service.
+// Service returns the configuration of the Envoy rate limit service. The quota service uses the
+// same matching rules.
 func (e *Envoy) Service() envoy.Config {
 	c := envoy.Config{
 		Name: e.Name, Shadow: e.Shadow, OnUnknown: enumValue[gate.Unknown](e.OnUnknown), Client: e.ClientKey,

@@ -12,6 +12,6 @@ func Example() string { return example }
 //go:embed short.yaml
 var shortExample string
 
-// ShortExample is a whole configuration in ten lines: one node that limits the
-// requests to one backend.
+// ShortExample returns a complete configuration in ten lines: one node that limits the requests to
+// one backend.
 func ShortExample() string { return shortExample }

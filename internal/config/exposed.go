@@ -9,19 +9,19 @@ import (
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
-// GuardedFile is a file that decides who has access.
+// GuardedFile is a file that controls access, such as a key or token file.
 type GuardedFile struct {
 	Path string
-	// Holds says what the file has, such as "the teams' keys".
+	// Holds describes the file's content, such as "the teams' keys".
 	Holds string
-	// Public is set if reading the file gives nothing away, so that only changing it is a risk.
+	// Public is set if the content is not secret, so that only write access is a risk.
 	Public bool
 }
 
 var fileReference = regexp.MustCompile(`\$\{file:([^}]*?)(:-[^}]*)?\}`)
 
-// GuardedFiles lists the files with keys and tokens, each once. A configuration file is among them
-// if a key is written in it.
+// GuardedFiles lists the files that contain keys or tokens, without duplicates. It includes
+// configuration files that contain a literal key.
 func (c *Config) GuardedFiles() []GuardedFile {
 	files := append(slices.Clone(c.secretSources),
 		GuardedFile{Path: c.Gossip.KeyFile, Holds: "the gossip keys"},
@@ -41,8 +41,8 @@ func (c *Config) GuardedFiles() []GuardedFile {
 	return slices.CompactFunc(files, func(a, b GuardedFile) bool { return a.Path == b.Path })
 }
 
-// noteSecret records which file holds the value of a field: the ones that it refers to, or else
-// the configuration file that has the field.
+// noteSecret records which files contain a secret field's value: the files that the field
+// references, or else the configuration file itself.
 func (k *checker) noteSecret(path, holds string) {
 	written, refers := k.References().Written(path)
 	if !refers {
@@ -53,7 +53,7 @@ func (k *checker) noteSecret(path, holds string) {
 	}
 }
 
-// noteCredentials records where the credentials among a backend's headers come from.
+// noteCredentials calls noteSecret for each credential among a backend's headers.
 func (k *checker) noteCredentials(path string, headers map[string]string) {
 	for name, value := range headers {
 		if value != "" && teams.IsCredential(name) {

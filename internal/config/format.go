@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// FileFormat is the version of the configuration's format. It rises only if an existing
-// field changes its meaning. A new field needs no new version: older nodes refuse it by name.
+// FileFormat is the version of the configuration format. It increases only when an existing field
+// changes meaning. New fields need no new version, because older nodes reject them as unknown.
 type FileFormat int
 
 // UnmarshalText accepts the formats that this version reads.

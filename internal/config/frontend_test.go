@@ -15,18 +15,18 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
-// frontend is the gate that a node makes of a file's only listener. Its clock stands still, and each
-// class of each budget has tokens for two requests.
+// frontend is the gate built from a file's only listener. Its clock is stopped, and every class has
+// tokens for two requests.
 type frontend struct {
 	t    *testing.T
 	cfg  *Config
 	gate *gate.Gate
 	keys *keylimittest.Node
-	// The backend announces a request for /hold on held, and answers it when release is closed.
+	// For a request to /hold, the backend signals on held, and responds once release is closed.
 	held, release chan struct{}
 }
 
-// fileWith returns a whole file. limits has its budgets and key limits.
+// fileWith returns a complete configuration. limits is the YAML for its budgets and key limits.
 func fileWith(limits, listener string) string {
 	return fmt.Sprintf("cluster: {name: t, single: true, data_dir: d}\nnode: {name: a}\nnodes: [{name: a}]\ngossip: {listen: '127.0.0.1:7946'}\n"+
 		"%s\nlisteners: [{name: w, listen: '127.0.0.1:8080', %s}]\n", limits, listener)
@@ -120,7 +120,7 @@ func TestRulesChargeBothMethodsAndAnOverrideGainsNothing(t *testing.T) {
 	f := newFrontend(t, budgets, rules)
 	f.want(200, "DELETE /a", "DELETE /a")
 	f.want(429, overridesToDelete()...)
-	// The first charge ranks the request, and the debug header shows that one.
+	// The first charge determines the request's priority, and the debug header shows that charge.
 	if got := f.send("POST /a?_method=PUT").Header().Get("X-Subak-Decision"); !strings.Contains(got, `budget="rest"`) {
 		t.Errorf("a POST that says PUT is ranked as %s", got)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Gate returns what the gate of a listener needs.
+// Gate returns the listener's configuration for package gate, which handles its requests.
 func (l *Listener) Gate() (gate.Config, error) {
 	g := gate.Config{
 		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: enumValue[gate.HeaderMode](l.Headers), OnUnknown: enumValue[gate.Unknown](l.OnUnknown),
@@ -49,7 +49,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 	return g, nil
 }
 
-// Files returns what the servers of a door read; nil without TLS.
+// Files returns the TLS file settings for a frontend's server, or nil if TLS is off.
 func (t TLS) Files() *tlsfiles.Config {
 	if t.CertFile == "" {
 		return nil
@@ -72,7 +72,8 @@ func (l *Limits) bounds() gate.Limits {
 	}
 }
 
-// orNever turns the file's 0 into the gate's "for ever".
+// orNever converts a timeout of 0, which means unlimited in the file, to -1, which means unlimited
+// in package gate.
 func orNever(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1
@@ -80,7 +81,7 @@ func orNever(d time.Duration) time.Duration {
 	return d
 }
 
-// choice turns the file's 0 into the gate's "none".
+// choice converts 0 attempts to -1, which disables retries in package gate.
 func (r Retry) choice() gate.Retry {
 	if r.Attempts == 0 {
 		return gate.Retry{Attempts: -1}
@@ -102,14 +103,14 @@ func (t *Target) target() gate.Target {
 	return gate.Target{Budget: t.Budget, Class: t.Class}
 }
 
-// A word is a field with a fixed set of values.
+// enum is a string field with a fixed set of values.
 type enum interface {
 	~string
 	yamlfile.Chooser
 }
 
-// enumValue returns the constant that a word stands for. Its Choices must be in the order of
-// those constants. A word that is not set is the first.
+// enumValue returns the numeric constant for an enum value. Choices must list the values in the
+// order of the constants. An unset value maps to the first constant.
 func enumValue[N ~uint8 | ~int, W enum](w W) N {
 	return N(max(0, slices.Index(w.Choices(), string(w))))
 }

@@ -14,12 +14,12 @@ import (
 // Hops is a listener's trusted_hops: a number of proxies, or AutoHops.
 type Hops int
 
-// AutoHops is written auto. It stands for as many proxies as are in trusted_peers.
+// AutoHops represents "trusted_hops: auto", which trusts as many hops as come from trusted_peers.
 const AutoHops Hops = math.MaxInt
 
 const hopsFix = "write how many of your own proxies are in front, or auto"
 
-// UnmarshalText reads a number or auto. The check bounds the number.
+// UnmarshalText parses a number or "auto". The range is validated later.
 func (h *Hops) UnmarshalText(text []byte) error {
 	if strings.EqualFold(string(text), "auto") {
 		*h = AutoHops
@@ -50,7 +50,7 @@ func (k frontendChecker) hops(path string, l *Listener) {
 	}
 }
 
-// trustsAnyPeer reports whether headers count from whoever reaches the listener.
+// trustsAnyPeer reports whether the listener trusts request headers from every address.
 func (l *Listener) trustsAnyPeer() bool {
 	return len(l.TrustedPeers) == 0 || slices.ContainsFunc(l.TrustedPeers, func(p netip.Prefix) bool { return p.Bits() == 0 })
 }

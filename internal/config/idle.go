@@ -9,18 +9,19 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// linter warns of settings that have no effect, in a configuration without errors. Files that
-// released versions ran must still run, so none of this is an error.
+// linter warns about ineffective settings in a valid configuration. They are never errors, because
+// files that earlier releases accepted must keep loading.
 type linter struct {
 	*checker
-	counts map[string]int    // by kind
-	last   map[string]string // the last path that was said, by kind
+	counts map[string]int    // number of warnings, by kind
+	last   map[string]string // path of the last reported warning, by kind
 }
 
-// maxSameWarnings is how often one warning is given, so that a thousand budgets do not bury the others.
+// maxSameWarnings limits the warnings of one kind, so that a thousand similar budgets do not bury
+// other warnings.
 const maxSameWarnings = 3
 
-// lint runs checks, and sums up what they have left unsaid.
+// lint runs checks, and then reports how many repeated warnings were suppressed.
 func (k *checker) lint(checks ...func(*linter)) {
 	d := &linter{k, map[string]int{}, map[string]string{}}
 	for _, check := range checks {
@@ -44,8 +45,8 @@ func (d *linter) warnAs(kind, path, what string) {
 	}
 }
 
-// unused names those fields of the section at path that are not at their default. A default is
-// no request for anything, and subak config print writes them all.
+// unused warns that the named fields of a section have no effect, for the reason why. It skips
+// fields at their default value, since subak config print writes all defaults.
 func (d *linter) unused(path string, section any, why string, fields ...string) {
 	set := reflect.Indirect(reflect.ValueOf(section))
 	unset := reflect.New(set.Type()).Elem()
@@ -61,7 +62,7 @@ func (d *linter) unused(path string, section any, why string, fields ...string) 
 	}
 }
 
-// node is about the settings outside of lists.
+// node lints the settings outside of lists.
 func (d *linter) node() {
 	c := d.c
 	if c.standalone {

@@ -12,7 +12,7 @@ import (
 
 const day = 24 * time.Hour
 
-// maxPeriodLength returns how long a day or a month can be, with daylight saving.
+// maxPeriodLength returns the maximum length of a day or month, including a daylight saving change.
 func maxPeriodLength(per calendar.Period) time.Duration {
 	if per == calendar.Month {
 		return 31*day + time.Hour
@@ -20,7 +20,7 @@ func maxPeriodLength(per calendar.Period) time.Duration {
 	return day + time.Hour
 }
 
-// budgets is about what a change can contain too.
+// budgets lints the budgets. It also runs for changes to a running cluster.
 func (d *linter) budgets() {
 	for i := range d.c.Budgets {
 		path, b := fmt.Sprintf("budgets[%d]", i), &d.c.Budgets[i]
@@ -46,7 +46,8 @@ func (d *linter) budgets() {
 	}
 }
 
-// windows is for files without fair classes, whose usage is counted by the month.
+// windows warns about calendar settings that nothing uses. It runs only without fair classes, which
+// always count usage by month.
 func (d *linter) windows() {
 	var all []Allowance
 	for _, b := range d.c.Budgets {
@@ -64,7 +65,7 @@ func (d *linter) windows() {
 	}
 }
 
-// sharing is about how classes and nodes share a budget.
+// sharing lints the settings for sharing a budget among classes and nodes.
 func (d *linter) sharing(path string, b *Budget) {
 	if d.c.Cluster.Single {
 		d.unused(path, b, "with cluster.single: it is about several nodes", "headroom", "takeover")
@@ -94,7 +95,8 @@ func (d *linter) sharing(path string, b *Budget) {
 	}
 }
 
-// reachable finds allowances that can never be spent, because a limit or another one comes first.
+// reachable warns about allowances that can never be used up, because the rate limit or another
+// allowance is reached first.
 func (d *linter) reachable(path string, own []Allowance, limit Limit, burst time.Duration, outer []Allowance) {
 	for i, a := range own {
 		at := fmt.Sprintf("%s.allowances[%d]", path, i)
@@ -113,7 +115,7 @@ func (d *linter) reachable(path string, own []Allowance, limit Limit, burst time
 	}
 }
 
-// spread is for a limit that was probably meant as an allowance.
+// spread warns about a rate with a long period, which was probably meant as an allowance.
 func (d *linter) spread(path string, l Limit) {
 	d.warnf(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour, 1))
 }

@@ -40,7 +40,7 @@ func (d *linter) listeners() {
 	}
 }
 
-// withoutBudgets is about a listener in a file that has only key limits.
+// withoutBudgets lints a listener in a file that has only key limits.
 func (d *linter) withoutBudgets(path string, l *Listener) {
 	if len(d.c.Budgets) > 0 {
 		return
@@ -51,7 +51,7 @@ func (d *linter) withoutBudgets(path string, l *Listener) {
 	}
 }
 
-// frontend is about what listeners and doors for Envoy have in common.
+// frontend lints the settings common to listeners and Envoy services.
 func (d *linter) frontend(path string, tls TLS, unknown OnUnknown) {
 	if tls.CertFile == "" {
 		d.unused(path+".tls", tls, "without cert_file: this door speaks no TLS", "min_version")
@@ -73,7 +73,8 @@ func (d *linter) charges(path string, list []Charge) {
 	}
 }
 
-// maxComparedRules bounds the earlier rules that a rule is compared with, which is quadratic work.
+// maxComparedRules limits how many earlier rules each rule is compared with, because the work is
+// quadratic.
 const maxComparedRules = 200
 
 func (d *linter) rules(path string, l *Listener) {
@@ -95,7 +96,8 @@ func (d *linter) rules(path string, l *Listener) {
 	}
 }
 
-// pattern finds the syntax of routers and of regular expressions, which would match only itself.
+// pattern warns about router or regular expression syntax in a pattern, where it would be matched
+// literally.
 func (d *linter) pattern(path, p string) {
 	if strings.Contains(p, "/:") || strings.Contains(p, "/.*") && !strings.HasSuffix(p, "*/.*") || strings.ContainsAny(p, `{}[]|^\`) || strings.HasSuffix(p, "$") {
 		d.warnf(path, "is matched letter by letter, and only * stands for other text, as in /users/*")
@@ -113,7 +115,8 @@ func (m *Match) covers(o *Match) bool {
 		(len(m.Network) == 0 || len(o.Network) > 0 && every(o.Network, inNetwork))
 }
 
-// patternCovers reports whether pattern p matches all that pattern q does: only a star of p can match one of q.
+// patternCovers reports whether pattern p matches every string that pattern q matches. Matching q
+// as text suffices, because only a star in p can match a star in q.
 func patternCovers(p, q string) bool {
 	if q == "" {
 		q = "*"

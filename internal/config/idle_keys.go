@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// keyLimits is about the limits themselves, so it applies to a change too.
+// keyLimits lints key limits independently of frontends, so it also runs for changes to a running
+// cluster.
 func (d *linter) keyLimits() {
 	d.keyEntries()
 	for i := range d.c.KeyLimits {
@@ -51,20 +52,21 @@ func (d *linter) keyLimits() {
 	}
 }
 
-// keyAmounts finds the amounts of one key that do less than they seem to.
+// keyAmounts warns about amounts in one key's limit that are unreachable or cannot slide.
 func (d *linter) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit) {
 	for i, a := range allowed.Amounts {
 		if a.Calendar != "" && p.Sliding {
 			d.warnf(path, "%s follows the calendar and does not slide; write 24h or 30d for a period that does", a.In(p.Unit))
 		}
-		// A longer window can end within a shorter one, which then sees twice its amount.
+		// A long window can renew in the middle of a short one, so a short window can see up to
+		// twice the long window's amount.
 		if j := slices.IndexFunc(allowed.Amounts, func(o policy.Amount) bool { return lengthOf(o) > lengthOf(a) && 2*o.Units <= a.Units }); j >= 0 && (i > 0 || p.Burst == 0) {
 			d.warnf(path, "%s is never reached: %s applies too", a.In(p.Unit), allowed.Amounts[j].In(p.Unit))
 		}
 	}
 }
 
-// lengthOf returns the period of an amount, or the usual length of its day or month.
+// lengthOf returns an amount's period, using nominal lengths for calendar days and months.
 func lengthOf(a policy.Amount) time.Duration {
 	switch a.Calendar {
 	case calendar.Day:
@@ -75,14 +77,15 @@ func lengthOf(a policy.Amount) time.Duration {
 	return a.Period
 }
 
-// anyKeyAmount reports whether a key limit, one of its plans or one of its keys has such an amount.
+// anyKeyAmount reports whether any amount of any key limit, plan or individual key satisfies is.
 func (c *Config) anyKeyAmount(is func(policy.Amount) bool) bool {
 	return slices.ContainsFunc(c.KeyPolicy(), func(l policy.Limit) bool {
 		return slices.ContainsFunc(l.All(), func(a policy.Allowed) bool { return slices.ContainsFunc(a.Amounts, is) })
 	})
 }
 
-// keyLimitsAtFrontends compares what the key limits read with what this node's doors can know of a request.
+// keyLimitsAtFrontends warns if key limits depend on request attributes that this node's frontends
+// cannot provide or trust.
 func (d *linter) keyLimitsAtFrontends() {
 	if len(d.c.KeyLimits) == 0 {
 		if !d.c.HasRateLimit() {

@@ -12,18 +12,19 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// chargePath is one way in which a door charges a class.
+// chargePath is one combination of a class that a frontend charges and the way it identifies the
+// tenant.
 type chargePath struct {
 	Target
 	naming naming
 	// source is the path of the field that identifies the tenant, or "".
 	source string
-	// fairOnly are the paths of the fields of that source that only a fair class reads.
+	// fairOnly lists the paths of the source's fields that only fair classes use.
 	fairOnly []string
-	egress   bool // it paces answers, and so is no part of a request's cost
+	egress   bool // paces response bodies, and is not part of a request's cost
 }
 
-// naming says which names the tenants of a way can have.
+// naming classifies the tenant names that a chargePath can produce, from none to arbitrary.
 type naming uint8
 
 const (
@@ -33,7 +34,7 @@ const (
 	anyName
 )
 
-// chargePaths lists all ways of all doors.
+// chargePaths lists the charge paths of all frontends.
 func (c *Config) chargePaths() (all []chargePath) {
 	for i := range c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &c.Listeners[i]
@@ -106,7 +107,7 @@ func (e *Envoy) chargePaths(path string) (all []chargePath) {
 	return all
 }
 
-// nonEmptyPaths takes paths and values in turn, and returns the paths whose value is not empty.
+// nonEmptyPaths takes alternating paths and values, and returns the paths whose value is not empty.
 func nonEmptyPaths(pairs ...string) (paths []string) {
 	for pair := range slices.Chunk(pairs, 2) {
 		if pair[1] != "" {
@@ -116,7 +117,8 @@ func nonEmptyPaths(pairs ...string) (paths []string) {
 	return paths
 }
 
-// tenantWiring compares what the budgets say about tenants with what the doors know of them.
+// tenantWiring warns about mismatches between the budgets' tenant settings and the tenants that the
+// frontends identify.
 func (d *linter) tenantWiring() {
 	ways, tenants, named := d.c.chargePaths(), map[Target]*Tenants{}, map[Target]naming{}
 	for _, w := range ways {
@@ -125,7 +127,8 @@ func (d *linter) tenantWiring() {
 	for i, b := range d.c.Budgets {
 		for j, class := range b.Classes {
 			tenants[Target{b.Name, class.Name}] = class.Tenants
-			// A Go program charges classes without a door.
+			// Warn only in the subak command, because an embedding Go program can charge classes
+			// directly.
 			if _, charged := named[Target{b.Name, class.Name}]; !charged && d.c.standalone && len(ways) > 0 {
 				path := fmt.Sprintf("budgets[%d]", i)
 				if len(b.Classes) > 1 {
@@ -143,7 +146,7 @@ func (d *linter) tenantWiring() {
 				}
 				best, charged = max(best, n), charged || ok
 			}
-			if !charged || best == noName { // names may come from a Go program, or from other nodes' doors
+			if !charged || best == noName { // tenant names may come from a Go program or another node's frontends
 				best = anyName
 			}
 			d.names(s, best)
@@ -152,7 +155,7 @@ func (d *linter) tenantWiring() {
 	d.sources(ways, tenants)
 }
 
-// names finds the named tenants that no request can be.
+// names warns about named tenants that no request can match.
 func (d *linter) names(s tenantSection, best naming) {
 	for i, n := range s.Named {
 		at := fmt.Sprintf("%s.named[%d].name", s.path, i)
@@ -171,7 +174,7 @@ func (d *linter) names(s tenantSection, best naming) {
 	}
 }
 
-// sources finds the fields that identify tenants for classes that do not ask.
+// sources warns about tenant fields whose result no class or key limit uses.
 func (d *linter) sources(ways []chargePath, tenants map[Target]*Tenants) {
 	read, readIfFair := map[string]bool{}, map[string]bool{}
 	byKeyLimit := slices.ContainsFunc(d.c.KeyPolicy(), func(l policy.Limit) bool { return reads(&l, policy.Tenant) })
@@ -188,7 +191,7 @@ func (d *linter) sources(ways []chargePath, tenants map[Target]*Tenants) {
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(read)) {
-		if strings.HasSuffix(path, ".tenant") && !read[path] && d.c.AccessLog.Requests == "none" { // the log shows tenants too
+		if strings.HasSuffix(path, ".tenant") && !read[path] && d.c.AccessLog.Requests == "none" { // the access log uses the tenant too
 			d.warnf(path, "limits no tenant: no class that these requests pay has a tenants field; add tenants: {fair: true} to the budget, or a key limit with per: {tenant: true}")
 		}
 	}

@@ -8,22 +8,23 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// What a charge for the tokens of a language model need not say.
+// Defaults for charges that count language model tokens.
 const (
-	// typicalTokens is paid where neither request nor answer shows more, and is the unit in
-	// which fair tenants leave room for each other.
+	// typicalTokens is charged if neither the request nor the response indicates more. It is also
+	// the unit in which fair tenants leave capacity for each other.
 	typicalTokens = 1000
-	// defaultMaxTokens is the largest context that a model has.
+	// defaultMaxTokens is the largest context window of any model.
 	defaultMaxTokens = 10_000_000
 )
 
 func (c *Charge) countsTokens() bool { return enumValue[cost.Measure](c.Measure).CountsTokens() }
 
-// usesSharedBucket reports whether the charge counts a model's tokens, and names no cost. The budgets
-// of such a call get a joint bucket.
+// usesSharedBucket reports whether the charge counts model tokens and sets no cost. The budgets of
+// such a request use one bucket shared by all nodes.
 func (c Charge) usesSharedBucket() bool { return c.Cost == 0 && c.countsTokens() }
 
-// storedDuration returns how much time's worth of a budget's limit all nodes together can store.
+// storedDuration returns the tokens that all nodes together can store for a budget, as a duration
+// at the budget's rate.
 func (c *Config) storedDuration(b *Budget) time.Duration {
 	if b.canShareBucket() && c.frontendCosts()[b.Name].SharedBucket {
 		return sharedbucket.Depth(b.Limit.Period)
@@ -31,12 +32,13 @@ func (c *Config) storedDuration(b *Budget) time.Duration {
 	return b.BurstInForce()
 }
 
-// canShareBucket reports whether a budget has a period, and does not size its buckets itself.
+// canShareBucket reports whether the budget may use a shared bucket: its limit has a period above a
+// second, and it sets neither burst nor typical_cost.
 func (b *Budget) canShareBucket() bool {
 	return b.Burst == 0 && b.TypicalCost == 0 && b.Limit.Period != 0
 }
 
-// effectiveCost is the cost in force.
+// effectiveCost returns the charge's cost, or its default.
 func (c *Charge) effectiveCost() int64 {
 	if c.usesSharedBucket() {
 		return max(min(typicalTokens, c.effectiveMax()), 1)
@@ -44,7 +46,7 @@ func (c *Charge) effectiveCost() int64 {
 	return cmp.Or(c.Cost, 1)
 }
 
-// effectiveMax is the max in force; 0 if it is missing.
+// effectiveMax returns the charge's max or its default, or 0 if it has neither.
 func (c *Charge) effectiveMax() int64 {
 	if c.Max == 0 && c.countsTokens() {
 		return max(defaultMaxTokens, c.Cost)

@@ -25,11 +25,12 @@ func (c *Config) budgetUnits() (budgets []epoch.Budget) {
 	return budgets
 }
 
-// keyPolicyWithBudgets is KeyPolicy in a cluster with these budgets, which a change need not repeat.
+// keyPolicyWithBudgets is KeyPolicy with units resolved against the given budgets. A change may
+// omit the cluster's budgets, so they are passed in.
 func (c *Config) keyPolicyWithBudgets(budgets []epoch.Budget) (limits []policy.Limit) {
 	for i := range c.KeyLimits {
 		l := c.KeyLimits[i].policy()
-		if meansRequests(l.Unit, budgets) { // the check of a change without budgets could not know
+		if meansRequests(l.Unit, budgets) { // validation could not resolve this if the change lists no budgets
 			l.Unit = ""
 		}
 		if names := budgetsIn(l.Unit, budgets); l.Unit != "" && l.CostOf == "" && len(names) == 1 {
@@ -56,7 +57,8 @@ func (l *KeyLimit) policy() policy.Limit {
 		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
 	}
 	for _, s := range l.Per {
-		if s.Client && s.IPv6Prefix != clientaddr.DefaultBits { // the default has one spelling in an epoch
+		// The default is always encoded as 0, so equal settings give equal epochs.
+		if s.Client && s.IPv6Prefix != clientaddr.DefaultBits {
 			p.IPv6Prefix = s.IPv6Prefix
 		}
 	}
@@ -76,14 +78,15 @@ func (l *KeyLimit) policy() policy.Limit {
 		p.Keys = map[string]policy.Allowed{}
 	}
 	for key, amounts := range l.Keys {
-		if spelt, err := p.Spell(key); err == nil { // the check reports the others
+		if spelt, err := p.Spell(key); err == nil { // validation reports invalid keys
 			p.Keys[spelt] = amounts.allowed()
 		}
 	}
 	return p
 }
 
-// unit is that of the first amount, of which the default may have none.
+// unit returns the unit of the first numeric amount. It also searches plans and keys, because the
+// default may be unlimited or blocked.
 func (l *KeyLimit) unit() string {
 	all := slices.Clone(l.Limit)
 	for _, table := range []map[string]KeyAmounts{cmp.Or(l.Plans, &KeyPlans{}).Limits, l.Keys} {
@@ -122,12 +125,13 @@ func (s KeySource) parts() (parts []policy.Source) {
 	return parts
 }
 
-// request returns the conditions that a listener's rule has too.
+// request returns the HTTP conditions of the match, in the form of a listener's rule.
 func (m *KeyMatch) request() Match {
 	return Match{Method: m.Method, Path: m.Path, Host: m.Host, Header: m.Header, Network: m.Network}
 }
 
-// policy leaves empty lists and maps nil, as they come back from an epoch.
+// policy converts the match. Empty lists and maps stay nil, so that the result equals one decoded
+// from an epoch.
 func (m *KeyMatch) policy() (p policy.Match) {
 	if m == nil {
 		return p
@@ -150,10 +154,11 @@ func (m *KeyMatch) policy() (p policy.Match) {
 
 var writtenKey = regexp.MustCompile(`^key_limits\[\d+\]\.keys\b`)
 
-// withoutKey cuts a written key off a path. Messages reach logs, and their line is enough.
+// withoutKey removes a literal key from a field path. Messages end up in logs, and the line number
+// identifies the entry.
 func withoutKey(path string) string { return cmp.Or(writtenKey.FindString(path), path) }
 
-// keyLimitsToPrint returns the limits without the keys that may be secrets.
+// keyLimitsToPrint returns the key limits with potentially secret keys redacted.
 func (c *Config) keyLimitsToPrint() []KeyLimit {
 	limits := slices.Clone(c.KeyLimits)
 	for i, l := range limits {

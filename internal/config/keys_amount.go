@@ -16,7 +16,7 @@ import (
 
 // KeyAmount is an amount such as 100/min, or the word blocked or unlimited.
 type KeyAmount struct {
-	Amount  policy.Amount // zero for a word
+	Amount  policy.Amount // zero for blocked and unlimited
 	Unit    string        // as in a policy.Limit
 	Blocked bool
 	Written string
@@ -76,7 +76,7 @@ func (a *KeyAmount) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// keyPeriod returns an amount that has only its period.
+// keyPeriod parses a period, and returns an Amount with only the period set.
 func keyPeriod(words string) (policy.Amount, bool) {
 	if p := calendarPeriod(words); p != "" {
 		return policy.Amount{Calendar: p}, true
@@ -88,7 +88,7 @@ func keyPeriod(words string) (policy.Amount, bool) {
 	return policy.Amount{Period: time.Duration(seconds) * time.Second}, ok && seconds <= int64(policy.MaxPeriod/time.Second)
 }
 
-// allowed returns the amounts in their one spelling.
+// allowed returns the amounts in canonical form.
 func (a KeyAmounts) allowed() (out policy.Allowed) {
 	for _, x := range a {
 		if out.Blocked = out.Blocked || x.Blocked; x.Amount.Units > 0 {
@@ -99,7 +99,8 @@ func (a KeyAmounts) allowed() (out policy.Allowed) {
 	return out
 }
 
-// problem says why the amounts do not go together, or not with a limit in this unit.
+// problem returns an error and its fix if the amounts conflict with each other or with the limit's
+// unit.
 func (a KeyAmounts) problem(unit string) (what, fix string) {
 	switch {
 	case len(a) == 0:
@@ -122,8 +123,8 @@ func (a KeyAmounts) problem(unit string) (what, fix string) {
 	return "", ""
 }
 
-// ParseKeyAllowed reads what one key of a limit may use, as a file would write it. unit is the
-// limit's; an amount without one is taken to be in it, unless that is dollars.
+// ParseKeyAllowed parses one key's amounts, in the syntax of the file. unit is the limit's unit.
+// Amounts without a unit inherit it, except that dollars must be explicit.
 func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
 	amounts := make(KeyAmounts, len(texts))
 	for i, text := range texts {
@@ -145,7 +146,7 @@ func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
 	return amounts.allowed(), nil
 }
 
-// invalid reports whether the text was wrong, which the decoder has reported.
+// invalid reports whether parsing failed. The decoder has already reported the error.
 func (a KeyAmount) invalid() bool {
 	return a.Amount.Units == 0 && !a.Blocked && !strings.EqualFold(a.Written, "unlimited")
 }

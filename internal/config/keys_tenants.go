@@ -13,15 +13,16 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// KnownTenants says which tenants the requests at one node can have, so that a written key which
-// names none of them can be reported. The zero value knows nothing. No message repeats a key.
+// KnownTenants describes the tenants that requests at one node can have, to detect configured keys
+// that match no tenant. The zero value detects nothing. Its messages never include a key.
 type KnownTenants struct {
 	teams     map[string]*teams.List // by key file
 	addresses bool                   // some tenants are clients' addresses
-	anyName   bool                   // some tenants are named by the request or by a program
+	anyName   bool                   // some tenant names are chosen freely by requests or a Go program
 }
 
-// KnownTenants takes the lists that were read from the listeners' key files, by file.
+// KnownTenants returns the tenants known at this node. lists holds the listeners' team lists, by
+// key file.
 func (c *Config) KnownTenants(lists map[string]*teams.List) KnownTenants {
 	t := KnownTenants{teams: lists, anyName: !c.standalone}
 	for _, w := range c.chargePaths() {
@@ -34,8 +35,8 @@ func (c *Config) KnownTenants(lists map[string]*teams.List) KnownTenants {
 	return t
 }
 
-// TeamKey says how to revoke a written key if that is, or contains, the secret key of a team.
-// Otherwise it is empty.
+// TeamKey returns advice on revoking a team's secret API key if key is or contains one, and
+// otherwise "".
 func (t KnownTenants) TeamKey(key string) string {
 	if t.isTeam(key) {
 		return ""
@@ -54,7 +55,8 @@ func (t KnownTenants) TeamKey(key string) string {
 	return ""
 }
 
-// Mismatch says why no request at this node has the tenant in a written key, with the fix, or is empty.
+// Mismatch explains why no request at this node can have the tenant named in key, with a fix. It
+// returns "" if one can.
 func (t KnownTenants) Mismatch(l *policy.Limit, key string) string {
 	parts, i := l.Parts(key), slices.Index(l.Per, policy.Source{From: policy.Tenant})
 	if parts == nil || i < 0 || t.isTeam(parts[i]) {
@@ -103,7 +105,8 @@ func tenantOfAddress(text string) (name string, ok bool) {
 	return clientaddr.TenantName(a), err == nil
 }
 
-// UnusedEntries has a line for each of the limits with entries in keys that name no tenant of this node.
+// UnusedEntries returns one message for each limit whose keys map has an entry that matches no
+// tenant of this node.
 func (t KnownTenants) UnusedEntries(limits ...policy.Limit) (lines []string) {
 	for i := 0; i < len(limits) && (len(t.teams) > 0 || t.addresses); i++ {
 		l := &limits[i]
@@ -124,12 +127,12 @@ func (t KnownTenants) entryMismatch(l *policy.Limit, key string) string {
 	return t.Mismatch(l, key)
 }
 
-// keyEntries warns of the entries in keys that no request will have.
+// keyEntries warns about entries in a limit's keys map that no request can match.
 func (d *linter) keyEntries() {
 	lists := map[string]*teams.List{}
 	for _, l := range d.c.Listeners {
 		if l.Auth != nil && slices.ContainsFunc(d.c.KeyLimits, func(l KeyLimit) bool { return len(l.Keys) > 0 }) {
-			if list, err := l.Auth.Read(); err == nil { // warnGateway reports the others
+			if list, err := l.Auth.Read(); err == nil { // warnGateway reports read errors
 				lists[l.Auth.KeyFile] = list
 			}
 		}
@@ -140,7 +143,7 @@ func (d *linter) keyEntries() {
 		p := l.policy()
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 			why := tenants.entryMismatch(&p, key)
-			if why == "" && !strings.Contains(key, "*") { // the check of labels warns of that
+			if why == "" && !strings.Contains(key, "*") { // keyChecker.label warns about a *
 				why = p.Mistake(key)
 			}
 			if why != "" {
@@ -150,9 +153,9 @@ func (d *linter) keyEntries() {
 	}
 }
 
-// droppedAmounts warns of a plan or a key that replaces the whole limit, where its writer may have
-// meant to change one period. Other periods in the same number are a limit of another shape, unless
-// they end the quota of a day or month.
+// droppedAmounts warns when a plan or key replaces all of a limit's amounts although the author may
+// have meant to change only one. It warns if the replacement has fewer amounts, or drops a daily or
+// monthly quota.
 func (d *linter) droppedAmounts(path string, own policy.Allowed, p *policy.Limit) {
 	dropped := own.Dropped(p.Default)
 	endsQuota := slices.ContainsFunc(dropped, func(a policy.Amount) bool {

@@ -36,7 +36,7 @@ gossip: {listen: "127.0.0.1:7946", seeds: ["b:1"]}
 	perHeader  = "per: {header: K}, "
 )
 
-// loadKeyed loads a file as the command does. Its first own line is number 5.
+// loadKeyed loads a file as the subak command does. text starts at line 5.
 func loadKeyed(t *testing.T, text string) (*Config, error) {
 	t.Helper()
 	return Load([]string{write(t, keyedHead+text)}, []string{}, flagsOf(t))

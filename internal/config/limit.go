@@ -12,8 +12,8 @@ import (
 // 10/s are the same rate, but have different default bursts.
 type Limit struct {
 	Amount
-	Period  time.Duration // 0 for a second
-	Written string        // where there is a period
+	Period  time.Duration // 0 means one second
+	Written string        // the original text, if Period is set
 }
 
 // blocked is the word for a tenant's limit of 0.
@@ -22,7 +22,7 @@ const blocked = "blocked"
 // Blocked reports whether a tenant's limit admits nothing. l may be nil.
 func (l *Limit) Blocked() bool { return l != nil && l.Rate == 0 }
 
-// UnmarshalText is ParseAmount, and takes the word blocked for 0.
+// UnmarshalText is ParseAmount, but also accepts "blocked" for 0.
 func (l *Limit) UnmarshalText(text []byte) error {
 	if strings.EqualFold(strings.TrimSpace(string(text)), blocked) {
 		*l = Limit{Written: blocked}
@@ -43,11 +43,11 @@ func (l Limit) String() string { return cmp.Or(l.Written, l.Amount.String()) }
 // MarshalText is String, for printing the configuration.
 func (l Limit) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
-// BurstInForce is the burst as written, or the default for the limit's period.
+// BurstInForce returns the configured burst, or the default for the limit's period.
 func (b *Budget) BurstInForce() time.Duration {
 	return cmp.Or(b.Burst, enforce.DefaultBurstFor(b.Limit.Period))
 }
 
-// BurstInEpoch is the burst that all nodes agree on. Every default is a second
-// there, so that a file gives the same epoch in every version.
+// BurstInEpoch returns the burst stored in the config epoch. The default is always stored as one
+// second, so that every release computes the same epoch from a file.
 func (b *Budget) BurstInEpoch() time.Duration { return cmp.Or(b.Burst, enforce.DefaultBurst) }

@@ -7,7 +7,7 @@ import (
 
 func TestTheDefaultBurstSuitsThePeriodAndLeavesTheEpochAlone(t *testing.T) {
 	const s = time.Second
-	for fields, want := range map[string][3]time.Duration{ // in force, in the epoch, period
+	for fields, want := range map[string][3]time.Duration{ // effective burst, burst in the epoch, period
 		"limit: 10/s":                {s, s, 0},
 		"limit: 100/10s":             {s, s, 10 * s},
 		"limit: 600/min":             {3 * s, s, time.Minute},

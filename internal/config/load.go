@@ -23,10 +23,10 @@ func Default() *Config {
 	return c
 }
 
-// Load reads files, each over the one before it, then env (NAME=VALUE, as
-// os.Environ gives it), then the changed flags of flags (see [AddFlags]; nil
-// for none), and checks the result. The error, if any, is a [Faults] with
-// everything that is wrong. If env is nil, only ${env:NAME} reads the environment.
+// Load reads and validates a configuration. It applies files in order, then env (NAME=VALUE pairs,
+// as from os.Environ), then the changed flags (see [AddFlags]; flags may be nil). The error is a
+// [Faults] listing every problem. If env is nil, the process environment is used only for
+// ${env:NAME} references.
 func Load(files, env []string, flags *pflag.FlagSet) (*Config, error) {
 	return load(files, env, flags, true)
 }
@@ -42,7 +42,7 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 	return checked(r, c, self)
 }
 
-// read decodes all sources, and checks nothing across fields.
+// read decodes all sources, without cross-field validation.
 func read(files, env []string, flags *pflag.FlagSet) (*yamlfile.Report, *Config) {
 	c, r := Default(), newReport("")
 	if len(files) > 0 {
@@ -65,7 +65,7 @@ func read(files, env []string, flags *pflag.FlagSet) (*yamlfile.Report, *Config)
 }
 
 func checked(r *yamlfile.Report, c *Config, self bool) (*Config, error) {
-	// A file that is not YAML leaves nothing to check: everything would be missing.
+	// Skip validation after a YAML syntax error, or every field would be reported as missing.
 	if !r.Bad("") {
 		check(r, c, self)
 	}
@@ -78,8 +78,8 @@ func checked(r *yamlfile.Report, c *Config, self bool) (*Config, error) {
 	return c, nil
 }
 
-// Complete is [Load] for a configuration that a program has made from [Default]. It changes c. Its
-// warnings are only those about env, since the others tell how to edit a file.
+// Complete is [Load] for a configuration that a program built from [Default]. It modifies c. It
+// keeps only warnings about env, because the other warnings advise editing a file.
 func Complete(c *Config, env []string) error {
 	r := newReport("environment")
 	for i := range c.Envoy {
@@ -101,8 +101,8 @@ func Parse(name string, data []byte) (*Config, error) {
 	return checked(r, c, false)
 }
 
-// unreadable says why a file could not be read, without its path, which the
-// error's place already names. otherwise is the advice if the error has none.
+// unreadable describes a file read error, omitting the path because the caller's message has it.
+// otherwise is the fix to use if err provides none.
 func unreadable(err error, otherwise string) (what, fix string) {
 	if bad, ok := errors.AsType[*textfile.Error](err); ok {
 		return bad.What, bad.Fix
@@ -113,8 +113,8 @@ func unreadable(err error, otherwise string) (what, fix string) {
 	return "cannot be read: " + err.Error(), otherwise
 }
 
-// applyEnv sets fields from SUBAK_ variables. Unknown ones are a warning, not an error:
-// Kubernetes invents such names for a service called subak.
+// applyEnv sets fields from SUBAK_ variables. Unknown variables cause at most a warning, because
+// Kubernetes injects such names for a service called subak.
 func applyEnv(r *yamlfile.Report, c *Config, env []string) {
 	known := map[string]setting{}
 	names := []string{EnvAdmin, EnvTokenFile, EnvConfig}
@@ -139,7 +139,7 @@ func applyEnv(r *yamlfile.Report, c *Config, env []string) {
 	}
 }
 
-// serviceLink matches the variables that Kubernetes invents for a service.
+// serviceLink matches the environment variables that Kubernetes injects for a service.
 var serviceLink = regexp.MustCompile(`_(SERVICE_(HOST|PORT)|PORT(_\d+_\w+)?$)`)
 
 // looksLikeField reports whether a variable is named like a field of a section of the file.
@@ -193,7 +193,8 @@ func applyFlags(r *yamlfile.Report, c *Config, flags *pflag.FlagSet) {
 	}
 }
 
-// assign overrides one field. If the replaced value could not be read, that error stays.
+// assign overrides one field from a variable or flag. A parse error in the overridden value is
+// still reported.
 func assign(r *yamlfile.Report, s setting, c *Config, text string, from yamlfile.Origin) {
 	r.Override(s.path, from)
 	if bad, ok := errors.AsType[*yamlfile.ValueError](s.set(c, text)); ok {

@@ -260,9 +260,8 @@ func TestTheEffectiveConfigurationLoadsAgainAndHidesSecrets(t *testing.T) {
 	}
 }
 
-// FuzzLoadNeverPanics: any bytes give a checked configuration or faults with a
-// place and a fix, and a configuration that loads is one the allocator takes
-// and that prints.
+// Any input yields either a valid configuration or errors with a location and a fix. A valid
+// configuration must be printable and accepted by the allocator.
 func FuzzLoadNeverPanics(f *testing.F) {
 	f.Add([]byte(Example()))
 	f.Add([]byte(small))

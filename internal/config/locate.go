@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// LoadAdmin reads the section admin as [Load] does. Errors in other sections do not count:
-// a node is asked for its status most of all while its file is wrong.
+// LoadAdmin loads only the admin section, as [Load] would. It ignores errors in other sections,
+// because operators need a node's status most when its file is broken.
 func LoadAdmin(files, env []string) (Admin, error) {
 	r, c := read(files, env, nil)
 	faults := slices.DeleteFunc(r.Faults(), func(f Fault) bool {

@@ -16,7 +16,7 @@ import (
 
 const tableFix = "name a table in the format of LiteLLM's model_prices_and_context_window.json"
 
-// ReadTable reads the file of the prices. It returns nil if there is none.
+// ReadTable reads prices.file. It returns nil if that is not set.
 func (p *Prices) ReadTable() (*pricing.Table, error) {
 	if p == nil || p.File == "" {
 		return nil, nil
@@ -32,7 +32,8 @@ func (p *Prices) ReadTable() (*pricing.Table, error) {
 	return table, nil
 }
 
-// PriceList returns the prices together with their table, which may be nil. It is nil without prices.
+// PriceList combines the prices section with table, which may be nil. It returns nil if there is no
+// prices section.
 func (c *Config) PriceList(table *pricing.Table) *pricing.List {
 	p := c.Prices
 	if p == nil {
@@ -63,13 +64,13 @@ func (c *Config) PriceList(table *pricing.Table) *pricing.List {
 	return l
 }
 
-// providersIn returns the table's prefixes that the domains of the backends name, such as groq for
-// api.groq.com, xai for api.x.ai, and together_ai for api.together.xyz.
+// providersIn returns the table's provider prefixes that match the backends' domains, such as groq
+// for api.groq.com, xai for api.x.ai, and together_ai for api.together.xyz.
 func (c *Config) providersIn(table *pricing.Table) (providers []string) {
 	for i := range c.Listeners {
 		for _, b := range c.Listeners[i].eachBackend("") {
 			u, err := url.Parse(b.URL)
-			if err != nil { // the check reports it
+			if err != nil { // validation reports invalid URLs
 				continue
 			}
 			labels := strings.Split(strings.ToLower(u.Hostname()), ".")
@@ -110,7 +111,7 @@ func (k *checker) prices() {
 	}
 	table, err := p.ReadTable()
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // so that a configuration can be checked anywhere
+	case errors.Is(err, fs.ErrNotExist): // only a warning, so that a configuration can be checked on any machine
 		k.Warn("prices.file", p.File+" is not there yet; a node needs it to run")
 	case err != nil:
 		what, fix := unreadable(err, tableFix)
@@ -120,7 +121,7 @@ func (k *checker) prices() {
 	}
 	list := k.c.PriceList(table)
 	for i, provider := range list.Providers[:len(p.Providers)] {
-		if err == nil && (table == nil || !table.HasProvider(provider)) && provider != "openai" && provider != "anthropic" { // theirs have no prefix
+		if err == nil && (table == nil || !table.HasProvider(provider)) && provider != "openai" && provider != "anthropic" { // their models have no prefix in the table
 			k.Fault(fmt.Sprintf("prices.providers[%d]", i), fmt.Sprintf("no model in prices.file begins with %s/", provider), "write a prefix of the table, such as azure, gemini or groq")
 		}
 	}
@@ -172,7 +173,8 @@ func (k *checker) price(path string, p *Price, list *pricing.List) {
 	}
 }
 
-// plausibilityWarning returns a warning about prices that do not fit each other, or "". Input and Output are set.
+// plausibilityWarning returns a warning if a model's prices are inconsistent, or "". Input and
+// Output must be set.
 func (p *Price) plausibilityWarning() string {
 	switch in, out := p.Input.Rate, p.Output.Rate; {
 	case in >= pricing.LeastUsualRate && in < pricing.Cent && out > 0: // only embeddings are that cheap
@@ -200,14 +202,14 @@ func (k *checker) comparePrice(path, model string, p *Price, list *pricing.List)
 	}
 }
 
-// priceWords says where prices come from, or is empty.
+// priceWords describes where prices come from, or returns "" if there are none.
 func (c *Config) priceWords() string {
 	p := c.Prices
 	if p == nil {
 		return ""
 	}
 	words := fmt.Sprintf("%d in prices.models", len(p.Models))
-	if table, _ := p.ReadTable(); table != nil { // the check reports an error
+	if table, _ := p.ReadTable(); table != nil { // validation reports read errors
 		words += fmt.Sprintf(", %d in %s", table.Len(), p.File)
 		if providers := c.PriceList(table).Providers; len(providers) > 0 {
 			words += ", first those of " + strings.Join(providers, ", ")
@@ -219,7 +221,7 @@ func (c *Config) priceWords() string {
 	return words + "; calls to other models are refused"
 }
 
-// measuresTokens reports whether a listener learns from answers what tokens they have used.
+// measuresTokens reports whether any of the listener's charges reads token usage from responses.
 func (l *Listener) measuresTokens() bool {
 	all := slices.Concat(l.Charges, l.BackendCharges())
 	for _, r := range l.Rules {
@@ -232,7 +234,8 @@ func countTokens(charges []Charge) bool {
 	return slices.ContainsFunc(charges, func(c Charge) bool { return c.Rule().Measure.CountsTokens() })
 }
 
-// unmeasured finds the calls to models that would be free although the listener has prices.
+// unmeasured reports model calls that would be free despite configured prices, because no charge
+// measures their tokens.
 func (k *checker) unmeasured(path string, l *Listener) {
 	for _, c := range l.resolvedRules(path) {
 		measures := func(b Backend) bool { return countTokens(b.ownCharges()) }
@@ -250,8 +253,9 @@ func (k *checker) unmeasured(path string, l *Listener) {
 	}
 }
 
-// dollars checks that something prices and measures what a limit in dollars counts. A change has
-// neither prices nor doors, so nodes without prices refuse the calls that such a limit applies to.
+// dollars checks that every key limit in dollars has prices and a charge that measures tokens. A
+// change carries neither, so it is not checked: at run time, a node without prices refuses the
+// calls that such a limit covers.
 func (k *checker) dollars() {
 	measuring := k.c.MeasuresTokens()
 	const chargeFix = "add charges: [{budget: tokens, measure: llm-tokens}] to a listener with backends"
@@ -279,7 +283,8 @@ func (k *checker) dollars() {
 	}
 }
 
-// MeasuresTokens reports whether some listener counts the tokens of calls, so that there is a bill.
+// MeasuresTokens reports whether any listener counts model tokens, in which case the node keeps a
+// bill.
 func (c *Config) MeasuresTokens() bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.measuresTokens() })
 }

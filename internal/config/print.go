@@ -36,7 +36,7 @@ func (c *Config) YAML() ([]byte, error) {
 	return out, nil
 }
 
-// withoutCredentials redacts what requests and probes send to be let in.
+// withoutCredentials redacts the credentials in backend and probe headers.
 func withoutCredentials(listeners []Listener) []Listener {
 	listeners = slices.Clone(listeners)
 	for i, l := range listeners {
@@ -63,7 +63,8 @@ func marshal(v any) ([]byte, error) {
 	return yaml.MarshalWithOptions(v, yaml.UseSingleQuote(false), yaml.IndentSequence(true))
 }
 
-// asWritten puts the references back into a decoded value, and escapes what looks like one.
+// asWritten restores ${env:} and ${file:} references in a decoded value, and escapes literal text
+// that looks like a reference.
 func (c *Config) asWritten(path string, value any) any {
 	if written, ok := c.references.Written(path); ok {
 		return written

@@ -9,12 +9,12 @@ import (
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
-// assignedKey matches what a line of a .env, YAML or shell file has before a key. A name must have
-// an underscore or a dash, because some APIs do want key=VALUE.
+// assignedKey matches the variable assignment before an API key copied from a .env, YAML or shell
+// file. The name must contain an underscore or dash, because some APIs do expect key=VALUE.
 var assignedKey = regexp.MustCompile(`(?i)^(export\s+|set\s+|\$env:)?["']?[a-z]+([_-][a-z]+)*[_-](key|token|secret)["']?\s*[=:]\s*`)
 
-// cutBearer splits the value of a key's header. ok is false for other schemes of Authorization,
-// whose values have quotes and assignments of their own.
+// cutBearer splits an API key header into scheme and key. ok is false for Authorization schemes
+// other than Bearer, whose values may legitimately contain quotes and assignments.
 func cutBearer(header, value string) (scheme, key string, ok bool) {
 	if http.CanonicalHeaderKey(header) != "Authorization" {
 		return "", value, teams.IsKeyHeader(header)
@@ -23,7 +23,7 @@ func cutBearer(header, value string) (scheme, key string, ok bool) {
 	return word + " ", rest, strings.EqualFold(word, "Bearer")
 }
 
-// bareKey removes what surrounds a key in the file or on the page that it was copied from.
+// bareKey strips quotes, comments and assignments that were copied along with an API key.
 func bareKey(text string) string {
 	text, _, _ = strings.Cut(text, " #")
 	text = assignedKey.ReplaceAllString(strings.TrimSpace(text), "")
@@ -31,8 +31,8 @@ func bareKey(text string) string {
 	return strings.TrimPrefix(text, "Bearer ")
 }
 
-// providerKey returns the value of a header as the provider expects it, and warns if the provider
-// will still refuse it. No message repeats the value.
+// providerKey cleans up an API key header for the provider, and warns if the value still looks
+// invalid. Messages never include the value.
 func (k frontendChecker) providerKey(path string, b *Backend, header, value string) string {
 	scheme, written, ok := cutBearer(header, value)
 	if !ok || value == "" || strings.HasPrefix(value, redacted) {
@@ -44,7 +44,7 @@ func (k frontendChecker) providerKey(path string, b *Backend, header, value stri
 	case key == "" || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }):
 		k.Warn(path, "has no key, or more text beside it"+fix)
 		return value
-	case kind != "" && strings.HasPrefix(b.URL, "https://"): // local servers take any word
+	case kind != "" && strings.HasPrefix(b.URL, "https://"): // local servers accept any placeholder
 		k.Warn(path, "has "+kind+" in place of a key"+fix)
 	}
 	return scheme + key

@@ -10,8 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// This part gives an error of the system the form of a configuration error: the field,
-// the cause and the fix. It has no state.
+// This file formats operating system errors like configuration errors: field, cause and fix.
 
 // FieldError is a startup error in the format of configuration errors: field, cause and
 // fix.
@@ -48,7 +47,7 @@ func ListenFix(err error) string {
 	return ""
 }
 
-// TLSError explains why the files of a door's TLS could not be used.
+// TLSError explains why a frontend's TLS files could not be used.
 func TLSError(field string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return FieldError(field, err, "use files that exist and that this user may read")

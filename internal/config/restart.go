@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// NeedRestart names the settings in which next differs from c and that a running
-// node does not take up.
+// NeedRestart returns the paths of the settings that differ in next and take effect only after a
+// restart.
 func (c *Config) NeedRestart(next *Config) (paths []string) {
 	was, is := reflect.ValueOf(c).Elem(), reflect.ValueOf(next).Elem()
 	for _, s := range settings() {
-		// A reload sets the level, and the state means nothing after the start.
+		// A reload applies log.level, and cluster.state matters only at startup.
 		if s.path == "log.level" || s.path == "cluster.state" {
 			continue
 		}
-		if s.path == "node.key_table" || s.path == "node.key_wait" { // the counter takes these up
+		if s.path == "node.key_table" || s.path == "node.key_wait" { // the key counter reloads these
 			continue
 		}
-		if s.path == "node.drain" || strings.HasPrefix(s.path, "access_log.") { // the doors take these up
+		if s.path == "node.drain" || strings.HasPrefix(s.path, "access_log.") { // the frontends reload these
 			continue
 		}
 		if slices.Contains([]string{"gossip.keys", "gossip.key_file", "admin.token_file", "admin.read_token_file"}, s.path) {
@@ -29,7 +29,8 @@ func (c *Config) NeedRestart(next *Config) (paths []string) {
 			paths = append(paths, s.path)
 		}
 	}
-	// With a list it is a setting of the process; with nodes: auto it is in the epoch.
+	// With a list of nodes, remove_after is read at startup. With "nodes: auto" it is part of the
+	// config epoch.
 	if !next.Nodes.Auto() && next.Membership.WithoutMajority.Recovers() && c.Membership.RemoveAfter != next.Membership.RemoveAfter {
 		paths = append(paths, "membership.remove_after")
 	}

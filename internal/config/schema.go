@@ -52,7 +52,7 @@ func settingsOf(t reflect.Type, path string, index []int) []setting {
 	return out
 }
 
-// set writes one text over a setting's field.
+// set parses text into the setting's field. Lists are comma-separated.
 func (s setting) set(c *Config, text string) error {
 	v := reflect.ValueOf(c).Elem().FieldByIndex(s.index)
 	if !s.list {

@@ -12,11 +12,11 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Secrets are what the configuration names but must never print.
+// Secrets holds the keys and tokens that the configuration refers to. They must never be printed.
 type Secrets struct {
 	Keys       [][]byte // gossip keys of 32 bytes, in the operator's order; none = unencrypted
-	Tokens     []string // of the admin interface; none = not required
-	ReadTokens []string // those that only read
+	Tokens     []string // admin tokens; empty if none is required
+	ReadTokens []string // read-only admin tokens
 	Warnings   []string // about lines that were skipped
 }
 
@@ -25,9 +25,9 @@ const (
 	maxKeys        = 64
 )
 
-// Secrets reads the gossip keys and the admin tokens, from the configuration and
-// from the files it names. Loading does not, so that a configuration can be
-// checked on a machine without the secrets. The error is a [Faults].
+// Secrets reads the gossip keys and admin tokens from the configuration and the files that it
+// names. [Load] does not read them, so that a configuration can be checked on a machine without the
+// secrets. The error is a [Faults].
 func (c *Config) Secrets() (Secrets, error) {
 	var s Secrets
 	var faults Faults

@@ -9,13 +9,14 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Sizes returns each budget's period and adapt, and the costs that the file names for it.
+// Sizes returns the bucket sizing of each budget: its period, its adapt settings and the costs that
+// the file names.
 func (c *Config) Sizes() epoch.Sizes {
 	sizes := epoch.Sizes{}
 	maps.Copy(sizes, c.frontendCosts())
 	for _, b := range c.Budgets {
 		size := epoch.Size{Typical: b.TypicalCost, Adapt: b.Adapt.inEpoch()}
-		if b.Burst != enforce.DefaultBurst { // a budget that asks for a burst of one second is one per second
+		if b.Burst != enforce.DefaultBurst { // with an explicit burst of 1s, the limit is treated as per second
 			size.Period = b.Limit.Period
 		}
 		size = size.Raised(sizes[b.Name])
@@ -26,8 +27,8 @@ func (c *Config) Sizes() epoch.Sizes {
 	return sizes
 }
 
-// frontendCosts returns the costs that rules and charges name, or nil for a file without doors.
-// It also reads listeners that have not been checked.
+// frontendCosts returns the costs named by rules and charges, by budget, or nil if the file has no
+// frontends. It also works on unvalidated listeners.
 func (c *Config) frontendCosts() epoch.Sizes {
 	if len(c.Listeners)+len(c.Envoy) == 0 {
 		return c.droppedCosts
@@ -62,8 +63,8 @@ func (c *Config) frontendCosts() epoch.Sizes {
 	return costs
 }
 
-// sizesOver returns the sizes of a file from [ParseChange]. One without doors cannot know what
-// their rules cost, so the present costs stay unless it writes a typical_cost.
+// sizesOver returns the bucket sizing after applying a file from [ParseChange]. A file without
+// frontends has no rule costs, so the present costs are kept unless it sets typical_cost.
 func (c *Config) sizesOver(present epoch.Sizes) epoch.Sizes {
 	sizes := c.Sizes()
 	if c.frontendCosts() == nil {

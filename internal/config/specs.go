@@ -45,7 +45,7 @@ func (b *Budget) spec(roster []Node) allocator.Spec {
 	return s
 }
 
-// bound fills in the floors and caps of the cells.
+// bound copies the budget's per-node floors and caps into s.
 func (b *Budget) bound(s *allocator.Spec, roster []Node) {
 	if len(b.Cells) == 0 {
 		return

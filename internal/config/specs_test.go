@@ -58,8 +58,8 @@ budgets:
 	}
 }
 
-// Whatever percentages add up to 100%, the reservations add up to the limit and
-// the allocator takes them.
+// If the percentages add up to 100%, the reservations add up to the limit and the allocator accepts
+// them.
 func TestReservationsAddUpToTheLimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := allocator.Rate(rapid.Int64Range(1, int64(MaxRate)).Draw(t, "limit"))
@@ -243,8 +243,7 @@ func TestEveryTenantFieldReachesTheLimiter(t *testing.T) {
 	}
 }
 
-// Every choice of the file is one of the gate's and the allocator's, and no two
-// are the same.
+// Each enum value in the file maps to a distinct constant of the gate or the allocator.
 func TestEveryChoiceHasItsOwnMeaning(t *testing.T) {
 	distinct(t, TLSVersion("").Choices(), func(s string) any { return TLSVersion(s).number() })
 	means(t, map[Headers]gate.HeaderMode{"ietf": gate.HeadersIETF, "draft03": gate.HeadersDraft03, "x": gate.HeadersX, "off": gate.HeadersOff})

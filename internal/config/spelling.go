@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// The ways in which people and other rate limiters spell a rate.
+// These patterns match the ways in which people and other rate limiters write a rate.
 var (
 	perWord     = regexp.MustCompile(`(?i)/|\s(?:per|an?|each|every)\s`)
 	shortRate   = regexp.MustCompile(`(?i)^(.*)([rqbt])p([smhd])$`) // rps, qpm, Mbps, TPM
@@ -20,7 +20,7 @@ var (
 	groupedDigits = regexp.MustCompile(`^\s*\d+(\.\d+\.|[\pZ_'’])\d`)
 )
 
-// cutRate splits a rate into how much and per what.
+// cutRate splits a rate into its amount and its period.
 func cutRate(s string) (amount, period string, ok bool) {
 	if at := perWord.FindStringIndex(s); at != nil {
 		return s[:at[0]], s[at[1]:], true
@@ -31,7 +31,7 @@ func cutRate(s string) (amount, period string, ok bool) {
 	}
 	unit := "r"
 	switch {
-	case strings.EqualFold(m[2]+m[3], "ts"): // transactions or tokens
+	case strings.EqualFold(m[2]+m[3], "ts"): // ambiguous: TPS may mean transactions or tokens
 		return "", "", false
 	case strings.EqualFold(m[2], "t"):
 		unit = " tokens"
@@ -40,7 +40,7 @@ func cutRate(s string) (amount, period string, ok bool) {
 	case strings.HasSuffix(m[0], "Bps"):
 		unit = "B"
 	case m[2] == "B":
-		unit = "b" // MBPS may be bits or bytes, and is refused as Mb/s is
+		unit = "b" // MBPS may mean bits or bytes, so it is rejected like Mb/s
 	}
 	return m[1] + unit, strings.ToLower(m[3]), true
 }
@@ -48,7 +48,7 @@ func cutRate(s string) (amount, period string, ok bool) {
 // periodSeconds reads a period such as s, minute or 10s.
 func periodSeconds(words string) (seconds int64, ok bool) {
 	m := periodWords.FindStringSubmatch(words)
-	if m == nil || m[2] == "M" { // a minute or a month
+	if m == nil || m[2] == "M" { // M is ambiguous between minute and month
 		return 0, false
 	}
 	n, _ := strconv.ParseInt(cmp.Or(m[1], "1"), 10, 64) // at most five digits
@@ -65,8 +65,8 @@ func periodSeconds(words string) (seconds int64, ok bool) {
 	return 0, false
 }
 
-// checkSeparators refuses a rate whose number depends on the writer's country.
-// 1.500/s passes as 1.5, with a warning from the decoder, because released versions read it so.
+// checkSeparators rejects a rate whose value depends on the locale. 1.500/s is accepted as 1.5,
+// with a warning from the decoder, because released versions read it that way.
 func checkSeparators(s string) error {
 	small, large, two := yamlfile.TwoReadings(s)
 	switch comma := strings.Contains(s, ","); {

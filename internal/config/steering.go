@@ -46,9 +46,9 @@ func (l *Listener) charged() (budgets []string) {
 	return budgets
 }
 
-// SteeredBudget returns the first budget in requests that a listener charges. exact says that
-// each of its units is one request to the listener's backends. With export_weights, doors
-// without backends count as serving the proxy that gets the weights.
+// SteeredBudget returns the first request-counting budget that a listener charges. exact is true if
+// each unit of that budget is one request to the listener's backends. With export_weights,
+// frontends without backends are assumed to serve the proxy that receives the weights.
 func (c *Config) SteeredBudget(l *Listener) (name string, exact bool) {
 	budgets := l.charged()
 	at := slices.IndexFunc(budgets, func(name string) bool { return c.budget(name) != nil && c.budget(name).Limit.Unit == Requests })
@@ -66,7 +66,7 @@ func (c *Config) SteeredBudget(l *Listener) (name string, exact bool) {
 	return name, exact && (l.ExportWeights != nil || !c.envoyCharges(name))
 }
 
-// variesCost reports whether a request may take anything but one unit of a budget.
+// variesCost reports whether a request may cost anything other than one unit of the budget.
 func (l *Listener) variesCost(budget string) bool {
 	names := func(c Charge) bool { return c.Budget == budget }
 	return slices.ContainsFunc(l.Charges, names) || slices.ContainsFunc(l.BackendCharges(), names) || slices.ContainsFunc(l.Rules, func(r ClassRule) bool {

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Summary is what a configuration amounts to, for people and JSON. Rates are
-// units per second.
+// Summary describes a loaded configuration, for text and JSON output. Rates are in units per
+// second.
 type Summary struct {
 	Cluster   string            `json:"cluster"`
 	Nodes     []NodeSummary     `json:"nodes"`          // in canonical order
@@ -18,10 +18,10 @@ type Summary struct {
 	Budgets   []BudgetSummary   `json:"budgets"`
 	Listeners []ListenerSummary `json:"listeners"`
 	KeyLimits []KeyLimitSummary `json:"key_limits,omitempty"`
-	Prices    string            `json:"prices,omitempty"` // in words
+	Prices    string            `json:"prices,omitempty"` // human-readable
 
-	WithoutMajority WithoutMajority `json:"without_majority,omitempty"` // empty for a list that refuses
-	Calendar        string          `json:"calendar,omitempty"`         // in words; empty if nothing is counted by it
+	WithoutMajority WithoutMajority `json:"without_majority,omitempty"` // empty for a list of nodes with the default, refuse
+	Calendar        string          `json:"calendar,omitempty"`         // human-readable; empty if nothing uses the calendar
 }
 
 // NodeSummary is one node of the roster.
@@ -33,11 +33,12 @@ type NodeSummary struct {
 
 // BudgetSummary is one budget with each node's base.
 type BudgetSummary struct {
-	Name          string         `json:"name"`
-	Unit          string         `json:"unit"`
-	Limit         float64        `json:"limit"`
-	BurstSeconds  float64        `json:"burst_seconds"`
-	PeriodSeconds int64          `json:"period_s,omitempty"` // that the limit was written for; rates are per second
+	Name         string  `json:"name"`
+	Unit         string  `json:"unit"`
+	Limit        float64 `json:"limit"`
+	BurstSeconds float64 `json:"burst_seconds"`
+	// The period in which the limit was written; rates are still per second.
+	PeriodSeconds int64          `json:"period_s,omitempty"`
 	Mode          string         `json:"mode"`
 	Classes       []ClassSummary `json:"classes"`
 	Bases         []float64      `json:"bases"`             // in the order of Nodes
@@ -54,7 +55,7 @@ type ClassSummary struct {
 	Borrow      string  `json:"borrow"`
 }
 
-// ListenerSummary is one door.
+// ListenerSummary describes one listener or Envoy service.
 type ListenerSummary struct {
 	Name    string   `json:"name"`
 	Listen  string   `json:"listen"`
@@ -64,7 +65,7 @@ type ListenerSummary struct {
 	Details []string `json:"details,omitempty"` // tenants and charges, in words
 }
 
-// Summary computes what a loaded configuration amounts to.
+// Summary summarizes a loaded configuration.
 func (c *Config) Summary() *Summary {
 	s := &Summary{Cluster: c.Cluster.Name, Auto: c.Nodes.Auto(), Nodes: []NodeSummary{}, Budgets: []BudgetSummary{}, Listeners: []ListenerSummary{}}
 	if w := c.Membership.WithoutMajority; s.Auto || w.Recovers() {
@@ -145,7 +146,7 @@ func (l *Listener) summary() ListenerSummary {
 	return s
 }
 
-// words says where requests go that no rule matches.
+// words describes how requests that match no rule are handled.
 func (u OnUnknown) words(t Target) string {
 	if u == ToDefault && t == (Target{}) {
 		return "the budgets of a backend that has room"

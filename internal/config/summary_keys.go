@@ -20,7 +20,7 @@ type KeyLimitSummary struct {
 	Per     string   `json:"per"`
 	Match   string   `json:"match"`
 	Limit   string   `json:"limit"`
-	Details []string `json:"details,omitempty"` // how it counts, its plans, and its keys without their secrets
+	Details []string `json:"details,omitempty"` // counting method, plans and individual keys, with secrets hidden
 }
 
 func (c *Config) keySummaries() (all []KeyLimitSummary) {
@@ -61,7 +61,8 @@ func allowedWords(allowed policy.Allowed, unit string) string {
 	return strings.Join(words, " and ")
 }
 
-// countingWords says how a limit's amounts renew, and what else sets it apart.
+// countingWords describes a limit's windows or bucket, its cost source, and its strict and shadow
+// modes.
 func countingWords(l *policy.Limit) (lines []string) {
 	add := func(when bool, line string) {
 		if when {
@@ -86,7 +87,7 @@ func countingWords(l *policy.Limit) (lines []string) {
 	return lines
 }
 
-// periodsOf returns the most amounts that one key has beside those of the calendar.
+// periodsOf returns the maximum number of non-calendar amounts that apply to one key.
 func periodsOf(l *policy.Limit) (most int) {
 	for _, allowed := range l.All() {
 		most = max(most, len(slices.DeleteFunc(slices.Clone(allowed.Amounts), func(a policy.Amount) bool { return a.Period == 0 })))
@@ -94,7 +95,8 @@ func periodsOf(l *policy.Limit) (most int) {
 	return most
 }
 
-// eachOverAll says what a rate in tenants.each comes to for a tenant that calls every node.
+// eachOverAll describes the cluster-wide rate that tenants.each allows a tenant who uses every
+// node.
 func (c *Config) eachOverAll(each Portion) string {
 	const advice = "; key_limits count over all nodes"
 	switch n := len(c.Nodes); {

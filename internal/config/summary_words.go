@@ -12,10 +12,10 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 )
 
-// This file says how tenants, allowances and charges were read, in words that have one meaning
-// and are not the file's own.
+// This file describes tenants, allowances and charges in unambiguous words that differ from the
+// file's syntax, so that users can verify how their file was interpreted.
 
-// maxListed is how many named tenants of a class a summary shows.
+// maxListed is the number of named tenants or keys that a summary lists.
 const maxListed = 20
 
 func amountWords(n float64, unit Unit) string {
@@ -26,11 +26,11 @@ func amountWords(n float64, unit Unit) string {
 	return humanize.Commaf(n) + " " + noun
 }
 
-// rateWords writes a multiple of a rate.
+// rateWords formats a rate, multiplied by times, per the given period.
 func rateWords(a Amount, period time.Duration, times int) string {
 	period = max(period, time.Second)
 	n := units(a.Rate) * period.Seconds()
-	// The rate was rounded down to a millionth per second.
+	// Undo the rounding down to a millionth per second that parsing applied.
 	if whole := math.Ceil(n); whole-n <= period.Seconds()/1e6 && period > time.Second {
 		n = whole
 	}
@@ -106,7 +106,7 @@ func (t *NamedTenant) words() string {
 	return strings.Join(append(parts, allowanceWords(t.Allowances)...), "; ")
 }
 
-// listenerDetails describes whom a listener takes for the tenant, and what else requests pay.
+// listenerDetails describes how a listener identifies tenants, and its additional charges.
 func (c *Config) listenerDetails(l *Listener) (lines []string) {
 	describe := func(prefix string, t *TenantSource, charges []Charge) {
 		if t != nil && l.Auth == nil {

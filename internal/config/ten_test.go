@@ -13,11 +13,11 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile/yamltest"
 )
 
-// Each file in testdata marks its mistakes: a line that ends in
+// Each file in testdata marks its errors. A line that ends in
 //
-//	# FAULT field: part of what is wrong; part of the fix
+//	# FAULT field: part of the problem; part of the fix
 //
-// must give exactly that fault, and no other line may give one.
+// must produce exactly that error, and unmarked lines must produce none.
 func TestEveryMistakeIsReportedOnceWithLineFieldAndFix(t *testing.T) {
 	for _, name := range []string{"ten.yaml", "cluster.yaml", "budgets.yaml", "listeners.yaml", "doors.yaml", "envoy.yaml", "gateway.yaml", "kinds.yaml"} {
 		t.Run(name, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestBrokenYAMLGivesLineAndColumn(t *testing.T) {
 	}
 }
 
-// Long lists of short mappings are no excess.
+// Long lists of small mappings must stay within the decoder's size limits.
 func TestFileLimitsAllowALargeCluster(t *testing.T) {
 	var text strings.Builder
 	text.WriteString(strings.Replace(small, "nodes: [{name: ams}, {name: fra, weight: 2}]", "", 1))

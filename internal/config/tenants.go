@@ -12,8 +12,8 @@ import (
 
 const minCredits = 10 * time.Second
 
-// inheritTenants gives a budget's tenants to each class that has none. Everything after the
-// check looks only at the classes.
+// inheritTenants copies a budget's tenants section to each class that has none. Later code reads
+// only the classes.
 func (k *checker) inheritTenants(path string, b *Budget) {
 	if b.Tenants == nil {
 		return
@@ -102,7 +102,7 @@ func (k *checker) namedTenant(path string, t *NamedTenant) {
 	between(k.Report, path+".weight", t.Weight, 1, int64(enforce.MaxWeight/enforce.UnitWeight), "write 2 for twice the part of a tenant that is not named")
 }
 
-// EpochTenants returns what all nodes must agree on about the tenants of each class.
+// EpochTenants returns the cluster-wide tenant settings of each class.
 func (b *Budget) EpochTenants() (out []epoch.Tenants) {
 	for _, class := range b.Classes {
 		t := class.Tenants

@@ -11,7 +11,8 @@ import (
 
 const minTokenBytes = 16
 
-// ReadToken reads the token that a client sends: the first of a file. The error is a [Fault].
+// ReadToken returns the first token in a file, which is the one that a client sends. The error is a
+// [Fault].
 func ReadToken(file string) (string, error) {
 	tokens, _, faults := readTokens("admin.token_file", file)
 	if len(faults) > 0 {
@@ -20,8 +21,8 @@ func ReadToken(file string) (string, error) {
 	return tokens[0], nil
 }
 
-// readTokens reads a token from each line, but for empty lines and comments. Earlier releases
-// read only the first, so a later line that is no token is skipped with a warning.
+// readTokens reads one token per line, skipping empty lines and comments. Earlier releases read
+// only the first line, so an invalid later line causes a warning and not an error.
 func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	if file == "" {
 		return nil, nil, nil
@@ -65,8 +66,8 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	return tokens, warnings, faults
 }
 
-// formerToken returns the first line that is not empty, if it begins with # and earlier releases,
-// which knew no comments, took it for the token.
+// formerToken returns the first non-empty line if it begins with # and is a valid token. Earlier
+// releases did not support comments, and used such a line as the token.
 func formerToken(lines []string) string {
 	for _, line := range lines {
 		if line = strings.TrimSpace(line); line != "" {
@@ -89,5 +90,6 @@ func tokenProblem(line string) (what, fix string) {
 	return "", ""
 }
 
-// placeholderToken says what a line is if it cannot have been meant as a token, or returns "".
+// placeholderToken describes the kind of placeholder that a line contains in place of a token, or
+// returns "".
 func placeholderToken(line string) string { return teams.Placeholder(strings.Trim(line, `"'`), "") }

@@ -45,7 +45,7 @@ type Allowance struct {
 // MarshalText returns the allowance as it was written.
 func (a Allowance) MarshalText() ([]byte, error) { return []byte(a.Written), nil }
 
-// UnmarshalText reads an amount as that of a rate, and a period.
+// UnmarshalText parses an amount, in the syntax of rates, per day or month.
 func (a *Allowance) UnmarshalText(text []byte) error {
 	s := strings.TrimSpace(string(text))
 	bad := func(what string) error {
@@ -120,11 +120,11 @@ func (k *checker) tenantLimits(path string, b *Budget, t *Tenants) {
 	}
 }
 
-// limitedTenant is a tenant with a limit or an allowance, and the classes that say so.
+// limitedTenant is a tenant that has a limit or an allowance, and the classes that configure it.
 type limitedTenant struct {
 	name       string
 	limit      Limit // the budget's, if the tenant has only allowances
-	written    bool  // the limit is the tenant's own
+	written    bool  // the limit was set explicitly for the tenant
 	allowances []epoch.Allowance
 	classes    []string
 	differs    bool // the classes do not agree
@@ -152,13 +152,15 @@ func (b *Budget) limitedTenants() (list []*limitedTenant) {
 	return list
 }
 
-// A tenant's limit is a section of every row, and allowances take turns in the rows.
+// These are bounded because each tenant limit adds a section to every gossip row, and allowances
+// are sent in rotation.
 const (
 	maxLimitedTenants = 200
 	maxAllowances     = 100
 )
 
-// countLimits checks what needs all classes and budgets.
+// countLimits checks that classes agree on each tenant's limits, and bounds the total number of
+// tenant limits and allowances.
 func (k *checker) countLimits() {
 	tenants := 0
 	for i := range k.c.Budgets {

@@ -16,8 +16,8 @@ import (
 // Unit says what a budget counts.
 type Unit string
 
-// The built-in units. Any other is a space, its name and "/s", so that it too can follow a
-// number. Costs are whole units.
+// The built-in units. Other units are stored as " NAME/s", with a leading space, so that any unit
+// can be appended to a number. Costs are whole units.
 const (
 	Requests Unit = "/s"
 	Bytes    Unit = "B/s"
@@ -37,8 +37,8 @@ func (u Unit) noun() string {
 	return strings.TrimSpace(strings.TrimSuffix(string(u), "/s"))
 }
 
-// MaxRate is the largest rate a field may have, 10^11 units per second: what a
-// bucket can enforce. It leaves sums over nodes and classes far from overflow.
+// MaxRate is the largest configurable rate, 10^11 units per second, which is the maximum that a
+// bucket can enforce. Sums over nodes and classes stay far from overflow.
 const MaxRate = enforce.MaxRate
 
 // Amount is a rate with the unit it was written in, such as 20000/s or 5MB/s.
@@ -61,9 +61,9 @@ func prefix(word string) (scale int64, ok bool) {
 	return scale, ok
 }
 
-// ParseAmount reads a rate exactly. Per-minute and longer periods that do not
-// come out even in micro-units are rounded down, so that a limit is never
-// exceeded; a finer fraction of a second than a micro-unit is refused.
+// ParseAmount parses a rate exactly. A rate with a period above a second is rounded down to
+// micro-units per second, so that the limit is never exceeded. A per-second rate finer than a
+// micro-unit is rejected.
 func ParseAmount(s string) (Amount, error) {
 	bad := func(what string) (Amount, error) { return Amount{}, yamlfile.Wrong(what, rateFix) }
 	if err := cmp.Or(notInDollars(s), checkSeparators(s)); err != nil {
@@ -112,7 +112,7 @@ func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 		unit, word = Bytes, strings.TrimSuffix(word, "B")
 	case requestWord.MatchString(word):
 		word = requestWord.ReplaceAllString(word, "")
-	case strings.HasSuffix(word, "bytes"), strings.HasSuffix(word, "bits"): // these are written B and bit
+	case strings.HasSuffix(word, "bytes"), strings.HasSuffix(word, "bits"): // plainUnit has converted valid spellings to B and bit
 	case strings.HasSuffix(word, "tokens") && len(word) == len("ktokens"):
 		unit, word = " tokens/s", word[:1]
 	case named != nil:
@@ -127,7 +127,7 @@ func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 	return unit, scale, divisor, nil
 }
 
-// maxDigits bounds the work on one number.
+// maxDigits limits the length of a number, to bound parsing time.
 const maxDigits = 30
 
 var leadingNumber = regexp.MustCompile(`^\d*\.?\d*`)
@@ -188,7 +188,7 @@ type Percent int64
 // Whole is 100%.
 const Whole Percent = 1_000_000
 
-// Unlimited is the value of a borrow limit that does not bind.
+// Unlimited is the borrow value that sets no maximum.
 const Unlimited Percent = -1
 
 // ParsePercent reads a percentage exactly, to 0.0001%, up to 100000%.
@@ -238,7 +238,7 @@ type Portion struct {
 	Percent Percent // otherwise
 	IsRate  bool
 	Period  time.Duration // of a rate, as in a Limit
-	Written string        // likewise
+	Written string        // the original text of a rate, as in a Limit
 }
 
 // MarshalText writes whichever form was given.

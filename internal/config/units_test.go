@@ -117,7 +117,7 @@ func TestAmountsRoundTrip(t *testing.T) {
 	})
 }
 
-// Any decimal is read as an obviously right second implementation reads it.
+// The parser agrees with a simple reference implementation based on big.Rat.
 func TestAmountsAgreeWithFractions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number := rapid.StringMatching(`[0-9]{1,9}(\.[0-9]{1,4})?`).Draw(t, "number")

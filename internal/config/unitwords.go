@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// knownNoun matches the units that are read in any case, in the singular, and joined to their prefix.
-// For other words that would be a guess: Mcoins may be a million coins, and Messages is not.
+// knownNoun matches the units that are also accepted in any letter case, in the singular, and
+// attached to their prefix. Other words would be ambiguous: Mcoins may be a million coins, but
+// Messages is not a million "essages".
 var knownNoun = regexp.MustCompile(`^([kKMGT]i?|)\s*(?i:(token|call|hit|quer(?:y|ie)|attempt|message|credit|point|unit|cent|dollar|byte|bit)s?)$`)
 
 // plainUnit returns the prefix and unit of an amount in the spelling that unitOf reads.
@@ -25,14 +26,14 @@ func plainUnit(word string) string {
 		return m[1] + "B"
 	case noun == "bit":
 		return m[1] + "bit"
-	case namedUnit.MatchString(word): // a unit as it stands, even kcalls
+	case namedUnit.MatchString(word): // already a valid unit name, so kcalls stays kcalls
 		return word
 	default:
 		return strings.TrimSpace(m[1] + " " + strings.Replace(noun, "query", "querie", 1) + "s")
 	}
 }
 
-// errUnit says why a word is no unit.
+// errUnit returns the error for an unknown unit.
 func errUnit(word, whole string) error {
 	fix := rateFix + ", or a plural as in 200k tokens/min"
 	switch prefix, _, _ := strings.Cut(word, " "); {
@@ -44,13 +45,13 @@ func errUnit(word, whole string) error {
 	return yamlfile.Wrong(fmt.Sprintf("%q has an unknown unit %q", whole, word), fix)
 }
 
-// meansRequests reports whether a key limit's unit is only another word for requests. It is a unit of
-// its own where a budget has it, because that budget says what a request costs.
+// meansRequests reports whether a key limit's unit is a synonym for requests. If a budget has that
+// unit, it is a separate unit, because the budget defines each request's cost.
 func meansRequests(unit string, budgets []epoch.Budget) bool {
 	return slices.Contains([]string{"calls", "hits", "queries", "attempts"}, unit) && len(budgetsIn(unit, budgets)) == 0
 }
 
-// readRequestWords drops the units that mean requests from the amounts of a limit.
+// readRequestWords clears the units that are synonyms for requests in all amounts of a limit.
 func (l *KeyLimit) readRequestWords(budgets []epoch.Budget) {
 	read := func(amounts KeyAmounts) {
 		for i := range amounts {

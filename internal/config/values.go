@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// localSources replaces references by this machine's files and by env, which is as for [Load].
-// With nil it is the environment of the process.
+// localSources resolves references from local files and env. If env is nil, it uses the process
+// environment.
 func localSources(env []string) yamlfile.Sources {
 	if env == nil {
 		env = os.Environ()
@@ -28,8 +28,8 @@ func localSources(env []string) yamlfile.Sources {
 
 func unset(what, fix string) error { return errors.Join(yamlfile.Wrong(what, fix), yamlfile.ErrUnset) }
 
-// lookUp takes an empty variable for a missing one: Compose and templates turn the one into the
-// other, and an empty token_file or pattern would silently turn a check off.
+// lookUp returns an environment variable, treating empty as unset. Compose and templates turn unset
+// variables into empty ones, and an empty token_file or pattern would silently disable a check.
 func lookUp(env []string, name string) (string, error) {
 	for _, pair := range slices.Backward(env) {
 		if value, ok := strings.CutPrefix(pair, name+"="); ok {
@@ -40,7 +40,7 @@ func lookUp(env []string, name string) (string, error) {
 }
 
 func readValue(file string) (string, error) {
-	// A reload would wait at a pipe for ever.
+	// Reading a pipe would block a reload forever.
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return "", yamlfile.Wrong(file+" is not a regular file", "name a file that contains the value")
 	}
@@ -65,20 +65,21 @@ func oneLine(source, text string) (string, error) {
 	return text, nil
 }
 
-// noSources is for a text that a program gives: only defaults apply.
+// noSources is for configuration text that a program supplies. Every reference counts as unset, so
+// only its default can apply.
 func noSources() yamlfile.Sources {
 	return yamlfile.Sources{Read: func(source string) (string, error) {
 		return "", unset(fmt.Sprintf("${%s} is replaced only in a file", source), "write the value here, or load the configuration from a file")
 	}}
 }
 
-// Values are the texts of a change's references, by env:NAME or file:PATH, and empty for one
-// that is not set. The sender reads them, so that no change makes a node read its own files or
+// Values holds the resolved references of a change, keyed by env:NAME or file:PATH, with "" for an
+// unset one. The sender resolves them, so that a change cannot make a node read its own files or
 // environment.
 type Values map[string]string
 
-// ValuesOf reads the values of a file for [Values.ParseChange] on this machine. It leaves out
-// what is each node's own, such as keys. env is as for [Load]. The error is a [Faults].
+// ValuesOf resolves a file's references on this machine, for [Values.ParseChange]. It skips
+// per-node fields, such as gossip keys. env is as for [Load]. The error is a [Faults].
 func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	if !strings.Contains(string(data), "${") {
 		return nil, nil
@@ -94,7 +95,8 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	return values, nil
 }
 
-// HasFrontends reports whether a file has listeners or Envoy doors, which a change leaves as they are.
+// HasFrontends reports whether a file has listeners or Envoy services, which a change does not
+// modify.
 func HasFrontends(data []byte) bool {
 	c, r := Default(), newReport("")
 	r.Sources = yamlfile.Sources{Needed: func(string) bool { return false }}
@@ -113,7 +115,7 @@ func (v Values) sources() yamlfile.Sources {
 	}}
 }
 
-// isClusterWide reports whether a change uses the field.
+// isClusterWide reports whether the field at path is part of a change to the cluster.
 func isClusterWide(path string) bool {
 	switch section := path[:strings.IndexAny(path+".", ".[")]; section {
 	case "nodes", "budgets", "key_limits":

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// withListener is a whole file, in which the first %s adds to the budget and the second to the listener.
+// withListener is a complete configuration. The first %s adds budget fields, and the second adds
+// listener fields.
 const withListener = `cluster: {name: t, single: true, data_dir: d}
 node: {name: a}
 nodes: [{name: a}]

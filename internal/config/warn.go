@@ -15,7 +15,7 @@ import (
 // manyNodes is the roster size up to which sending to every peer is cheap.
 const manyNodes = 100
 
-// warn notes what is allowed but will surprise somebody.
+// warn records warnings about settings that are valid but risky or surprising.
 func (k *checker) warn() {
 	c := k.c
 	warnf := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
@@ -63,7 +63,7 @@ func (k *checker) warn() {
 	roster := c.Roster()
 	for i := range c.Budgets {
 		if len(c.Budgets[i].Cells) == 0 {
-			continue // only caps leave anything unused, and an allocator is costly to build
+			continue // only caps leave capacity unused, and building an allocator is expensive
 		}
 		spec := c.Budgets[i].spec(roster)
 		if b := c.Budgets[i].summary(&spec); b.Unused > 0 {
@@ -103,9 +103,11 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 {
 		warnf("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
-	// A loopback address does not help: a proxy on this machine passes on the headers of its clients.
+	// Rule headers are untrusted even on loopback, because a local proxy passes on its clients'
+	// headers.
 	open := l.trustsAnyPeer()
-	// But tenants and forwarding headers are what such a proxy usually sets.
+	// Tenant and forwarding headers are trusted on loopback, because a local proxy usually sets
+	// them.
 	exposed := open && !l.Listen.Addr().Unmap().IsLoopback()
 	for i, r := range l.Rules {
 		if _, host := r.Match.Header["Host"]; open && len(r.Match.Header) > 0 && !(host && len(r.Match.Header) == 1) {
@@ -154,7 +156,8 @@ func (l *Listener) tenantSources() (all []*TenantSource) {
 	return all
 }
 
-// usesRequestLine reports whether, in a check, the match depends on forwarding headers.
+// usesRequestLine reports whether the match tests the method, path, host or client address, which a
+// forward-auth check takes from forwarding headers.
 func usesRequestLine(m Match) bool {
 	return len(m.Method)+len(m.Network) > 0 || m.Path != "" || m.Host != ""
 }
@@ -176,8 +179,8 @@ func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...an
 	}
 }
 
-// warnStoredTokens says when the buckets of a budget with charges together hold more than a whole
-// period allows. A provider refuses such a burst.
+// warnStoredTokens warns, and returns true, if the nodes' buckets for a budget with charges can
+// together store more than the limit allows in one period. A provider would refuse such a burst.
 func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(string, ...any)) bool {
 	if typicalCost == 0 || b.Limit.Period == 0 || b.Burst != 0 {
 		return false
@@ -195,7 +198,7 @@ func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(strin
 	return true
 }
 
-// unitsIn is the count of whole units that rate gives in d.
+// unitsIn returns the whole units that rate yields in d.
 func unitsIn(rate allocator.Rate, d time.Duration) int64 {
 	n := new(big.Int).Mul(big.NewInt(int64(rate)), big.NewInt(int64(d)))
 	return n.Div(n, big.NewInt(int64(allocator.Unit)*int64(time.Second))).Int64()

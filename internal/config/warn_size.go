@@ -2,14 +2,16 @@ package config
 
 import "fmt"
 
-// A node keeps figures of every node for every budget and class, and reads their rows. So its
-// memory and CPU time follow the products. docs/reference/measurements.md has both at these sizes.
+// A node stores and receives figures for every node, budget and class, so its memory and CPU use
+// grow with nodes*budgets and nodes*classes. docs/reference/measurements.md has measurements at
+// these sizes.
 const (
 	maxNodeBudgets = 30_000
 	maxNodeClasses = 100_000
 )
 
-// warnSize finds a cluster that is too large as a whole, though each of its numbers is allowed.
+// warnSize warns if the number of nodes times budgets or classes is too large, even though each
+// number is valid.
 func (c *Config) warnSize(warnf func(string, ...any)) {
 	nodes, fix := len(c.Nodes), "divide the budgets among several clusters"
 	of := fmt.Sprintf("%d nodes", nodes)
@@ -19,7 +21,7 @@ func (c *Config) warnSize(warnf func(string, ...any)) {
 	}
 	budgets, classes := 0, 0
 	for i := range c.Budgets {
-		own := len(c.Budgets[i].limitedTenants()) // each is a budget of one class
+		own := len(c.Budgets[i].limitedTenants()) // each tenant limit is a budget with one class
 		budgets, classes = budgets+1+own, classes+max(len(c.Budgets[i].Classes), 1)+own
 	}
 	what, n, most := "budgets", budgets, maxNodeBudgets

@@ -12,12 +12,13 @@ import (
 
 const onlyKeyLimit = "key_limits: [{name: k, per: {header: X-Key}, match: {path: /limited}, limit: 1/hour}]"
 
-// fieldCase says what a field does in a file without budgets. With neither says nor works, the field
-// has nothing to do with what a request pays: it must then pass the check in silence, and change the listener.
+// fieldCase describes a listener field's expected behaviour in a file without budgets. If neither
+// says nor works is set, the field is unrelated to charging: it must load without warnings and
+// change the listener.
 type fieldCase struct {
 	written string
-	says    string          // a part of the error or warning that names why it cannot work
-	works   func(*frontend) // shows its effect
+	says    string          // part of the error or warning that explains why the field cannot work
+	works   func(*frontend) // checks the field's effect
 }
 
 // whileOneIsHeld runs check while a request of tenant a is at the backend.
@@ -119,7 +120,8 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 	return cases
 }
 
-// fieldsOf lists the fields of a listener, and those inside the sections that decide who pays what.
+// fieldsOf lists the fields of a listener, including those nested in the sections that control
+// charging.
 func fieldsOf(t reflect.Type, path string) (paths []string) {
 	for t.Kind() != reflect.Struct {
 		t = t.Elem()

@@ -12,7 +12,7 @@ func TestAColonBetweenBracesIsTextUnlessASpaceFollows(t *testing.T) {
 		`{seeds: [a:1,b:2, "[::1]:3"], advertise: c:4}`:               "[a:1 b:2 [::1]:3] c:4",
 		"{seeds: [a:1, # the first: a:1\n  b:2],\n advertise:\n c:4}": "[a:1 b:2] c:4",
 		`{"seeds":["a:1"],"advertise":'c:4'}`:                         "[a:1] c:4",
-		`{seeds: ["a:1"], tick:100ms}`:                                "[a:1] ", // no YAML, but released versions ran it
+		`{seeds: ["a:1"], tick:100ms}`:                                "[a:1] ", // invalid YAML, but released versions accepted it
 	} {
 		c, err := Parse("f", []byte(strings.Replace(small, `{seeds: ["a:1"], tick: 100ms}`, gossip, 1)))
 		if err != nil {

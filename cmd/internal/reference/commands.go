@@ -32,7 +32,7 @@ func (p *page) command(cmd *cobra.Command) {
 	config.AddFlags(ofFields)
 	hasFields := cmd.Flags().Lookup("bootstrap") != nil
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		// The flags of the configuration's fields are listed once.
+		// Flags that set configuration fields are listed only under subak run.
 		if !f.Hidden && (cmd.Name() == "run" || !hasFields || f.Name == "node" || ofFields.Lookup(f.Name) == nil) {
 			p.flag(path, f)
 		}

@@ -9,13 +9,14 @@ import (
 	"strings"
 )
 
-// comments are the doc comments of a package, by TYPE and TYPE.FIELD.
+// comments holds the doc comments of a package, keyed by TYPE and TYPE.FIELD.
 type comments map[string]string
 
-// readComments leaves out a file that is not Go; the compiler names it.
+// readComments parses the doc comments in dir. It skips files with syntax errors, which the
+// compiler reports.
 func readComments(dir string) comments {
 	c := comments{}
-	files, _ := filepath.Glob(filepath.Join(dir, "*.go")) // without files, every field lacks its description
+	files, _ := filepath.Glob(filepath.Join(dir, "*.go")) // if no file matches, every field is reported as undocumented
 	for _, file := range files {
 		if tree, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments); err == nil && !strings.HasSuffix(file, "_test.go") {
 			for _, decl := range tree.Decls {
@@ -42,8 +43,8 @@ func (c comments) readTypes(decl *ast.GenDecl) {
 	}
 }
 
-// of returns the comment of a field in one line. A doc comment begins with the field's name in
-// Go, which the name that users see replaces.
+// of returns a field's comment on one line. The Go name that begins the comment is replaced by
+// seen, the name that users see.
 func (c comments) of(owner, field, seen string) string {
 	words := strings.Fields(c[owner+"."+field])
 	if len(words) > 0 && words[0] == field {

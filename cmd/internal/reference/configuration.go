@@ -16,11 +16,11 @@ Most fields outside of lists are also [flags and environment variables](commands
 Flags win over the environment, which wins over the file. Of several files the later one wins, and
 a list replaces a list.`
 
-// fields writes the page of the configuration.
+// fields writes the configuration reference page.
 type fields struct {
 	*page
 	comments
-	paths map[reflect.Type]string // the one section that describes each type
+	paths map[reflect.Type]string // the path of the section that documents each type
 }
 
 func configuration(dir string) *page {
@@ -29,7 +29,8 @@ func configuration(dir string) *page {
 	return f.page
 }
 
-// section lists the fields of t, and then gives each new type among them a section.
+// section lists the fields of t, and then writes a section for each struct type among them that has
+// none yet.
 func (f fields) section(path string, t reflect.Type) {
 	if path != "" {
 		f.printf("\n## `%s`\n", path)

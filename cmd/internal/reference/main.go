@@ -27,7 +27,7 @@ func main() {
 	}
 }
 
-// generate returns the pages by their paths, for the repository at root.
+// generate returns the generated files, keyed by path, for the repository at root.
 func generate(root string) (map[string]string, error) {
 	pages := map[string]string{}
 	var errs []error
@@ -44,7 +44,7 @@ func generate(root string) (map[string]string, error) {
 	return pages, errors.Join(errs...)
 }
 
-// page is a file in the making, and what went wrong with it.
+// page is the text of a generated file, and the errors found while generating it.
 type page struct {
 	text strings.Builder
 	errs []error
@@ -58,7 +58,8 @@ func newPage(title, source, introduction string) *page {
 
 func (p *page) printf(format string, args ...any) { fmt.Fprintf(&p.text, format, args...) }
 
-// describe returns the description of what as one line of Markdown. An empty one is a fault.
+// describe returns a description as one line of Markdown. It records an error naming what if the
+// description is empty.
 func (p *page) describe(what, description string) string {
 	words := strings.Fields(description)
 	if len(words) == 0 {

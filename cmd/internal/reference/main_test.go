@@ -50,8 +50,8 @@ func TestWhatLacksADescriptionIsNamed(t *testing.T) {
 	}
 }
 
-// This notices a page that names a metric that is gone, and a collector that does not describe
-// all that it collects.
+// This catches a page that names a removed metric, and a collector whose Describe omits a metric
+// that it collects.
 func TestEveryMetricThatTheManualOrAnAlertNamesIsListed(t *testing.T) {
 	listed := read(t, root+"/docs/reference/metrics.md")
 	files, err := filepath.Glob(root + "/docs/*/*.md")

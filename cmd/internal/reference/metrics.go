@@ -20,7 +20,8 @@ Names that end in ` + "`_total`" + ` are counters. A series appears only where i
 after their first event. Labels contain nothing that a client sent, except the ids or names of the
 [costliest tenants](usage.md#metrics). [Monitor](../operate/monitor.md#alerts) says which to watch.`
 
-// A descriptor reveals its parts only as text.
+// A prometheus.Desc exposes its name, help and labels only through String, so these patterns parse
+// that text.
 var (
 	descriptor = regexp.MustCompile(`fqName: "(budget_\w+)", help: ("(?:[^"\\]|\\.)*"),.* constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}$`)
 	fixedValue = regexp.MustCompile(`="[^"]*"`)
@@ -42,7 +43,7 @@ func metrics() *page {
 			p.errs = append(p.errs, fmt.Errorf("cannot read %s", d))
 			continue
 		}
-		help, _ := strconv.Unquote(m[2]) // describe reports an empty one
+		help, _ := strconv.Unquote(m[2]) // describe reports an empty help text
 		labels := strings.Trim(fixedValue.ReplaceAllString(m[3], "")+","+m[4], ",")
 		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s |\n", m[1], strings.ReplaceAll(labels, ",", ", "), p.describe("metric "+m[1], help)))
 	}
@@ -51,7 +52,7 @@ func metrics() *page {
 	return p
 }
 
-// descriptors starts a node on loopback, and asks its registry what it can collect.
+// descriptors starts a node on loopback, and returns the metric descriptors of its registry.
 func descriptors() (all []string, err error) {
 	ctx := context.Background()
 	node, err := subak.Open(ctx, subak.Config{
@@ -70,7 +71,7 @@ func descriptors() (all []string, err error) {
 	found := make(chan *prometheus.Desc)
 	go func() {
 		registry.Describe(found)
-		new(dropin.PeerWatch).Collector().Describe(found) // only subak ratelimit has one
+		new(dropin.PeerWatch).Collector().Describe(found) // only subak ratelimit registers this collector
 		close(found)
 	}()
 	for d := range found {

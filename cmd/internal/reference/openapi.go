@@ -57,7 +57,7 @@ func (s *apiSchema) operation(op web.Operation) object {
 		},
 	}
 	out := object{"operationId": op.ID, "summary": op.Summary, "responses": responses}
-	if op.Open { // a probe
+	if op.Open { // a health probe, which needs no token
 		out["security"], responses["503"] = []any{}, object{"description": "The check has failed.", "content": content}
 	}
 	if op.Body != nil {
@@ -82,7 +82,7 @@ func (s *apiSchema) operation(op web.Operation) object {
 	return out
 }
 
-// value describes what encoding/json writes for t.
+// value returns the OpenAPI schema of t's JSON encoding.
 func (s *apiSchema) value(t reflect.Type) object {
 	switch kind, zero := t.Kind(), reflect.Zero(t); {
 	case t == reflect.TypeFor[time.Time]():
@@ -140,7 +140,7 @@ func (s *apiSchema) addFields(to object, t reflect.Type) {
 			}
 		}
 		value := s.value(field.Type)
-		if value["$ref"] != nil && len(beside) > 0 { // what stands beside $ref is ignored
+		if value["$ref"] != nil && len(beside) > 0 { // OpenAPI 3.0 ignores keywords next to $ref
 			value = object{"allOf": []any{value}}
 		}
 		maps.Copy(value, beside)

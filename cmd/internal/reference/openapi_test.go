@@ -113,7 +113,8 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 	call("POST", "/v1/abandon", "", 200)
 	call("POST", "/v1/apply", change(80, `, "canary": "one", "canary_seconds": 600, "replace": true`), 200)
 	call("POST", "/v1/promote", "", 200)
-	// All others need nothing. A new route that does fails here, and gets a line above.
+	// The remaining routes need no parameters. A new route that needs some fails here, and must be
+	// added above.
 	for _, path := range doc.Paths.InMatchingOrder() {
 		for method := range doc.Paths.Value(path).Operations() {
 			if !succeeded[path] {
@@ -132,13 +133,14 @@ func savedSnapshot(t *testing.T, admin string) string {
 	return string(file)
 }
 
-// validatedCall checks a request and its answer against a route, and returns the status.
+// validatedCall sends a request, validates it and the response against the route's schema, and
+// returns the status.
 func validatedCall(t *testing.T, route *routers.Route, url, body string) int {
 	r, err := http.NewRequestWithContext(t.Context(), route.Method, url, strings.NewReader(body))
 	must(t, err)
 	r.Header.Set("Content-Type", "application/json")
 	if described := route.Operation.RequestBody; described != nil {
-		for kind := range described.Value.Content { // each route takes one
+		for kind := range described.Value.Content { // each route accepts one media type
 			r.Header.Set("Content-Type", kind)
 		}
 	}
@@ -148,7 +150,7 @@ func validatedCall(t *testing.T, route *routers.Route, url, body string) int {
 	answer, err := http.DefaultClient.Do(r)
 	must(t, err)
 	defer answer.Body.Close()
-	if kind := answer.Header.Get("Content-Type"); kind == "text/event-stream" { // it never ends
+	if kind := answer.Header.Get("Content-Type"); kind == "text/event-stream" { // an event stream never ends
 		options.ExcludeResponseBody = route.Operation.Responses.Status(200).Value.Content.Get(kind) != nil
 	}
 	if err := openapi3filter.ValidateResponse(t.Context(), &openapi3filter.ResponseValidationInput{

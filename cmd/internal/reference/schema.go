@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// object is a JSON object in the making.
+// object is a JSON object under construction.
 type object = map[string]any
 
 // jsonPage writes a value as a file. Keys are sorted, so the same source gives the same bytes.
@@ -26,10 +26,12 @@ func jsonPage(value object, errs ...error) *page {
 	return p
 }
 
-// fileSchema writes the JSON Schema of the configuration, in draft 7, which editors know best.
+// fileSchema writes the JSON Schema of the configuration, in draft 7, which has the best editor
+// support.
 //
-// It must accept every file that loads, because a false alarm teaches people to ignore the
-// editor. So it asks the decoder which spellings a field takes, and leaves the rest to config check.
+// The schema must accept every file that loads, because false errors teach people to ignore the
+// editor. It therefore derives each field's accepted spellings from the decoder, and leaves all
+// other validation to subak config check.
 type fileSchema struct {
 	comments
 	definitions object
@@ -49,11 +51,11 @@ func configurationSchema(dir string) *page {
 
 func definition(name string) object { return object{"$ref": "#/definitions/" + name} }
 
-// always finds the comments of fields that are required without a condition.
+// always matches the comment of a field that is unconditionally required.
 var always = regexp.MustCompile(`Required(\.|, unique)`)
 
-// structure requires fields only in the entries of lists: all others may come from another
-// file, a flag or the environment.
+// structure returns the schema of a struct. Only fields of list entries are marked required,
+// because any other field may come from another file, a flag or the environment.
 func (s fileSchema) structure(t reflect.Type, inList bool) object {
 	properties, required := object{}, []string{}
 	for field := range t.Fields() {
@@ -62,7 +64,7 @@ func (s fileSchema) structure(t reflect.Type, inList bool) object {
 			continue
 		}
 		value, about := s.value(field.Type, false), s.of(t.Name(), field.Name, name)
-		if value["$ref"] != nil { // draft 7 ignores what stands beside $ref
+		if value["$ref"] != nil { // draft 7 ignores keywords next to $ref
 			value = object{"allOf": []any{value}}
 		}
 		if text, ok := field.Tag.Lookup("default"); ok {
@@ -112,13 +114,13 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 	return definition(name)
 }
 
-// takes reports whether a field of type t can be written as the text.
+// takes reports whether the decoder accepts text for a field of type t.
 func takes(t reflect.Type, text string) bool {
 	return yamlfile.SetText(reflect.New(t).Elem(), text) == nil
 }
 
-// leaf describes one value. An editor reads 1.2 as a number and false as a boolean, where the
-// decoder sees only their text.
+// leaf returns the schema of a scalar field. An editor parses 1.2 as a number and false as a
+// boolean, while the decoder sees only text, so the schema may allow several JSON types.
 func leaf(t reflect.Type) object {
 	var forms []any
 	var words []string
@@ -151,7 +153,8 @@ func leaf(t reflect.Type) object {
 	return object{"anyOf": append(forms, definition("reference"))}
 }
 
-// spellings lists the words of a field for completion, and accepts its other spellings silently.
+// spellings offers a field's canonical values for completion, and accepts their other spellings
+// without suggesting them.
 func spellings(t reflect.Type, words []string) []any {
 	var offered []any
 	for _, word := range words {
@@ -177,7 +180,8 @@ func spellings(t reflect.Type, words []string) []any {
 	return forms
 }
 
-// asWritten is a value of type t as a file has it: a number or boolean only if t is one.
+// asWritten converts text to its JSON value for a field of type t. It stays a string if t is a
+// string type.
 func asWritten(t reflect.Type, text string) any {
 	if t.Kind() == reflect.String {
 		return text
@@ -185,7 +189,7 @@ func asWritten(t reflect.Type, text string) any {
 	return asScalar(text)
 }
 
-// asScalar is what a YAML parser makes of a text without quotes.
+// asScalar returns the value that a YAML parser produces for unquoted text.
 func asScalar(text string) any {
 	if text == "true" || text == "false" {
 		return text == "true"

@@ -15,7 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// validator compiles the schema of the present source, which checks it against JSON Schema's own.
+// validator compiles the generated schema, which also validates it against the JSON Schema
+// meta-schema.
 func validator(t *testing.T) func(text string) error {
 	doc, err := jsonschema.UnmarshalJSON(strings.NewReader(configurationSchema(root + "/internal/config").text.String()))
 	must(t, err)
