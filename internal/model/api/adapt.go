@@ -2,13 +2,14 @@ package api
 
 import "time"
 
-// AlarmThrottled says that an origin throttles admitted requests of a budget without adapt.
+// AlarmThrottled means that an origin is throttling admitted requests of a budget that does not use
+// adapt.
 const AlarmThrottled AlarmKind = "throttled"
 
-// Adapt is what a budget with adapt enforces, and why.
+// Adapt reports the limit that an adaptive budget currently enforces, and the reason.
 type Adapt struct {
-	// Factor is the part of the limit that is enforced, and Rate that part in units per second.
-	// Both are 0 in a pause.
+	// Factor is the fraction of the configured limit that is enforced. Rate is that limit in units
+	// per second. Both are 0 during a pause.
 	Factor float64 `json:"factor"`
 	Rate   float64 `json:"rate"`
 	// Why is unlimited, throttling, queueing, stated, loaded, paused or recovering.
@@ -16,12 +17,14 @@ type Adapt struct {
 	// Since is when the factor fell below 1, and Until when a pause ends.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
-	// Throttled is the part of all nodes' recent requests that the origin refused.
+	// Throttled is the fraction of all nodes' recent requests that the origin refused.
 	Throttled float64 `json:"throttled"`
-	// LatencyMillis is their typical latency, and BaselineMillis that without a queue; 0 if unknown.
+	// LatencyMillis is the origin's typical latency, and BaselineMillis its latency without a
+	// queue; 0 if unknown.
 	LatencyMillis  float64 `json:"latency_ms"`
 	BaselineMillis float64 `json:"baseline_ms"`
-	// Words say all this in a sentence. Seen says what the origin's answers show, if there are any.
+	// Words is a one-sentence summary. Seen describes the origin's recent responses, if there are
+	// any.
 	Words string `json:"words"`
 	Seen  string `json:"seen,omitempty"`
 }
@@ -29,7 +32,8 @@ type Adapt struct {
 // Lowered reports whether adapt enforces less than the limit.
 func (b *Budget) Lowered() bool { return b.Adapt != nil && b.Adapt.Factor < 1 }
 
-// ShedBySteering reports whether ShedTo is what steering's backends take, and not adapt's rate.
+// ShedBySteering reports whether ShedTo comes from the capacity of steered backends rather than
+// from adapt.
 func (b *Budget) ShedBySteering() bool {
 	return b.ShedTo > 0 && (!b.Lowered() || b.ShedTo < 0.999*b.Adapt.Rate)
 }

@@ -1,5 +1,10 @@
-// Package api defines the JSON of the admin interface, and a client for it. Rates are
-// floating-point units per second. They are for display only: no decision of a node
+// Package api defines the JSON types of a node's admin interface, and a client for it.
+//
+// Package web serves these types, and the subak commands consume them. Type names and comments here
+// also generate the OpenAPI description. Start with [Status] in api.go and [Client] in client.go;
+// the other files each cover one feature.
+//
+// Rates are floating-point units per second. They are for display only: no decision of a node
 // depends on them.
 package api
 
@@ -14,56 +19,59 @@ type Status struct {
 	Node    string    `json:"node"`
 	Cluster string    `json:"cluster"`
 	Version string    `json:"version"`
-	// Baseline is "static" or "naive" in builds for comparisons. A naive node can exceed
-	// the budget.
-	Baseline   string    `json:"baseline,omitempty"`
-	Uptime     float64   `json:"uptime_seconds"`
-	Ready      bool      `json:"ready"`
-	Reason     string    `json:"reason"` // explains Ready
-	Join       JoinState `json:"join"`
-	Frozen     bool      `json:"frozen"`
-	Quarantine float64   `json:"quarantine_seconds"` // left; 0 when over
-	Proved     bool      `json:"proved"`
-	Epoch      Epoch     `json:"epoch"` // zero while Provisional
-	// Provisional is set while a node that started without state asks its peers for the
-	// epoch. It enforces 0 meanwhile.
+	// Baseline is "static" or "naive" in builds made for benchmark comparisons. A naive node can
+	// exceed the budget.
+	Baseline string    `json:"baseline,omitempty"`
+	Uptime   float64   `json:"uptime_seconds"`
+	Ready    bool      `json:"ready"`
+	Reason   string    `json:"reason"` // explains Ready
+	Join     JoinState `json:"join"`
+	Frozen   bool      `json:"frozen"`
+	// Remaining wait after a restart until earlier loans have expired; 0 when over.
+	Quarantine float64 `json:"quarantine_seconds"`
+	Proved     bool    `json:"proved"`
+	Epoch      Epoch   `json:"epoch"` // zero while Provisional
+	// Provisional is set while a node that started without saved state fetches the cluster
+	// configuration (the epoch) from its peers. It admits nothing meanwhile.
 	Provisional bool `json:"provisional"`
-	// Member is set if the epoch lists this node. Otherwise it enforces 0.
+	// Member is set if the cluster configuration lists this node. An unlisted node admits nothing.
 	Member bool `json:"member"`
-	// Membership is nil if an operator lists the nodes.
+	// Membership is absent unless membership is automatic (nodes: auto).
 	Membership *Membership `json:"membership,omitempty"`
-	// FileDiffers says what this node's file would change in the epoch.
+	// FileDiffers lists the differences between this node's file and the cluster's active
+	// configuration.
 	FileDiffers []string `json:"file_differs,omitempty"`
 	Reload      Reload   `json:"reload"`
-	// Change describes an epoch that is not in force here yet, or is on trial at a canary.
+	// Change describes a configuration change that is not active on this node yet, or is being
+	// tried on a canary node.
 	Change     string  `json:"change,omitempty"`
 	TickMillis float64 `json:"tick_ms"`
 	TermMillis float64 `json:"term_ms"`
 	Alarms     []Alarm `json:"alarms,omitempty"`
-	// Tenants says that /v1/tenants has something to show.
+	// Tenants is true if /v1/tenants has data.
 	Tenants bool `json:"tenants,omitempty"`
-	// Digests counts the distinct view digests among live peers, this node
-	// included: 1 is agreement.
+	// Digests is the number of distinct views of the cluster among the live nodes, including this
+	// one. 1 means that all agree.
 	Digests int      `json:"digests"`
 	Members []Member `json:"members"`
 	Budgets []Budget `json:"budgets"`
-	// Summary is set only in a page; see [PageQuery].
+	// Summary is set only in a paginated response.
 	Summary *Summary `json:"summary,omitempty"`
 	// Steering lists the listeners that steer.
 	Steering []SteeredListener `json:"steering,omitempty"`
-	// Keys is nil in a cluster without key limits.
+	// Keys is absent in a cluster without key limits.
 	Keys *KeyCounter `json:"keys,omitempty"`
-	// RateLimitCalls is how many calls the doors with ratelimit have had.
+	// RateLimitCalls counts the calls to Envoy services that have a ratelimit section.
 	RateLimitCalls uint64 `json:"ratelimit_calls,omitempty"`
-	// RateLimitDomains is absent without a door with ratelimit.
+	// RateLimitDomains is absent unless an Envoy service has a ratelimit section.
 	RateLimitDomains *Domains `json:"ratelimit_domains,omitempty"`
 	// Dropped counts refused messages and queue overflows, by reason.
 	Dropped map[string]uint64 `json:"dropped"`
-	// DroppedWords says the same for people.
+	// DroppedWords describes the dropped messages in sentences.
 	DroppedWords []string `json:"dropped_words,omitempty"`
 }
 
-// Budget returns the budget of a name or a title, or nil.
+// Budget returns the budget with the given name or title, or nil.
 func (s *Status) Budget(name string) *Budget {
 	for i := range s.Budgets {
 		if b := &s.Budgets[i]; b.Name == name || b.ShownName() == name {
@@ -84,7 +92,7 @@ const (
 	Alone       JoinState = "alone"
 )
 
-// Epoch identifies a node's version of the cluster's configuration.
+// Epoch identifies a version of the cluster's configuration.
 type Epoch struct {
 	Version     uint64 `json:"version"`
 	Hash        string `json:"hash"`
@@ -93,30 +101,30 @@ type Epoch struct {
 	Active      bool   `json:"active"`
 }
 
-// Member is a node of the roster, or an unlisted node known to gossip.
+// Member is a listed cluster member, or an unlisted node seen through gossip.
 type Member struct {
 	Name        string  `json:"name"`
 	Address     string  `json:"address"`
 	Self        bool    `json:"self"`
-	Listed      bool    `json:"listed"` // in the roster of the epoch
+	Listed      bool    `json:"listed"` // the cluster configuration lists this node
 	Weight      int64   `json:"weight"`
 	Gossip      string  `json:"gossip"` // alive, suspect, dead, left, unknown
-	Live        bool    `json:"live"`   // fresh rows both ways: takes part in the allocation
-	AgeMillis   float64 `json:"age_ms"` // of its newest row; -1 when none
+	Live        bool    `json:"live"`   // recent gossip flows in both directions, so the node takes part in allocation
+	AgeMillis   float64 `json:"age_ms"` // age of the node's newest gossip message; -1 if none
 	RTTMillis   float64 `json:"rtt_ms"` // -1 when unknown
 	Incarnation string  `json:"incarnation"`
 	Sequence    uint64  `json:"sequence"`
 	Digest      string  `json:"digest"`
-	Agrees      bool    `json:"agrees"` // its digest equals this node's
+	Agrees      bool    `json:"agrees"` // the node's view of the cluster equals the responding node's
 	Refused     string  `json:"refused,omitempty"`
 	Clock       *Clock  `json:"clock,omitempty"`       // nil until measured
-	Provisional bool    `json:"provisional,omitempty"` // it has no epoch yet
-	Note        string  `json:"note,omitempty"`        // its problem, if any; completes "NAME is ..."
-	// Keys are the IDs of its gossip keys; it encrypts with the first. Tokens is one ID for all
-	// its admin tokens. Older releases announce neither.
+	Provisional bool    `json:"provisional,omitempty"` // the node has no cluster configuration yet
+	Note        string  `json:"note,omitempty"`        // the node's problem, if any; completes "NAME is ..."
+	// Keys are the IDs of the node's gossip keys, starting with the one it encrypts with. Tokens is
+	// a single ID for all its admin tokens. Older releases report neither.
 	Keys   []string `json:"keys,omitempty"`
 	Tokens string   `json:"tokens,omitempty"`
-	// TakenOverBy are the nodes that use part of its base.
+	// TakenOverBy lists the nodes that use part of this absent node's capacity.
 	TakenOverBy []string `json:"taken_over_by,omitempty"`
 }
 
@@ -128,49 +136,54 @@ type Budget struct {
 	BurstSeconds float64 `json:"burst_seconds"`
 	Mode         string  `json:"mode"`
 	Shadow       bool    `json:"shadow"`
-	// Title is BUDGET/NAME for the limit of a tenant, if this node has usage.names. Name has the tenant's id.
+	// Title is BUDGET/NAME if this budget is one tenant's limit and usage.names is set. Name then
+	// contains the tenant's id.
 	Title string `json:"title,omitempty"`
-	// Blocked says that this is the limit of a tenant that is blocked. Limit then means nothing.
+	// Blocked is true if this budget is the limit of a blocked tenant. Limit is then meaningless.
 	Blocked bool `json:"blocked,omitempty"`
-	// PeriodSeconds is the time that the limit was written for, such as 60, or 0 for a second.
-	// It is for display: all rates here are per second.
+	// PeriodSeconds is the period in which the limit was written, such as 60 for 600/min, or 0 for
+	// a second. It is for display: all rates here are per second.
 	PeriodSeconds int64 `json:"period_s,omitempty"`
-	// LargestCost is the cost that this node's buckets are made for, or 0 for 1.
+	// LargestCost is the largest request cost that this node's buckets are sized for; 0 means 1.
 	LargestCost int64 `json:"largest_cost,omitempty"`
-	// Refills says that demand follows the nodes' buckets instead of their traffic.
+	// Refills is true if demand is derived from how empty the nodes' buckets are, rather than from
+	// their traffic.
 	Refills bool `json:"refills,omitempty"`
-	// This node's own figures.
+	// Base is the responding node's own part of the limit, by weight.
 	Base    float64 `json:"base"`
 	Ceiling float64 `json:"ceiling"`
-	Share   float64 `json:"share"` // enforced now
+	Share   float64 `json:"share"` // the rate that this node currently enforces
 	Target  float64 `json:"target"`
-	Lent    float64 `json:"lent"`     // outstanding bound, not just the newest row
-	Borrow  float64 `json:"borrowed"` // in force now
-	// Sums over the live nodes, in this node's view. SumShare counts a loan at its lender, so it
-	// does not depend on the ages of the rows. The cells' shares do, and need not add up to it.
+	Lent    float64 `json:"lent"`     // upper bound of all unexpired loans to peers, not only the latest
+	Borrow  float64 `json:"borrowed"` // the rate currently borrowed from peers
+	// SumDemand and SumShare are totals over the live nodes. SumShare counts each loan at its
+	// lender, so gossip delay does not affect it. The per-node shares in Cells are affected, and
+	// may not add up to SumShare.
 	SumDemand float64    `json:"sum_demand"`
 	SumShare  float64    `json:"sum_share"`
-	Classes   []Class    `json:"classes"` // this node
-	Cells     []Location `json:"cells"`   // every roster node
+	Classes   []Class    `json:"classes"` // the responding node's figures
+	Cells     []Location `json:"cells"`   // one entry per cluster member
 	Loans     []Loan     `json:"loans"`
-	// The rates that the live nodes admit and refuse: counted on this node, and for the others
-	// estimated from demand and targets unless they report them. In shadow mode both reach the backend.
+	// SumAdmitted and SumRefused are the total rates over the live nodes. Figures for peers that do
+	// not report them are estimated from demand and targets. In shadow mode, refused requests reach
+	// the backend too.
 	SumAdmitted float64 `json:"sum_admitted"`
 	SumRefused  float64 `json:"sum_refused"`
-	// RefusesMore marks SumRefused as a lower bound: a peer gets more repeats than it can
-	// report.
+	// RefusesMore marks SumRefused as a lower bound, because a peer receives more early retries
+	// than it can report.
 	RefusesMore bool `json:"refuses_more,omitempty"`
-	// Adapt is nil unless the budget has adapt.
+	// Adapt is absent unless the budget has adapt.
 	Adapt *Adapt `json:"adapt,omitempty"`
-	// ShedTo replaces Limit while adapt has lowered it, or the healthy backends of a steered listener can take less.
+	// ShedTo is the effective limit while adapt has lowered it, or while a steered listener's
+	// healthy backends cannot serve the full limit.
 	ShedTo float64 `json:"shed_to,omitempty"`
 	// Idle lists the capacity that the live nodes cannot use, by cause.
 	Idle []Idle `json:"idle,omitempty"`
-	// Takeover is nil unless the setting is in force for this budget.
+	// Takeover is absent unless the budget's takeover setting is active.
 	Takeover *Takeover `json:"takeover,omitempty"`
 }
 
-// ShownName returns what people call the budget.
+// ShownName returns the budget's display name.
 func (b *Budget) ShownName() string { return cmp.Or(b.Title, b.Name) }
 
 // ShownUnit returns the unit for [RateWords].
@@ -188,21 +201,23 @@ type Class struct {
 	Refused      uint64  `json:"refused_total"`
 	Borrowed     uint64  `json:"borrowed_total"` // admitted on another class's unused tokens
 	RefusedRate  float64 `json:"refused_rate"`   // over the last second or two; longer in a slow budget
-	AdmittedRate float64 `json:"admitted_rate"`  // likewise
+	AdmittedRate float64 `json:"admitted_rate"`  // over the same interval as the refused rate
 }
 
 // Location is one node's part of a budget. The slices are indexed by class.
 type Location struct {
-	Node    string    `json:"node"`
-	Live    bool      `json:"live"`
-	Ceiling float64   `json:"ceiling"` // 0 for another node that is outside the pool: frozen, or without a base after a restart
-	Share   float64   `json:"share"`   // ceiling - lent + borrowed, by the rows seen
+	Node string `json:"node"`
+	Live bool   `json:"live"`
+	// The node's own capacity before loans; 0 for a peer that is frozen or has no base after a
+	// restart.
+	Ceiling float64   `json:"ceiling"`
+	Share   float64   `json:"share"` // ceiling - lent + borrowed, according to the latest gossip
 	Demand  []float64 `json:"demand"`
 	Target  []float64 `json:"target"`
-	Refused []float64 `json:"refused"` // counted; for peers that do not report it, demand plus repeats minus share
+	Refused []float64 `json:"refused"` // measured, or for peers that do not report it, demand plus early retries minus share
 }
 
-// Loan is one loan seen in the rows.
+// Loan is a lease of capacity from one node to another, as seen in gossip.
 type Loan struct {
 	From   string  `json:"from"`
 	To     string  `json:"to"`
@@ -216,20 +231,20 @@ type Explanation struct {
 	Node     string   `json:"node"`
 	Demand   float64  `json:"demand"`
 	Base     float64  `json:"base"`
-	Kept     float64  `json:"kept"`     // of its own base
+	Kept     float64  `json:"kept"`     // the part of the node's own base that it keeps
 	Level1   float64  `json:"level1"`   // from the same class on other nodes
 	Borrowed float64  `json:"borrowed"` // from other classes
 	Lent     float64  `json:"lent"`     // to other classes and nodes
 	Headroom float64  `json:"headroom"`
-	Repeats  float64  `json:"repeats,omitempty"` // spare capacity for repeats of refused requests
-	Tenants  float64  `json:"tenants,omitempty"` // moved between nodes for the parts of tenants; may be negative
+	Repeats  float64  `json:"repeats,omitempty"` // spare capacity for early retries of refused requests
+	Tenants  float64  `json:"tenants,omitempty"` // moved between nodes to give tenants their fair shares; may be negative
 	Credits  float64  `json:"credits,omitempty"` // moved between classes by their credits; may be negative
 	Target   float64  `json:"target"`
-	Share    float64  `json:"share"` // enforced; known for the answering node only, else -1
+	Share    float64  `json:"share"` // the enforced rate; -1 for any node but the responding one
 	Words    []string `json:"words"`
 }
 
-// Error is the JSON body of every refusal of the admin interface.
+// Error is the JSON body of every error response of the admin interface.
 type Error struct {
 	Error string `json:"error"`
 }

@@ -8,31 +8,32 @@ import (
 // ChangeRequest asks a node to apply the nodes and budgets of a file to the cluster, or
 // to remove dead nodes.
 type ChangeRequest struct {
-	// Name is the file's name, for messages, and File its text (YAML). No text
-	// leaves nodes and budgets as they are.
+	// Name is the file's name for messages, and File is its YAML text. An empty File leaves nodes
+	// and budgets unchanged.
 	Name string `json:"name,omitempty"`
 	File string `json:"file,omitempty"`
-	// Values are the texts of the file's references, by env:NAME or file:PATH. The node
+	// Values holds the resolved references of the file, keyed by env:NAME or file:PATH. The node
 	// never reads its own environment or files for a change.
 	Values map[string]string `json:"values,omitempty"`
-	// Forget lists nodes that the operator declares dead: their process does not
-	// run and will not come back under its present incarnation.
+	// Forget lists nodes that the operator declares dead: their current process has stopped and
+	// will never resume.
 	Forget []string `json:"forget,omitempty"`
-	// Canary is the node that takes the change first, for CanarySeconds: up to an
-	// hour, 0 means ten seconds.
+	// Canary names the node that applies the change first, for CanarySeconds (at most an hour; 0
+	// means ten seconds).
 	Canary        string  `json:"canary,omitempty"`
 	CanarySeconds float64 `json:"canary_seconds,omitempty"`
-	// Revert allows content that was in force before.
+	// Revert allows returning to a configuration that was active before.
 	Revert bool `json:"revert,omitempty"`
 	// Replace allows replacing a change that is still in progress.
 	Replace bool `json:"replace,omitempty"`
-	// Expect, if set, is the epoch (VERSION-HASH) that must be in force.
+	// Expect, if set, makes the change conditional on this configuration version (VERSION-HASH)
+	// being active.
 	Expect string `json:"expect,omitempty"`
-	// DryRun asks for the plan alone.
+	// DryRun returns the plan without applying the change.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// ChangeState is how far a change has come.
+// ChangeState is the stage that a configuration change has reached.
 type ChangeState string
 
 // The states.
@@ -51,39 +52,40 @@ func (s ChangeState) Done() bool {
 	return s != ChangeCanary && s != ChangeSpreading
 }
 
-// Change is the progress of one epoch, as the answering node sees it.
+// Change is the progress of a configuration change, as the responding node sees it.
 type Change struct {
-	// Epoch is VERSION-HASH. For a dry run it is the epoch in force. If an epoch with the
-	// same content replaced this one, as after a trial, it is the replacement.
+	// Epoch is the configuration version, as VERSION-HASH. For a dry run it is the active version.
+	// If a version with the same content replaced the change, as after a canary trial, it is the
+	// replacement.
 	Epoch  string      `json:"epoch"`
 	Parent string      `json:"parent,omitempty"`
 	State  ChangeState `json:"state"`
-	Reason string      `json:"reason,omitempty"` // why it is not in force, or what superseded it
-	// Plan says in words what differs from the epoch before.
+	Reason string      `json:"reason,omitempty"` // why the change is not active, or what superseded it
+	// Plan describes the differences from the previous configuration.
 	Plan     []string     `json:"plan"`
 	Warnings []string     `json:"warnings,omitempty"`
 	Nodes    []ChangeNode `json:"nodes"`
 	// Canary is the node on trial, if any.
 	Canary  string  `json:"canary,omitempty"`
-	Seconds float64 `json:"seconds"` // since this node learned of it
+	Seconds float64 `json:"seconds"` // time since this node received the change
 }
 
 // ChangeNode is one node's progress with a change.
 type ChangeNode struct {
 	Name      string  `json:"name"`
-	Adopted   bool    `json:"adopted"` // its bases are lowered where the change lowers them
-	Acked     bool    `json:"acked"`   // and nothing above them is lent
+	Adopted   bool    `json:"adopted"` // the node has applied all capacity reductions of the change
+	Acked     bool    `json:"acked"`   // the node also has no outstanding loans beyond its reduced capacity
 	InForce   bool    `json:"in_force"`
-	AgeMillis float64 `json:"age_ms"` // of its newest row; -1 when none
+	AgeMillis float64 `json:"age_ms"` // age of the node's newest gossip message; -1 if none
 	Waits     string  `json:"waits,omitempty"`
 }
 
-// Change asks the node for a change, or for its plan.
+// Change submits a configuration change or a dry run.
 func (c *Client) Change(ctx context.Context, r ChangeRequest) (Change, error) {
 	return post[Change](ctx, c, "/v1/apply", r)
 }
 
-// Progress asks how far an epoch (VERSION-HASH) is; empty means the newest.
+// Progress returns the progress of an epoch (VERSION-HASH), or of the newest if epoch is empty.
 func (c *Client) Progress(ctx context.Context, epoch string) (Change, error) {
 	var query url.Values
 	if epoch != "" {

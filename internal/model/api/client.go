@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Bounds on what a node may answer, so that a wrong address cannot fill memory.
+// Size limits on responses, so that a wrong address cannot exhaust memory.
 const (
 	maxBody  = 128 << 20 // a whole status of 300 nodes and 1,000 budgets can pass 50 MB
 	maxError = 64 << 10
@@ -32,20 +32,20 @@ type ClientConfig struct {
 	Timeout time.Duration
 }
 
-// Client talks to one node's admin interface. It may be used from several
-// goroutines. Its errors are [*Unreachable] when no answer came, [*Refused] when
-// the node said no, and [*Garbled] when the answer made no sense.
+// Client calls one node's admin interface. It is safe for concurrent use. Its errors are
+// [*Unreachable] if there was no response, [*Refused] for an error status, and [*Garbled] for an
+// undecodable response.
 type Client struct {
 	address, base, token string
 	timeout              time.Duration
 	http                 *http.Client
 }
 
-// Unreachable says that the node gave no answer.
+// Unreachable is the error for a request that got no response.
 type Unreachable struct {
 	Address string
 	Err     error
-	// Unsure says that a request to change something was sent, so the change may have been made.
+	// Unsure is set if a modifying request was sent, so it may have taken effect.
 	Unsure bool
 }
 
@@ -59,7 +59,7 @@ func (e *Unreachable) Error() string {
 // Unwrap returns the cause.
 func (e *Unreachable) Unwrap() error { return e.Err }
 
-// Refused is an answer with a status other than 2xx.
+// Refused is the error for a response with a status other than 2xx.
 type Refused struct {
 	Address string
 	Status  int
@@ -70,7 +70,7 @@ func (e *Refused) Error() string {
 	return fmt.Sprintf("the node at %s refused (%d): %s", e.Address, e.Status, e.Message)
 }
 
-// Garbled is an answer that cannot be decoded.
+// Garbled is the error for a response that cannot be decoded.
 type Garbled struct {
 	Address string
 	Err     error
@@ -114,20 +114,19 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 // Close ends idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status asks the node for its view.
+// Status returns the node's full status.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)
 }
 
-// Members asks for the members in the node's view.
+// Members returns the cluster members that the node knows.
 func (c *Client) Members(ctx context.Context) ([]Member, error) {
 	s, err := c.Page(ctx, PageQuery{})
 	s.Describe(s.Term())
 	return s.Members, err
 }
 
-// Explain asks how the share of a class was computed. An empty node means the answering
-// one.
+// Explain returns how a class's share was computed. An empty node means the responding node.
 func (c *Client) Explain(ctx context.Context, budget, class, node string) (Explanation, error) {
 	query := url.Values{"budget": {budget}, "class": {class}}
 	if node != "" {
@@ -136,7 +135,7 @@ func (c *Client) Explain(ctx context.Context, budget, class, node string) (Expla
 	return get[Explanation](ctx, c, "/v1/explain", query)
 }
 
-// Freeze turns the kill switch on or off. A frozen node uses only its own base.
+// Freeze stops or resumes lending and borrowing. A frozen node uses only its own base share.
 func (c *Client) Freeze(ctx context.Context, on bool) error {
 	path := "/v1/unfreeze"
 	if on {
@@ -145,17 +144,17 @@ func (c *Client) Freeze(ctx context.Context, on bool) error {
 	return c.exchange(ctx, http.MethodPost, path, nil, nil, nil)
 }
 
-// Ready asks whether the node is ready for traffic.
+// Ready reports whether the node is ready for traffic.
 func (c *Client) Ready(ctx context.Context) (ready bool, reason string, err error) {
 	return c.probe(ctx, "/readyz")
 }
 
-// Live asks whether the process works. If it does not, a restart would help.
+// Live reports whether the process is healthy. If it is not, a restart would help.
 func (c *Client) Live(ctx context.Context) (live bool, reason string, err error) {
 	return c.probe(ctx, "/healthz")
 }
 
-// probe asks one of the two probes, which need no token.
+// probe calls the readiness or liveness endpoint. Neither needs a token.
 func (c *Client) probe(ctx context.Context, path string) (ok bool, reason string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -168,7 +167,7 @@ func (c *Client) probe(ctx context.Context, path string) (ok bool, reason string
 	reason, well := strings.CutPrefix(strings.TrimPrefix(said, "not "), "ok")
 	reason = strings.TrimPrefix(reason, ": ")
 	switch {
-	case response.StatusCode == http.StatusOK && !well: // another kind of server
+	case response.StatusCode == http.StatusOK && !well: // the server is not a Subak node
 		return false, "", &Garbled{c.address, fmt.Errorf("%s says %q", path, said)}
 	case response.StatusCode == http.StatusOK:
 		return true, reason, nil
@@ -178,13 +177,13 @@ func (c *Client) probe(ctx context.Context, path string) (ok bool, reason string
 	return false, "", &Refused{c.address, response.StatusCode, reason}
 }
 
-// get asks a route and decodes the answer.
+// get sends a GET request and decodes the JSON response.
 func get[T any](ctx context.Context, c *Client, path string, query url.Values) (out T, err error) {
 	err = c.exchange(ctx, http.MethodGet, path, query, nil, &out)
 	return out, err
 }
 
-// post sends in as JSON and decodes the answer.
+// post sends in as JSON and decodes the response.
 func post[T any](ctx context.Context, c *Client, path string, in any) (out T, err error) {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -194,7 +193,7 @@ func post[T any](ctx context.Context, c *Client, path string, in any) (out T, er
 	return out, err
 }
 
-// exchange sends one request and decodes the answer into out. body and out may be nil.
+// exchange sends one request and decodes the response into out. body and out may be nil.
 func (c *Client) exchange(ctx context.Context, method, path string, query url.Values, body io.Reader, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -284,7 +283,7 @@ func paragraph(s string) string {
 
 // printable shortens untrusted text and strips terminal control characters.
 func printable(s string) string {
-	const limit = 1000 // a reason for not being ready ends with its remedy
+	const limit = 1000 // long enough to keep the fix at the end of a not-ready reason
 	clean := strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return -1

@@ -184,8 +184,7 @@ func TestReadySaysWhy(t *testing.T) {
 	}
 }
 
-// A listener of the node itself, or whatever else has the port, would answer 200
-// to anything.
+// A proxy listener, or any other server on that port, might respond 200 to every request.
 func TestAServerThatIsNoNodeIsNotReady(t *testing.T) {
 	c := dial(t, "", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") })
 	if ready, _, err := c.Ready(t.Context()); ready || !isA[*Garbled](err) {

@@ -2,18 +2,18 @@ package api
 
 import "context"
 
-// CorrectPath takes a [Correction] and answers with [Corrected].
+// CorrectPath is the route that takes a [Correction] and returns [Corrected].
 const CorrectPath = "/v1/correct"
 
-// Correction sets how much of an allowance counts as used in the present window.
+// Correction sets how much of an allowance counts as used in the current day or month.
 type Correction struct {
-	Budget string `json:"budget,omitempty"` // needed if several fit
+	Budget string `json:"budget,omitempty"` // required if several budgets match
 	Tenant string `json:"tenant,omitempty"` // a name or an ID; empty for the budget's own allowance
-	Per    string `json:"per,omitempty"`    // day or month; needed if there are both
+	Per    string `json:"per,omitempty"`    // day or month; required if both allowances exist
 	Used   int64  `json:"used"`
 }
 
-// Corrected says what a correction did.
+// Corrected is the result of a correction.
 type Corrected struct {
 	Budget string `json:"budget"`
 	Unit   string `json:"unit"`
@@ -21,7 +21,8 @@ type Corrected struct {
 	Amount int64  `json:"amount"`
 	Before int64  `json:"before"`
 	Used   int64  `json:"used"`
-	// Confirmed says that a majority has the correction. If not, the node keeps sending it.
+	// Confirmed is true if a majority of nodes has the correction. Otherwise the node keeps
+	// resending it.
 	Confirmed bool `json:"confirmed"`
 }
 

@@ -2,16 +2,16 @@ package api
 
 import "slices"
 
-// Domains are those that the doors with ratelimit have loaded.
+// Domains summarizes the envoyproxy/ratelimit domains that the node has loaded.
 type Domains struct {
 	Count int `json:"count"`
-	// First has the names of at most five.
+	// First lists up to five domain names.
 	First []string `json:"first,omitempty"`
 }
 
 const domainsNamed = 5
 
-// With returns d, which may be nil, and the domains of one more door.
+// With returns d, which may be nil, extended by the given domain names.
 func (d *Domains) With(names []string) *Domains {
 	if d == nil {
 		d = &Domains{}

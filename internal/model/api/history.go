@@ -5,8 +5,8 @@ package api
 type History struct {
 	Budget string `json:"budget"`
 	Unit   string `json:"unit"` // "/s" or "B/s"
-	// Millis is when each sample was taken: Unix milliseconds that never step
-	// back, also when the wall clock does.
+	// Millis holds the sample times in Unix milliseconds. They never decrease, even if the wall
+	// clock does.
 	Millis []int64   `json:"t_ms"`
 	Limit  []float64 `json:"limit"`
 	Share  []float64 `json:"sum_share"`
@@ -29,7 +29,7 @@ func (s *Status) Sums() []Sum {
 	return sums
 }
 
-// Frozen answers a freeze or unfreeze: the state asked for and accepted.
+// Frozen is the response to a freeze or unfreeze request, with the accepted state.
 type Frozen struct {
 	Frozen bool `json:"frozen"`
 }

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// Idle is a part of a budget that the answering node and its live peers cannot use.
+// Idle is a part of a budget that the responding node and its live peers cannot use.
 type Idle struct {
 	Rate  float64   `json:"rate"`
 	Cause Cause     `json:"cause"`
-	Nodes []string  `json:"nodes"` // the nodes that cause it
-	Since time.Time `json:"since"` // not earlier than the answering node's start
-	// Words say all of the above, and Fix what to do. Every view shows them unchanged.
+	Nodes []string  `json:"nodes"` // the nodes whose capacity is unusable
+	Since time.Time `json:"since"` // never earlier than the responding node's start
+	// Words summarizes the other fields, and Fix tells the operator what to do. All views show them
+	// verbatim.
 	Words string `json:"words"`
 	Fix   string `json:"fix"`
 }
@@ -22,23 +23,25 @@ type Cause string
 
 // The causes.
 const (
-	CauseDown     Cause = "down"     // it fell silent: dead, or cut off
-	CauseStopped  Cause = "stopped"  // it shut down cleanly
-	CauseUnheard  Cause = "unheard"  // nothing has ever come from it
-	CauseOneWay   Cause = "one_way"  // it is heard, but does not hear this node
-	CauseRefused  Cause = "refused"  // this node does not accept it
-	CauseStarting Cause = "starting" // it may not use its base yet
-	CauseWithheld Cause = "withheld" // frozen or restarted, which peers cannot tell apart
-	CauseChange   Cause = "change"   // bases rise once it has confirmed a change
+	CauseDown     Cause = "down"     // the node went silent: dead or partitioned
+	CauseStopped  Cause = "stopped"  // the node shut down cleanly
+	CauseUnheard  Cause = "unheard"  // no message has ever arrived from the node
+	CauseOneWay   Cause = "one_way"  // the peer's messages arrive, but it does not receive this node's
+	CauseRefused  Cause = "refused"  // this node rejects the peer
+	CauseStarting Cause = "starting" // the node may not use its base share yet
+	CauseWithheld Cause = "withheld" // the node is frozen or has restarted, which peers cannot distinguish
+	CauseChange   Cause = "change"   // base shares increase only after the node confirms a configuration change
 
-	CauseUnconfirmed Cause = "unconfirmed" // it started without saved state, and has too few witnesses
-	CauseNoMajority  Cause = "no_majority" // it has only its hard part, or is fenced
+	CauseUnconfirmed Cause = "unconfirmed" // the node started without saved state, and too few peers have confirmed it
+	// The node lacks a majority, so it keeps only the part exempt from takeover, or is fenced.
+	CauseNoMajority Cause = "no_majority"
 )
 
 // forget is the last sentence of the advice on an absent node; see [Idle.Advise].
 const forget = "If permanently gone: subak forget NODE"
 
-// Advise replaces the advice to forget the nodes, which is not possible in every cluster.
+// Advise replaces the advice to run subak forget with ifGone, for clusters in which that command is
+// not possible.
 func (i *Idle) Advise(ifGone string) {
 	fix, _, _ := strings.Cut(i.Fix, ". "+strings.TrimSuffix(forget, "NODE"))
 	i.Fix = strings.TrimSuffix(fix+". "+ifGone, ". ")
@@ -103,8 +106,8 @@ func (b *Budget) IdleRate() (sum float64) {
 	return sum
 }
 
-// Absence says why a node of the roster is not live, or "" if it is. live is the
-// maximum age of usable data.
+// Absence returns why a listed member is not live, or "" if it is. live is the maximum age of
+// usable gossip.
 func (m *Member) Absence(live time.Duration) Cause {
 	switch {
 	case m.Live || m.Self || !m.Listed:
@@ -117,7 +120,9 @@ func (m *Member) Absence(live time.Duration) Cause {
 		return CauseStarting
 	case m.AgeMillis < 0:
 		return CauseUnheard
-	case m.AgeMillis < float64(live.Milliseconds())/2: // half: a dead node stops being live a little before its data is old
+	// Halved, because a dead node stops being live shortly before its gossip reaches the maximum
+	// age.
+	case m.AgeMillis < float64(live.Milliseconds())/2:
 		return CauseOneWay
 	}
 	return CauseDown

@@ -3,48 +3,52 @@ package api
 // The alarms of key limits.
 const (
 	AlarmKeyTable    AlarmKind = "key-table"    // the table of counts is full
-	AlarmKeyMinority AlarmKind = "key-minority" // this node hears less than half of the members, and cuts the limits
+	AlarmKeyMinority AlarmKind = "key-minority" // this node reaches fewer than half of the members, and reduces the limits
 	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
 	AlarmKeyEntry    AlarmKind = "key-entry"    // an entry in keys names a team that does not exist
 	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts or the overrides cannot be saved
 )
 
-// AlarmUntrustedProxy says that all clients of a proxy count as one, because its X-Forwarded-For is ignored.
+// AlarmUntrustedProxy means that all clients behind a proxy count as one client, because the
+// proxy's X-Forwarded-For is ignored.
 const AlarmUntrustedProxy AlarmKind = "untrusted-proxy"
 
-// KeyCounter is how this node counts key limits.
+// KeyCounter is the state of this node's counting for key limits.
 type KeyCounter struct {
-	// State is joining while the node collects its counts, serving, leaving while it hands them over,
-	// or guest if it is the home of no key.
+	// State is joining while the node fetches its counts, serving, leaving while it hands them
+	// over, or guest if it owns no keys.
 	State string `json:"state"`
-	// Live is how many of the Members answer, this node included.
+	// Live is how many of the Members respond, including this node.
 	Live    int `json:"live"`
 	Members int `json:"members"`
-	// Minority says that the limits are cut to the fraction of the members that are live.
+	// Minority is true if this node reaches only a minority, and scales the limits down to the live
+	// fraction of members.
 	Minority bool `json:"minority"`
-	// StrictServes says that a majority can confirm the counts of strict limits.
+	// StrictServes is true if a majority is available to confirm the counts of strict limits.
 	StrictServes bool `json:"strict_serves"`
-	// Counts and StrictCounts are the use of the two tables, copies included. Each takes Most.
+	// Counts and StrictCounts are the entries in the ordinary and the strict table, including
+	// replicas. Most is each table's capacity.
 	Counts       int `json:"counts"`
 	StrictCounts int `json:"strict_counts"`
 	Most         int `json:"most"`
-	Bytes        int `json:"bytes"` // of both
-	// Evicted is how many counts a full table gave up, and Uncounted how many found no room.
+	Bytes        int `json:"bytes"` // memory used by both tables
+	// Evicted is how many counts a full table evicted, and Uncounted how many could not be stored.
 	Evicted   int64           `json:"evicted"`
 	Uncounted int64           `json:"uncounted"`
 	Limits    []KeyLimitCount `json:"limits"`
 }
 
-// KeyLimitCount is what one key limit has decided at this node since its start.
+// KeyLimitCount holds one key limit's decisions at this node since it started.
 type KeyLimitCount struct {
 	Name    string `json:"name"`
 	Default string `json:"default"` // what a key without a plan may use
 	Strict  bool   `json:"strict,omitempty"`
 	Shadow  bool   `json:"shadow,omitempty"`
-	// Requests are by result: admitted, refused, blocked, no-majority, table-full or shadowed.
+	// Requests counts requests by result: admitted, refused, blocked, no-majority, table-full or
+	// shadowed.
 	Requests map[string]int64 `json:"requests"`
-	// UnknownPlans is how many of them named a plan that the limit does not have, and so got the
-	// default. UnknownPlanNames has the latest five names, cut to 32 bytes.
+	// UnknownPlans counts requests that named an unknown plan and so got the default limit.
+	// UnknownPlanNames holds the last five such names, truncated to 32 bytes.
 	UnknownPlans     int64    `json:"unknown_plans,omitempty"`
 	UnknownPlanNames []string `json:"unknown_plan_names,omitempty"`
 }

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// The routes for losses.
+// The routes that list and accept possible data losses.
 const (
 	LossesPath       = "/v1/losses"
 	AcceptLossesPath = "/v1/losses/accept"
 )
 
-// Losses lists the occasions on which counts, overrides or bills may have been lost, oldest first.
+// Losses lists the incidents in which counts, overrides or bills may have been lost, oldest first.
 type Losses struct {
 	Losses []Loss `json:"losses"`
 }
 
-// Loss is one such occasion. All nodes know it under the same ID.
+// Loss is one incident of possible data loss. It has the same ID on all nodes.
 type Loss struct {
 	ID string `json:"id"`
 	// Kind is what may be missing: secrets, overrides, key-counts, allowances, usage, bill or gaps.
@@ -27,7 +27,7 @@ type Loss struct {
 	// From and To bound the time whose records may be missing. From is absent if it is not known.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to"`
-	// Expires is when the missing records no longer matter. It is absent if they have no end.
+	// Expires is when the missing records stop mattering. It is absent if they never expire.
 	Expires time.Time `json:"expires,omitzero"`
 }
 
@@ -38,7 +38,7 @@ const (
 	LossExpired  = "expired"
 )
 
-// AcceptLosses names the losses that an operator accepts. It needs either field.
+// AcceptLosses names the data losses that an operator acknowledges. One of its fields must be set.
 type AcceptLosses struct {
 	IDs []string `json:"ids,omitempty"`
 	// All accepts every open loss that the node knows.
@@ -50,7 +50,7 @@ func (c *Client) Losses(ctx context.Context) (Losses, error) {
 	return get[Losses](ctx, c, LossesPath, nil)
 }
 
-// AcceptLosses returns the losses that were open, and are now accepted.
+// AcceptLosses acknowledges data losses, and returns those that were open.
 func (c *Client) AcceptLosses(ctx context.Context, r AcceptLosses) (Losses, error) {
 	return post[Losses](ctx, c, AcceptLossesPath, r)
 }

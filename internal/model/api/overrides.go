@@ -16,7 +16,7 @@ const (
 	RefusedKeysPath = KeysPath + "refused"
 )
 
-// The sizes of lists.
+// Page sizes and limits for the lists of overrides and refused keys.
 const (
 	OverridesPage      = 1000
 	RefusedKeysDefault = 10
@@ -26,7 +26,7 @@ const (
 // KeyAction is what a [KeyRequest] asks for.
 type KeyAction string
 
-// The actions. All are a POST, so that the key is in no URL.
+// The actions. All use POST, so that the key never appears in a URL.
 const (
 	KeyShow  KeyAction = "show"
 	KeySet   KeyAction = "set"
@@ -40,91 +40,96 @@ func (a KeyAction) Path() string { return KeysPath + string(a) }
 
 // KeyRequest names one key of one limit, by Key or by Fingerprint.
 type KeyRequest struct {
-	// Name is that of an entry of key_limits, or of a limit or a domain of ratelimit.
+	// Name is an entry of key_limits, or a limit or domain of the ratelimit configuration.
 	Name string `json:"name"`
 	// Key is the key's text. Several parts are joined by commas.
 	Key string `json:"key,omitempty"`
-	// Fingerprint is a fingerprint, or the key_id of the access log.
+	// Fingerprint identifies the key by its hash: a fingerprint, or the key_id from the access log.
 	Fingerprint string `json:"fingerprint,omitempty"`
-	// Plan is the plan that the key's requests name. It chooses what the answer shows, and what Keep keeps.
+	// Plan is the plan that the key's requests select. It determines the amounts that the response
+	// shows and that Keep retains.
 	Plan string `json:"plan,omitempty"`
-	// Limit is for set: amounts such as 5000/hour, or unlimited, or blocked.
+	// Limit is the new limit for the set action: amounts such as 5000/hour, or unlimited, or
+	// blocked.
 	Limit []string `json:"limit,omitempty"`
-	// Keep is for set: the key keeps its amounts for the periods that Limit does not name.
+	// Keep makes the set action retain the key's amounts for periods that Limit does not name.
 	Keep bool `json:"keep,omitempty"`
-	// Seconds is for set and block: how long that holds. 0 means until unset.
+	// Seconds is how long a set or block lasts. 0 means until it is unset.
 	Seconds int64 `json:"seconds,omitempty"`
-	// Note is for set, block and reset. Whoever may read sees it.
+	// Note is a comment for set, block and reset, visible to anyone with read access.
 	Note string `json:"note,omitempty"`
 }
 
-// Key is the standing of one key.
+// Key is the current limit and usage of one key.
 type Key struct {
-	Name        string `json:"name"` // of the limit
+	Name        string `json:"name"` // the key limit's name
 	Fingerprint string `json:"fingerprint"`
-	ID          string `json:"key_id"`            // the same hash, as the access log writes it
-	Address     string `json:"address,omitempty"` // the key, if it is known to be no secret
+	ID          string `json:"key_id"`            // the same hash as the fingerprint, in the access log's format
+	Address     string `json:"address,omitempty"` // the key itself, if it is known not to be secret
 	Limit       string `json:"limit"`             // the amounts, or unlimited, or blocked
-	Source      string `json:"source"`            // of the limit: override, keys, plan or default
-	// Plans lists the plans that would change the limit, if no known one was named.
+	Source      string `json:"source"`            // where the limit comes from: override, keys, plan or default
+	// Plans lists the plans that would give the key another limit. It is set if the request named
+	// no known plan.
 	Plans     []string    `json:"plans,omitempty"`
 	Shadow    bool        `json:"shadow,omitempty"`
 	Amounts   []KeyAmount `json:"amounts"`
 	Overrides []Override  `json:"overrides,omitempty"`
-	// Unused says that the key has no count, and that this node has not refused it lately.
+	// Unused is true if the key has no count and this node has not refused it recently.
 	Unused bool `json:"unused,omitempty"`
-	// Unreached is how many members this node does not reach. What they count may be missing.
+	// Unreached is the number of unreachable members, whose counts may be missing.
 	Unreached int `json:"unreached,omitempty"`
 }
 
-// KeyAmount is what is left of one of a key's amounts.
+// KeyAmount is the remaining quota under one of a key's amounts.
 type KeyAmount struct {
 	Amount string `json:"amount"`
-	Units  int64  `json:"units"` // its number
-	// Unit is that of the limit, and empty for requests. With USD, the numbers are microdollars.
+	Units  int64  `json:"units"` // the amount as a number
+	// Unit is the limit's unit, or empty for requests. With USD, the numbers are microdollars.
 	Unit string `json:"unit,omitempty"`
 	Kind string `json:"kind"` // window, sliding or bucket
-	Most int64  `json:"most"` // what can be left: the amount, or a bucket's burst
-	// Left is -1 if the node that counts the key did not answer. It lacks what other nodes hold of
-	// a busy key.
+	Most int64  `json:"most"` // the maximum remaining quota: the amount, or a bucket's burst
+	// Left is the remaining quota, or -1 if the key's owner node did not respond. It excludes quota
+	// of a busy key that other nodes hold.
 	Left int64 `json:"left"`
-	// Unknown says why Left is -1, if that has another cause.
+	// Unknown explains a Left of -1 that has another cause than a missing response.
 	Unknown string `json:"unknown,omitempty"`
-	// RenewsSeconds is the time until the window ends, or else until all is left again. It is 0 if
-	// nothing is used.
+	// RenewsSeconds is the time until the window ends, or for other kinds until the full quota is
+	// available. It is 0 if nothing is used.
 	RenewsSeconds float64 `json:"renews_seconds"`
-	// RetrySeconds is the time until a request passes, if nothing is left.
+	// RetrySeconds is the time until the next request is admitted, if no quota is left.
 	RetrySeconds float64 `json:"retry_seconds,omitempty"`
 }
 
-// KeyChange says what a change did, and how far it has come.
+// KeyChange is the result of changing a key, and how far the change has propagated.
 type KeyChange struct {
 	Key Key `json:"key"`
 	// Changed is false if unset found no override.
 	Changed bool `json:"changed"`
-	// Replaced is the limit of an earlier override that set or block has ended. It does not come back.
+	// Replaced is the limit of an earlier override that this set or block permanently replaced.
 	Replaced string `json:"replaced,omitempty"`
-	// Dropped are the amounts that set has ended, because it named no amount for their periods.
+	// Dropped lists the amounts that stopped applying, because the set action named none for their
+	// periods.
 	Dropped []string `json:"dropped,omitempty"`
-	// Nodes is how many nodes have it in force. Missing are the others; they get it when they can be reached.
+	// Nodes is how many nodes have applied the change. Missing lists the other nodes, which receive
+	// it once reachable.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`
-	// Ignoring are the nodes of an older release, which do not apply an override to a limit of ratelimit.
+	// Ignoring lists nodes of an older release, which ignore overrides of ratelimit limits.
 	Ignoring []string `json:"ignoring,omitempty"`
-	// Saved says that it is on the disk of the node that answers.
+	// Saved is true if the responding node has written the change to disk.
 	Saved bool `json:"saved"`
 }
 
 // Override is a key's own limit, or the reset of its counts.
 type Override struct {
-	Name        string    `json:"name"` // of the limit
+	Name        string    `json:"name"` // the key limit's name
 	Fingerprint string    `json:"fingerprint"`
 	Address     string    `json:"address,omitempty"`
 	Limit       string    `json:"limit"` // the amounts, or unlimited, blocked or reset
 	Since       time.Time `json:"since"`
 	Until       time.Time `json:"until,omitzero"`
 	Note        string    `json:"note,omitempty"`
-	// Void says why it has no effect, if it has none.
+	// Void explains why the override has no effect, if so.
 	Void string `json:"void,omitempty"`
 }
 
@@ -132,15 +137,15 @@ type Override struct {
 type Overrides struct {
 	Overrides []Override `json:"overrides"`
 	Next      string     `json:"next,omitempty"` // empty on the last page
-	// InForce counts those of all limits, and Most is how many there may be.
+	// InForce is the number of active overrides across all limits, and Most is the maximum.
 	InForce int `json:"in_force"`
 	Most    int `json:"most"`
 }
 
 // RefusedKeys is the most refused keys of the last minutes.
 type RefusedKeys struct {
-	Minutes int `json:"minutes"` // the present minute is one of them
-	// Nodes is how many nodes have answered, and Missing are the others.
+	Minutes int `json:"minutes"` // includes the current minute
+	// Nodes is how many nodes responded, and Missing lists those that did not.
 	Nodes   int            `json:"nodes"`
 	Missing []string       `json:"missing,omitempty"`
 	Limits  []LimitRefused `json:"limits"`
@@ -149,13 +154,14 @@ type RefusedKeys struct {
 // LimitRefused is the refusals of one key limit.
 type LimitRefused struct {
 	Name  string `json:"name"`
-	Per   string `json:"per"`   // what its keys are
-	Limit string `json:"limit"` // the default
-	// Hidden says that the keys of this limit of ratelimit would be shown with usage.names.
+	Per   string `json:"per"`   // describes what the limit uses as its key
+	Limit string `json:"limit"` // the default limit per key
+	// Hidden is true if the keys of this ratelimit limit are hidden because usage.names is off.
 	Hidden bool `json:"hidden,omitempty"`
-	// Shadow says that the requests were admitted, and would have been refused.
+	// Shadow is true if the limit is in shadow mode, so the counted requests were actually
+	// admitted.
 	Shadow   bool         `json:"shadow,omitempty"`
-	Refusals int64        `json:"refusals"` // of all keys
+	Refusals int64        `json:"refusals"` // total over all keys
 	Keys     []RefusedKey `json:"keys"`
 }
 
@@ -163,18 +169,18 @@ type LimitRefused struct {
 type RefusedKey struct {
 	Fingerprint string `json:"fingerprint"`
 	Address     string `json:"address,omitempty"` // the key, if it is a client's address or the name of a team
-	// Empty marks the key that all requests without one share.
+	// Empty marks the key shared by all requests that carry no key.
 	Empty    bool  `json:"empty,omitempty"`
-	Refusals int64 `json:"refusals"` // at least
-	Nodes    int   `json:"nodes"`    // that list it
-	// Limit is the key's own, if it has an override or an entry in keys.
+	Refusals int64 `json:"refusals"` // a lower bound
+	Nodes    int   `json:"nodes"`    // how many nodes reported the key
+	// Limit is the key's individual limit, if it has an override or an entry in keys.
 	Limit string `json:"limit,omitempty"`
 }
 
-// Fingerprint writes the hash of a key for people.
+// Fingerprint formats a key's hash for display.
 func Fingerprint(limit string, hash uint64) string { return policy.Fingerprint(limit, hash) }
 
-// ShowKey asks for the standing of a key.
+// ShowKey returns the current limit and usage of a key.
 func (c *Client) ShowKey(ctx context.Context, r KeyRequest) (Key, error) {
 	return post[Key](ctx, c, KeyShow.Path(), r)
 }
@@ -184,7 +190,7 @@ func (c *Client) ChangeKey(ctx context.Context, action KeyAction, r KeyRequest) 
 	return post[KeyChange](ctx, c, action.Path(), r)
 }
 
-// Overrides asks for all overrides of a limit, or of all limits for "".
+// Overrides returns all overrides of a limit, or of all limits if name is "".
 func (c *Client) Overrides(ctx context.Context, name string) (all Overrides, err error) {
 	for all.Overrides = []Override{}; ; {
 		page, err := get[Overrides](ctx, c, OverridesPath, url.Values{"name": {name}, "after": {all.Next}})
@@ -195,7 +201,7 @@ func (c *Client) Overrides(ctx context.Context, name string) (all Overrides, err
 	}
 }
 
-// RefusedKeys asks for the most refused keys of a limit, or of all limits for "".
+// RefusedKeys returns the most refused keys of a limit, or of all limits if name is "".
 func (c *Client) RefusedKeys(ctx context.Context, name string, top int) (RefusedKeys, error) {
 	return get[RefusedKeys](ctx, c, RefusedKeysPath, url.Values{"name": {name}, "top": {strconv.Itoa(top)}})
 }

@@ -9,37 +9,39 @@ import (
 	"strings"
 )
 
-// A whole status has a cell for each node in each budget, which is megabytes in a large cluster.
-// A page has the node, its members, a summary of all budgets, and the figures of a few.
+// A full status has figures for each node in each budget, which is megabytes in a large cluster. A
+// page has the node, its members, a summary of all budgets, and details for only a few budgets.
 
-// PageQuery selects a page.
+// PageQuery selects a page of the status.
 type PageQuery struct {
-	// Budget is the only one with cells and loans. It follows the page if that does not list it.
+	// Budget names the one budget that includes per-node figures and loans. It is appended if the
+	// page does not list it.
 	Budget string
-	// Match keeps the budgets whose name contains it.
+	// Match filters budgets by a substring of their name.
 	Match string
-	// Urgent puts budgets in trouble first, and then the fullest. Otherwise they are in the order of their names.
+	// Urgent sorts budgets with problems first, and then by utilization. The default order is by
+	// name.
 	Urgent bool
 	// The page lists at most Limit budgets, from Offset on.
 	Offset, Limit int
 }
 
-// Summary describes all budgets of a status that lists only a page of them.
+// Summary describes all budgets when a status lists only one page of them.
 type Summary struct {
 	Budgets  int `json:"budgets"`
 	Matching int `json:"matching"`
 	Offset   int `json:"offset"`
-	// Listed is how many of the status's budgets are the page. If that is not all budgets, they
-	// lack their classes, and only the first with idle capacity names its nodes and the fix.
+	// Listed is how many of the status's budgets belong to the page. A partial page omits classes,
+	// and gives the nodes and fix for idle capacity only in the first affected budget.
 	Listed   int  `json:"listed"`
-	Over     Some `json:"over"` // see [Budget.Exceeded]
+	Over     Some `json:"over"` // budgets whose enforced shares exceed the limit
 	Refusing Some `json:"refusing"`
 	Idle     Some `json:"idle"`
 	Shadow   Some `json:"shadow"`
-	Lowered  Some `json:"lowered"` // by adapt
+	Lowered  Some `json:"lowered"` // budgets whose limit adapt has lowered
 }
 
-// Some counts budgets, and names the first few.
+// Some is a number of budgets, with the names of the first few.
 type Some struct {
 	Count int      `json:"count"`
 	Names []string `json:"names,omitempty"`
@@ -64,11 +66,12 @@ func (s Some) String() string {
 	return words
 }
 
-// Exceeded reports whether the live nodes enforce more than the limit. That is a fault unless a
-// change is under way. A thousandth is allowed for rounding.
+// Exceeded reports whether the live nodes' shares add up to more than the limit, allowing 0.1% for
+// rounding. That indicates a bug unless a configuration change is in progress.
 func (b *Budget) Exceeded() bool { return b.SumShare > b.Limit*1.001 }
 
-// refusing reports overload. Refusals below a hundredth of the traffic are bursts and rounding.
+// refusing reports whether the budget is overloaded. It ignores refusals below 1% of traffic, which
+// come from bursts and rounding.
 func (b *Budget) refusing() bool {
 	const slight = 0.01
 	return !b.Shadow && (b.RefusesMore || PerPeriod(b.SumRefused, b.ShownUnit()) >= slight && b.SumRefused > slight*(b.SumAdmitted+b.SumRefused))
@@ -123,7 +126,7 @@ func (s *Status) Page(q PageQuery) Status {
 	return page
 }
 
-// shorten drops what grows with the numbers of classes and nodes.
+// shorten removes the fields whose size grows with the number of classes or nodes.
 func (b *Budget) shorten(advised bool) {
 	b.Classes = nil
 	if b.Takeover != nil {
@@ -152,11 +155,12 @@ func (b *Budget) trouble() int {
 	return 0
 }
 
-// fullness is the admitted part of the limit, in whole percent so that the order rests.
+// fullness returns the admitted percentage of the limit. It is truncated to keep the sort order
+// stable.
 func (b *Budget) fullness() int { return int(100 * b.SumAdmitted / cmp.Or(b.Limit, 1)) }
 
-// Page asks the node for a page of its status. An older node answers with the whole, which is
-// then cut here.
+// Page returns a page of the node's status. An older node sends its full status, which is then
+// paginated locally.
 func (c *Client) Page(ctx context.Context, q PageQuery) (Status, error) {
 	query := url.Values{"limit": {strconv.Itoa(q.Limit)}}
 	for key, value := range map[string]string{"budget": q.Budget, "match": q.Match} {

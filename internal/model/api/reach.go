@@ -13,13 +13,13 @@ type Reach struct {
 // SeedReach is the result for one seed.
 type SeedReach struct {
 	Seed         string   `json:"seed"`
-	Self         bool     `json:"self"` // it is this node
+	Self         bool     `json:"self"` // the seed is this node
 	Addresses    []string `json:"addresses"`
 	ResolveError string   `json:"resolve_error,omitempty"`
-	// UDPError: no answer to a ping came back to the advertised address.
+	// UDPError is set if no reply to a ping arrived at the advertised address.
 	UDPError  string  `json:"udp_error,omitempty"`
-	RTTMillis float64 `json:"rtt_ms"` // of the ping; 0 without an answer
-	// TCPError says why a push/pull failed.
+	RTTMillis float64 `json:"rtt_ms"` // round-trip time of the ping; 0 without a reply
+	// TCPError says why the gossip state exchange over TCP failed.
 	TCPError string `json:"tcp_error,omitempty"`
 	Hint     string `json:"hint,omitempty"` // advice on TCPError
 }
@@ -28,8 +28,8 @@ type SeedReach struct {
 type PeerReach struct {
 	Peer    string `json:"peer"`
 	Address string `json:"address"`
-	UDP     bool   `json:"udp"` // its datagram arrived
-	TCP     bool   `json:"tcp"` // its connection arrived
+	UDP     bool   `json:"udp"` // the peer's datagram arrived
+	TCP     bool   `json:"tcp"` // the peer's connection arrived
 	Error   string `json:"error,omitempty"`
 }
 

@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// Shares is what a node enforces at this instant. Unlike [Status], which is a
-// snapshot that may be a quarter of a second old, it is read from the data plane
-// when asked, without the decision loop, so it can be asked for often.
+// Shares holds the rates that a node is enforcing right now. They are read directly from the data
+// plane, bypassing the decision loop, so they are cheap to poll. A Status can be a quarter of a
+// second old.
 type Shares struct {
 	Time    time.Time `json:"time"`
 	Budgets []Share   `json:"budgets"`
 }
 
-// Share is one budget's part of [Shares], in units per second.
+// Share is the rate that a node enforces for one budget, in units per second.
 type Share struct {
 	Name    string    `json:"name"`
 	Total   float64   `json:"total"`
 	Classes []float64 `json:"classes"` // by priority
 }
 
-// Shares asks what the node enforces now.
+// Shares returns the rates that the node is enforcing right now.
 func (c *Client) Shares(ctx context.Context) (Shares, error) {
 	return get[Shares](ctx, c, "/v1/shares", nil)
 }
 
-// ShareTotal adds up the shares of one budget from the statuses of several nodes. Those are taken
-// at different moments, so a loan that has just moved can show both in its lender's share and in
-// its borrower's. A loan therefore counts at a borrower only as far as lenders show it too.
+// ShareTotal adds up one budget's shares from the statuses of several nodes. The statuses are taken
+// at different times, so a new loan can appear in both the lender's and the borrower's share.
+// Borrowed capacity therefore counts only up to the total that lenders report as lent.
 type ShareTotal struct{ shares, lent, borrowed float64 }
 
 // Add counts one node.

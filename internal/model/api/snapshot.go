@@ -15,11 +15,12 @@ const (
 	SnapshotPath        = "/v1/snapshot"
 	SnapshotVerifyPath  = "/v1/snapshot/verify"
 	SnapshotRestorePath = "/v1/snapshot/restore"
-	// SnapshotMediaType is that of the file.
+	// SnapshotMediaType is the media type of a snapshot file.
 	SnapshotMediaType = "application/octet-stream"
 )
 
-// What a restore may do with the overrides of a snapshot that is older than their removals are remembered.
+// The choices for restoring overrides from a snapshot so old that the cluster may have discarded
+// the records of their removal.
 const (
 	RestoreOld = "restore"
 	SkipOld    = "skip"
@@ -36,23 +37,23 @@ type Snapshot struct {
 	// Format is the version of the file format.
 	Format int   `json:"format"`
 	Bytes  int64 `json:"bytes"`
-	// Checksum identifies the file. It is its last 32 bytes, in hexadecimal.
+	// Checksum identifies the file: its last 32 bytes, in hexadecimal.
 	Checksum string `json:"checksum"`
-	// Complete says that Lacks is empty.
+	// Complete is true if no state is known to be missing.
 	Complete bool `json:"complete"`
-	// Nodes contributed their state.
+	// Nodes lists the nodes that contributed their state.
 	Nodes []string       `json:"nodes"`
 	Kinds []SnapshotKind `json:"kinds"`
-	// Absent are the nodes that took no part. That costs nothing unless Lacks says so.
+	// Absent lists the nodes that did not contribute. No data is missing unless Lacks says so.
 	Absent []SnapshotProblem `json:"absent,omitempty"`
-	// Lacks are the kinds of which something may be missing.
+	// Lacks lists the kinds of state that may be incomplete.
 	Lacks []SnapshotProblem `json:"lacks,omitempty"`
 }
 
 // SnapshotKind is how much a snapshot holds of one kind of state.
 type SnapshotKind struct {
 	Kind string `json:"kind"`
-	// Items may include the copies that several nodes have of the same item.
+	// Items counts the entries, possibly including replicas of the same entry from several nodes.
 	Items int64 `json:"items"`
 	Bytes int64 `json:"bytes"`
 }
@@ -69,21 +70,25 @@ type SnapshotProblem struct {
 // Restored is the result of a restore.
 type Restored struct {
 	Snapshot Snapshot `json:"snapshot"`
-	// Complete says that Missed is empty.
+	// Complete is true if every node merged the entire snapshot.
 	Complete bool `json:"complete"`
-	// Nodes have merged everything, and have saved it if they have a data directory.
+	// Nodes lists the nodes that merged the entire snapshot, and saved it if they have a data
+	// directory.
 	Nodes []string `json:"nodes"`
-	// Missed is what other nodes did not take. Restore again when the causes are removed.
+	// Missed lists the state that some nodes did not merge. Restore again after fixing the causes.
 	Missed []SnapshotProblem `json:"missed,omitempty"`
-	// Repeat says that nodes started or stopped meanwhile, so that another restore may succeed at once.
+	// Repeat is true if nodes started or stopped during the restore, so an immediate retry may
+	// succeed.
 	Repeat bool `json:"repeat,omitempty"`
-	// Skipped are the kinds that were left out on request.
+	// Skipped lists the kinds of state that were omitted on request.
 	Skipped []string `json:"skipped,omitempty"`
-	// Losses are the IDs of the losses that record the time between the save and the loss of the cluster.
+	// Losses lists the IDs of the data loss records for the time between the snapshot and the
+	// cluster's failure.
 	Losses []string `json:"losses,omitempty"`
 }
 
-// A transfer may take any time. The client's timeout bounds only how long it may stand still.
+// transfer is a snapshot upload or download. It may take any time; the client's timeout applies
+// only while no bytes move.
 type transfer struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
@@ -107,7 +112,7 @@ func (t *transfer) end() {
 type transferBody struct {
 	io.Reader
 	*transfer
-	size int64 // of a request's body
+	size int64 // length of a request body
 }
 
 func (b *transferBody) Read(p []byte) (int, error) {
@@ -118,7 +123,8 @@ func (b *transferBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// download marks the errors of a response's body, so that they are not taken for the end of a file.
+// download wraps read errors of a response body, so that they are not mistaken for a truncated
+// file.
 type download struct {
 	io.Reader
 	address string

@@ -12,7 +12,7 @@ const (
 	AlarmWeights  AlarmKind = "weights"  // weights cannot be exported to another proxy
 )
 
-// AlarmOf joins problems into one alarm. It returns none if there are none.
+// AlarmOf combines problems into a single alarm. It returns nil if there are no problems.
 func AlarmOf(kind AlarmKind, problems []string) []Alarm {
 	if len(problems) == 0 {
 		return nil
@@ -30,17 +30,18 @@ type Steering struct {
 type SteeredListener struct {
 	Name   string  `json:"name"`
 	Method string  `json:"method"` // price or market
-	Rate   float64 `json:"rate"`   // at this node
+	Rate   float64 `json:"rate"`   // requests per second at this node
 	// Admissible is the rate that the healthy backends can take from the whole cluster.
 	Admissible float64 `json:"admissible"`
-	// Reachable is the fraction of each backend that is not reserved for unreachable nodes.
+	// Reachable is the fraction of each backend's capacity that is not reserved for unreachable
+	// nodes.
 	Reachable float64 `json:"reachable"`
-	// SpreadMillis is the cost of this node's most expensive route in use, less that of its
+	// SpreadMillis is the cost of this node's most expensive route in use minus the cost of its
 	// cheapest route. It is 0 at the optimum.
 	SpreadMillis float64          `json:"spread_ms"`
-	Refused      uint64           `json:"refused_total"` // because no backend had room
+	Refused      uint64           `json:"refused_total"` // requests refused because no backend had capacity
 	Backends     []SteeredBackend `json:"backends"`
-	Nodes        []SteeringNode   `json:"nodes,omitempty"` // left out of the status
+	Nodes        []SteeringNode   `json:"nodes,omitempty"` // omitted in /v1/status
 }
 
 // SteeredBackend is a backend of a steered listener.
@@ -48,17 +49,19 @@ type SteeredBackend struct {
 	Name    string `json:"name"`
 	Problem string `json:"problem,omitempty"` // completes "backend NAME ..."
 
-	// These figures cover all live nodes.
+	// Configured is the backend's configured capacity. It and the load figures cover all live
+	// nodes.
 	Configured  float64 `json:"configured_capacity"`
-	Capacity    float64 `json:"capacity"` // in force; 0 if no node reaches it
+	Capacity    float64 `json:"capacity"` // effective capacity; 0 if no node reaches the backend
 	Load        float64 `json:"load"`
-	OtherLoad   float64 `json:"other_load"` // implied by its load reports
+	OtherLoad   float64 `json:"other_load"` // load from other clients, inferred from the backend's load reports
 	Utilization float64 `json:"utilization"`
-	Reports     bool    `json:"reports"`  // Utilization is the backend's own figure
-	PriceMillis float64 `json:"price_ms"` // -1 if no node reaches it
+	Reports     bool    `json:"reports"`  // the utilization comes from the backend's own reports
+	PriceMillis float64 `json:"price_ms"` // congestion price; -1 if no node reaches the backend
 	QueueMillis float64 `json:"queue_ms"` // queueing delay at half load
 
-	// These are about this node's route to it.
+	// Up is true if this node can use the backend. The remaining fields also describe only this
+	// node's route.
 	Up            bool    `json:"up"`
 	LatencyMillis float64 `json:"latency_ms"` // without load, with the penalty; -1 unless Up
 	PenaltyMillis float64 `json:"penalty_ms"`
@@ -71,10 +74,10 @@ type SteeredBackend struct {
 type SteeringNode struct {
 	Name          string    `json:"name"`
 	Load          []float64 `json:"load"`
-	LatencyMillis []float64 `json:"latency_ms"` // -1 for a backend that it cannot use
+	LatencyMillis []float64 `json:"latency_ms"` // -1 for a backend that the node cannot use
 }
 
-// Steering asks where the nodes send their requests.
+// Steering returns how the nodes distribute requests over their backends.
 func (c *Client) Steering(ctx context.Context) (Steering, error) {
 	return get[Steering](ctx, c, "/v1/steering", nil)
 }

@@ -7,25 +7,29 @@ import (
 	"time"
 )
 
-// Takeover says what a budget's takeover setting does now, as the answering node sees it.
+// Takeover is the state of a budget's takeover of absent nodes' capacity, as the responding node
+// sees it.
 type Takeover struct {
 	Percent float64 `json:"percent"`
-	// Tenure says that a majority hears this node, so that its soft part counts.
+	// Tenure is true if a majority receives this node's gossip, so it may use the part of its base
+	// that peers could otherwise take over.
 	Tenure      bool   `json:"tenure"`
 	Votes       int    `json:"votes"`
 	VotesNeeded int    `json:"votes_needed"`
-	TieBreaker  string `json:"tie_breaker,omitempty"` // it has two votes
+	TieBreaker  string `json:"tie_breaker,omitempty"` // the node that has two votes
 	HandedOver  bool   `json:"handed_over,omitempty"` // this node is stopping
-	// This node's ceiling is Hard + Soft - GivenUp + Taken.
+	// Hard is the part of this node's base that cannot be taken over, and Soft the rest. The node's
+	// ceiling is Hard + Soft - GivenUp + Taken.
 	Hard    float64 `json:"hard"`
 	Soft    float64 `json:"soft"`
 	GivenUp float64 `json:"given_up"`
 	Taken   float64 `json:"taken"`
-	// HardFor is how long a node that is cut off keeps Hard, if an automatic roster limits that.
+	// HardFor is how long a partitioned node keeps its Hard part, if automatic membership limits
+	// that.
 	HardFor float64 `json:"hard_for_seconds,omitempty"`
-	// Portions are in the order of From.
+	// Portions lists the capacity taken over, sorted by absent node.
 	Portions []Portion `json:"portions,omitempty"`
-	// Words say what is taken over or given up, if anything. Every view shows them unchanged.
+	// Words describes any capacity taken over or given up. All views show it verbatim.
 	Words []string `json:"words,omitempty"`
 }
 
@@ -58,20 +62,22 @@ func (t *Takeover) Describe(unit string) {
 	}
 }
 
-// UnheardHere is what a node without a majority says of a silent peer, instead of "down".
+// UnheardHere replaces "down" for a silent peer when this node lacks a majority, and so may itself
+// be the partitioned one.
 const UnheardHere = "not heard here"
 
-// Silent reports whether the cause may as well be a partition.
+// Silent reports whether the cause is indistinguishable from a network partition.
 func (c Cause) Silent() bool { return c == CauseDown || c == CauseUnheard }
 
-// DescribeFromMinority replaces [Idle.Describe] for silent peers of a node that hears no
-// majority. They are probably serving, and so many cannot be forgotten.
+// DescribeFromMinority replaces [Idle.Describe] for silent peers when this node lacks a majority.
+// Those peers are probably still serving, and subak forget cannot remove a majority.
 func (i *Idle) DescribeFromMinority(unit string, now time.Time) {
 	i.describe("out of reach", UnheardHere,
 		"This node may be the one that is cut off, while the others serve. If they are running, repair the network; otherwise start NODE", unit, now)
 }
 
-// NoteTakeover fills in who uses the bases of absent members. Call it after [Status.Describe].
+// NoteTakeover records which nodes use the capacity of each absent member. Call it after
+// [Status.Describe].
 func (s *Status) NoteTakeover() {
 	users := map[string][]string{}
 	for i := range s.Budgets {

@@ -10,10 +10,10 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Tenants is the answer of GET /v1/tenants.
+// Tenants is the response of GET /v1/tenants.
 type Tenants struct {
 	Node  string `json:"node"`
-	Month string `json:"month"` // of the totals, named after its first day, such as 2026-03
+	Month string `json:"month"` // the month of the totals, named after its first day, such as 2026-03
 	// Names says whether this node shows the names of tenants beside their ids.
 	Names      bool          `json:"names"`
 	Classes    []TenantClass `json:"classes"`
@@ -25,14 +25,15 @@ type TenantClass struct {
 	Budget string `json:"budget"`
 	Class  string `json:"class"`
 	Unit   string `json:"unit"`
-	// PeriodSeconds is as in [Budget].
+	// PeriodSeconds is the period in which the budget's limit was written, or 0 for a second.
 	PeriodSeconds int64 `json:"period_s,omitempty"`
-	// RefusalsOnly marks a class with tenants.each that is not fair. It lists only whom this node
-	// has refused most lately, with that rate and the refusals since the tenant is listed.
+	// RefusalsOnly marks a class that has tenants.each but is not fair. It lists only the tenants
+	// that this node recently refused most, with their refusal rate and the refusals since they
+	// entered the list.
 	RefusalsOnly bool `json:"refusals_only,omitempty"`
-	// Part is what a busy tenant of weight 1 gets over all nodes; 0 while all demand is met.
+	// Part is the cluster-wide fair share of a busy tenant of weight 1; 0 while all demand is met.
 	Part    float64  `json:"part"`
-	Known   int      `json:"known"` // tenants, including those not listed
+	Known   int      `json:"known"` // number of tenants, including those not listed
 	Total   Totals   `json:"total"` // of all tenants
 	Tenants []Tenant `json:"tenants"`
 }
@@ -43,41 +44,41 @@ type Tenant struct {
 	Name   string  `json:"name,omitempty"` // percent-encoded where it is not plain text
 	Weight float64 `json:"weight"`
 	Limit  float64 `json:"limit,omitempty"` // over all nodes
-	// Blocked says that all requests of the tenant are refused.
+	// Blocked is true if all requests of the tenant are refused.
 	Blocked bool `json:"blocked,omitempty"`
-	// LimitPeriodSeconds is the time that Limit was written for, or 0 for a second.
+	// LimitPeriodSeconds is the period in which Limit was written, or 0 for a second.
 	LimitPeriodSeconds int64 `json:"limit_period_s,omitempty"`
-	// Rate and RefusedRate are recent, and sums over the nodes that report the tenant.
+	// Rate and RefusedRate are recent rates, summed over the nodes that report the tenant.
 	Rate        float64 `json:"rate"`
 	RefusedRate float64 `json:"refused_rate"`
 	Nodes       int     `json:"nodes"`
 	Total       Totals  `json:"total"`
-	// Words explain the figures. They are set only if this tenant was asked for.
+	// Words explains the figures. It is set only if the query selected this tenant.
 	Words []string `json:"words,omitempty"`
 }
 
-// Unnamed is shown as the name of the tenant of requests that name none.
+// Unnamed is the display name of the tenant for requests that identify no tenant.
 const Unnamed = "(unnamed)"
 
-// Totals are counted at the answering node since the start of the month.
+// Totals are counted at the responding node since the start of the month.
 type Totals struct {
-	Requests int64 `json:"requests"` // admitted
-	Used     int64 `json:"used"`     // what they cost, in units
+	Requests int64 `json:"requests"` // admitted requests
+	Used     int64 `json:"used"`     // cost of the admitted requests, in budget units
 	Refusals int64 `json:"refusals"`
-	Refused  int64 `json:"refused"` // what they would have cost
+	Refused  int64 `json:"refused"` // cost of the refused requests, in budget units
 }
 
-// Allowance is the present day or month of a budget, or of one tenant of it.
+// Allowance is the current day's or month's quota of a budget, or of one of its tenants.
 type Allowance struct {
 	Budget string    `json:"budget"`
-	Tenant string    `json:"tenant,omitempty"` // its id
+	Tenant string    `json:"tenant,omitempty"` // the tenant's id
 	Name   string    `json:"name,omitempty"`
 	Unit   string    `json:"unit"`
 	Per    string    `json:"per"`
 	Ends   time.Time `json:"ends"`
 	Amount int64     `json:"amount"`
 	Used   int64     `json:"used"` // by all nodes
-	Here   int64     `json:"here"` // what this node can still spend without its peers
+	Here   int64     `json:"here"` // the amount that this node can still spend without contacting its peers
 	// State is ok, spent, waiting (for peers) or unsaved.
 	State string `json:"state"`
 }
@@ -86,10 +87,10 @@ type Allowance struct {
 // more of an allowance.
 const AlarmAllowance AlarmKind = "allowance"
 
-// The alarms of counts that are in danger, gone or doubted.
+// The alarms about counts that are unsaved, lost or implausible.
 const (
 	AlarmUsage  AlarmKind = "usage"  // the tenants' totals cannot be saved
-	AlarmLoss   AlarmKind = "loss"   // a file is lost with its spare, or counts may be missing
+	AlarmLoss   AlarmKind = "loss"   // a file and its spare copy are lost, or counts may be missing
 	AlarmReport AlarmKind = "report" // a proxy reported more than it can have admitted
 )
 
@@ -107,11 +108,11 @@ const (
 	TenantsMax     = 10_000
 )
 
-// TenantOrders lists the orders of tenants: by recent use, by recent refusals, and by the
-// month's cost and requests.
+// TenantOrders lists the sort orders for tenants: by recent use, by recent refusals, and by the
+// month's cost or requests.
 func TenantOrders() []string { return []string{"use", "refusals", "cost", "requests"} }
 
-// Tenants asks for the heaviest tenants and the allowances.
+// Tenants returns the heaviest tenants and the allowances.
 func (c *Client) Tenants(ctx context.Context, q TenantQuery) (Tenants, error) {
 	query := url.Values{"budget": {q.Budget}, "class": {q.Class}, "id": {q.ID}, "by": {q.By}, "top": {strconv.Itoa(q.Top)}}
 	return get[Tenants](ctx, c, "/v1/tenants", query)
@@ -130,8 +131,8 @@ func (c *TenantClass) RateWords(x float64) string {
 	return RateWords(x, InPeriod(c.Unit, c.PeriodSeconds))
 }
 
-// Of returns the class with the period in which a tenant's rates are shown: that of its own limit,
-// if it has one.
+// Of returns a copy of the class with the period in which to display a tenant's rates: the period
+// of the tenant's own limit, if it has one.
 func (c *TenantClass) Of(t *Tenant) *TenantClass {
 	shown := *c
 	if t.Limit > 0 {

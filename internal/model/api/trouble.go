@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Describe fills in missing notes and DroppedWords: an older node sends only the
-// figures. live is the maximum age of usable data.
+// Describe fills in the member notes and DroppedWords, which older nodes do not send. live is the
+// maximum age of usable gossip.
 func (s *Status) Describe(live time.Duration) {
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -20,10 +20,10 @@ func (s *Status) Describe(live time.Duration) {
 	}
 }
 
-// RepairWords come before the remedy for silent nodes, which ends its text.
+// RepairWords precedes the advice for silent nodes, which is always the last sentence of a message.
 const RepairWords = "If they run, repair the network. "
 
-// note completes "NAME is ..."; it is empty if all is well.
+// note describes the member's problem, to complete "NAME is ...". It is empty for a healthy member.
 func (m *Member) note(live time.Duration) string {
 	switch cause := m.Absence(live); {
 	case m.Refused != "":
@@ -59,7 +59,8 @@ func refusedWords(reason string) string {
 	return reason
 }
 
-// droppedWords adds up the counts that mean the same to an operator, largest first.
+// droppedWords describes the dropped-message counters, merging those with the same meaning for an
+// operator, largest first.
 func droppedWords(dropped map[string]uint64) (lines []string) {
 	sums := map[string]uint64{}
 	for reason, n := range dropped {

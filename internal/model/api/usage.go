@@ -10,32 +10,35 @@ import (
 // UsagePath is the route of a month's bill.
 const UsagePath = "/v1/usage"
 
-// Usage is what the teams have used of each model in one month, at all nodes.
+// Usage is each team's use of each model in one month, summed over all nodes.
 type Usage struct {
 	Month string `json:"month"`
-	// Months lists those of which the node has anything, newest first.
+	// Months lists the months for which the node has data, newest first.
 	Months []string `json:"months"`
 	// Since is the time of the first call that is counted.
 	Since time.Time `json:"since,omitzero"`
-	// USD is the exact dollars for all lines, as a decimal number in a string.
+	// USD is the exact total of all lines in dollars, as a decimal string.
 	USD   string      `json:"usd"`
 	Lines []UsageLine `json:"lines"`
 	Nodes []UsageNode `json:"nodes"`
-	// Complete says that no call is known to be missing. Otherwise Gaps say what may be.
+	// Complete is true if no call is known to be missing. Otherwise Gaps describes what may be
+	// missing.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps,omitempty"`
-	// Tenants is absent in a cluster without fair classes. The fields above are only about calls to models.
+	// Tenants is absent in a cluster without fair classes. The other fields cover only calls to
+	// models.
 	Tenants *TenantUsage `json:"tenants,omitempty"`
 }
 
-// TenantUsage is what the tenants of fair classes have used in the same month, at all nodes.
+// TenantUsage is the month's usage by the tenants of fair classes, summed over all nodes.
 type TenantUsage struct {
-	// Months lists those of which the node has anything, newest first.
+	// Months lists the months for which the node has data, newest first.
 	Months []string `json:"months"`
 	// Lines are sorted by budget and class, and then by falling use.
 	Lines []TenantUsageLine `json:"lines"`
 	Nodes []UsageNode       `json:"nodes"`
-	// Complete says that no request is known to be missing. Otherwise Gaps say what may be.
+	// Complete is true if no request is known to be missing. Otherwise Gaps describes what may be
+	// missing.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps,omitempty"`
 }
@@ -44,14 +47,15 @@ type TenantUsage struct {
 type TenantUsageLine struct {
 	Budget string `json:"budget"`
 	Class  string `json:"class"`
-	// Tenant is its id, or other for all that have no line of their own.
+	// Tenant is the tenant's id, or "other" for the sum of all tenants without their own line.
 	Tenant string `json:"tenant"`
 	// Name needs usage.names, and is escaped as in the usage file.
 	Name  string `json:"name,omitempty"`
 	Total Totals `json:"total"`
 }
 
-// CSV returns a header and the lines, with the columns of a node's usage file but for the node.
+// CSV returns a header and one row per line, with the columns of a node's usage file except the
+// node column.
 func (u *TenantUsage) CSV(month string) []string {
 	rows := []string{"month,budget,class,tenant,name,requests,used,refusals,refused"}
 	for _, l := range u.Lines {
@@ -61,20 +65,22 @@ func (u *TenantUsage) CSV(month string) []string {
 	return rows
 }
 
-// UsageLine is what one team has used of one model. Their names are escaped as those of tenants are.
+// UsageLine is one team's use of one model. Team and model names are escaped like tenant names.
 type UsageLine struct {
 	Team  string `json:"team"`
 	Model string `json:"model"`
 	Calls int64  `json:"calls"`
-	// Guessed is the calls whose answers did not state their tokens, so that an estimate stands in.
+	// Guessed counts the calls whose responses did not report token usage, so that an estimate was
+	// billed.
 	Guessed int64 `json:"guessed,omitempty"`
-	// Unpriced is the calls at nodes without prices. They have tokens, and no money.
+	// Unpriced counts the calls at nodes without prices. Their tokens are counted, but cost
+	// nothing.
 	Unpriced int64       `json:"unpriced,omitempty"`
 	USD      string      `json:"usd"`
 	Kinds    []UsageKind `json:"kinds"`
 }
 
-// UsageKind is the tokens of one kind. No token is of two kinds.
+// UsageKind is the usage of one kind of token. Each token belongs to exactly one kind.
 type UsageKind struct {
 	// Kind is input, cached_input, cache_write, cache_write_hour, audio_input, output, reasoning,
 	// audio_output, image_output, or searches, which are counted by the piece.
@@ -83,33 +89,34 @@ type UsageKind struct {
 	USD    string `json:"usd"`
 }
 
-// UsageNode says how much of one node's calls a bill has.
+// UsageNode says how completely a bill covers one node's calls.
 type UsageNode struct {
 	Name  string     `json:"name"`
 	State UsageState `json:"state"`
-	// Until is the time up to which the calls of a node that has not answered, or has crashed, are counted.
+	// Until is the time up to which calls are counted, for a node that did not respond or has
+	// crashed.
 	Until time.Time `json:"until,omitzero"`
 }
 
 // UsageState is current, stopped, crashed, old or missing.
 type UsageState string
 
-// The states. A bill has all calls of a node in the first two.
+// The states. The bill includes all calls of a current or stopped node.
 const (
-	UsageCurrent UsageState = "current" // it has answered
-	UsageStopped UsageState = "stopped" // as planned
-	UsageCrashed UsageState = "crashed" // and runs again
-	UsageOld     UsageState = "old"     // it does not answer, and a copy stands in
-	UsageMissing UsageState = "missing" // it does not answer, and there is no copy
+	UsageCurrent UsageState = "current" // the node responded
+	UsageStopped UsageState = "stopped" // the node shut down cleanly
+	UsageCrashed UsageState = "crashed" // the node crashed and has restarted
+	UsageOld     UsageState = "old"     // the node did not respond, so an older copy of its data is used
+	UsageMissing UsageState = "missing" // the node did not respond, and there is no copy of its data
 )
 
-// Usage asks for the bill of a month, or of the present one for "".
+// Usage returns the bill of a month, or of the current month if month is "".
 func (c *Client) Usage(ctx context.Context, month string) (Usage, error) {
 	return get[Usage](ctx, c, UsagePath, url.Values{"month": {month}})
 }
 
-// CSV returns a header, and a line for each team, model and kind of token. The names are escaped
-// already, so no field needs quotes. The kind calls has their number, and no money.
+// CSV returns a header and one row per team, model and kind of token. Names are already escaped, so
+// no field needs quotes. An extra row of kind "calls" gives the number of calls, at no cost.
 func (u *Usage) CSV() []string {
 	rows := []string{"month,team,model,kind,count,usd"}
 	for _, l := range u.Lines {

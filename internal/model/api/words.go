@@ -13,8 +13,8 @@ import (
 // periodNames are the periods in which rates are shown, by their length in seconds.
 var periodNames = map[int64]string{60: "/min", 3600: "/h", 86400: "/day"}
 
-// InPeriod returns the unit in which people read the rates of a limit that was written for
-// that many seconds: " tokens/s" and 60 give " tokens/min".
+// InPeriod returns the display unit for a limit written with the given period: " tokens/s" and 60
+// give " tokens/min".
 func InPeriod(unit string, seconds int64) string {
 	if per, ok := periodNames[seconds]; ok {
 		return strings.TrimSuffix(unit, "/s") + per
@@ -72,7 +72,7 @@ func TimeWords(t, now time.Time) string {
 	return t.UTC().Format("15:04 MST")
 }
 
-// Abbreviate returns the first items of a list, and then how many more there are.
+// Abbreviate returns the first limit items, followed by "and N more" if there are more.
 func Abbreviate(items []string, limit int) []string {
 	if len(items) <= limit {
 		return items

@@ -7,24 +7,26 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Adapt says how a budget follows its origin. The zero value says that it does not.
+// Adapt holds the settings for lowering a budget's limit while its origin is overloaded. The zero
+// value disables that.
 //
-// It travels in the annex, as a part of [Size]. It can only lower a share, so a released node
-// that ignores it costs nothing of the bound.
+// It is stored in the epoch's extension field, as part of [Size]. It can only lower a node's share,
+// so an older node that ignores it cannot exceed the budget.
 type Adapt struct {
-	// MinPPM is the lowest factor, in parts per million.
+	// MinPPM is the lowest fraction of the limit that is enforced, in parts per million.
 	MinPPM int64 `json:"min_ppm"`
-	// Latency is the longest time to an answer that is no sign of overload; 0 to find that out.
+	// Latency is the response time above which the origin counts as overloaded; 0 derives it from
+	// measurements.
 	Latency time.Duration `json:"latency_ns,omitempty"`
 }
 
 // MaxAdaptLatency bounds [Adapt].Latency.
 const MaxAdaptLatency = time.Hour
 
-// On reports whether the budget follows its origin.
+// On reports whether adaptation is enabled.
 func (a Adapt) On() bool { return a != Adapt{} }
 
-// String returns the settings in the words of a file.
+// String returns the settings in the terms of the configuration file.
 func (a Adapt) String() string {
 	switch {
 	case !a.On():

@@ -8,18 +8,20 @@ import (
 	"slices"
 )
 
-// An annex carries what released versions would refuse as an unknown field. It is a second
-// DEFLATE stream of JSON after the record's. They stop reading at the end of the first, but store
-// and forward the whole body.
+// extension holds fields that released versions would reject as unknown. It is encoded as a second
+// DEFLATE stream of JSON after the record's stream. Those versions stop decoding after the first
+// stream, but store and forward the entire body.
 //
-// The hash of the annex is the last entry of the record's history, where they take it for the
-// content of an ancestor. So the id covers the annex too. The first epoch of a list has no
-// history, and so no annex: its id is the same in every version.
+// The extension's hash is the last entry of the record's history, where older versions treat it as
+// an ancestor's content hash. The epoch ID therefore covers the extension. The first epoch of a
+// cluster with listed nodes has no history and thus no extension, so its ID is the same in every
+// version.
 type extension struct {
 	Sizes Sizes `json:"sizes"`
 }
 
-// seal returns the annex of a record, or nil if it needs none, and adds its hash to the history.
+// seal encodes the record's extension and appends its hash to the history. It returns nil if no
+// extension is needed.
 func (c *content) seal() (plain []byte, err error) {
 	if c.Document.Sizes == nil {
 		return nil, nil
@@ -31,8 +33,8 @@ func (c *content) seal() (plain []byte, err error) {
 	return plain, nil
 }
 
-// readExtension reads what follows the record in a body. It skips unknown fields, so that a later
-// version can add some.
+// readExtension decodes the extension that follows the record in a body. It ignores unknown fields,
+// so that later versions can add some.
 func (c *content) readExtension(rest *bytes.Reader) error {
 	if rest.Len() == 0 {
 		return nil
@@ -52,7 +54,7 @@ func (c *content) readExtension(rest *bytes.Reader) error {
 	return nil
 }
 
-// ancestors returns the history without the hash of the annex.
+// ancestors returns the history without the extension's hash.
 func (c *content) ancestors() []uint64 {
 	if c.sealed {
 		return c.History[:len(c.History)-1]

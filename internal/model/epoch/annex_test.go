@@ -15,7 +15,7 @@ func sizedThree(s Size) *Document {
 	return d.WithSizes(Sizes{d.Budgets[0].Name: s})
 }
 
-// split returns the part of a body that released versions read, and the annex.
+// split returns the part of a body that released versions read, and the extension.
 func split(t *testing.T, body []byte) (record, extension []byte) {
 	rest := bytes.NewReader(body[1:])
 	if _, err := inflate(rest); err != nil {

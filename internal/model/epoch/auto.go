@@ -12,11 +12,13 @@ import (
 // RemoveAfterMax bounds [Auto].RemoveAfter.
 const RemoveAfterMax = time.Hour
 
-// Auto are the rules by which the members change the roster themselves.
+// Auto holds the settings of automatic membership, in which the nodes update the membership list
+// themselves.
 type Auto struct {
 	MaxNodes       int `json:"max_nodes"`
 	JoinsPerSecond int `json:"joins_per_second"`
-	// RemoveAfter is how long a node may go unheard by a majority; 0 means for ever.
+	// RemoveAfter is how long a node may be cut off from the majority before it is removed; 0 means
+	// never.
 	RemoveAfter time.Duration `json:"remove_after_ns"`
 }
 
@@ -28,8 +30,8 @@ func (a *Auto) validate() error {
 	return nil
 }
 
-// Over returns what d means in a cluster that has the present document: with automatic
-// membership, the roster stays as it is.
+// Over returns the result of applying d to a cluster whose current document is present. With
+// automatic membership, the current nodes are kept.
 func (d *Document) Over(present *Document) *Document {
 	if d.Auto == nil {
 		return d
@@ -39,7 +41,8 @@ func (d *Document) Over(present *Document) *Document {
 	return out
 }
 
-// contentHash hashes what the operator wrote, which an automatic roster is no part of.
+// contentHash hashes the operator-written content, which excludes the node list under automatic
+// membership.
 func (d *Document) contentHash() (uint64, error) {
 	if d.Auto != nil {
 		d = d.WithNodes(nil)

@@ -17,10 +17,10 @@ const (
 	// BodyMax bounds a body in bytes, on the wire and on disk. A thousand
 	// budgets over 22 nodes take about a tenth of it.
 	BodyMax = 256 << 10
-	// plainMax bounds what a body may unpack to.
+	// plainMax is the maximum decompressed size of a body.
 	plainMax = 8 << 20
-	// format is the first byte of a body and a field of the record: the newest
-	// that this version reads and the one that it writes.
+	// format is the encoding version that this release writes, and the newest that it reads. It is
+	// both the body's first byte and a field of the record.
 	format = 1
 )
 
@@ -33,14 +33,14 @@ type content struct {
 	Format       int      `json:"format"`
 	Version      uint64   `json:"version"`
 	Parent       name     `json:"parent"`
-	Root         uint64   `json:"root"` // 0 in a root itself
+	Root         uint64   `json:"root"` // 0 in the first epoch itself
 	ParentRoster []string `json:"parent_roster,omitempty"`
 	Forced       []forced `json:"forced,omitempty"` // by name
 	Canary       string   `json:"canary,omitempty"`
 	History      []uint64 `json:"history,omitempty"`
 	Document     Document `json:"document"`
 
-	sealed bool // the last of History is the hash of an annex
+	sealed bool // the last entry of History is the extension's hash
 }
 
 // name is an epoch's id in JSON.
@@ -127,7 +127,7 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	return c, c.readExtension(rest)
 }
 
-// newerOr is ErrNewer if plain says that it is of a later format, else err.
+// newerOr returns ErrNewer if plain declares a later format, and otherwise err.
 func newerOr(plain []byte, err error) error {
 	var head struct {
 		Format int `json:"format"`

@@ -15,8 +15,8 @@ import (
 type Difference struct {
 	// Subject is what differs: "budget origin", "node ams".
 	Subject string `json:"subject"`
-	// What changes, as a word: "added", "removed", "limit", "burst", "weight",
-	// "class high: reservation", "cap of low at ams" ...
+	// What names the change: "added", "removed", "limit", "burst", "weight", "class high:
+	// reservation", "cap of low at ams" and so on.
 	What string `json:"what"`
 	// Before and After, with units, for people; empty where there is none.
 	Before string `json:"before,omitempty"`
@@ -36,11 +36,11 @@ func (d Difference) String() string {
 	return d.Subject + ": " + d.What + " " + d.Before + " -> " + d.After
 }
 
-// DescribeAgainstFile words a difference from the epoch in force to a file that is not applied. Nothing has
-// been added or removed then, so it says where each thing is.
+// DescribeAgainstFile describes a difference between the active epoch and a file that has not been
+// applied. It says where each value is found, because nothing has been added or removed yet.
 func (d Difference) DescribeAgainstFile() string {
 	whole := d.Subject + ": " + d.What
-	// What is a verb, or a part of the subject and a verb, as in "class low removed".
+	// The verb may follow part of the subject, as in "class low removed".
 	removed, wasRemoved := strings.CutSuffix(whole, " removed")
 	added, _, wasAdded := strings.Cut(whole, " added")
 	switch {
@@ -62,8 +62,8 @@ type BaseChange struct {
 	Before, After allocator.Rate
 }
 
-// Diff returns what differs from old to fresh, both in canonical order: nodes
-// first, then budgets, then key limits, by name. It compares sizes only if both have some.
+// Diff returns the differences from old to fresh, which must be in canonical order. It lists nodes,
+// then budgets, then key limits, each by name. It compares Sizes only if both documents have them.
 func Diff(old, fresh *Document) []Difference {
 	var out []Difference
 	if old.Cluster != fresh.Cluster {
@@ -129,8 +129,8 @@ func Bases(old, fresh *Record) []BaseChange {
 	return out
 }
 
-// union visits two lists sorted by key together: both where keys agree, else
-// one and nil.
+// union merges two lists sorted by key. It calls visit with both elements if their keys match, and
+// otherwise with one element and nil.
 func union[T any](a, b []T, key func(T) string, visit func(x, y *T)) {
 	i, j := 0, 0
 	for i < len(a) || j < len(b) {

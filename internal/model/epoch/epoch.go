@@ -1,24 +1,28 @@
-// Package epoch turns what the operator wrote (nodes with weights, budgets with
-// classes) into a config epoch of the ledger and back.
+// Package epoch encodes, validates and compares config epochs: the numbered versions of a cluster's
+// nodes, budgets and key limits.
+//
+// Package config produces a [Document] from a file. This package turns it into the ledger's Epoch,
+// and decodes epochs received from peers or loaded from disk. See epoch.go for documents, record.go
+// for epochs and their ancestry, body.go and extension.go for the encoding, and diff.go for change
+// plans.
 //
 // # Model
 //
-// A [Document] is the content. A [Record] is one epoch: a document, its place in the
-// lineage (version, parent, the parent's roster, hashes of earlier documents), the nodes
-// declared dead and the canary. An epoch's id is its version and a hash of all that. So a
-// node can rebuild an epoch from its body alone, nodes with the same id have exactly the
-// same bases, and the same change to the same epoch gives the same id on every node.
+// A [Document] is the configuration content. A [Record] is one epoch: a document, its ancestry
+// (version, parent, the parent's members, hashes of earlier documents), the nodes declared dead,
+// and the canary node. An epoch's ID is its version plus a hash of the record. A node can therefore
+// rebuild an epoch from its body alone, nodes with the same ID compute identical base shares, and
+// applying the same change to the same epoch gives the same ID on every node.
 //
-// # The body
+// # Encoding
 //
-// A body is one format byte and the record as JSON, compressed with DEFLATE. The JSON is
-// canonical: it must encode to the same bytes again after decoding. The id hashes the
-// JSON, so it does not depend on the compressor. A body with an unknown field is refused,
-// because nodes must not read one epoch differently. So is a later format, with
-// [ErrNewer]. The budgets' [Sizes] follow in an annex, which released versions pass on unread.
+// A body is one format byte followed by the record as DEFLATE-compressed JSON. The JSON is
+// canonical: decoding and re-encoding must give the same bytes. The ID hashes the JSON, so it does
+// not depend on the compressor. A body with an unknown field is rejected, because all nodes must
+// interpret an epoch identically. A later format is rejected with [ErrNewer]. The budgets' [Sizes]
+// follow in an extension field, which older releases forward without reading.
 //
-// All functions are pure. Bodies are untrusted: their size is bounded, and none causes a
-// panic.
+// All functions are pure. Bodies are untrusted: their size is bounded, and no input causes a panic.
 package epoch
 
 import (
@@ -41,14 +45,14 @@ type Document struct {
 	Budgets []Budget `json:"budgets"`
 	// Auto is nil if the operator lists the nodes. It is never changed in place.
 	Auto *Auto `json:"auto,omitempty"`
-	// Calendar says when days and months begin. It is not in the annex: a version that would
-	// count other windows must refuse the epoch.
+	// Calendar defines when days and months begin. It is in the record and not the extension, so
+	// that an older release, which would count different windows, rejects the epoch.
 	Calendar calendar.Spec `json:"calendar,omitzero"`
-	// KeyLimits are in the order of their names, and never changed in place. They are not in the
-	// annex either: a version that would let every key pass must refuse the epoch.
+	// KeyLimits are sorted by name, and never modified in place. They are in the record and not the
+	// extension, so that an older release, which would not enforce them, rejects the epoch.
 	KeyLimits []policy.Limit `json:"key_limits,omitempty"`
-	// Sizes is nil if each node takes them from its own file. They travel in the annex, and are
-	// no part of the content's hash.
+	// Sizes is nil if each node takes bucket sizes from its own file. It is stored in the
+	// extension, and excluded from the content hash.
 	Sizes Sizes `json:"-"`
 }
 
@@ -58,8 +62,8 @@ type Node struct {
 	Weight int64  `json:"weight"`
 }
 
-// Budget is one budget with all that every node must agree on: the allocation,
-// and the burst, which is part of the bound.
+// Budget holds the settings of a budget that all nodes must agree on: the allocation, and the
+// burst, which affects how much can be admitted.
 type Budget struct {
 	Name      string         `json:"name"`
 	Unit      string         `json:"unit"`
@@ -69,13 +73,13 @@ type Budget struct {
 	Spec      allocator.Spec `json:"spec"`
 	// Tenants configures the tenants of some classes, in the classes' order.
 	Tenants []Tenants `json:"tenants,omitempty"`
-	// TakeoverPPM is the soft part of each base, in parts per million; nil turns takeover
-	// off. Copies of a document share the value.
+	// TakeoverPPM is the part of each node's base that peers may take over, in parts per million;
+	// nil disables takeover. Copies of a document share the pointer.
 	TakeoverPPM *int64 `json:"takeover_ppm,omitempty"`
-	// Allowances has at most one for a day, then one for a month.
+	// Allowances holds at most one daily allowance, followed by at most one monthly allowance.
 	Allowances []Allowance `json:"allowances,omitempty"`
 	Tenant     *TenantOf   `json:"tenant,omitempty"`
-	// Credits is for how long loans between classes are remembered; 0 for not at all.
+	// Credits is how long lending between classes is tracked for repayment; 0 disables it.
 	Credits time.Duration `json:"credits_ns,omitempty"`
 }
 
@@ -115,8 +119,8 @@ func permute[T any](in []T, order []int) []T {
 	return out
 }
 
-// normalized gives "no bound" one spelling: none for a cell, and nil for a row or table
-// without any bound.
+// normalized returns the canonical form of a table of floors or caps: unbounded cells become none,
+// and a row or table without any bound becomes nil.
 func normalized(bounds [][]allocator.Rate, isNone func(allocator.Rate) bool, none allocator.Rate) [][]allocator.Rate {
 	some := false
 	for k, row := range bounds {
@@ -164,8 +168,8 @@ func cloneRows(rows [][]allocator.Rate) [][]allocator.Rate {
 	return rows
 }
 
-// Without returns a copy of d without the named nodes. What they had goes to the
-// others by weight.
+// Without returns a copy of d without the nodes for which gone returns true. Their capacity goes to
+// the remaining nodes by weight.
 func (d *Document) Without(gone func(name string) bool) *Document {
 	c := d.Clone()
 	for i := len(c.Nodes) - 1; i >= 0; i-- {
@@ -194,11 +198,11 @@ func drop[T any](list []T, i int) []T {
 	return list
 }
 
-// Validate reports every problem of a document. One that came from a peer has passed no
-// local check.
+// Validate reports every problem in a document. It is needed because documents from peers bypass
+// the validation in package config.
 func (d *Document) Validate() error {
 	errs := []error{d.Auto.validate(), d.validateSizes(), validateCalendar(d.Calendar), d.validateKeyLimits()}
-	if len(d.Nodes) == 0 { // it may have no limits, since a door can bring its own
+	if len(d.Nodes) == 0 { // budgets are optional, because a frontend may bring its own limits
 		errs = append(errs, errors.New("epoch: a document needs nodes; fix: keep a node"))
 	}
 	if !utf8.ValidString(d.Cluster) {

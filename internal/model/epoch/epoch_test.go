@@ -131,8 +131,7 @@ func TestABodyComesBackAsTheSameEpochUnderItsIDOnly(t *testing.T) {
 	}
 }
 
-// decodeAny is Decode of any JSON under the id that it really hashes to, as
-// a hostile peer would send it.
+// decodeAny calls Decode on arbitrary JSON with a matching ID, as a hostile peer could.
 func decodeAny(plain []byte) (*Record, error) {
 	var b bytes.Buffer
 	b.WriteByte(format)

@@ -6,13 +6,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Found makes the first epoch of a lineage that is named by a nonce, so that it differs from
-// every other lineage with the same document (rule "fresh-lineage"). former is the epoch of
-// the lineage that it replaces, or nil; its earlier contents are still refused as old files.
-// Found sorts d canonically.
+// Found creates the first epoch of a new lineage (cluster identity). The nonce distinguishes it
+// from every other lineage with the same document (rule "fresh-lineage"). former is the last epoch
+// of the lineage being replaced, or nil; its history is inherited, so that outdated files are still
+// rejected. Found sorts d canonically.
 //
-// The nonce is written as the hash of a parent of version 0 that never existed. So the record
-// needs no new field, and every release reads it.
+// The nonce is encoded as the hash of a fictitious parent with version 0. The record therefore
+// needs no new field, and every release can read it.
 func Found(d *Document, nonce uint64, former *Record, dir *ledger.Directory) (*Record, error) {
 	if nonce == 0 {
 		return nil, errors.New("epoch: the nonce of a lineage cannot be 0")

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Noun returns the budget's unit as a key limit names it: bytes, tokens, or nothing for requests.
+// Noun returns the budget's unit as key limits name it, such as "bytes" or "tokens", or "" for
+// requests.
 func (b *Budget) Noun() string {
 	if b.Unit == "B/s" {
 		return "bytes"

@@ -24,7 +24,7 @@ type Allowance struct {
 	Per    calendar.Period `json:"per"`
 }
 
-// TenantID stands for a tenant's name, which may be a secret, wherever that would be shown.
+// TenantID is a hash that is displayed instead of a tenant's name, which may be a secret.
 type TenantID uint64
 
 // IDOf returns the first eight bytes of a name's SHA-256.
@@ -42,18 +42,18 @@ func ParseID(s string) (TenantID, bool) {
 	return TenantID(id), err == nil && len(s) == 16
 }
 
-// TenantOf marks a budget as the limit of one tenant of another budget. The ledger
-// conserves it like any other, and the tenant's requests are charged to both.
+// TenantOf marks a budget as the limit of one tenant within another budget. The ledger treats it
+// like any other budget, and the tenant's requests are charged to both.
 type TenantOf struct {
 	Budget string        `json:"budget"`
 	Name   string        `json:"name"`
-	Period time.Duration `json:"period_ns,omitempty"` // that the limit was written for; 0 for a second
-	// Classes are those in which the limit applies. They share it.
+	Period time.Duration `json:"period_ns,omitempty"` // the period in which the limit was written; 0 for a second
+	// Classes lists the classes that share this limit.
 	Classes []string `json:"classes"`
 }
 
-// BlockedRate is the limit of a tenant that is blocked. Released versions refuse a budget of 0,
-// and under this one they admit a request in eleven days.
+// BlockedRate is the limit that represents a blocked tenant. Released versions reject a budget of
+// 0; at this rate they admit one request in eleven days.
 const BlockedRate allocator.Rate = 1
 
 // Blocks reports whether the budget is the limit of a blocked tenant.
@@ -66,8 +66,8 @@ func (b *Budget) limitWords() string {
 	return rate(b.Spec.Budget, b.Unit)
 }
 
-// LimitOf returns the name of the budget that limits a tenant of another. It has a slash, which
-// the budgets of a file cannot have.
+// LimitOf returns the name of the budget that limits one tenant of a budget. The name contains a
+// slash, so it cannot collide with a configured budget.
 func LimitOf(budget, tenant string) string {
 	if len(budget) > 47 {
 		budget = budget[:31] + IDOf(budget).String()

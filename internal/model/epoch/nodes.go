@@ -24,7 +24,8 @@ func (d *Document) WithNodes(nodes []Node) *Document {
 	return out
 }
 
-// moved takes the cells of each class along with their nodes.
+// moved reorders each class's per-node bounds to match a new list of nodes. New nodes get the value
+// fresh.
 func moved(cells [][]allocator.Rate, nodes []Node, at map[string]int, fresh allocator.Rate) [][]allocator.Rate {
 	if cells == nil {
 		return nil

@@ -12,25 +12,23 @@ import (
 )
 
 const (
-	// HistoryMax is how many ancestors' contents a record remembers.
+	// HistoryMax is the maximum number of ancestor content hashes in a record.
 	HistoryMax = 64
-	// NodesMax bounds a roster, and NamesMax what the epochs that peers send may
-	// add to a process's directory.
+	// NodesMax is the maximum number of members. NamesMax limits the node names that epochs from
+	// peers can add to a process's directory.
 	NodesMax = 4096
 	NamesMax = 4 * NodesMax
 )
 
-// Record is one config epoch with all that its body says. It is immutable.
+// Record is a decoded config epoch. It is immutable.
 type Record struct {
 	Epoch *ledger.Epoch
 	Doc   *Document
-	// Content is the hash of the document alone: equal for equal contents,
-	// whatever the epoch.
+	// Content is the hash of the document alone, so epochs with equal documents have equal Content.
 	Content uint64
-	// History are the contents of the epoch's ancestors, the parent's first, at
-	// most HistoryMax.
+	// History holds the content hashes of up to HistoryMax ancestors, starting with the parent.
 	History []uint64
-	// Canary is the node that tries the epoch first; empty for everybody at once.
+	// Canary is the node that tries the epoch first; empty if all nodes apply it at once.
 	Canary string
 
 	encoded *content
@@ -41,7 +39,7 @@ func (r *Record) Same(o *Record) bool {
 	return r.Content == o.Content && maps.Equal(r.Doc.Sizes, o.Doc.Sizes)
 }
 
-// HadContent reports whether an ancestor of the epoch had this content.
+// HadContent reports whether an ancestor of the epoch had this content hash.
 func (r *Record) HadContent(content uint64) bool { return slices.Contains(r.History, content) }
 
 // ContentOf returns the hash of a document's content; it sorts d canonically.
@@ -50,9 +48,9 @@ func ContentOf(d *Document) (uint64, error) {
 	return d.contentHash()
 }
 
-// Root makes the first epoch of a cluster from a document: version 1, no
-// parent, its own hash as fingerprint of the lineage. It sorts d canonically, and removes
-// its sizes, for which such an epoch has no room.
+// Root creates a cluster's first epoch from a document. The epoch has version 1 and no parent, and
+// its hash identifies the lineage. Root sorts d canonically and clears its Sizes, which a first
+// epoch cannot carry.
 func Root(d *Document, dir *ledger.Directory) (*ledger.Epoch, error) {
 	d.Sizes = nil
 	r, err := assemble(&content{Version: 1}, d, dir)
@@ -66,31 +64,31 @@ func Root(d *Document, dir *ledger.Directory) (*ledger.Epoch, error) {
 type Edit struct {
 	// Document is the new content. It is sorted canonically and kept.
 	Document *Document
-	// Forced maps nodes that the operator declared dead to the highest
-	// incarnation the statement covers (rule "force-one-life").
+	// Forced maps each node that the operator declared dead to the highest incarnation that the
+	// declaration covers (rule "force-one-life").
 	Forced map[string]uint64
-	// Canary tries the change first.
+	// Canary names the node that tries the change first.
 	Canary string
-	// Above is a version that the change must be above, to take the place of
-	// another one that is under way; 0 for none.
+	// Above is a version that the new epoch must exceed, to supersede a change in progress; 0 for
+	// none.
 	Above uint64
 }
 
-// Child makes an epoch that follows r. The same edit of the same record makes
-// the same epoch anywhere.
+// Child creates the epoch that follows r. The same edit of the same record gives the same epoch on
+// every node.
 func (r *Record) Child(e Edit, dir *ledger.Directory) (*Record, error) {
 	c := &content{Version: max(r.Epoch.ID.Version, e.Above) + 1, Parent: name(r.Epoch.ID), Root: r.Epoch.Root, Canary: e.Canary}
 	c.ParentRoster = r.Doc.NodeNames()
 	c.History = append([]uint64{r.Content}, r.History[:min(len(r.History), HistoryMax-1)]...)
-	if r.Doc.Auto != nil { // changes of the roster must not push the operator's out
+	if r.Doc.Auto != nil { // keep membership changes from evicting the operator's changes from the history
 		c.History = slices.Compact(c.History)
 	}
 	c.force(e.Forced)
 	return assemble(c, e.Document, dir)
 }
 
-// Sibling makes the child of r's parent that Child would make with r's version
-// as Above, for a node that no longer has the parent. A root has none.
+// Sibling creates an epoch that supersedes r, for a node that has discarded r's parent. It equals
+// the parent's Child with Above set to r's version. It fails for a first epoch.
 func (r *Record) Sibling(e Edit, dir *ledger.Directory) (*Record, error) {
 	if r.IsRoot() {
 		return nil, errors.New("epoch: the first epoch cannot be replaced")
@@ -115,7 +113,8 @@ func (r *Record) Forced() map[string]uint64 {
 	return m
 }
 
-// ParentRoster returns the names of the parent's members; of r's own for a root.
+// ParentRoster returns the names of the parent epoch's members, or of r's own members if r is the
+// first epoch.
 func (r *Record) ParentRoster() []string {
 	if !r.IsRoot() {
 		return slices.Clone(r.encoded.ParentRoster)
@@ -130,7 +129,7 @@ func (c *content) force(dead map[string]uint64) {
 	slices.SortFunc(c.Forced, func(a, b forced) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-// assemble completes a record of this process with its document, hash and body.
+// assemble completes a locally created record with its document, hash and body.
 func assemble(c *content, d *Document, dir *ledger.Directory) (*Record, error) {
 	d.Canonical()
 	c.Format, c.Document = format, *d
@@ -141,9 +140,8 @@ func assemble(c *content, d *Document, dir *ledger.Directory) (*Record, error) {
 	return build(c, ledger.EpochID{Version: c.Version, Hash: hash}, body, dir)
 }
 
-// Decode rebuilds an epoch from its body, which may come from anybody. It
-// refuses a body that does not hash to id, so that one id cannot have two
-// meanings, and a body of a later version as [ErrNewer].
+// Decode rebuilds an epoch from an untrusted body. It rejects a body that does not hash to id, so
+// that an ID has only one meaning, and returns [ErrNewer] for a later format.
 func Decode(id ledger.EpochID, body []byte, dir *ledger.Directory) (*Record, error) {
 	c, err := unpack(id, body)
 	if err != nil {
@@ -164,7 +162,7 @@ func Load(s *ledger.Stored, dir *ledger.Directory) (*Record, error) {
 	return r, nil
 }
 
-// checkNameLimits refuses a body that would make the directory grow without end.
+// checkNameLimits rejects a body that would grow the directory of node names beyond its limit.
 func (c *content) checkNameLimits(dir *ledger.Directory) error {
 	if len(c.Document.Nodes) > NodesMax || len(c.ParentRoster) > NodesMax || len(c.Forced) > NodesMax {
 		return fmt.Errorf("epoch: more than %d nodes", NodesMax)
@@ -266,7 +264,8 @@ func build(c *content, id ledger.EpochID, body []byte, dir *ledger.Directory) (*
 	return &Record{Epoch: e, Doc: d, Content: hash, History: c.ancestors(), Canary: c.Canary, encoded: c}, nil
 }
 
-// internNames adds the record's names to the directory. It runs last, as that cannot be undone.
+// internNames adds the record's node names to the directory, and stores their IDs in e. It runs
+// last, because interning cannot be undone.
 func (c *content) internNames(e *ledger.Epoch, dir *ledger.Directory) {
 	for _, n := range c.Document.Nodes {
 		e.Roster = append(e.Roster, ledger.Member{ID: dir.Intern(n.Name), Weight: n.Weight})

@@ -31,7 +31,7 @@ func rootRecord(t testing.TB, d *Document, dir *ledger.Directory) *Record {
 
 func three() *Document { return document([]string{"ams", "fra", "sin"}, []int64{1, 2, 3}) }
 
-// scaled is three with another limit, which must be odd by a few units.
+// scaled returns the document of three with a different limit, in whole units.
 func scaled(units int64) *Document {
 	d := three()
 	for b := range d.Budgets {
@@ -313,7 +313,7 @@ func TestDifferencesAreToldInWords(t *testing.T) {
 	old.Canonical()
 	fresh = fresh.Without(func(n string) bool { return n == "ams" })
 	fresh.Nodes[0].Weight = 9
-	b := &fresh.Budgets[0] // origin; canonical order turns it
+	b := &fresh.Budgets[0] // the budget "origin", which canonical order later moves
 	b.Burst, b.Shadow = 2*time.Second, true
 	b.Spec.Classes[0].Borrow = 500_000
 	b.Tenants = []Tenants{{Class: "high", SharePPM: 100_000, Burst: time.Second, Keys: 5}}

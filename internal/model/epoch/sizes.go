@@ -11,22 +11,25 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Size is what decides the depth of a budget's buckets, besides its rate and burst.
+// Size holds the settings, other than rate and burst, that determine the size of a budget's
+// buckets.
 type Size struct {
-	// Period is the time that the limit was written for; 0 for a second. With a longer one, a
-	// burst of one second counts as the default, and is scaled to suit the period.
+	// Period is the period in which the limit was written; 0 for a second. With a longer period, a
+	// burst of one second means the default, which is scaled to the period.
 	Period time.Duration `json:"period_ns,omitempty"`
-	// Typical is set if requests vary in cost or draw on several budgets.
+	// Typical is the usual request cost. It is set if requests vary in cost or are charged to
+	// several budgets.
 	Typical int64 `json:"typical_cost,omitempty"`
 	// Largest is the cost of the most expensive rule; 0 means 1.
 	Largest int64 `json:"largest_cost,omitempty"`
-	// Written marks a tenant's limit that was written as high as its budget's. A tenant that has
-	// only allowances has the same record.
+	// Written marks a tenant limit that was explicitly set equal to its budget's limit. Without the
+	// mark it would look like a tenant that has only allowances.
 	Written bool `json:"written,omitempty"`
-	// SharedBucket marks a budget whose buckets together store about a period, and pass tokens to each
-	// other. It counts only with a Period and the default burst.
+	// SharedBucket marks a budget whose per-node buckets act as one: together they store about one
+	// period of the limit, and they transfer tokens to each other. It applies only with a Period
+	// and the default burst.
 	SharedBucket bool `json:"joint,omitempty"`
-	// Adapt lowers the rate, and with it the depth, to what the origin takes.
+	// Adapt lowers the rate, and thus the bucket size, to what the origin can handle.
 	Adapt Adapt `json:"adapt,omitzero"`
 }
 
@@ -37,10 +40,10 @@ func (s Size) Raised(least Size) Size {
 	return s
 }
 
-// Sizes are by the budget's name, or by [EachOf]. They are never changed in place.
+// Sizes is keyed by budget name, or by a key from [EachOf]. It is never modified in place.
 type Sizes map[string]Size
 
-// EachOf returns the name under which Sizes has the period of a class's tenants.each.
+// EachOf returns the key in Sizes that holds the period of a class's tenants.each.
 func EachOf(budget, class string) string { return budget + "/" + class + "/each" }
 
 // Raised returns s with costs that are at least those of least. It is never nil.
@@ -53,8 +56,8 @@ func (s Sizes) Raised(least Sizes) Sizes {
 	return out
 }
 
-// Reloaded returns the sizes that follow inForce when a node's file changes from former to s.
-// Nodes may have different rules, so a file lowers only the costs that it had named itself.
+// Reloaded returns the cluster's new sizes when a node's file changes from former to s. Nodes may
+// have different rules, so a reload lowers only the costs that the former file had set.
 func (s Sizes) Reloaded(former, inForce Sizes) Sizes {
 	others := Sizes{}
 	for name, size := range inForce {
@@ -70,8 +73,7 @@ func (s Sizes) Reloaded(former, inForce Sizes) Sizes {
 	return s.Raised(others)
 }
 
-// WithSizes returns d with other sizes, of which it takes those of its budgets. The two
-// share everything else.
+// WithSizes returns a shallow copy of d with the entries of s that belong to d's budgets.
 func (d *Document) WithSizes(s Sizes) *Document {
 	out := *d
 	if out.Sizes = nil; s == nil {
@@ -107,26 +109,26 @@ func (d *Document) validateSizes() error {
 	return nil
 }
 
-// File is what a node's own file says.
+// File holds the content hash and bucket sizes of a node's own configuration file.
 type File struct {
 	Content uint64 // the hash of its document; 0 if it has none
 	Sizes   Sizes
 }
 
-// FileOf returns what the file of a document says. It sorts d canonically.
+// FileOf returns the File for a document loaded from a node's own file. It sorts d canonically.
 func FileOf(d *Document) File {
-	content, _ := ContentOf(d) // a document that cannot be encoded is that of no epoch
+	content, _ := ContentOf(d) // on an encoding error the hash is 0, which matches no epoch
 	return File{content, d.Sizes}
 }
 
-// SizeOf returns the size that a node with this file gives a budget of an epoch. The node's own
-// costs always count, or its buckets could never pay for its most expensive rule.
+// SizeOf returns the Size that a node with this file uses for a budget of an epoch. The costs in
+// the node's own file always apply, or its buckets could be too small for its most expensive rule.
 func (f File) SizeOf(d *Document, b *Budget) Size {
 	sizes := f.sizesOf(d)
 	if b.Tenant == nil {
 		return sizes[b.Name].Raised(f.Sizes[b.Name])
 	}
-	// A tenant's limit has a period of its own, and sees the requests of the tenant's budget.
+	// A tenant's limit has its own period, but the same request costs as its parent budget.
 	return Size{Period: b.Tenant.Period}.Raised(sizes[b.Tenant.Budget]).Raised(f.Sizes[b.Tenant.Budget])
 }
 
@@ -137,13 +139,13 @@ func (f File) sizesOf(d *Document) Sizes {
 	return d.Sizes
 }
 
-// PeriodOfEach returns the time that a class's tenants.each was written for; 0 for a second.
+// PeriodOfEach returns the period in which a class's tenants.each was written; 0 for a second.
 func (f File) PeriodOfEach(d *Document, b *Budget, class string) time.Duration {
 	return f.sizesOf(d)[EachOf(b.Name, class)].Period
 }
 
-// WrittenForTenant reports whether b is a limit that was written for a tenant. That of a tenant
-// with only allowances is a copy of its budget's.
+// WrittenForTenant reports whether b is an explicitly configured tenant limit. A tenant with only
+// allowances gets an implicit copy of its budget's limit.
 func (f File) WrittenForTenant(d *Document, b *Budget) bool {
 	copied := func(o Budget) bool { return o.Name == b.Tenant.Budget && o.Spec.Budget == b.Spec.Budget }
 	return b.Tenant != nil && (len(b.Allowances) == 0 || f.sizesOf(d)[b.Name].Written || !slices.ContainsFunc(d.Budgets, copied))

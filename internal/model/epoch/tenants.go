@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Tenants says how the tenants of one class share it. SharePPM or Rate bounds each tenant,
-// at each node by itself. At most one of them is set, and without Fair exactly one.
+// Tenants configures how the tenants of one class share it. SharePPM or Rate caps each tenant on
+// each node. At most one of the two is set, and exactly one if Fair is nil.
 type Tenants struct {
 	Class    string         `json:"class"`
 	SharePPM int64          `json:"share_ppm,omitempty"` // parts per million of the class's share
@@ -136,7 +136,7 @@ func compareNamed(class string, before, after *Budget, note func(what, was, is s
 	}
 }
 
-// keysMax is the most tenants that one class may tell apart.
+// keysMax is the maximum number of tenants that one class can track.
 const keysMax = 1 << 24
 
 // validateTenants requires at most one entry for each class, in the order of the classes.

@@ -19,8 +19,9 @@ func reopen(t rapid.TB, d *Dir) (again *Dir, got testState, found bool, err erro
 	return again, got, found, err
 }
 
-// Between two starts one file may be torn or deleted, a save may be cut short, or a version
-// without a spare may run. A start finds the state that the node last acted on, or a later one.
+// Between two starts, one copy may be torn or deleted, a save may be interrupted, or a release
+// without a spare copy may run. Load must still return the state that the node last acted on, or a
+// later one.
 func TestRuleSaveFirst_TheSpareIsNeverOlderThanWhatWasPromised(t *testing.T) {
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {

@@ -1,16 +1,17 @@
-// Package state stores what a node must remember across a restart in one small file. The
-// file is written beside the old one and renamed into place. A hash detects a torn file,
-// and an OS lock on the directory keeps out a second process of the same node. An old copy
-// of the file looks valid here; the ledger detects it from what peers have heard.
+// Package state persists the small amount of protocol state that a node needs after a restart.
 //
-// The file has a spare, which stands in if it is torn or missing. An older state could give
-// away what a newer one has promised, so the spare is not the state before but the same:
-// a save returns only when both are durable, and a start makes them equal.
+// The state is one file, replaced atomically by rename. A hash detects a torn file, and an OS lock
+// on the directory excludes a second process of the same node. An outdated copy of the file looks
+// valid here; the ledger detects it by comparing with what peers have received.
 //
-// The first line is a JSON header with the format, the owner and a SHA-256 of the whole
-// file. The memory follows as JSON. Unknown fields of the memory are ignored, so a field
-// that an older version must not ignore needs a new format. The header's fields must never
-// change: an older version would take the file for torn.
+// A spare copy is used if the file is torn or missing. The spare holds the same state, never the
+// previous one, because an older state could lend capacity that a newer one has already promised.
+// Save returns only when both copies are durable, and Load makes them equal.
+//
+// The first line is a JSON header with the format, the owner and a SHA-256 of the entire file. The
+// state follows as JSON. Unknown fields in the state are ignored, so a field that older versions
+// must not ignore needs a new format. The header's fields must never change, or an older version
+// would consider the file torn.
 //
 // A Dir is not safe for concurrent use.
 package state
@@ -32,8 +33,8 @@ import (
 	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
-// Errors of Load. After ErrTorn a node starts without memory, which is safe but slower.
-// After the others it refuses to start.
+// Errors of Load. After ErrTorn a node starts without persisted state, which is safe but slower.
+// After the other errors it refuses to start.
 var (
 	ErrTorn    = errors.New("the state file is torn or was changed by hand")
 	ErrForeign = errors.New("the state file belongs to another node or cluster")
@@ -41,7 +42,7 @@ var (
 	ErrFormat = errors.New("the state file is of a later version")
 )
 
-// ErrTooLarge says that a memory does not fit into a file that Load would read.
+// ErrTooLarge means that the state exceeds the file size that Load accepts.
 var ErrTooLarge = errors.New("the memory is too large to be saved")
 
 // ErrLocked says that another process of this node is running.
@@ -49,13 +50,14 @@ var ErrLocked = errors.New("another process holds this data directory")
 
 const (
 	fileName = "state.json"
-	// Versions that keep no spare remove this name at their start, as they do temporary
-	// files. So they leave no stale spare behind.
+	// Releases without a spare copy delete this name at startup as a temporary file, so a downgrade
+	// leaves no stale spare behind.
 	spareName = fileName + ".spare"
 	sizeMax   = 8 << 20
-	// format of the files written. From 2 on the hash covers the first line too.
+	// format is the version of the files written. Since version 2 the hash covers the header too.
 	format = 2
-	// formatVotes is format 2 with the votes of takeover, which an older version would forget.
+	// formatVotes is format 2 plus takeover votes. It has its own number so that older versions
+	// reject the file instead of dropping the votes.
 	formatVotes = 3
 )
 
@@ -71,16 +73,16 @@ type Dir struct {
 	path          string
 	cluster, node string
 	lock          *os.File
-	used          bool // the lock file is not empty, which says that there has been a state
+	used          bool // the lock file is not empty, which records that state was saved here before
 	anyOwner      bool
 	found         bool
 	fault         Fault
 }
 
-// Fault is what Load found wrong with the files.
+// Fault describes damage that Load found in the state files.
 type Fault struct {
-	Err  error // nil if nothing
-	Lost bool  // false if the spare stood in
+	Err  error // nil if there was no damage
+	Lost bool  // false if the spare copy was used
 }
 
 // Open makes the directory if need be and locks it. The error wraps [ErrLocked]
@@ -119,7 +121,8 @@ func (d *Dir) sweep() {
 	}
 }
 
-// AcceptAnyOwner makes Load take the file of any node and cluster. It is for a state that grants nothing.
+// AcceptAnyOwner makes Load accept a file of any node and cluster. Use it only for state that
+// grants no capacity.
 func (d *Dir) AcceptAnyOwner() { d.anyOwner = true }
 
 // Close releases the lock.
@@ -161,7 +164,7 @@ func (d *Dir) SetAside(name string) error {
 	return atomicfile.SyncDir(d.path)
 }
 
-// LoadAside reads what SetAside has kept into v, and reports whether that is there and whole.
+// LoadAside reads a file saved by SetAside into v, and reports whether it exists and is intact.
 func (d *Dir) LoadAside(name string, v any) bool {
 	raw, err := d.read(name)
 	_, payload, _ := bytes.Cut(raw, []byte("\n"))
@@ -178,7 +181,8 @@ func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
 
 func damaged(err error) bool { return errors.Is(err, ErrTorn) || errors.Is(err, fs.ErrNotExist) }
 
-// recordLoss notes that no state is left, and returns the first error that is about a torn file.
+// recordLoss records that neither copy is usable. It returns the first of errs that is ErrTorn, or
+// nil.
 func (d *Dir) recordLoss(errs ...error) error {
 	for _, err := range errs {
 		if errors.Is(err, ErrTorn) {
@@ -192,7 +196,8 @@ func (d *Dir) recordLoss(errs ...error) error {
 	return nil
 }
 
-// markUsed lets a later start tell a deleted state from none. Only an alarm depends on it.
+// markUsed marks the lock file, so that a later start can distinguish deleted state from a first
+// start. Only an alarm depends on the mark, so errors are ignored.
 func (d *Dir) markUsed() {
 	if !d.used {
 		_, err := d.lock.WriteAt([]byte("used\n"), 0)
@@ -200,7 +205,8 @@ func (d *Dir) markUsed() {
 	}
 }
 
-// overwrite gives a file this content. If the disk is full, it removes the file instead.
+// overwrite makes the named file contain data. If writing fails, as on a full disk, it removes the
+// file so that no stale copy remains.
 func (d *Dir) overwrite(name string, data []byte) error {
 	if has, _ := d.read(name); bytes.Equal(has, data) || atomicfile.Replace(atomicfile.File{Path: d.file(name), Data: data}) == nil {
 		return nil
@@ -211,7 +217,7 @@ func (d *Dir) overwrite(name string, data []byte) error {
 	return nil
 }
 
-// read returns a file that is whole, of a known format, and this node's.
+// read returns a file's content if it is intact, has a known format and belongs to this node.
 func (d *Dir) read(name string) ([]byte, error) {
 	f, err := os.Open(d.file(name))
 	if err != nil {
@@ -264,12 +270,12 @@ func (d *Dir) Save(v any) error {
 func (h header) line() []byte {
 	b, err := json.Marshal(h)
 	if err != nil {
-		panic(err) // strings and a number
+		panic(err) // marshalling strings and an integer cannot fail
 	}
 	return b
 }
 
-// sum hashes the line with an empty sum, and the payload.
+// sum hashes the header, with its SHA256 field empty, and the payload.
 func (h header) sum(payload []byte) string {
 	h.SHA256 = ""
 	s := sha256.New()
