@@ -40,7 +40,7 @@ type fleet struct {
 	least    float64 // the minimum so far of admitted minus the integral of the share
 	integral float64
 	worst    float64 // the largest excess of admitted cost over the share's integral in any window
-	peak     float64 // the highest ratio of the Envoys' total rate to the rate that they may use
+	peak     float64 // the highest ratio of the Envoys' total rate to the node's total rate
 	local    float64 // requests per second at the node's own frontend
 }
 
