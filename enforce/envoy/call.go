@@ -32,7 +32,7 @@ type call struct {
 
 // result is the outcome for one descriptor.
 type result struct {
-	class  *class // nil: nothing can be charged
+	class  *class // nil if the descriptor has no class to charge
 	ticket int    // index into call.tickets, or -1
 	ok     bool   // this descriptor passes, regardless of the others
 	denied bool   // refused by OnUnknown
@@ -163,7 +163,7 @@ func (s *Service) classify(c *call, d *descriptor) result {
 func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, asked uint64) {
 	pairs := c.pairs[d.from:d.to]
 	hits, peek := max(asked, 1), asked == 0
-	cost := int64(enforce.MaxCost + 1) // refused by every bucket
+	cost := int64(enforce.MaxCost + 1) // a cost that every bucket refuses
 	if hits <= enforce.MaxCost/uint64(p.cost) {
 		cost = int64(hits) * p.cost
 	}

@@ -32,7 +32,7 @@ type Config struct {
 	// descriptors with that key can count as repeats (early retries) of a refused one. With "",
 	// every request counts as new.
 	Client string
-	// Headers selects the quota fields that are added to responses.
+	// Headers selects the format of the rate limit headers that are added to responses.
 	Headers gate.HeaderMode
 	// QuietAdmitted omits the quota headers for admitted requests.
 	QuietAdmitted bool
@@ -43,7 +43,7 @@ type Config struct {
 	// Metadata adds budget, class and reason of the decision as dynamic
 	// metadata, for access logs. Clients do not see it.
 	Metadata bool
-	// RetryJitter adds up to this much at random to Retry-After. Whole seconds.
+	// RetryJitter adds a random delay of up to this duration to Retry-After, in whole seconds.
 	RetryJitter time.Duration
 }
 

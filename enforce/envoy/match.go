@@ -15,8 +15,8 @@ import (
 // Pair is one entry of a descriptor, or of an RLQS bucket id.
 type Pair struct{ Key, Value string }
 
-// Matcher is a compiled configuration: it says what a descriptor is charged to.
-// It is immutable, and knows names only, not limiters.
+// Matcher is a compiled configuration that maps a descriptor to the target that it is charged to.
+// It is immutable, and refers to budgets and classes by name, not by limiter.
 type Matcher struct {
 	domains  map[string]*domain
 	fallback *Target // nil: OnUnknown charges nothing

@@ -56,7 +56,7 @@ type class struct {
 type counters struct {
 	admitted, refused, shadowed            atomic.Int64 // calls
 	unknownDomain, unknownDescriptor, bare atomic.Int64
-	limits, negative                       atomic.Int64 // ignored
+	limits, negative                       atomic.Int64 // limit overrides and negative hits, which are ignored
 	peeks                                  atomic.Int64
 	malformed, oversized, panics           atomic.Int64
 	warned                                 atomic.Bool // the warning about CostsAfterwards has been logged

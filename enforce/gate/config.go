@@ -50,7 +50,7 @@ type Config struct {
 	// ProxyProtocolFrom are the peers whose connections begin with a header of the PROXY
 	// protocol. The address in it takes the peer's place. Used by NewServer.
 	ProxyProtocolFrom []netip.Prefix
-	// Headers selects the quota fields of responses.
+	// Headers selects the format of the rate limit headers in responses.
 	Headers HeaderMode
 	// QuietAdmitted omits the quota headers from responses to admitted requests, which saves about
 	// 0.4 us each.
@@ -63,8 +63,8 @@ type Config struct {
 	Rules []Rule
 	// RetryBy says which requests count as repeats (early retries) of a refused request.
 	RetryBy RetryBy
-	// RetryJitter adds up to this much at random to Retry-After, so that
-	// refused clients do not come back together. Whole seconds are sent.
+	// RetryJitter adds a random delay of up to this duration to Retry-After, so that refused
+	// clients do not all retry together. Whole seconds are sent.
 	RetryJitter time.Duration
 	// ResponseTimeout is how long a backend may take to start its response. 0 means one minute; a
 	// negative value means no limit.
@@ -135,7 +135,7 @@ type Check struct {
 	// RefusalStatus is the status of a refusal; 0 means 429. Use 403 for nginx, whose auth_request
 	// turns anything but 2xx, 401 and 403 into a 500.
 	RefusalStatus int
-	// AdmittedFields adds the quota fields to admitted checks too. That costs time, and
+	// AdmittedFields adds the rate limit headers to admitted checks too. That costs time, and
 	// proxies pass them on only if configured to.
 	AdmittedFields bool
 }
@@ -189,7 +189,7 @@ type Match struct {
 	Model   string            // pattern, case ignored, for the language model that the body or the path names
 }
 
-// HeaderMode selects the quota fields of responses.
+// HeaderMode selects the format of the rate limit headers in responses.
 type HeaderMode = answer.Fields
 
 // The header modes.

@@ -77,7 +77,7 @@ func (t *Table) Probed(j int, latency time.Duration) {
 	t.update(j, func(s *Sample) { s.Down, s.Probe = "", max(latency, 1) })
 }
 
-// Health returns a backend's present health.
+// Health returns a backend's current health.
 func (t *Table) Health(j int) (h Health) {
 	t.update(j, func(s *Sample) { h = s.Health })
 	return h

@@ -99,7 +99,7 @@ func Shares(capacities []float64) []float64 {
 // Len returns the number of backends.
 func (t *Table) Len() int { return len(t.routes) }
 
-// SetPlan puts a copy of p in force.
+// SetPlan installs a copy of p.
 func (t *Table) SetPlan(now int64, p Plan) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

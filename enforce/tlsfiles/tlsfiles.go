@@ -142,7 +142,7 @@ func (f *Files) reload() (changed, newError bool, err error) {
 // Counts returns the numbers of successful and failed reloads.
 func (f *Files) Counts() (reloads, failures int64) { return f.reloads.Load(), f.failures.Load() }
 
-// Expires returns the end of validity of the certificate in force.
+// Expires returns the expiry time of the current certificate.
 func (f *Files) Expires() time.Time {
 	leaf := f.current.Load().Certificates[0].Leaf
 	return leaf.NotAfter

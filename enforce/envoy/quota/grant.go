@@ -23,7 +23,7 @@ type grant struct {
 const (
 	secondsMax = 86_400 // the longest fill interval, so the minimum rate is one request a day
 	tries      = 32     // candidates that grantFor tries: interval lengths, or token counts for rates below 1/s
-	nearEnough = 2048   // an error of 1/nearEnough is not worth a longer interval
+	nearEnough = 2048   // a relative error of 1/nearEnough does not justify a longer interval
 	unit       = int64(allocator.Unit)
 )
 

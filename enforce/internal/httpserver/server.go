@@ -227,7 +227,7 @@ func (s *Server) handOver(c net.Conn) {
 	}
 }
 
-// single is a listener with one connection.
+// single is a net.Listener that yields exactly one connection.
 type single struct {
 	net.Conn
 	taken bool

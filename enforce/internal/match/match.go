@@ -34,7 +34,7 @@ type Request struct {
 	Ask *llm.Ask
 
 	anyModel bool // see TurnsOnModel
-	vouched  bool // Header comes from a peer that may set it
+	vouched  bool // the peer is trusted to set the values in Header
 
 	otherMethods  []string // see overrides
 	overridesRead bool

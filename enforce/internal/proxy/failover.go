@@ -28,7 +28,8 @@ const (
 // failover is the extra state of an exchange with Call.Failover.
 type failover struct {
 	tried []*backend
-	// aimed says that the caller chooses the backends, because each has its own budgets.
+	// aimed is set if the caller chooses the backends, because each has its own budgets; see
+	// Exchange.Aim.
 	aimed bool
 	// failed is set if another backend might succeed where the last attempt did not. status is that
 	// attempt's status, or 0 if it got no response.

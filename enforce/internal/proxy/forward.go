@@ -63,7 +63,7 @@ type Exchange struct {
 type Call struct {
 	Seat       *Seat // nil unless the listener limits concurrency
 	Body       *Body // nil if the body is sent as it arrives
-	Failover   bool  // see failover.go
+	Failover   bool  // allows a retry at another backend; see failover.go
 	Repeatable bool  // with Failover: it does no harm if two backends process the request
 	Cuttable   bool  // Exchange.Cut may be called
 }

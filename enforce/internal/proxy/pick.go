@@ -6,7 +6,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A request picks a backend, by weight or by steering, and then one of its addresses.
+// A request first picks a backend, by weight or by steering, and then one of that backend's
+// addresses.
 
 // choose returns the backend for an attempt and moves the request's concurrency slot to it, or
 // returns nil. failed is the backend of the previous attempt, or nil; it is returned if there is no
