@@ -127,22 +127,22 @@ func BenchmarkBesideABareServer(b *testing.B) {
 		b.Fatal(err)
 	}
 	const conns, each, span = 2, 16, 700 * time.Millisecond
-	floor, door := startChild(b, "bare", conns), startChild(b, "door", conns)
+	floor, frontend := startChild(b, "bare", conns), startChild(b, "door", conns)
 	floor.load(b, msg, 300*time.Millisecond, each)
-	door.load(b, msg, 300*time.Millisecond, each)
-	var rates, cpus, floors, doors []float64
+	frontend.load(b, msg, 300*time.Millisecond, each)
+	var rates, cpus, floors, frontends []float64
 	for b.Loop() {
 		for range 5 {
 			r0, c0 := floor.load(b, msg, span, each)
-			r1, c1 := door.load(b, msg, span, each)
+			r1, c1 := frontend.load(b, msg, span, each)
 			rates, cpus = append(rates, r1/r0), append(cpus, float64(c1)/float64(c0))
-			floors, doors = append(floors, float64(c0)/1e3), append(doors, float64(c1)/1e3)
+			floors, frontends = append(floors, float64(c0)/1e3), append(frontends, float64(c1)/1e3)
 		}
 	}
 	b.ReportMetric(median(rates), "rate-ratio")
 	b.ReportMetric(median(cpus), "cpu-ratio")
 	b.ReportMetric(median(floors), "bare-us/op")
-	b.ReportMetric(median(doors), "door-us/op")
+	b.ReportMetric(median(frontends), "door-us/op")
 	b.ReportMetric(0, "ns/op")
 }
 

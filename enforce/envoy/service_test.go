@@ -325,18 +325,18 @@ func TestRepeatedCallsOfOneClientAreDemandOnce(t *testing.T) {
 func TestARenewedServiceServesTheNewRulesAndGoesOnCounting(t *testing.T) {
 	w := newFixture(t, 100, 100)
 	old := w.service(rules())
-	door := envoy.NewDoor(old)
-	ask(t, door.Service(), edge(pay()))
+	frontend := envoy.NewDoor(old)
+	ask(t, frontend.Service(), edge(pay()))
 	cfg := rules()
 	cfg.Domains[0].Rules[0].Class = "low"
 	s, err := old.Renew(cfg, w.limits)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if door.Swap(s) != old {
+	if frontend.Swap(s) != old {
 		t.Error("swapped another one")
 	}
-	ask(t, door.Service(), edge(pay()))
+	ask(t, frontend.Service(), edge(pay()))
 	ask(t, old, edge(pay())) // a call that was still in flight at the old service
 	w.wantLeft(90, 95)
 	if h, l := metric(t, s, "decisions_total", "class=high", "reason=admitted"), metric(t, s, "decisions_total", "class=low", "reason=admitted"); h != 2 || l != 1 {

@@ -123,12 +123,12 @@ func TestAThrottledCallUsesUpALoweredRateAlthoughItIsRefunded(t *testing.T) {
 
 func TestABackendsRefusalCountsForItsOwnBudgetOnly(t *testing.T) {
 	w, own := newFixture(t, 0, 10), []*fixture{newFixture(t, 0, 10), newFixture(t, 0, 10)}
-	judges := []func() adapt.State{adapttest.Adapt(w.lim.Origin())}
+	controllers := []func() adapt.State{adapttest.Adapt(w.lim.Origin())}
 	var backends []gate.Backend
 	for i, status := range []int{429, 200} {
 		name := fmt.Sprint("own", i)
 		own[i].limits[0].Name = name
-		w.limits, judges = append(w.limits, own[i].limits...), append(judges, adapttest.Adapt(own[i].lim.Origin()))
+		w.limits, controllers = append(w.limits, own[i].limits...), append(controllers, adapttest.Adapt(own[i].lim.Origin()))
 		b := to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })))[0]
 		b.Budgets = &gate.BackendBudgets{Target: gate.Target{Budget: name, Class: "low"}}
 		backends = append(backends, b)
@@ -138,7 +138,7 @@ func TestABackendsRefusalCountsForItsOwnBudgetOnly(t *testing.T) {
 		sendOne(t.Context(), g, nil)
 	}
 	for i, want := range []int64{0, adapt.One, 0} {
-		if got := judges[i]().Throttled; got != want {
+		if got := controllers[i]().Throttled; got != want {
 			t.Errorf("budget %d: %d ppm throttled, want %d", i, got, want)
 		}
 	}

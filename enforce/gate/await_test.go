@@ -21,7 +21,7 @@ import (
 // It runs in virtual time.
 type cold struct {
 	*gate.Gate
-	room              queue.Room
+	waitQueue         queue.Room
 	limiter           *enforce.Limiter
 	began             time.Time
 	clients           sync.WaitGroup
@@ -30,11 +30,11 @@ type cold struct {
 
 func newCold(t *testing.T) *cold {
 	c := &cold{limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, 0), began: time.Now()}
-	c.room.SetCold(true)
+	c.waitQueue.SetCold(true)
 	g, err := gate.New(gate.Config{
 		Name: "edge", Backends: to(&url.URL{Scheme: "http", Host: "backend"}), Check: gate.Check{Enabled: true},
 		Default: gate.Target{Budget: "origin", Class: "all"}, RetryBy: gate.RetryOff,
-	}, gate.Deps{Limits: gate.Budgets{{Name: "origin", Classes: []string{"all"}, Limiter: c.limiter}}, Now: c.now, Room: &c.room, Transport: c})
+	}, gate.Deps{Limits: gate.Budgets{{Name: "origin", Classes: []string{"all"}, Limiter: c.limiter}}, Now: c.now, Room: &c.waitQueue, Transport: c})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestNoRequestWaitsAtACheckOrInAFullOrClosedQueue(t *testing.T) {
 		c.want(t, "a check", 0, 1, 1)
 		c.send(queue.MaxWaiters+1, "/")
 		c.want(t, "a full room", 0, 2, 2)
-		c.room.SetCold(false)
+		c.waitQueue.SetCold(false)
 		c.clients.Wait()
 		c.send(1, "/")
 		c.want(t, "a closed room", 0, queue.MaxWaiters+3, queue.MaxWaiters+3)

@@ -50,15 +50,15 @@ func TestResponsesOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
 }
 
 func TestPreflightsPassUnchargedWhereTheOperatorSaysSo(t *testing.T) {
-	question := []string{"Origin: https://app.example", "Access-Control-Request-Method: PUT"}
+	preflight := []string{"Origin: https://app.example", "Access-Control-Request-Method: PUT"}
 	for free, want := range map[bool]int{true: 200, false: 429} {
 		w := newFixture(t, 10, 0)
 		g := w.gate(gate.Config{
 			Backends: to(serve(t, http.HandlerFunc(echo))), FreePreflights: free, Check: gate.Check{Enabled: true}, TrustedHops: 1,
 		})
 		u := serve(t, g)
-		wantStatus(t, send(t, "OPTIONS", u, "/", question...), want)
-		wantStatus(t, send(t, "GET", u, "/v1/check", append(question, "X-Original-Method: OPTIONS", "X-Original-URI: /")...), want)
+		wantStatus(t, send(t, "OPTIONS", u, "/", preflight...), want)
+		wantStatus(t, send(t, "GET", u, "/v1/check", append(preflight, "X-Original-Method: OPTIONS", "X-Original-URI: /")...), want)
 		if c := w.counts(1); free && c.Offered != 0 {
 			t.Errorf("%d charged", c.Offered)
 		}
@@ -66,7 +66,7 @@ func TestPreflightsPassUnchargedWhereTheOperatorSaysSo(t *testing.T) {
 			t.Errorf("%v counted, want 2", got)
 		}
 		// A request that only resembles a preflight is charged.
-		wantStatus(t, send(t, "OPTIONS", u, "/", question[0]), 429)
-		wantStatus(t, send(t, "GET", u, "/", question...), 429)
+		wantStatus(t, send(t, "OPTIONS", u, "/", preflight[0]), 429)
+		wantStatus(t, send(t, "GET", u, "/", preflight...), 429)
 	}
 }

@@ -72,8 +72,8 @@ func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
 	return limit
 }
 
-func (c *call) mayWait(room *queue.Room) bool {
-	return c.wait.limit > 0 || room.Cold() || c.bill.Fetches()
+func (c *call) mayWait(waitQueue *queue.Room) bool {
+	return c.wait.limit > 0 || waitQueue.Cold() || c.bill.Fetches()
 }
 
 func (c *call) setMayWait(hopeful bool) {
@@ -200,9 +200,9 @@ func (c *call) outlook(waited time.Duration) charging.Outlook {
 }
 
 // remainingWait returns how much longer a refused request may wait, or 0 if waiting cannot help.
-func (c *call) remainingWait(room *queue.Room, o charging.Outlook, waited time.Duration) time.Duration {
+func (c *call) remainingWait(waitQueue *queue.Room, o charging.Outlook, waited time.Duration) time.Duration {
 	limit := max(c.wait.limit, o.Coming)
-	if room.Cold() && !c.keyRefused {
+	if waitQueue.Cold() && !c.keyRefused {
 		limit = max(limit, maxColdWait)
 	}
 	if o.Never || o.Sure > limit-waited {

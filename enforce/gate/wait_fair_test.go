@@ -18,16 +18,16 @@ import (
 // an ample budget of calls, without fair sharing.
 func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const rate, room, each = 333 * allocator.Unit, 57 * 333 * int64(allocator.Unit), 100
+		const rate, capacity, each = 333 * allocator.Unit, 57 * 333 * int64(allocator.Unit), 100
 		p := newWaitingGate(t, enforce.LimiterConfig{Burst: time.Second}, gate.Config{Wait: time.Hour})
 		tokens := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, LargestCost: 1000, Fair: []*enforce.FairConfig{{}}}, 0)
 		for _, l := range []*enforce.Limiter{p.limiter, tokens} {
 			l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 		}
 		s := tokens.Savings()
-		s.SetRoom(0, &sharedbucket.Room{Own: room, Parts: []int64{room}})
-		s.Advise(0, sharedbucket.Advice{Whole: 3 * room, Period: time.Minute, Most: room, Rate: int64(rate), All: 3 * int64(rate), Dry: true})
-		s.Deposit(0, 0, room)
+		s.SetRoom(0, &sharedbucket.Room{Own: capacity, Parts: []int64{capacity}})
+		s.Advise(0, sharedbucket.Advice{Whole: 3 * capacity, Period: time.Minute, Most: capacity, Rate: int64(rate), All: 3 * int64(rate), Dry: true})
+		s.Deposit(0, 0, capacity)
 		p.cfg.Charges = []gate.Charge{{Budget: "tokens", Class: "all", Rule: cost.Rule{Cost: each}}}
 		both, err := p.Renew(p.cfg, append(p.budgets(), gate.Budgets{{Name: "tokens", Classes: []string{"all"}, Limiter: tokens}}...))
 		if err != nil {

@@ -26,10 +26,10 @@ func newModelWaitingGate(t *testing.T, limiter enforce.LimiterConfig) *waitingGa
 // join gives the limiter a shared bucket that holds one minute's capacity, and deposits tokens in
 // it.
 func (p *waitingGate) join(tokens int64) {
-	const rate, room = 10 * int64(allocator.Unit), 600 * int64(allocator.Unit)
+	const rate, capacity = 10 * int64(allocator.Unit), 600 * int64(allocator.Unit)
 	s := p.limiter.Savings()
-	s.SetRoom(p.now(), &sharedbucket.Room{Own: room, Parts: []int64{room}})
-	s.Advise(0, sharedbucket.Advice{Whole: room, Period: time.Minute, Most: room, Rate: rate, All: rate})
+	s.SetRoom(p.now(), &sharedbucket.Room{Own: capacity, Parts: []int64{capacity}})
+	s.Advise(0, sharedbucket.Advice{Whole: capacity, Period: time.Minute, Most: capacity, Rate: rate, All: rate})
 	s.Deposit(p.now(), 0, tokens*int64(allocator.Unit))
 }
 

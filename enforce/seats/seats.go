@@ -161,11 +161,11 @@ func (r *Room) evictWaiter(tenant uint64) bool {
 	return drop >= 0
 }
 
-func (r *Room) dequeue(i int, answer error) {
+func (r *Room) dequeue(i int, result error) {
 	w := r.queue[i]
 	r.queue = slices.Delete(r.queue, i, i+1)
 	r.add(w.tenant, use{waiting: -1})
-	w.result <- answer
+	w.result <- result
 }
 
 func (r *Room) add(tenant uint64, change use) {

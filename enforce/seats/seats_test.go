@@ -22,9 +22,9 @@ func TestATenantCannotKeepOthersOutByFillingTheQueue(t *testing.T) {
 		r, began := room(2, 0, 3), time.Now()
 		var answers []chan error
 		for _, tenant := range []uint64{1, 1, 1, 1, 1, 2} {
-			answer := make(chan error, 1)
-			answers = append(answers, answer)
-			go func() { answer <- r.Enter(t.Context(), tenant) }()
+			result := make(chan error, 1)
+			answers = append(answers, result)
+			go func() { result <- r.Enter(t.Context(), tenant) }()
 			synctest.Wait()
 		}
 		want := func(i int, want error, after time.Duration) {

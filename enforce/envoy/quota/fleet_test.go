@@ -114,8 +114,8 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 // rate.
 func (f *fleet) schedule() {
 	f.limit = max(f.limit, f.share)
-	carved := f.limiter.Carved(f.now, nil)
-	total := max(f.share, carved)
+	delegated := f.limiter.Carved(f.now, nil)
+	total := max(f.share, delegated)
 	entitled := []allocator.Rate{f.share, 0}
 	steps := []enforce.Step{{Until: math.MaxInt64, Total: total, Classes: []allocator.Rate{total, 0}, Carvable: entitled}}
 	if f.lease > 0 && f.base < f.share {

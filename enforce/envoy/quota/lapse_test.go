@@ -98,12 +98,12 @@ func TestALostStreamCostsAnEnvoyNothing(t *testing.T) {
 // restart kills the node. The new incarnation loads the persisted assignments, and accepts streams
 // after the duration down.
 func (f *fleet) restart(down time.Duration) {
-	former, carved, cfg := f.planner.assignments(), f.limiter.Carved(f.now, nil), f.planner.cfg
+	former, delegated, cfg := f.planner.assignments(), f.limiter.Carved(f.now, nil), f.planner.cfg
 	for _, m := range f.envoys {
 		m.in, m.out, m.stream, m.down = nil, nil, 0, f.now+int64(down)
 	}
 	f.limiter = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, f.now)
-	f.limiter.Reserve(f.now, carved, f.now+int64(down+cfg.Hold()))
+	f.limiter.Reserve(f.now, delegated, f.now+int64(down+cfg.Hold()))
 	f.schedule()
 	f.planner = newPlanner(cfg, onlyLimits{f.limiter})
 	f.planner.inherit(former, f.now-f.rng.Int64N(persistInterval))

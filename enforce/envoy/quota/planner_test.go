@@ -91,12 +91,12 @@ func TestWhatEnvoysReportIsTheDemandOfTheClassOnce(t *testing.T) {
 	f.limiter.Counts(c[:])
 	f.planner.turn(f.now + 10*sec)
 	f.limiter.Counts(c[:])
-	var told uint64
+	var reported uint64
 	for _, m := range f.envoys {
-		told += m.reported
+		reported += m.reported
 	}
-	if uint64(c[0].Offered) != told {
-		t.Errorf("%d counted, %d reported", c[0].Offered, told)
+	if uint64(c[0].Offered) != reported {
+		t.Errorf("%d counted, %d reported", c[0].Offered, reported)
 	}
 	if f.lastID < 5 {
 		t.Error("no stream was lost: the test does not test")

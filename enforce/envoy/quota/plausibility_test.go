@@ -26,10 +26,10 @@ func TestAnEnvoysReportIsCappedToAPlausibleCount(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var told []Cut
+				var cuts []Cut
 				l := serveWith(t, Config{Shadow: c.shadow}, func(d *Deps) {
 					d.Limit = func(string) allocator.Rate { return limit * allocator.Unit }
-					d.OnCut = func(c Cut) { told = append(told, c) }
+					d.OnCut = func(c Cut) { cuts = append(cuts, c) }
 				})
 				stream := l.open(t)
 				go func() {
@@ -50,11 +50,11 @@ func TestAnEnvoysReportIsCappedToAPlausibleCount(t *testing.T) {
 				report(c.allowed, 0)
 				l.mu.Lock()
 				defer l.mu.Unlock()
-				if cut := l.planner.counters.cut > 0; cut != c.cut || len(told) > 0 != c.alarm {
-					t.Fatalf("cut: %v; the node is told %+v", cut, told)
+				if cut := l.planner.counters.cut > 0; cut != c.cut || len(cuts) > 0 != c.alarm {
+					t.Fatalf("cut: %v; the node is told %+v", cut, cuts)
 				}
-				if c.alarm && (told[0].Reported <= told[0].Believed || told[0].Believed > span*limit) {
-					t.Errorf("the node is told %+v", told[0])
+				if c.alarm && (cuts[0].Reported <= cuts[0].Believed || cuts[0].Believed > span*limit) {
+					t.Errorf("the node is told %+v", cuts[0])
 				}
 			})
 		})

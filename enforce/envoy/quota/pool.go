@@ -195,10 +195,10 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 		free -= max(s.held(now), s.next.reserved)
 	}
 	for i, s := range live {
-		if room := s.held(now) + free + share[len(live)]; s.reserved == 0 && s.next.reserved > max(0, room) {
+		if capacity := s.held(now) + free + share[len(live)]; s.reserved == 0 && s.next.reserved > max(0, capacity) {
 			// This subscription's renewals had paused, so resuming them needs free capacity, just
 			// as growth does.
-			s.shrink(max(0, room), s.overlap(now, t))
+			s.shrink(max(0, capacity), s.overlap(now, t))
 		}
 		if s.next.send {
 			lacks[i] = 0 // an assignment that was just reduced does not grow in the same turn

@@ -54,8 +54,8 @@ func (m *mixed) run(d time.Duration) {
 		for _, a := range m.proxies {
 			sum += a.rate
 		}
-		if carved := float64(m.limiter.Carved(m.now, nil)) / 1e6; sum > carved+1e-6 {
-			m.t.Fatalf("at %v: proxies and Envoys enforce %.3f, and %.3f is carved", time.Duration(m.now), sum, carved)
+		if delegated := float64(m.limiter.Carved(m.now, nil)) / 1e6; sum > delegated+1e-6 {
+			m.t.Fatalf("at %v: proxies and Envoys enforce %.3f, and %.3f is carved", time.Duration(m.now), sum, delegated)
 		}
 	}
 }

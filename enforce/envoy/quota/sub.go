@@ -119,8 +119,8 @@ func (s *sub) accrue(now int64) {
 		spare = s.reserved - s.current.rate(s.cost)
 	}
 	s.saved += earned(spare, now-s.at)
-	room := earned(s.reserved, int64(s.pool.burst))*3/burstParts - int64(s.current.tokens)*s.cost*unit
-	s.saved = min(s.saved, max(room, int64(bucketSize(s.reserved, s.cost, s.pool.burst))*s.cost*unit))
+	capacity := earned(s.reserved, int64(s.pool.burst))*3/burstParts - int64(s.current.tokens)*s.cost*unit
+	s.saved = min(s.saved, max(capacity, int64(bucketSize(s.reserved, s.cost, s.pool.burst))*s.cost*unit))
 	s.at = now
 }
 

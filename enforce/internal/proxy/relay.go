@@ -176,11 +176,11 @@ func (o *responseWriter) copy(from io.Reader, buffers *sync.Pool) (readErr, writ
 	}
 	defer buffers.Put(buf)
 	for {
-		room := bufferBytes
+		size := bufferBytes
 		if o.pacer != nil {
-			room = o.pacer.Piece(room)
+			size = o.pacer.Piece(size)
 		}
-		n, err := from.Read(buf[:room])
+		n, err := from.Read(buf[:size])
 		if n > 0 {
 			if err := o.write(buf[:n]); err != nil {
 				return nil, err

@@ -166,8 +166,8 @@ func (k *replayBuffer) growLocked() bool {
 }
 
 // fill reads from src into the given spare capacity of k.data.
-func (k *replayBuffer) fill(room []byte) {
-	n, err := k.src.Read(room)
+func (k *replayBuffer) fill(buf []byte) {
+	n, err := k.src.Read(buf)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.data != nil { // data is nil if the exchange has ended
@@ -211,13 +211,13 @@ func (c *replayReader) readBuffered(p []byte) (n int, direct bool, err error) {
 			return 0, true, nil
 		default:
 			c.filling = true
-			room := c.data[len(c.data):min(len(c.data)+replayPiece, cap(c.data))]
+			buf := c.data[len(c.data):min(len(c.data)+replayPiece, cap(c.data))]
 			if c.async {
-				go c.fill(room)
+				go c.fill(buf)
 				continue
 			}
 			c.mu.Unlock()
-			c.fill(room)
+			c.fill(buf)
 			c.mu.Lock()
 		}
 	}
