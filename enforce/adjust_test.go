@@ -10,7 +10,7 @@ import (
 func TestDebtIsRepaidFirstEvenByASuccessor(t *testing.T) {
 	old, r := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100)), enforce.Request{Cost: 10}
 	v := old.DecideRequest(1e9, r)
-	old.Adjust(5e9, r, v, 200) // what overflowed meanwhile pays nothing
+	old.Adjust(5e9, r, v, 200) // tokens that overflowed in the meantime do not repay the debt
 	l := old.Succeed(5e9, enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, perSecond(0, 100))
 	old.Adjust(5e9, r, v, 100)
 	wantDrain(t, l, 7e9, 1, 0)

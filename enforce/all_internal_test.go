@@ -17,9 +17,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// pair is two budgets of two classes. The second model of DecideAll is a pair
-// that is rebuilt for every call, has seen admitted work only, and is asked for
-// one charge after the other.
+// pair is two budgets of two classes each. The reference model of DecideAll is a pair that is
+// rebuilt for every call, replays only the admitted work, and decides one charge at a time.
 type pair [2]*Limiter
 
 func newPair(revocable, shadow bool) (p pair) {
@@ -28,8 +27,8 @@ func newPair(revocable, shadow bool) (p pair) {
 			Classes: 2, Revocable: revocable, Shadow: shadow && i == 1,
 			Tenants: []TenantConfig{{}, {Share: 400_000, Keys: 10}},
 		}, 0)
-		// The model brings tenants along in other calls than the real pair does;
-		// what new ones begin with is not the matter here.
+		// The model first sees each tenant in a different call than the real pair does. Create the
+		// tenants up front, since their initial tokens are not under test.
 		for _, key := range []uint64{7, 9} {
 			var who tenant.Tenant
 			p[i].admitter.Tenants(1).Find(&who, &admit.Request{Class: 1, Cost: 1, Tenant: key}, false)
@@ -44,8 +43,8 @@ func steady(total int64) []Step {
 	return []Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r * 2 / 3, r - r*2/3}}}
 }
 
-// sequence judges charges one after the other on p, each against what the earlier
-// ones left, and says whether all pass.
+// sequence decides the charges one at a time on p, so that each sees the tokens left by the earlier
+// ones, and reports whether all pass.
 func (p pair) sequence(now int64, charges []Charge, at []int) (verdicts []Verdict, ok bool) {
 	ok = true
 	for i, c := range charges {
@@ -58,7 +57,7 @@ func (p pair) sequence(now int64, charges []Charge, at []int) (verdicts []Verdic
 	return verdicts, ok
 }
 
-// tokens are what all buckets hold at now, to the micro-unit.
+// tokens returns the content of all buckets at now, in micro-units.
 func (p pair) tokens(now int64) (w [2][3]int64) {
 	for i, l := range p {
 		for b := range w[i] {
@@ -68,11 +67,11 @@ func (p pair) tokens(now int64) (w [2][3]int64) {
 	return w
 }
 
-// spent are the words themselves.
+// spent returns the raw spent-credit counters of all buckets.
 func (p pair) spent(now int64) (w [2][3]uint64) {
 	for i, l := range p {
 		l.buckets.At(now)
-		for b := range w[i] { // only this test may see them
+		for b := range w[i] { // the counters are private, so read them by reflection
 			w[i][b] = reflect.ValueOf(l.buckets).Elem().FieldByName("cells").Index(b).FieldByName("used").FieldByName("v").Uint()
 		}
 	}
@@ -280,8 +279,8 @@ func TestPeekTakesAndCountsNothing(t *testing.T) {
 	}
 }
 
-// Calls of class 0 at ten times its limit that also name class 1 must
-// not cost class 1 its own work.
+// Calls that charge class 0 at ten times its limit, and also charge class 1, must not reduce the
+// admissions of class 1's own requests.
 func TestAClassAtTenTimesItsLimitTakesNothingFromItsSibling(t *testing.T) {
 	run := func(flood bool) (admitted int64) {
 		l := NewLimiter(LimiterConfig{Classes: 2}, 0)
@@ -289,7 +288,7 @@ func TestAClassAtTenTimesItsLimitTakesNothingFromItsSibling(t *testing.T) {
 		l.SetSchedule(0, []Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
 		x := []Charge{{Limiter: l, Request: Request{Class: 1, Cost: 1}}, {Limiter: l, Request: Request{Class: 0, Cost: 10}}}
 		var vs [2]Verdict
-		for ms := range int64(60_000) { // a thousand calls per second are ten times of what class 0 may
+		for ms := range int64(60_000) { // a thousand calls per second are ten times the limit of class 0
 			now := ms * 1e6
 			if flood {
 				DecideAll(now, x, vs[:])
@@ -344,7 +343,7 @@ func TestACallCanUseTokensLeasedToOtherCores(t *testing.T) {
 	r := 1e9 * allocator.Unit
 	l.SetSchedule(0, []Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
 	now := 2 * int64(time.Second)
-	const spent, rest = 5000, 1e9 - 1e9/64 - 5000 // buckets are smaller by that part while there are leases
+	const spent, rest = 5000, 1e9 - 1e9/64 - 5000 // a bucket shrinks by 1/64 while it has per-core leases
 	for range spent {
 		l.Decide(now, 0, 1)
 	}

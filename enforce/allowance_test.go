@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// allowed returns a limiter whose rate never binds. Today ends after a minute.
+// allowed returns a limiter that is limited only by its allowance. The first "day" ends after a
+// minute.
 func allowed() (l *Limiter, today, tomorrow, month *Purse) {
 	a, today, tomorrow, month := &Allowance{}, &Purse{}, &Purse{}, &Purse{}
 	a.Set([]Window{{{today, 60e9}, {tomorrow, 120e9}}, {{month, 1000e9}}})

@@ -24,14 +24,15 @@ func benchLimiter(now int64, perSecond allocator.Rate) *enforce.Limiter {
 	return l
 }
 
-// A wide limiter never refuses within a benchmark, a narrow one admits a few.
+// Rates per second. The wide rate never refuses within a benchmark; the narrow rate admits only a
+// few requests.
 const (
 	wide   = 1_000_000_000
 	narrow = 1
 )
 
-// subak makes n decisions, the clock's reading included: class and budget charged,
-// demand counted.
+// subak returns a function that makes n decisions. Each reads the clock, charges class and budget,
+// and counts demand.
 func subak(now func() int64, perSecond allocator.Rate) func(n int) {
 	l := benchLimiter(now(), perSecond)
 	return func(n int) {
@@ -64,10 +65,10 @@ func onAllCores(decide func(n int)) func(n int) {
 	}
 }
 
-// BenchmarkDecideBesideXTimeRate reports the nanoseconds of a decision and the
-// part that they are of x/time/rate's Allow under the same load: medians of
-// batches that take turns, so that all see the same noise. The first half second
-// or so fills the buckets, and with that leases begin.
+// BenchmarkDecideBesideXTimeRate reports the nanoseconds per decision, and their ratio to
+// x/time/rate's Allow under the same load. The results are medians of interleaved batches, so that
+// all contenders see the same noise. The buckets fill, and per-core leases start, after about half
+// a second.
 func BenchmarkDecideBesideXTimeRate(b *testing.B) {
 	boot := clock.NewBoot()
 
@@ -128,7 +129,8 @@ func BenchmarkDecideOnly(b *testing.B) {
 	}
 }
 
-// BenchmarkDecideClient adds the retry table, for a client without a mark.
+// BenchmarkDecideClient includes the lookup in the retry table, for a client that was never
+// refused.
 func BenchmarkDecideClient(b *testing.B) {
 	clk := clock.NewBoot()
 	l := benchLimiter(clk.Now(), wide)

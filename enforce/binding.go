@@ -11,29 +11,31 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// Binding is the limit that binds one request, as it was written, with what the client has left
-// of it and when to come back. Its fields are Name, Unit, Quota, Window, Remaining, Reset,
-// Renews and Cause. Package answer renders it.
+// Binding is the most restrictive limit that applies to one request, as it was configured, with the
+// client's remaining quota and retry time. Its fields are Name, Unit, Quota, Window, Remaining,
+// Reset, Renews and Cause. Package answer renders it.
 type Binding = binding.Limit
 
-// Cause says more exactly than a [Reason] why a request was refused. String returns its name,
-// Words a clause for people, and Final whether waiting is useless. The zero value is none.
+// Cause explains a refusal in more detail than a [Reason]. String returns its name, Words returns a
+// human-readable clause, and Final reports whether a retry can never succeed. The zero value means
+// not refused.
 type Cause = cause.Cause
 
-// Written is how the limit of a budget was written. A limiter enforces only its node's share.
+// Written is a budget's cluster-wide limit as it appears in the configuration. A limiter enforces
+// only its node's share of that limit.
 type Written struct {
 	Limit  allocator.Rate
-	Period time.Duration // that it was written for; 0 for a second
+	Period time.Duration // the configured period, such as a minute; 0 means a second
 	Unit   string        // requests, bytes or another plural
-	// Most[k] is the most that class k can get of the limit. nil means all of it.
+	// Most[k] is the maximum rate that class k can get of the limit. nil means the entire limit.
 	Most []allocator.Rate
-	// ForTenant marks a [TenantRule].Limit that was written for its tenant. It replaces the bound
-	// of the tenant's class, and with a Limit of 0 it blocks the tenant.
+	// ForTenant marks a [TenantRule].Limit that was configured explicitly for its tenant. Such a
+	// limit replaces the class's per-tenant limit, and a Limit of 0 blocks the tenant.
 	ForTenant bool
 }
 
-// SetWritten tells the limiter what to tell clients. Without it, they hear the size of this
-// node's bucket. A successor must be told again.
+// SetWritten sets the limit that is reported to clients. By default, clients see the size of this
+// node's bucket. A successor limiter does not inherit the setting.
 func (l *Limiter) SetWritten(w Written) {
 	whole := binding.AsWritten(w.Limit, w.Period)
 	classes := make([]binding.Limit, l.Classes())
@@ -46,8 +48,8 @@ func (l *Limiter) SetWritten(w Written) {
 	l.buckets.SetWritten(&bucket.Written{Classes: classes, Limit: w.Limit, Most: slices.Clone(w.Most), Own: w.ForTenant, Blocked: w.ForTenant && w.Limit == 0})
 }
 
-// RefusedSince returns the causes for which a class has refused requests since an instant, or
-// would have in shadow mode. It is exact to a second.
+// RefusedSince returns the causes for which a class has refused requests since the given time, or
+// would have in shadow mode. It is accurate to one second.
 func (l *Limiter) RefusedSince(since int64, class int) []Cause {
 	if !l.admitter.Has(class) {
 		return nil
@@ -55,8 +57,10 @@ func (l *Limiter) RefusedSince(since int64, class int) []Cause {
 	return l.admitter.RefusedSince(since, class)
 }
 
-// TenantRefusal has the Cause of a tenant's last refusal at this node, and how long Ago that was.
+// TenantRefusal is a tenant's most recent refusal at this node. Its fields are Cause and Ago (the
+// time since the refusal).
 type TenantRefusal = tenant.Refusal
 
-// Refusals returns those of the tenants that [Fair.Collect] tells apart, by [TenantLabel].
+// Refusals returns the most recent refusal of each tenant that [Fair.Collect] reports by name,
+// keyed by [TenantLabel].
 func (f *Fair) Refusals(now int64) map[string]TenantRefusal { return f.tenants.Fair().Refusals(now) }

@@ -37,7 +37,7 @@ func TestDelegatedRateStaysOutOfLocalBucketsUntilItExpires(t *testing.T) {
 	wantShare(t, l, sec, 90*u, 40*u, 50*u)
 	l.SetSchedule(2*sec, perSecond(70, 30))
 	wantShare(t, l, 2*sec, 40*u, 10*u, 30*u)
-	l.SetSchedule(2*sec, perSecond(20, 80)) // the other class gives what is missing
+	l.SetSchedule(2*sec, perSecond(20, 80)) // the other class covers the shortfall
 	wantShare(t, l, 2*sec, 40*u, 0, 40*u)
 	l.SetSchedule(3*sec, perSecond(100, 50))
 	wantShare(t, l, 3*sec, 150*u, 100*u, 50*u)
@@ -59,7 +59,7 @@ func TestLapsedReportsAnExpiredDelegation(t *testing.T) {
 	if l.Lapsed(9 * sec) {
 		t.Error("something lapsed though nothing was carved")
 	}
-	l.Carvable(sec, 0, "a", 2*sec) // a carver asks first
+	l.Carvable(sec, 0, "a", 2*sec) // a proxy's query comes first
 	if !l.Carve(sec, 0, "a", []enforce.Hold{{Until: 2 * sec, Rate: 60 * u}, {Until: 3 * sec, Rate: 10 * u}}) {
 		t.Fatal("refused")
 	}
@@ -104,7 +104,7 @@ func TestDelegationGrowsOnlyWithinTheGuaranteedSchedule(t *testing.T) {
 	if got := l.Carvable(sec, 0, "b", 2*sec); got != 0 {
 		t.Errorf("another carver may have %v of what is taken", got)
 	}
-	l.SetSchedule(2*sec, perSecond(10, 90)) // the class has less; what is held is kept
+	l.SetSchedule(2*sec, perSecond(10, 90)) // the class's rate falls, but the delegated rate is kept
 	if !l.Carve(2*sec, 0, "a", []enforce.Hold{{3 * sec, 80 * u}, {9 * sec, 40 * u}}) {
 		t.Error("what was held was refused")
 	}
@@ -169,7 +169,7 @@ func TestSuccessorSubtractsDelegatedRatesFromClassesAndTotal(t *testing.T) {
 	old.Carve(sec, 0, "a", until(3*sec, 60*u))
 	old.Carve(sec, 1, "a", until(3*sec, 20*u))
 	l := old.Succeed(2*sec, enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, perSecond(50, 100))
-	wantShare(t, l, 2*sec, 70*u, 50*u, 20*u) // class 1 was 0; the other's 20 are of a class that is gone
+	wantShare(t, l, 2*sec, 70*u, 50*u, 20*u) // class 1 was class 0; the other proxy's 20 belong to a removed class
 	if old.Carvable(2*sec, 0, "a", 3*sec) != 0 || old.Carve(2*sec, 0, "a", until(3*sec, 61*u)) {
 		t.Error("the predecessor can still be carved")
 	}
@@ -211,13 +211,14 @@ func TestReportedDemandCountsAndIsBounded(t *testing.T) {
 	}
 }
 
-// The model keeps what was promised by itself: a promise stands until its end.
+// The model tracks delegated rates independently of the limiter: each remains valid until it
+// expires.
 func TestDelegatedAndLocalRatesNeverExceedTheTotal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const classes = 3
 		now := sec
 		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: classes}, now)
-		promised := map[string][]enforce.Hold{} // by class and carver
+		promised := map[string][]enforce.Hold{} // by class and proxy
 		sum := func(at int64) (s allocator.Rate) {
 			for _, p := range promised {
 				s += rateAt(p, at)
@@ -226,7 +227,7 @@ func TestDelegatedAndLocalRatesNeverExceedTheTotal(t *testing.T) {
 		}
 		var totals []enforce.Step
 		schedule := func() {
-			// As the owner does: no total falls below what is promised.
+			// Like the node, never set a total below the delegated rate.
 			totals = totals[:0]
 			at, rate := now, rapid.Int64Range(0, 1000).Draw(t, "total")
 			for range rapid.IntRange(0, 2).Draw(t, "leases") {
@@ -311,7 +312,7 @@ func rateOf(steps []enforce.Step, at int64) allocator.Rate {
 	return 0
 }
 
-// promise is what stands of p with one more promise made.
+// promise returns the unexpired part of profile p with the hold h merged in.
 func promise(p []enforce.Hold, now int64, h enforce.Hold) (out []enforce.Hold) {
 	for _, x := range p {
 		if x.Until > now && x.Rate > h.Rate {
@@ -341,8 +342,8 @@ func splitRandomly(t *rapid.T, total allocator.Rate, n int) []allocator.Rate {
 	return out
 }
 
-// A crowd decides while a part is carved out and given back: what it admits and
-// what the carver had add up to no more than the whole.
+// Goroutines decide while part of the share is repeatedly delegated and returned. Their admissions
+// plus the delegated rate must not exceed the total.
 func TestConcurrentDecisionsGainNothingFromDelegation(t *testing.T) {
 	const limit = 20_000
 	burst := 50 * time.Millisecond
@@ -368,7 +369,8 @@ func TestConcurrentDecisionsGainNothingFromDelegation(t *testing.T) {
 					if !l.Carve(now, 0, "a", until(now+sec, want)) {
 						want = had
 					}
-					// The others run on during the call, when only the lower rate is sure to be carved.
+					// The other goroutines keep running during the call, when only the lower of the
+					// two rates is certain to be delegated.
 					since = clock.Load()
 					carved += float64(min(had, want)) / 1e6 * float64(since-now) / 1e9
 					had = want
@@ -384,9 +386,7 @@ func TestConcurrentDecisionsGainNothingFromDelegation(t *testing.T) {
 	}
 }
 
-// The owner lowers schedules to what is carved, which is decided elsewhere at the
-// same time: pinned, nothing grows in between.
-// yield lets others run, now and then several times.
+// yield lets other goroutines run, zero to two times at random.
 func yield(rng *rand.Rand) {
 	for range rng.IntN(3) {
 		runtime.Gosched()
@@ -395,7 +395,7 @@ func yield(rng *rand.Rand) {
 
 func TestPinnedScheduleNeverFallsBelowTheDelegatedRate(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
-	l.Carvable(sec, 0, "a", sec) // the owner knows
+	l.Carvable(sec, 0, "a", sec) // turns delegation on
 	var clock, grown atomic.Int64
 	clock.Store(sec)
 	var both sync.WaitGroup
@@ -406,7 +406,7 @@ func TestPinnedScheduleNeverFallsBelowTheDelegatedRate(t *testing.T) {
 			minimum := l.Pin(now)
 			runtime.Gosched()
 			l.SetSchedule(now, perSecond(max(int64(minimum/u)+1, rng.Int64N(1000))))
-			yield(rng) // or the other, in step, comes only while this one pins
+			yield(rng) // otherwise the other goroutine runs in lockstep, only while this one holds the pin
 		}
 	})
 	both.Go(func() {

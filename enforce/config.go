@@ -13,45 +13,46 @@ import (
 // MaxClasses is the highest number of classes of one budget.
 const MaxClasses = 64
 
-// LimiterConfig says how one budget is enforced on one node.
+// LimiterConfig configures the enforcement of one budget on one node.
 type LimiterConfig struct {
 	// Classes is the number of classes, 1..MaxClasses, highest priority first.
 	Classes int
-	// Burst sizes every bucket: rate x Burst, so that the bursts of all nodes
-	// add up to the budget's limit x Burst. 0 means DefaultBurst. Raising it
-	// lets the origin see higher peaks.
+	// Burst sets the size of every bucket to rate x Burst, so that the bursts of all nodes add up
+	// to the budget's limit x Burst. 0 means DefaultBurst. A higher value exposes the origin to
+	// higher peaks.
 	Burst time.Duration
 	// LargestCost is the minimum size, in units, of a bucket with a positive rate. 0 means
 	// 1. Raising it lets expensive requests pass small shares, and widens the bound by that
 	// many units per node where rate x Burst is smaller.
 	LargestCost int64
-	// Revocable lets a class with an empty bucket take another class's tokens, down to half
-	// of that bucket. Class buckets then store at least 2 x LargestCost, so that the lender
-	// can still pay for a request. So does the budget's, if several classes have a rate.
+	// Revocable lets a class with an empty bucket borrow tokens from another class, as long as the
+	// lender's bucket stays half full. Class buckets then store at least 2 x LargestCost, so that
+	// the lender can still pay for a request. The same minimum applies to the budget's bucket if
+	// several classes have a rate.
 	Revocable bool
-	// Lends[k] and Borrows[k] say whether class k takes part in that, on either
-	// side. nil means that every class does.
+	// Lends[k] and Borrows[k] say whether class k may lend and borrow tokens under Revocable. nil
+	// means that every class may.
 	Lends, Borrows []bool
-	// Shadow decides and counts as usual and lets everything pass.
+	// Shadow makes the limiter decide and count as usual, but admit every request.
 	Shadow bool
-	// Clients is the number of refusals remembered so that a client's retries do
-	// not count as demand; rounded up to a power of two. 0 means DefaultClients,
-	// negative means none. 8 bytes each.
+	// Clients is the number of refusals that are tracked so that a client's retries do not count as
+	// demand. It is rounded up to a power of two, and each entry takes 8 bytes. 0 means
+	// DefaultClients, and a negative value disables tracking.
 	Clients int
-	// Cores is how many goroutines may decide at the same time without sharing counters:
-	// rounded up to a power of two, 128 bytes per core and class. 0 means GOMAXPROCS; at
-	// most 64. With 1 no class is ever leased to cores.
+	// Cores is the number of goroutines that can decide concurrently without sharing counters. It
+	// is rounded up to a power of two, at most 64, and costs 128 bytes per core and class. 0 means
+	// GOMAXPROCS. With 1, tokens are never leased to individual cores.
 	Cores int
-	// CoarseClock lets Prepaid admit without a reading of the clock. Buckets that
-	// are wide enough for leases then hold 7 units less for each of Cores.
+	// CoarseClock lets Prepaid admit requests without reading the clock. Buckets that are large
+	// enough for per-core leases then hold 7 x Cores fewer units.
 	CoarseClock bool
 	// Tenants[k] limits each tenant of class k. nil or a zero entry means no such limit.
 	Tenants []TenantConfig
-	// Fair[k] makes the tenants of class k share it by weight. nil or a nil entry means that
-	// requests are served as they come. A limiter with a fair class ignores CoarseClock.
+	// Fair[k] makes the tenants of class k share the class by weight. nil or a nil entry means
+	// first come, first served. A limiter with a fair class ignores CoarseClock.
 	Fair []*FairConfig
-	// Allowance, if set, must pay for every request too; its refusals are BudgetEmpty. The
-	// limiter then ignores Cores and CoarseClock.
+	// Allowance, if set, is also charged for every request; its refusals have the reason
+	// BudgetEmpty. The limiter then ignores Cores and CoarseClock.
 	Allowance *Allowance
 }
 
@@ -61,8 +62,9 @@ const (
 	DefaultClients = 1 << 14
 )
 
-// DefaultBurstFor returns the burst that suits a limit per period: a twentieth of
-// it, so that a period admits at most 5 % more than the limit; a second to an hour.
+// DefaultBurstFor returns the default burst for a limit per period: a twentieth of the period, so
+// that a period admits at most 5 % more than the limit. The result is clamped to between a second
+// and an hour.
 func DefaultBurstFor(period time.Duration) time.Duration {
 	return min(max(period/20, DefaultBurst), time.Hour)
 }
@@ -109,28 +111,28 @@ func (c LimiterConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// TenantConfig bounds each tenant of one class at this node. The zero value means
-// that the class has no tenants. Of Share and Rate exactly one is set. A request over the bound
-// takes no tokens from others and is not demand.
+// TenantConfig limits the rate of each tenant of one class at this node. The zero value means no
+// per-tenant limit. Otherwise exactly one of Share and Rate must be set. A request over the limit
+// takes no tokens from other tenants and does not count as demand.
 type TenantConfig struct {
-	// Share is each tenant's part, in parts per million, 1..1,000,000, of the
-	// class's rate in force at this node or of Base, whichever is more. So over
-	// all nodes a tenant has at most that part of the class and of what nodes
-	// lent each other.
+	// Share is each tenant's rate in parts per million (1..1,000,000) of the class's current rate
+	// at this node or of Base, whichever is larger. Summed over all nodes, a tenant therefore gets
+	// at most that fraction of the class's rate plus the loans between nodes.
 	Share int64
-	// Base is the rate that the class has at this node when nobody borrows. With 0, Share
-	// applies only to the rate in force.
+	// Base is the class's rate at this node in the absence of loans. With 0, Share applies only to
+	// the current rate.
 	Base allocator.Rate
 	// Rate is each tenant's rate at each node.
 	Rate allocator.Rate
-	// Burst sizes the bucket: the tenant's rate x Burst, at least two requests of
-	// LargestCost. A new tenant has rate x Burst at once. 0 means Period, or else the
-	// limiter's own, and then in a fair class at least DeepRequests.
+	// Burst sets the size of a tenant's bucket to its rate x Burst, and at least two requests of
+	// LargestCost. A new tenant starts with rate x Burst tokens. 0 means Period. If Period is 0
+	// too, the limiter's burst applies, with a minimum of DeepRequests in a fair class.
 	Burst time.Duration
-	// Period is the time that Rate was written for, such as a minute; 0 for a second.
+	// Period is the period for which Rate was configured, such as a minute; 0 means a second.
 	Period time.Duration
-	// Keys is how many tenants the table is made for. 0 means DefaultKeys. 64 bytes each.
-	// Beyond that, the tenants with the fullest buckets are evicted, and come back as new.
+	// Keys is the number of tenants that the table is sized for, at 64 bytes each. 0 means
+	// DefaultKeys. Beyond that number, the tenants with the fullest buckets are evicted, and are
+	// treated as new when they return.
 	Keys int
 }
 
@@ -163,7 +165,7 @@ func (c TenantConfig) validate() error {
 	return errors.Join(errs...)
 }
 
-// buckets returns what a valid configuration says about buckets.
+// buckets extracts the bucket settings from a valid configuration.
 func (c *LimiterConfig) buckets() bucket.Config {
 	b := bucket.Config{
 		Classes: c.Classes, Burst: cmp.Or(c.Burst, DefaultBurst), Largest: max(c.LargestCost, 1),

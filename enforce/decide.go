@@ -10,11 +10,10 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// MaxCost is the highest cost a request can have, in units; above it no bucket could ever
-// hold enough.
+// MaxCost is the highest cost that a request can have, in units. No bucket can hold more.
 const MaxCost = bucket.MaxCost
 
-// Request is one piece of work as a door sees it.
+// Request describes one piece of work that a frontend wants admitted.
 type Request struct {
 	Class int
 	Cost  int64 // units, 1..MaxCost
@@ -22,14 +21,15 @@ type Request struct {
 	Tenant uint64
 	// Client is a hash that identifies repeats of this request, or 0 for none.
 	Client uint64
-	// Name is the tenant's name, by which a fair class finds its weight and reports its use.
-	// The limiter keeps no reference to it.
+	// Name is the tenant's name. A fair class uses it to look up the tenant's weight and to report
+	// usage. The limiter keeps no reference to the string.
 	Name string
 	// Flow is the request's key, address and priority inside its tenant, for a fair class.
 	Flow Flow
 }
 
-// copyTo copies field by field. A copy of the whole would wait for the stores that made r.
+// copyTo copies r field by field, because a struct copy would stall the CPU until the stores that
+// built r have completed.
 func (r *Request) copyTo(to *admit.Request) *admit.Request {
 	to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = r.Class, r.Cost, r.Tenant, r.Client, r.Name, uint64(r.Flow)
 	return to
@@ -44,19 +44,19 @@ func (l *Limiter) ticket(r *Request) *admit.Ticket {
 
 // Verdict is the outcome of one decision.
 type Verdict struct {
-	OK     bool   // let it through
-	Reason Reason // Admitted, or why not; in shadow mode OK can be true with a reason
+	OK     bool   // the request may proceed
+	Reason Reason // Admitted, or the reason for refusal; in shadow mode OK can be true with a reason
 	From   int8   // the class whose tokens paid, -1 when nothing was charged
 }
 
 func verdict(v admit.Verdict) Verdict { return Verdict{v.OK, Reason(v.Cause.Reason()), v.From} }
 
-// Decide admits or refuses one request of the given class and cost (1..MaxCost units). It
-// charges both class and budget, or neither. A cost below 1 is refused and not counted.
+// Decide admits or refuses one request of the given class and cost (1..MaxCost units). It charges
+// both class and budget, or neither. A cost below 1 is refused and not counted.
 //
-// If now is stale, the request can use only the unspent tokens that existed at that time,
-// or at the start of the current segment if that is later. So a goroutine that pauses after
-// reading the clock neither gains nor loses.
+// If now is stale, the request can use only the unspent tokens that existed at that time, or when
+// the current rates took effect if that is later. So a goroutine that pauses after reading the
+// clock neither gains nor loses tokens.
 func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	return verdict(l.admitter.Decide(now, class, cost))
 }
@@ -66,10 +66,10 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 // LimiterConfig.CoarseClock.
 func (l *Limiter) Prepaid(class int, cost int64) bool { return l.admitter.Prepaid(class, cost) }
 
-// DecideClient is Decide with detection of repeats. client is a hash of the sender and the
-// request, or 0 if unknown. A refused request that returns before its Retry-After is a
-// repeat: it is counted separately and gets only the tokens that new requests leave. The
-// table of refusals is bounded, and a forgotten client counts as new.
+// DecideClient is Decide with detection of early retries ("repeats"). client is a hash of the
+// sender and the request, or 0 if unknown. A refused request that is retried before its Retry-After
+// is counted separately and gets only the tokens that new requests leave. The table of refusals is
+// bounded, and an evicted client counts as new.
 func (l *Limiter) DecideClient(now int64, class int, cost int64, client uint64) Verdict {
 	return verdict(l.admitter.DecideRequest(now, &admit.Request{Class: class, Cost: cost, Client: client}, nil))
 }
@@ -80,9 +80,9 @@ func (l *Limiter) DecideRequest(now int64, r Request) Verdict {
 	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
 
-// Place caches the location of a tenant's bucket. It is only a hint: with another tenant,
-// class or limiter, the bucket is looked up as usual. It keeps the last table that it
-// pointed into from being collected. The zero value is ready, and safe for concurrent use.
+// Place caches the location of a tenant's bucket. It is only a hint: with another tenant, class or
+// limiter, the bucket is looked up as usual. A Place keeps the last table that it pointed into from
+// being garbage collected. The zero value is ready to use, and is safe for concurrent use.
 type Place keyed.Place
 
 // Fetch prefetches the tenant's bucket. Call it just before reading the clock.
@@ -92,19 +92,20 @@ func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
 // the clock.
 func (l *Limiter) Fetch(r *Request) { l.admitter.Tenants(r.Class).Fetch(r.Tenant) }
 
-// DecideAt is DecideRequest for the tenant of p, and faster. p may be nil.
+// DecideAt is a faster DecideRequest that caches the location of the tenant's bucket in p. p may be
+// nil.
 func (l *Limiter) DecideAt(now int64, r Request, p *Place) Verdict {
 	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), (*keyed.Place)(p)))
 }
 
-// TryAt admits a request in the usual case of DecideAt: p is up to date, the tenant has the
-// tokens, and this core has a lease. False is not a refusal: call DecideAt next.
+// TryAt is the fast path of DecideAt. It admits the request if p is up to date, the tenant has
+// enough tokens, and this core has leased tokens. False is not a refusal: call DecideAt next.
 func (l *Limiter) TryAt(now int64, class int, cost int64, tenant uint64, p *Place) bool {
 	return l.admitter.Tenants(class).TryAt(now, cost, tenant, (*keyed.Place)(p))
 }
 
-// Handle is one tenant of one class, looked up once: its decisions are faster.
-// Safe for concurrent use. It is small, so that many fit into a cache.
+// Handle caches the lookup of one tenant of one class, which makes its decisions faster. It is safe
+// for concurrent use, and small, so that many handles fit into a CPU cache.
 type Handle struct {
 	admitter *admit.Limiter
 	tenant   uint64
@@ -112,9 +113,8 @@ type Handle struct {
 	place    keyed.Place
 }
 
-// Hold returns a handle on a tenant of class k. It does not keep the tenant's
-// bucket from being forgotten. It ends with the limiter: after Succeed everything
-// is refused, and the successor must be asked.
+// Hold returns a handle for a tenant of a class. The handle does not protect the tenant's bucket
+// from eviction. After Succeed it refuses every request; get a new handle from the successor.
 func (l *Limiter) Hold(class int, tenant uint64) *Handle {
 	if !l.admitter.Has(class) {
 		class = -1
@@ -127,17 +127,16 @@ func (h *Handle) Decide(now int64, cost int64) Verdict {
 	return verdict(h.admitter.DecideRequest(now, &admit.Request{Class: int(h.class), Cost: cost, Tenant: h.tenant}, &h.place))
 }
 
-// Peek judges a request as DecideRequest would. It takes nothing and counts
-// nothing.
+// Peek returns the verdict that DecideRequest would, without taking tokens or updating counters.
 func (l *Limiter) Peek(now int64, r Request) Verdict {
 	t := l.ticket(&r)
 	t.Check(now, nil)
 	return verdict(t.Verdict())
 }
 
-// Offer counts work that has not been admitted yet as demand. It counts nothing and returns
-// false if the class or cost is invalid, or if the tenant's bucket would refuse the work.
-// Such work may be offered again later.
+// Offer counts work that has not been admitted yet as demand. It counts nothing and returns false
+// if the class or cost is invalid, or if the tenant's bucket would refuse the work. Such work may
+// be offered again later.
 func (l *Limiter) Offer(now int64, r Request) (counted bool) { return l.ticket(&r).Offer(now) }
 
 // Again decides on work that was offered or refused before. Admitted work is charged as by
@@ -157,7 +156,8 @@ type Charge struct {
 	Peek bool
 }
 
-// newTickets returns n tickets. It is inlined, so that up to eight are on the caller's stack.
+// newTickets returns n empty tickets. It is inlined, so that up to eight stay on the caller's
+// stack.
 func newTickets(n int) []admit.Ticket {
 	switch {
 	case n <= 2:
@@ -243,18 +243,17 @@ func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
 	}
 }
 
-// Debt returns the units that a class owes at this node. It is 0 until a door has booked a cost
-// that was reported afterwards.
+// Debt returns the number of units by which a class is overdrawn at this node. It is 0 until a
+// frontend has charged a cost that was reported after the work was done.
 func (l *Limiter) Debt(now int64, class int) int64 { return l.admitter.Debt(now, class) }
 
 // NoToken is the result of RetryAfter when the share is 0 or the cost exceeds the bucket.
 // It is finite because shares follow demand within about a second.
 const NoToken = bucket.NoToken
 
-// RetryAfter returns how long after now a request of this class and cost could
-// pass if nobody else took the tokens: the first instant when class and budget
-// both hold enough, by the schedule in force. At most one hour; NoToken when
-// there is no such instant.
+// RetryAfter returns how long after now a request of this class and cost could pass if no other
+// request took the tokens: the time until both class and budget hold enough under the current
+// schedule. The result is at most one hour, or NoToken if they never will.
 func (l *Limiter) RetryAfter(now int64, class int, cost int64) time.Duration {
 	if !l.admitter.Has(class) || !bucket.ValidCost(cost) {
 		return NoToken
@@ -265,7 +264,7 @@ func (l *Limiter) RetryAfter(now int64, class int, cost int64) time.Duration {
 	return l.buckets.At(now).RetryAfter(class, cost)
 }
 
-// RetryAfterRequest is RetryAfter that looks at the tenant's bucket as well.
+// RetryAfterRequest is RetryAfter that also considers the tenant's bucket.
 func (l *Limiter) RetryAfterRequest(now int64, r Request) time.Duration {
 	return l.ticket(&r).RetryAfter(now)
 }
@@ -280,15 +279,15 @@ func (l *Limiter) StaggeredRetryAfter(now int64, r Request) time.Duration {
 // Quota describes a class's bucket at this node.
 type Quota struct {
 	Rate   allocator.Rate // the class's rate
-	Cap    int64          // whole units the bucket holds at most
-	Tokens int64          // whole units it holds now, bounded by the budget's own
-	Full   time.Duration  // until the bucket is full again; NoToken when it never is
+	Cap    int64          // capacity of the bucket, in units
+	Tokens int64          // units available now, limited by the budget's bucket
+	Full   time.Duration  // time until the bucket is full; NoToken if it never will be
 }
 
 // Quota returns the state of class k's bucket at now; the zero Quota for an
 // unknown class.
 func (l *Limiter) Quota(now int64, class int) Quota { return Quota(l.admitter.Quota(now, class)) }
 
-// QuotaRequest is Quota as r's tenant sees it: its own bucket, and what the class
-// and the budget leave of it.
+// QuotaRequest is Quota for r's tenant: the state of the tenant's own bucket, limited by the tokens
+// available in the class and the budget.
 func (l *Limiter) QuotaRequest(now int64, r Request) Quota { return Quota(l.ticket(&r).Quota(now)) }

@@ -9,21 +9,23 @@ import (
 
 // EstimatorConfig tunes a demand estimate. The zero value means the defaults.
 type EstimatorConfig struct {
-	// Tick is the allocation cycle; 0 means 200 ms. Updates normally come
-	// several times a tick. Everything below scales with it.
+	// Tick is the length of the allocation cycle; 0 means 200 ms. Update is normally called several
+	// times per tick. The durations below are multiples of Tick.
 	Tick time.Duration
-	// SmoothTicks is the memory of the moving average: a gain of 1/SmoothTicks per tick. 0
-	// means 10. Raising it steadies the estimate, which then follows small changes more
-	// slowly.
+	// SmoothTicks is the time constant of the moving average, in ticks. 0 means 10. A higher value
+	// gives a steadier estimate that follows small changes more slowly.
 	SmoothTicks int64
-	// JumpPPM is the least relative change that is followed at once rather
-	// than smoothed, if it is also beyond 4 sigma of the noise. 0 means 50,000.
+	// JumpPPM is the minimum relative change, in parts per million, that is adopted immediately
+	// instead of being smoothed, provided that it also exceeds 4 sigma of the noise. 0 means
+	// 50,000.
 	JumpPPM int64
-	// BandPPM is how far the estimate must leave the published value to
-	// change it. 0 means 20,000. Raising it saves messages and costs accuracy.
+	// BandPPM is how far, in parts per million, the estimate must move from the published value
+	// before that value changes. 0 means 20,000. A higher value saves messages and reduces
+	// accuracy.
 	BandPPM int64
-	// StaleTicks is how long the published value lasts without a report; it then halves
-	// every HalfTicks. 0 means 5 and 10. Lowering them cuts a silent source's share sooner.
+	// StaleTicks is how long the published value stays valid without a report; it then halves every
+	// HalfTicks. 0 means 5 and 10. Lower values reduce the share of a source that has stopped
+	// reporting sooner.
 	StaleTicks, HalfTicks int64
 }
 
@@ -33,9 +35,9 @@ type Report uint8
 // The kinds of report.
 const (
 	NoReport     Report = iota // nothing was ever reported
-	Fresh                      // a report came lately
-	ReportedZero               // a report came lately and said: no demand
-	Stale                      // reports stopped; the value decays by halves
+	Fresh                      // a report arrived recently
+	ReportedZero               // a recent report showed no demand
+	Stale                      // reports have stopped; the value halves periodically
 )
 
 // String returns the report's name.
@@ -43,12 +45,12 @@ func (r Report) String() string {
 	return [...]string{"none", "fresh", "zero", "stale"}[r&3]
 }
 
-// Estimator turns counts of offered work into a demand that is worth publishing: a moving
-// average that follows a jump at once and is quiet otherwise. A replay gives the same bits.
-// It is not safe for concurrent use.
+// Estimator turns counts of offered work into a demand to publish to peers: a moving average that
+// follows large changes immediately and is otherwise stable. It is deterministic. It is not safe
+// for concurrent use.
 type Estimator struct{ meter meter.Meter }
 
-// NewEstimator returns an estimate without a report.
+// NewEstimator returns an estimator that has received no report.
 func NewEstimator(cfg EstimatorConfig) *Estimator { return &Estimator{meter.New(meter.Config(cfg))} }
 
 // Update takes the units offered since the last call. It returns the demand to publish, and
@@ -59,9 +61,8 @@ func (e *Estimator) Update(now, offered int64) (demand allocator.Rate, jumped bo
 	return e.meter.Update(now, offered)
 }
 
-// Demand returns the demand to act on at now, and what it rests on. Reports
-// that stop do not mean that demand did: the last value stands for StaleTicks
-// and then halves every HalfTicks.
+// Demand returns the demand to act on at now, and how current it is. Missing reports do not imply
+// zero demand: the last value stays valid for StaleTicks and then halves every HalfTicks.
 func (e *Estimator) Demand(now int64) (allocator.Rate, Report) {
 	if !e.meter.Started() {
 		return 0, NoReport

@@ -71,7 +71,7 @@ func TestStepIsPublishedAtOnceAndSettlesWithinTwoTicks(t *testing.T) {
 		off := offBy(got, rate)
 		worst, sum = max(worst, off), sum+off
 	}
-	// 7 whole sub-ticks hold 7000 arrivals: sigma is 1.2 %, whatever one does.
+	// Seven complete sub-ticks contain 7000 arrivals, so no estimator can have a sigma below 1.2 %.
 	if mean := sum / seeds; mean > 0.012 || worst > 0.045 {
 		t.Errorf("after two ticks off by %.2f %% on average, %.2f %% at worst", 100*mean, 100*worst)
 	}
@@ -141,8 +141,8 @@ func TestASpikeOnlyAffectsThePublishedAverage(t *testing.T) {
 		now += sub
 		e.Update(now, 200)
 	}
-	// 4800 units too many are 2400 a second over the two seconds of memory, and
-	// 96,000 a second over the interval.
+	// A spike of 4800 extra units is 2400 per second over the two-second average, but 96,000 per
+	// second over its own interval.
 	for i, n := range []int64{5000, 200, 200} {
 		now += sub
 		if got, _ := e.Update(now, n); got > 6500*allocator.Unit {
@@ -195,7 +195,8 @@ func TestSteadyNoiseHardlyChangesWhatIsPublished(t *testing.T) {
 	}
 }
 
-// Requests of 10,000 units each are as noisy as their number, not their sum.
+// The noise of requests that cost 10,000 units each depends on the number of requests, not on the
+// sum of their units.
 func TestExpensiveRequestsDoNotLookLikeJumps(t *testing.T) {
 	e, a := enforce.NewEstimator(enforce.EstimatorConfig{}), poisson(5)
 	now, jumps := int64(0), 0
@@ -216,8 +217,8 @@ func TestExpensiveRequestsDoNotLookLikeJumps(t *testing.T) {
 	}
 }
 
-// Bytes and expensive requests come in lumps, fewer than intervals: the size of a lump
-// is no rate, and neither is the silence after it.
+// Bytes and expensive requests arrive less often than the estimator is updated. Neither an interval
+// with such a request nor an empty interval shows the true rate.
 func TestSparseLargeRequestsAreMeteredByTheirMean(t *testing.T) {
 	for _, tc := range []struct {
 		perSecond float64
@@ -238,7 +239,7 @@ func TestSparseLargeRequestsAreMeteredByTheirMean(t *testing.T) {
 				units = tc.cost
 			}
 			got, jumped := e.Update(now, units)
-			if now < int64(40/tc.perSecond*1e9) { // the size of a lump has to be learned
+			if now < int64(40/tc.perSecond*1e9) { // the estimator first has to measure the request size
 				continue
 			}
 			mean += float64(got) / 1e6
@@ -254,8 +255,8 @@ func TestSparseLargeRequestsAreMeteredByTheirMean(t *testing.T) {
 	}
 }
 
-// A sender that stands still for a moment just after its step looks like a lump
-// and silence; what is learned from that must not hide the rest of the step.
+// A sender that stalls briefly just after raising its rate looks like a spike. The resulting noise
+// estimate must not hide the rest of the rate increase.
 func TestAStepThatIsInterruptedIsFollowedAllTheSame(t *testing.T) {
 	const interval = int64(20 * time.Millisecond)
 	for _, begins := range [][]int64{{7, 7}, {7, 0, 14}, {7, 1, 13}, {3, 7, 0, 14}, {7, 0, 14, 0, 14}, {7, 0, 14, 0, 0, 21}, {2, 5, 0, 14, 0, 14}} {
@@ -283,10 +284,10 @@ func TestAStepThatIsInterruptedIsFollowedAllTheSame(t *testing.T) {
 	}
 }
 
-// Readings and requests come late, at times by much, as on a busy machine. However
-// much of the step the first interval holds, and whether the step shows in one
-// interval or only in several: nothing of the time before stays in what is asked for,
-// nor is it a request too little.
+// Updates and requests arrive late, sometimes very late, as on a busy machine. After a rate
+// increase, the published demand must exclude the earlier rate and must not be even one request too
+// low. This holds wherever in an interval the increase begins, and whether it takes one interval or
+// several to detect.
 func TestAStepIsPublishedInFullDespiteLateUpdates(t *testing.T) {
 	const trials, full = 1000, 340
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -351,7 +352,7 @@ func TestModerateStepIsFollowedWithinASecond(t *testing.T) {
 	}
 }
 
-// Silence is not zero.
+// Missing reports do not mean zero demand.
 func TestMissingReportsDecayAndDifferFromZeroDemand(t *testing.T) {
 	e := enforce.NewEstimator(enforce.EstimatorConfig{})
 	if got, why := e.Demand(0); got != 0 || why != enforce.NoReport {
@@ -381,7 +382,7 @@ func TestMissingReportsDecayAndDifferFromZeroDemand(t *testing.T) {
 			t.Errorf("%v after the last report: %d, %v; want %d, %v", time.Duration(tc.after), got, why, tc.want, tc.why)
 		}
 	}
-	now += 60 * sec // reports come back: one long interval
+	now += 60 * sec // reports resume, with one long interval
 	if got, _ := e.Update(now, 60*1000); got != full {
 		t.Errorf("published %d after the silence, want %d", got, full)
 	}
@@ -395,7 +396,7 @@ func TestShortIntervalsAreAddedUp(t *testing.T) {
 		now += ms / 2
 		e.Update(now, 1)
 		e.Update(now, 0)       // no time has passed
-		e.Update(now-ms/4, -7) // nor does it run backwards
+		e.Update(now-ms/4, -7) // time must not run backwards
 	}
 	if got, _ := e.Demand(now); offBy(got, 2000) > 0.001 {
 		t.Fatalf("published %d, want 2000/s", got)
@@ -426,8 +427,8 @@ func BenchmarkEstimatorUpdate(b *testing.B) {
 	}
 }
 
-// A demand that goes up and down for minutes must not end up looking so noisy
-// that the estimate follows no step any more, whether the pulses are long or not.
+// Demand that rises and falls for minutes, in long or short pulses, must not inflate the noise
+// estimate until steps are no longer detected.
 func TestTheHundredthStepIsFollowedLikeTheFirst(t *testing.T) {
 	for _, on := range []int64{100 * ms, 700 * ms, 3 * sec} {
 		for _, random := range []bool{false, true} {

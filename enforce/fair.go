@@ -17,32 +17,33 @@ type Weight int64
 
 // Bounds and defaults of a fair class.
 const (
-	UnitWeight = Weight(tenant.UnitWeight) // of a tenant that is not named
+	UnitWeight = Weight(tenant.UnitWeight) // weight of a tenant that has no configured weight
 	MaxWeight  = Weight(tenant.MaxWeight)
-	MaxNamed   = 1000 // entries of FairConfig.Weights
-	MaxRules   = 2000 // entries passed to Fair.SetRules
+	MaxNamed   = 1000 // maximum entries in FairConfig.Weights
+	MaxRules   = 2000 // maximum entries passed to Fair.SetRules
 
 	MinRetryBudget = 2_000_000 // clients that obey Retry-After stay below this
 	MaxRetryBudget = 100_000_000
-	MaxCredits     = 24 * time.Hour // for how long a node may remember credits
+	MaxCredits     = 24 * time.Hour // maximum time for which a node may keep a tenant's credits
 )
 
-// FairConfig says how the tenants of one class share it. The zero value gives equal parts.
+// FairConfig configures how the tenants of one class share it. The zero value gives equal shares.
 type FairConfig struct {
 	// Weights are the weights of the named tenants, by [Request].Name.
 	Weights map[string]Weight
-	// Together makes all other names one tenant, whose name is "". They share its part, and
-	// the bound of a TenantConfig, equally.
+	// Together merges all names that are not in Weights into one tenant, whose name is "". The
+	// merged names divide that tenant's fair share, and its TenantConfig limit, equally.
 	Together bool
-	// RetryBudget is how much of the work of one key at one address may be refused, in parts
-	// per million of its tenant's fair part. Beyond that, it is served last. 0 means no limit.
+	// RetryBudget limits the refused work of one key at one client address, in parts per million of
+	// its tenant's fair share. A client that exceeds the budget is served last. 0 means no limit.
 	RetryBudget int64
-	// Burst is how much time's worth of its part a tenant can save up. 0 means the limiter's.
+	// Burst is the duration for which a tenant can accumulate its unused fair share. 0 means the
+	// limiter's burst.
 	Burst time.Duration
 	// Keys is how many tenants the table is made for, at 28 bytes each. 0 means DefaultKeys.
 	Keys int
-	// Capacity is the size of the resource, by which [DecideAll] compares costs in different
-	// budgets. 0 means the class's rate in force.
+	// Capacity is the total rate of the resource. [DecideAll] divides costs by it to compare them
+	// across budgets. 0 means the class's current rate.
 	Capacity allocator.Rate
 }
 
@@ -69,7 +70,7 @@ func (c *FairConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Equal reports whether both configure the same. Either may be nil.
+// Equal reports whether c and o are the same configuration. Either may be nil.
 func (c *FairConfig) Equal(o *FairConfig) bool {
 	if c == nil || o == nil {
 		return c == o
@@ -78,7 +79,8 @@ func (c *FairConfig) Equal(o *FairConfig) bool {
 		c.Burst == o.Burst && c.Keys == o.Keys && c.Capacity == o.Capacity
 }
 
-// withDefaults returns what a valid configuration means in a limiter of some burst.
+// withDefaults converts a valid configuration to its internal form, with defaults applied. burst is
+// the limiter's burst.
 func (c *FairConfig) withDefaults(burst time.Duration) *tenant.FairConfig {
 	if c == nil {
 		return nil
@@ -93,8 +95,8 @@ func (c *FairConfig) withDefaults(burst time.Duration) *tenant.FairConfig {
 	}
 }
 
-// Fair is the tenants of one fair class at this node. They share its tokens by weighted
-// max-min, without a queue. It is safe for concurrent use.
+// Fair represents the tenants of one fair class at this node. They share the class's tokens by
+// weighted max-min fairness, without a queue. It is safe for concurrent use.
 type Fair struct {
 	admitter *admit.Limiter
 	tenants  *tenant.Table
@@ -116,25 +118,28 @@ func (f *Fair) Decide(now int64, r *Request) Verdict {
 	return verdict(f.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
 
-// Fetch prefetches a tenant's tag. Call it just before reading the clock.
+// Fetch prefetches a tenant's fair-queueing state into the CPU cache. Call it just before reading
+// the clock.
 func (f *Fair) Fetch(tenant uint64) { f.tenants.Fetch(tenant) }
 
-// TenantOf returns the hash of the tenant that a request counts for. That is r.Tenant, unless
-// FairConfig.Together merges it with others.
+// TenantOf returns the hash of the tenant to which a request is charged. That is r.Tenant, unless
+// FairConfig.Together merges the tenant with others.
 func (l *Limiter) TenantOf(r *Request) uint64 {
 	return l.admitter.Tenants(r.Class).Identify(r.copyTo(new(admit.Request)))
 }
 
-// TenantLabel returns the name by which a tenant is reported. A name over 64 bytes is cut,
-// and ends in a hash of the whole.
+// TenantLabel returns the name under which a tenant is reported. A name over 64 bytes is truncated,
+// and ends in a hash of the full name.
 func TenantLabel(name string) string { return tenant.Label(name) }
 
-// TenantRule is what the cluster's view says about one tenant at this node.
+// TenantRule holds the settings for one tenant at this node that are derived from cluster-wide
+// state.
 type TenantRule struct {
 	// Weight replaces the configured weight, unless it is 0.
 	Weight Weight
-	// Limit, if not nil, is a limiter of one class that the tenant's requests must pass too.
-	// It is charged, refunded and adjusted with the class, and counts all those requests.
+	// Limit, if not nil, is a single-class limiter that the tenant's requests must also pass. It is
+	// charged, refunded and adjusted together with the class, and counts all of the tenant's
+	// requests.
 	Limit *Limiter
 }
 
@@ -156,30 +161,32 @@ func (f *Fair) SetRules(rules map[string]TenantRule) error {
 	return nil
 }
 
-// TenantUse is what a tenant did at this node since the last [Fair.Collect].
+// TenantUse is a tenant's usage at this node since the last [Fair.Collect].
 type TenantUse struct {
 	Name     string // its [TenantLabel]; "" for anonymous requests
-	Rest     bool   // this is the sum of all tenants that have no account
-	Requests int64  // admitted
-	Used     int64  // their units, with corrections; negative if refunds outweigh them
+	Rest     bool   // this entry is the sum of all tenants that are not tracked by name
+	Requests int64  // number of admitted requests
+	Used     int64  // admitted units, including corrections; negative if refunds outweigh them
 	Refusals int64
-	Refused  int64 // their units
-	Demand   int64 // units offered, without repeats
-	Blocked  int64 // the part of Refused that only another charge of the call refused
-	// Surcharge is what counting by dominant resource added to Used, in micro-units.
+	Refused  int64 // units of the refused requests
+	Demand   int64 // units offered, excluding early retries
+	Blocked  int64 // the part of Refused that was refused only because another charge of the call failed
+	// Surcharge is the extra cost, beyond Used, that dominant resource fairness charged to the
+	// tenant, in micro-units.
 	Surcharge int64
 }
 
-// Collect reports what each tenant has done since the last call; a name may come more than
-// once. It also frees the accounts of light tenants, so call it about once a second.
-// Counts are exact by name up to 3,071 tenants. Beyond that, the heaviest keep their names.
+// Collect reports each tenant's usage since the last call; a name may be reported more than once.
+// It also frees the accounts of tenants with little traffic, so call it about once a second. Counts
+// are exact by name for up to 3,071 tenants. Beyond that, only the heaviest tenants are reported by
+// name.
 func (f *Fair) Collect(visit func(TenantUse)) {
 	for _, use := range f.tenants.Fair().Collect() {
 		visit(TenantUse(use))
 	}
 }
 
-// Report adds what another data plane decided for a tenant to the next [Fair.Collect]. key
-// is the hash of its name, as in Request.Tenant. It changes neither the tenant's standing nor
-// the counts of the class; use.Demand is ignored.
+// Report adds usage that an external proxy decided for a tenant to the next [Fair.Collect]. key is
+// the hash of the tenant's name, as in Request.Tenant. It changes neither the tenant's position in
+// the fair order nor the counts of the class; use.Demand is ignored.
 func (f *Fair) Report(key uint64, use TenantUse) { f.tenants.Report(key, tenant.Use(use)) }

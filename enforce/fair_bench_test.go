@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// BenchmarkFairTwoBudgets is a call to a model: one of 1,000 tenants pays a request and an
-// estimate of tokens to two fair budgets, then the true cost, and is told its quota.
+// BenchmarkFairTwoBudgets simulates a call to a language model. One of 1,000 tenants is charged a
+// request and a token estimate in two fair budgets, then the estimate is corrected and the tenant's
+// quota is read.
 func BenchmarkFairTwoBudgets(b *testing.B) {
 	requests := make([]enforce.Request, 1000)
 	for i := range requests {
@@ -19,7 +20,7 @@ func BenchmarkFairTwoBudgets(b *testing.B) {
 	}
 	for _, tc := range []struct {
 		name string
-		rate allocator.Rate // of requests; they come at 100,000 a second
+		rate allocator.Rate // request limit; requests arrive at 100,000 per second
 	}{{"admitted", 400_000}, {"half refused", 50_000}} {
 		b.Run(tc.name, func(b *testing.B) {
 			calls, tokens := enforce.NewLimiter(fairClass(enforce.FairConfig{}), 0), enforce.NewLimiter(fairClass(enforce.FairConfig{}), 0)

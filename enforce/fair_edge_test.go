@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// batch sends n requests at once every few seconds, and returns the part that passes.
+// batch sends n requests at once every few seconds, and returns the fraction that is admitted.
 func (g *harness) batch(r enforce.Request, n, times int, every int64, others ...*sender) float64 {
 	passed := 0
 	for range times {
@@ -81,7 +81,8 @@ func TestFairEachSenderTakesOneRetrySlot(t *testing.T) {
 }
 
 func TestFairRepeatsYieldToNewRequests(t *testing.T) {
-	// In a tenant with several keys, a repeat may yield only a little, or it would yield to them too.
+	// In a tenant with several keys, an early retry is deprioritised only slightly. Otherwise it
+	// would also lose to the other keys.
 	for keys, minimum := range map[int]float64{1: 0.99, 2: 0.3} {
 		g := hundred(t, enforce.FairConfig{})
 		fresh := &sender{name: "e", rate: 4}

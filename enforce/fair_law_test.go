@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// At any size of rate, cost and weight, fairness admits nothing that a plain bucket would
-// refuse, Peek agrees with the decision, and after a quiet time every request that fits passes.
+// For any rate, cost and weight: fairness admits nothing that a plain bucket would refuse, Peek
+// agrees with the decision, and after an idle period every request that fits in the bucket passes.
 func TestFairOnlyRefusesAndNeverForLong(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Int64Range(1, 1e11).Draw(t, "rate")

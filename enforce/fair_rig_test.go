@@ -37,7 +37,7 @@ func fixedFlow(key uint64, p enforce.Priority) func(int) enforce.Flow {
 	return func(int) enforce.Flow { return enforce.FlowOf(key, p) }
 }
 
-// harness plays senders against one limiter.
+// harness runs simulated senders against one limiter.
 type harness struct {
 	*testing.T
 	l   *enforce.Limiter
@@ -56,12 +56,12 @@ func newHarness(t *testing.T, cfg enforce.LimiterConfig, steps []enforce.Step) *
 	return &harness{T: t, l: limiter(cfg, steps), rng: rand.New(rand.NewPCG(1, 2))}
 }
 
-// hundred returns a rig with a fair class of 100/s.
+// hundred returns a harness with a fair class of 100/s.
 func hundred(t *testing.T, cfg enforce.FairConfig) *harness {
 	return newHarness(t, fairClass(cfg), perSecond(100))
 }
 
-// measure runs for a tenth of the time, and then for the time that counts.
+// measure runs a warm-up of a tenth of the duration, and then the measured run.
 func (g *harness) measure(seconds int64, senders ...*sender) {
 	g.run(seconds/10, senders...)
 	g.run(seconds, senders...)
@@ -120,7 +120,7 @@ func (g *harness) gets(rate, percent float64, senders ...*sender) {
 	}
 }
 
-// passes requires that at least a part of each sender's requests were admitted.
+// passes requires that at least the given fraction of each sender's requests was admitted.
 func (g *harness) passes(part float64, senders ...*sender) {
 	g.Helper()
 	for _, s := range senders {
@@ -135,12 +135,13 @@ func total(senders ...*sender) (sum float64) {
 	return sum
 }
 
-// moderateTenants returns four tenants that each want 40/s.
+// moderateTenants returns four tenants that each send 40 requests per second.
 func moderateTenants() []*sender {
 	return []*sender{{name: "a", rate: 40}, {name: "b", rate: 40}, {name: "c", rate: 40}, {name: "d", rate: 40}}
 }
 
-// twoBudgets returns a decision that charges an estimate to each limiter, and then the truth.
+// twoBudgets returns a decide function that charges an estimate to each limiter, and then corrects
+// it to the actual cost.
 func twoBudgets(a, b *enforce.Limiter, estimate [2]int64, truth func() []int64) func(int64, enforce.Request) bool {
 	charges, verdicts := make([]enforce.Charge, 2), make([]enforce.Verdict, 2)
 	return func(now int64, r enforce.Request) bool {

@@ -15,14 +15,14 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// limitCase is a limit, with the bucket that an overloaded node gives it by default.
+// limitCase is a limit under test. Its bucket has the default size for an overloaded node.
 type limitCase struct {
-	rate   float64 // a second
+	rate   float64 // per second
 	period time.Duration
 	seed   uint64
 }
 
-// forLimits checks a law for seeded limits: 1/min to 1,000/min, and 10/s to 200/s.
+// forLimits checks a property for pseudo-random limits: 1/min to 1,000/min, and 10/s to 200/s.
 func forLimits(t *testing.T, property func(*testing.T, limitCase)) {
 	for seed := range uint64(24) {
 		x := rand.New(rand.NewPCG(seed, 0)).Float64()
@@ -47,7 +47,8 @@ func (p limitCase) harness(t *testing.T) *harness {
 	return g
 }
 
-// secondsFor returns the time in which the limit earns some requests, at least 100 s.
+// secondsFor returns the seconds in which the limit admits the given number of requests, at least
+// 100.
 func (p limitCase) secondsFor(requests float64) int64 { return max(int64(requests/p.rate), 100) }
 
 func TestFairSmallClientsPassAtAnyRate(t *testing.T) {
@@ -82,8 +83,8 @@ func TestFairWaitingPaysAtAnyRate(t *testing.T) {
 	})
 }
 
-// After any history, a request waits for its tokens, and for the requests of its own tenant
-// that are still waiting. The first refusals after a quiet time are the hard case.
+// Regardless of history, Retry-After covers only the refill time of the request and of its tenant's
+// requests that are still waiting. The first refusals after an idle period are the hard case.
 func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
 	forLimits(t, func(t *testing.T, p limitCase) {
 		g, r := p.harness(t), requestOf("a", 1)

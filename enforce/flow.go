@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// Priority is what a client claims for a request. It orders the requests of one tenant in a
-// fair class, and has no effect between tenants.
+// Priority is the priority that a client requests. It orders the requests of one tenant in a fair
+// class, and has no effect between tenants.
 type Priority int8
 
 // The priorities.
@@ -34,9 +34,9 @@ func ParsePriority(s string) Priority {
 	return p
 }
 
-// Flow is a request's place inside its tenant: a key, an address and a priority. The keys of
-// a tenant share its part equally, and so do the addresses of a key. The zero value is no key
-// and no address at Normal priority.
+// Flow identifies a request's sender within its tenant: a key, an address and a priority. The keys
+// of a tenant divide its fair share equally, and so do the addresses of a key. The zero value is no
+// key and no address at Normal priority.
 type Flow uint64
 
 // FlowOf returns the flow of a key's hash, 0 for none, and a priority.

@@ -27,7 +27,7 @@ type Limiter struct {
 
 type front = admit.Front
 
-// Limits finds the limiters that the rules of a door name.
+// Limits looks up the limiters that a frontend's rules refer to by name.
 type Limits interface {
 	// Limiter returns a budget's limiter and the index of a class in it; false
 	// where there is no such budget or class.
@@ -91,14 +91,15 @@ func checkClassMapping(before, after int, from []int) {
 	}
 }
 
-// Step is one stretch of a step-down schedule: the rates in force until the
-// instant Until (lease clock, exclusive). Total bounds the node, Classes[k]
-// bounds class k; the classes normally add up to Total.
+// Step is one interval of a step-down schedule: the rates that apply until the time Until (lease
+// clock, exclusive). Total limits the node and Classes[k] limits class k; the classes normally add
+// up to Total.
 type Step struct {
 	Until   int64
 	Total   allocator.Rate
 	Classes []allocator.Rate
-	// Carvable[k], if set, replaces Classes[k] as the rate up to which carvers may grow.
+	// Carvable[k], if set, replaces Classes[k] as the maximum rate of class k that may be delegated
+	// to proxies.
 	Carvable []allocator.Rate
 }
 
@@ -119,30 +120,29 @@ func bucketSteps(steps []Step) []bucket.Step {
 // enforced as this one.
 const MaxRate = bucket.MaxRate
 
-// SetSchedule puts a new share in force from now on and returns when every later Decide
-// obeys it, so the node may then publish a row that lends the difference (rule
-// "lower-first"). Tokens carry over and are clamped, never topped up. Totals should not
-// rise from step to step. Steps already over are skipped, bad rates are clamped to [0,
-// MaxRate], and after the last step nothing is granted.
+// SetSchedule applies a new share from now on. It returns once every later Decide obeys that share,
+// so the node may then publish a gossip row that lends the difference to a peer (rule
+// "lower-first"). Tokens carry over and are clamped, never topped up. Totals should not rise from
+// step to step. Expired steps are skipped, rates are clamped to [0, MaxRate], and after the last
+// step nothing is granted.
 //
-// A time earlier than that of a previous call is treated as stale and replaced by the
-// newest, or the interval would be credited twice. Three such calls in a row mean that the
-// clock stepped back; credit then continues from the new time, with no gain. CLOCK_BOOTTIME
-// never does that.
+// A time earlier than that of a previous call is treated as stale and replaced by the newest time,
+// so that the interval is not credited twice. Three such calls in a row mean that the clock stepped
+// back; credit then continues from the new time, with no gain. CLOCK_BOOTTIME never steps back.
 func (l *Limiter) SetSchedule(now int64, steps []Step) { l.schedule.Set(now, bucketSteps(steps)) }
 
-// Leeway relaxes a limiter's configuration, based on the state of the whole cluster. It
-// changes no rate of a class or of the budget. The zero value allows nothing.
+// Leeway relaxes a limiter's configuration, based on the state of the entire cluster. It does not
+// change the rate of any class or of the budget. The zero value relaxes nothing.
 type Leeway struct {
 	// Deep makes every bucket hold at least DeepRequests of LargestCost. A bucket of
 	// one or two requests overflows in each gap between random arrivals, even while
 	// half of them are refused.
 	Deep bool
-	// Reach[k] is the rate that class k could get at this node. A tenant's Share is
-	// a part of that, where it is more than the class has. It may be nil.
+	// Reach[k] is the rate that class k could obtain at this node. TenantConfig.Share is applied to
+	// Reach[k] if that exceeds the class's current rate. Reach may be nil.
 	Reach []allocator.Rate
-	// Wait, unless 0, is the longest wait for tokens that a client is told: the node expects
-	// more than its present rate.
+	// Wait, unless 0, caps the retry delay reported to clients. It is set when the node expects its
+	// rate to rise.
 	Wait time.Duration
 }
 
@@ -150,23 +150,24 @@ type Leeway struct {
 // it loses less than a thousandth of that rate.
 const DeepRequests = bucket.DeepRequests
 
-// Equal reports whether both allow the same.
+// Equal reports whether w and o have the same settings.
 func (w Leeway) Equal(o Leeway) bool {
 	return w.Deep == o.Deep && w.Wait == o.Wait && slices.Equal(w.Reach, o.Reach)
 }
 
-// SetLeeway replaces the leeway. Call SetSchedule next, which puts it in force. No
-// bucket gains a token by it.
+// SetLeeway replaces the leeway. It takes effect at the next SetSchedule, and adds no tokens to any
+// bucket.
 func (l *Limiter) SetLeeway(w Leeway) { l.buckets.SetLeeway(w.Deep, w.Reach, w.Wait) }
 
-// Transfer fills the buckets of a class and of the budget up to units, or takes that many out if
-// negative. It reports whether they had the room or the tokens, and counts no request. What is
-// put in adds to the bound, unless it was taken out elsewhere.
+// Transfer fills the buckets of a class and of the budget up to units, or removes that many if
+// units is negative. It reports whether the buckets had enough capacity or tokens, and counts no
+// request. Added tokens raise the admission bound, unless they were removed at another node.
 func (l *Limiter) Transfer(now int64, class int, units int64) bool {
 	return uint(class) < uint(l.Classes()) && bucket.ValidCost(max(units, -units)) && l.buckets.Transfer(now, class, units)
 }
 
-// Savings is for the node, which moves the saved tokens of a joint budget between its peers.
+// Savings returns the interface through which the node moves the stored tokens of a shared bucket
+// to and from its peers. It is for use by the node only.
 func (l *Limiter) Savings() sharedbucket.Buckets { return l.admitter.SharedBuckets() }
 
 // Share returns the total rate enforced at now and puts the class rates in dst.
@@ -174,36 +175,35 @@ func (l *Limiter) Share(now int64, dst []allocator.Rate) allocator.Rate {
 	return l.schedule.Share(now, dst)
 }
 
-// Origin is for the node: it connects the doors that see the origin's answers with the owner
-// of the schedule.
+// Origin returns the object through which frontends report the origin's responses to the code that
+// sets the schedule. It is for use by the node only.
 func (l *Limiter) Origin() *adapt.Origin { return l.admitter.Origin() }
 
 // Classes returns the number of classes.
 func (l *Limiter) Classes() int { return l.buckets.Classes() }
 
-// Burst returns how much time's worth of its rate a bucket can store.
+// Burst returns the duration for which a bucket can accumulate its rate.
 func (l *Limiter) Burst() time.Duration { return l.buckets.Burst() }
 
 // Shadow reports whether the limiter lets everything pass.
 func (l *Limiter) Shadow() bool { return l.admitter.Shadow() }
 
-// LargestCost returns the cost that every bucket with a rate has room for.
+// LargestCost returns the minimum size, in units, of every bucket with a positive rate.
 func (l *Limiter) LargestCost() int64 { return l.buckets.Largest() }
 
-// Counts are cumulative figures of one class, in units of cost.
-// Offered = Admitted + Refused - Retries - Excess: the demand.
+// Counts are the cumulative counters of one class, in units of cost. Offered is the demand: Offered
+// = Admitted + Refused - Retries - Excess.
 type Counts struct {
 	Offered  int64
 	Admitted int64
-	Refused  int64 // in shadow mode: would have been
+	Refused  int64 // in shadow mode, the units that would have been refused
 	Borrowed int64 // the part of Admitted that another class's tokens paid for
 	Retries  int64 // the part of Admitted and Refused that was offered before
 	Excess   int64 // the part of Refused that was over a tenant's limit
 }
 
-// Counts fills dst, one entry per class. The figures are read one after the
-// other, so a decision in flight can be in one and not yet in another; each only
-// ever grows.
+// Counts fills dst, one entry per class. The counters are not read atomically, so a concurrent
+// decision may appear in one counter and not yet in another. No counter ever decreases.
 func (l *Limiter) Counts(dst []Counts) {
 	for k := range min(len(dst), l.Classes()) {
 		n, excess := l.buckets.Counts(k), l.TenantCounts(k).Refused
@@ -211,23 +211,24 @@ func (l *Limiter) Counts(dst []Counts) {
 	}
 }
 
-// TenantCounts are cumulative figures of one class's tenants.
+// TenantCounts are the cumulative counters of one class's tenants.
 type TenantCounts struct {
-	Refused int64 // units refused because of the tenant alone
-	Evicted int64 // tenants forgotten because the table was full
+	Refused int64 // units refused only because of the tenant's own limit
+	Evicted int64 // tenants evicted because the table was full
 }
 
-// TenantCounts returns the figures of class k's tenants; zero where it has none.
+// TenantCounts returns the tenant counters of a class; zero if the class does not distinguish
+// tenants.
 func (l *Limiter) TenantCounts(class int) TenantCounts {
 	refused, evicted := l.admitter.Tenants(class).Counts()
 	return TenantCounts{refused, evicted}
 }
 
-// Repeats returns the units of all repeats of a class so far, admitted or not. It
-// is Counts.Retries without the work that waited for its turn (Again), and may be
-// too low by such work that is being admitted right now.
+// Repeats returns the total units of a class's early retries, admitted or not. It equals
+// Counts.Retries minus the queued work admitted through Again, and may be briefly too low while
+// such work is being admitted.
 func (l *Limiter) Repeats(class int) (sum int64) { return l.admitter.Repeats(class) }
 
-// Awaited returns what waits for a class at a reverse proxy, or just did. It is not in the counts
-// until its wait ends.
+// Awaited describes the requests that are, or recently were, waiting for a class in a reverse
+// proxy's queue. Counts does not include a request until its wait ends.
 func (l *Limiter) Awaited(now int64, class int) admit.Queue { return l.admitter.Awaited(now, class) }

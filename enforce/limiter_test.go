@@ -50,7 +50,8 @@ func drain(l *enforce.Limiter, now int64, class int) (n int64) {
 	return n
 }
 
-// wantDrain looks ten microseconds late: credit rounds down.
+// wantDrain checks how many units a class admits. It adds ten microseconds to now, because credit
+// rounds down.
 func wantDrain(t *testing.T, l *enforce.Limiter, now int64, class int, want int64) {
 	t.Helper()
 	now += min(10_000, math.MaxInt64-now)
@@ -73,7 +74,7 @@ func TestNothingIsAdmittedBeforeTheFirstShare(t *testing.T) {
 	}
 }
 
-// An update is a change of rate on a living bucket.
+// A schedule update only changes the rate of the existing bucket.
 func TestTenChangesASecondAdmitTheSameAsNone(t *testing.T) {
 	run := func(every int64) (n int64) {
 		l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(700, 300))
@@ -114,7 +115,7 @@ func TestRuleScaledBurst_LoweringClampsTokensPermanently(t *testing.T) {
 func TestDebtAtALoweringIsPaidBack(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100))
 	wantDrain(t, l, 10*sec, 0, 100)
-	l.SetSchedule(9*sec, perSecond(10)) // decided a second ago, in force only now
+	l.SetSchedule(9*sec, perSecond(10)) // a stale time: the schedule was computed a second ago
 	wantDrain(t, l, 10*sec, 0, 0)
 	wantDrain(t, l, 19*sec, 0, 0)
 	wantDrain(t, l, 20*sec+ms, 0, 10)
@@ -143,7 +144,7 @@ func TestZeroRateAdmitsNothingNew(t *testing.T) {
 func TestRefundGivesBackExactlyWhatWasTaken(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(10, 10))
 	drain(l, sec+2000, 0)                // own tokens, and half of class 1's
-	v := l.Decide(sec+500*ms+2000, 0, 5) // its own again
+	v := l.Decide(sec+500*ms+2000, 0, 5) // paid from the class's own bucket again
 	if !v.OK || v.From != 0 {
 		t.Fatalf("got %+v", v)
 	}
@@ -161,8 +162,8 @@ func TestRefundGivesBackExactlyWhatWasTaken(t *testing.T) {
 	}
 }
 
-// Against the run with a steady clock, a step of an hour changes
-// what is admitted by less than one burst.
+// A clock step of an hour changes the admitted total by less than one burst, compared with a steady
+// clock.
 func TestClockStepNeitherGrantsNorLocksOut(t *testing.T) {
 	const rate, length = 1000, 60 * sec
 	run := func(step int64) (n int64) {
@@ -191,7 +192,7 @@ func TestClockStepNeitherGrantsNorLocksOut(t *testing.T) {
 	}
 }
 
-// The control loop and the watchdog may both wake up with old readings.
+// The control loop and the watchdog may both resume from a pause with stale timestamps.
 func TestSharesSetWithStaleTimestampsAddNoTokens(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
 	for _, now := range []int64{10, 4, 5, 11, 7, 12} {
@@ -215,7 +216,7 @@ func TestSlightlyStaleTimestampsNeitherGainNorLose(t *testing.T) {
 			n++
 		}
 	}
-	// Full at the start, and a thousand a second.
+	// The bucket starts full and earns a thousand tokens per second.
 	if n < 11_000-10 || n > 11_000 {
 		t.Fatalf("%d admitted, want 11000", n)
 	}
@@ -253,20 +254,20 @@ func TestRefusalByTheBudgetLeavesTheClassUntouched(t *testing.T) {
 	}
 	steps[0].Total = 20 * allocator.Unit
 	l.SetSchedule(sec, steps)
-	wantDrain(t, l, sec+500*ms, 1, 10) // all of its ten, paid by the budget's half second
+	wantDrain(t, l, sec+500*ms, 1, 10) // class 1 still has its ten tokens, and the budget earned as many in half a second
 }
 
 func TestOwnerTakesLentTokensBackAtOnce(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(100, 100))
-	// Class 0 is quiet; class 1 spends its own burst and class 0's upper half.
+	// Class 0 is idle; class 1 spends its own burst and borrows half of class 0's bucket.
 	wantDrain(t, l, 10*sec, 1, 150)
 	var counts [2]enforce.Counts
 	l.Counts(counts[:])
 	if counts[1].Borrowed != 50 || counts[1].Admitted != 150 {
 		t.Fatalf("counts %+v, want 50 borrowed of 150", counts[1])
 	}
-	// The owner finds half its burst at once and its whole rate from then on,
-	// however hard class 1 presses.
+	// The lending class immediately has half its burst, and its entire rate from then on, however
+	// much class 1 requests.
 	wantDrain(t, l, 10*sec, 0, 50)
 	var owner int64
 	for now := 10 * sec; now < 20*sec; now += ms {
@@ -327,7 +328,7 @@ func equal(a, b []int8) bool {
 	return true
 }
 
-// For rule "self-expiry": nobody calls SetSchedule any more.
+// Tests rule "self-expiry": the schedule steps down although SetSchedule is not called again.
 func TestRuleSelfExpiry_ScheduleStepsDownWhileTheControlLoopIsPaused(t *testing.T) {
 	unit := allocator.Unit
 	l := limiter(enforce.LimiterConfig{Classes: 1}, []enforce.Step{
@@ -341,13 +342,14 @@ func TestRuleSelfExpiry_ScheduleStepsDownWhileTheControlLoopIsPaused(t *testing.
 			got[now/sec]++
 		}
 	}
-	// In seconds 0-1 all there is; nothing of it is left for second 2.
+	// Seconds 0 and 1 admit the full rate, and no tokens carry over into second 2.
 	for i, want := range [6]int64{1000, 1000, 100, 100, 10, 10} {
 		if got[i] < want-1 || got[i] > want+1 {
 			t.Errorf("second %d: %d admitted, want %d", i, got[i], want)
 		}
 	}
-	// A process paused over the whole schedule wakes up with the last cap.
+	// A process that was paused for the entire schedule resumes with the bucket size of the last
+	// step.
 	l.SetSchedule(6*sec, []enforce.Step{
 		{Until: 8 * sec, Total: 1000 * unit, Classes: []allocator.Rate{1000 * unit}},
 		{Until: math.MaxInt64, Total: 10 * unit, Classes: []allocator.Rate{10 * unit}},
@@ -410,7 +412,7 @@ func TestFractionalRateCarriesOver(t *testing.T) {
 		step := tc.for_ / 50_000
 		for now := int64(0); now <= tc.for_; now += step {
 			if now%(1000*step) == 0 {
-				l.SetSchedule(now, forever(tc.micro)) // nor do updates eat the fractions
+				l.SetSchedule(now, forever(tc.micro)) // updates must not lose fractional tokens either
 			}
 			if l.Decide(now, 0, 1).OK {
 				n++
@@ -483,8 +485,8 @@ func TestShadowDecidesAndCountsAndLetsEverythingPass(t *testing.T) {
 	}
 }
 
-// Idle for anything up to decades, at any rate: full, and no fuller. At the
-// highest rate credit wraps around every three minutes.
+// After an idle period of up to decades, at any rate, a bucket is exactly full. At the highest
+// rate, the credit counter wraps around every three minutes.
 func TestIdleNeverMisreadsTheWrappingCredit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := allocator.Rate(rapid.SampledFrom([]int64{1, 1e6, 2e10, 1e15, int64(enforce.MaxRate)}).Draw(t, "rate"))
@@ -513,8 +515,8 @@ func TestMaximumTimestampIsSafe(t *testing.T) {
 	wantDrain(t, l, math.MaxInt64, 0, 0)
 }
 
-// At RetryAfter the request passes, and a little before it does not: a
-// microsecond, and the time the slowest rate takes for a few micro-units.
+// The request passes at RetryAfter, and is refused slightly earlier. The tolerance is a microsecond
+// plus the time in which the slowest rate earns a few micro-units.
 func TestRetryAfterIsTheEarliestTimeThatAdmits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const classes = 2
@@ -591,7 +593,7 @@ func TestConfigReportsEveryError(t *testing.T) {
 	}
 }
 
-// Several nodes with shares that move between them: the sum keeps the bound.
+// While shares move between several nodes, their combined admissions stay within the limit.
 func TestSharesMovingBetweenNodesKeepTheBound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const nodes, limit = 3, 300
@@ -633,8 +635,8 @@ func TestSharesMovingBetweenNodesKeepTheBound(t *testing.T) {
 	})
 }
 
-// However small the shares: a flood gets all that the owner leaves, and the owner
-// all that it asks for within its rate.
+// However small the shares are, a flooding class gets all tokens that the lending class leaves, and
+// the lending class gets everything that it requests within its rate.
 func TestFloodOnLentTokensNeverStarvesAnOwnerOfSmallShare(t *testing.T) {
 	for _, tc := range []struct{ micro, asks int64 }{
 		{100_000, 1}, {500_000, 1}, {1_000_000, 1}, {1_000_000, 0}, {2_000_000, 1}, {10_000_000, 1},

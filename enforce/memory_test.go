@@ -18,7 +18,7 @@ func allocatedBy(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// It is not parallel, because it reads what the whole process allocates.
+// This test is not parallel, because it measures the allocations of the entire process.
 func TestTheMemoryOfTenantsFollowsUse(t *testing.T) {
 	cfg := fairClass(enforce.FairConfig{RetryBudget: 2e6})
 	cfg.Tenants, cfg.Cores = []enforce.TenantConfig{{Rate: perSecond(10)[0].Total}}, 1

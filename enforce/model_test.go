@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// model is the slow second implementation: tokens as exact rationals, time
-// walked step by step. It does not decide; it judges decisions, and follows them,
-// so that a borderline case does not make the two drift apart.
+// model is a slow reference implementation that keeps tokens as exact rationals and advances time
+// step by step. It makes no decisions. It checks the limiter's decisions and then applies them, so
+// that a borderline case does not make the two diverge.
 type model struct {
 	burst     time.Duration
 	revocable bool
@@ -112,19 +112,17 @@ func (m *model) add(b int, units int64) {
 	m.clamp(b)
 }
 
-// holds reports whether bucket b has surely, and perhaps, the cost above reserve.
-// A bucket clamped to its cap may keep the fraction of a micro-unit that is not
-// credited yet.
+// holds reports whether bucket b certainly, and possibly, has cost tokens above reserve. A bucket
+// clamped to its cap may keep the fraction of a micro-unit that is not credited yet.
 func (m *model) holds(b int, cost int64, reserve *big.Rat) (surely, perhaps bool) {
 	left := new(big.Rat).Sub(m.tokens[b], big.NewRat(cost, 1))
 	left.Sub(left, reserve)
 	return left.Cmp(m.loss) >= 0, left.Cmp(big.NewRat(-1, 1e6)) > 0
 }
 
-// backdate says that the last admission was paid age ago: a full bucket has
-// earned since then what it would otherwise have let overflow. How much of
-// the age lies in the current segment the model does not know, so from here on
-// it is less sure by as much.
+// backdate records that the last admission used a timestamp that was age old. Since then, a full
+// bucket has earned tokens that would otherwise have overflowed. The model cannot tell how much of
+// age lies in the current segment, so it adds those tokens to its tolerance.
 func (m *model) backdate(age int64, from int) {
 	for _, b := range []int{0, 1 + from} {
 		earned := new(big.Rat).Mul(big.NewRat(age, 1e9), big.NewRat(int64(m.rate(b)), 1e6))
@@ -196,7 +194,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 			"decide with an old reading": func(t *rapid.T) {
 				class := rapid.IntRange(0, classes-1).Draw(t, "class")
 				age := rapid.Int64Range(0, 1e10).Draw(t, "age")
-				l.Share(now, nil) // others have been here with the newer reading
+				l.Share(now, nil) // simulates another caller with a newer timestamp
 				v := l.Decide(now-age, class, 1)
 				m.check(t, now, class, 1, v, false)
 				if v.OK {
@@ -209,8 +207,8 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 				}
 				p := admitted[len(admitted)-1]
 				admitted = admitted[:len(admitted)-1]
-				// The model clamps what it has at the time of the refund, so it
-				// must be told of the time first.
+				// The model clamps its tokens at the time of the refund, so advance its clock
+				// first.
 				m.advance(now)
 				l.Refund(p.v, p.cost)
 				m.add(0, p.cost)
@@ -220,7 +218,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 	})
 }
 
-// check checks one verdict against the model, and follows it.
+// check verifies one verdict against the model, and then applies it to the model.
 func (m *model) check(t *rapid.T, now int64, class int, cost int64, v enforce.Verdict, exact bool) {
 	m.advance(now)
 	m.loss.Add(m.loss, big.NewRat(2, 1e6))

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// runConcurrently runs goroutines that decide as fast as they can on a shared clock that
-// moves with every reading, and returns what they admitted and the most
-// that the clock moved between a reading and the end of its decision.
+// runConcurrently runs goroutines that decide as fast as they can on a shared clock that advances
+// with every reading. It returns their admissions, and the maximum clock advance between a reading
+// and the end of its decision.
 func runConcurrently(l *enforce.Limiter, clock *atomic.Int64, goroutines, each int, step int64) (all []bound.Admission, skew int64) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -52,15 +52,14 @@ func TestConcurrentDecisionsKeepTheBoundInAnyWindow(t *testing.T) {
 	if err != nil || !r.OK() {
 		t.Fatalf("%v\n%v", err, r)
 	}
-	// 40 units offered each 140 us: the whole budget was used.
+	// 40 units are offered every 140 us, so the entire budget must have been used.
 	if want := clock.Load() * limit / sec * 95 / 100; r.Total < want {
 		t.Fatalf("%d admitted, want at least %d", r.Total, want)
 	}
 }
 
-// Shares change all the time, up and down, while the crowd decides. A reading
-// can be older than the change that its decision meets; the bound allows for
-// exactly that skew.
+// Shares rise and fall continuously while goroutines decide. A decision's timestamp can be older
+// than the share that it sees; the bound allows for exactly that skew.
 func TestConcurrentDecisionsKeepTheBoundWhileSharesChange(t *testing.T) {
 	const limit = 20_000
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(limit/2, limit/2))
@@ -98,7 +97,8 @@ func TestConcurrentDecisionsKeepTheBoundWhileSharesChange(t *testing.T) {
 	}
 }
 
-// For rule "lower-first": what starts after SetSchedule has returned obeys it.
+// Tests rule "lower-first": a decision that starts after SetSchedule has returned obeys the new
+// schedule.
 func TestLoweringIsInForceWhenSetScheduleReturns(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, perSecond(1e6))
 	var clock atomic.Int64

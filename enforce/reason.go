@@ -5,7 +5,7 @@ import "github.com/subak-io/subak/enforce/internal/cause"
 // Reason says why a request was refused, or would have been in shadow mode.
 type Reason uint8
 
-// The reasons. Their names are label values: they do not change.
+// The reasons. Their names are metric label values and must not change.
 const (
 	Admitted      = Reason(cause.None)         // not refused
 	ClassEmpty    = Reason(cause.Class)        // the class's share is spent, or kept for other tenants
@@ -14,7 +14,7 @@ const (
 	NoShare       = Reason(cause.NoShare)      // the share is 0
 	UnknownClass  = Reason(cause.UnknownClass) // no such class
 	BadCost       = Reason(cause.BadCost)      // cost under 1
-	TenantEmpty   = Reason(cause.Each)         // the tenant's part of the class is spent
+	TenantEmpty   = Reason(cause.Each)         // the tenant's own limit is exhausted
 	Sibling       = Reason(cause.Sibling)      // another charge of the same call was refused
 	Reasons       = iota
 )

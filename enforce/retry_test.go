@@ -19,12 +19,13 @@ func TestRetriesInsideRetryAfterAreNotDemand(t *testing.T) {
 	now := sec + 1000
 	l.DecideClient(now, 0, 1, alice) // admitted, the bucket is empty now
 	for range 50 {
-		l.DecideClient(now, 0, 3, bob) // refused: above what it can ever hold
+		l.DecideClient(now, 0, 3, bob) // refused: the cost exceeds the bucket's size
 	}
 	if c := offered(l, 0); c.Offered != 4 || c.Refused != 150 || c.Retries != 147 {
 		t.Fatalf("hammering counted as demand: %+v", c)
 	}
-	// Told NoToken; the mark holds that long, and then he is new again.
+	// The client's Retry-After was NoToken. Its requests count as retries for that long, and then
+	// as new again.
 	l.DecideClient(now+int64(enforce.NoToken)-sec, 0, 3, bob)
 	if c := offered(l, 0); c.Offered != 4 {
 		t.Fatalf("inside Retry-After: %+v", c)
@@ -67,7 +68,7 @@ func TestEvictedClientCountsAsNewAndMemoryIsBounded(t *testing.T) {
 	if c := offered(l, 0); c.Offered != 100_000 {
 		t.Fatalf("distinct clients: %+v", c)
 	}
-	l.DecideClient(0, 0, 1, 1) // pushed out long ago
+	l.DecideClient(0, 0, 1, 1) // evicted long ago
 	if c := offered(l, 0); c.Offered != 100_001 {
 		t.Fatalf("forgotten client: %+v", c)
 	}

@@ -114,8 +114,8 @@ func TestAnyChainOfSuccessorsStaysWithinRateAndBurst(t *testing.T) {
 	})
 }
 
-// Requests are decided on whatever limiter is in place while one succeeds the
-// other; between two, readings may be older than the change they meet.
+// Goroutines decide on the current limiter while it is repeatedly replaced by a successor. A
+// decision's timestamp may be older than the limiter that it uses.
 func TestConcurrentDecisionsGainNothingAcrossSuccessors(t *testing.T) {
 	const limit = 20_000
 	var current atomic.Pointer[enforce.Limiter]

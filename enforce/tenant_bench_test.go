@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/base/clock"
 )
 
-// lockedMap is what people write around golang.org/x/time/rate.
+// lockedMap is the usual way to keep one golang.org/x/time/rate limiter per key.
 type lockedMap struct {
 	mu sync.RWMutex
 	m  map[string]*rate.Limiter
@@ -35,10 +35,9 @@ func (l *lockedMap) allow(key string) bool {
 	return lim.Allow()
 }
 
-// BenchmarkTenants decides for 10,000 tenants in no order: tenant, class and budget
-// charged, demand counted, the reading of the clock and the hash of the tenant's
-// name included; beside a map of golang.org/x/time/rate's limiters, which charges
-// one bucket and counts nothing.
+// BenchmarkTenants decides for 10,000 tenants in random order. Each decision reads the clock,
+// hashes the tenant's name, charges tenant, class and budget, and counts demand. The baseline is a
+// map of golang.org/x/time/rate limiters, which charges one bucket and counts nothing.
 func BenchmarkTenants(b *testing.B) {
 	const tenants = 10_000
 	names := make([]string, tenants)

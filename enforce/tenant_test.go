@@ -16,19 +16,19 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// tenths gives each tenant of class 0 a tenth of it.
+// tenths limits each tenant of class 0 to a tenth of the class's rate.
 func tenths(classes int) []enforce.TenantConfig {
 	out := make([]enforce.TenantConfig, classes)
 	out[0] = enforce.TenantConfig{Share: 100_000, Keys: 1000}
 	return out
 }
 
-// tenantModel is the slow second implementation of one tenant's bucket, in exact
-// rationals. It judges verdicts and follows them.
+// tenantModel is a slow reference implementation of one tenant's bucket, in exact rationals. It
+// checks the limiter's verdicts and then applies them.
 type tenantModel struct {
 	cfg    enforce.TenantConfig
 	tokens *big.Rat
-	loss   *big.Rat // what the limiter may hold less, because it rounds down
+	loss   *big.Rat // how many fewer tokens the limiter may hold because it rounds down
 }
 
 func (m *tenantModel) rate(class allocator.Rate) *big.Rat {
@@ -48,18 +48,18 @@ func (m *tenantModel) begin(class allocator.Rate, burst time.Duration, cost *big
 	}
 }
 
-// pass moves on by some nanoseconds at one rate of the class.
+// pass advances the model by ns nanoseconds at the given class rate.
 func (m *tenantModel) pass(class allocator.Rate, ns int64) {
 	gain := m.rate(class)
 	m.tokens.Add(m.tokens, gain.Mul(gain, big.NewRat(ns, 1e9)))
 	m.loss.Add(m.loss, big.NewRat(2, 1e6))
 }
 
-// holds is what a request finds: no more than the cap of now.
+// holds returns the tokens available to a request, limited by the current bucket size.
 func (m *tenantModel) holds(class allocator.Rate, burst time.Duration) *big.Rat {
 	cap := m.rate(class)
 	cap.Mul(cap, big.NewRat(int64(burst), 1e9))
-	if minimum := big.NewRat(6, 1); cap.Cmp(minimum) < 0 { // two of the largest cost
+	if minimum := big.NewRat(6, 1); cap.Cmp(minimum) < 0 { // two requests of the largest cost
 		cap = minimum
 	}
 	if m.tokens.Cmp(cap) > 0 {
@@ -110,7 +110,7 @@ func TestTenantBucketMatchesTheReferenceModel(t *testing.T) {
 				models[r.Tenant] = m
 				have := m.holds(class, own)
 				switch v.Reason {
-				case enforce.Admitted, enforce.ClassEmpty: // the tenant's bucket is asked first
+				case enforce.Admitted, enforce.ClassEmpty: // the tenant's bucket is checked first
 					if have.Cmp(cost) < 0 {
 						t.Fatalf("%+v: %v, and only %s tokens there", r, v, have.FloatString(6))
 					}
@@ -215,8 +215,8 @@ func TestATenantThatIsRefusedTakesNothingFromOthersAndIsNoDemand(t *testing.T) {
 	}
 }
 
-// The class has a hundredth of what the tenant may have: what it asks for beyond
-// its own bucket would not get in with any share.
+// The class has a hundredth of the tenant's limit. Requests beyond the tenant's limit are not
+// demand, because no share of the class would admit them.
 func TestAStarvedTenantIsDemandUpToItsOwnRate(t *testing.T) {
 	cfg := enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: 50 * allocator.Unit}}}
 	l := limiter(cfg, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit / 2, Classes: []allocator.Rate{allocator.Unit / 2}}})
@@ -313,7 +313,7 @@ func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 			if n != 5 {
 				t.Errorf("%d in the half second after, want 5", n)
 			}
-			// Other bounds: everybody is new, and has the new burst.
+			// With a different per-tenant limit, every tenant starts over with the new burst.
 			cfg.Tenants = []enforce.TenantConfig{{}, {Share: 200_000}}
 			other := next.Succeed(now, cfg, []int{0, 1}, perSecond(10, 100))
 			if got := other.QuotaRequest(now, spent).Tokens; got != 20 {
@@ -352,8 +352,9 @@ func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 func TestConcurrentTenantsEachKeepTheirLimit(t *testing.T) {
 	const goroutines, largest = 8, 3
 	t.Run("the class is full", func(t *testing.T) { runConcurrentTenants(t, sec, goroutines, largest, 0) })
-	// A request that the class refuses has its tenant's tokens until it gives them back. If it is
-	// paused in between, they come on top of a bucket that has filled up meanwhile.
+	// A request that the class refuses holds its tenant's tokens until it refunds them. If the
+	// goroutine is paused in between, the refund adds to a bucket that has refilled in the
+	// meantime.
 	t.Run("the class refuses at first", func(t *testing.T) { runConcurrentTenants(t, 0, goroutines, largest, (goroutines-1)*largest) })
 }
 
@@ -365,7 +366,8 @@ func runConcurrentTenants(t *testing.T, start int64, goroutines int, largest, re
 	clock.Store(start)
 	var mu sync.Mutex
 	admitted := make([][]bound.Admission, tenants)
-	// If two callers bring a new tenant at once, one may pay from a bucket that is then dropped.
+	// If two callers insert a new tenant concurrently, one may pay from a bucket that is then
+	// dropped.
 	for i := range admitted {
 		if l.DecideRequest(start, enforce.Request{Tenant: 2 + uint64(i), Cost: 1}).OK {
 			admitted[i] = []bound.Admission{{At: start, Cost: 1}}

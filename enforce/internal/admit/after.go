@@ -7,20 +7,20 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// What a door does with a ticket after the decision. All of it uses the tenant that the ticket
-// has found. A ticket that was never decided finds its tenant here.
+// valid reports whether the ticket's class exists and its cost is in range.
 
 func (t *Ticket) valid() bool {
 	return t.Limiter.Has(t.Request.Class) && bucket.ValidCost(t.Request.Cost)
 }
 
-// refreshTenant brings the tenant of a valid request up to date. again says that it is a repeat.
+// refreshTenant updates the tenant state of a valid request, and looks the tenant up if the ticket
+// was never decided. again means that the request is an early retry.
 func (t *Ticket) refreshTenant(again bool) {
 	t.Limiter.tenants[t.Request.Class].Refresh(&t.tenant, &t.Request, again)
 }
 
-// RetryAfter returns how long after now the request could pass if nobody else took the tokens:
-// when the last of its limits has them, whichever of them refused.
+// RetryAfter returns how long after now the request could pass if no other request took the tokens.
+// It is the longest wait among all its limits, whichever of them refused.
 func (t *Ticket) RetryAfter(now int64) time.Duration { return t.wait(now, false) }
 
 // StaggeredRetryAfter is RetryAfter for the client. In a fair class, the refused requests of a
@@ -33,10 +33,11 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 	}
 	v := t.Limiter.buckets.At(now)
 	wait := v.RetryAfter(t.Request.Class, t.Request.Cost)
-	if left, paused := t.Limiter.origin.Pause(now); paused { // the buckets have no rate to go by
+	// During a pause the buckets' rate is 0, so they cannot estimate a wait.
+	if left, paused := t.Limiter.origin.Pause(now); paused {
 		return max(left, time.Second)
 	}
-	t.refreshTenant(false) // by then the request is no repeat
+	t.refreshTenant(false) // after the wait, the request is not an early retry
 	if t.Limiter.HasSharedBucket() {
 		n := t.need(now)
 		wait = max(t.sharedWait(v, &n), v.AllowanceWait(t.Request.Cost))
@@ -47,7 +48,7 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 	return wait
 }
 
-// Quota returns what the request's tenant has of its class now.
+// Quota returns the quota that the request's tenant currently has in its class.
 func (t *Ticket) Quota(now int64) bucket.Quota {
 	l, r := t.Limiter, &t.Request
 	table := l.Tenants(r.Class)
@@ -81,8 +82,8 @@ func RefundAll(ts []Ticket) {
 	}
 }
 
-// AdjustAll replaces the costs of an admitted call by the true ones so far, and keeps its
-// tenant charged by dominant resource.
+// AdjustAll replaces the costs of an admitted call by the actual costs so far, and recomputes the
+// tenant's charge under dominant resource fairness.
 func AdjustAll(now int64, ts []Ticket, costs []int64) {
 	for i := range ts {
 		ts[i].adjust(now, bucket.BoundCost(costs[i])-ts[i].Request.Cost, dominant(ts, nil, i), dominant(ts, costs, i))
@@ -92,14 +93,14 @@ func AdjustAll(now int64, ts []Ticket, costs []int64) {
 	}
 }
 
-// Adjust changes what a lone ticket has paid by delta units.
+// Adjust changes the charge of a call with a single ticket by delta units.
 func (t *Ticket) Adjust(now, delta int64) {
 	delta = min(max(delta, -bucket.MaxCost), bucket.MaxCost)
 	t.adjust(now, delta, max(-delta, 0)*bucket.Unit, max(delta, 0)*bucket.Unit)
 }
 
-// adjust corrects a charge by delta units, and its dominant cost from was to is. If the limiter
-// has been succeeded, its successor is corrected.
+// adjust corrects a charge by delta units, and changes its dominant-resource cost from was to is.
+// If the limiter has been replaced, the correction goes to its successor.
 func (t *Ticket) adjust(now, delta, was, is int64) {
 	if !t.paid() || delta == 0 && was == is {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// DecideAll makes the charges of all tickets or of none, and reports whether the call is
-// admitted. enforce.DecideAll states the contract.
+// DecideAll charges all tickets or none, and reports whether the call is admitted. See
+// enforce.DecideAll for the contract.
 func DecideAll(now int64, ts []Ticket) bool {
 	if len(ts) == 1 && !ts[0].Peek {
 		return ts[0].Decide(now)
@@ -29,8 +29,8 @@ func DecideAll(now int64, ts []Ticket) bool {
 		if t.Peek {
 			continue
 		}
-		// Counting earlier tickets may have moved its tenant or its mark, and RetryAfter has
-		// measured a repeat as if it were new.
+		// Reload the tenant and the retry mark. Counting earlier tickets may have changed them, and
+		// RetryAfter evaluates an early retry as if it were a new request.
 		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
 			t.mark = t.Limiter.markOf(now, &t.Request)
 			t.refreshTenant(t.mark.Repeat())
@@ -40,16 +40,17 @@ func DecideAll(now int64, ts []Ticket) bool {
 	return ok
 }
 
-// Check gives the ticket the outcome that it would have after some earlier ones. It takes and
-// counts nothing.
+// Check sets the outcome that the ticket would have if the earlier tickets were charged first. It
+// takes no tokens and updates no counters.
 func (t *Ticket) Check(now int64, earlier []Ticket) {
 	if t.resolve(now) {
 		t.check(now, earlier)
 	}
 }
 
-// Probe is Check for a request that a key limit has refused, and which is therefore no demand. The
-// node's share follows demand, so a refusal for the size of that share is left out.
+// Probe is Check for a request that a key limit has already refused, and that therefore does not
+// count as demand. The node's share follows demand, so Probe ignores refusals caused by a share
+// that is zero or too small.
 func (t *Ticket) Probe(now int64, earlier []Ticket) {
 	t.probing = true
 	t.Check(now, earlier)
@@ -69,7 +70,7 @@ func takeAll(now int64, ts []Ticket) bool {
 		if !ts[i].pays() {
 			continue
 		}
-		if ts[i].take(now); !ts[i].OK() { // another goroutine has won the tokens
+		if ts[i].take(now); !ts[i].OK() { // another goroutine took the tokens after the check
 			for j := range ts[:i] {
 				ts[j].giveBack()
 			}
@@ -89,8 +90,8 @@ func (t *Ticket) giveBack() {
 	}
 }
 
-// refuseAll refuses the tickets that only fail with their call. It returns for how long the call
-// counts as a repeat: until the slowest of its charges could pass.
+// refuseAll marks the tickets that passed as refused because of a sibling ticket. It returns the
+// time during which a retry of the call counts as early: until its slowest charge could pass.
 func refuseAll(now int64, ts []Ticket) (wait time.Duration) {
 	marked := false
 	for i := range ts {
@@ -127,7 +128,7 @@ func (t *Ticket) spentBy(earlier []Ticket, k int) (sum int64) {
 	return sum
 }
 
-// spentByTenant is spentBy for the bound of t's tenant.
+// spentByTenant is spentBy for the per-tenant bucket of t's tenant.
 func (t *Ticket) spentByTenant(earlier []Ticket) (sum int64) {
 	for i := range earlier {
 		if e := &earlier[i]; e.pays() && e.tenant.Is(&t.tenant) {
@@ -137,9 +138,9 @@ func (t *Ticket) spentByTenant(earlier []Ticket) (sum int64) {
 	return sum
 }
 
-// dominant returns the cost of ts[i] by dominant resource, in micro-units: the largest part of
-// any fair budget that the call takes from the same tenant, as a part of this one. costs, if
-// not nil, replaces the costs of the requests.
+// dominant returns the cost of ts[i] under dominant resource fairness, in micro-units. It finds the
+// largest fraction of any fair budget that the call takes for the same tenant, and returns that
+// fraction of ts[i]'s budget. costs, if not nil, overrides the costs of the requests.
 func dominant(ts []Ticket, costs []int64, i int) int64 {
 	costOf := func(j int) int64 {
 		if costs != nil {

@@ -9,8 +9,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Binding returns what the client of a decided ticket is told: the limit that refused it, or
-// else the one that it will run into first. A further kind of limit joins both choices here.
+// Binding returns the limit to report to the client of a decided ticket: the limit that refused the
+// request, or else the limit that the client will reach first. A new kind of limit must be added to
+// both choices.
 func (t *Ticket) Binding(now int64) binding.Limit {
 	switch {
 	case t.OK() || t.why == cause.Sibling:
@@ -21,7 +22,7 @@ func (t *Ticket) Binding(now int64) binding.Limit {
 	return t.refusing(t.Limiter.buckets.At(now))
 }
 
-// Left is Binding for a request that passes, whatever the ticket says.
+// Left returns the Binding of an admitted request, regardless of the ticket's outcome.
 func (t *Ticket) Left(now int64) binding.Limit {
 	l, r := t.Limiter, &t.Request
 	if !l.Has(r.Class) {
@@ -36,8 +37,9 @@ func (t *Ticket) Left(now int64) binding.Limit {
 	return t.tightest(l.buckets.At(now))
 }
 
-// tightest chooses the limit that has least left, with one exception. A tenant is told its own
-// limit rather than a class that refills faster and is still half full: it will not run into that.
+// tightest chooses the limit with the fewest units remaining, with one exception: the tenant's own
+// limit is preferred over a class that refills faster and is still half full, because the tenant
+// will not reach the class's limit.
 func (t *Ticket) tightest(v bucket.View) binding.Limit {
 	q := t.tenant.Spendable(v, v.Bucket(t.Request.Class))
 	l, rate := t.tenant.Tightest(v)
@@ -50,7 +52,7 @@ func (t *Ticket) tightest(v bucket.View) binding.Limit {
 
 // refusing describes the limit that the ticket's cause names.
 func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
-	wait := t.StaggeredRetryAfter(v.Now()) // which also brings the tenant up to date
+	wait := t.StaggeredRetryAfter(v.Now()) // also refreshes the tenant state
 	why := t.why
 	switch {
 	case why == cause.Allowance:
@@ -62,7 +64,7 @@ func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
 		l = v.Limit(t.Request.Class, v.Bucket(t.Request.Class))
 		l.Reset = 0
 	}
-	if l.Renews && l.Remaining >= t.Request.Cost { // the advance has arrived since the refusal
+	if l.Renews && l.Remaining >= t.Request.Cost { // the node's allowance balance was refilled after the refusal
 		l.Reset, l.Renews = 0, false
 	}
 	if l.Cause = why; !why.Final() {
@@ -73,7 +75,7 @@ func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
 	return l
 }
 
-// preferExhausted replaces the limit that refused first by an allowance that is spent for longer.
+// preferExhausted replaces l by an exhausted allowance if that allowance requires a longer wait.
 func (t *Ticket) preferExhausted(l *binding.Limit, allowance binding.Limit, why cause.Cause) {
 	if allowance.Renews && allowance.Remaining < t.Request.Cost && allowance.Reset > l.Reset {
 		*l = allowance
@@ -81,8 +83,9 @@ func (t *Ticket) preferExhausted(l *binding.Limit, allowance binding.Limit, why 
 	}
 }
 
-// Binds reports whether a client should hear of limit a rather than b, which belong to charges
-// of one request: a refusal before an admission, then the longer wait or the fewer requests left.
+// Binds reports whether limit a rather than b should be reported to the client, where both belong
+// to charges of one request. A refusal takes precedence over an admission, then the longer wait or
+// the fewer remaining requests.
 func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
 	switch {
 	case (a.Cause == cause.None) != (b.Cause == cause.None):
@@ -95,8 +98,8 @@ func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
 	return a.Reset > b.Reset
 }
 
-// lastRefusals has the time of a class's last refusal for each cause, or 0. It is written at most
-// once in lastRefusalStep, so that a flood of refusals only reads it.
+// lastRefusals holds the time of a class's last refusal for each cause, or 0. An entry is written
+// at most once per lastRefusalStep, so that a flood of refusals only reads it.
 type lastRefusals [cause.Count]atomic.Int64
 
 const lastRefusalStep = int64(time.Second)
@@ -107,7 +110,8 @@ func (l *Limiter) recordRefusal(now int64, class int, why cause.Cause) {
 	}
 }
 
-// RefusedSince returns the causes for which a class has refused since an instant, to the second.
+// RefusedSince returns the causes for which a class has refused requests since the given time,
+// accurate to one second.
 func (l *Limiter) RefusedSince(since int64, class int) (causes []cause.Cause) {
 	for why := range cause.Cause(cause.Count) {
 		if last := l.lastRefusals[class][why].Load(); last != 0 && last >= since {

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// bounded returns a ticket of a tenant with so many units for a period, in a class of some rate.
+// bounded returns a ticket of a tenant that is limited to units per period, in a class with the
+// given rate.
 func bounded(class allocator.Rate, units int64, period time.Duration) *Ticket {
 	part := bucket.TenantRateConfig{Rate: allocator.Rate(units * 1e6 / int64(period/time.Second)), Period: period}
 	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1, Cores: 1, TenantRates: []bucket.TenantRateConfig{part}}, 0)
@@ -24,7 +25,7 @@ func TestClassLimitIsReportedOnlyIfTheTenantReachesItFirst(t *testing.T) {
 	const now = 2 * int64(time.Second)
 	for name, c := range map[string]struct {
 		class        allocator.Rate
-		each, others int64 // a minute; units that others have just taken
+		each, others int64 // the tenant's limit per minute; units that other tenants have just taken
 		limit        string
 		left         int64
 	}{
@@ -54,7 +55,7 @@ func TestAWaitOfHoursIsReportedInFull(t *testing.T) {
 }
 
 func TestOfSeveralChargesTheOneThatStopsTheClientBinds(t *testing.T) {
-	ordered := []struct { // from the one that binds most
+	ordered := []struct { // most restrictive first
 		binding.Limit
 		cost int64
 	}{

@@ -5,14 +5,16 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Some gateways only check before the work, and tell its cost in a call of its own, perhaps to
-// another node. No ticket links the two, so the cost cannot be an adjustment.
+// Some gateways only check the limit before the work, and report the cost afterwards in a separate
+// call, possibly to another node. No ticket links the two calls, so the cost cannot be treated as
+// an adjustment.
 
-// completedCostGain is the part by which one cost moves the usual cost of its class.
+// completedCostGain is the inverse weight of one reported cost in its class's moving average.
 const completedCostGain = 8
 
-// ChargeCompleted charges work that is done, whatever the buckets hold: what they lack becomes a debt.
-// It counts as admitted. In shadow mode a debt takes no more, or nothing would bound it.
+// ChargeCompleted charges work that is already done, even if that overdraws the buckets. The work
+// counts as admitted. In shadow mode, a limit that would refuse is not charged further, because
+// nothing else would bound its debt.
 func ChargeCompleted(now int64, ts []Ticket, shadow bool) {
 	for i := range ts {
 		t := &ts[i]
@@ -47,8 +49,9 @@ func (t *Ticket) chargeCompleted(now, dominant int64) {
 	l.hasCompletedCosts.Store(true)
 }
 
-// CountCheck follows DecideAll for a ticket whose true cost would have been booked. If it was
-// refused, the work that it stood for is demand, at the usual cost of its class.
+// CountCheck is called after DecideAll for a ticket whose actual cost would be reported later to
+// ChargeCompleted. If the ticket was refused, it counts the prevented work as demand, at the
+// class's average reported cost.
 func (t *Ticket) CountCheck(now int64) {
 	if t.why == cause.None || t.why == cause.Sibling || !t.valid() {
 		return
@@ -63,7 +66,8 @@ func (t *Ticket) CountCheck(now int64) {
 	}
 }
 
-// Debt returns the units that a class owes, in a budget that has booked costs.
+// Debt returns the units by which a class is overdrawn. It is 0 until ChargeCompleted has been used
+// on the budget.
 func (l *Limiter) Debt(now int64, class int) int64 {
 	if !l.hasCompletedCosts.Load() || !l.Has(class) {
 		return 0

@@ -1,7 +1,8 @@
 package admit
 
-// Waive takes units that a ticket has paid off the accounts of its caller: allowances, the tenant's
-// own limit and its usage. The buckets and the tenant's turn stay charged, because the capacity is gone.
+// Waive removes units that a ticket has paid from the caller's accounts: allowances, the tenant's
+// own limit and its usage. The token buckets and the tenant's fair position stay charged, because
+// the capacity was consumed.
 func (t *Ticket) Waive(now, units int64) {
 	if units = min(units, t.Request.Cost); units <= 0 || !t.paid() {
 		return

@@ -10,33 +10,36 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// The buckets of a joint budget must contain a call's whole estimate, as the origin's bucket must.
-// A large call also leaves something for small ones. If it is refused, it places a claim: the node
-// fetches tokens and room from its peers, and smaller calls leave an earmark that grows with time.
-// So neither kind can starve the other.
+// In a budget with a shared bucket, the node's buckets must contain a call's entire estimate, as
+// the origin's bucket must. A large call must also leave some tokens for small calls. A refused
+// large call places a claim: the node fetches tokens and bucket capacity from its peers, and
+// smaller calls must leave an earmarked amount that grows over time. So neither kind of call can
+// starve the other.
 
 const (
-	// A large call leaves this part of its cost in the bucket.
+	// A large call must leave 1/leaveParts of its cost in the bucket.
 	leaveParts = 8
-	// A call wants a bucket that is larger by this part: for what it leaves, and for the order of
-	// fair tenants.
+	// A call needs a bucket that exceeds its cost by 1/headroomParts, for the tokens that it must
+	// leave and for the reserve that orders fair tenants.
 	headroomParts = 4
-	// A call places a claim if it costs so many typical ones.
+	// A refused call places a claim on future tokens if it costs at least this many typical calls.
 	claimRequests = 4
-	// A refusal counts as a present need for shortFor. Waiting requests look again sooner.
+	// shortFor is how long a refusal counts as a current shortage. Queued requests retry more often
+	// than this.
 	shortFor = int64(300 * time.Millisecond)
-	// A claim outlasts the Retry-After of its call by claimGrace.
+	// A large call's claim on future tokens expires claimGrace after the call's Retry-After.
 	claimGrace = int64(3 * time.Second)
-	// fetchWaitMax is how long a call may wait for tokens that are on their way.
+	// fetchWaitMax is how long a call may wait for tokens that are being fetched from peers.
 	fetchWaitMax = 2 * time.Second
 )
 
-// deficit is what one class of a joint budget lacks. Its fields are not updated together: they
-// decide who waits, and never how much is admitted.
+// deficit records the tokens that the refused calls of one class need from a shared bucket. Its
+// fields are not updated atomically. That is safe because they affect only which call waits, never
+// how much is admitted.
 type deficit struct {
 	advice            atomic.Pointer[sharedbucket.Advice]
 	short, shortUntil atomic.Int64
-	claim, claimUntil atomic.Int64 // the call's micro-units
+	claim, claimUntil atomic.Int64 // the claiming call's cost in micro-units, and the claim's expiry
 	claims            atomic.Int64
 }
 
@@ -47,7 +50,8 @@ func (w *deficit) claimed(now int64) int64 {
 	return w.claim.Load()
 }
 
-// record records a refusal, unless a much smaller call was just refused too. A flood mostly reads.
+// record stores the cost of a refused call, unless a much smaller call was also just refused. Under
+// a flood of refusals, most calls only read.
 func (w *deficit) record(now, micro int64) {
 	left, short := w.shortUntil.Load()-now, w.short.Load()
 	if left <= 0 || micro < short || left < shortFor-shortFor/16 && micro <= claimRequests*short {
@@ -56,10 +60,10 @@ func (w *deficit) record(now, micro int64) {
 	}
 }
 
-// SharedBuckets is the buckets of a limiter as the core sees them.
+// SharedBuckets adapts a Limiter to the sharedbucket.Buckets interface that the core uses.
 type SharedBuckets Limiter
 
-// SharedBuckets returns the limiter's sharedbucket.Buckets.
+// SharedBuckets returns the limiter as a sharedbucket.Buckets.
 func (l *Limiter) SharedBuckets() sharedbucket.Buckets { return (*SharedBuckets)(l) }
 
 // SetRoom implements sharedbucket.Buckets.
@@ -106,11 +110,12 @@ func (s *SharedBuckets) Advise(class int, a sharedbucket.Advice) {
 	}
 }
 
-// HasSharedBucket reports whether the budget is joint, so that a refusal may be worth a short wait.
+// HasSharedBucket reports whether the budget has a shared bucket. A refused request may then
+// succeed after a short wait for tokens from peers.
 func (l *Limiter) HasSharedBucket() bool { return l.buckets.Shared() }
 
-// AccumulatesSlowly reports whether a call of some units places a claim, and may need longer than a small
-// call should wait behind it.
+// AccumulatesSlowly reports whether a call of the given cost places a claim on a shared bucket, and
+// could take longer to accumulate its tokens than a small call should queue behind it.
 func (l *Limiter) AccumulatesSlowly(class int, units int64) bool {
 	if !l.HasSharedBucket() || !l.Has(class) || units < claimRequests*l.buckets.Largest() {
 		return false
@@ -119,23 +124,25 @@ func (l *Limiter) AccumulatesSlowly(class int, units int64) bool {
 	return advice != nil && units > advice.All/bucket.Unit*int64(fetchWaitMax/time.Second)
 }
 
-// need is what a valid ticket asks of a joint bucket, in micro-units.
+// need holds the amounts that a valid ticket requires from a shared bucket, in micro-units.
 type need struct {
 	*sharedbucket.Advice
-	cost, ahead int64 // taken
-	left        int64 // what must stay besides
+	cost, ahead int64 // taken from the bucket: the base cost, and the prepaid part of Ticket.Extra
+	left        int64 // must remain in the bucket afterwards
 }
 
 func (n *need) call() int64 { return n.cost + n.ahead }
 
-// need returns a zero Advice before the core has given any.
+// need computes the ticket's requirements. It uses a default Advice until the core has provided
+// one.
 func (t *Ticket) need(now int64) need {
 	w := &t.Limiter.deficits[t.Request.Class]
 	n := need{Advice: w.advice.Load(), cost: t.Request.Cost * bucket.Unit}
 	if n.Advice == nil {
 		n.Advice = &sharedbucket.Advice{Whole: bucket.MaxCost * bucket.Unit}
 	}
-	// What no bucket here could hold becomes a debt.
+	// The part of the estimate that exceeds the largest bucket this node can obtain is not prepaid,
+	// and becomes a debt.
 	maximum := n.Most / (headroomParts + 1) * headroomParts
 	if n.ahead = min(bucket.BoundCost(t.Extra), max(maximum-n.cost, 0)/bucket.Unit) * bucket.Unit; n.ahead > 0 {
 		n.left = n.call() / leaveParts
@@ -146,10 +153,11 @@ func (t *Ticket) need(now int64) need {
 	return n
 }
 
-// meets reports whether a call is about as large as a claim.
+// meets reports whether a call costs at least seven eighths of the claimed amount.
 func meets(call, claim int64) bool { return call >= claim-claim/leaveParts }
 
-// required returns what a bucket of some size must contain for the ticket to pass.
+// required returns the micro-units that a bucket of the given size must contain for the ticket to
+// pass.
 func (t *Ticket) required(n *need, now, size int64) int64 {
 	above := n.ahead + n.left
 	if t.tenant.Fair() {
@@ -158,7 +166,8 @@ func (t *Ticket) required(n *need, now, size int64) int64 {
 	return above + n.cost
 }
 
-// sharedPayer returns the class that can pay, and what it keeps as a lender, or else a cause.
+// sharedPayer returns the class that can pay for the ticket in a shared bucket, and the tokens that
+// this class must keep if it is a lender. If no class can pay, it returns the cause.
 func (t *Ticket) sharedPayer(v bucket.View, n *need, spent func(k int) int64) (from int, kept int64, why cause.Cause) {
 	r := &t.Request
 	switch {
@@ -193,7 +202,8 @@ func (t *Ticket) sharedPayer(v bucket.View, n *need, spent func(k int) int64) (f
 	return -1, 0, why
 }
 
-// recordDeficit tells the core what a refused ticket lacks.
+// recordDeficit records a refused ticket's cost, so that the core fetches tokens from peers. A
+// large call also places a claim.
 func (t *Ticket) recordDeficit(v bucket.View, n *need) {
 	l, now := t.Limiter, v.Now()
 	w := &l.deficits[t.Request.Class]
@@ -209,7 +219,7 @@ func (t *Ticket) recordDeficit(v bucket.View, n *need) {
 	bucket.Raise(&w.claimUntil, now+int64(t.sharedWait(v, n))+claimGrace)
 }
 
-// takeFromShared is takeClass in a joint budget.
+// takeFromShared is takeClass for a budget with a shared bucket.
 func (t *Ticket) takeFromShared(now int64) (from int, why cause.Cause) {
 	l, n := t.Limiter, t.need(now)
 	for {
@@ -228,24 +238,24 @@ func (t *Ticket) takeFromShared(now int64) (from int, why cause.Cause) {
 			}
 			return from, cause.None
 		}
-		if v.Leased() { // the tokens are in leases that cannot be recalled just now
+		if v.Leased() { // the tokens are in per-core leases that cannot be recalled right now
 			return -1, cause.Class
 		}
 	}
 }
 
-// shortfall returns the micro-units that the ticket's class is short of.
+// shortfall returns the micro-units that the ticket's class lacks to admit it.
 func (t *Ticket) shortfall(v bucket.View, n *need) int64 {
 	class := t.Request.Class
 	size := max(v.Size(class), sizeFor(n.call()))
 	return max(t.required(n, v.Now(), size)-min(v.Tokens(class), v.Tokens(bucket.Budget)), 0)
 }
 
-// sharedWait returns when the ticket could pass. The present rate says little: a full bucket has
-// next to none.
+// sharedWait estimates the time until the ticket could pass. The node's current rate alone is a
+// poor guide, because a node with a full bucket has almost no rate.
 func (t *Ticket) sharedWait(v bucket.View, n *need) time.Duration {
 	rate := max(int64(v.Rate(t.Request.Class)), n.Rate)
-	if sizeFor(n.call()) > v.Size(t.Request.Class)/2 { // peers add to it
+	if sizeFor(n.call()) > v.Size(t.Request.Class)/2 { // peers contribute tokens to a call this large
 		rate = max(rate, n.All/2)
 	}
 	if rate == 0 {
@@ -255,8 +265,8 @@ func (t *Ticket) sharedWait(v bucket.View, n *need) time.Duration {
 }
 
 // FetchWait returns how long after its arrival a refused call may wait for tokens that peers have
-// saved, or that are about to be earned. Where the node has long been short and its peers have
-// nothing, only a fair tenant that is far behind waits.
+// stored, or that will soon be earned. If the node has a sustained shortage and its peers have no
+// tokens, only a fair tenant that is far behind its share waits.
 func (t *Ticket) FetchWait(now int64) time.Duration {
 	if !t.Limiter.HasSharedBucket() || !t.valid() || !t.why.Shortage() && t.why != cause.NoShare {
 		return 0

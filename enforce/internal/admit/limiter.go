@@ -9,13 +9,13 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Limiter is all that the requests of one budget must pass at this node.
+// Limiter combines all the limits that the requests of one budget must pass at this node.
 type Limiter struct {
 	buckets *bucket.Group
-	tenants []*tenant.Table // by class; nil for a class that does not tell tenants apart
-	fair    uint64          // the set of fair classes
+	tenants []*tenant.Table // by class; nil for a class that does not distinguish tenants
+	fair    uint64          // bit set of the fair classes
 	shadow  bool
-	coarse  bool          // as the buckets' own, so that Prepaid fails without a call
+	coarse  bool          // copy of buckets.Coarse(), so that Prepaid can fail without a function call
 	repeats *repeat.Table // nil when off
 	origin  *adapt.Origin
 
@@ -23,20 +23,20 @@ type Limiter struct {
 	lastRefusals      []lastRefusals  // by class
 	waited            []waited        // by class
 	deficits          []deficit       // by class
-	completedCost     []atomic.Int64  // by class: the usual cost that ChargeCompleted gets, or 0
-	hasCompletedCosts atomic.Bool     // some class has one
+	completedCost     []atomic.Int64  // by class: the average cost passed to ChargeCompleted, or 0
+	hasCompletedCosts atomic.Bool     // ChargeCompleted has been called for some class
 	successor         atomic.Pointer[Limiter]
 }
 
-// waited is what is known of the work of one class that waits.
+// waited holds the counters for the queued requests of one class.
 type waited struct {
-	units atomic.Int64 // admitted after a wait
+	units atomic.Int64 // units admitted after a wait
 
-	backlog, reportedAt, tenantLimitedAt, coldAt atomic.Int64 // see Press
+	backlog, reportedAt, tenantLimitedAt, coldAt atomic.Int64 // see ReportWaiting
 }
 
-// New returns the limiter of some buckets. tenants has an entry for each class, which may be
-// nil, and so may repeats. In shadow mode it decides as usual and lets everything pass.
+// New returns a limiter for the given buckets. tenants has one entry per class, which may be nil.
+// repeats may be nil too. In shadow mode the limiter decides as usual but admits every request.
 func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
@@ -52,8 +52,8 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 	return l
 }
 
-// Inherit continues the tenants and repeats of a limiter whose buckets l's have inherited.
-// from is as for [bucket.Group.Inherit].
+// Inherit takes over the tenant and retry state of the previous limiter, whose buckets l's buckets
+// have already inherited. from is as for [bucket.Group.Inherit].
 func (l *Limiter) Inherit(before *Limiter, from []int) {
 	same := len(from) == len(before.tenants)
 	for k, old := range from {
@@ -65,7 +65,7 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 		}
 	}
 	if same && l.repeats != nil && before.repeats != nil && l.repeats.Size() == before.repeats.Size() {
-		l.repeats = before.repeats // its keys depend on the class indexes
+		l.repeats = before.repeats // reusable only with unchanged class indexes, on which its keys depend
 	}
 	l.hasCompletedCosts.Store(before.hasCompletedCosts.Load())
 	l.origin = before.origin
@@ -73,8 +73,8 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 	before.successor.Store(l)
 }
 
-// Front is embedded in enforce.Limiter. It lets the doors reach the Limiter behind that by
-// [Of], and adds nothing to the public API.
+// Front is embedded in enforce.Limiter. It lets frontends obtain the internal Limiter with [Of],
+// without adding to the public API.
 type Front struct{ limiter *Limiter }
 
 // Front returns the Front of l.
@@ -102,7 +102,7 @@ func (l *Limiter) Tenants(class int) *tenant.Table {
 	return l.tenants[class]
 }
 
-// Quota returns the state of a class's bucket, whoever asks.
+// Quota returns the state of a class's bucket, without regard to any tenant.
 func (l *Limiter) Quota(now int64, class int) bucket.Quota {
 	if !l.Has(class) {
 		return bucket.Quota{}
@@ -110,7 +110,7 @@ func (l *Limiter) Quota(now int64, class int) bucket.Quota {
 	return l.buckets.At(now).Quota(class)
 }
 
-// Repeats returns the units of all repeats of a class.
+// Repeats returns the total units of a class's early retries.
 func (l *Limiter) Repeats(class int) int64 {
 	if !l.Has(class) {
 		return 0
@@ -125,8 +125,9 @@ func (l *Limiter) markOf(now int64, r *Request) repeat.Mark {
 	return l.repeats.Find(now, l.repeatKey(r))
 }
 
-// repeatKey identifies the repeats of a request. The tenants of a fair class often call one
-// URL through one gateway, and must not count as each other's repeats.
+// repeatKey returns the key by which retries of a request are recognised. In a fair class it
+// includes tenant and flow, because tenants often call one URL through one gateway and must not
+// count as retries of each other.
 func (l *Limiter) repeatKey(r *Request) uint64 {
 	if l.Fair(r.Class) {
 		return repeat.Mix(r.Client^repeat.Mix(r.Tenant^repeat.Mix(r.Flow, 0), 0), r.Class)
@@ -134,8 +135,8 @@ func (l *Limiter) repeatKey(r *Request) uint64 {
 	return repeat.Mix(r.Client, r.Class)
 }
 
-// Latest returns the last of l's successors, or l, and the index that a class has there. That
-// is -1 if the class is gone.
+// Latest returns the newest successor of l, or l itself, and the index of the class in that
+// limiter. The index is -1 if the class was removed.
 func (l *Limiter) Latest(class int) (*Limiter, int) {
 	for next := l.successor.Load(); next != nil; next = l.successor.Load() {
 		l, class = next, l.buckets.Renumbered(class)

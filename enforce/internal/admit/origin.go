@@ -5,7 +5,7 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Origin returns what is known of the budget's origin. Successors have the same.
+// Origin returns the observed state of the budget's origin. Successors share the same object.
 func (l *Limiter) Origin() *adapt.Origin { return l.origin }
 
 // Admitted returns the cost with which the ticket was decided, before any correction.
@@ -19,9 +19,10 @@ func (l *Limiter) admitted() (sum int64) {
 	return sum
 }
 
-// Forfeit makes a call that the origin has refused use up some of a lowered rate, although its cost
-// is refunded. Otherwise the buckets would pay only for what is served, never run empty, and let
-// every call through to be refused. No tenant and no allowance pays for it.
+// Forfeit charges units to the buckets for a call that the origin refused while the rate is
+// lowered, although the call's cost is refunded. Otherwise the buckets would pay only for served
+// calls, never run empty, and forward every call to be refused. Tenants and allowances are not
+// charged.
 func (t *Ticket) Forfeit(now, units int64) {
 	if !t.paid() || !t.Limiter.origin.Lowered() {
 		return
@@ -31,8 +32,8 @@ func (t *Ticket) Forfeit(now, units int64) {
 	}
 }
 
-// attributeToOrigin returns the origin as the cause of a refusal for lack of tokens, while that has lowered
-// the share. The buckets know only their rates.
+// attributeToOrigin replaces the cause of a token shortage by Origin or Paused while the share is
+// lowered because of the origin. The buckets cannot do this, since they only have their rates.
 func (l *Limiter) attributeToOrigin(now int64, why cause.Cause) cause.Cause {
 	if !l.origin.Lowered() {
 		return why

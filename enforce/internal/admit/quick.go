@@ -9,8 +9,9 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// The shortcuts. A request that needs no tenant and no mark goes straight to the buckets, and
-// a tenant with plenty of tokens is admitted at once. All else takes a ticket.
+// This file has the fast paths. A request without a tenant or an earlier refusal goes straight to
+// the buckets, and a tenant with plenty of tokens is admitted immediately. All other requests use a
+// ticket.
 
 // Verdict is the outcome for a caller that keeps no ticket.
 type Verdict struct {
@@ -45,7 +46,7 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 			l.deficits[class].record(now, cost*bucket.Unit)
 		}
 		why = l.attributeToOrigin(now, why)
-		l.recordRefusal(now, class, why) // first, since its loads would wait for the atomic add
+		l.recordRefusal(now, class, why) // before counting, since its loads would otherwise stall behind the atomic add
 		c.CountRefused(cost, false)
 		return Verdict{l.shadow, why, -1}
 	}
@@ -53,7 +54,7 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	return Verdict{OK: true, From: int8(from)}
 }
 
-// DecideRequest decides on any request. p, if not nil, remembers where the tenant's bound is.
+// DecideRequest decides on any request. p, if not nil, caches the location of the tenant's bucket.
 func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 	switch table := l.Tenants(r.Class); {
 	case table == nil && (r.Client == 0 || l.repeats == nil || !l.Has(r.Class)):
@@ -86,24 +87,24 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 
 func (l *Limiter) byTicket(now int64, r *Request) Verdict {
 	var t Ticket
-	to := &t.Request // field by field, since a copy of the whole would wait for the stores that made r
+	to := &t.Request // copy field by field, since a struct copy would stall on the stores that built r
 	t.Limiter, to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = l, r.Class, r.Cost, r.Tenant, r.Client, r.Name, r.Flow
 	t.Decide(now)
 	return t.Verdict()
 }
 
-// After an impatient repeat is refused, further ones are refused unchecked for 1/backoffParts
-// of the burst, at most backoffMax. That keeps a flood cheap, and is too short for the bucket
-// to overflow. A fair class judges repeats by their tenant's standing instead.
+// After a client that keeps retrying early is refused, further such retries are refused without a
+// check for 1/backoffParts of the burst, at most backoffMax. That keeps a flood cheap, and is too
+// short for the bucket to overflow. A fair class orders retries by their tenant's position instead.
 const (
 	backoffParts = 1000
 	backoffMax   = time.Millisecond
 )
 
-// repeatBackoff is that pause in one class.
+// repeatBackoff is the period in which one class refuses persistent early retries without a check.
 type repeatBackoff struct {
 	until atomic.Int64
-	why   atomic.Uint32 // the cause of the refusal that began it
+	why   atomic.Uint32 // the cause of the refusal that started the backoff
 }
 
 func (t *Ticket) beginBackoff(now int64, why cause.Cause) {
@@ -114,7 +115,8 @@ func (t *Ticket) beginBackoff(now int64, why cause.Cause) {
 	}
 }
 
-// cachedRefusal returns the cause of a refusal that still holds for a repeat, or None.
+// cachedRefusal returns the cause of a recent refusal that still applies to an early retry, or
+// None.
 func (l *Limiter) cachedRefusal(c *bucket.Stripe, now int64, r *Request, impatient bool) cause.Cause {
 	why := c.CachedRefusal(l.buckets, now, r.Cost)
 	if why == cause.None && impatient && r.Cost == 1 && uint64(l.backoffs[r.Class].until.Load()-now-1) < uint64(backoffMax) {

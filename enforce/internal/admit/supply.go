@@ -17,7 +17,7 @@ func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	case !l.HasSharedBucket():
 		to = v.AppendRateSupply(to, class, 0, cause.Class)
 	case advice == nil:
-	case advice.Dry: // the peers had nothing a second ago
+	case advice.Dry: // the peers had no tokens within the last second
 		to = v.AppendRateSupply(to, class, advice.All, cause.Class)
 	default:
 		to = v.AppendRateSupply(to, class, advice.Whole, cause.Class)
@@ -26,8 +26,8 @@ func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	return t.tenant.AppendSupplies(v.AppendAllowanceSupplies(to, cause.Allowance), v)
 }
 
-// RefuseAll counts a call as refused by one of its tickets, whatever the buckets hold. Their tokens are
-// due to the requests that wait ahead of it.
+// RefuseAll counts a call as refused by ticket ts[by], regardless of the tokens in the buckets,
+// because those tokens are needed by requests ahead of it in the queue.
 func RefuseAll(now int64, ts []Ticket, by int, why cause.Cause) {
 	for i := range ts {
 		t := &ts[i]

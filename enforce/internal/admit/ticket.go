@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// Request is enforce.Request: a class and a cost, the tenant's Name and its hash, the hash by
-// which repeats are known (Client), and the caller's place inside its tenant (Flow).
+// Request mirrors enforce.Request: a class and a cost, the tenant's Name and its hash, the hash
+// that identifies retries (Client), and the caller's key, address and priority (Flow).
 type Request = tenant.Request
 
 // Ticket is one request's charge to one class, from its arrival to its last correction. The
@@ -22,22 +22,23 @@ type Ticket struct {
 	// Peek, in [DecideAll], only checks. It takes and counts nothing, but its refusal still
 	// fails the call.
 	Peek bool
-	// Extra is what the call is expected to cost beyond Request.Cost. A joint bucket must contain
-	// it too, and pays it ahead of the correction that must follow an admission.
+	// Extra is the call's expected cost beyond Request.Cost. A shared bucket must contain these
+	// units too, and prepays them. The caller must correct the cost after an admission.
 	Extra int64
-	// Waits says that a refusal is not the last word, and so is not counted.
+	// Waits means that the request will be queued and retried if refused, so a refusal is not
+	// counted.
 	Waits bool
 
-	ahead   int64 // the part of Extra that was paid, until that correction
+	ahead   int64 // the prepaid part of Extra, until the cost is corrected
 	counted int64 // see Admitted
 	why     cause.Cause
 	from    int8 // the class that paid, or -1
 	probing bool // see Probe
 
-	// What resolve has found.
+	// The remaining fields are set by resolve.
 	core   int32
 	stripe *bucket.Stripe // this core's counters of the class; nil if there is no such class
-	mark   repeat.Mark    // what is remembered of an earlier refusal of the same request
+	mark   repeat.Mark    // the record of an earlier refusal of the same request
 	tenant tenant.Tenant
 }
 
@@ -59,7 +60,8 @@ func (t *Ticket) Cause() cause.Cause { return t.why }
 // From returns the class whose tokens paid, or -1.
 func (t *Ticket) From() int { return int(t.from) }
 
-// resolve finds what the request must pay. It returns false if the request is invalid.
+// resolve looks up the request's class, tenant and retry mark. It returns false if the request is
+// invalid.
 func (t *Ticket) resolve(now int64) bool {
 	l, r := t.Limiter, &t.Request
 	t.why, t.from, t.stripe = cause.None, -1, nil
@@ -150,11 +152,12 @@ func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 	return buckets.Take(t.stripe, now, class, cost)
 }
 
-// yields reports whether the request may have to leave tokens for others: a tenant of a fair
-// class for those that got less, and elsewhere a repeat for new requests.
+// yields reports whether the request may have to leave tokens for other requests. In a fair class
+// it yields to tenants that have received less; elsewhere an early retry yields to new requests.
 func (t *Ticket) yields() bool { return t.tenant.Fair() || t.mark.Repeat() }
 
-// payer returns the class that can pay for a request that yields, or -1.
+// payer returns the class that can pay for a request that must leave a reserve in the bucket, or
+// -1.
 func (t *Ticket) payer(v bucket.View) int {
 	if t.tenant.Fair() {
 		return t.tenant.Payer(v)
@@ -162,8 +165,8 @@ func (t *Ticket) payer(v bucket.View) int {
 	return t.mark.Payer(v, t.Request.Class, t.Request.Cost)
 }
 
-// yieldCause returns why a request has no payer. What it must leave is the cause only if the
-// tokens are there.
+// yieldCause returns the cause of refusal for a request that no class can pay. It blames the
+// reserve (FairShare or Repeat) only if the buckets do hold enough tokens for the request itself.
 func (t *Ticket) yieldCause(v bucket.View) cause.Cause {
 	if why := v.RefusalCause(t.Request.Class, t.Request.Cost); why != cause.Class {
 		return why
@@ -177,11 +180,11 @@ func (t *Ticket) yieldCause(v bucket.View) cause.Cause {
 	return cause.Repeat
 }
 
-// ownWait tells count that the client is told this ticket's own Retry-After.
+// ownWait, passed to count, means that the client's Retry-After is computed from this ticket alone.
 const ownWait time.Duration = -1
 
-// count records the outcome. dominant is the cost by dominant resource, in micro-units. Until
-// wait has passed, a refused request counts as a repeat.
+// count records the outcome. dominant is the cost under dominant resource fairness, in micro-units.
+// A retry of a refused request counts as early until wait has passed.
 func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
 	if t.counted = r.Cost; t.why != cause.None {
@@ -206,8 +209,8 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 		if t.mark.Known() {
 			t.mark.Admitted(now)
 		}
-	case t.stripe == nil || r.Cost < 1: // no work at all
-	case !t.tenant.CountRefused(now, t.why, again): // over the tenant's own bound, so no demand
+	case t.stripe == nil || r.Cost < 1: // an invalid request is not counted
+	case !t.tenant.CountRefused(now, t.why, again): // over the tenant's own limit, so not demand of the class
 	case again:
 		t.stripe.CountRefused(r.Cost, true)
 		t.mark.RefusedAgain()

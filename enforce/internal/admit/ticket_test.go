@@ -32,7 +32,8 @@ func bounded() *enforce.Limiter {
 	return limiter(enforce.LimiterConfig{Tenants: []enforce.TenantConfig{{Rate: 5 * allocator.Unit, Keys: 4}}}, 100, 100)
 }
 
-// fair returns a fair class, in which acme has a limit unless that is nil.
+// fair returns a limiter with a fair class. If limit is not nil, it is the limit of the tenant
+// acme.
 func fair(cfg enforce.LimiterConfig, limit *enforce.Limiter) *enforce.Limiter {
 	cfg.Fair = []*enforce.FairConfig{{Keys: 4}}
 	l := limiter(cfg, 100, 100)
@@ -51,7 +52,7 @@ func acme(cost int64) admit.Request { return admit.Request{Cost: cost, Tenant: 7
 
 func TestARefusalCarriesItsCause(t *testing.T) {
 	none := enforce.LimiterConfig{}
-	// repeating has refused client 9, and earned a token since.
+	// repeating returns a limiter that has refused client 9, and has earned one token since.
 	repeating := func() *enforce.Limiter {
 		l := plain(100, 100)
 		l.Decide(now-sec/50, 0, 100)
@@ -84,7 +85,7 @@ func TestARefusalCarriesItsCause(t *testing.T) {
 		{"above the tenant's limit", func() *enforce.Limiter { return fair(none, plain(5, 5)) }, acme(6), cause.TooLargeForTenant, enforce.CostOverBurst},
 		{"tenant's allowance", func() *enforce.Limiter { return fair(none, limiter(allowing(3), 50, 50)) }, acme(1), cause.TenantAllowance, enforce.TenantEmpty},
 	} {
-		for _, n := range []int{1, 2} { // a lone ticket finds its cause by take, two by check
+		for _, n := range []int{1, 2} { // one ticket gets its cause from take; two tickets get it from check
 			ts := []admit.Ticket{{Limiter: admit.Of(tc.l()), Request: tc.r}, {Limiter: admit.Of(plain(1000, 1000)), Request: acme(1)}}[:n]
 			for i := 0; i < 200 && admit.DecideAll(now, ts); i++ {
 			}
@@ -150,7 +151,7 @@ func TestTicketsAllocateNothing(t *testing.T) {
 	}
 }
 
-// Impatient repeats are refused unchecked for a moment, with or without a ticket.
+// Persistent early retries are refused without a check for a short time, with or without a ticket.
 func TestAFloodOfRepeatsKeepsTheCauseOfItsRefusal(t *testing.T) {
 	for want, front := range map[cause.Cause]*enforce.Limiter{cause.Class: plain(100, 10), cause.Budget: plain(10, 100)} {
 		l, r := admit.Of(front), admit.Request{Cost: 1, Client: 9}

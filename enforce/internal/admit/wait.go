@@ -12,8 +12,8 @@ import (
 // Work that waits for tokens counts as demand once, when it arrives. Again charges it later.
 // So peers learn of the demand early, and nothing is counted twice.
 
-// Offer counts a request as demand without deciding on it. It counts nothing and returns false
-// if the request is invalid, or if the tenant's own bound or limit would refuse it.
+// Offer counts a request as demand without deciding on it. It counts nothing and returns false if
+// the request is invalid, or if one of the tenant's own limits would refuse it.
 func (t *Ticket) Offer(now int64) (counted bool) {
 	if !t.resolve(now) || !t.tenant.Offer(now) {
 		return false
@@ -25,7 +25,7 @@ func (t *Ticket) Offer(now int64) (counted bool) {
 // Again decides on a request that was offered or refused before. It counts only an admission,
 // so it can be polled.
 func (t *Ticket) Again(now int64) bool {
-	t.Request.Client = 0 // work that waits is no repeat
+	t.Request.Client = 0 // queued work is not an early retry
 	if t.resolve(now) {
 		t.take(now)
 		t.countAgain(now)
@@ -37,23 +37,27 @@ func (t *Ticket) countAgain(now int64) {
 	r := &t.Request
 	t.tenant.CountAgain(now, int(t.core), t.why)
 	if t.why == cause.None {
-		t.Limiter.waited[r.Class].units.Add(r.Cost) // first, so that Repeats never takes it for one
+		// Before the stripe's counter, so that Repeats never counts this as an early retry.
+		t.Limiter.waited[r.Class].units.Add(r.Cost)
 		t.stripe.CountAdmitted(r.Cost, true, int(t.from) != r.Class)
 	}
 }
 
-// A request in a reverse proxy's queue is decided again and again with [Ticket.Waits] set, so it
-// counts once, by how it ends. Until then it is demand through Press.
+// A request in a reverse proxy's queue is decided repeatedly with [Ticket.Waits] set, so it is
+// counted only once, with its final outcome. Until then, ReportWaiting counts it as demand.
 
 const (
-	// awaitedFor outlasts a few looks, and lets the estimate of demand see the clients that come back.
+	// awaitedFor is how long a queue report stays valid. It spans a few admission attempts, and
+	// gives the demand estimate time to see the clients that retry.
 	awaitedFor = int64(500 * time.Millisecond)
-	// For so long a press stands against the smaller ones of other queues.
+	// reportPrecedence is how long a reported backlog cannot be replaced by a smaller one from
+	// another queue.
 	reportPrecedence = awaitedFor / 2
 )
 
-// ReportWaiting makes a refused ticket's queue demand until its next look, which comes after rest: as if
-// each call asked again once a second. inLane calls are the tenant's, and inPool are all.
+// ReportWaiting counts the queue behind a refused ticket as demand until the next attempt, which
+// follows after rest. Each queued call counts as if it were retried once a second. inLane is the
+// number of the tenant's calls, and inPool the number of all calls.
 func (t *Ticket) ReportWaiting(now int64, rest time.Duration, inLane, inPool int) {
 	if !t.valid() {
 		return
@@ -69,29 +73,31 @@ func (t *Ticket) ReportWaiting(now int64, rest time.Duration, inLane, inPool int
 	}
 }
 
-// served takes an admitted request off the backlog, so that a short queue asks no longer than it lasts.
+// served subtracts an admitted request from the backlog, so that a short queue stops counting as
+// demand once it has drained.
 func (w *waited) served(cost int64) {
 	if units := w.backlog.Load(); units > 0 {
-		w.backlog.CompareAndSwap(units, max(units-cost, 0)) // or a press has told it anew
+		w.backlog.CompareAndSwap(units, max(units-cost, 0)) // fails only if the backlog was just updated, as by ReportWaiting
 	}
 }
 
-// ReportWaitingCold follows Press at a node that has not had a share yet.
+// ReportWaitingCold is called after ReportWaiting if the node has not yet received its first share.
 func (t *Ticket) ReportWaitingCold(now int64) {
 	if t.valid() {
 		t.Limiter.waited[t.Request.Class].coldAt.Store(now | 1)
 	}
 }
 
-// Queue is what lately waited for a class at a reverse proxy.
+// Queue describes the requests that recently waited for a class at a reverse proxy.
 type Queue struct {
-	// Units wait for the tokens of the class.
+	// Units is the total cost of the requests that wait for the class's tokens.
 	Units int64
-	// ByTenant says that requests wait for their tenant's tokens, and Cold for the node's first share.
+	// ByTenant means that requests wait for their tenant's own limit. Cold means that they wait for
+	// the node's first share.
 	ByTenant, Cold bool
 }
 
-// Awaited returns what was pressed lately.
+// Awaited returns the queue state that was recently passed to ReportWaiting.
 func (l *Limiter) Awaited(now int64, class int) (q Queue) {
 	if !l.Has(class) {
 		return q

@@ -1,6 +1,7 @@
-// Package binding has what a client is told: the one limit that binds its request. The code
-// that enforces a limit describes it as a [Limit], package admit chooses among those, and package
-// answer renders the choice for every door. Everything here is a pure function.
+// Package binding describes the one limit that is reported to a client: the most restrictive limit
+// on its request. The code that enforces a limit describes it as a [Limit], package admit chooses
+// among the descriptions, and package answer renders the choice for every frontend. All functions
+// are pure.
 package binding
 
 import (
@@ -12,20 +13,20 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Limit is one limit as it was written, with what a client has left of it.
+// Limit is one limit as it was configured, with the client's remaining quota.
 type Limit struct {
-	// Name tells the limits of one class apart: each, tenant, day, month, tenant-day or
+	// Name distinguishes the limits of one class: each, tenant, day, month, tenant-day or
 	// tenant-month. It is "" for the class itself.
 	Name string
-	// Unit is requests, bytes or another plural; "" if the limiter was not told.
+	// Unit is requests, bytes or another plural; "" if the limiter has no configured unit.
 	Unit string
 	// Quota units are allowed in each Window, which is whole seconds.
 	Quota  int64
 	Window time.Duration
 	// Remaining is in whole units. It is 0 for a refused request, even if a cheaper one could pass.
 	Remaining int64
-	// Reset is, for a refused request, the time until it could pass. Otherwise it is the time
-	// until the client can count on its quota again.
+	// Reset is, for a refused request, the time until it could pass. Otherwise it is the time until
+	// the client's quota is restored.
 	Reset time.Duration
 	// Renews says that Reset is the end of a day or month.
 	Renews bool
@@ -47,9 +48,9 @@ func OfTenant(period string) string {
 	return Tenant + "-month"
 }
 
-// AsWritten returns the quota and window of a rate that was written for a period, or for a second
-// if that is 0. A fraction such as 0.5/s is given for a longer window, because clients read
-// whole numbers.
+// AsWritten returns the quota and window of a rate that was configured per period, or per second if
+// period is 0. A fraction such as 0.5/s is expressed over a longer window, because clients expect
+// integers.
 func AsWritten(rate allocator.Rate, period time.Duration) Limit {
 	period = max(period, time.Second)
 	for _, window := range [...]time.Duration{period, time.Minute, time.Hour, 24 * time.Hour} {
@@ -60,7 +61,7 @@ func AsWritten(rate allocator.Rate, period time.Duration) Limit {
 	return About(rate, period)
 }
 
-// About is AsWritten for a rate that was computed. It rounds down.
+// About is AsWritten for a computed rate, which need not be exact. It rounds down.
 func About(rate allocator.Rate, window time.Duration) Limit {
 	window = max(window, time.Second)
 	if quota, _ := wide.Earned(int64(rate), window); quota > 0 || rate == 0 {
@@ -69,7 +70,8 @@ func About(rate allocator.Rate, window time.Duration) Limit {
 	return Limit{Quota: 1, Window: time.Duration((allocator.Unit-1)/rate+1) * time.Second}
 }
 
-// OfBucket describes a bucket whose limit is not known: so many units, earned in so many seconds.
+// OfBucket describes a bucket whose configured limit is unknown. The quota is the bucket's size,
+// and the window is its refill time.
 func OfBucket(rate allocator.Rate, size int64) Limit {
 	if rate <= 0 {
 		return Limit{Quota: size, Window: time.Second}
@@ -78,12 +80,12 @@ func OfBucket(rate allocator.Rate, size int64) Limit {
 	return Limit{Quota: size, Window: time.Duration(min(max(seconds, 1), maxSeconds)) * time.Second}
 }
 
-// maxSeconds bounds a time in seconds, far from overflow.
+// maxSeconds caps a duration in seconds, far below overflow.
 const maxSeconds = math.MaxInt32
 
-// With returns l for a bucket that holds some units, and is full after some time. Reset is no
-// less than the time in which the limit earns those units, so that a client that spreads them
-// over it does not go faster than the limit.
+// With returns l for a bucket that holds units and will be full after the given time. Reset is at
+// least the time in which the limit earns those units, so that a client that spreads them over
+// Reset does not exceed the limit.
 func (l Limit) With(units int64, full time.Duration) Limit {
 	l.Remaining, l.Reset = units, full
 	if l.Quota > 0 && units > 0 {
@@ -100,7 +102,8 @@ func (l Limit) With(units int64, full time.Duration) Limit {
 // Exists reports whether l is a limit, and not the zero value.
 func (l *Limit) Exists() bool { return l.Window > 0 }
 
-// Tighten replaces l by another limit of the same request if that has no more left, or if l is none.
+// Tighten replaces l by another limit of the same request if l is the zero value, or if other has
+// no more units remaining than l.
 func (l *Limit) Tighten(other Limit) {
 	if other.Exists() && (!l.Exists() || other.Remaining <= l.Remaining) {
 		*l = other

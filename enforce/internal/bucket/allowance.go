@@ -7,19 +7,20 @@ import (
 	"time"
 )
 
-// Allowance is enforce.Allowance: a request pays one purse of each window. nil refuses nothing.
+// Allowance implements enforce.Allowance: a request is charged to the node's local balance (a
+// Purse) in each long window. A nil Allowance refuses nothing.
 type Allowance struct{ windows atomic.Pointer[[]Window] }
 
-// Window is the present window of one length and the one that follows it.
+// Window holds the current period of one length, such as today, and the period that follows it.
 type Window [2]struct {
 	Purse *Purse
 	Until int64
 }
 
-// Set puts windows in force. The caller must not change the slice afterwards.
+// Set replaces the allowance's windows. The caller must not change the slice afterwards.
 func (a *Allowance) Set(windows []Window) { a.windows.Store(&windows) }
 
-// purse returns nil after both windows have ended.
+// purse returns the balance of the period that contains now, or nil if both periods have ended.
 func (w *Window) purse(now int64) (p *Purse, until int64) {
 	for _, x := range w {
 		if now < x.Until {
@@ -29,7 +30,8 @@ func (w *Window) purse(now int64) (p *Purse, until int64) {
 	return nil, 0
 }
 
-// load returns one ended window before the first Set.
+// load returns the current windows. Before the first Set it returns one expired window, which
+// refuses everything.
 func (a *Allowance) load() []Window {
 	if ws := a.windows.Load(); ws != nil {
 		return *ws
@@ -39,7 +41,8 @@ func (a *Allowance) load() []Window {
 
 var unsetWindows = make([]Window, 1) //nolint:gochecknoglobals // read only; a refusal must not allocate
 
-// covers reports whether all purses contain cost. A purse that does not records the request.
+// covers reports whether the balance of every window covers cost. A balance that does not records
+// the refusal.
 func (a *Allowance) covers(now, cost int64) bool { return a == nil || a.allCover(now, cost) }
 
 func (a *Allowance) allCover(now, cost int64) bool {
@@ -51,7 +54,7 @@ func (a *Allowance) allCover(now, cost int64) bool {
 	return true
 }
 
-// take charges all purses or none.
+// take charges the balances of all windows, or none.
 func (a *Allowance) take(now, cost int64) bool { return a == nil || a.takeAll(now, cost) }
 
 func (a *Allowance) takeAll(now, cost int64) bool {
@@ -80,7 +83,8 @@ func addToPurses(ws []Window, now, units int64) {
 	}
 }
 
-// Waive returns units to the allowance alone. If the group has a successor, that gets them.
+// Waive refunds units to the allowance only, not to the buckets. If the group has been replaced,
+// its successor gets the refund.
 func (g *Group) Waive(now, units int64) {
 	for s := g.successor.Load(); s != nil; s = g.successor.Load() {
 		g = s.next
@@ -88,7 +92,7 @@ func (g *Group) Waive(now, units int64) {
 	g.allowance.add(now, units)
 }
 
-// refillTime is about how long a node needs to get more of an allowance.
+// refillTime is the approximate time that a node needs to obtain more of an allowance.
 const refillTime = time.Second
 
 // wait returns how long a request should wait for the allowance.
@@ -103,7 +107,8 @@ func (a *Allowance) wait(now, cost int64) (wait time.Duration) {
 	return wait
 }
 
-// wait is that for one window, which ends after some time. p may be nil.
+// wait returns how long a request should wait for one window, which ends after the given duration.
+// p may be nil.
 func (p *Purse) wait(cost int64, ends time.Duration) time.Duration {
 	if p == nil {
 		return refillTime
@@ -128,25 +133,26 @@ func (a *Allowance) Spent(now int64) bool {
 	})
 }
 
-// Open reports whether every purse of the group's allowance contains something.
+// Open reports whether the group's allowance has at least one unit left in every window.
 func (g *Group) Open(now int64) bool { return g.allowance.wait(now, 1) == 0 }
 
-// untimed stands for now in calls that are not told the time. It selects the windows that
-// were present at the last Set.
+// untimed replaces now in calls that have no timestamp. It selects the periods that were current at
+// the last Set.
 const untimed = math.MinInt64
 
-// Purse is the whole units of one window that a node may spend without asking anybody.
+// Purse is a node's local balance for one allowance window: the units that the node may spend
+// without contacting its peers.
 type Purse struct {
-	left               atomic.Int64 // negative in debt
+	left               atomic.Int64 // negative if overdrawn
 	denied, lastDenied atomic.Int64 // the sum of the refused costs, and the last of them
 	final              atomic.Bool
 	whole              atomic.Pointer[Whole]
 }
 
-// Left returns the content, which is negative in debt.
+// Left returns the balance in units. A negative balance is a debt.
 func (p *Purse) Left() int64 { return p.left.Load() }
 
-// Add changes the content.
+// Add adds units, which may be negative, to the balance.
 func (p *Purse) Add(units int64) { p.left.Add(units) }
 
 func (p *Purse) covers(cost int64) bool {
@@ -158,7 +164,7 @@ func (p *Purse) covers(cost int64) bool {
 	return false
 }
 
-// Take removes cost if the purse contains that much.
+// Take subtracts cost from the balance if the balance covers it.
 func (p *Purse) Take(cost int64) bool {
 	for p.covers(cost) {
 		if left := p.left.Load(); left >= cost && p.left.CompareAndSwap(left, left-cost) {
@@ -168,7 +174,7 @@ func (p *Purse) Take(cost int64) bool {
 	return false
 }
 
-// Trim removes the content above keep and returns it.
+// Trim lowers the balance to keep, and returns the units that it removed.
 func (p *Purse) Trim(keep int64) (removed int64) {
 	for {
 		if left := p.left.Load(); left <= keep || p.left.CompareAndSwap(left, keep) {
@@ -180,6 +186,6 @@ func (p *Purse) Trim(keep int64) (removed int64) {
 // Denied returns the units refused since the last call, and the last refused cost.
 func (p *Purse) Denied() (units, last int64) { return p.denied.Swap(0), p.lastDenied.Load() }
 
-// SetFinal says whether the purse will get nothing more, so that refused clients should
+// SetFinal marks the purse as receiving no further refills. Refused clients are then directed to
 // wait for the next window.
 func (p *Purse) SetFinal(final bool) { p.final.Store(final) }

@@ -2,8 +2,8 @@ package bucket
 
 import "sync/atomic"
 
-// CountAdmitted counts admitted units. again says that they were offered before, and borrowed
-// that another class paid.
+// CountAdmitted counts admitted units. again means that they already counted as demand, and
+// borrowed that another class paid for them.
 func (c *Stripe) CountAdmitted(cost int64, again, borrowed bool) {
 	if again {
 		c.again.admitted.Add(cost)
@@ -15,7 +15,7 @@ func (c *Stripe) CountAdmitted(cost int64, again, borrowed bool) {
 	}
 }
 
-// CountRefused counts refused units. again says that they were offered before.
+// CountRefused counts refused units. again means that they already counted as demand.
 func (c *Stripe) CountRefused(cost int64, again bool) {
 	if again {
 		c.again.refused.Add(cost)
@@ -24,28 +24,29 @@ func (c *Stripe) CountRefused(cost int64, again bool) {
 	}
 }
 
-// Report counts what another data plane has decided, and charges the allowance for it.
+// Report counts the units that an external proxy admitted and refused, and charges the admitted
+// units to the allowance.
 func (g *Group) Report(class int, admitted, refused int64) {
 	c := g.Stripe(class)
 	c.admitted.Add(admitted)
 	c.refused.Add(refused)
 	g.allowance.add(untimed, -admitted)
 	if refused > 0 {
-		g.allowance.covers(untimed, 1) // so that an empty purse is refilled
+		g.allowance.covers(untimed, 1) // records a refusal, so that an empty allowance balance is refilled
 	}
 }
 
-// Counts is enforce.Counts without what tenants' own limits have refused.
+// Counts is enforce.Counts without the units refused by tenants' own limits.
 type Counts struct{ Offered, Admitted, Refused, Borrowed, Retries int64 }
 
-// Counts returns the figures of a class. None of them ever falls.
+// Counts returns the counters of a class. None of them ever decreases.
 func (g *Group) Counts(class int) Counts {
 	n, c := g.Exact(class), &g.corrections[class]
 	n.Offered, n.Admitted = Raise(&c.offered, n.Offered), Raise(&c.admitted, n.Admitted)
 	return n
 }
 
-// Exact is Counts with figures that fall when Adjust refunds.
+// Exact is like Counts, but its counters decrease when Adjust refunds units.
 func (g *Group) Exact(class int) Counts {
 	sum := g.corrections[class].sum.Load()
 	n := Counts{Offered: sum, Admitted: sum}
@@ -61,7 +62,7 @@ func (g *Group) Exact(class int) Counts {
 	return n
 }
 
-// FirstAdmitted returns the units that a class has admitted, without what Adjust has corrected.
+// FirstAdmitted returns the units that a class has admitted, excluding corrections by Adjust.
 func (g *Group) FirstAdmitted(class int) (sum int64) {
 	for i := class; i < len(g.stripes); i += 1 << g.shift {
 		sum += g.stripes[i].admitted.Load() + g.stripes[i].again.admitted.Load()
@@ -69,11 +70,11 @@ func (g *Group) FirstAdmitted(class int) (sum int64) {
 	return sum
 }
 
-// correction is the sum of a class's adjustments. Counts include it but must never fall, so
-// after a refund they stay at their highest until later work has made up for it.
+// correction is the sum of a class's cost adjustments. Counts includes that sum but must never
+// decrease, so after a refund it reports its previous maximum until later work exceeds it.
 type correction struct {
 	sum               atomic.Int64
-	offered, admitted atomic.Int64 // the highest that were reported
+	offered, admitted atomic.Int64 // the highest values that Counts has reported
 	spilled           atomic.Int64 // micro-units; see Group.spill
 }
 

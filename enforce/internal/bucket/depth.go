@@ -7,37 +7,38 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// A bucket stores its rate x burst. Where that is only a request or two, it stores a number of
-// requests of the largest cost instead.
+// A bucket normally stores rate x burst. If that is only a request or two, it stores one of these
+// numbers of maximum-cost requests instead.
 const (
-	// pairRequests lets a lender keep half and still pay for a request, in its own bucket and
-	// in the budget's. This stays within the bound: if the budget's burst is below two
-	// requests, some class's is below one. A tenant's bucket has as many, so that it does not
-	// overflow while its tenant is a little late.
+	// pairRequests lets a lending class keep half its bucket and still pay for a request, in its
+	// own bucket and in the budget's. This stays within the admission bound: if the budget's burst
+	// is below two requests, some class's burst is below one. A tenant's bucket has the same
+	// minimum, so that it does not overflow when the tenant's next request is slightly late.
 	pairRequests = 2
-	// DeepRequests loses less than a thousandth of the rate to random arrivals at twice that
-	// rate, and leaves room to sort requests by what they must leave.
+	// DeepRequests is the size of a deep bucket. With random arrivals at twice its rate, such a
+	// bucket loses less than a thousandth of that rate to overflow. It is also large enough to
+	// prioritise requests by the tokens that they must leave.
 	DeepRequests = 8
 )
 
-// shape is what turns a rate into a bucket.
+// shape holds the settings that determine a bucket's size from its rate.
 type shape struct {
 	burst   time.Duration
 	largest int64 // units of the largest request
-	cores   int   // stripes of each class
-	coarse  bool  // leases may pay without a reading
+	cores   int   // number of per-core stripes of each class
+	coarse  bool  // leases may pay without reading the clock
 }
 
-// role is what a bucket does besides storing its burst.
+// role lists the purposes of a bucket that affect its minimum size.
 type role struct {
-	lends  bool // it lends to other classes, or is the budget of classes that do
-	tenant bool // it bounds one tenant, which keeps its tokens while the rate is 0
-	sorts  bool // it orders the keys of a fair tenant, and no burst was configured for it
+	lends  bool // the bucket lends to other classes, or is the budget's bucket of such classes
+	tenant bool // the bucket limits one tenant, and keeps its tokens while the rate is 0
+	sorts  bool // the bucket orders the keys of a fair tenant, and has no configured burst
 	deep   bool // the cluster allows deep buckets; see [Group.SetLeeway]
 }
 
-// depth returns the most micro-units that a bucket of rate r stores. It sizes the buckets of
-// budgets, classes and tenants alike.
+// depth returns the size, in micro-units, of a bucket with rate r. It applies to the buckets of
+// budgets, classes and tenants.
 func (sh shape) depth(r allocator.Rate, as role) uint64 {
 	requests := uint64(1)
 	switch {
@@ -57,10 +58,10 @@ func (sh shape) depth(r allocator.Rate, as role) uint64 {
 	return min(max(burst, requests*uint64(sh.largest*Unit)), capMax)
 }
 
-// line returns the line of a bucket of rate r, which begins with some credit.
+// line returns the credit function of a bucket with rate r, starting from the given credit.
 func (sh shape) line(r allocator.Rate, from point, as role) line {
-	// A lender keeps half. Being deep does not raise that: an idle class would hoard what the
-	// busy one is short of.
+	// A lending class keeps half of its normal bucket size. A deep bucket does not raise that
+	// amount, because an idle class would then withhold tokens that a busy class needs.
 	shallow := sh.depth(r, role{lends: as.lends})
 	return line{c0: from.credit, frac: from.frac, mult: slope(r), cap: sh.depth(r, as), kept: shallow - shallow/2, rate: r}
 }

@@ -6,25 +6,25 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// To make refusals as cheap as admissions, a stripe caches until when its class is sure to
-// be empty. That is valid while tokens come only with time. Every refund and change of
-// share increments Group.changes, which invalidates the cache.
+// To make refusals as cheap as admissions, each per-core stripe caches the time until which its
+// class is certain to be empty. The cache is valid as long as tokens accrue only with time. Every
+// refund and change of share increments Group.changes, which invalidates the cache.
 
-// emptyPeriod is a cached refusal. It is written with Stripe.filling held; at is 0 meanwhile.
+// emptyPeriod is a cached refusal. Writers hold Stripe.filling, and set at to 0 during the update.
 type emptyPeriod struct {
 	until   atomic.Int64  // the earliest time at which there may be a token
 	maximum atomic.Uint64 // the highest cost that it applies to << 8 | its cause
-	at      atomic.Uint64 // Group.changes when it was worked out
+	at      atomic.Uint64 // the value of Group.changes when the entry was computed
 }
 
-// emptyPeriodMin is the shortest dry period worth caching, in nanoseconds.
+// emptyPeriodMin is the shortest period without tokens that is worth caching, in nanoseconds.
 const emptyPeriodMin = 200
 
-// CachedRefusal returns the cached cause to refuse, or None if there is none. It may run before
-// the lease is tried, because no lease has tokens during a dry period.
+// CachedRefusal returns the cached cause to refuse, or None if there is none. It may run before the
+// core's lease is tried, because no lease has tokens while the class is empty.
 //
-// c.at must be read first. If a newer dry period then overwrites the other fields, its
-// answer is valid too.
+// c.at must be read first. If a newer entry then overwrites the other fields, the result is still
+// valid.
 func (c *Stripe) CachedRefusal(g *Group, now, cost int64) cause.Cause {
 	if c.at.Load() != g.changes.Load() || now >= c.until.Load() {
 		return cause.None
@@ -46,7 +46,7 @@ func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) c
 	case cause.NoShare:
 		maximum = MaxCost
 	case cause.Budget:
-		maximum = cost // a higher one might be refused by the class
+		maximum = cost // a higher cost might be refused by the class, with a different cause
 	}
 	until := v.unitAt(k, 0)
 	if g := v.g; k == class && g.borrows != nil && g.borrows[class] {
@@ -66,7 +66,7 @@ func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) c
 	return why
 }
 
-// unitAt returns a time before which class k has no whole unit above kept.
+// unitAt returns a time before which class k cannot have a full unit above kept.
 func (v View) unitAt(k int, kept uint64) int64 {
 	mult, lack := v.s.lines[1+k].mult, Unit+int64(kept)-v.Tokens(k)
 	switch {
@@ -75,6 +75,6 @@ func (v View) unitAt(k int, kept uint64) int64 {
 	case mult == 0:
 		return v.s.until
 	}
-	// The fraction of a micro-unit may be there already.
+	// Subtract one micro-unit, because a fraction of it may already have accrued.
 	return min(satAdd(v.s.t0+v.dt(), timeFor(lack-1, mult)), v.s.until)
 }

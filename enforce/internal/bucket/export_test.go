@@ -1,6 +1,6 @@
 package bucket
 
-// For the tests of leases that go the whole way of a request.
+// These helpers are exported for the lease tests that go through package admit.
 
 var (
 	NewGroup        = newGroup

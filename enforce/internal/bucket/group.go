@@ -24,46 +24,46 @@ type Config struct {
 	TenantRates    []TenantRateConfig // by class, or nil
 }
 
-// Group is the buckets of one budget: its own and one for each class.
+// Group holds the token buckets of one budget: one for the budget itself and one for each class.
 type Group struct {
 	// Read-only after New, apart from seg, which changes with the share.
 	seg            atomic.Pointer[segment]
 	spent          []spentCounter // [0] the budget, [1+k] class k
 	stripes        []Stripe       // [core<<shift+k]
-	mask           int            // of a core's number: one less than a power of two
+	mask           int            // masks a core's number; one less than a power of two
 	shift          uint           // 1<<shift is at least classes
 	classes        int
 	lends, borrows []bool
 	shape          shape
 	allowance      *Allowance
-	tenantRates    []*TenantRate  // by class; nil for a class without
-	lendsAfter     []atomic.Int64 // by class; see Withhold
+	tenantRates    []*TenantRate  // by class; nil for a class without a per-tenant limit
+	lendsAfter     []atomic.Int64 // by class; see SuspendLending
 	corrections    []correction   // by class
 	deep           atomic.Bool
 	maxWait        atomic.Int64 // enforce.Leeway.Wait
 	successor      atomic.Pointer[succession]
 	written        atomic.Pointer[Written]
-	capacity       atomic.Pointer[sharedbucket.Room] // nil unless the budget is joint
+	capacity       atomic.Pointer[sharedbucket.Room] // nil unless the budget has a shared bucket
 
 	_       [64]byte
-	changes atomic.Uint64 // incremented to invalidate cached refusals; see dry.go
-	lost    atomic.Int64  // units of leases that ended with their segment and were not given back
+	changes atomic.Uint64 // incremented to invalidate cached refusals; see refusal_cache.go
+	lost    atomic.Int64  // leased units that expired with their segment and were not refunded
 	_       [64]byte
 
 	setting sync.Mutex // serialises changes of the share and guards what follows
-	steps   []Step     // in force
-	newest  int64      // the newest reading of a call of SetSchedule
-	last    int64      // the reading of the last call
-	behind  int        // calls in a row with readings behind newest, in order
+	steps   []Step     // the current schedule
+	newest  int64      // the latest timestamp passed to SetSchedule
+	last    int64      // the timestamp of the most recent SetSchedule call
+	behind  int        // consecutive SetSchedule calls with ascending timestamps before newest
 }
 
-// spentCounter is one bucket's word. A group's cells are adjacent, so that a decision usually
-// touches one cache line.
+// spentCounter counts the credit that one bucket has spent. A group's counters are adjacent, so
+// that a decision usually touches one cache line.
 type spentCounter struct {
 	used atomic.Uint64 // credit spent, micro-units
 }
 
-// newSpentCounters returns n words that share their cache lines with nothing else.
+// newSpentCounters returns n counters that share their cache lines with no other data.
 func newSpentCounters(n int) []spentCounter {
 	const line = 128 / 8
 	return make([]spentCounter, (n+line-1)/line*line)[:n:n]
@@ -72,7 +72,7 @@ func newSpentCounters(n int) []spentCounter {
 // New returns empty buckets without a rate.
 func New(cfg Config, now int64) *Group {
 	if cfg.Allowance != nil {
-		cfg.Cores, cfg.Coarse = 1, false // leases would admit without it
+		cfg.Cores, cfg.Coarse = 1, false // per-core leases would bypass the allowance
 	}
 	cores := coresFor(cfg.Cores)
 	g := &Group{
@@ -97,13 +97,13 @@ func New(cfg Config, now int64) *Group {
 // Classes returns the number of classes.
 func (g *Group) Classes() int { return g.classes }
 
-// Burst returns how much time's worth of its rate a bucket can store.
+// Burst returns the duration for which a bucket can accumulate its rate.
 func (g *Group) Burst() time.Duration { return g.shape.burst }
 
-// Largest returns the cost that every bucket with a rate has room for.
+// Largest returns the minimum size, in units, of every bucket with a positive rate.
 func (g *Group) Largest() int64 { return g.shape.largest }
 
-// Deep reports whether buckets are deep.
+// Deep reports whether every bucket holds at least DeepRequests maximum-cost requests.
 func (g *Group) Deep() bool { return g.deep.Load() }
 
 // SetLeeway stores the fields of enforce.Leeway for the next schedule.
@@ -117,8 +117,8 @@ func (g *Group) SetLeeway(deep bool, reach []allocator.Rate, wait time.Duration)
 	}
 }
 
-// SetSchedule puts a schedule from [Clean] in force, and returns when every later decision
-// obeys it (rule "lower-first"). enforce.Limiter.SetSchedule says what becomes of stale times.
+// SetSchedule applies a schedule returned by [Clean], and returns once every later decision obeys
+// it (rule "lower-first"). See enforce.Limiter.SetSchedule for the handling of stale timestamps.
 func (g *Group) SetSchedule(now int64, steps []Step) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
@@ -137,20 +137,20 @@ func (g *Group) SetSchedule(now int64, steps []Step) {
 	}
 }
 
-// Amend is SetSchedule for callers beside the control loop. Their readings come in any order,
-// so they say nothing about the clock.
+// Amend is SetSchedule for callers other than the control loop. Their timestamps arrive in any
+// order, so Amend does not use them to detect a backward clock step.
 func (g *Group) Amend(now int64, steps []Step) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
 	g.install(now, steps)
 }
 
-// install puts a cleaned schedule in force, with g.setting held.
+// install applies a cleaned schedule. g.setting must be held.
 func (g *Group) install(now int64, steps []Step) {
 	g.steps = steps
 	for {
 		s := g.endLeases(now)
-		t := max(now, s.t0) // a decision with a later reading may have been here
+		t := max(now, s.t0) // a decision with a later timestamp may already have advanced the segment
 		if g.behind >= steppedAfter {
 			t = now
 		}
@@ -164,12 +164,12 @@ func (g *Group) install(now int64, steps []Step) {
 	}
 }
 
-// steppedAfter is how many calls of SetSchedule in a row must be behind for the
-// clock to have stepped back.
+// steppedAfter is the number of consecutive SetSchedule calls with stale timestamps after which the
+// clock is assumed to have stepped back.
 const steppedAfter = 3
 
-// advance returns the segment in force at now, and makes it the current one. So a loan
-// ends without the control loop (rule "self-expiry").
+// advance returns the segment that applies at now, and makes it the current one. A loan from a peer
+// therefore expires without help from the control loop (rule "self-expiry").
 func (g *Group) advance(now int64) *segment {
 	for {
 		s := g.seg.Load()

@@ -8,13 +8,15 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// The buckets of a joint budget are sized by a room instead of their rate. Package
-// internal/gateway/sharedbucket keeps the sum of all nodes' rooms, and moves tokens between them.
+// With a shared bucket, a node's buckets are sized by an assigned capacity instead of by their
+// rate. Package internal/gateway/sharedbucket keeps the sum of all nodes' capacities within the
+// limit, and moves tokens between the nodes.
 
-// Shared reports whether the group has a room.
+// Shared reports whether the group is part of a shared bucket, and so is sized by an assigned
+// capacity.
 func (g *Group) Shared() bool { return g.capacity.Load() != nil }
 
-// SetCapacity is that of sharedbucket.Buckets.
+// SetCapacity implements SetRoom of sharedbucket.Buckets.
 func (g *Group) SetCapacity(now int64, r *sharedbucket.Room) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
@@ -22,7 +24,8 @@ func (g *Group) SetCapacity(now int64, r *sharedbucket.Room) {
 	g.install(now, Clean(now, g.steps, g.classes))
 }
 
-// renumberedCapacity returns r for classes that had the numbers in from.
+// renumberedCapacity returns a copy of r in which class k has the capacity of the former class
+// from[k].
 func renumberedCapacity(r *sharedbucket.Room, from []int) *sharedbucket.Room {
 	next := *r
 	next.Parts = make([]int64, len(from))
@@ -34,7 +37,8 @@ func renumberedCapacity(r *sharedbucket.Room, from []int) *sharedbucket.Room {
 	return &next
 }
 
-// splitAtBorrowedExpiry returns steps that also end where borrowed room does.
+// splitAtBorrowedExpiry splits the steps at each time when bucket capacity borrowed from a peer
+// expires.
 func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Room, t0 int64) []Step {
 	if r == nil {
 		return steps
@@ -50,7 +54,8 @@ func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Room, t0 int64) []Step 
 	return steps
 }
 
-// sizeByCapacity sizes the buckets of a new segment. A node without a rate keeps nothing.
+// sizeByCapacity sizes the buckets of a new segment from the node's shared-bucket capacity. A node
+// without a rate stores no tokens.
 func (s *segment) sizeByCapacity(r *sharedbucket.Room) {
 	if r == nil || s.lines[0].rate <= 0 {
 		return
@@ -76,10 +81,11 @@ func (s *segment) sizeByCapacity(r *sharedbucket.Room) {
 	}
 }
 
-// Cap returns the most that class k, or [Budget], can hold.
+// Cap returns the size of the bucket of class k, or of [Budget].
 func (v View) Cap(k int) int64 { return int64(v.s.lines[1+k].cap) }
 
-// Withdraw is that of sharedbucket.Buckets. What the class lacks comes from those that would lend to it.
+// Withdraw implements Withdraw of sharedbucket.Buckets. If the class has too few tokens, the rest
+// comes from the classes that may lend to it.
 func (v View) Withdraw(class int, maximum, floor int64) (taken int64) {
 	draw := func(k int, kept int64) bool {
 		if n := min(maximum-taken, v.Tokens(k)-kept, v.Tokens(Budget)-floor); n > 0 && v.draw(k, n, kept, floor) {
@@ -93,7 +99,8 @@ func (v View) Withdraw(class int, maximum, floor int64) (taken int64) {
 	return taken
 }
 
-// draw takes micro-units from a class and from the budget, or nothing. Each keeps some.
+// draw takes micro-units from both class k and the budget, or from neither. The class must retain
+// kept, and the budget budgetKept.
 func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 	g := v.g
 	if !take(&g.spent[1+k].used, &v.s.lines[1+k], v.dt(), uint64(micro), uint64(kept)) {
@@ -106,7 +113,7 @@ func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 	return true
 }
 
-// Deposit is that of sharedbucket.Buckets.
+// Deposit implements Deposit of sharedbucket.Buckets.
 func (v View) Deposit(class int, micro int64) {
 	g := v.g
 	fits := min(micro, max(v.Cap(Budget)-v.Tokens(Budget), 0))
@@ -115,8 +122,8 @@ func (v View) Deposit(class int, micro int64) {
 	g.changes.Add(1)
 }
 
-// PayAhead charges a cost as Take does, and takes further units from the buckets of class k and
-// of the budget, which must keep some micro-units. It takes all or nothing.
+// PayAhead charges cost as Take does, and prepays ahead more units from the buckets of class k and
+// of the budget. Both must retain kept micro-units. It takes all or nothing.
 func (v View) PayAhead(k int, cost, ahead, kept int64) bool {
 	if ahead > 0 && !v.draw(k, ahead*Unit, kept+cost*Unit, kept+cost*Unit) {
 		return false
@@ -128,14 +135,15 @@ func (v View) PayAhead(k int, cost, ahead, kept int64) bool {
 	return false
 }
 
-// ReturnAhead undoes that part of PayAhead.
+// ReturnAhead refunds the units that PayAhead prepaid.
 func (g *Group) ReturnAhead(k int, ahead int64) {
 	if ahead > 0 {
 		g.giveBack(k, ahead)
 	}
 }
 
-// spill records what a refund has left above the budget's size. The bucket itself forgets it.
+// spill records the part of a refund that overflowed the budget's shared bucket, so that it can be
+// offered to peers. The bucket itself drops those tokens.
 func (g *Group) spill(class int, over int64) {
 	if over > 0 && class >= 0 && g.Shared() {
 		if n := &g.corrections[class].spilled; n.Load() < math.MaxInt64/2 {
@@ -144,11 +152,11 @@ func (g *Group) spill(class int, over int64) {
 	}
 }
 
-// Spilled is that of sharedbucket.Buckets.
+// Spilled implements Spilled of sharedbucket.Buckets.
 func (g *Group) Spilled(class int) int64 { return g.corrections[class].spilled.Swap(0) }
 
-// Covers reports whether the allowance has a cost.
+// Covers reports whether the allowance has enough units left for cost.
 func (v View) Covers(cost int64) bool { return v.g.allowance.covers(v.now, cost) }
 
-// Leased reports whether cores hold some of the tokens.
+// Leased reports whether some tokens are leased to individual cores.
 func (v View) Leased() bool { return v.s.leased != 0 }

@@ -1,6 +1,6 @@
 package bucket
 
-// This file starts and ends the leases that stripe.go spends.
+// This file starts and ends the per-core token leases that stripe.go spends.
 
 const (
 	// A class's leases total at most 1/leaseShare of its bucket. A lower value makes
@@ -9,8 +9,8 @@ const (
 	// Leases start only while the bucket is at least 1/leaseSpare full. A higher value
 	// makes them start and end more often.
 	leaseSpare = 8
-	// leaseMin is the smallest lease worth having, in units; a lease must be good
-	// for leaseCosts decisions.
+	// leaseMin and leaseMax bound the size of a lease, in units. A lease must cover at least
+	// leaseCosts decisions.
 	leaseMin, leaseMax, leaseCosts = 64, 1 << 30, 8
 
 	// A core is busy with a class while it admits busyRun decisions within busyRun x
@@ -18,7 +18,8 @@ const (
 	busyRun, busyEach = 1024, 1000
 )
 
-// leaseSize returns the size of one lease of class k in units, or 0 if the bucket is too small.
+// leaseSize returns the size of one per-core lease of class k in units, or 0 if the bucket is too
+// small.
 func (sh shape) leaseSize(lines []line, k int) int64 {
 	maximum := min(lines[1+k].cap, lines[0].cap/uint64(len(lines)-1)) / uint64(Unit)
 	size := int64(maximum / leaseShare / uint64(sh.cores))
@@ -28,8 +29,8 @@ func (sh shape) leaseSize(lines []line, k int) int64 {
 	return min(size, leaseMax)
 }
 
-// refill charges cost plus a full lease to class and budget. It fails if that would take
-// either bucket below its spare.
+// refill charges cost plus a full lease to class and budget. It fails if that would leave either
+// bucket less than 1/leaseSpare full.
 func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) bool {
 	ln, all := &s.lines[1+class], &s.lines[0]
 	if ln.lease < leaseCosts*cost || now < s.t0 || !c.filling.CompareAndSwap(false, true) {
@@ -37,10 +38,10 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 	}
 	defer c.filling.Store(false)
 	if c.seg.Load() == s && now < c.from.Load() {
-		return false // an old reading; what is in the lease was charged later
+		return false // now is stale: the lease's tokens were charged at a later time
 	}
 	left, of := c.end()
-	if of != s { // it ended with its segment
+	if of != s { // the lease expired with its segment
 		g.lost.Add(left)
 		left = 0
 	}
@@ -70,7 +71,7 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 	return false
 }
 
-// spare returns what a bucket must hold for leases to begin.
+// spare returns the minimum tokens that a bucket must hold for leases to begin.
 func (ln *line) spare() uint64 { return ln.cap / leaseSpare }
 
 // leaseIfBusy checks once in busyRun decisions whether the class should get leases.
@@ -85,7 +86,7 @@ func (c *Stripe) leaseIfBusy(g *Group, s *segment, now int64, class int, cost in
 		g.tokens(s, 1+class, dt) < int64(ln.spare()) || g.tokens(s, 0, dt) < int64(s.lines[0].spare()) {
 		return
 	}
-	if g.setting.TryLock() { // else the share is about to change
+	if g.setting.TryLock() { // if the lock is taken, the share is about to change
 		g.changeLeases(now, 1<<class, 0)
 		g.setting.Unlock()
 	}
@@ -122,11 +123,11 @@ func (g *Group) changeLeases(now int64, more, less uint64) {
 	}
 }
 
-// endLeases ends every lease, refunds the valid ones and returns the segment in force.
-// g.setting must be held.
+// endLeases ends every lease, refunds the valid ones and returns the current segment. g.setting
+// must be held.
 //
-// Caps stay low until all tokens are back, so there are never more than without leases. If
-// the segment ends first, the next one still starts on time, and late tokens act as a
+// Bucket sizes stay reduced until all leased tokens are back, so the total never exceeds the normal
+// size. If the segment ends first, the next one still starts on time, and late tokens act as a
 // Refund.
 func (g *Group) endLeases(now int64) *segment {
 	for {
@@ -144,7 +145,7 @@ func (g *Group) endLeases(now int64) *segment {
 			case left == 0:
 			case of == s:
 				g.giveBack(i&(1<<g.shift-1), left)
-			default: // it ended with its segment, whose tokens are clamped
+			default: // the lease expired with its segment, whose tokens were clamped
 				g.lost.Add(left)
 			}
 		}
@@ -176,7 +177,7 @@ func (s *segment) withLeases(set uint64, sh shape) *segment {
 	return &n
 }
 
-// ending returns a segment like s without leases, but with its lower caps.
+// ending returns a copy of s that has no leases but keeps the reduced bucket sizes.
 func (s *segment) ending() *segment {
 	n := *s
 	n.exact, n.leased, n.lines = nil, 0, append([]line(nil), s.lines...)

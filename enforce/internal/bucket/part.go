@@ -12,42 +12,43 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// TenantRateConfig has the rate of an enforce.TenantConfig. Without Share and Rate there is no part.
+// TenantRateConfig holds the rate settings of an enforce.TenantConfig. If Share and Rate are both
+// 0, the class has no per-tenant limit.
 type TenantRateConfig struct {
 	Share      int64 // parts per million
 	Base, Rate allocator.Rate
-	Burst      time.Duration // 0 means Period, or else the group's
-	Period     time.Duration // that Rate was written for; 0 for a second
+	Burst      time.Duration // 0 means Period, or else the group's burst
+	Period     time.Duration // the period for which Rate was configured; 0 means a second
 	Fair       bool          // the class is fair
 }
 
-// TenantRate is the credit that each tenant of a class is granted: a fixed rate, or a part of the
-// class's. What each has spent of it is in a [keyed.Table] of the caller.
+// TenantRate computes the credit that each tenant of a class is granted: a fixed rate, or a
+// percentage of the class's rate. The caller tracks each tenant's spent credit in a [keyed.Table].
 //
-// A percentage applies to the largest of the class's share, its base and its reach. With the
-// share alone, a lone tenant would cap the class's demand, the share would follow that demand,
-// and both would shrink to zero.
+// A percentage applies to the largest of the class's current share, its base rate and the rate that
+// it could obtain (reach). With the current share alone, a lone tenant's limit would cap the
+// class's demand, the share would follow that demand, and both would shrink to zero.
 type TenantRate struct {
-	line    atomic.Pointer[tenantLine] // the newest
+	line    atomic.Pointer[tenantLine] // the credit function for the newest segment
 	reach   atomic.Int64               // enforce.Leeway.Reach of the class
 	cfg     TenantRateConfig
 	class   int
 	shape   shape
 	role    role
-	written binding.Limit // of a fixed rate
+	written binding.Limit // the limit as configured, for a fixed rate
 }
 
-// tenantLine is each tenant's credit from the start of one segment on.
+// tenantLine is each tenant's credit as a function of time, from the start of one segment.
 type tenantLine struct {
 	seg *segment // nil for a fixed rate, which counts from time 0
 	line
-	late  uint64 // what is granted in lateMax
-	start uint64 // what a new tenant has
+	late  uint64 // the credit granted during lateMax
+	start uint64 // the initial tokens of a new tenant
 }
 
-// lateMax is the longest that a caller may be paused between its reading of the
-// clock and its decision without finding a tenant's bucket fuller than it is.
-// It is also the most of its rate that a tenant can owe.
+// lateMax is the longest that a caller may be paused between reading the clock and deciding without
+// mistaking a tenant's empty bucket for a full one. A tenant's debt is also limited to this
+// duration's worth of its rate.
 const lateMax = time.Hour
 
 func newTenantRate(c TenantRateConfig, class int, sh shape, now int64) *TenantRate {
@@ -65,8 +66,8 @@ func newTenantRate(c TenantRateConfig, class int, sh shape, now int64) *TenantRa
 	return p
 }
 
-// newLine adds the burst as it was written, which a new tenant begins with. The room that
-// [shape.depth] adds for being late or for sorting keys has to be earned.
+// newLine completes ln with a new tenant's initial tokens, which are the configured burst. The
+// extra size that [shape.depth] adds to small buckets starts empty.
 func (p *TenantRate) newLine(s *segment, ln line) *tenantLine {
 	units, _ := wide.Earned(int64(ln.rate), p.shape.burst)
 	start := uint64(min(units, capMax/Unit) * Unit)
@@ -74,10 +75,10 @@ func (p *TenantRate) newLine(s *segment, ln line) *tenantLine {
 	return &tenantLine{s, ln, min((&line{mult: ln.mult}).pointAt(int64(lateMax)).credit, keyed.MaxCap), start}
 }
 
-// TenantRate returns the part of each tenant of a class, or nil.
+// TenantRate returns the per-tenant rate of a class, or nil if it has none.
 func (g *Group) TenantRate(class int) *TenantRate { return g.tenantRates[class] }
 
-// lineAt returns a tenant's line while the class has some rate.
+// lineAt returns a tenant's credit function while the class has the given rate.
 func (p *TenantRate) lineAt(class allocator.Rate, from point) line {
 	rate := p.cfg.Rate
 	if rate == 0 {
@@ -88,7 +89,7 @@ func (p *TenantRate) lineAt(class allocator.Rate, from point) line {
 	return p.shape.line(rate, from, p.role)
 }
 
-// Terms returns what a tenant's bucket judges a valid cost by.
+// Terms returns the inputs with which a tenant's bucket decides on a valid cost.
 func (p *TenantRate) Terms(v View, cost int64) keyed.Terms {
 	ln, t0 := p.line.Load(), int64(0)
 	if ln.seg != nil {
@@ -100,8 +101,8 @@ func (p *TenantRate) Terms(v View, cost int64) keyed.Terms {
 	return keyed.Terms{Credit: ln.at(max(v.now-t0, 0)), Cap: ln.cap, Late: ln.late, Start: ln.start, Need: uint64(cost * Unit)}
 }
 
-// Current is the first half of Terms for the fast path, in pieces that the compiler can inline.
-// dt is negative if the line is not in force at now.
+// Current and Credit together replace Terms on the fast path; they are split so that the compiler
+// can inline them. dt is negative if the line does not apply at now.
 func (p *TenantRate) Current(g *Group, now int64) (ln *tenantLine, dt int64) {
 	if ln = p.line.Load(); ln.seg == nil {
 		return ln, now
@@ -112,7 +113,8 @@ func (p *TenantRate) Current(g *Group, now int64) (ln *tenantLine, dt int64) {
 	return ln, now - ln.seg.t0
 }
 
-// Credit is the second half.
+// Credit returns the credit dt nanoseconds into the line, and the bucket size. See
+// TenantRate.Current.
 func (ln *tenantLine) Credit(dt int64) (credit, size uint64) { return ln.at(dt), ln.cap }
 
 // follow installs and returns the line of segment s. If s is outdated, it returns the
@@ -132,7 +134,7 @@ func (p *TenantRate) follow(g *Group, s *segment) *tenantLine {
 		class := s.lines[1+p.class].rate
 		fresh := p.newLine(s, p.lineAt(class, from))
 		if class == 0 {
-			fresh.cap = max(fresh.cap, old.cap) // nothing gets in; what was saved stays
+			fresh.cap = max(fresh.cap, old.cap) // the class admits nothing, but tenants keep their stored tokens
 		}
 		if p.line.CompareAndSwap(old, fresh) {
 			return fresh
@@ -140,7 +142,8 @@ func (p *TenantRate) follow(g *Group, s *segment) *tenantLine {
 	}
 }
 
-// advanceTenantRates moves the parts to a segment that replaces another before its end.
+// advanceTenantRates switches percentage-based tenant rates to segment s, which replaces the
+// current segment before its end.
 func (g *Group) advanceTenantRates(s *segment) {
 	for _, p := range g.tenantRates {
 		if p != nil && p.cfg.Share > 0 {
@@ -149,7 +152,8 @@ func (g *Group) advanceTenantRates(s *segment) {
 	}
 }
 
-// TimeToEarn returns when a tenant has been granted an amount more, or NoToken.
+// TimeToEarn returns the time in which a tenant earns amount micro-units, or NoToken if it never
+// will.
 func (p *TenantRate) TimeToEarn(v View, amount int64) time.Duration {
 	if amount <= 0 {
 		return 0
@@ -178,16 +182,16 @@ func (p *TenantRate) TimeAtFixedRate(amount int64) time.Duration {
 	return time.Duration(timeFor(amount, p.line.Load().mult))
 }
 
-// Quota describes a tenant's bucket of some size that holds have micro-units, and may spend at
-// most most units.
+// Quota describes a tenant's bucket of the given size that holds have micro-units. The reported
+// tokens are capped at maximum units.
 func (p *TenantRate) Quota(v View, size uint64, have, maximum int64) Quota {
 	ln := p.lineAt(v.Rate(p.class), point{})
 	ln.cap = size
 	return ln.quota(have, maximum)
 }
 
-// Continues reports whether p goes on with the credit of a predecessor's part, so that the
-// tenants' buckets stay valid. Either may be nil.
+// Continues reports whether p has the same settings as the predecessor's old, so that the tenants'
+// buckets stay valid. Either may be nil.
 func (p *TenantRate) Continues(old *TenantRate) bool {
 	return p != nil && old != nil && p.shape.burst == old.shape.burst && p.cfg.Rate == old.cfg.Rate && p.cfg.Share == old.cfg.Share
 }

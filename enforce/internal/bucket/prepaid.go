@@ -8,12 +8,12 @@ package bucket
 // segments are smaller by that much. If a later bucket is too small for this, every
 // decision reads the clock.
 
-// clocklessMax is how many units a lease pays at most between two readings: one less
-// than a power of two, so that the low bits of what is left count them.
+// clocklessMax is the maximum number of units that a lease pays between two clock readings. It is
+// one less than a power of two, so that the low bits of the lease's remainder count them.
 const clocklessMax = 7
 
-// Prepaid admits and counts a request from this core's leased tokens, without a reading. False
-// is not a refusal.
+// Prepaid admits and counts a request from this core's leased tokens, without reading the clock.
+// False is not a refusal.
 func (g *Group) Prepaid(class int, cost int64) bool {
 	if uint(class) >= uint(g.classes) {
 		return false
@@ -31,14 +31,14 @@ func (g *Group) Prepaid(class int, cost int64) bool {
 // Coarse reports whether Prepaid can ever succeed.
 func (g *Group) Coarse() bool { return g.shape.coarse }
 
-// spendClockless is Spend without a reading.
+// spendClockless is Spend without a timestamp.
 func (c *Stripe) spendClockless(g *Group, cost int64) bool {
 	w := c.lease.Load()
 	return uint64(cost-1) < w&c.clockless.Load() && c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
 }
 
-// shrinkForPrepaid shrinks the buckets by the units that an earlier segment's leases may still
-// pay.
+// shrinkForPrepaid shrinks the buckets by the units that an earlier segment's leases may still pay
+// without reading the clock.
 func (s *segment) shrinkForPrepaid(cores int) {
 	margin := uint64(clocklessMax * Unit * int64(cores))
 	for k := range len(s.lines) - 1 {
@@ -49,14 +49,14 @@ func (s *segment) shrinkForPrepaid(cores int) {
 	}
 }
 
-// shrunkAfter reports whether every segment after s leaves room for class k.
+// shrunkAfter reports whether shrinkForPrepaid applies to class k in every segment after s.
 func (s *segment) shrunkAfter(k int) bool {
 	for ; s.next != nil; s = s.next {
 		if s.next.lines[1+k].possibleLease == 0 {
 			return false
 		}
 	}
-	for i := range s.rest { // steps that have no segment yet: more of the same, or unknown
+	for i := range s.rest { // steps without a segment yet are safe only if their rates are unchanged
 		if st := &s.rest[i]; st.Total != s.lines[0].rate || st.Classes[k] != s.lines[1+k].rate {
 			return false
 		}

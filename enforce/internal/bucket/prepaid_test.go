@@ -16,7 +16,7 @@ func prepaidOf(coarse bool) *Group {
 func TestPrepaidTokensLastUntilTheNextClockReading(t *testing.T) {
 	g := prepaidOf(true)
 	c := g.StripeOf(0, 0)
-	for range 50 { // some of what is left when the lease begins, then all of an eighth
+	for range 50 { // spend the lease's initial remainder, and then a complete run between two clock readings
 		if !c.Spend(g, sec, 1) {
 			t.Fatal("the lease does not pay for a reading")
 		}
@@ -59,7 +59,7 @@ func TestNothingIsPrepaidWithoutCoarseClock(t *testing.T) {
 	}
 }
 
-// A class whose bucket will be small, or gone, is paid by readings alone.
+// If a class's bucket will later be small or empty, every decision must read the clock.
 func TestNothingIsPrepaidIfALaterBucketIsTooSmall(t *testing.T) {
 	for name, tc := range map[string]struct {
 		then []Step

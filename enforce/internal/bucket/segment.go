@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Step is enforce.Step. Only package carve reads Carvable.
+// Step mirrors enforce.Step. Only package delegation reads Carvable.
 type Step struct {
 	Until    int64
 	Total    allocator.Rate
@@ -22,8 +22,7 @@ const (
 	// higher ones are enforced as this one.
 	MaxRate allocator.Rate = 100_000_000_000 * allocator.Unit
 
-	// MaxCost is the highest cost a request can have, in units; above it no
-	// bucket could ever hold enough.
+	// MaxCost is the highest cost that a request can have, in units. No bucket can hold more.
 	MaxCost = capMax / 1_000_000
 
 	Unit = int64(allocator.Unit) // micro-units in one unit
@@ -40,8 +39,8 @@ const (
 	gainMax = 1 << 61
 	capMax  = 1 << 60
 
-	// spanMax bounds how long a chain of segments lives before it is anchored
-	// again at the present.
+	// spanMax limits the time that a chain of segments covers. After that, a new chain is built
+	// from the current time.
 	spanMax = int64(time.Hour)
 )
 
@@ -50,13 +49,14 @@ const (
 type line struct {
 	c0   uint64
 	mult uint64 // micro-units per ns, shift fraction bits, rounded down
-	cap  uint64 // maximum of tokens, excluding the room for leases
-	kept uint64 // the tokens that it keeps when it lends
+	cap  uint64 // bucket size, minus the space set aside for leases
+	kept uint64 // the tokens that the bucket keeps when it lends to another class
 	frac uint64 // fraction of a micro-unit left over at t0; < 2^shift
 	rate allocator.Rate
-	// possibleLease is the possible size of a lease in units; lease is its current size, or 0.
+	// possibleLease is the size in units that a per-core lease would have; lease is its current
+	// size, or 0.
 	possibleLease, lease int64
-	clockless            uint64 // clocklessMax where those leases may pay without a reading, else 0
+	clockless            uint64 // clocklessMax if leases may pay without reading the clock, else 0
 }
 
 // at returns the credit dt nanoseconds after the segment's start. It leaves the
@@ -66,11 +66,11 @@ func (ln *line) at(dt int64) uint64 {
 	return ln.c0 + (hi<<(64-shift) | lo>>shift)
 }
 
-// point is a line's exact state at one instant.
+// point is a line's exact credit at one time.
 type point struct{ credit, frac uint64 }
 
-// pointAt carries credit and fraction dt nanoseconds on. A gain above gainMax
-// is cut to it: every cap is below, so the bucket is full either way.
+// pointAt returns the exact credit dt nanoseconds after the segment's start. The gain is capped at
+// gainMax, which exceeds every bucket size, so the bucket is full either way.
 func (ln *line) pointAt(dt int64) point {
 	hi, lo := bits.Mul64(ln.mult, uint64(max(dt, 0)))
 	lo, carry := bits.Add64(lo, ln.frac, 0)
@@ -81,14 +81,14 @@ func (ln *line) pointAt(dt int64) point {
 	return point{ln.c0 + (hi<<(64-shift) | lo>>shift), lo & fracMask}
 }
 
-// segment is a stretch of constant rates, immutable once linked. lines[0] is
-// the budget, lines[1+k] class k.
+// segment is an interval of constant rates, immutable once linked. lines[0] is the budget,
+// lines[1+k] class k.
 type segment struct {
 	t0, until int64
 	lines     []line
 	next      *segment
-	// rest is what the schedule says from until on, where the chain was cut
-	// short (next is nil); its first step is the one in force at until.
+	// rest holds the remaining steps of the schedule if the chain was cut short (next is nil). Its
+	// first step applies at until.
 	rest []Step
 	// leased is the set of classes with leases. If there are any, exact is the same segment
 	// without leases.
@@ -96,7 +96,7 @@ type segment struct {
 	exact  *segment
 }
 
-// points returns the exact state of every bucket at the instant t.
+// points returns the exact credit of every bucket at time t.
 func (s *segment) points(t int64) []point {
 	ps := make([]point, len(s.lines))
 	for i := range s.lines {
@@ -186,10 +186,9 @@ func span(steps []Step) int64 {
 	return int64(min(ns, uint64(spanMax)))
 }
 
-// Clean copies a schedule into the form chain relies on: instants strictly
-// rising and after now, exactly classes class rates, every rate within [0,
-// MaxRate], the last step without end. Past the end of what the caller gave,
-// nothing is granted.
+// Clean copies a schedule into the form that chain requires: end times strictly increasing and
+// after now, one rate per class, every rate within [0, MaxRate], and a last step that never ends.
+// After the caller's last step, all rates are 0.
 func Clean(now int64, steps []Step, classes int) []Step {
 	out := make([]Step, 0, len(steps)+1)
 	rates := make([]allocator.Rate, (len(steps)+1)*classes)

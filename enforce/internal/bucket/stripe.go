@@ -25,26 +25,26 @@ import (
 //   - The goroutine that swaps a lease's remainder for zero is the only owner of those
 //     tokens.
 
-// Stripe is one core's part of one class. It fills two cache lines, because the prefetcher
-// pairs them.
+// Stripe holds one core's counters and token lease for one class. It fills two cache lines, because
+// the prefetcher loads lines in pairs.
 type Stripe struct {
 	lease     atomic.Uint64           // generation << leftBits | units left
-	from      atomic.Int64            // the reading at which it was charged
-	span      atomic.Uint64           // nanoseconds from there to its segment's end
-	seg       atomic.Pointer[segment] // the segment by which it was charged
-	clockless atomic.Uint64           // clocklessMax where it may pay without a reading (prepaid.go), else 0
+	from      atomic.Int64            // the time at which the lease was charged
+	span      atomic.Uint64           // nanoseconds from then to the end of its segment
+	seg       atomic.Pointer[segment] // the segment under which the lease was charged
+	clockless atomic.Uint64           // clocklessMax if the lease may pay without reading the clock (prepaid.go), else 0
 	tally
 	emptyPeriod
 
 	filling  atomic.Bool  // try-lock of refill and refuseEmpty
-	mark     atomic.Int64 // admitted, at the last check of leaseIfBusy
-	markedAt atomic.Int64 // the reading then
+	mark     atomic.Int64 // the admitted count at the last check by leaseIfBusy
+	markedAt atomic.Int64 // the time of that check
 }
 
 // tally counts units. It shares the lease's cache line, which the core already owns.
 type tally struct {
-	admitted atomic.Int64 // offered for the first time
-	refused  atomic.Int64 // likewise
+	admitted atomic.Int64 // admitted on the first attempt
+	refused  atomic.Int64 // refused on the first attempt
 	borrowed atomic.Int64
 	again    struct{ admitted, refused atomic.Int64 } // retries
 }
@@ -53,7 +53,7 @@ const (
 	leftBits = 32
 	leftMask = 1<<leftBits - 1
 
-	// StripesMax bounds the stripes of a class; with more cores than that they share.
+	// StripesMax is the maximum number of stripes per class. Additional cores share stripes.
 	StripesMax = 64
 )
 
@@ -81,8 +81,8 @@ func (g *Group) StripeOf(core, class int) *Stripe {
 	return &g.stripes[(core&g.mask)<<(g.shift&63)+class]
 }
 
-// CanPay reports whether the stripe's lease is good for cost, in units, and the word
-// that Pay must find unchanged.
+// CanPay reports whether the stripe's lease is valid and covers cost, in units. It also returns the
+// lease word, which Pay must find unchanged.
 func (c *Stripe) CanPay(g *Group, now, cost int64) (w uint64, ok bool) {
 	w = c.lease.Load()
 	return w, uint64(cost-1) < w&leftMask && // enough left, and cost is positive
@@ -90,14 +90,14 @@ func (c *Stripe) CanPay(g *Group, now, cost int64) (w uint64, ok bool) {
 		c.seg.Load() == g.seg.Load()
 }
 
-// Spend combines Good and Pay; written out, it compiles to less code.
+// Spend combines CanPay and Pay. It repeats their code because that compiles to fewer instructions.
 func (c *Stripe) Spend(g *Group, now, cost int64) bool {
 	w := c.lease.Load()
 	return uint64(cost-1) < w&leftMask && uint64(now-c.from.Load()) < c.span.Load() &&
 		c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
 }
 
-// Pay takes cost from the lease that Good has found, unless it has changed.
+// Pay takes cost from the lease word w that CanPay returned, unless the lease has changed since.
 func (c *Stripe) Pay(w uint64, cost int64) bool {
 	return c.lease.CompareAndSwap(w, w-uint64(cost))
 }
@@ -116,8 +116,8 @@ func (g *Group) TryTake(c *Stripe, now int64, class int, cost int64) bool {
 	return true
 }
 
-// end takes what is left of the stripe's lease, in units, and tells by which
-// segment it was charged.
+// end ends the stripe's lease. It returns the remaining units, and the segment under which they
+// were charged.
 func (c *Stripe) end() (left int64, s *segment) {
 	for {
 		w := c.lease.Load()

@@ -30,7 +30,7 @@ func sharesOf(rates ...int64) []Step {
 	return []Step{st}
 }
 
-// leased makes leases begin for a class, as busy does for a busy core.
+// leaseNow starts per-core leases for a class, as leaseIfBusy does for a busy core.
 func (g *Group) leaseNow(now int64, class int) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
@@ -65,9 +65,9 @@ func (g *Group) decide(now int64, class int, cost int64) verdict {
 	return g.decideOn(g.Stripe(class), now, class, cost)
 }
 
-// between is the model of one bucket: at least lo and at most hi micro-units are
-// there, stripes included. Above is the bucket without leases. Below is one that
-// holds less while there are leases, and that loses those which end by the clock.
+// between models one bucket, which holds at least lo and at most hi micro-units, including leased
+// tokens. hi follows a bucket without leases. lo follows a bucket that is smaller while it has
+// leases, and that loses the leases that expire.
 type between struct{ lo, hi, rate, cap int64 }
 
 func (b *between) gain(dt int64, less int64) {
@@ -75,7 +75,7 @@ func (b *between) gain(dt int64, less int64) {
 	b.hi = min(b.hi+b.rate*dt, b.cap)
 }
 
-// modelRun is a group with several cores beside its model.
+// modelRun pairs a multi-core group with its reference model.
 type modelRun struct {
 	g       *Group
 	now     int64
@@ -85,7 +85,7 @@ type modelRun struct {
 	paid    []verdict
 }
 
-// less is by how much the cap of bucket b is lower in s for what stripes can hold.
+// less returns how much the size of bucket b is reduced in s to allow for leases.
 func (w *modelRun) less(s *segment, b int) int64 { return w.buckets[b].cap - int64(s.lines[b].cap) }
 
 func (w *modelRun) rateOf(b int, now int64) int64 {
@@ -107,7 +107,7 @@ func (w *modelRun) pass(dt int64) {
 		}
 		for b := range w.buckets {
 			w.buckets[b].gain(until-w.now, w.less(s, b))
-			if until == s.until { // what lies in stripes then is lost
+			if until == s.until { // tokens that are still leased at that time are lost
 				w.buckets[b].lo -= w.g.inLeases(s, b)
 			}
 		}
@@ -116,8 +116,8 @@ func (w *modelRun) pass(dt int64) {
 	}
 }
 
-// oversleep lets time pass the end of a segment with leases without anybody looking
-// at the clock but those who ask for prepaid tokens. It returns how many they got.
+// oversleep advances time past the end of a segment with leases, while only the clockless Prepaid
+// path runs. It returns the units that this path admitted late.
 func (w *modelRun) oversleep(t *rapid.T) (late int64) {
 	s := w.g.seg.Load()
 	if s.leased == 0 || s.next == nil {
@@ -143,14 +143,14 @@ func (w *modelRun) oversleep(t *rapid.T) (late int64) {
 	}
 	for b := range w.buckets {
 		if b == 0 || s.leased>>(b-1)&1 != 0 {
-			w.buckets[b].lo += late * Unit // was taken for lost already
+			w.buckets[b].lo += late * Unit // the model had already counted these tokens as lost
 		}
 	}
 	w.g.advance(w.now)
 	return late
 }
 
-// prepaid asks a core for prepaid tokens.
+// prepaid tries to take tokens from a core's lease without reading the clock.
 func (w *modelRun) prepaid(t *rapid.T, core, class int, cost int64) bool {
 	if !w.g.StripeOf(core, class).spendClockless(w.g, cost) {
 		return false
@@ -165,7 +165,8 @@ func (w *modelRun) prepaid(t *rapid.T, core, class int, cost int64) bool {
 	return true
 }
 
-// follow takes rates and caps from the schedule, of which s is in force; caps clamp.
+// follow updates the model's rates and bucket sizes from the schedule, whose current segment is s,
+// and clamps the tokens to the new sizes.
 func (w *modelRun) follow(s *segment) {
 	for b := range w.buckets {
 		x := &w.buckets[b]
@@ -201,7 +202,7 @@ func (w *modelRun) decide(t *rapid.T, core, class int, cost int64) {
 	w.spent, w.paid = append(w.spent, bound.Admission{At: w.now, Cost: cost}), append(w.paid, v)
 }
 
-// check compares all that is there, in words and in stripes, with the model.
+// check compares the tokens in the buckets and in the leases with the model.
 func (w *modelRun) check(t *rapid.T) {
 	s := w.g.advance(w.now)
 	for b, x := range w.buckets {
@@ -298,7 +299,8 @@ func TestLeasesNeitherCreateTokensNorHideThemFromOtherCores(t *testing.T) {
 	}
 }
 
-// runConcurrently has goroutines decide on random stripes, so that they meet on each.
+// runConcurrently runs goroutines that decide on random stripes, so that they contend for each
+// stripe.
 func runConcurrently(g *Group, goroutines int, decide func(rng *rand.Rand, c *Stripe, class int) bool) {
 	var wg sync.WaitGroup
 	for n := range goroutines {
@@ -315,8 +317,8 @@ func runConcurrently(g *Group, goroutines int, decide func(rng *rand.Rand, c *St
 	wg.Wait()
 }
 
-// The clock stands still, the buckets are full, and everybody takes until nobody
-// gets anything, while leases begin and end all the time.
+// The clock is stopped and the buckets are full. All goroutines take tokens until none are left,
+// while leases continually begin and end.
 func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 	for _, changes := range []bool{false, true} {
 		g := newGroup(Config{Classes: 2, Cores: 4, Largest: 5}, 0)
@@ -349,7 +351,7 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 			return true
 		})
 		got := taken.Load()
-		for k := range g.classes { // what the last ones did not see
+		for k := range g.classes { // drain the tokens that the last goroutines missed
 			for g.decideOn(g.StripeOf(0, k), sec, k, 1).OK {
 				got++
 			}
@@ -365,8 +367,8 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 
 const sec = int64(time.Second)
 
-// Shares go up and down, leases with them, and readings are as old as the race
-// makes them; the bound allows for that skew.
+// Shares rise and fall, leases begin and end with them, and timestamps are stale by however long a
+// goroutine was delayed. The bound allows for that skew.
 func TestConcurrentLeasesKeepTheBoundWhileSharesChange(t *testing.T) {
 	const maximum = 20_000 // x 1000 units/s
 	g := newGroup(Config{Classes: 2, Cores: 4, Burst: 100 * time.Millisecond, Lends: []bool{true, true}, Borrows: []bool{true, true}, Coarse: true}, 0)
@@ -416,7 +418,7 @@ func TestConcurrentLeasesKeepTheBoundWhileSharesChange(t *testing.T) {
 	}
 }
 
-// For rule "lower-first", with work that is paid by leases.
+// Tests rule "lower-first" for requests that are paid from per-core leases.
 func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 	g := newGroup(Config{Classes: 1, Cores: 2, Coarse: true}, 0)
 	var done atomic.Bool
@@ -466,7 +468,8 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 	}
 }
 
-// A decision for a tenant looks at the lease first and pays last.
+// A decision for a tenant checks the lease first and pays from it last, so the lease can change in
+// between.
 func TestALeaseThatChangedAfterCanPayPaysNothing(t *testing.T) {
 	for name, change := range map[string]func(g *Group, c *Stripe){
 		"the share was lowered":    func(g *Group, _ *Stripe) { g.set(sec, sharesOf(10)) },
@@ -494,7 +497,7 @@ func TestALeaseThatChangedAfterCanPayPaysNothing(t *testing.T) {
 	}
 }
 
-// inStripes returns the units that lie in stripes.
+// inStripes returns the units that are leased to stripes.
 func (g *Group) inStripes() (sum uint64) {
 	for i := range g.stripes {
 		sum += g.stripes[i].lease.Load() & leftMask
@@ -523,8 +526,8 @@ func TestALeaseEndsByTheClockWithItsSegment(t *testing.T) {
 	}
 }
 
-// A goroutine that was paused in the middle of a refill may put a lease in place when the
-// share has long changed.
+// A goroutine that was paused in the middle of a refill may install a lease long after the share
+// has changed.
 func TestALeaseThatComesLatePaysNothing(t *testing.T) {
 	g := newGroup(Config{Classes: 1, Cores: 2, Coarse: true}, 0)
 	g.set(0, sharesOf(1000))
@@ -564,7 +567,7 @@ func TestASuccessorInheritsLeasedTokens(t *testing.T) {
 	}
 }
 
-// What is told to clients counts what lies in stripes as there.
+// The quota and Retry-After reported to clients count leased tokens as available.
 func TestQuotaAndRetryAfterIncludeLeasedTokens(t *testing.T) {
 	g := newGroup(Config{Classes: 2, Cores: 4}, 0)
 	g.set(0, sharesOf(1000, 500))
@@ -595,8 +598,7 @@ func TestSmallBucketsAreNeverLeased(t *testing.T) {
 	}
 }
 
-// One goroutine that is not very busy is enough that nothing is leased; one that
-// is gets a lease, if there is plenty.
+// A core with light traffic gets no lease. A busy core gets one if the bucket has plenty of tokens.
 func TestLeasesBeginForBusyCoresOnly(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
@@ -638,7 +640,7 @@ func TestStripesOfDifferentCoresShareNoCacheLine(t *testing.T) {
 	}
 }
 
-// What is remembered of an empty bucket must not outlive a token's return.
+// A refund must invalidate the cached refusal of an empty bucket.
 func TestARefundInvalidatesTheCachedRefusal(t *testing.T) {
 	g := newGroup(Config{Classes: 1, Cores: 2}, 0)
 	g.set(0, []Step{{Until: math.MaxInt64, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})

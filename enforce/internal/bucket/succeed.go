@@ -2,14 +2,15 @@ package bucket
 
 import "slices"
 
-// Remains is what the buckets of a retired group had left.
+// Remains holds the tokens that were left in the buckets of a retired group.
 type Remains struct {
-	At   int64 // the instant: that of Retire, or a little later
+	At   int64 // the time of Retire, or slightly later
 	of   *Group
-	left []int64 // micro-units by bucket, negative where more was spent since
+	left []int64 // micro-units by bucket; negative if more was spent after At
 }
 
-// succession is where the requests of a retired group that are still under way are corrected.
+// succession links a retired group to its successor, which receives the cost corrections of
+// requests that are still in flight.
 type succession struct {
 	next *Group
 	from []int
@@ -26,8 +27,8 @@ func (s *succession) follow(class int) int {
 // Renumbered returns the index of a class in the group's successor, or -1 if it is gone.
 func (g *Group) Renumbered(class int) int { return g.successor.Load().follow(class) }
 
-// Inherit starts a new group, which nobody uses yet, with the tokens, debts and counts of a
-// retired one. Class k continues its class from[k], unless that is -1. steps is from [Clean].
+// Inherit initialises a new, unused group with the tokens, debts and counts of a retired one. Class
+// k continues the retired class from[k], unless that is -1. steps must come from [Clean].
 func (g *Group) Inherit(r Remains, from []int, steps []Step) {
 	points := make([]point, len(g.spent))
 	carry := func(b int, left int64) {
@@ -42,7 +43,7 @@ func (g *Group) Inherit(r Remains, from []int, steps []Step) {
 			g.tenantRates[k].inherit(r.of.tenantRates[old])
 		}
 	}
-	if capacity := r.of.capacity.Load(); capacity != nil { // or g would drop the tokens before it is told its room
+	if capacity := r.of.capacity.Load(); capacity != nil { // otherwise g would drop the stored tokens before its capacity is set
 		g.capacity.Store(renumberedCapacity(capacity, from))
 	}
 	g.steps = steps
@@ -69,7 +70,7 @@ func (g *Group) inheritCounts(class int, before *Group, old int) {
 	}
 }
 
-// Retire lowers the share to nothing and takes out all tokens.
+// Retire lowers the share to zero and removes all tokens.
 func (g *Group) Retire(now int64) Remains {
 	g.setting.Lock()
 	defer g.setting.Unlock()
@@ -99,8 +100,8 @@ func (g *Group) Retire(now int64) Remains {
 	}
 }
 
-// drain takes what bucket b holds at the start of n, in one step, so that nobody
-// else can spend it.
+// drain atomically removes the tokens that bucket b holds at the start of segment n, so that no
+// concurrent decision can spend them.
 func (g *Group) drain(b int, s, n *segment) int64 {
 	end := n.lines[b].c0
 	for {

@@ -9,10 +9,12 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// Upper bounds on what the buckets admit from now on, for the requests that wait.
+// This file computes upper bounds on future admissions. The wait queue uses them to refuse requests
+// that cannot be admitted before their deadline.
 
-// AppendRateSupply appends the bound of a class, if its limit is known. The node's share may rise at any
-// time, so the rate is that of all nodes together. elsewhere is the micro-units that peers could send.
+// AppendRateSupply appends an upper bound on a class's future admissions, if its configured limit
+// is known. The node's share may rise at any time, so the bound uses the cluster-wide rate.
+// elsewhere is the micro-units that peers could send.
 func (v View) AppendRateSupply(to []queue.Supply, class int, elsewhere int64, why cause.Cause) []queue.Supply {
 	w := v.g.written.Load()
 	if w == nil {
@@ -28,8 +30,8 @@ func (v View) AppendRateSupply(to []queue.Supply, class int, elsewhere int64, wh
 	return appendEvenSupply(to, satAdd(max(tokens, 0), elsewhere), rate, why)
 }
 
-// AppendSupply appends the bound of a tenant whose bucket holds some micro-units. A percentage has none,
-// because its rate may rise at any time.
+// AppendSupply appends an upper bound on the future admissions of a tenant whose bucket holds level
+// micro-units. A percentage limit has no such bound, because its rate may rise at any time.
 func (p *TenantRate) AppendSupply(to []queue.Supply, level int64) []queue.Supply {
 	return appendEvenSupply(to, max(level, 0), p.cfg.Rate, cause.Each)
 }
@@ -38,12 +40,13 @@ func appendEvenSupply(to []queue.Supply, micro int64, rate allocator.Rate, why c
 	if rate <= 0 {
 		return to
 	}
-	const every = time.Duration(allocator.Unit) * time.Second // in which a rate earns its number in whole units
+	const every = time.Duration(allocator.Unit) * time.Second // in this time, a rate of n micro-units per second earns n units
 	first := wide.MulDiv(Unit-micro%Unit, int64(every)/Unit, int64(rate), int64(every))
 	return append(to, queue.Supply{Units: micro / Unit, First: time.Duration(first), Step: int64(rate), Every: every, Even: true, Cause: uint8(why)})
 }
 
-// AppendAllowanceSupplies appends the bound of each window of the allowance whose remainder is certain.
+// AppendAllowanceSupplies appends an upper bound on future admissions for each allowance window
+// whose remaining units are known for certain.
 func (v View) AppendAllowanceSupplies(to []queue.Supply, why cause.Cause) []queue.Supply {
 	if v.g.allowance == nil {
 		return to

@@ -7,19 +7,20 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Each bucket is a line and a cell. The line gives its credit by the time, and belongs to the
-// segment, a stretch of constant rates. The cell has what was spent. Index 0 is the budget, and
-// 1+k class k. A stripe is one core's shortcut: it may remember that the bucket is dry, or hold
-// a lease of tokens that were charged in advance. recall takes leases back.
+// Each bucket consists of a line, which gives its credit as a function of time, and a spentCounter.
+// The line belongs to the current segment, an interval of constant rates. Index 0 is the budget,
+// and 1+k is class k. A stripe is one core's fast path: it may cache that the bucket is empty, or
+// hold a lease of tokens that were charged in advance. recall takes leases back.
 
 // ValidCost reports whether a cost is within 1..MaxCost units.
 func ValidCost(cost int64) bool { return uint64(cost-1) < MaxCost }
 
-// BoundCost returns the nearest of 0..MaxCost.
+// BoundCost clamps cost to 0..MaxCost.
 func BoundCost(cost int64) int64 { return min(max(cost, 0), MaxCost) }
 
-// Take charges a valid cost to a class, or its lender, and to the budget and its allowance. It
-// returns the class that paid, or takes nothing and says why. c is a stripe of the class.
+// Take charges a valid cost to a class, or to a class that lends to it, and to the budget and its
+// allowance. It returns the class that paid, or takes nothing and returns the cause. c is a stripe
+// of the class.
 func (g *Group) Take(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
 	if why := c.CachedRefusal(g, now, cost); why != cause.None {
 		return -1, why
@@ -30,7 +31,8 @@ func (g *Group) Take(c *Stripe, now int64, class int, cost int64) (from int, why
 	return g.TakeSlow(c, now, class, cost)
 }
 
-// TakeSlow is Take where the stripe has neither a cached refusal nor a lease.
+// TakeSlow is the slow path of Take, for a stripe that has neither a cached refusal nor a usable
+// lease.
 func (g *Group) TakeSlow(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
 	need := uint64(cost * Unit)
 	for {
@@ -52,7 +54,7 @@ func (g *Group) TakeSlow(c *Stripe, now int64, class int, cost int64) (from int,
 			if from < 0 {
 				return -1, c.refuseEmpty(v, class, class, cost, changes)
 			}
-			kept = s.lines[1+from].kept // the budget must be able to pay for these too
+			kept = s.lines[1+from].kept // the budget must also retain the tokens that the lender keeps
 		}
 		if !s.lines[0].has(&g.spent[0], dt, need+kept) {
 			if g.recall(now, s, math.MaxUint64) {
@@ -81,7 +83,7 @@ func (v View) Check(class int, cost int64, earlier func(k int) int64) (from int,
 		if earlier != nil {
 			want = satAdd(earlier(k), want)
 		}
-		return want <= capMax && (v.Has(k, want) || v.Tokens(k) >= want) // the first reads no other core's lease
+		return want <= capMax && (v.Has(k, want) || v.Tokens(k) >= want) // try Has first, because it does not read other cores' leases
 	}
 	kept := int64(0)
 	if from = v.Payer(class, enough); from < 0 {
@@ -96,7 +98,7 @@ func (v View) Check(class int, cost int64, earlier func(k int) int64) (from int,
 	return from, cause.None
 }
 
-// RefusalCause names the cause of a refusal by the bucket of class k or of [Budget].
+// RefusalCause returns the cause of a refusal by the bucket of class k or of [Budget].
 func (v View) RefusalCause(k int, cost int64) cause.Cause {
 	switch ln := &v.s.lines[1+k]; {
 	case ln.rate == 0:
@@ -109,8 +111,8 @@ func (v View) RefusalCause(k int, cost int64) cause.Cause {
 	return cause.Class
 }
 
-// Payer returns the class itself if it can pay, else its lender, else -1. can says whether
-// class k has enough for the request above the micro-units that it keeps.
+// Payer returns the class itself if it can pay, else a class that can lend to it, else -1. can
+// reports whether class k has enough tokens for the request above the kept micro-units.
 func (v View) Payer(class int, can func(k int, kept int64) bool) int {
 	if can(class, 0) {
 		return class
@@ -134,13 +136,14 @@ func (v View) lender(class int, can func(k int, kept int64) bool) int {
 	return -1
 }
 
-// SuspendLending stops a class from lending until the given time.
+// SuspendLending stops a class from lending tokens to other classes until the given time.
 func (g *Group) SuspendLending(class int, until int64) { g.lendsAfter[class].Store(until) }
 
 // Borrow charges a lender that [View.Payer] has chosen, and the budget, or neither.
 func (v View) Borrow(from int, cost int64) bool { return v.pay(from, cost, v.s.lines[1+from].kept) }
 
-// pay charges a class, the budget and the allowance, or none. Both buckets keep some tokens.
+// pay charges a class, the budget and the allowance, or none of them. Both buckets must retain kept
+// micro-units.
 func (v View) pay(from int, cost int64, kept uint64) bool {
 	g, need, dt := v.g, uint64(cost*Unit), v.dt()
 	if !take(&g.spent[1+from].used, &v.s.lines[1+from], dt, need, kept) {
@@ -167,7 +170,7 @@ func take(used *atomic.Uint64, ln *line, dt int64, need, reserve uint64) bool {
 		u := used.Load()
 		v := u
 		if int64(floor-v) > 0 {
-			v = floor // what overflowed the bucket is gone
+			v = floor // discard the credit that overflowed the bucket
 		}
 		v += need
 		if int64(c-reserve-v) < 0 {
@@ -199,17 +202,19 @@ func (g *Group) giveBack(class int, units int64) {
 	g.untake(0, uint64(units*Unit))
 }
 
-// Refund undoes a Take that class from has paid. Counts do not change.
+// Refund undoes a Take that was paid by the class from. Counts do not change.
 func (g *Group) Refund(from int, cost int64) {
 	g.giveBack(from, cost)
 	g.allowance.add(untimed, cost)
 }
 
-// Adjust changes by delta units what a request of a class has taken from the class from. It
-// may leave a debt. If the group has a successor, that is changed instead.
+// Adjust changes a request's charge by delta units. class is the request's class, and from is the
+// class that paid. Adjust may overdraw the buckets. If the group has been replaced, its successor
+// is adjusted instead.
 func (g *Group) Adjust(now int64, class, from int, delta int64) { g.Settle(now, class, from, delta, 0) }
 
-// Settle is Adjust where the buckets have already paid some units of delta, by [View.PayAhead].
+// Settle is Adjust for a request that has already prepaid ahead units of delta with
+// [View.PayAhead].
 func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 	for s := g.successor.Load(); s != nil; s = g.successor.Load() {
 		g, class, from = s.next, s.follow(class), s.follow(from)
@@ -225,7 +230,7 @@ func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 	if owed < 0 {
 		g.changes.Add(1)
 	} else if left < 0 {
-		g.recall(now, s, math.MaxUint64) // or the cores would go on admitting from their leases
+		g.recall(now, s, math.MaxUint64) // otherwise the cores would keep admitting from their leases
 	}
 	g.allowance.add(now, -delta)
 	if class >= 0 {
@@ -233,7 +238,8 @@ func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 	}
 }
 
-// Forfeit takes units from a class and from the budget, and may leave a debt. Nothing counts them.
+// Forfeit takes units from a class and from the budget, even if that overdraws them. It updates no
+// counters.
 func (g *Group) Forfeit(now int64, class int, units int64) {
 	s := g.at(now)
 	for _, b := range [...]int{0, 1 + class} {
@@ -241,7 +247,8 @@ func (g *Group) Forfeit(now int64, class int, units int64) {
 	}
 }
 
-// force takes micro-units from a bucket whatever it contains, and returns what is left.
+// force takes micro-units from a bucket even if that overdraws it, and returns the resulting token
+// count.
 func (ln *line) force(c *spentCounter, dt, micro int64) int64 {
 	credit := ln.at(dt)
 	for {

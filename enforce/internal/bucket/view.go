@@ -15,10 +15,10 @@ const Budget = -1
 // shares follow demand within about a second.
 const NoToken = 10 * time.Second
 
-// waitMax bounds every wait that a client is told.
+// waitMax caps every wait that is reported to a client.
 const waitMax = time.Hour
 
-// View is a group at one instant, under one share. Its amounts are micro-units.
+// View is a group at one point in time, under one share. Its amounts are micro-units.
 type View struct {
 	g   *Group
 	s   *segment
@@ -28,37 +28,40 @@ type View struct {
 // At returns the view at now.
 func (g *Group) At(now int64) View { return View{g, g.at(now), now} }
 
-// Now returns the view's instant.
+// Now returns the view's timestamp.
 func (v View) Now() int64 { return v.now }
 
-// Fresh moves a stale view on to the start of its share, so that tokens which are there have no wait.
+// Fresh advances a stale view to the start of its segment, so that no wait is reported for tokens
+// that are already available.
 func (v View) Fresh() View { return View{v.g, v.s, max(v.now, v.s.t0)} }
 
-// dt returns the time into the segment. A stale reading sees the segment's start.
+// dt returns the nanoseconds since the segment's start, or 0 for a stale timestamp.
 func (v View) dt() int64 { return max(v.now-v.s.t0, 0) }
 
 // Rate returns the rate of class k.
 func (v View) Rate(k int) allocator.Rate { return v.s.lines[1+k].rate }
 
-// Rate returns the rate of a class at the last decision, for callers without a reading.
+// Rate returns the rate of a class as of the last decision, for callers without a timestamp.
 func (g *Group) Rate(class int) allocator.Rate { return g.seg.Load().lines[1+class].rate }
 
-// Size returns the most that class k can spend at once.
+// Size returns the maximum that class k can spend at once: the smaller of its own and the budget's
+// bucket size.
 func (v View) Size(k int) int64 { return int64(min(v.s.lines[1+k].cap, v.s.lines[0].cap)) }
 
-// Tokens returns what class k holds, leases included; negative in debt.
+// Tokens returns the tokens of class k, including those leased to cores; negative if overdrawn.
 func (v View) Tokens(k int) int64 { return v.g.tokens(v.s, 1+k, v.dt()) }
 
-// Has reports whether class k holds an amount outside its leases.
+// Has reports whether class k holds amount, not counting tokens leased to cores.
 func (v View) Has(k int, amount int64) bool {
 	return v.s.lines[1+k].has(&v.g.spent[1+k], v.dt(), uint64(amount))
 }
 
-// NearFullParts is the top part of a bucket: 1/Brim of it. No reserve reaches into it, so a request that
-// it can pay for needs no further thought.
+// NearFullParts defines the top 1/NearFullParts of a bucket. No fairness reserve extends into that
+// part, so a request that can be paid from it needs no fairness check.
 const NearFullParts = 32
 
-// NearlyFull reports whether a class and the budget can pay a cost from the class's brim.
+// NearlyFull reports whether a class and the budget can both pay cost from the top 1/NearFullParts
+// of the class's bucket size.
 func (g *Group) NearlyFull(now int64, class int, cost int64) bool {
 	s := g.at(now)
 	ln, dt := &s.lines[1+class], max(now-s.t0, 0)
@@ -66,8 +69,8 @@ func (g *Group) NearlyFull(now int64, class int, cost int64) bool {
 	return ln.has(&g.spent[1+class], dt, need) && s.lines[0].has(&g.spent[0], dt, need)
 }
 
-// Recall ends the leases of a class, which make its bucket smaller, and reports whether to
-// look again.
+// Recall ends the per-core leases of a class, which reduce its bucket size, and reports whether the
+// caller should retry.
 func (v View) Recall(class int) bool { return v.g.recall(v.now, v.s, 1<<class) }
 
 // Quota is enforce.Quota.
@@ -88,7 +91,7 @@ func (v View) Bucket(class int) Quota {
 	return q
 }
 
-// Quota is Bucket without tokens while the allowance admits nothing.
+// Quota is like Bucket, but reports zero tokens while the allowance is exhausted.
 func (v View) Quota(class int) Quota {
 	q := v.Bucket(class)
 	if !v.g.Open(v.now) {
@@ -97,7 +100,8 @@ func (v View) Quota(class int) Quota {
 	return q
 }
 
-// quota describes a bucket that holds have micro-units, and may spend at most most units.
+// quota describes a bucket that holds have micro-units. The reported tokens are capped at maximum
+// units.
 func (ln *line) quota(have, maximum int64) Quota {
 	q := Quota{Rate: ln.rate, Cap: int64(ln.cap) / Unit, Tokens: max(0, min(have/Unit, maximum)), Full: NoToken}
 	if ln.mult > 0 {
@@ -106,18 +110,19 @@ func (ln *line) quota(have, maximum int64) Quota {
 	return q
 }
 
-// tokens returns what bucket b holds, in micro-units; negative in debt.
+// tokens returns the micro-units in bucket b; negative if overdrawn.
 func (g *Group) tokens(s *segment, b int, dt int64) int64 {
 	ln := &s.lines[b]
 	return min(int64(ln.at(dt)-g.spent[b].used.Load()), int64(ln.cap)) + g.inLeases(s, b)
 }
 
-// RetryAfter returns when Take could succeed for a valid cost if nobody else took the tokens.
+// RetryAfter returns the time until Take could succeed for a valid cost if no other request took
+// the tokens.
 func (v View) RetryAfter(class int, cost int64) time.Duration {
 	return max(v.TimeUntil(class, cost*Unit), v.AllowanceWait(cost))
 }
 
-// AllowanceWait returns when the allowance could have a cost.
+// AllowanceWait returns the time until the allowance could cover cost.
 func (v View) AllowanceWait(cost int64) time.Duration {
 	return min(v.g.allowance.wait(v.now, cost), waitMax)
 }
@@ -132,7 +137,8 @@ func (v View) TimeUntil(class int, amount int64) time.Duration {
 	return min(v.g.capWait(time.Duration(max(wait, total))), waitMax)
 }
 
-// capWait shortens a wait at the present rate to what the node expects.
+// capWait caps a wait computed from the current rate at enforce.Leeway.Wait, which is set when the
+// node expects its rate to rise.
 func (g *Group) capWait(wait time.Duration) time.Duration {
 	if expected := time.Duration(g.maxWait.Load()); expected > 0 {
 		return min(wait, expected)
@@ -170,8 +176,8 @@ func (g *Group) wait(s *segment, b int, now, cost int64) (int64, bool) {
 	return 0, false
 }
 
-// timeFor returns the nanoseconds that a slope takes for some micro-units,
-// rounded up, at most MaxInt64.
+// timeFor returns the nanoseconds in which a line with slope mult earns micro micro-units, rounded
+// up, at most MaxInt64.
 func timeFor(micro int64, mult uint64) int64 {
 	if micro <= 0 {
 		return 0

@@ -17,7 +17,7 @@ import (
 
 const sec = int64(time.Second)
 
-// newAdmitter returns the way of requests to some buckets, and its table of repeats.
+// newAdmitter returns an admit.Limiter for the given buckets, and its table of early retries.
 func newAdmitter(g *bucket.Group) (*admit.Limiter, *repeat.Table) {
 	tenants, repeats := make([]*tenant.Table, g.Classes()), repeat.NewTable(64)
 	for k := range tenants {
@@ -33,7 +33,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 	bucket.Set(g, 0, bucket.SharesOf(1000))
 	var p keyed.Place
 	r := admit.Request{Tenant: 7, Cost: 1}
-	l.DecideRequest(sec, &r, &p) // so that p knows its bucket
+	l.DecideRequest(sec, &r, &p) // caches the bucket's location in p
 	bucket.LeaseNow(g, 10*sec, 0)
 	for core := range g.Cores() { // whatever core this runs on
 		g.Take(g.StripeOf(core, 0), 10*sec, 0, 1)
@@ -46,7 +46,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 	for i := range int64(each) {
 		r.Client = 0
 		if i == 0 {
-			r.Client = 9 // who was refused before
+			r.Client = 9 // a client that was refused before
 		}
 		if i == 1 && !l.Tenants(0).TryAt(10*sec, 1, 7, &p) {
 			t.Fatal("where the bucket is was not remembered")
@@ -77,7 +77,7 @@ func TestDecisionsAllocateNothing(t *testing.T) {
 	bucket.Set(g, 0, bucket.SharesOf(1000, 0))
 	bucket.LeaseNow(g, sec, 0)
 	now := sec
-	for class := range 2 { // one has plenty, the other nothing
+	for class := range 2 { // one class has plenty of tokens, the other has none
 		if n := testing.AllocsPerRun(10_000, func() {
 			now++
 			l.Prepaid(class, 1)
@@ -104,8 +104,8 @@ func TestWhatIsPrepaidIsCountedAndCharged(t *testing.T) {
 	}
 }
 
-// All cores as fast as they can at 100 times the rate, by the real clock: every
-// token is counted.
+// All cores decide as fast as they can, at 100 times the rate, on the real clock. Every token must
+// be accounted for.
 func TestAFloodFromAllCoresGetsRateAndBurstAndNoMore(t *testing.T) {
 	start := time.Now()
 	now := func() int64 { return int64(time.Since(start)) }

@@ -7,20 +7,22 @@ import (
 	"github.com/subak-io/subak/enforce/internal/binding"
 )
 
-// Written is how the limit of a group was written. The buckets know only this node's share of it.
+// Written is a group's cluster-wide limit as it was configured. The buckets themselves have only
+// this node's share of it.
 type Written struct {
-	Classes []binding.Limit // the most that each class can get at all nodes together
-	// Limit and Most are enforce.Written's: the same as rates, which are not rounded.
+	Classes []binding.Limit // the cluster-wide maximum of each class
+	// Limit and Most are the same limits as unrounded rates; see enforce.Written.
 	Limit allocator.Rate
 	Most  []allocator.Rate
-	// Own marks the limit that was written for a tenant, and Blocked one that admits nothing.
+	// Own marks a limit that was configured explicitly for one tenant. Blocked marks such a limit
+	// that admits nothing.
 	Own, Blocked bool
 }
 
 // SetWritten stores w, which must have an entry for each class and not change afterwards.
 func (g *Group) SetWritten(w *Written) { g.written.Store(w) }
 
-// Own reports whether g is the limit that was written for a tenant. g may be nil.
+// Own reports whether g is a limit that was configured explicitly for one tenant. g may be nil.
 func (g *Group) Own() bool {
 	if g == nil {
 		return false
@@ -48,7 +50,7 @@ func (g *Group) asWritten() binding.Limit {
 	return binding.Limit{}
 }
 
-// Limit describes the bound of a tenant whose bucket is in the state q.
+// Limit describes the per-tenant limit for a tenant whose bucket is in the state q.
 func (p *TenantRate) Limit(v View, q Quota) binding.Limit {
 	l, budget := p.written, v.g.asWritten()
 	if p.cfg.Share > 0 {
@@ -58,8 +60,9 @@ func (p *TenantRate) Limit(v View, q Quota) binding.Limit {
 	return l.With(q.Tokens, q.Full)
 }
 
-// Allowance describes the window of the group's allowance that has least left, or else, if
-// some lack the cost, the one that makes it wait longest. It is the zero Limit if there is none.
+// Allowance describes one window of the group's allowance. If some windows cannot cover cost, it
+// chooses the one with the longest wait, and otherwise the one with the fewest units left. It
+// returns the zero Limit if there is no allowance.
 func (v View) Allowance(cost int64) (tightest binding.Limit) {
 	if v.g.allowance == nil {
 		return tightest
@@ -80,7 +83,7 @@ func (v View) Allowance(cost int64) (tightest binding.Limit) {
 	return tightest
 }
 
-// Whole is enforce.Whole: the allowance that a purse is a part of.
+// Whole mirrors enforce.Whole: the cluster-wide allowance that a purse belongs to.
 type Whole struct {
 	Per     string
 	Amount  int64
@@ -89,15 +92,15 @@ type Whole struct {
 	Sure    bool
 }
 
-// SetWhole stores w, unless it is there already.
+// SetWhole stores w if it differs from the current value.
 func (p *Purse) SetWhole(w Whole) {
 	if was := p.whole.Load(); was == nil || *was != w {
 		p.whole.Store(new(w))
 	}
 }
 
-// limit describes a window that ends after some time. It is the zero Limit before SetWhole. p
-// may be nil.
+// limit describes an allowance window that ends after the given duration. It returns the zero Limit
+// before SetWhole. p may be nil.
 func (p *Purse) limit(ends time.Duration) binding.Limit {
 	if p == nil || p.whole.Load() == nil {
 		return binding.Limit{}

@@ -1,5 +1,5 @@
-// Package cause names why a request was refused. The code that refuses sets the cause, so
-// nothing has to work it out afterwards.
+// Package cause lists the reasons for which a request can be refused. The code that refuses a
+// request sets the cause, so it never has to be reconstructed afterwards.
 package cause
 
 // Cause is why a request was refused, or would have been in shadow mode.
@@ -14,29 +14,29 @@ const (
 	NoShare                   // the share is 0
 	UnknownClass              // no such class
 	BadCost                   // the cost is under 1
-	Each                      // the bound on each tenant of the class is spent
+	Each                      // the class's per-tenant limit is exhausted
 	Sibling                   // another charge of the same call was refused
 
 	Allowance         // the budget's allowance is spent, or this node's part of it
-	FairShare         // the class has the tokens, but keeps them for tenants that got less
-	Repeat            // it came back before its Retry-After, and the tokens are kept for new requests
+	FairShare         // the class has the tokens, but reserves them for tenants that have received less
+	Repeat            // a retry arrived before its Retry-After, and the tokens are reserved for new requests
 	TenantLimit       // the limit of this named tenant is spent
-	TenantAllowance   // likewise its allowance
-	TooLargeForTenant // the cost is above what the tenant's bound or limit can hold
+	TenantAllowance   // the allowance of this named tenant is spent
+	TooLargeForTenant // the cost exceeds the size of one of the tenant's buckets
 	Blocked           // the tenant or the key is blocked
 
 	KeyLimit       // the key has spent its limit
-	TooLargeForKey // the cost is above the key's whole limit, or its burst
+	TooLargeForKey // the cost exceeds the key's entire limit, or its burst
 	NoMajority     // a strict key limit could not be confirmed by a majority of the nodes
-	TableFull      // a strict key limit has no room for a new key
+	TableFull      // a strict key limit has no free space for a new key
 	BadKey         // backends could read the key in several ways
 
-	Origin // the share is spent, and lowered to what the origin takes
-	Paused // the origin has asked for a pause
+	Origin // the share is spent, and was lowered to the rate that the origin accepts
+	Paused // the origin has requested a pause
 
-	OverLimit // the call's estimate is above all that a joint budget allows in a period
+	OverLimit // the call's estimate exceeds a shared bucket's limit for an entire period
 
-	Count = iota // how many there are
+	Count = iota // the number of causes
 )
 
 // Reason returns the number of the enforce.Reason by which metrics and headers report c.
@@ -54,11 +54,11 @@ func (c Cause) Reason() uint8 {
 	return uint8(c)
 }
 
-// OfTenant reports whether the tenant's own bound or limit refused. A larger share would not
-// serve such a request, so it is no demand of its class.
+// OfTenant reports whether one of the tenant's own limits refused the request. A larger share would
+// not admit such a request, so it does not count as demand of its class.
 func (c Cause) OfTenant() bool { return c.Reason() == uint8(Each) || c == TooLargeForTenant }
 
-// Shortage reports whether class or budget has too little at present.
+// Shortage reports whether the class or the budget temporarily has too few tokens.
 func (c Cause) Shortage() bool { return c.Reason() == uint8(Class) || c.Reason() == uint8(Budget) }
 
 // Final reports whether the request would be refused after any wait.
@@ -67,7 +67,7 @@ func (c Cause) Final() bool {
 		c == TooLargeForKey || c == BadKey || c == OverLimit
 }
 
-// String returns the cause's name, as metrics and problem documents have it.
+// String returns the cause's name as used in metrics and problem documents.
 func (c Cause) String() string {
 	return [Count]string{
 		"none", "class", "budget", "too-large", "no-share", "unknown-class", "bad-cost", "each", "sibling",
@@ -77,7 +77,7 @@ func (c Cause) String() string {
 	}[c]
 }
 
-// Words says it to an operator, as a clause that can follow "because".
+// Words describes the cause to an operator, as a clause that can follow "because".
 func (c Cause) Words() string {
 	return [Count]string{
 		None:              "nothing refused it",

@@ -2,7 +2,7 @@ package cause
 
 import "sync/atomic"
 
-// Counts are decisions by cause. They are safe for concurrent use.
+// Counts counts decisions by cause. It is safe for concurrent use.
 type Counts [Count]atomic.Int64
 
 // OfReason returns the sum of the causes that an enforce.Reason stands for.
@@ -15,8 +15,8 @@ func (n *Counts) OfReason(reason uint8) (sum int64) {
 	return sum
 }
 
-// Refusals visits the causes that have occurred. Most classes can meet only a few, and a
-// series for each of the others would be waste.
+// Refusals visits only the refusal causes that have occurred. Most classes can have only a few
+// causes, and a metric series for each of the rest would be wasted.
 func (n *Counts) Refusals(visit func(name string, count int64)) {
 	for c := None + 1; c < Count; c++ {
 		if count := n[c].Load(); count > 0 {

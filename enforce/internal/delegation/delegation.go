@@ -1,14 +1,15 @@
-// Package delegation sets aside part of a class's share for other data planes, such as Envoys,
-// which enforce it themselves until a given time. The local buckets get the rest.
+// Package delegation sets aside part of a class's share for proxies, such as Envoy, which enforce
+// it themselves until a given time. The local buckets (package bucket) get the rest.
 //
-// A carved rate leaves the local buckets before Carve returns and stays out until it
-// expires, across schedule changes. So carved and local rates never exceed the total in
-// force. A carver keeps what it has, and grows only within what the schedule guarantees for
-// the whole period. The caller of Set must not set a total below the carved rate. That
-// happens only if capacity is removed outside the protocol; Short counts it.
+// A delegated rate is removed from the local buckets before Delegate returns, and stays removed
+// until it expires, even across schedule changes. So delegated and local rates together never
+// exceed the current total. A proxy keeps its rate, and can increase it only within the rate that
+// the schedule guarantees for the entire period. The caller of Set must not set a total below the
+// delegated rate. That happens only if capacity is removed outside the protocol; Short counts such
+// schedules.
 //
-// A Schedule is safe for concurrent use. The methods of enforce.Limiter of the same names
-// state the contracts.
+// A Schedule is safe for concurrent use. The corresponding methods of enforce.Limiter, which say
+// "carve" for "delegate", document the contracts.
 package delegation
 
 import (
@@ -21,23 +22,24 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
-// Schedule is a node's share of one budget, divided between the carvers and the local buckets.
+// Schedule is a node's share of one budget, divided between proxies and the local buckets.
 type Schedule struct {
 	buckets *bucket.Group
-	on      atomic.Bool // Carvable or Reserve has been called
+	on      atomic.Bool // Delegable or Reserve has been called
 
 	mu     sync.Mutex // guards what follows, and is held while the buckets' share changes
 	grants []grant
-	given  []bucket.Step // the schedule, including carved rates
-	pinned bool          // no carver may grow until the next schedule
-	covers int64         // until then schedules may be below what was carved
-	short  int64         // schedules below what was carved
+	given  []bucket.Step // the schedule, including delegated rates
+	pinned bool          // no delegated rate may grow until the next schedule
+	covers int64         // until this time, schedules may be below the delegated rate
+	short  int64         // number of schedules that were below the delegated rate
 }
 
-// previousIncarnation is the carver of the rates that a former life of the node may have assigned.
+// previousIncarnation is the placeholder proxy name for rates that the node may have delegated
+// before it restarted.
 const previousIncarnation = "\x00former life"
 
-// New returns the schedule of some buckets. Nobody else may set their share.
+// New returns a schedule that controls buckets. No other code may set their share.
 func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
 
 // Set replaces the schedule.
@@ -47,7 +49,7 @@ func (c *Schedule) Set(now int64, steps []bucket.Step) {
 	c.buckets.SetSchedule(now, c.store(now, bucket.Clean(now, steps, c.buckets.Classes())))
 }
 
-// Delegate replaces a carver's profile for a class, if the schedule has room for it.
+// Delegate replaces a proxy's rate profile for a class, if the schedule has enough capacity for it.
 func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Hold) bool {
 	if uint(class) >= uint(c.buckets.Classes()) || !ordered(profile) {
 		return false
@@ -67,7 +69,7 @@ func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Hold) 
 	return true
 }
 
-// Delegable returns the highest rate that a carver may have from now to until.
+// Delegable returns the highest rate that can be delegated to a proxy from now to until.
 func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) allocator.Rate {
 	if uint(class) >= uint(c.buckets.Classes()) || !c.buckets.Open(now) {
 		return 0
@@ -84,10 +86,10 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 	return minimum
 }
 
-// Delegating reports whether carving is in use.
+// Delegating reports whether delegation is in use.
 func (c *Schedule) Delegating() bool { return c.on.Load() }
 
-// Delegated fills dst with each class's carved rate and returns the total.
+// Delegated fills dst with each class's delegated rate and returns the total.
 func (c *Schedule) Delegated(now int64, dst []allocator.Rate) (total allocator.Rate) {
 	clear(dst)
 	if !c.Delegating() {
@@ -112,12 +114,12 @@ func (c *Schedule) Share(now int64, dst []allocator.Rate) allocator.Rate {
 	return v.Rate(bucket.Budget)
 }
 
-// ShareWithDelegated is Share plus the rates of the carvers of classes.
+// ShareWithDelegated is Share plus the rates that existing classes have delegated to proxies.
 func (c *Schedule) ShareWithDelegated(now int64, dst []allocator.Rate) allocator.Rate {
 	if !c.Delegating() {
 		return c.Share(now, dst)
 	}
-	c.mu.Lock() // so that a rate which is moving is not counted twice
+	c.mu.Lock() // so that a rate that is being delegated or returned is not counted twice
 	defer c.mu.Unlock()
 	total := c.Share(now, dst)
 	for _, x := range c.grants {
@@ -132,7 +134,7 @@ func (c *Schedule) ShareWithDelegated(now int64, dst []allocator.Rate) allocator
 	return total
 }
 
-// Pin returns the total carved rate and stops it from growing.
+// Pin returns the total delegated rate and prevents it from growing.
 func (c *Schedule) Pin(now int64) (total allocator.Rate) {
 	if !c.Delegating() {
 		return 0
@@ -153,7 +155,8 @@ func (c *Schedule) Unpin() {
 	c.pinned = false
 }
 
-// Lapsed reports whether an expired rate is still missing from the local buckets.
+// Lapsed reports whether a delegated rate has expired but has not yet been returned to the local
+// buckets.
 func (c *Schedule) Lapsed(now int64) bool {
 	if !c.Delegating() {
 		return false
@@ -170,7 +173,7 @@ func (c *Schedule) Lapsed(now int64) bool {
 	return false
 }
 
-// DelegatedProfile returns the sum of all carvers' profiles.
+// DelegatedProfile returns the sum of the rate profiles of all proxies.
 func (c *Schedule) DelegatedProfile(now int64) []Hold {
 	if !c.Delegating() {
 		return nil
@@ -194,14 +197,15 @@ func (c *Schedule) DelegatedProfile(now int64) []Hold {
 	return out
 }
 
-// Cover allows schedules below the carved rate until the given time.
+// Cover allows schedules below the delegated rate until the given time.
 func (c *Schedule) Cover(until int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.covers = max(c.covers, until)
 }
 
-// Reserve keeps a rate out of the local buckets for the node's former life.
+// Reserve withholds a rate from the local buckets, because the node's previous incarnation may have
+// delegated it.
 func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.on.Store(true)
 	c.mu.Lock()
@@ -210,7 +214,7 @@ func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.reinstall(now)
 }
 
-// TakeOver moves a rate from the reserve of the former life to a carver.
+// TakeOver moves a rate that was reserved for the node's previous incarnation to a proxy.
 func (c *Schedule) TakeOver(now int64, class int, proxy string, rate allocator.Rate) (until int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,14 +251,14 @@ func (c *Schedule) Lasting() allocator.Rate {
 	return 0
 }
 
-// Short counts the schedules whose total was below what was carved.
+// Short returns the number of schedules whose total was below the delegated rate.
 func (c *Schedule) Short() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.short
 }
 
-// reinstall applies a change of carved rates. c.mu must be held.
+// reinstall updates the local buckets after a change of delegated rates. c.mu must be held.
 func (c *Schedule) reinstall(now int64) {
 	if c.given == nil { // no schedule yet
 		c.given = bucket.Clean(now, nil, c.buckets.Classes())
@@ -270,8 +274,8 @@ func (c *Schedule) Retire(now int64) bucket.Remains {
 	return c.buckets.Retire(now)
 }
 
-// Inherit starts a new schedule with the carves of a retired one, and its buckets with what
-// remains. from is as for [bucket.Group.Inherit].
+// Inherit initialises a new schedule with the delegations of a retired one, and its buckets with
+// the remaining tokens. from is as for [bucket.Group.Inherit].
 func (c *Schedule) Inherit(prev *Schedule, r bucket.Remains, from []int, steps []bucket.Step) {
 	prev.mu.Lock()
 	defer prev.mu.Unlock()

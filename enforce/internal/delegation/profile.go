@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
-// Hold is enforce.Hold.
+// Hold is a rate that a proxy may spend until a given time; see enforce.Hold.
 type Hold struct {
 	Until int64
 	Rate  allocator.Rate
@@ -18,14 +18,14 @@ type Hold struct {
 // HoldsMax is the highest number of holds in one profile.
 const HoldsMax = 128
 
-// grant is one carver's part of one class.
+// grant is the rate profile that one class has delegated to one proxy.
 type grant struct {
 	class   int // -1 if the class was removed; it then counts only against the total
 	proxy   string
 	profile []Hold // Until rises, Rate falls
 }
 
-// rateAt returns what may be spent at t.
+// rateAt returns the rate that a profile allows at time t.
 func rateAt(profile []Hold, t int64) allocator.Rate {
 	for i := range profile {
 		if t < profile[i].Until {
@@ -64,8 +64,8 @@ func (c *Schedule) put(x grant) {
 	}
 }
 
-// changeTimes returns now and every later instant at which a rate that matters
-// changes, in order.
+// changeTimes returns, in order, now and every later time at which the schedule, a delegated rate
+// or the profile fresh changes.
 func (c *Schedule) changeTimes(now int64, fresh []Hold) []int64 {
 	ts := []int64{now}
 	add := func(t int64) {
@@ -88,7 +88,7 @@ func (c *Schedule) changeTimes(now int64, fresh []Hold) []int64 {
 	return slices.Compact(ts)
 }
 
-// sum returns the total carved rate at t.
+// sum returns the total delegated rate at time t.
 func (c *Schedule) sum(t int64) (total allocator.Rate) {
 	for i := range c.grants {
 		total += rateAt(c.grants[i].profile, t)
@@ -106,7 +106,8 @@ func (c *Schedule) stepAt(t int64) *bucket.Step {
 	return nil
 }
 
-// available returns the rate of a class that the other carvers leave to this one at t.
+// available returns the rate of a class that can be delegated to proxy at time t, after subtracting
+// the rates of all other proxies.
 func (c *Schedule) available(t int64, class int, proxy string) allocator.Rate {
 	st := c.stepAt(t)
 	if st == nil {
@@ -151,9 +152,9 @@ func (c *Schedule) store(now int64, steps []bucket.Step) []bucket.Step {
 	return c.localSteps(now)
 }
 
-// localSteps subtracts the rates carved at now from every step. An expired rate returns only with
-// the next schedule or Carve, so no rate rises by the clock alone. If a class is overdrawn,
-// the others cover it, lowest priority first.
+// localSteps subtracts the rates delegated at now from every step. An expired rate returns only
+// with the next schedule or Delegate, so no local rate rises merely because time passes. If a class
+// is overdrawn, the other classes cover the shortfall, lowest priority first.
 func (c *Schedule) localSteps(now int64) []bucket.Step {
 	out := make([]bucket.Step, 0, len(c.given))
 	for i := range c.given {

@@ -1,13 +1,12 @@
-// Package meter turns counts of offered work into a demand that is worth publishing: a moving
-// average that follows a jump at once and is quiet otherwise. Integers only, so that a replay
-// gives the same bits.
+// Package meter estimates demand from counts of offered work. The estimate is a moving average that
+// follows large changes immediately and is otherwise stable. It uses only integers, so it is
+// deterministic. enforce.Estimator is its public wrapper.
 //
-// A jump is a change beyond both 4 sigma and JumpPPM, looked for over the last
-// 1, 4 and 16 intervals: big steps show in one, small ones need more counts
-// to stand out from chance. Sigma is that of a Poisson process, widened by the
-// dispersion measured (requests of unequal cost, bursts). After a jump the
-// estimate is the plain mean of what came since, until that is as long as the
-// moving average's memory.
+// A jump is a change that exceeds both 4 sigma and JumpPPM over the last 1, 4 or 16 intervals. A
+// large step shows in one interval; a small step needs more counts to stand out from noise. Sigma
+// is that of a Poisson process, scaled by the measured dispersion (from unequal costs and bursts).
+// After a jump, the estimate is the plain mean since the jump, until that period reaches the moving
+// average's time constant.
 //
 // A Meter is not safe for concurrent use.
 package meter
@@ -22,7 +21,7 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Config is enforce.Config.
+// Config mirrors enforce.EstimatorConfig.
 type Config struct {
 	Tick                                                 time.Duration
 	SmoothTicks, JumpPPM, BandPPM, StaleTicks, HalfTicks int64
@@ -53,8 +52,8 @@ const (
 	offeredMax = int64(1) << 40
 	history    = 16
 	stepMin    = 2
-	// noisyJumps is the number of jumps in the history that indicates noise. A pulse makes
-	// two.
+	// noisyJumps is the number of jumps in the history from which they are treated as noise. One
+	// pulse of demand causes two jumps.
 	noisyJumps = 4
 	// An interval has the weight 1/gain in the dispersion. A spike (a jump that lasts one
 	// interval) is rare and certain to be noise, so it weighs more.
@@ -68,20 +67,20 @@ const (
 type Meter struct {
 	cfg     Config
 	started bool
-	last    int64 // reading of the last update; lease clock
-	carry   int64 // units counted in intervals still too short
+	last    int64 // time of the last update; lease clock
+	carry   int64 // units carried over from intervals shorter than intervalMin
 
 	est        int64  // micro-units per second
-	age        int64  // ns that the estimate averages over, at most the memory
-	lead       int64  // micro-units that are published on top of those seen since a step up
-	justJumped bool   // the newest interval jumped: it may hold only part of the step
+	age        int64  // ns that the estimate averages over, at most SmoothTicks ticks
+	lead       int64  // extra micro-units added to the published demand after a step up
+	justJumped bool   // the newest interval jumped, and may contain only part of the step
 	jumps      uint16 // which of the last intervals jumped, the newest in bit 0
 
 	prior, priorAge int64 // est and age before the newest jump
 	disp            int64 // variance per mean, in micro-units; at least one unit
 
 	dispBeforeSpike int64 // disp before the newest spike
-	spikeLeft       int   // intervals in which calm may still be restored
+	spikeLeft       int   // remaining intervals in which dispBeforeSpike may be restored
 
 	ring      [history]interval // [0] is the newest
 	filled    int
@@ -90,12 +89,12 @@ type Meter struct {
 
 type interval struct{ units, ns int64 }
 
-// New returns a meter that has seen nothing.
+// New returns a meter without any samples.
 func New(cfg Config) Meter {
 	return Meter{cfg: cfg.withDefaults(), disp: ppm}
 }
 
-// Update takes the units offered since the last call; see enforce.Meter.Update.
+// Update takes the units offered since the last call; see enforce.Estimator.Update.
 func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) {
 	offered = min(max(offered, 0), offeredMax)
 	if !m.started {
@@ -119,9 +118,9 @@ func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) 
 
 // follow updates the estimate and reports whether it jumped.
 //
-// Noise is never learned from real steps of demand, or later steps would not stand out. A
-// jump that lasts is a step. A jump that is gone in the next interval is a spike, unless
-// another follows at once. Many jumps close together are noise.
+// Real steps in demand never raise the noise estimate, because later steps would then go
+// undetected. A jump that persists is a step. A jump that is gone in the next interval is a spike,
+// unless another follows immediately. Many jumps close together are noise.
 func (m *Meter) follow(x interval) (jumped bool) {
 	m.jumps <<= 1
 	if m.justJumped {
@@ -144,7 +143,7 @@ func (m *Meter) follow(x interval) (jumped bool) {
 	return true
 }
 
-// confirmJump uses the first whole interval after a jump to tell a step from a spike.
+// confirmJump uses the first complete interval after a jump to distinguish a step from a spike.
 func (m *Meter) confirmJump(x interval) {
 	rate := rateOf(x)
 	if m.unlikely(x, m.prior) || abs(m.est-m.prior) < 4*abs(rate-m.prior) {
@@ -160,7 +159,8 @@ func (m *Meter) confirmJump(x interval) {
 	m.smooth(x)
 }
 
-// undoSpike unlearns a spike if another interval stands out soon after it.
+// undoSpike reverts a spike's effect on the dispersion if another unusually high interval follows
+// soon after it.
 func (m *Meter) undoSpike(x interval) {
 	if m.spikeLeft == 0 {
 		return
@@ -181,8 +181,8 @@ func (m *Meter) push(x interval) {
 	m.filled = min(m.filled+1, history)
 }
 
-// jump looks for a change that chance does not explain, over growing windows,
-// and follows it.
+// jump looks for a statistically significant change over the last 1, 4 and 16 intervals, and
+// restarts the estimate if it finds one.
 func (m *Meter) jump() bool {
 	var sum interval
 	for i := range m.filled {
@@ -193,10 +193,10 @@ func (m *Meter) jump() bool {
 			continue
 		}
 		m.justJumped = n == 1
-		m.filled = m.stepLength(n) // what came before belongs to the old level
+		m.filled = m.stepLength(n) // drop the intervals from before the step
 		complete := sum
 		if n > 1 {
-			complete = m.sum(m.filled - 1) // the first may hold only part of the step
+			complete = m.sum(m.filled - 1) // the oldest interval may contain only part of the step
 		}
 		m.restart(rateOf(complete), complete.ns, m.est)
 		return true
@@ -204,8 +204,9 @@ func (m *Meter) jump() bool {
 	return false
 }
 
-// stepLength returns how many of the newest n intervals belong to the step: the number that
-// deviates most. It takes at least stepMin if it can, since one may deviate by chance.
+// stepLength returns how many of the newest n intervals belong to the step: the count whose sum
+// deviates most from the estimate. It returns at least stepMin if possible, since a single interval
+// may deviate by chance.
 func (m *Meter) stepLength(n int) (first int) {
 	first = min(n, stepMin)
 	var maximum uint64
@@ -250,20 +251,20 @@ func (m *Meter) unlikely(x interval, rate int64) bool {
 	return off > 4*sigma
 }
 
-// deviation returns how far x is from a rate, and sigma, in micro-units. sigma^2 =
-// dispersion x (mean + dispersion): the latter is about one request and keeps a single one
-// after a long silence from counting as a jump.
+// deviation returns the distance of x from a rate, and sigma, in micro-units. sigma^2 = dispersion
+// x (mean + dispersion). The added dispersion is about one request, and keeps a single request
+// after a long idle period from counting as a jump.
 func (m *Meter) deviation(x interval, rate int64) (off, sigma int64) {
 	want := countOf(rate, x.ns)
 	hi, lo := bits.Mul64(uint64(m.disp), uint64(want)+uint64(m.disp))
 	return abs(x.units*ppm - want), int64(isqrt(hi, lo))
 }
 
-// updateDispersion updates the variance per mean. One deviation counts as at most 4 sigma.
+// updateDispersion updates the ratio of variance to mean. One deviation counts as at most 4 sigma.
 func (m *Meter) updateDispersion(x interval, before, gain int64) {
 	want := countOf(before, x.ns)
 	if x.units == 0 && want < 4*ppm {
-		return // silence says nothing about the size of what is missing
+		return // an empty interval gives no information about the size of requests
 	}
 	off := uint64(abs(x.units*ppm - want))
 	mean := uint64(max(want, ppm))
@@ -286,15 +287,15 @@ func (m *Meter) smooth(x interval) {
 	hi, lo := bits.Mul64(uint64(abs(diff)), uint64(x.ns))
 	step, _ := bits.Div64(hi, lo, uint64(m.age)) // x.ns <= age: fits
 	if diff < 0 {
-		m.est -= max(int64(step), 1) // silence reaches zero in the end
+		m.est -= max(int64(step), 1) // at least 1, so that the estimate eventually reaches zero without traffic
 	} else {
 		m.est += int64(step)
 	}
 }
 
-// publish updates the published value if the estimate has left its band. For two ticks
-// after a jump the band is a quarter as wide, and a step up is overstated by one request:
-// asking for too little costs another round trip, while a surplus is just given back.
+// publish updates the published value if the estimate has left the tolerance band around it. For
+// two ticks after a jump the band is a quarter as wide, and a step up is overstated by one request:
+// requesting too little capacity costs another round trip, while a surplus is simply returned.
 func (m *Meter) publish(jump bool) (allocator.Rate, bool) {
 	band, est := m.cfg.BandPPM, m.est
 	if m.age <= 2*int64(m.cfg.Tick) {
@@ -332,8 +333,7 @@ func perSecond(micro, ns int64) int64 {
 	return wide.MulDiv(micro, int64(time.Second), ns, int64(bucket.MaxRate))
 }
 
-// countOf returns what a rate makes in ns nanoseconds, in micro-units, at most
-// offeredMax units.
+// countOf returns the micro-units that a rate produces in ns nanoseconds, at most offeredMax units.
 func countOf(est, ns int64) int64 { return wide.MulDiv(est, ns, int64(time.Second), offeredMax*ppm) }
 
 func mulPPM(v, part int64) int64 { return wide.MulDiv(v, part, ppm, math.MaxInt64) }

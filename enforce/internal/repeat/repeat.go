@@ -1,6 +1,7 @@
-// Package repeat recognises a request that was refused and comes again before its Retry-After.
-// A repeat is no new demand, and is admitted only from tokens above a reserve, which new
-// requests may spend. Without that, the client that asks most often would get nearly every token.
+// Package repeat detects repeats: refused requests that are retried before their Retry-After. A
+// repeat does not count as new demand, and is admitted only from the tokens above a reserve that
+// new requests may spend. Otherwise the client that retries most often would get nearly every
+// token. Package admit consults the [Table] for each request that has a client hash.
 //
 // Everything is safe for concurrent use, and takes no lock.
 package repeat
@@ -14,14 +15,15 @@ import (
 	"github.com/subak-io/subak/internal/base/paged"
 )
 
-// Table remembers, for a bounded number of refused requests, when their Retry-After
-// ends. One word per entry: 30 bits are a tag of the key, two its state, and the low half
-// is the instant in grains, modulo 2^32 (497 days; a mark left alone for exactly that long
-// seems alive again for its few seconds). A pair of neighbouring words is one set; in a
-// full set the mark that ends sooner is evicted. A lost mark makes a repeat count as new, a
-// clash of tags makes a new request count as a repeat.
+// Table stores, for a bounded number of refused requests, a mark with the time at which their
+// Retry-After ends. A mark is one word: 30 bits of the key as a tag, two bits of state, and the
+// expiry time in grains of 10 ms, modulo 2^32. (After exactly 497 days, an untouched mark appears
+// valid again for its few seconds.) Two adjacent words form a set; in a full set, the mark that
+// expires sooner is evicted. A lost mark makes an early retry count as new, and a tag collision
+// makes a new request count as an early retry.
 //
-// Marks allocate the words: they are most of a limiter's memory, and many budgets refuse little.
+// The words are allocated on first use, because they are most of a limiter's memory and many
+// budgets refuse few requests.
 type Table struct {
 	size  int // a power of two
 	words paged.Array[page]
@@ -46,7 +48,7 @@ func NewTable(n int) *Table {
 // Size returns the number of entries.
 func (t *Table) Size() int { return t.size }
 
-// Mix makes one key of client and class (the finaliser of splitmix64).
+// Mix hashes client and class into one key (the finaliser of splitmix64).
 func Mix(client uint64, class int) uint64 {
 	x := client + uint64(class+1)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -62,7 +64,7 @@ func (t *Table) setOf(words *page, key uint64) (a, b *atomic.Uint64) {
 	return &words[i], &words[i^1]
 }
 
-// left returns the grains until a word's mark ends; 0 when it is over or empty.
+// left returns the grains until the mark in word w expires; 0 if it has expired or w is empty.
 func left(now int64, w uint64) uint32 {
 	d := uint32(w) - uint32(now/grain)
 	if w == 0 || d > grainsMax {
@@ -71,23 +73,26 @@ func left(now int64, w uint64) uint32 {
 	return d
 }
 
-// markState is what is known of the sender of a request.
+// markState records how the sender of a refused request has retried so far.
 type markState uint8
 
 const (
 	unmarked markState = iota
-	// refusedOnce ends with an admission, since the request is then done.
+	// refusedOnce means that the request was refused once. An admission clears the mark, since the
+	// request is then done.
 	refusedOnce
-	// impatient: it was refused again before its time. An admission does not end the mark,
-	// or a client in a loop would turn every admission into new demand.
+	// impatient means that a retry before the Retry-After was refused too. An admission does not
+	// clear the mark, because a client that retries in a loop would then turn every admission into
+	// new demand.
 	impatient
-	// watched: its impatient mark expired, and it is treated as impatient for one more
-	// period.
+	// watched means that an impatient mark has expired. The sender is treated as impatient for one
+	// more period.
 	watched
-	// due is never stored: an impatient mark has just run out. This one request is
-	// new, as that of a client that had waited would be.
+	// due means that an impatient mark has just expired. This one request counts as new, like the
+	// request of a client that waited. The state is derived and never stored.
 	due
-	// waited is never stored either: the sender was refused once, and has obeyed Retry-After.
+	// waited means that the sender was refused once and has obeyed Retry-After. The state is
+	// derived and never stored.
 	waited
 )
 
@@ -98,17 +103,17 @@ const (
 	dueGrains  = uint32(int64(time.Second) / grain)
 )
 
-// Mark is an entry as it was found. The zero value is none.
+// Mark is a snapshot of a request's entry in the Table. The zero value means no entry.
 type Mark struct {
 	word  *atomic.Uint64
 	was   uint64
 	state markState
 }
 
-// Repeat reports whether the request is a repeat.
+// Repeat reports whether the request is a retry that arrived before its Retry-After.
 func (m Mark) Repeat() bool { return m.state != unmarked && m.state < due }
 
-// Impatient reports whether the request has been refused as a repeat before.
+// Impatient reports whether an early retry of the request has already been refused.
 func (m Mark) Impatient() bool { return m.state == impatient }
 
 // Waited reports whether the sender was refused once, and has obeyed Retry-After.
@@ -141,7 +146,7 @@ func (t *Table) Find(now int64, key uint64) Mark {
 	return Mark{}
 }
 
-// Admitted notes that the request has passed.
+// Admitted updates the mark after the request was admitted.
 func (m Mark) Admitted(now int64) {
 	switch m.state {
 	case refusedOnce, waited:
@@ -151,47 +156,49 @@ func (m Mark) Admitted(now int64) {
 	}
 }
 
-// RefusedAgain notes the refusal of a repeat. Only the first one writes.
+// RefusedAgain records the refusal of an early retry. Only the first such refusal writes to the
+// table.
 func (m Mark) RefusedAgain() {
 	if m.state != impatient {
 		m.word.CompareAndSwap(m.was, m.was&^stateBits|uint64(impatient)<<stateShift)
 	}
 }
 
-// Refused notes the refusal of a request that is no repeat, and its Retry-After.
+// Refused records the refusal of a request that is not an early retry, and its Retry-After.
 func (t *Table) Refused(now int64, key uint64, m Mark, after time.Duration) {
 	if m.state == due {
 		m.watch(now, after)
 		return
 	}
 	a, b := t.setOf(t.words.At(t.pageOf(key)), key)
-	// A key keeps its word: Find looks no further than the first with its tag.
+	// Reuse the word that already has this key's tag, because Find stops at the first match.
 	if wa, wb := a.Load(), b.Load(); (wa^key)>>tagShift != 0 && ((wb^key)>>tagShift == 0 || left(now, wa) > left(now, wb)) {
 		a = b
 	}
 	a.Store(markWord(now, key, refusedOnce, after))
 }
 
-// watch renews a mark that is due.
+// watch extends a just-expired impatient mark for one more period, in the state watched.
 func (m Mark) watch(now int64, after time.Duration) {
 	m.word.CompareAndSwap(m.was, markWord(now, m.was, watched, after))
 }
 
-// markWord returns a mark that lasts until the end of the Retry-After that the
-// client is told, which is in whole seconds.
+// markWord returns a mark that expires with the Retry-After sent to the client, which is rounded up
+// to whole seconds.
 func markWord(now int64, key uint64, state markState, after time.Duration) uint64 {
 	secs := max(1, (after+time.Second-1)/time.Second)
 	g := min(uint32(int64(secs*time.Second)/grain), grainsMax)
 	return key>>tagShift<<tagShift | uint64(state)<<stateShift | uint64(uint32(now/grain)+g)
 }
 
-// reserveParts sizes the reserve: this part of a bucket, or of a second of its rate
-// if that is less. Repeats wait for the reserve to fill whenever a share grows.
+// reserveParts sizes the reserve that early retries must leave: 1/reserveParts of the bucket, or of
+// one second's rate if that is less. Whenever a share grows, early retries wait for the reserve to
+// fill.
 const reserveParts = 4
 
-// Payer returns the class that can pay for a repeat and still keep its reserve, or -1. The
-// reserve takes at most half of the room above the request, because a bucket that had to be
-// full would overflow.
+// Payer returns the class that can pay for an early retry and still keep its reserve, or -1. The
+// reserve takes at most half of the bucket space beyond the request's cost, because a bucket that
+// had to be full would overflow.
 func (m Mark) Payer(v bucket.View, class int, cost int64) int {
 	minimum := int64(0)
 	if m.state != refusedOnce {
