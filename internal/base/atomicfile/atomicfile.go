@@ -1,6 +1,6 @@
-// Package atomicfile replaces files so that a reader sees the old content or the new, never a
-// part. Each file is written beside its place and renamed into it. The functions differ in who
-// may read the file and in what a crash of the machine leaves.
+// Package atomicfile replaces files atomically, so that a reader sees either the old or the new
+// content. Each file is written under a temporary name in the same directory, and then renamed. The
+// functions differ in file permissions and in durability after a machine crash.
 //
 // All functions are safe for concurrent use on different paths.
 package atomicfile
@@ -22,9 +22,9 @@ type File struct {
 	Data []byte
 }
 
-// Replace writes files durably, for their owner alone. All are written before any is renamed
-// into place, so a full disk changes none. They are synced at the same time, which lets a
-// journal commit them together. A crash may leave files named PATH.DIGITS behind.
+// Replace durably replaces files, with mode 0600. All files are written before any is renamed, so a
+// full disk changes none. They are synced concurrently, which lets a journaling file system commit
+// them together. A crash may leave temporary files named PATH.DIGITS.
 func Replace(files ...File) error {
 	written, errs := make([]string, len(files)), make([]error, len(files))
 	var writers sync.WaitGroup
@@ -44,7 +44,7 @@ func Replace(files ...File) error {
 			err = os.Rename(written[i], f.Path)
 		}
 		if err != nil && written[i] != "" {
-			_ = os.Remove(written[i]) // else a later sweep does
+			_ = os.Remove(written[i]) // best effort: a later cleanup removes leftovers
 		}
 		dirs = append(dirs, filepath.Dir(f.Path))
 	}
@@ -75,7 +75,7 @@ func StreamTo(path string, write func(io.Writer) (string, error)) error {
 		return SyncDir(filepath.Dir(path))
 	}
 	if written != "" {
-		_ = os.Remove(written) // else a later sweep does
+		_ = os.Remove(written) // best effort: a later cleanup removes leftovers
 	}
 	return err
 }
@@ -89,9 +89,8 @@ func SyncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Publish writes a file that other users may read. The temporary file is hidden, so that a
-// program that reads the whole directory skips it. After a crash of the machine the file may
-// have its old content.
+// Publish atomically writes a world-readable file. The temporary file is hidden, so that programs
+// that read the entire directory skip it. After a machine crash the file may have its old content.
 func Publish(path string, write func(io.Writer) error) error {
 	written, err := writeTemp(filepath.Join(filepath.Dir(path), ".subak-*"), 0o644, write)
 	if err == nil {
@@ -109,8 +108,8 @@ func Publish(path string, write func(io.Writer) error) error {
 	return fmt.Errorf("write %s: %w", path, err)
 }
 
-// ReplaceUnsynced does not wait for the disk: the file outlives the process, but a crash of
-// the machine may tear it. Only one process may write the path.
+// ReplaceUnsynced replaces a file without fsync. The file survives a process crash, but a machine
+// crash may tear it. Only one process may write the path.
 func ReplaceUnsynced(f File) error {
 	if err := os.WriteFile(f.Path+".new", f.Data, 0o600); err != nil {
 		return err
@@ -118,7 +117,7 @@ func ReplaceUnsynced(f File) error {
 	return os.Rename(f.Path+".new", f.Path)
 }
 
-// Bytes is content for [Publish] that is already in memory.
+// Bytes returns a write function for [Publish] that writes data.
 func Bytes(data []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := w.Write(data)
@@ -126,14 +125,14 @@ func Bytes(data []byte) func(io.Writer) error {
 	}
 }
 
-// writeTemp writes and syncs a temporary file. It returns the path even after an error,
-// unless no file was made.
+// writeTemp writes and syncs a temporary file. If the file was created, its path is returned even
+// with an error.
 func writeTemp(pattern string, mode os.FileMode, write func(io.Writer) error) (path string, err error) {
 	out, err := os.CreateTemp(filepath.Dir(pattern), filepath.Base(pattern))
 	if err != nil {
 		return "", err
 	}
-	if err = write(out); err == nil && mode != 0o600 { // some volumes for state refuse any chmod
+	if err = write(out); err == nil && mode != 0o600 { // skip the chmod if possible, because some volumes reject it
 		err = out.Chmod(mode)
 	}
 	if err == nil {

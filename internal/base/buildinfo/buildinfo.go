@@ -45,7 +45,7 @@ func describe(build *debug.BuildInfo, linked string) Info {
 			ours = cmp.Or(dep.Replace, dep)
 		}
 	}
-	if build.Main.Path == module { // otherwise the settings describe the host's repository
+	if build.Main.Path == module { // otherwise the VCS settings describe the embedding program's repository
 		ours = &build.Main
 		for _, s := range build.Settings {
 			switch s.Key {

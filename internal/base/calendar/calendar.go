@@ -1,10 +1,9 @@
 // Package calendar divides time into the days and months of a time zone.
 //
-// A day begins at the first instant that has its date, so it may last 23 or 25 hours. A month
-// begins with its first day, which may be any day; a month that is too short for that day
-// begins on its last. Windows of one period follow each other without a gap.
+// A day begins at the first moment that has its date, so it may last 23 or 25 hours. A month begins
+// on a configurable day, or on its last day if it is too short. Consecutive windows have no gaps.
 //
-// Only [Spec.Load] may read a file, and a [Calendar] is safe for concurrent use.
+// Only [Spec.Load] may read a file. A [Calendar] is safe for concurrent use.
 package calendar
 
 import (
@@ -15,7 +14,7 @@ import (
 	_ "time/tzdata" // for images and machines without zone data
 )
 
-// Period is a kind of window.
+// Period is the length of a calendar window: a day or a month.
 type Period string
 
 // The periods.
@@ -27,13 +26,13 @@ const (
 // Spec describes a calendar. The zero value is UTC, with months that begin on the first.
 type Spec struct {
 	Zone     string `json:"zone,omitempty"`      // a name of the IANA database, such as Europe/Berlin
-	FirstDay int    `json:"first_day,omitempty"` // of a month, up to LastDay
+	FirstDay int    `json:"first_day,omitempty"` // the day on which a month begins, up to LastDay
 }
 
-// LastDay is the highest first day.
+// LastDay is the maximum of [Spec].FirstDay.
 const LastDay = 31
 
-// SpecOf returns the one spelling of a calendar, in which defaults are left out.
+// SpecOf returns the canonical Spec, in which default values are zero.
 func SpecOf(zone string, firstDay int) Spec {
 	if zone == "UTC" || zone == "Etc/UTC" {
 		zone = ""
@@ -44,12 +43,12 @@ func SpecOf(zone string, firstDay int) Spec {
 	return Spec{zone, firstDay}
 }
 
-// WithDefaults returns the zone and the first day as a person would write them.
+// WithDefaults returns the zone and first day, with defaults filled in.
 func (s Spec) WithDefaults() (zone string, firstDay int) {
 	return cmp.Or(s.Zone, "UTC"), max(s.FirstDay, 1)
 }
 
-// Load finds the rules of the zone: those of the machine, or else those in this program.
+// Load loads the time zone, from the machine's zone database or else the embedded one.
 func (s Spec) Load() (Calendar, error) {
 	if s.FirstDay < 0 || s.FirstDay > LastDay {
 		return Calendar{}, fmt.Errorf("no month has a day %d", s.FirstDay)
@@ -57,7 +56,7 @@ func (s Spec) Load() (Calendar, error) {
 	if s.Zone == "" {
 		return Calendar{spec: s}, nil
 	}
-	// Local, localtime, posix/... and right/... mean something else on the next machine.
+	// Reject Local, localtime, posix/... and right/..., whose meaning differs between machines.
 	zone, err := time.LoadLocation(s.Zone)
 	if err != nil || s.Zone == "Local" || s.Zone[0] < 'A' || s.Zone[0] > 'Z' {
 		return Calendar{}, fmt.Errorf("there is no time zone %q", s.Zone)
@@ -71,14 +70,14 @@ type Calendar struct {
 	zone *time.Location // nil for UTC
 }
 
-// Spec returns what the calendar was loaded from. Use it to compare calendars.
+// Spec returns the Spec that the calendar was loaded from. Use it to compare calendars.
 func (c Calendar) Spec() Spec { return c.spec }
 
-// In returns t as the clocks of the zone show it.
+// In returns t in the calendar's time zone.
 func (c Calendar) In(t time.Time) time.Time { return t.In(cmp.Or(c.zone, time.UTC)) }
 
-// Window returns the day or month that holds t, so that start <= t < end. Both are in UTC. The
-// next window is the one that holds end. A call takes microseconds, so keep the result.
+// Window returns the day or month that contains t, so that start <= t < end. Both are in UTC. The
+// next window starts at end. A call takes microseconds, so cache the result.
 func (c Calendar) Window(p Period, t time.Time) (start, end time.Time) {
 	year, month, day := c.In(t).Date()
 	nth := func(n int) time.Time {
@@ -97,11 +96,11 @@ func (c Calendar) Window(p Period, t time.Time) (start, end time.Time) {
 	return start, end
 }
 
-// maxZoneOffset is more than any zone is from UTC, in seconds.
+// maxZoneOffset exceeds every time zone's offset from UTC, in seconds.
 const maxZoneOffset = 16 * 60 * 60
 
-// midnight returns the instant at which a date begins. time.Date does not say which instant it
-// returns where daylight saving skips midnight or repeats it.
+// midnight returns the time at which a date begins. It searches, because time.Date's result is
+// unspecified when daylight saving skips or repeats midnight.
 func (c Calendar) midnight(year int, month time.Month, day int) time.Time {
 	date := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 	if c.zone == nil {

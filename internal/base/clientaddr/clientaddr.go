@@ -1,14 +1,17 @@
-// Package clientaddr says which addresses are one client. Keys, tenants and fair shares all use it,
-// and the snippets for nginx and HAProxy follow the same rules. Its functions are pure.
+// Package clientaddr decides which IP addresses count as the same client. Key limits, tenants and
+// fair sharing all use it, and the generated nginx and HAProxy configurations follow the same
+// rules. Its functions are pure.
 package clientaddr
 
 import "net/netip"
 
-// DefaultBits is the part of an IPv6 address that names a client: a /64 is the least that a site gets.
+// DefaultBits is the IPv6 prefix length that identifies a client. A /64 is the smallest network
+// assigned to a site.
 const DefaultBits = 64
 
-// Unwrap returns the IPv4 address that an IPv6 address stands for, or else the address itself. By
-// their /64, all visitors of one translator would be one client, and one 6to4 host would be 65,536.
+// Unwrap returns the IPv4 address embedded in an IPv6 address, or else the address itself. Without
+// unwrapping, all clients behind one NAT64 translator would share a /64, and one 6to4 host would
+// have 65,536 of them.
 func Unwrap(a netip.Addr) netip.Addr {
 	if a = a.Unmap(); !a.Is6() {
 		return a
@@ -28,8 +31,8 @@ func Unwrap(a netip.Addr) netip.Addr {
 	return a
 }
 
-// TenantName returns the tenant of a client: 192.0.2.1, or 2001:db8:: for that /64. It is empty for
-// an invalid address.
+// TenantName returns the tenant name for a client address: 192.0.2.1, or 2001:db8:: for that /64.
+// It returns "" for an invalid address.
 func TenantName(a netip.Addr) string {
 	switch a = Unwrap(a); {
 	case !a.IsValid():

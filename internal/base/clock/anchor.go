@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// BootError is the largest difference between a counted reading and a full one: the rate's
-// error over anchorSpan, plus a preemption.
+// BootError is the maximum difference between a reading extrapolated from the CPU counter and a
+// full reading of the OS clock: the rate error over anchorSpan, plus a preemption.
 const BootError = 2 * time.Microsecond
 
 const (
-	// anchorSpan is how long readings are extrapolated from a full one, in nanoseconds.
+	// anchorSpan is how long readings are extrapolated from one OS clock reading, in nanoseconds.
 	anchorSpan = int64(500 * time.Microsecond)
 
-	// readMax is the longest that a full reading may take, in nanoseconds, if it is to be
-	// paired with the counter.
+	// readMax is the longest that an OS clock reading may take, in nanoseconds, and still be used
+	// to calibrate the CPU counter.
 	readMax = int64(time.Microsecond)
 
-	// A rate is measured over calibrateMin nanoseconds at first, and again every
+	// The CPU counter's rate is first measured over calibrateMin nanoseconds, and then again every
 	// calibrateEvery.
 	calibrateMin   = int64(10 * time.Millisecond)
 	calibrateEvery = int64(time.Second)
 
-	// Two measurements of the rate agree within 1/2^agreeBits. That is about what
-	// NTP may slew.
+	// Two rate measurements agree if they differ by at most 1/2^agreeBits, which is about NTP's
+	// maximum slew.
 	agreeBits = 10
 
-	// Counting runs slow by 1/2^slowBits, so that it rarely overtakes the next full reading.
-	// If it does, it runs slow by 1/2^slewBits until it is behind again.
+	// Extrapolation deliberately runs slow by 1/2^slowBits, so that it rarely overtakes the next
+	// full reading. If it does, it runs slow by 1/2^slewBits until it is behind again.
 	slowBits, slewBits = 13, 9
 
 	// deviationMax is how far a full reading may be from the counter's prediction, in
@@ -35,26 +35,27 @@ const (
 	deviationMax = int64(10 * time.Microsecond)
 )
 
-// anchor pairs a full reading with a counter value, for extrapolation. It is immutable.
+// anchor pairs a full reading of the OS clock with a CPU counter value, from which later readings
+// are extrapolated. It is immutable.
 type anchor struct {
 	ticks uint64 // the counter's value
-	span  uint64 // for how many ticks readings go on; 0 = full readings only
-	boot  int64  // the reading; no later one is below
-	mult  uint64 // nanoseconds per tick while they do, 32 fraction bits
+	span  uint64 // ticks for which extrapolation is valid; 0 means full readings only
+	boot  int64  // the clock reading at ticks; later readings are never lower
+	mult  uint64 // nanoseconds per tick for extrapolation, with 32 fraction bits
 
 	counts   bool   // the counter may be used
-	rate     uint64 // nanoseconds per tick as measured, 32 fraction bits; 0 = not yet
-	from     uint64 // the counter's value where the measurement began
-	fromBoot int64  // the reading; 0 = not begun
+	rate     uint64 // measured nanoseconds per tick, with 32 fraction bits; 0 if unmeasured
+	from     uint64 // counter value at the start of the rate measurement
+	fromBoot int64  // clock reading at the start of the rate measurement; 0 if not started
 }
 
-// at is the reading d ticks later.
+// at returns the extrapolated reading d ticks after the anchor.
 func (a *anchor) at(d uint64) int64 {
 	hi, lo := bits.Mul64(d, a.mult)
 	return a.boot + int64(hi<<32|lo>>32)
 }
 
-// renew makes a full reading and anchors on it.
+// renew takes a full reading of the OS clock, and installs a new anchor based on it.
 func (b *Boot) renew() int64 {
 	for {
 		old := b.anchor.Load()
@@ -64,7 +65,7 @@ func (b *Boot) renew() int64 {
 		before, t, after := b.bracketedRead(old.rate)
 		n := old.follow(before, after, t)
 		if b.anchor.CompareAndSwap(old, n) {
-			// If counting starts now, it starts above t.
+			// An anchor that starts extrapolation is slightly ahead of t.
 			return max(n.boot, t)
 		}
 		if a := b.anchor.Load(); a.span > 0 {
@@ -75,8 +76,8 @@ func (b *Boot) renew() int64 {
 	}
 }
 
-// bracketedRead makes a full reading between two values of the counter, and again where
-// it was preempted in between.
+// bracketedRead takes a full reading between two CPU counter reads. It retries if it was preempted
+// in between.
 func (b *Boot) bracketedRead(rate uint64) (before uint64, t int64, after uint64) {
 	for range measureTries {
 		before = b.ticksInOrder()
@@ -89,21 +90,21 @@ func (b *Boot) bracketedRead(rate uint64) (before uint64, t int64, after uint64)
 	return before, t, after
 }
 
-// follow returns the anchor after a, given a full reading t that was made between
-// two values of the counter; a itself where nothing is to be changed.
+// follow returns the anchor that succeeds a, given a full reading t taken between the counter
+// values before and after. It returns a itself if nothing changes.
 //
-// It pairs t with the later value, so that no reading runs ahead. Readings then lag by the
-// time that t took.
+// It pairs t with the later counter value, so that extrapolated readings never run ahead. They lag
+// by at most the time that reading t took.
 func (a *anchor) follow(before, after uint64, t int64) *anchor {
 	if a.span == 0 {
 		return a.calibrate(before, after, t)
 	}
 	n := *a
-	floor := a.at(a.span) // no reading was above
+	floor := a.at(a.span) // upper bound of all readings extrapolated from a
 	passed, late := after-a.ticks, took(before, after, a.rate)
 	off := t - a.at(passed)
 	if most := deviationMax + (t-a.boot)>>agreeBits; passed > 1<<63 || off > most || -off > most+late {
-		return &anchor{boot: floor, counts: true} // not the counter that was measured
+		return &anchor{boot: floor, counts: true} // the counter jumped or changed its rate, so recalibrate
 	}
 	n.ticks, n.boot, n.mult = after, max(t, floor), slower(a.rate, slowBits)
 	if floor-t > late {
@@ -118,7 +119,8 @@ func (a *anchor) follow(before, after uint64, t int64) *anchor {
 	return &n
 }
 
-// calibrate measures the rate twice before anybody counts.
+// calibrate measures the CPU counter's rate. Extrapolation starts only after two consecutive
+// measurements agree.
 func (a *anchor) calibrate(before, after uint64, t int64) *anchor {
 	if a.fromBoot != 0 && t-a.fromBoot < calibrateMin {
 		return a
@@ -130,14 +132,14 @@ func (a *anchor) calibrate(before, after uint64, t int64) *anchor {
 	r, ok := rate(after-a.from, t-a.fromBoot)
 	n.rate = r
 	if ok && took(before, after, r) > readMax {
-		return a // the next one will do
+		return a // this reading was too slow, so wait for the next
 	}
 	if !ok || !agree(r, a.rate) {
 		return n
 	}
 	n.ticks, n.mult = after, slower(r, slowBits)
 	n.span, _ = bits.Div64(uint64(anchorSpan)>>32, uint64(anchorSpan)<<32, r)
-	// Above whatever full readings others are making now.
+	// Start above any full reading that another goroutine is taking concurrently.
 	n.boot = max(a.boot, t+readMax+readMax/2)
 	return n
 }
@@ -151,7 +153,7 @@ func rate(ticks uint64, ns int64) (uint64, bool) {
 	return r, r > 1<<26 && r < 1<<42 // 1 MHz to 64 GHz
 }
 
-// agree reports whether two rates differ by no more than they may.
+// agree reports whether two rates are equal within the tolerance of agreeBits.
 func agree(a, b uint64) bool {
 	return a-b <= b>>agreeBits || b-a <= b>>agreeBits
 }

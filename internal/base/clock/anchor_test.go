@@ -9,12 +9,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// counter is a counter beside the time that it should count.
+// counter simulates a CPU counter together with the true time.
 type counter struct {
 	now    int64  // what the clock should read
 	ticks  uint64 // what the counter reads
 	hz     uint64
-	ppm    int64 // by how much the clock's rate is off from what it was, as NTP does it
+	ppm    int64 // error of the clock's rate, as caused by NTP slewing
 	rest   uint64
 	anchor *anchor
 	last   int64
@@ -28,8 +28,8 @@ func (c *counter) pass(ns int64) {
 	c.now += ns + ns*c.ppm/1_000_000
 }
 
-// read does what Boot.Now does, with full readings that take some time, and says
-// whether it counted.
+// read simulates Boot.Now, where a full reading takes the given time. It reports whether the
+// reading was extrapolated.
 func (c *counter) read(takes int64) (reading int64, counted bool) {
 	if d := c.ticks - c.anchor.ticks; d < c.anchor.span {
 		return c.anchor.at(d), true
@@ -66,7 +66,7 @@ func drawCounter(t *rapid.T) *counter {
 	return c
 }
 
-// check compares a reading with the time that it should be.
+// check compares a reading with the true time.
 func (c *counter) check(t *rapid.T, takes int64) {
 	got, counted := c.read(takes)
 	if got < c.last {
@@ -75,7 +75,7 @@ func (c *counter) check(t *rapid.T, takes int64) {
 	c.last = got
 	off := got - c.now
 	if !counted {
-		off += takes - takes/2 // that long ago the reading was made
+		off += takes - takes/2 // the full reading was sampled this long ago
 	}
 	if off > int64(BootError) || off < -int64(BootError) {
 		t.Fatalf("off by %d ns (counted %v, %+v)", off, counted, c.anchor)
@@ -97,7 +97,7 @@ func TestCountedReadingsRiseAndStayWithinTheirError(t *testing.T) {
 				}
 			},
 			"never rest": func(t *rapid.T) {
-				for range 100 { // on both sides of each end of the counting
+				for range 100 { // read just before and after the end of each extrapolation span
 					if left := int64(c.anchor.span-(c.ticks-c.anchor.ticks)) * int64(1e9) / int64(c.hz); left > 50 {
 						c.pass(left - 20)
 						c.check(t, 50)
@@ -111,7 +111,7 @@ func TestCountedReadingsRiseAndStayWithinTheirError(t *testing.T) {
 	})
 }
 
-// The counter runs on through a suspend, or begins again somewhere.
+// During a suspend, the CPU counter either keeps running or restarts at an arbitrary value.
 func TestTheFirstReadingAfterASuspendIsAFullOne(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCounter(t)
@@ -130,7 +130,7 @@ func TestTheFirstReadingAfterASuspendIsAFullOne(t *testing.T) {
 	})
 }
 
-// As after a migration to other hardware.
+// The counter's rate changes, as after a migration to other hardware.
 func TestACounterWithAnotherRateIsFoundOutAndMeasuredAnew(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCounter(t)
@@ -144,7 +144,7 @@ func TestACounterWithAnotherRateIsFoundOutAndMeasuredAnew(t *testing.T) {
 			}
 			c.last, worst = got, max(worst, got-c.now, c.now-got)
 		}
-		// For one span it is believed.
+		// The old rate is used for one more span.
 		if worst > 3*anchorSpan {
 			t.Errorf("off by %d ns in between", worst)
 		}
@@ -154,8 +154,8 @@ func TestACounterWithAnotherRateIsFoundOutAndMeasuredAnew(t *testing.T) {
 	})
 }
 
-// A reading that was preempted is neither taken for a jump of the counter nor
-// believed to be of the moment it ended in.
+// A preempted reading must not be mistaken for a counter jump, nor be attributed to the time at
+// which it finished.
 func TestAPreemptedReadingIsSurvived(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCounter(t)
@@ -170,7 +170,7 @@ func TestAPreemptedReadingIsSurvived(t *testing.T) {
 	})
 }
 
-// fast is a Boot in a bubble with a counter of 3 GHz.
+// fast returns a Boot for a synctest bubble, with a simulated 3 GHz counter.
 func (m *machine) fast() *Boot {
 	b := m.boot()
 	start := time.Now()

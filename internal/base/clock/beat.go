@@ -2,9 +2,9 @@ package clock
 
 import "time"
 
-// UntilBeat returns how long a periodic chore should wait: between half a period and one and a half.
-// Chores that wait so fall on the same instants, and an idle process wakes once for all of them.
-// Waking costs it more than they do.
+// UntilBeat returns the delay until the next multiple of period on the wall clock, between 0.5 and
+// 1.5 periods. Periodic tasks that use it run at the same moments, so an idle process wakes once
+// for all of them. Waking up costs more than the tasks themselves.
 func UntilBeat(period time.Duration) time.Duration {
 	wait := period - time.Duration(time.Now().UnixNano())%period
 	if wait < period/2 { // the wall clock may run a little slower than timers do

@@ -1,31 +1,33 @@
-// Package clock reads the lease clock: nanoseconds that run on while the process
-// is paused and while the machine is suspended (rule "suspend-clock").
+// Package clock provides the monotonic clock that times capacity leases. Unlike Go's monotonic
+// clock, it keeps running while the machine is suspended (rule "suspend-clock"). clock.go has full
+// readings, and anchor.go has the fast path.
 //
-// # Reading it in full
+// # Full readings
 //
-// On Linux, Go's monotonic clock stops during suspend, so Boot adds its offset to
-// CLOCK_BOOTTIME. That system call takes about 300 ns. It is made every refreshEvery, and
-// at once when the wall clock has moved against the monotonic one, as it does in a
-// suspend. (One reading of about 50 ns gives both.) So the first reading after a suspend
-// longer than stepMin includes all of it. The wall clock is only the trigger: setting it
-// by hand changes no reading.
+// On Linux, Go's monotonic clock stops during suspend, so [Boot] adds the offset between that clock
+// and CLOCK_BOOTTIME. Measuring the offset takes a system call of about 300 ns. It is measured
+// every refreshEvery, and immediately when the wall clock has moved relative to the monotonic
+// clock, as it does during a suspend. (One time.Now call of about 50 ns reads both.) The first
+// reading after a suspend longer than stepMin therefore includes the entire suspend. The wall clock
+// is only a trigger: setting it changes no reading.
 //
-// # Reading it fast
+// # Fast readings
 //
-// If the kernel keeps time by the CPU's counter (TSC on amd64, CNTVCT on arm64), Boot
-// makes a full reading every anchorSpan and extrapolates by the counter in between, in
-// about 20 ns. During a suspend the counter either runs on (arm64 requires that) or resets
-// (amd64 loses it with the core's power). Both put it outside anchorSpan, so the next
-// reading is a full one. A counter that merely paused would be noticed anchorSpan later.
+// If the kernel's clock source is the CPU counter (TSC on amd64, CNTVCT on arm64), Boot takes a
+// full reading every anchorSpan, and extrapolates from the counter in between, in about 20 ns.
+// During a suspend the counter either keeps running (arm64 requires that) or resets (on amd64, when
+// the core loses power). Either way it leaves anchorSpan, so the next reading is a full one. A
+// counter that merely paused would be detected anchorSpan later.
 //
-// Every full reading checks the counter. If it is off by more than its rate explains, as
-// after a migration to other hardware, all readings are full until it is calibrated again.
+// Every full reading checks the counter. If the counter deviates more than its rate tolerance
+// allows, as after a migration to other hardware, only full readings are used until it is
+// recalibrated.
 //
-// # What readings promise
+// # Guarantees
 //
-// Readings of Now never go backwards, even across goroutines, and are within BootError of
-// a full reading. They mean nothing on another machine or after a reboot. On systems other
-// than Linux they come from Go's monotonic clock alone.
+// Readings of Now never decrease, even across goroutines, and are within BootError of a full
+// reading. They are not comparable across machines or reboots. On systems other than Linux they
+// come from Go's monotonic clock alone.
 package clock
 
 import (
@@ -33,28 +35,28 @@ import (
 	"time"
 )
 
-// refreshEvery is how old the measured offset may be, in nanoseconds.
+// refreshEvery is the interval between measurements of the CLOCK_BOOTTIME offset, in nanoseconds.
 const refreshEvery = int64(10 * time.Millisecond)
 
-// stepMin is the smallest step of the wall clock, in nanoseconds, that triggers a
-// measurement. A loan's guard covers smaller ones.
+// stepMin is the smallest wall clock step, in nanoseconds, that triggers an offset measurement. The
+// lease safety margin (protocol.guard) covers smaller steps.
 const stepMin = int64(time.Millisecond)
 
-// A measurement that took as long as preempted is made again, measureTries times
-// at most. The system call takes under a microsecond.
+// An offset measurement that takes as long as preempted is repeated, up to measureTries attempts.
+// The system call normally takes under a microsecond.
 const (
 	preempted    = 100 * time.Microsecond
 	measureTries = 5
 )
 
-// jumpMin is the least growth of the offset that counts as a jump rather than
-// as a better measurement, in nanoseconds.
+// jumpMin is the smallest increase of the offset, in nanoseconds, that counts as a suspend rather
+// than as a more precise measurement.
 const jumpMin = int64(time.Millisecond)
 
-// Boot is a lease clock. Safe for concurrent use.
+// Boot is a monotonic clock that includes time spent suspended. It is safe for concurrent use.
 type Boot struct {
 	anchor atomic.Pointer[anchor] // never nil
-	count  func() uint64          // a counter to use instead of the CPU's own
+	count  func() uint64          // replaces the CPU counter in tests
 
 	base   time.Time
 	offset atomic.Int64 // CLOCK_BOOTTIME minus time since base
@@ -66,7 +68,7 @@ type Boot struct {
 	wall   func(time.Time) int64
 }
 
-// NewBoot returns a clock that reads as CLOCK_BOOTTIME does, where there is one.
+// NewBoot returns a clock that follows CLOCK_BOOTTIME on systems that have it.
 func NewBoot() *Boot {
 	b := newBoot(readBoot, time.Time.UnixNano)
 	if haveTicks && kernelCounts() {
@@ -75,7 +77,7 @@ func NewBoot() *Boot {
 	return b
 }
 
-// NewVirtual returns a clock that follows package time alone, and so the virtual time of
+// NewVirtual returns a clock that uses only package time, so it follows the virtual time of
 // testing/synctest. Its first reading is uptime.
 func NewVirtual(uptime time.Duration) *Boot {
 	b := newBoot(func() (int64, bool) { return 0, false }, time.Time.UnixNano)
@@ -89,7 +91,7 @@ func newBoot(read func() (int64, bool), wall func(time.Time) int64) *Boot {
 	b.lead.Store(wall(b.base))
 	if boot, ok := read(); ok {
 		b.offset.Store(boot - int64(time.Since(b.base)))
-		b.measure() // what is found better now is no time that passed
+		b.measure() // refine the first offset, without counting that as a suspend
 		b.jumps.Store(0)
 		b.jumped.Store(0)
 	}
@@ -106,10 +108,10 @@ func (b *Boot) Now() int64 {
 	return b.renew()
 }
 
-// Relaxed takes half the time of Now because it does not wait for earlier loads. The CPU
-// may read the counter up to a microsecond early, so readings on different cores can be
-// out of order by that much. Limiters accept old readings, and the guard of
-// rule "drift-margin" covers the error.
+// Relaxed is like Now, but twice as fast because it does not wait for earlier loads. The CPU may
+// read the counter up to a microsecond early, so readings on different cores can be out of order by
+// that much. Limiters tolerate stale readings, and the safety margin of rule "drift-margin" covers
+// the error.
 func (b *Boot) Relaxed() int64 {
 	a := b.anchor.Load()
 	if d := b.counted(readTicks()) - a.ticks; d < a.span {
@@ -118,7 +120,7 @@ func (b *Boot) Relaxed() int64 {
 	return b.renew()
 }
 
-// full reads the clock without the counter.
+// full reads the OS clock, without using the CPU counter.
 func (b *Boot) full() int64 {
 	t := time.Now()
 	m := int64(t.Sub(b.base))
@@ -134,10 +136,9 @@ func (b *Boot) full() int64 {
 	return m + b.offset.Load()
 }
 
-// measure raises the offset to what it is now. The monotonic reading is taken
-// after the other, so the difference is never above the true offset and raising
-// to it never overshoots. A caller that is preempted in between measures too
-// little, and measures again.
+// measure raises the offset to its current value. It reads the monotonic clock after
+// CLOCK_BOOTTIME, so the result never exceeds the true offset. A preemption between the two reads
+// makes the result too low, so measure then retries.
 func (b *Boot) measure() {
 	for range measureTries {
 		before := time.Since(b.base)
@@ -169,7 +170,7 @@ func (b *Boot) raise(to int64) {
 	}
 }
 
-// Jumps returns how many times suspended time was found, and how much in all.
+// Jumps returns the number of suspends detected, and their total duration.
 func (b *Boot) Jumps() (n uint64, total time.Duration) {
 	return b.jumps.Load(), time.Duration(b.jumped.Load())
 }

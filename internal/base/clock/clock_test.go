@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// machine is a machine in a bubble whose clocks the test moves.
-type machine struct{ asleep, step atomic.Int64 } // time suspended, wall clock set by hand
+// machine simulates a machine's clocks inside a synctest bubble.
+type machine struct{ asleep, step atomic.Int64 } // total time suspended; manual wall clock adjustment
 
 // suspend adds to the boot clock and to the wall clock, not to the monotonic one.
 func (m *machine) suspend(d time.Duration) { m.asleep.Add(int64(d)) }
@@ -43,7 +43,7 @@ func TestASuspendThatTheWallClockHidesCountsWithinTheRefreshInterval(t *testing.
 		var m machine
 		b := m.boot()
 		m.suspend(3 * time.Second)
-		m.step.Add(-int64(3 * time.Second)) // set back in the same moment
+		m.step.Add(-int64(3 * time.Second)) // the wall clock is set back by the length of the suspend
 		time.Sleep(10 * time.Millisecond)
 		if got, want := b.Now(), int64(time.Hour+3*time.Second+10*time.Millisecond); got != want {
 			t.Fatalf("after suspend %d, want %d", got, want)

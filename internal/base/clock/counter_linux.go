@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// kernelCounts reports whether the kernel itself keeps time by the counter that
-// readTicks reads: then it has found it steady and the same on every core.
+// kernelCounts reports whether the kernel's clock source is the counter that readTicks reads. If
+// so, the kernel has verified that the counter is steady and synchronized across cores.
 func kernelCounts() bool {
 	name, err := os.ReadFile("/sys/devices/system/clocksource/clocksource0/current_clocksource")
 	if err != nil {

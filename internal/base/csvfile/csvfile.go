@@ -1,9 +1,8 @@
-// Package csvfile reads CSV as spreadsheets and scripts save it, one row at a time.
+// Package csvfile reads CSV files as spreadsheets and scripts save them, one row at a time.
 //
-// It finds the separator and the header, skips titles, comments and empty rows, and
-// reads numbers and times in the spellings of different countries. A value with two
-// readings is decided by the rest of the file, or refused. What the columns mean is
-// up to the caller.
+// It detects the separator and the header, skips titles, comments and empty rows, and parses
+// numbers and times in the formats of different locales. An ambiguous value is resolved from the
+// rest of the file, or rejected. The caller interprets the columns.
 package csvfile
 
 import (
@@ -25,9 +24,9 @@ const (
 	headerLines  = 200 // not counting empty lines and comments
 )
 
-// Error is a mistake in a table, with its place.
+// Error is an error in a CSV file, with its location.
 type Error struct {
-	Line, Column int // from 1, a column being a cell; 0 where there is none
+	Line, Column int // 1-based, with columns counted in cells; 0 if not applicable
 	What, Fix    string
 }
 
@@ -47,7 +46,7 @@ type Row struct {
 	Cells []string
 }
 
-// Fault makes an error about the cell with the given index, or with -1 about the row.
+// Fault returns an error for the cell with the given index, or for the entire row if cell is -1.
 func (r Row) Fault(cell int, what, fix string) error { return &Error{r.Line, cell + 1, what, fix} }
 
 // Reader reads the rows below the header.
@@ -56,9 +55,9 @@ type Reader struct {
 	Above  int // rows of text that were skipped above the header
 
 	csv   *csv.Reader
-	width int   // of the header as written
-	ahead []Row // read, and not yet returned
-	err   error // what follows ahead
+	width int   // number of header cells, including empty trailing ones
+	ahead []Row // rows read by Peek that Next has not returned yet
+	err   error // the error to return after the rows in ahead
 }
 
 // Score says how much a row looks like the header, given the rows below it. 0 means
@@ -104,7 +103,8 @@ func newCSV(r io.Reader, separator rune) *csv.Reader {
 	return c
 }
 
-// split parses each line by itself, so that a quote in a title does no harm.
+// split parses each line separately, so that an unbalanced quote in a title cannot affect later
+// lines.
 func split(lines []line, separator rune) (rows []Row) {
 	for _, l := range lines {
 		c := newCSV(strings.NewReader(l.text), separator)
@@ -141,7 +141,7 @@ func (t *Reader) Next() (Row, error) {
 	return row, nil
 }
 
-// Peek returns the next n rows without taking them, or fewer and the reason.
+// Peek returns the next n rows without consuming them. If it returns fewer, the error says why.
 func (t *Reader) Peek(n int) ([]Row, error) {
 	for len(t.ahead) < n {
 		row, err := t.read()
@@ -162,7 +162,7 @@ func (t *Reader) read() (Row, error) {
 		if n := len(t.Header.Cells); len(cells) > n && len(cells) <= t.width && len(trimEnd(cells)) <= n {
 			cells = cells[:n]
 		}
-		if !slices.Equal(cells, t.Header.Cells) { // joined files repeat the header
+		if !slices.Equal(cells, t.Header.Cells) { // concatenated files repeat the header
 			line, _ := t.csv.FieldPos(0)
 			return Row{t.Header.Line + line, cells}, nil
 		}
@@ -184,7 +184,8 @@ type line struct {
 	text   string
 }
 
-// errorCell starts like a comment, but is a damaged row: #N/A, #REF! or #####.
+// errorCell matches a spreadsheet error value at the start of a row: #N/A, #REF! or #####. Such a
+// row is damaged data, not a comment.
 var errorCell = regexp.MustCompile(`^#(##+|N/?[AVD]|[\p{Lu}/0]+[!?])[` + separators + `]`)
 
 func (s *source) next() ([]byte, error) {
@@ -195,7 +196,7 @@ func (s *source) next() ([]byte, error) {
 	return text, err
 }
 
-// top reads the lines in which the header is looked for.
+// top reads the first lines of the file, which are searched for the header.
 func (s *source) top() (lines []line, err error) {
 	for n := 1; len(lines) < headerLines; n++ {
 		text, err := s.next()

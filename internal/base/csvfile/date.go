@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// form is a kind of time. Times of different forms cannot be compared.
+// form is a kind of timestamp. Timestamps of different forms cannot be compared.
 type form string
 
 const (
@@ -24,7 +24,7 @@ const (
 	orders
 )
 
-// parsedTime is a time in seconds, as read in each order.
+// parsedTime is a timestamp in seconds, under each possible order of day, month and year.
 type parsedTime struct {
 	at    [orders]Number
 	valid [orders]bool
@@ -37,8 +37,8 @@ func unambiguous(n Number) parsedTime {
 func seconds(t time.Time) Number { return Number{t.Unix(), int64(t.Nanosecond())} }
 
 var (
-	// dateParts are the date, the time of day and the zone. The colon after the date
-	// is that of web server logs.
+	// dateParts splits a timestamp into date, time of day and zone. Web server logs put a colon
+	// after the date.
 	dateParts = regexp.MustCompile(`^(?:(.*?)[T :])??(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?[AP]M)?) ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?(?: UTC)?$`)
 	weekday   = regexp.MustCompile(`^(MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]*`)
 )

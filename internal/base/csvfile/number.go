@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Number is a decimal number, cut after nine decimals. Both parts have its sign.
+// Number is a decimal number, truncated to nine decimals. Whole and Nanos have the same sign.
 type Number struct{ Whole, Nanos int64 }
 
 // Float is the number as a float.
 func (n Number) Float() float64 { return (float64(float64(n.Whole)*1e9) + float64(n.Nanos)) / 1e9 }
 
-// ErrNoNumber is for a cell that is not a number in any spelling. The caller knows best
-// what to write in its place.
+// ErrNoNumber means that a cell is not a number in any supported format. The caller supplies the
+// fix.
 var ErrNoNumber = errors.New("not a number")
 
 // lookAhead is how many rows are searched for a number that shows the decimal mark.
@@ -22,13 +22,13 @@ const lookAhead = 10_000
 
 // Numbers reads the numbers of a table, which all have the same decimal mark.
 type Numbers struct {
-	// Mark is '.' or ','. If it is 0, the table's numbers decide.
+	// Mark is the decimal mark, '.' or ','. If it is 0, it is detected from the table's numbers.
 	Mark byte
 	// Unit may follow a number, as in "12 ms".
 	Unit string
-	// Assumed is a number such as 1.500 that was read with a decimal point only
-	// because the table is separated by commas. It is empty if another number has
-	// shown that this is right.
+	// Assumed describes an ambiguous number such as 1.500 that was read with a decimal point only
+	// because the file is comma-separated. It is cleared once another number confirms the decimal
+	// point.
 	Assumed string
 
 	table   *Reader
@@ -43,7 +43,7 @@ func (t *Reader) Numbers(columns ...int) *Numbers { return &Numbers{table: t, co
 // or an [*Error].
 func (n *Numbers) Read(row Row, cell int) (Number, error) {
 	text := row.Cells[cell]
-	if n.Mark != 0 && n.Assumed == "" { // the usual case, which needs no second reading
+	if n.Mark != 0 && n.Assumed == "" { // fast path: the decimal mark is known
 		whole, fraction, _ := strings.Cut(text, string(n.Mark))
 		if x, ok := fromDigits(whole+fraction, len(whole)); ok && whole != "" {
 			return x, nil
@@ -83,7 +83,7 @@ func (n *Numbers) mixed(row Row, cell int) error {
 	return row.Fault(cell, what, "write all numbers with the same decimal mark")
 }
 
-// findMark looks for a number with only one reading, from row onward.
+// findMark detects the decimal mark from the first unambiguous number, from row onward.
 func (n *Numbers) findMark(row Row) bool {
 	below, _ := n.table.Peek(lookAhead) // Next reports the error when it gets there
 	for _, row := range append([]Row{row}, below...) {
@@ -117,7 +117,7 @@ func (n *Numbers) readings(text string) (r readings) {
 	return r
 }
 
-// mark is the decimal mark that the cell proves, or 0.
+// mark returns the only decimal mark with which the cell is valid, or 0.
 func (r readings) mark() byte {
 	switch {
 	case r.pointOK == r.commaOK:

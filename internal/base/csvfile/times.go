@@ -10,15 +10,15 @@ import (
 
 const dateFix = "write dates with the year first, such as 2026-11-30 12:00:00"
 
-// Times collects the times of a column and puts them in order. Only the order is
-// given out, so 03/11/2026 may stay ambiguous unless the order depends on it.
+// Times collects the timestamps of a column and sorts them. Only their order is exposed, so a date
+// like 03/11/2026 may stay ambiguous unless the order depends on it.
 type Times struct {
 	numbers *Numbers
 	column  int
 	ids     map[string]int
 	all     []writtenTime
 	form    form
-	valid   [orders]bool // for all times so far
+	valid   [orders]bool // the date orders that fit all timestamps so far
 }
 
 type writtenTime struct {
@@ -55,7 +55,8 @@ func (t *Times) Add(row Row) (id int, err error) {
 	return len(t.all) - 1, nil
 }
 
-// admit narrows down how the column can be read, or says why a time does not fit.
+// admit rules out the date orders that do not fit m. It returns an error and a fix if m is
+// inconsistent with earlier timestamps.
 func (t *Times) admit(m parsedTime, f form) (what, fix string) {
 	t.form = cmp.Or(t.form, f)
 	for order := range t.valid {

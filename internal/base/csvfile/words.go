@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Quote writes a cell for a message: short, and with invisible characters shown.
+// Quote formats a cell for a message: truncated, and with invisible characters escaped.
 func Quote(cell string) string {
 	const maxRunes = 60
 	if r := []rune(cell); len(r) > maxRunes {
@@ -16,10 +16,10 @@ func Quote(cell string) string {
 	return strconv.Quote(cell)
 }
 
-// Text prepares a user's text for a CSV cell, so that a spreadsheet does not run it
-// as a formula.
+// Text escapes untrusted text for a CSV cell, so that a spreadsheet does not evaluate it as a
+// formula.
 func Text(s string) string {
-	// Where the separator is a semicolon, a spreadsheet starts a new cell after one.
+	// Also escape after each semicolon, which starts a new cell in some locales.
 	return formula.ReplaceAllString(s, "$1'$2")
 }
 
@@ -31,8 +31,8 @@ func IsTotal(cell string) bool {
 	return slices.Contains(labels, strings.ToLower(strings.TrimSuffix(cell, ":")))
 }
 
-// Index finds names in a list. Spreadsheets capitalize words, so letter case counts
-// only between names that differ in nothing else.
+// Index looks up names in a list. Spreadsheets capitalize words, so case is ignored unless two
+// names differ only by case.
 type Index struct{ exact, folded map[string]int }
 
 // NewIndex indexes names.

@@ -1,4 +1,5 @@
-// Package decode reads msgpack that comes from another process, in memory that fits its size.
+// Package decode decodes untrusted msgpack and varints from other processes, using memory
+// proportional to the input's size.
 package decode
 
 import (
@@ -7,8 +8,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Msgpack is msgpack.Unmarshal for bytes that may be damaged. That function believes the lengths in
-// them, and keeps the buffer that it has grown for one, so they are first passed over without it.
+// Msgpack is msgpack.Unmarshal for untrusted bytes. Unmarshal allocates according to the length
+// prefixes in the input, and retains the buffer, so Msgpack first validates the lengths by skipping
+// over the input.
 func Msgpack(b []byte, v any) error {
 	if err := msgpack.NewDecoder(bytes.NewReader(b)).Skip(); err != nil {
 		return err

@@ -13,7 +13,7 @@ func TestAFalseLengthTakesLittleMemory(t *testing.T) {
 		t.Fatalf("got %q, %v", v.Part, err)
 	}
 	const times, most = 20, 8 << 20
-	for _, damaged := range []string{"\x81\xc6\x10\x00\x00\x00", "\x81\xa1p\xc6\x10\x00\x00\x00"} { // 256 MiB of a name, and of a value
+	for _, damaged := range []string{"\x81\xc6\x10\x00\x00\x00", "\x81\xa1p\xc6\x10\x00\x00\x00"} { // length prefixes of 256 MiB, for a key and for a value
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range times {

@@ -2,10 +2,8 @@ package decode
 
 import "encoding/binary"
 
-// This part reads numbers from the untrusted bytes of a row's tagged parts.
-
-// VarintReader is a cursor. After the first error every read returns 0, so that callers
-// check once.
+// VarintReader reads numbers from untrusted bytes, such as the tagged parts of a gossip row. After
+// the first error every read returns 0, so that callers need to check Failed only once.
 type VarintReader struct {
 	Rest   []byte
 	Failed bool

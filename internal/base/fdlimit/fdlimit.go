@@ -1,13 +1,12 @@
-// Package fdlimit keeps traffic from using up a process's file descriptors.
+// Package fdlimit keeps traffic from exhausting the process's file descriptors.
 //
-// Every connection takes one. If clients took them all, the health probe would be
-// locked out, and an orchestrator would kill a node that is serving. The system
-// always hands out the lowest free number, so a high number shows that few are
-// left, and nothing needs counting: connections of clients give up the top two
-// reserves of numbers, and connections to backends the top one. A reserve is an
-// eighth of the limit, 64 at most.
+// If client connections took every descriptor, health probes would fail, and an orchestrator would
+// kill a working node. The OS always allocates the lowest free descriptor number, so a high number
+// shows that few are left, without any counting. Client connections may not use the top two
+// reserves of numbers, and backend connections may not use the top one. A reserve is an eighth of
+// the limit, at most 64.
 //
-// Everything is safe for concurrent use.
+// All functions are safe for concurrent use.
 package fdlimit
 
 import (
@@ -18,15 +17,15 @@ import (
 	"syscall"
 )
 
-// How many reserves a connection must leave free. Clients leave more, so that those
-// that are connected can still reach a backend.
+// The number of descriptor reserves that a new connection must leave free. Clients leave more, so
+// that connected clients can still reach a backend.
 const (
 	backendReserves = 1
 	clientReserves  = 2
 )
 
-// Accept returns the next connection of l for which there is room. It closes the
-// others, so that a balancer tries another node at once.
+// Accept returns the next connection of l that leaves enough descriptors free. It closes other
+// connections, so that a load balancer tries another node immediately.
 func Accept(l net.Listener) (net.Conn, error) {
 	for {
 		c, err := l.Accept()
@@ -37,8 +36,8 @@ func Accept(l net.Listener) (net.Conn, error) {
 	}
 }
 
-// DialControl is a [net.Dialer]'s Control: it fails a connection for which there is
-// no room, as the system would a little later.
+// DialControl is a Control function for [net.Dialer]. It fails with EMFILE if the connection would
+// leave too few descriptors free.
 func DialControl(_, _ string, raw syscall.RawConn) error {
 	if !leavesReserves(raw, backendReserves) {
 		return syscall.EMFILE
@@ -46,7 +45,7 @@ func DialControl(_, _ string, raw syscall.RawConn) error {
 	return nil
 }
 
-// Exhausted reports whether there is no room for another client at this moment.
+// Exhausted reports whether too few descriptors are free to accept another client.
 func Exhausted() bool {
 	f, err := os.Open(os.DevNull)
 	if err != nil {
@@ -67,7 +66,8 @@ func canAcceptClient(c syscall.Conn) bool {
 	return err != nil || leavesReserves(raw, clientReserves)
 }
 
-// leavesReserves reports whether a descriptor is below so many reserves.
+// leavesReserves reports whether the descriptor's number is at least that many reserves below the
+// limit.
 func leavesReserves(raw syscall.RawConn, reserves uint64) bool {
 	limit, ok := Limit(), true
 	_ = raw.Control(func(fd uintptr) { // fails only if it is closed

@@ -4,7 +4,7 @@ package fdlimit
 
 import "syscall"
 
-// Limit returns how many descriptors the process may have. It asks each time: an
+// Limit returns the maximum number of open descriptors. It queries the OS each time, because an
 // operator can raise the limit of a running process.
 func Limit() uint64 {
 	var limit syscall.Rlimit

@@ -1,9 +1,9 @@
-// Package filewatch detects when the content behind some file names has changed.
+// Package filewatch detects changes to the content of a set of files, by polling.
 //
-// Files are read by name and compared by content. So it makes no difference
-// whether one is written in place, renamed into place, or reached through a link
-// that is swapped, as in a Kubernetes ConfigMap; and a file that is only touched has
-// not changed. The caller decides when to look. A Set is for one goroutine.
+// Files are read by name and compared by content. It therefore does not matter whether a file is
+// written in place, renamed into place, or reached through a swapped symlink, as in a Kubernetes
+// ConfigMap. Touching a file is not a change. The caller decides when to poll. A Set is not safe
+// for concurrent use.
 package filewatch
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
-// bytesMax bounds what is read of a file; it is more than a configuration may have.
+// bytesMax limits how much of a file is read. It exceeds the maximum size of a configuration.
 const bytesMax = 16 << 20
 
 // Set is a list of files and a digest of their content.
 type Set struct {
 	list  func() ([]string, error)
 	known string // digest of the content that the caller has
-	last  string // digest at the last look
+	last  string // digest at the last poll
 }
 
 // New returns a set whose present content counts as known.
@@ -30,24 +30,24 @@ func New(names ...string) *Set {
 	return Listed(func() ([]string, error) { return names, nil })
 }
 
-// Listed is [New] for names that come and go. Each look calls list.
+// Listed is [New] for a changing set of names. Each poll calls list.
 func Listed(list func() ([]string, error)) *Set {
 	s := &Set{list: list}
 	s.Mark()
 	return s
 }
 
-// Mark makes the present content the known one. Call it before reading the files
-// for another reason than Changed. It reports whether another content was known.
+// Mark records the current content as known, and reports whether it differs from the previously
+// known content. Call it before reading the files for any reason other than Changed.
 func (s *Set) Mark() (changed bool) {
 	s.last = s.digest()
 	changed, s.known = s.last != s.known, s.last
 	return changed
 }
 
-// Changed looks at the files. It reports true once for each new content, at the
-// second look in a row that finds it: a file that is being written, or is gone for
-// a moment while an editor saves it, is not reported.
+// Changed polls the files. It returns true once for each new content, after two consecutive polls
+// have seen that content. A file that is half written, or briefly missing while an editor saves it,
+// is therefore not reported.
 func (s *Set) Changed() bool {
 	before := s.last
 	s.last = s.digest()
@@ -58,7 +58,7 @@ func (s *Set) Changed() bool {
 	return true
 }
 
-// digest stands for the content of all files, and for why any cannot be read.
+// digest returns a hash of the content of all files, including any read errors.
 func (s *Set) digest() string {
 	names, err := s.list()
 	if fdlimit.IsShortage(err) {
@@ -68,7 +68,7 @@ func (s *Set) digest() string {
 	fmt.Fprintln(h, names, err)
 	for _, name := range names {
 		size, err := copyFile(h, name)
-		if fdlimit.IsShortage(err) { // that says nothing about the file
+		if fdlimit.IsShortage(err) { // running out of descriptors does not mean that the file changed
 			return s.known
 		}
 		fmt.Fprintln(h, size, err)
@@ -77,7 +77,7 @@ func (s *Set) digest() string {
 }
 
 func copyFile(w io.Writer, name string) (int64, error) {
-	// To read a pipe would block, or take its content away.
+	// Skip pipes, because reading one would block or consume its content.
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return 0, err
 	}

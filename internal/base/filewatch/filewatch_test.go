@@ -9,7 +9,7 @@ import (
 func TestEachChangeIsReportedOnce(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		steps []string // shell commands, with one look after each
+		steps []string // shell commands, each followed by one poll
 		want  int
 	}{
 		{"nothing", nil, 0},

@@ -1,20 +1,12 @@
-// Package glob matches strings against the patterns of rules: of paths, hosts and fields at
-// the proxy, and of descriptors at Envoy's door.
+// Package glob matches strings against the wildcard patterns of rules: paths, hosts and headers of
+// HTTP requests, and Envoy descriptors.
 //
-// # Model
+// In a pattern, * matches any sequence of bytes, including an empty one and slashes. Everything
+// else is literal. The entire string must match. There is no escaping, and matching is
+// case-sensitive. The empty pattern is equivalent to "*".
 //
-// A pattern is literal but for *, which stands for any run of bytes, the empty one and one
-// with slashes too. The whole string must match. There is no escape, and matching is
-// case-sensitive. The empty pattern is "*".
-//
-// # Invariants
-//
-// Matching allocates nothing, goes through the string once for each literal part, and never
-// steps back: a hostile string costs no more than a long one.
-//
-// # Concurrency
-//
-// A Pattern is immutable.
+// Matching does not allocate or backtrack. It scans the string once for each literal part, so a
+// hostile string costs no more than any string of its length. A Pattern is immutable.
 package glob
 
 import "strings"
@@ -25,7 +17,7 @@ type Pattern struct {
 	parts []string // between the stars; one part means no star
 }
 
-// New compiles a pattern; every string is one.
+// New compiles a pattern. Every string is a valid pattern.
 func New(p string) Pattern {
 	if p == "" || p == "*" {
 		return Pattern{all: true}
@@ -47,7 +39,7 @@ func (g *Pattern) Matches(s string) bool {
 	}
 	s = s[len(first) : len(s)-len(last)]
 	for _, p := range g.parts[1 : len(g.parts)-1] {
-		i := strings.Index(s, p) // the leftmost fit leaves most to the rest
+		i := strings.Index(s, p) // the leftmost match leaves the most text for the remaining parts
 		if i < 0 {
 			return false
 		}

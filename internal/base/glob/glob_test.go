@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/base/glob"
 )
 
-// matchByBruteForce is what a pattern means, by trying every length for every star.
+// matchByBruteForce is the reference implementation: it tries every length for every star.
 func matchByBruteForce(pattern, s string) bool {
 	switch {
 	case pattern == "":

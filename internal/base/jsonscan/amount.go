@@ -9,7 +9,8 @@ import (
 // AmountMax is the highest amount, so that sums of amounts do not overflow.
 const AmountMax = 1_000_000_000_000
 
-// Amount returns a value rounded up, or -1 if it is negative or no number.
+// Amount parses a JSON number, rounded up and capped at AmountMax. It returns -1 for a negative
+// number or any other value.
 func Amount(value []byte) int64 {
 	if len(value) == 0 || value[0] < '0' || value[0] > '9' {
 		return -1

@@ -11,7 +11,7 @@ import (
 // client verifies the checksums.
 type frames struct {
 	to    *Scanner
-	frame []byte // at most frameMax bytes of it
+	frame []byte // the current frame, truncated to frameMax bytes
 	read  int64
 }
 
@@ -31,7 +31,7 @@ func (f *frames) Write(p []byte) {
 	}
 }
 
-// size returns the length of the frame, as far as it is known.
+// size returns the frame's total length, or the prelude's length until the prelude has been read.
 func (f *frames) size() int64 {
 	if f.read < preludeBytes {
 		return preludeBytes
@@ -49,7 +49,7 @@ func (f *frames) scanPayload() {
 	if json.Unmarshal(payload, &chunk) == nil && chunk.Bytes != nil {
 		payload = chunk.Bytes
 	} else if bytes.Contains(f.frame[preludeBytes:from], []byte(":exception-type")) {
-		payload = []byte(`{"error":"exception"}`) // as other streams say it
+		payload = []byte(`{"error":"exception"}`) // the form in which other streams report errors
 	}
 	f.to.Write(payload)
 	f.to.reset()

@@ -1,5 +1,5 @@
-// Package jsonscan finds the values in JSON that arrives in pieces: bare, as server-sent events, in
-// an AWS event stream or in the messages of a WebSocket. Its types are not safe for concurrent use.
+// Package jsonscan extracts values from streamed JSON: a plain body, server-sent events, an AWS
+// event stream or WebSocket messages. Its types are not safe for concurrent use.
 package jsonscan
 
 import (
@@ -13,13 +13,15 @@ import (
 //
 // A value's path is the keys that lead to it, each after a dot. Arrays add nothing.
 type Scanner struct {
-	// Found gets each string, number and literal: its first bytes, and the [Weight] of all of it.
+	// Found is called for each string, number and literal, with its path, its first bytes and the
+	// [Weight] of the entire value.
 	Found func(path, head []byte, weight int64)
 	// Documents counts the outermost values that have ended.
 	Documents int64
 	// Elements makes each element of an outermost array a document, as it is in a stream.
 	Elements bool
-	// Objects counts those that have begun, and so tells the objects of a list apart.
+	// Objects counts the objects opened so far, which lets callers distinguish the objects of an
+	// array.
 	Objects int64
 
 	path    []byte
@@ -29,9 +31,9 @@ type Scanner struct {
 
 	inString, escaped bool
 	head              []byte
-	size              int64 // a weight
-	digits            int   // that are still to come of an escape such as \u0416
-	code              rune  // what those before them say
+	size              int64 // Weight of the current value so far
+	digits            int   // hex digits remaining in an escape such as \u0416
+	code              rune  // value of the hex digits read so far
 }
 
 type container struct {
@@ -133,9 +135,9 @@ func (s *Scanner) escapePart(c byte) {
 
 func isHex(c byte) bool { return c-'0' <= 9 || c|0x20-'a' <= 5 }
 
-// Weight returns how much text a character is, in letters. Tokenizers take alphabets, such as
-// Cyrillic, much as they take English, so bytes would count those twice. A character of Chinese is
-// more than a letter, and an emoji is more again. Each half of a surrogate pair weighs half.
+// Weight estimates the amount of text in a character, relative to a Latin letter. Tokenizers treat
+// alphabets such as Cyrillic much like English, so counting bytes would count them twice. A Chinese
+// character weighs 2, and an emoji 4. Each half of a surrogate pair weighs 2.
 func Weight(c rune) int64 {
 	switch {
 	case c < 0x800:
@@ -146,7 +148,7 @@ func Weight(c rune) int64 {
 	return 4
 }
 
-// weightByFirstBits is Weight by the upper half of a byte of UTF-8.
+// weightByFirstBits gives the Weight of a UTF-8 byte, indexed by its upper four bits.
 const weightByFirstBits = "\x01\x01\x01\x01\x01\x01\x01\x01\x00\x00\x00\x00\x01\x01\x02\x04"
 
 func (s *Scanner) keep(p []byte) {
@@ -164,14 +166,14 @@ func (s *Scanner) endValue() {
 	s.wantKey, s.head, s.size = false, s.head[:0], 0
 }
 
-// reset forgets an unfinished document.
+// reset discards an unfinished document.
 func (s *Scanner) reset() {
 	*s = Scanner{Found: s.Found, Documents: s.Documents, Elements: s.Elements, Objects: s.Objects, path: s.path[:0], open: s.open[:0], head: s.head[:0]}
 }
 
 const eventsType, framesType = "text/event-stream", "application/vnd.amazon.eventstream"
 
-// IsStream reports whether an answer comes in events.
+// IsStream reports whether the response headers announce an event stream.
 func IsStream(h http.Header) bool { return hasType(h, eventsType) || hasType(h, framesType) }
 
 func hasType(h http.Header, prefix string) bool {
@@ -181,7 +183,8 @@ func hasType(h http.Header, prefix string) bool {
 // Writer takes the pieces of a body.
 type Writer interface{ Write(p []byte) }
 
-// Framed returns what finds the JSON for the scanner in the body of an answer.
+// Framed returns a Writer that strips the framing from a response body, and passes the JSON to the
+// scanner.
 func (s *Scanner) Framed(status int, h http.Header) Writer {
 	switch {
 	case status == http.StatusSwitchingProtocols:

@@ -1,19 +1,19 @@
 package jsonscan
 
-// messages passes those that the server of a WebSocket sends to a scanner (RFC 6455, 5.2). Binary
-// ones count too, because Gemini sends its JSON in those.
+// messages passes a WebSocket server's messages to a scanner (RFC 6455, 5.2). It includes binary
+// messages, because Gemini sends JSON in them.
 type messages struct {
 	to          *Scanner
-	unsupported bool // it is no WebSocket, or its frames are masked or compressed
-	inHead      int  // bytes of the frame's head that were read
-	first       byte // of the head
-	longer      int  // bytes of the length that are still to come
+	unsupported bool // not a WebSocket, or its frames are masked or compressed
+	inHead      int  // bytes of the frame header read so far
+	first       byte // first byte of the frame header
+	longer      int  // bytes of the extended length still to be read
 	left        uint64
 }
 
 const (
 	finalBit, reservedBits, controlBit = 0x80, 0x70, 0x08 // of a frame's first byte
-	maskBit                            = 0x80             // of its second
+	maskBit                            = 0x80             // of a frame's second byte
 )
 
 func (m *messages) Write(p []byte) {

@@ -1,8 +1,9 @@
-// Package methodoverride finds the methods that a request asks a server to use in place of its own.
+// Package methodoverride finds HTTP method overrides in a request, such as X-HTTP-Method-Override
+// or ?_method=.
 //
-// Whether a backend obeys is unknown here, and frameworks differ in the spellings that they accept.
-// So this package reads them all, and callers must use the result only to restrict a request.
-// Form fields in a body are not read. Its functions are pure.
+// Whether a backend honours an override is unknown, and frameworks accept different spellings. This
+// package therefore recognizes all of them, and callers must use the result only to restrict a
+// request. Form fields in the body are not read. All functions are pure.
 package methodoverride
 
 import (
@@ -16,8 +17,8 @@ func Headers() [3]string {
 	return [...]string{"x-http-method-override", "x-http-method", "x-method-override"}
 }
 
-// QueryPattern is a regular expression that finds the parameter in a query, as [Of] does. It is for
-// proxies that decide by themselves.
+// QueryPattern is a regular expression that finds the override parameter in a query, as [Of] does.
+// It is for external proxies that make decisions locally.
 const QueryPattern = `(?i)(?:^|[&;])(?:[_.+\x5b]|%5f|%2e|%2b|%20|%5b)+(?:m|%[46]d)(?:e|%[46]5)(?:t|%[57]4)(?:h|%[46]8)(?:o|%[46]f)(?:d|%[46]4)(?:[=\x5b\x5d]|%5[bd]|%00)`
 
 // Of returns the overrides in the headers and the query of a request, in upper case and in no
@@ -53,7 +54,8 @@ func Append(methods []string, value string) []string {
 	return methods
 }
 
-// IsHeader reports whether a header carries an override. CGI and WSGI servers take _ for -.
+// IsHeader reports whether a header carries an override. Underscores count as dashes, as they do in
+// CGI and WSGI servers.
 func IsHeader(name string) bool {
 	for _, known := range Headers() {
 		if len(name) == len(known) && name[0]|0x20 == 'x' && strings.EqualFold(strings.ReplaceAll(name, "_", "-"), known) {
@@ -63,7 +65,8 @@ func IsHeader(name string) bool {
 	return false
 }
 
-// isParameter also accepts .method, which PHP turns into _method, and the list _method[].
+// isParameter reports whether a query parameter is an override. It also accepts .method, which PHP
+// turns into _method, and the list form _method[].
 func isParameter(name string) bool {
 	rest := strings.TrimLeft(name, "_.+ [")
 	if len(rest) == len(name) {

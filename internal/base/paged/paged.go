@@ -1,8 +1,8 @@
-// Package paged is an array that gets its memory page by page, as it is written to. A table that
-// is made for a flood then costs next to nothing while it is idle, and a few pages for a few keys.
+// Package paged provides an array whose memory is allocated page by page, on first write. A table
+// sized for a flood of keys then costs almost nothing while idle.
 //
-// Pages never move and are never given back, so pointers into them stay valid. Everything is safe
-// for concurrent use. Only the first write to a page takes a lock.
+// Pages are never moved or freed, so pointers into them stay valid. All methods are safe for
+// concurrent use. Only the first write to a page takes a lock.
 package paged
 
 import (
@@ -11,19 +11,19 @@ import (
 	"unsafe"
 )
 
-// Bytes is the size that a page should have. Smaller pages need a directory that no longer stays
-// in the processor's cache.
+// Bytes is the recommended page size. With smaller pages, the directory would not fit in the CPU
+// cache.
 const Bytes = 4096
 
-// growth is the factor by which an array's memory grows when its pages are used up. Requests
-// therefore allocate about ten times in the life of an array, however large it is.
+// growth is the factor by which an array's memory grows when its spare pages run out. Even a large
+// array therefore allocates only about ten times.
 const growth = 3
 
 // Array is a fixed number of pages of type P. The zero value has none. It must not be copied.
 type Array[P any] struct {
 	length uint64
-	// directory is the first of length pointers to pages, or nil before the first write. A
-	// pointer to a slice would cost each lookup another load.
+	// directory points to the first element of an array of length page pointers, or is nil before
+	// the first write. A pointer to a slice would cost each lookup another load.
 	directory atomic.Pointer[atomic.Pointer[P]]
 	prepare   func(page *P, index uint64)
 
@@ -32,12 +32,13 @@ type Array[P any] struct {
 	spare []P
 }
 
-// Init sets the number of pages. prepare, unless nil, fills a page in before anybody sees it.
+// Init sets the number of pages. prepare, if not nil, initializes each page before it becomes
+// visible.
 func (a *Array[P]) Init(pages int, prepare func(page *P, index uint64)) {
 	a.length, a.prepare = uint64(pages), prepare
 }
 
-// Peek returns a page, or nil if it was never asked for with At.
+// Peek returns page i, or nil if At has not allocated it.
 func (a *Array[P]) Peek(i uint64) *P {
 	first := a.directory.Load()
 	if first == nil || i >= a.length {
@@ -46,7 +47,7 @@ func (a *Array[P]) Peek(i uint64) *P {
 	return (*atomic.Pointer[P])(unsafe.Add(unsafe.Pointer(first), uintptr(i)*unsafe.Sizeof(*first))).Load()
 }
 
-// At returns a page, and makes it if needed.
+// At returns page i, allocating it if needed.
 func (a *Array[P]) At(i uint64) *P {
 	if page := a.Peek(i); page != nil {
 		return page

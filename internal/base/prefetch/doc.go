@@ -1,3 +1,4 @@
-// Package prefetch starts to load memory into the CPU's cache, so that other work overlaps the wait.
-// It never follows a pointer, so any address is fine. It does nothing but on amd64 and arm64.
+// Package prefetch starts loading memory into the CPU cache, so that other work can overlap the
+// memory latency. It never dereferences a pointer, so any address is safe. It does nothing on
+// architectures other than amd64 and arm64.
 package prefetch

@@ -1,8 +1,8 @@
-// Package promseries hands the series of a scrape to Prometheus' registry.
+// Package promseries emits Prometheus series with less memory than prometheus.NewConstMetric.
 //
-// The registry keeps a whole scrape in memory, and a budget has some thirty series with the same
-// few labels. These share their labels, which halves what prometheus.NewConstMetric would take.
-// A [Scrape] belongs to one goroutine.
+// The registry holds an entire scrape in memory, and each budget has about thirty series with the
+// same few labels. Series from this package share their label pairs, which halves the memory. A
+// [Scrape] is not safe for concurrent use.
 package promseries
 
 import (

@@ -1,6 +1,5 @@
-// Package samesite keeps web pages away from routes that need no credentials. A page can make
-// a browser send requests to a private address, from its own origin or, by DNS rebinding, under
-// its own name. A [Guard] is immutable.
+// Package samesite protects unauthenticated routes from cross-site requests and DNS rebinding, by
+// which a web page can make a browser send requests to a private address. A [Guard] is immutable.
 package samesite
 
 import (
@@ -10,7 +9,7 @@ import (
 	"strings"
 )
 
-// Guard knows the names under which a server may be reached.
+// Guard holds the host names under which a server may be reached.
 type Guard struct {
 	hosts   map[string]bool
 	dotless bool
@@ -29,7 +28,7 @@ func New(hosts []string, dotless bool) *Guard {
 	return g
 }
 
-// IsCrossOrigin reports whether a browser made the request for a page of another origin.
+// IsCrossOrigin reports whether a browser sent the request on behalf of a page from another origin.
 // Following a link does not count.
 func (g *Guard) IsCrossOrigin(r *http.Request) bool {
 	if g.origin.Check(r) != nil {
@@ -42,8 +41,8 @@ func (g *Guard) IsCrossOrigin(r *http.Request) bool {
 	return false
 }
 
-// AllowsHost reports whether a Host header names this server. A page that rebinds its name to our
-// address sends that name.
+// AllowsHost reports whether a Host header names this server. In a DNS rebinding attack, the header
+// has the attacker's host name.
 func (g *Guard) AllowsHost(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {

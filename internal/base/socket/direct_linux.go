@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Direct returns a listener whose connections do not tell the Go runtime of their system calls, which
-// never block. Telling it wakes its monitor thread, which then polls for a while and may hand the
-// caller's processor to another thread. Deadlines and Close work as before.
+// Direct returns a listener whose connections use raw, non-blocking system calls that bypass the Go
+// scheduler. An ordinary system call wakes the runtime's monitor thread, which then polls for a
+// while and may hand the caller's processor to another thread. Deadlines and Close work as usual.
 func Direct(l net.Listener) net.Listener { return directListener{l} }
 
 type directListener struct{ net.Listener }
@@ -23,7 +23,7 @@ type directListener struct{ net.Listener }
 func (l directListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	switch c.(type) {
-	case *net.TCPConn, *net.UnixConn: // a wrapper may have its own Read and Write
+	case *net.TCPConn, *net.UnixConn: // only these exact types, since a wrapper may have its own Read and Write
 		if raw, err := c.(syscall.Conn).SyscallConn(); err == nil {
 			d := &directConn{Conn: c, raw: raw}
 			d.in.try, d.out.try = d.in.receive, d.out.send
@@ -49,7 +49,7 @@ type call struct {
 }
 
 func (c *directConn) Read(b []byte) (int, error) {
-	if len(b) == 0 { // it would look like the end
+	if len(b) == 0 { // a zero-length read would look like EOF
 		return c.Conn.Read(b)
 	}
 	n, err := c.run("read", &c.in, c.raw.Read, b)
@@ -61,7 +61,7 @@ func (c *directConn) Read(b []byte) (int, error) {
 
 func (c *directConn) Write(b []byte) (int, error) { return c.run("write", &c.out, c.raw.Write, b) }
 
-// run repeats a call whenever the socket is ready, until it is done.
+// run retries a read or write each time the socket becomes ready, until it completes.
 func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) bool) error, b []byte) (int, error) {
 	call.Lock()
 	defer call.Unlock()

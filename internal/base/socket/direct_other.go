@@ -4,6 +4,6 @@ package socket
 
 import "net"
 
-// Direct returns the listener itself on this platform, and under the race detector. That learns
-// from the system calls of package net that a write comes before its read.
+// Direct returns l unchanged on this platform, and under the race detector, which relies on package
+// net's system calls to order a write before its read.
 func Direct(l net.Listener) net.Listener { return l }

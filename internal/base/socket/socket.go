@@ -1,5 +1,5 @@
-// Package socket listens on unix sockets, for the admin interface and for Envoy, and makes the
-// system calls of connections cheaper.
+// Package socket creates unix socket listeners for the admin interface and Envoy services, and
+// reduces the system call overhead of connections.
 package socket
 
 import (
@@ -23,7 +23,7 @@ type socket struct {
 	inode os.FileInfo
 }
 
-// Addr is where the socket is now, not where it was bound.
+// Addr returns the socket's final path, not the temporary path at which it was bound.
 func (s *socket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
 
 // Close closes the listener, then removes the path unless another process has
@@ -41,9 +41,9 @@ func (s *socket) Close() error {
 // pathMax is the longest path that a socket can be bound to on every system.
 const pathMax = 103
 
-// Listen binds a socket that owner and group may use. It creates the socket in a
-// private directory, sets its mode and renames it into place. Others can therefore
-// never connect, and a socket left by a crash is replaced.
+// Listen binds a unix socket that only the owner and group may use. It creates the socket in a
+// private directory, sets its mode and renames it into place. Other users can therefore never
+// connect, and a stale socket from a crash is replaced.
 func Listen(ctx context.Context, path string) (net.Listener, error) {
 	if err := refuseTaken(ctx, path); err != nil {
 		return nil, err
@@ -54,9 +54,10 @@ func Listen(ctx context.Context, path string) (net.Listener, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	private := filepath.Join(dir, "s")
-	if len(private) > pathMax && len(private) > len(path) { // only the umask guards it until the chmod
+	// Too long, so bind in place; only the umask protects the socket until the chmod.
+	if len(private) > pathMax && len(private) > len(path) {
 		private = path
-		_ = os.Remove(path) // a socket that is left makes the bind fail
+		_ = os.Remove(path) // a stale socket would make the bind fail
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: private, Net: "unix"})
 	if err != nil {

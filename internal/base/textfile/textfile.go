@@ -1,11 +1,9 @@
-// Package textfile reads text as editors and other programs save it. Every file
-// that a user gives to Subak passes through here first.
+// Package textfile reads and normalizes the text files that users give to Subak.
 //
-// It removes what is not content: byte order marks, Windows and old Mac line ends,
-// and a Markdown code fence around the text. Line numbers stay as an editor shows
-// them. A file in another format, such as UTF-16 or a workbook, is refused by the
-// name of that format. Other bytes that are not UTF-8 pass, because they do no harm
-// in a comment or a title.
+// It removes byte order marks and a surrounding Markdown code fence, and converts Windows and old
+// Mac line endings. Line numbers stay as an editor shows them. A file in another format, such as
+// UTF-16 or a workbook, is rejected with an error that names the format. Other invalid UTF-8 is
+// allowed, because it is harmless in a comment or a title.
 package textfile
 
 import (
@@ -102,8 +100,8 @@ func (l *Lines) Next() ([]byte, error) {
 	raw := l.scanner.Bytes()
 	text := bytes.TrimRight(raw, "\r\n")
 	ended := len(text) < len(raw)
-	// Files that were joined have a mark on later lines too, and copy on Windows
-	// ends them with Ctrl-Z.
+	// Concatenated files have byte order marks on later lines too, and the Windows copy command
+	// appends Ctrl-Z.
 	text = bytes.TrimSuffix(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("\x1a"))
 	if bytes.HasPrefix(text, []byte("```")) && len(text) <= len("```plaintext") {
 		text = nil
@@ -139,7 +137,7 @@ func splitLine(data []byte, atEOF bool) (advance int, line []byte, err error) {
 	return i + 1, data[:i+1], nil
 }
 
-// headBytes is how much of a file tells its format.
+// headBytes is the number of leading bytes used to detect a file's format.
 const headBytes = 16
 
 // otherFormat recognizes the files that people mistake for plain text.

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// MulDiv returns a*b/c rounded down, or most if that is less or c is 0. No argument may be
-// negative.
+// MulDiv returns a*b/c rounded down and capped at limit. It returns limit if c is 0. No argument
+// may be negative.
 func MulDiv(a, b, c, limit int64) int64 {
 	hi, lo := bits.Mul64(uint64(a), uint64(b))
 	if hi >= uint64(c) {
@@ -18,9 +18,9 @@ func MulDiv(a, b, c, limit int64) int64 {
 	return int64(min(q, uint64(limit)))
 }
 
-// Earned returns the whole units that a rate, in micro-units a second, earns in some time. A rate
-// such as 5/min was rounded down when it was read, so a unit counts if only that rounding
-// withholds it. exact says that no fraction of a unit is left over.
+// Earned returns the whole units that a rate, in micro-units per second, accumulates in d. Rates
+// such as 5/min are rounded down when parsed, so a unit that is short only by that rounding is
+// counted. exact is true if no fraction of a unit remains.
 func Earned(rate int64, d time.Duration) (units int64, exact bool) {
 	const perUnit = uint64(time.Second) * 1e6
 	hi, lo := bits.Mul64(uint64(rate), uint64(d))

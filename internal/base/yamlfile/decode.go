@@ -12,13 +12,13 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// decoder writes one YAML file over a struct, noting where each value stood.
+// decoder decodes one YAML file into a struct, recording the position of each value.
 type decoder struct {
 	*Report
 	file    string
 	anchors *anchors
 	notUTF8 bool // the parser has replaced some bytes with U+FFFD
-	values  int  // decoded so far
+	values  int  // number of values decoded so far
 }
 
 // Decode decodes data, called file in messages, over the struct that into points to.
@@ -31,7 +31,7 @@ func (r *Report) Decode(file string, data []byte, into any) {
 	}
 	d.anchors = findAnchors(root)
 	d.structure("", root, reflect.ValueOf(into).Elem())
-	if d.values > maxValues { // half a file is not worth checking
+	if d.values > maxValues { // decoding stopped early, so the other errors would be misleading
 		d.faults = nil
 		d.Unreadable(Origin{File: file, Line: 1}, "", fmt.Sprintf("the file has more than %d values, with its aliases written out", maxValues), "use fewer aliases or values")
 	}
@@ -44,7 +44,7 @@ func (d *decoder) origin(t *token.Token) Origin {
 	return Origin{d.file, t.Position.Line, t.Position.Column}
 }
 
-// count counts one value, and reports whether the file may have that many.
+// count counts one value, and reports whether the total is still within maxValues.
 func (d *decoder) count() bool {
 	d.values++
 	return d.values <= maxValues
@@ -73,8 +73,8 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 	}
 }
 
-// decodeSwitch reads a section that is written as one word, and reports whether it is. v points to
-// its defaults.
+// decodeSwitch decodes an [OrSwitch] section that is written as a boolean, and reports whether n
+// has that form. v points to the section's defaults.
 func (d *decoder) decodeSwitch(path string, n ast.Node, v reflect.Value) bool {
 	if _, ok := v.Interface().(OrSwitch); !ok {
 		return false
@@ -190,16 +190,16 @@ func (d *decoder) entry(path string, n ast.Node, v reflect.Value) {
 	d.value(path, n, v)
 }
 
-// warnReplaced is for those who expect a later file to add to a list, or to change one field
-// of an entry.
+// warnReplaced warns that a later file replaces an entire list, since users may expect it to append
+// or merge.
 func (d *decoder) warnReplaced(path string, entries int) {
 	if was, ok := d.origins[path+"[0]"]; ok {
 		d.Warn(path, fmt.Sprintf("replaces the whole list of %s (%d there), with all its fields; to vary one value, write ${env:NAME} in one file", was.File, entries))
 	}
 }
 
-// start is the first token of a node in the text. For a block mapping the library
-// returns the colon.
+// start returns a node's first token. The library's GetToken would return the colon for a block
+// mapping.
 func start(n ast.Node) *token.Token {
 	if n == nil {
 		return nil
@@ -257,8 +257,7 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 	}
 }
 
-// isPlain reports whether v is a bool or a number rather than a type of ours
-// that is built on one.
+// isPlain reports whether v has a built-in type rather than a named type.
 func isPlain(v reflect.Value) bool { return v.Type().PkgPath() == "" }
 
 // scalar returns the text of a scalar node, and whether it stood in quotes.

@@ -1,28 +1,28 @@
-// Package yamlfile decodes YAML files that people write into structs. An unknown name, a
-// value of the wrong kind or a number without its unit is an error, never ignored.
+// Package yamlfile strictly decodes hand-written YAML files into structs, with errors that name the
+// line and the fix. An unknown field, a value of the wrong kind or a number without its unit is
+// always an error.
+//
+// Package config is its main user. parse.go and scan.go turn text into a tree, decode.go maps the
+// tree onto structs, report.go collects errors, and reference.go expands references.
 //
 // # Model
 //
-// The structs are the schema: the decoder walks the YAML tree beside them by
-// reflection and the tags yaml:"name" and default:"text". Values are read from
-// their text in the file, so that 0.3 never passes through a float; types with
-// an UnmarshalText read their own, and may return a [*ValueError] to say how
-// to fix it. A text with a fixed set of values has a method Choices.
+// The structs are the schema, through reflection and the tags yaml:"name" and default:"text".
+// Values are parsed from their source text, so that 0.3 never passes through a float. A type with
+// UnmarshalText parses itself, and may return a [*ValueError] that includes a fix. An enumeration
+// implements [Chooser].
 //
-// A value may refer to a variable or a file, as ${env:NAME} or ${file:PATH}. The caller
-// supplies the texts through [Sources], and messages show the reference in their place.
+// A value may refer to an environment variable or a file, as ${env:NAME} or ${file:PATH}. The
+// caller resolves references through [Sources]. Messages show the reference instead of its value.
 //
-// Nothing stops at the first mistake. A [Report] collects every [Fault] with the
-// file, the line, the path of the field, what is wrong and what to write
-// instead; code that checks the decoded values adds errors by path and need not
-// know lines. One mistake gives one message: follow-up errors are suppressed.
+// Decoding continues after an error. A [Report] collects each [Fault] with its file, line, field
+// path, problem and fix. Validation code adds errors by field path, without needing line numbers.
+// Errors that merely follow from an earlier one are suppressed.
 //
-// # Bounds
+// # Limits
 //
-// Files are bounded in bytes, lines, nesting, fields and values, and a panic of
-// the YAML library becomes an error in the file, so untrusted input is safe.
+// Files are limited in bytes, lines, nesting, fields and values, and a panic in the YAML library
+// becomes an error, so untrusted input is safe.
 //
-// # Concurrency
-//
-// A Report belongs to one goroutine. Nothing else has state.
+// A Report is not safe for concurrent use. Nothing else has state.
 package yamlfile

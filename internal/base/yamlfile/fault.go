@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// Fault is one mistake in the configuration.
+// Fault is one error in a file, with its location and fix.
 type Fault struct {
-	// Place is where the mistake was written: FILE:LINE, FILE:LINE:COLUMN for
-	// mistakes in the YAML itself, "env NAME" or "flag --NAME".
+	// Place is the error's location: FILE:LINE, FILE:LINE:COLUMN for YAML syntax errors, "env NAME"
+	// or "flag --NAME".
 	Place string `json:"place"`
 	// File, Line and Column are the parts of Place; zero where there are none.
 	File   string `json:"file,omitempty"`
 	Line   int    `json:"line,omitempty"`
 	Column int    `json:"column,omitempty"`
-	// Field is the path of the field, such as budgets[0].classes[1].reserve;
-	// empty for a mistake in the YAML itself.
+	// Field is the field's path, such as budgets[0].classes[1].reserve. It is empty for a YAML
+	// syntax error.
 	Field string `json:"field,omitempty"`
 	What  string `json:"what"`
 	Fix   string `json:"mend"`
@@ -37,11 +37,11 @@ func (f Fault) Error() string {
 	return fmt.Sprintf("%s: %s%s; fix: %s", f.Place, field, f.What, f.Fix)
 }
 
-// Faults is every mistake of one configuration, by place. It is named after the key
+// Faults lists all errors of a configuration, sorted by location. It is named after the key
 // "faults" in the output of subak config check --json.
 type Faults []Fault
 
-// Error is one line for each mistake.
+// Error returns one line per error.
 func (fs Faults) Error() string {
 	lines := make([]string, len(fs))
 	for i, f := range fs {
@@ -50,7 +50,7 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Unwrap lets errors.As find a single mistake.
+// Unwrap lets errors.As find an individual Fault.
 func (fs Faults) Unwrap() []error {
 	errs := make([]error, len(fs))
 	for i, f := range fs {
@@ -59,13 +59,13 @@ func (fs Faults) Unwrap() []error {
 	return errs
 }
 
-// Origin is the place a value came from.
+// Origin is the location that a value came from.
 type Origin struct {
 	File         string // a file's path, "env NAME" or "flag --NAME"
 	Line, Column int    // from 1; 0 where there is none
 }
 
-// Fault describes a mistake at this place.
+// Fault returns an error at this location.
 func (o Origin) Fault(field, what, fix string) Fault {
 	f := Fault{Place: o.File, Field: field, What: what, Fix: fix}
 	if o.Line > 0 {
@@ -75,30 +75,32 @@ func (o Origin) Fault(field, what, fix string) Fault {
 	return f
 }
 
-// Report collects mistakes and remembers where each field was written.
+// Report collects errors and warnings, and records where each field was set.
 type Report struct {
-	// Sources replaces references. Set it before Decode; without it they are refused.
+	// Sources resolves ${env:} and ${file:} references. Set it before Decode, or references are
+	// errors.
 	Sources Sources
-	// RedactPath, if set, returns a path as messages may show it, for maps whose keys are secrets.
+	// RedactPath, if set, returns the form of a field path to show in messages, for maps whose keys
+	// are secrets.
 	RedactPath func(path string) string
 	// Misplaced, if set, may return the fix for an unknown field below path.
 	Misplaced func(path, key string) (fix string)
-	// TooLargeHint is added to the fix of a file that is too large.
+	// TooLargeHint is appended to the fix for a file that is too large.
 	TooLargeHint string
 
 	refs         References
-	main         Origin            // stands in for fields that were written nowhere
+	main         Origin            // the location reported for fields that were never set
 	origins      map[string]Origin // by field path
-	bad          map[string]bool   // fields with a mistake
+	bad          map[string]bool   // fields with an error
 	broken       map[string]bool   // fields whose value could not be read at all
-	misspelt     map[string]bool   // fields that an unknown one was probably meant to be
+	misspelt     map[string]bool   // fields that an unknown field is probably a typo of
 	faults       Faults
 	warnings     []string
-	emptyFileFix string // fix of an empty file
+	emptyFileFix string // the fix suggested for an empty file
 }
 
-// New begins a report about the file main, which stands in for fields that were
-// written nowhere. start is the fix of an empty file.
+// New returns an empty report. Errors about fields that were never set are attributed to the file
+// main. start is the fix to suggest for an empty file.
 func New(main, start string) *Report {
 	return &Report{
 		main: Origin{File: main, Line: 1}, emptyFileFix: start, origins: map[string]Origin{},
@@ -107,10 +109,10 @@ func New(main, start string) *Report {
 	}
 }
 
-// Given reports whether a field was written at all.
+// Given reports whether a field was set explicitly.
 func (r *Report) Given(path string) bool { _, ok := r.origins[path]; return ok }
 
-// Place returns where path was written, or the nearest part around it.
+// Place returns where the field at path was set, or else where its nearest enclosing section was.
 func (r *Report) Place(path string) Origin {
 	for ; path != ""; path = parent(path) {
 		if o, ok := r.origins[path]; ok {
@@ -120,16 +122,16 @@ func (r *Report) Place(path string) Origin {
 	return r.main
 }
 
-// Bad reports whether the field has a mistake. Bad("") means that a file is not YAML.
+// Bad reports whether the field has an error. Bad("") reports whether a file failed to parse.
 func (r *Report) Bad(path string) bool { return r.bad[path] }
 
-// OK reports whether nothing was found yet.
+// OK reports whether no error has been recorded.
 func (r *Report) OK() bool { return len(r.faults) == 0 }
 
-// Written returns the paths of all fields that were written, in order.
+// Written returns the sorted paths of all fields that were set.
 func (r *Report) Written() []string { return slices.Sorted(maps.Keys(r.origins)) }
 
-// Override notes that the value of path comes from another place than before.
+// Override records a new origin for the field at path, such as a flag that overrides the file.
 func (r *Report) Override(path string, from Origin) {
 	r.origins[path] = from
 	maps.DeleteFunc(r.refs.fields, func(at string, _ referencedValue) bool { return at == path || strings.HasPrefix(at, path+"[") })
@@ -141,7 +143,7 @@ func (r *Report) forget(prefix string) {
 	maps.DeleteFunc(r.refs.fields, func(path string, _ referencedValue) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// parent cuts the last part off a path: a.b[1] gives a.b, that gives a.
+// parent removes the last element of a path: a.b[1] gives a.b, and a.b gives a.
 func parent(path string) string { return path[:max(0, strings.LastIndexAny(path, ".["))] }
 
 func (r *Report) redactPath(path string) string {
@@ -151,15 +153,15 @@ func (r *Report) redactPath(path string) string {
 	return r.RedactPath(path)
 }
 
-// Unreadable reports a value that could not be read. Later checks of it and of
-// what belongs inside it stay silent: one mistake gives one message.
+// Unreadable records an error for a value that could not be parsed. Later errors for that field and
+// its children are suppressed, so that one mistake gives one message.
 func (r *Report) Unreadable(at Origin, path, what, fix string) {
 	r.faults = append(r.faults, at.Fault(r.redactPath(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 	r.bad[path] = true
 	r.broken[path] = true
 }
 
-// Fault reports a value that was read but is not valid.
+// Fault records an error for a value that was parsed but is invalid.
 func (r *Report) Fault(path, what, fix string) {
 	for p := path; p != ""; p = parent(p) {
 		if r.broken[p] || r.misspelt[p] && !r.Given(p) {
@@ -180,15 +182,15 @@ func (r *Report) WarnAmbiguousNumber(path, text string) {
 	}
 }
 
-// Warn reports a value that is valid, but may not do what its writer meant.
+// Warn records a warning about a valid value that may not do what the author intended.
 func (r *Report) Warn(path, what string) {
 	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, r.redactPath(path), r.refs.Hide(path, what)))
 }
 
-// Warnings are about values that were read, but may not be what the writer meant.
+// Warnings returns the recorded warnings.
 func (r *Report) Warnings() []string { return r.warnings }
 
-// Faults returns what was found, by file in order of appearance, then line.
+// Faults returns the recorded errors, sorted by file in order of appearance, and then by line.
 func (r *Report) Faults() Faults {
 	rank := map[string]int{}
 	for _, f := range r.faults {
@@ -215,9 +217,9 @@ func Nearest(word string, known []string) string {
 	return best
 }
 
-// distance counts the edits between two short words: a letter wrong, missing or
-// too many, or two neighbours swapped (optimal string alignment). It gives up at
-// enough, because a file may compare thousands of names with thousands.
+// distance returns the edit distance between two short words, counting substitutions, insertions,
+// deletions and transpositions (optimal string alignment). It stops at enough, because a file may
+// compare thousands of names with thousands.
 func distance(a, b string, enough int) int {
 	const longest = 64
 	if len(a) > longest || len(b) > longest || max(len(a)-len(b), len(b)-len(a)) >= enough {
@@ -262,7 +264,7 @@ func Suggestion(word string, known []string) string {
 	return "write " + OneOf(known)
 }
 
-// OneOf lists a few names in words.
+// OneOf formats a list of alternatives for a message, truncating a long list.
 func OneOf(known []string) string {
 	const most = 24
 	if len(known) > most {

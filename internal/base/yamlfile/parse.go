@@ -16,9 +16,9 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
-// Bounds on a file. The parser recurses by nesting and is quadratic in the lines
-// of one text and the keys of one mapping, which these keep to about a second;
-// and aliases can multiply a file's values without end.
+// Limits on a file. The parser recurses on nesting, and takes quadratic time in the lines of one
+// string and the keys of one mapping; these limits keep that to about a second. Aliases could
+// otherwise multiply the number of values without bound.
 const (
 	MaxBytes     = 1 << 20
 	MaxLines     = 60_000
@@ -99,9 +99,9 @@ func (d *decoder) syntax(err error, data []byte) {
 	d.bad[""] = true
 }
 
-// checkLineLimits says why data is beyond the bounds, and on which line.
+// checkLineLimits reports a line that is too long or a file with too many lines.
 func checkLineLimits(data []byte) (line int, why string) {
-	isJSON := json.Valid(data) // programs write it on one line
+	isJSON := json.Valid(data) // JSON is exempt from the line length limit, since programs write it on one line
 	for text := range strings.Lines(string(data)) {
 		switch line++; {
 		case len(text) > maxLineBytes && !isJSON:
@@ -113,13 +113,12 @@ func checkLineLimits(data []byte) (line int, why string) {
 	return 0, ""
 }
 
-// checkStructureLimits finds what only an attack or an accident produces, before the parser
-// sees it: deep nesting, which it follows by recursion, and mappings of
-// thousands of keys, on which it spends quadratic time.
+// checkStructureLimits rejects pathological input before parsing: deep nesting, which the parser
+// follows recursively, and mappings with thousands of keys, which take quadratic time.
 func checkStructureLimits(tokens token.Tokens) (at *token.Token, why string) {
 	var open [maxNesting + 2]int // keys so far of the mapping at each depth of brackets
-	// nested has every block around a token, and blocks only the mappings. (The scanner's own
-	// level of indentation grows with every return over two levels.)
+	// nested tracks all blocks that enclose a token, and blocks tracks only mappings. The scanner's
+	// own indentation level is unusable, because it grows each time the text dedents by two levels.
 	var blocks, nested keyCounter
 	flow, line, opened := 0, 0, 0
 	for i, t := range tokens {
@@ -159,8 +158,9 @@ func checkStructureLimits(tokens token.Tokens) (at *token.Token, why string) {
 	return nil, ""
 }
 
-// tooManyEmpty finds the fields that a template with an unset variable leaves empty,
-// if there are very many. The parser moves all later tokens for each of them.
+// tooManyEmpty returns a token if more than maxEmpty fields have no value, as when a template
+// variable is unset. The parser shifts all later tokens for each such field, which takes quadratic
+// time.
 func tooManyEmpty(tokens token.Tokens) *token.Token {
 	tokens = slices.DeleteFunc(slices.Clone(tokens), isComment)
 	empty := 0
@@ -184,7 +184,7 @@ func isComment(t *token.Token) bool { return t.Type == token.CommentType }
 // keyCounter counts the keys of block mappings, told apart by their columns.
 type keyCounter []struct{ column, keys int }
 
-// outer ends the mappings right of column.
+// outer closes the mappings that are indented beyond column.
 func (k *keyCounter) outer(column int) {
 	for len(*k) > 0 && (*k)[len(*k)-1].column > column {
 		*k = (*k)[:len(*k)-1]

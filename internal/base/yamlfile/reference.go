@@ -13,41 +13,44 @@ import (
 	"unicode/utf8"
 )
 
-// A reference in a value stands for a text from outside the file: ${env:NAME}, ${file:PATH}, or
-// either with a default, as in ${env:NAME:-text}. It is replaced after the YAML is parsed, and
-// once, so that text can be neither structure nor another reference. $${env: is no reference.
+// A reference inserts external text into a value: ${env:NAME} or ${file:PATH}, optionally with a
+// default, as in ${env:NAME:-text}. References are expanded once, after parsing, so the text cannot
+// inject YAML structure or further references. $${env: escapes a reference.
 var (
 	reference = regexp.MustCompile(`\$?\$\{(?:env|file):([^}]*\})?`)
 	opening   = regexp.MustCompile(`\$\{(?:env|file):`)
 	variable  = regexp.MustCompile(`^env:[A-Za-z_]\w*$`)
-	// otherReference is the spelling of shells and of other programs.
+	// otherReference matches the variable syntax of shells and other programs, such as ${NAME}.
 	otherReference = regexp.MustCompile(`\$\{(?i:env[.:])?([A-Z_][A-Z\d_]*)[^}]*\}`)
 )
 
-// ErrUnset is part of the error of a [Sources] that has no text, so that a default applies.
+// ErrUnset is wrapped by [Sources].Read when a variable or file is unset, so that the reference's
+// default applies.
 var ErrUnset = errors.New("unset")
 
 // Sources supplies the texts of references.
 type Sources struct {
 	// Read returns the text of env:NAME or file:PATH. Its error contains a [*ValueError].
 	Read func(source string) (string, error)
-	// Needed, if set, says which fields matter. A reference in another leaves the field as it is.
+	// Needed, if set, selects the fields whose references are resolved. Other fields with
+	// references are left unchanged.
 	Needed func(path string) bool
 }
 
-// References are the values of a file that came from outside it. Any of them may be a secret.
+// References records the values that came from environment variables or other files. Any of them
+// may be a secret.
 type References struct {
 	fields map[string]referencedValue // by path
 	texts  map[string]string          // by source
 }
 
-// referencedValue is a value with references.
+// referencedValue is the original text of a value with references, and their sources.
 type referencedValue struct {
 	written string
 	sources []string
 }
 
-// Escape returns a text that is read as s.
+// Escape escapes s so that it is not expanded as a reference.
 func Escape(s string) string { return opening.ReplaceAllString(s, "$$$0") }
 
 // expand replaces the references of a value, and reports whether it had any. ok is false if the
@@ -93,7 +96,7 @@ func (d *decoder) read(ref, source string) (string, error) {
 	case d.Sources.Read == nil:
 		return "", Wrong(ref+" is not replaced in this kind of file", "write the value here"+escape)
 	}
-	if text, ok := d.refs.texts[source]; ok { // one file gives all fields the same text
+	if text, ok := d.refs.texts[source]; ok { // cached, so that all fields see the same text
 		return text, nil
 	}
 	text, err := d.Sources.Read(source)
@@ -103,7 +106,7 @@ func (d *decoder) read(ref, source string) (string, error) {
 	return text, err
 }
 
-// References returns those that were decoded so far, or nil for none.
+// References returns the references decoded so far, or nil if there are none.
 func (r *Report) References() *References {
 	if len(r.refs.fields) == 0 {
 		return nil
@@ -120,7 +123,7 @@ func (r *Report) CopyReferences(from, to string) {
 	}
 }
 
-// Written returns a field as the file has it, if it has a reference.
+// Written returns a field's unexpanded text, if the field contains a reference.
 func (f *References) Written(path string) (text string, ok bool) {
 	if f == nil {
 		return "", false
@@ -142,7 +145,8 @@ func (f *References) Files() (files []string) {
 	return files
 }
 
-// Shorter texts occur in any sentence by chance, and are no secrets.
+// The minimum lengths at which a referenced value is hidden in all messages, and in messages about
+// its own field. Shorter values occur in messages by chance, and are not secrets.
 const (
 	hiddenAnywhere = 8 // bytes
 	hiddenAtField  = 4
@@ -150,7 +154,8 @@ const (
 
 var quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)+"`)
 
-// Hide replaces the texts of references in a message about the field at path, which may be "".
+// Hide replaces referenced values in a message by their references, to keep secrets out of logs.
+// path is the field that the message is about, or "".
 func (f *References) Hide(path, message string) string {
 	if f == nil || len(f.texts) == 0 {
 		return message
@@ -178,7 +183,8 @@ func (f *References) Hide(path, message string) string {
 	})
 }
 
-// replaceWord leaves old where a letter follows, so that 1M/m does not spoil the advice 1M/min.
+// replaceWord replaces old in s except where a letter follows it, so that hiding 1M/m does not
+// corrupt the advice 1M/min.
 func replaceWord(s, old, with string) string {
 	parts := strings.Split(s, old)
 	for i := 1; i < len(parts); i++ {

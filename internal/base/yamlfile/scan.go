@@ -9,9 +9,10 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// Between braces, the library's scanner ends a key at almost any colon, as in {seeds: [a:7946]},
-// where YAML needs a space after it. And no scanner takes the braces of ${env:NAME} there for
-// text. So it sees stand-ins for those characters, which Unicode reserves for such use.
+// Inside braces, the library's scanner ends a key at almost any colon, as in {seeds: [a:7946]},
+// although YAML requires a space after the colon. The braces of ${env:NAME} are not valid plain
+// text there either. These characters are therefore replaced by Unicode noncharacters during
+// scanning.
 const colonStandIn, openStandIn, closeStandIn = "\ufdd0", "\ufdd1", "\ufdd2"
 
 var (
@@ -37,8 +38,8 @@ func scan(text string) token.Tokens {
 	return tokens
 }
 
-// hideColons takes a match of innerColons. A colon ends a key before a space or a bracket, and
-// after a quote, as in JSON.
+// hideColons replaces the colons in a match of innerColons, except those that end a key: before a
+// space or bracket, or after a quote as in JSON.
 func hideColons(s string) string {
 	if s[0] != ':' {
 		return s
@@ -50,8 +51,8 @@ func hideColons(s string) string {
 	return rest
 }
 
-// hasTightKey finds {name:api}. That is one key without a value in YAML, but released versions
-// have read it as it was meant.
+// hasTightKey detects a key without a space after its colon, as in {name:api}. YAML treats that as
+// one key without a value, but released versions read it as a key and a value.
 func hasTightKey(tokens token.Tokens) bool {
 	var open []token.Type
 	atKey := false

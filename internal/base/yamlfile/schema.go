@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// Chooser is a text with a fixed set of values.
+// Chooser is implemented by string types with a fixed set of values.
 type Chooser interface{ Choices() []string }
 
-// WordOrList is a list that may also be written as one word. SetWord reports whether it
-// knows the word.
+// WordOrList is implemented by lists that may also be written as a keyword, such as "auto". SetWord
+// reports whether the keyword is valid.
 type WordOrList interface{ SetWord(word string) bool }
 
 // OneOrList is a list whose only entry may also be written without the brackets.
 type OneOrList interface{ OneOrList() }
 
-// OrSwitch is a section that may also be written as true, for its defaults, or as false, for
-// none. Its field is a pointer.
+// OrSwitch marks a section that may also be written as true, which selects its defaults, or false,
+// which leaves it nil. The field must be a pointer.
 type OrSwitch interface{ OrSwitch() }
 
-// Warner is a value that people may write with another meaning in mind. Doubt returns a
-// warning about the text that it was read from, or "".
+// Warner is implemented by values that are easy to write with an unintended meaning. Warning
+// returns a warning about the text that the value was parsed from, or "".
 type Warner interface{ Warning(text string) string }
 
-// IsLeaf reports whether values of t are written as one text.
+// IsLeaf reports whether values of t are written as a single scalar.
 func IsLeaf(t reflect.Type) bool {
 	switch {
 	case reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
@@ -50,7 +50,7 @@ func FieldName(f reflect.StructField) string {
 	return name
 }
 
-// FieldNames lists the fields of a struct in the file's words.
+// FieldNames returns the YAML names of a struct's fields.
 func FieldNames(t reflect.Type) []string {
 	var names []string
 	for f := range t.Fields() {

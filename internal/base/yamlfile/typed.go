@@ -11,7 +11,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// This file is about text that looks right on the screen and means something else.
+// This file detects text that looks correct in an editor but parses differently, such as invisible
+// characters and ambiguous numbers.
 
 const noBreakSpace = "\u00a0"
 
@@ -19,8 +20,8 @@ const noBreakSpace = "\u00a0"
 // and key at its start, and the spaces at its end.
 var layout = regexp.MustCompile(`(?m)^[ \x{a0}-]*([\w.-]+[ \x{a0}]*:[ \x{a0}]*)?|[ \x{a0}]+$`)
 
-// plainSpaces replaces the no-break spaces with which web pages lay out YAML.
-// Those inside a value stay.
+// plainSpaces replaces the no-break spaces in YAML copied from web pages with ordinary spaces,
+// except inside values.
 func plainSpaces(text string) string {
 	if !strings.Contains(text, noBreakSpace) {
 		return text
@@ -28,8 +29,7 @@ func plainSpaces(text string) string {
 	return layout.ReplaceAllStringFunc(text, func(s string) string { return strings.ReplaceAll(s, noBreakSpace, " ") })
 }
 
-// invisible returns the first character of s that an editor does not show as
-// what it is.
+// invisible returns the first non-printable character in s.
 func invisible(s string) (rune, bool) {
 	for _, r := range s {
 		if !unicode.IsPrint(r) && r != '\n' {
@@ -69,8 +69,8 @@ func (r *Report) warnAmbiguousValue(path, text string, v reflect.Value) {
 	}
 }
 
-// cutAtComma reports whether entry i of a list such as [2,500/day] is only the start of a number,
-// and returns all of that.
+// cutAtComma detects a number that a comma has split into several list entries, as in [2,500/day].
+// If entry i starts such a number, it returns the entire number.
 func cutAtComma(list *ast.SequenceNode, i int, entry reflect.Type) (whole string, ok bool) {
 	whole, quoted, _ := scalar(list.Values[i])
 	if !list.IsFlowStyle || quoted || !isNumber(strings.TrimPrefix(whole, "$")) || !IsLeaf(entry) || SetText(reflect.New(entry).Elem(), whole) == nil {
@@ -90,9 +90,8 @@ func cutAtComma(list *ast.SequenceNode, i int, entry reflect.Type) (whole string
 
 var grouped = regexp.MustCompile(`^([1-9]\d{0,2})[.,](\d{3})([^\d.,].*)?$`)
 
-// TwoReadings reports whether text starts with a number such as 1.500, which is
-// 1.5 in some countries and 1500 in others. It returns text in a spelling for each
-// that has one reading only.
+// TwoReadings reports whether text starts with an ambiguous number such as 1.500, which is 1.5 in
+// some locales and 1500 in others. It returns an unambiguous spelling of text for each meaning.
 func TwoReadings(text string) (small, large string, ok bool) {
 	m := grouped.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {

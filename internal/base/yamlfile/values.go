@@ -15,7 +15,7 @@ type ValueError struct {
 	Fix  string // such as: write 5s
 }
 
-// Wrong makes such an error.
+// Wrong returns a [*ValueError] with a problem and its fix.
 func Wrong(what, fix string) error { return &ValueError{What: what, Fix: fix} }
 
 // Error gives the cause and the fix.
@@ -28,7 +28,7 @@ var durationPart = regexp.MustCompile(`([\d.]+)\s*(\pL+)\s*`)
 func goUnits(s string) string {
 	return durationPart.ReplaceAllStringFunc(s, func(part string) string {
 		m := durationPart.FindStringSubmatch(part)
-		if m[2] == "M" { // a minute or a month
+		if m[2] == "M" { // M is ambiguous between minute and month
 			return part
 		}
 		unit := strings.ToLower(m[2])
@@ -50,7 +50,8 @@ func goUnits(s string) string {
 	})
 }
 
-// ParseDuration is time.ParseDuration with units in any case or in words, and with our words for the mistakes.
+// ParseDuration is like time.ParseDuration, but also accepts units in any case or spelled out, and
+// returns errors with a fix.
 func ParseDuration(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(goUnits(strings.TrimSpace(s)))
 	if err == nil {
@@ -86,8 +87,8 @@ func ParseAddrPort(s string) (netip.AddrPort, error) {
 	return netip.AddrPort{}, &ValueError{fmt.Sprintf("%q is not an IP address with a port", s), fix}
 }
 
-// ParseBool reads every word that YAML 1.1 takes for a boolean. Helm and other tools of that
-// version turn each into true or false, so they all must mean the same.
+// ParseBool parses every YAML 1.1 boolean spelling. Helm and other YAML 1.1 tools rewrite them all
+// to true or false, so they must be equivalent here.
 func ParseBool(s string) (value, ok bool) {
 	switch strings.ToLower(s) {
 	case "true", "yes", "y", "on":

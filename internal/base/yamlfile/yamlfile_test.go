@@ -27,7 +27,7 @@ func TestNearestMatchesOnlyTypos(t *testing.T) {
 	}
 }
 
-// A struct behind a pointer is there only when the file has it, with its defaults.
+// A pointer to a struct stays nil unless the file has the section, which then gets its defaults.
 func TestOptionalPartsAreNilUnlessWritten(t *testing.T) {
 	type part struct {
 		Size int    `yaml:"size" default:"3"`
@@ -52,8 +52,8 @@ func TestAnEmptyFileSaysWhereToStart(t *testing.T) {
 	}
 }
 
-// A thousand budgets with a list of classes each return over two levels a
-// thousand times, and are no deeper for it; what is written one in another is.
+// A long list whose entries each dedent by two levels must not count as deep nesting. Real nesting
+// must.
 func TestNestingIsDepthNotLength(t *testing.T) {
 	type class struct {
 		Name string `yaml:"name"`

@@ -25,7 +25,7 @@ func Saved(text string) map[string]string {
 	}
 }
 
-// Each returns every one of forms as it is [Saved] in every way.
+// Each applies [Saved] to every text in forms, and returns all combinations.
 func Each(forms map[string]string) map[string]string {
 	all := map[string]string{}
 	for form, text := range forms {
@@ -58,7 +58,7 @@ func Tables(text string) map[string]string {
 	}
 }
 
-// UTF16 returns text as > in Windows PowerShell writes it.
+// UTF16 encodes text as Windows PowerShell's > redirection does.
 func UTF16(text string) string {
 	var out []byte
 	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {

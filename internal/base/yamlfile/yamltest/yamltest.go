@@ -1,5 +1,4 @@
-// Package yamltest compares the errors in a file with marks in the file itself,
-// so that a test reads as the file that a person got wrong.
+// Package yamltest checks the errors reported for a YAML file against markers in the file itself.
 package yamltest
 
 import (
@@ -12,10 +11,9 @@ import (
 
 // Match fails t unless every line of text that ends in
 //
-//	# FAULT field: part of what is wrong; part of the fix
+//	# FAULT field: part of the problem; part of the fix
 //
-// has exactly that error, and no other line has one. A line may have several
-// marks.
+// has exactly that error, and no other line has one. A line may have several markers.
 func Match(t *testing.T, text string, faults yamlfile.Faults) {
 	t.Helper()
 	line := 0
