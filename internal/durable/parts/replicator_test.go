@@ -120,7 +120,7 @@ func (n *testNode) stop() error {
 // expect checks the sum of the present month, and that the gaps have a text, or that there are none.
 func (c *testCluster) expect(n *testNode, want int, gap string) {
 	c.t.Helper()
-	got, q := 0, Query{Month: n.store.Month(time.Now()), Items: "calls", Escape: func(s string) string { return s }}
+	got, q := 0, Query{Month: n.store.Month(time.Now()), Roster: []string{}, Items: "calls", Escape: func(s string) string { return s }}
 	report, err := n.Gather(c.t.Context(), q, func(body []byte) { got += len(body) })
 	if gaps := strings.Join(report.Gaps, "\n"); err != nil || got != want || !strings.Contains(gaps, gap) || (gaps == "") != (gap == "") {
 		c.t.Errorf("got %d with the gaps %q and %v; want %d with %q", got, gaps, err, want, gap)

@@ -43,8 +43,9 @@ const (
 
 // Query selects a report.
 type Query struct {
-	Month  string
-	Roster []string // the members, who are expected to answer
+	Month string
+	// Roster is the members, who are expected to answer. It is nil while this node has not joined its cluster.
+	Roster []string
 	// Items names what is counted, such as "calls", and Escape makes the name of a node safe to show.
 	Items  string
 	Escape func(string) string
@@ -86,6 +87,9 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	start, end := b.Window(q.Month)
 	s.before = b.Heads(before)
 	report := s.check(read)
+	if q.Roster == nil {
+		report.Gaps = append(report.Gaps, "this node has not joined its cluster yet; ask again once it is ready")
+	}
 	if full {
 		report.Gaps = append(report.Gaps, "nodes have started so often in this month that some of their parts found no room")
 	}

@@ -117,6 +117,9 @@ func (a *Accounts) Follow(t loop.Turn) {
 		a.usage.parts.Expect()
 	}
 	roster := t.Core.Document().NodeNames()
+	if t.Provisional { // with nodes: auto, the file names no other node
+		roster = nil
+	}
 	a.roster.Store(&roster)
 	a.adoptUnused(t)
 }

@@ -82,6 +82,9 @@ func (b *Bills) Follow(t loop.Turn) {
 	for _, n := range t.Core.Document().Nodes {
 		names = append(names, n.Name)
 	}
+	if t.Provisional { // with nodes: auto, the file names no other node
+		names = nil
+	}
 	b.roster.Store(&names)
 	if !t.Provisional && b.deps.Config.MeasuresTokens() && !b.deps.Cluster.Leaving() {
 		b.Book.Expect()
