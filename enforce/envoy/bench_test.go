@@ -127,7 +127,7 @@ func BenchmarkBesideABareServer(b *testing.B) {
 		b.Fatal(err)
 	}
 	const conns, each, span = 2, 16, 700 * time.Millisecond
-	floor, frontend := startChild(b, "bare", conns), startChild(b, "door", conns)
+	floor, frontend := startChild(b, "bare", conns), startChild(b, "frontend", conns)
 	floor.load(b, msg, 300*time.Millisecond, each)
 	frontend.load(b, msg, 300*time.Millisecond, each)
 	var rates, cpus, floors, frontends []float64
@@ -142,7 +142,7 @@ func BenchmarkBesideABareServer(b *testing.B) {
 	b.ReportMetric(median(rates), "rate-ratio")
 	b.ReportMetric(median(cpus), "cpu-ratio")
 	b.ReportMetric(median(floors), "bare-us/op")
-	b.ReportMetric(median(frontends), "door-us/op")
+	b.ReportMetric(median(frontends), "frontend-us/op")
 	b.ReportMetric(0, "ns/op")
 }
 

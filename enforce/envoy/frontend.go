@@ -84,7 +84,7 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 // recovered logs a panic and returns the error for the client.
 func recovered(log *slog.Logger, p any) error {
 	if log != nil {
-		log.Error("envoy door: a call panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+		log.Error("envoy frontend: a call panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 	}
 	return status.Error(codes.Internal, "internal error")
 }

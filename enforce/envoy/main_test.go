@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 		s := grpc.NewServer()
 		ratelimitv3.RegisterRateLimitServiceServer(s, bare{})
 		serveForever(s.Serve)
-	case "door":
+	case "frontend":
 		s, err := envoy.New(benchConfig(), benchDeps())
 		if err != nil {
 			panic(err)

@@ -31,7 +31,7 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 		ignored: desc("ignored_total", "Descriptor fields that were ignored: limit overrides and negative hits.",
 			"what"),
 		peeks:    desc("peeks_total", "Descriptors with zero hits, which are checked but not charged."),
-		failures: desc("failures_total", "Calls that could not be read or judged: malformed or too large, too many descriptors (refused), a panic.", "kind"),
+		failures: desc("failures_total", "Calls that could not be decoded or decided: malformed or too large, too many descriptors (refused), a panic.", "kind"),
 	}
 }
 

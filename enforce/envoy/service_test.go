@@ -382,7 +382,7 @@ func TestAMissingTargetFollowsOnUnknown(t *testing.T) {
 		wantCodes(t, ask(t, s, edge(pay())), tc.codes)
 		w.wantLeft(100, tc.low)
 		if got := metric(t, s, "unknown_total", "what=descriptor"); got != 1 || missing == 0 {
-			t.Errorf("%v unknown, want 1; told of %d", got, missing)
+			t.Errorf("%v unknown, want 1; %d reported missing", got, missing)
 		}
 	}
 }

@@ -105,10 +105,10 @@ func TestNoRequestWaitsAtACheckOrInAFullOrClosedQueue(t *testing.T) {
 		c.send(1, "/v1/check")
 		c.want(t, "a check", 0, 1, 1)
 		c.send(queue.MaxWaiters+1, "/")
-		c.want(t, "a full room", 0, 2, 2)
+		c.want(t, "a full queue", 0, 2, 2)
 		c.waitQueue.SetCold(false)
 		c.clients.Wait()
 		c.send(1, "/")
-		c.want(t, "a closed room", 0, queue.MaxWaiters+3, queue.MaxWaiters+3)
+		c.want(t, "a closed queue", 0, queue.MaxWaiters+3, queue.MaxWaiters+3)
 	})
 }

@@ -274,7 +274,7 @@ func TestAFailureIsReturnedIfNoOtherBackendMayTakeTheCall(t *testing.T) {
 		"the call is wrong": {400, 1, chatPath, func(*gate.Config, *deployment, *deployment) {}},
 		"no retries":        {503, 1, chatPath, func(cfg *gate.Config, _, _ *deployment) { cfg.Retry.Attempts = -1 }},
 		"a plain listener":  {503, 1, chatPath, func(cfg *gate.Config, _, _ *deployment) { cfg.Charges = nil }},
-		"the other has no room": {503, 1, chatPath, func(cfg *gate.Config, one, two *deployment) {
+		"the other is full": {503, 1, chatPath, func(cfg *gate.Config, one, two *deployment) {
 			cfg.Backends = []gate.Backend{one.Backend, two.paying("dry", "tokens-b")}
 		}},
 	} {
@@ -311,7 +311,7 @@ func TestABackendWhoseBudgetIsNotInForceGetsNoCall(t *testing.T) {
 		}
 	}
 	if one.calls.Load() != 0 || a.more["calls-b"].tokensLeft() != 7 {
-		t.Errorf("it got %d calls, and the other has room for %d", one.calls.Load(), a.more["calls-b"].tokensLeft())
+		t.Errorf("it got %d calls, and the other has capacity for %d", one.calls.Load(), a.more["calls-b"].tokensLeft())
 	}
 }
 

@@ -224,10 +224,10 @@ func TestForgedFieldsOfAnUntrustedPeerChangeNothing(t *testing.T) {
 	}
 	h := a.echoed(t).Header
 	if got := h["X-Forwarded-For"]; len(got) != 1 || got[0] != "127.0.0.1" {
-		t.Errorf("backend is told X-Forwarded-For %q", got)
+		t.Errorf("backend got X-Forwarded-For %q", got)
 	}
 	if h.Get("X-Forwarded-Host") != u.Host || h.Get("X-Forwarded-Proto") != "http" || h.Get("Forwarded") != "" {
-		t.Errorf("backend is told %v", h)
+		t.Errorf("backend got %v", h)
 	}
 }
 

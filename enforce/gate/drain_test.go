@@ -80,7 +80,7 @@ func TestAWebSocketMayUseALongDrain(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err, after := s.Shutdown(ctx), (<-binding).Sub(began); err != nil || after != 52*time.Second {
-			t.Errorf("it is told to go after %v, and Shutdown returns %v", after, err)
+			t.Errorf("the close frame came after %v, and Shutdown returns %v", after, err)
 		}
 	})
 }

@@ -62,12 +62,12 @@ func TestRequestsThatCannotGetTheirKeyInTimeAreRefusedAtOnce(t *testing.T) {
 		amounts            []policy.Amount
 		passes, retryAfter int
 	}{
-		"window":      {policy.Limit{}, []policy.Amount{tenIn4s}, 30, 12},
-		"sliding":     {policy.Limit{Sliding: true}, []policy.Amount{tenIn4s}, 30, 12},
-		"strict":      {policy.Limit{Strict: true}, []policy.Amount{tenIn4s}, 30, 12},
-		"bucket":      {policy.Limit{Burst: 5}, []policy.Amount{{Units: 1, Period: 3 * time.Second}}, 8, 12},
-		"two amounts": {policy.Limit{}, []policy.Amount{tenIn4s, {Units: 25, Period: time.Minute}}, 25, 60},
-		"room enough": {policy.Limit{}, []policy.Amount{{Units: 10, Period: time.Second}, {Units: 100, Period: time.Minute}}, 100, 0},
+		"window":       {policy.Limit{}, []policy.Amount{tenIn4s}, 30, 12},
+		"sliding":      {policy.Limit{Sliding: true}, []policy.Amount{tenIn4s}, 30, 12},
+		"strict":       {policy.Limit{Strict: true}, []policy.Amount{tenIn4s}, 30, 12},
+		"bucket":       {policy.Limit{Burst: 5}, []policy.Amount{{Units: 1, Period: 3 * time.Second}}, 8, 12},
+		"two amounts":  {policy.Limit{}, []policy.Amount{tenIn4s, {Units: 25, Period: time.Minute}}, 25, 60},
+		"enough quota": {policy.Limit{}, []policy.Amount{{Units: 10, Period: time.Second}, {Units: 100, Period: time.Minute}}, 100, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

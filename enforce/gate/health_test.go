@@ -153,7 +153,7 @@ func TestOneClientsOwnErrorsTakeNoBackendFromTheOthers(t *testing.T) {
 			if steered {
 				samples := make([]route.Sample, 3)
 				if f.table.Collect(samples); samples[0].Failed > 1 || samples[0].Failing {
-					t.Errorf("steering is told %+v", samples[0])
+					t.Errorf("steering got %+v", samples[0])
 				}
 			}
 		}

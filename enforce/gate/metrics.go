@@ -80,7 +80,7 @@ func collectDecisions(c *collector[*Gate]) {
 	c.one("gate_unknown_total", "Requests that no rule matched.", func(g *Gate) int64 { return g.counters.unknown.Load() })
 	c.one("gate_check_forged_total", "Check requests refused because they describe the request twice.", func(g *Gate) int64 { return g.counters.forged.Load() })
 	c.one("gate_malformed_total", "Requests refused because their target or host is malformed.", func(g *Gate) int64 { return g.counters.malformed.Load() })
-	c.add("gate_unauthorized_total", "Requests refused with 401 because they showed no key of a team.", func(g *Gate, put put) {
+	c.add("gate_unauthorized_total", "Requests refused with 401 because they had no valid team key.", func(g *Gate, put put) {
 		if g.cfg.Teams != nil {
 			put(g.counters.unauthorized.Load())
 		}
@@ -97,8 +97,8 @@ func collectDecisions(c *collector[*Gate]) {
 			}
 		}, "budget", "outcome")
 	}
-	measured("gate_measured_requests_total", "Requests of varying cost that have ended, by what their cost rests on.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Requests.Load() })
-	measured("gate_measured_units_total", "What those requests paid in the end.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Units.Load() })
+	measured("gate_measured_requests_total", "Completed requests with a measured cost, by how the final cost was determined.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Requests.Load() })
+	measured("gate_measured_units_total", "Final cost of the completed requests with a measured cost, in units of the budget.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Units.Load() })
 }
 
 // measured returns the outcomes of requests with a measured cost, by budget. It returns nil for a
@@ -114,16 +114,16 @@ func collectProxy(c *collector[*Gate]) {
 	event := func(name, help string, e proxy.Event) {
 		c.one(name, help, func(g *Gate) int64 { return g.proxy.Count(e) })
 	}
-	event("gate_client_gone_total", "Clients that left before the backend answered.", proxy.Gone)
+	event("gate_client_gone_total", "Clients that disconnected before the backend responded.", proxy.Gone)
 	event("gate_shed_total", "Requests refused with 503 because too many were in flight.", proxy.OverInFlight)
-	event("gate_retries_total", "Requests sent on to another backend because one could not be reached, or has failed a call that may go elsewhere.", proxy.Retried)
+	event("gate_retries_total", "Requests retried at another backend, after a failure to connect or a failed call that allows failover.", proxy.Retried)
 	event("gate_resends_total", "Requests sent again because an HTTP/2 backend declared them unprocessed.", proxy.Resent)
-	c.one("gate_kept_body_bytes", "Memory of request bodies that are kept to be read, to wait or to be sent again; at most 96 MiB.", func(g *Gate) int64 { return g.proxy.KeptBytes() })
+	c.one("gate_kept_body_bytes", "Memory of request bodies that are buffered for parsing, waiting or resending; at most 96 MiB.", func(g *Gate) int64 { return g.proxy.KeptBytes() })
 	event("gate_bad_bodies_total", "Request bodies that were too large, too slow or malformed.", proxy.BadBody)
 	event("gate_loops_total", "Requests refused with 508 because they had passed this listener before.", proxy.Looped)
 	event("gate_upgrades_declined_total", "Offers to upgrade, such as to h2c, that were not forwarded: the tunnel would carry uncharged requests.", proxy.Declined)
 	c.one("gate_requests_in_flight", "Requests being served, WebSockets included.", func(g *Gate) int64 { return g.proxy.InFlight() })
-	c.add("gate_backend_failures_total", "Attempts that a backend did not answer: admitted requests that got a 502 or 504 made here, or went on to another backend.", func(g *Gate, put put) {
+	c.add("gate_backend_failures_total", "Attempts that got no response from a backend. The request then got a 502 or 504 from this node, or was retried at another backend.", func(g *Gate, put put) {
 		for host, n := range g.proxy.Failures() {
 			put(n, host)
 		}

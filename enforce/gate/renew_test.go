@@ -69,7 +69,7 @@ func TestARuleWhoseBudgetIsMissingFollowsOnUnknown(t *testing.T) {
 			want += "gone/low "
 		}
 		if missing != want {
-			t.Errorf("told of %q, want %q", missing, want)
+			t.Errorf("reported missing: %q, want %q", missing, want)
 		}
 		if got := metric(t, collector(g), "budget_gate_unknown_total"); got != 1 {
 			t.Errorf("%v unknown, want 1", got)

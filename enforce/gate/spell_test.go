@@ -34,7 +34,7 @@ func TestAKeyCopiedFromARequestNamesThatRequestsKey(t *testing.T) {
 		wantStatus(t, k.do(request[0], request[1:]...), 200)
 		wantStatus(t, k.do(request[0], request[1:]...), 429)
 		if got, err := l.Spell(c.written); err != nil || got != k.LastRefused() {
-			t.Errorf("%q is spelled %q, but the door counts %q: %v", c.written, got, k.LastRefused(), err)
+			t.Errorf("%q is spelled %q, but the gate counts %q: %v", c.written, got, k.LastRefused(), err)
 		}
 	}
 }

@@ -213,7 +213,7 @@ func (c *call) remainingWait(waitQueue *queue.Room, o charging.Outlook, waited t
 
 func collectWaits(c *collector[*Gate]) {
 	c.one("gate_requests_waiting", "Requests in the queue, waiting for a budget or a key limit.", func(g *Gate) int64 { return g.counters.waits.current.Load() })
-	c.add("gate_waits_total", "Requests that have left the queue, by how: admitted, refused (waiting could not help), late, full, gone or stopped. An ending appears with its first request.", func(g *Gate, put put) {
+	c.add("gate_waits_total", "Requests that have left the queue, by outcome: admitted, refused (waiting could not help), late, full, gone or stopped. A series appears with its first request.", func(g *Gate, put put) {
 		for ending, name := range waitEndings {
 			if n := g.counters.waits.ended[ending].Load(); n > 0 {
 				put(n, name)

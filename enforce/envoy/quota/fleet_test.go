@@ -363,7 +363,7 @@ func TestAFleetNeverExceedsAShareThatMovesUnderFaults(t *testing.T) {
 				t.Errorf("%.0f above the share in a window, a quarter of the burst and one request each are %.0f", f.worst, limit)
 			}
 			if f.limiter.CarveShort() > 0 {
-				t.Errorf("%d schedules below what was carved", f.limiter.CarveShort())
+				t.Errorf("%d schedules below the delegated rate", f.limiter.CarveShort())
 			}
 			t.Logf("worst %.0f of %v peak %.4f mean %.4f", f.worst, highest, f.peak, f.admitted/f.integral)
 		})

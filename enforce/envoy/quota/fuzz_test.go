@@ -44,7 +44,7 @@ func FuzzReports(f *testing.F) {
 				_ = a.proto()
 			}
 			if p.buckets > 12 || len(p.streams) > 2 || len(p.pools) > 2 {
-				t.Fatalf("%d buckets of %d streams in %d pots", p.buckets, len(p.streams), len(p.pools))
+				t.Fatalf("%d buckets of %d streams in %d pools", p.buckets, len(p.streams), len(p.pools))
 			}
 			var own [2]allocator.Rate
 			if sum := l.Share(now, own[:]) + p.outstanding(now); sum > 100*allocator.Unit {

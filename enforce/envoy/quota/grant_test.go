@@ -136,12 +136,12 @@ func TestReportsAreCountedOnceAndEvenly(t *testing.T) {
 				out += a + r
 			}
 			if out > in || m.demand < 0 || m.used < 0 {
-				t.Fatalf("%d told of %d, demand %d", out, in, m.demand)
+				t.Fatalf("%d fed of %d, demand %d", out, in, m.demand)
 			}
 		}
 		a, r := m.feed(now + gapMax)
 		if out += a + r; out != in {
-			t.Fatalf("%d told of %d", out, in)
+			t.Fatalf("%d fed of %d", out, in)
 		}
 	})
 }

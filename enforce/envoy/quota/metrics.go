@@ -19,7 +19,7 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 	return &collector{
 		services:    services,
 		streams:     desc("streams", "Data planes connected."),
-		proxies:     desc("proxies", "nginx and HAProxy instances that ask for quotas."),
+		proxies:     desc("proxies", "nginx and HAProxy instances that poll for quotas."),
 		buckets:     desc("buckets", "Buckets that data planes report."),
 		held:        desc("held_rate", "Units per second that data planes may be spending by their assignments.", "budget", "class"),
 		reports:     desc("reports_total", "Bucket usage reports received."),
@@ -28,7 +28,7 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 		assignments: desc("assignments_total", "Assignments sent: a smaller bucket, a larger one, the same renewed, a refusal of everything, or an order to abandon the bucket.", "kind"),
 		late:        desc("late_total", "Batches of assignments that could not be sent in time and were planned again."),
 		resumed:     desc("resumed_total", "Assignments that an Envoy kept over a lost stream or a restart of this node."),
-		cut:         desc("cut_reports_total", "Reports of more admitted units than their holder could have spent."),
+		cut:         desc("cut_reports_total", "Usage reports that were capped because they claimed more admitted units than the Envoy or proxy could have spent."),
 		postponed:   desc("postponed_total", "Plans postponed because the share changed meanwhile."),
 	}
 }

@@ -71,7 +71,7 @@ func TestTheNodesOtherFrontendsTakePartInTheSplit(t *testing.T) {
 	var own [2]allocator.Rate
 	f.limiter.Share(f.now, own[:])
 	if got := float64(own[0]) / 1e6; got < 200 || got > 300 {
-		t.Errorf("the own doors have %.0f of 1000, a quarter is theirs", got)
+		t.Errorf("the local frontends have %.0f of 1000, a quarter is theirs", got)
 	}
 	f.local = 0
 	f.run(25 * time.Second)
@@ -197,7 +197,7 @@ func TestShadowModeLetsEverythingPassAndCounts(t *testing.T) {
 	}
 	var c [1]enforce.Counts
 	if l.Counts(c[:]); c[0].Offered == 0 || l.Carved(5*sec, nil) != 0 {
-		t.Errorf("%d counted, %d carved", c[0].Offered, l.Carved(5*sec, nil))
+		t.Errorf("%d counted, %d delegated", c[0].Offered, l.Carved(5*sec, nil))
 	}
 }
 
@@ -228,7 +228,7 @@ func TestAnIdleBucketIsAbandonedAndItsShareIsFreeAfterwards(t *testing.T) {
 					p.turn(end)
 				}
 				if l.Carved(now+3*sec, nil) != 0 {
-					t.Error("still carved")
+					t.Error("still delegated")
 				}
 				return
 			}
@@ -242,7 +242,7 @@ func TestARenewalMovesBucketsAndAbandonsThoseThatAreGone(t *testing.T) {
 	turns(p, sec, 3*sec, high, map[string]string{"tier": "low"})
 	held := l.Carved(3*sec, nil)
 	if held == 0 {
-		t.Fatal("nothing carved")
+		t.Fatal("nothing delegated")
 	}
 	p.renew(3*sec, p.cfg, noLow{onlyLimits{l}})
 	got := p.turn(3 * sec)
@@ -256,10 +256,10 @@ func TestARenewalMovesBucketsAndAbandonsThoseThatAreGone(t *testing.T) {
 		}
 	}
 	if n != 1 || len(p.pools) != 1 {
-		t.Errorf("%d abandoned, %d pots", n, len(p.pools))
+		t.Errorf("%d abandoned, %d pools", n, len(p.pools))
 	}
 	if got := l.Carved(3*sec, nil); got != held {
-		t.Errorf("%d carved, what was assigned of %d still runs", got, held)
+		t.Errorf("%d delegated, what was assigned of %d still runs", got, held)
 	}
 	for _, a := range turns(p, 3*sec+50*ms, 4*sec, map[string]string{"tier": "low"}) {
 		if a.id.Bucket["tier"] == "low" && a.verb != deny {
@@ -324,7 +324,7 @@ func TestAHostileClientGrowsNothingBeyondTheBounds(t *testing.T) {
 		}
 	}
 	if got := l.Carved(now, nil); got > 100*allocator.Unit {
-		t.Errorf("%d carved of 100/s", got)
+		t.Errorf("%d delegated of 100/s", got)
 	}
 	if p.counters.refused == 0 {
 		t.Error("nothing was counted")
@@ -357,7 +357,7 @@ func TestCostsMakeAssignmentsSmaller(t *testing.T) {
 		t.Errorf("%d requests/s of 1000 units/s at cost 4", got)
 	}
 	if got := l.Carved(20*sec, nil); got < 960*allocator.Unit {
-		t.Errorf("%d carved", got)
+		t.Errorf("%d delegated", got)
 	}
 }
 

@@ -51,10 +51,10 @@ func TestAnEnvoysReportIsCappedToAPlausibleCount(t *testing.T) {
 				l.mu.Lock()
 				defer l.mu.Unlock()
 				if cut := l.planner.counters.cut > 0; cut != c.cut || len(cuts) > 0 != c.alarm {
-					t.Fatalf("cut: %v; the node is told %+v", cut, cuts)
+					t.Fatalf("cut: %v; OnCut got %+v", cut, cuts)
 				}
 				if c.alarm && (cuts[0].Reported <= cuts[0].Believed || cuts[0].Believed > span*limit) {
-					t.Errorf("the node is told %+v", cuts[0])
+					t.Errorf("OnCut got %+v", cuts[0])
 				}
 			})
 		})

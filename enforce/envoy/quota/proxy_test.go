@@ -55,7 +55,7 @@ func (m *mixed) run(d time.Duration) {
 			sum += a.rate
 		}
 		if delegated := float64(m.limiter.Carved(m.now, nil)) / 1e6; sum > delegated+1e-6 {
-			m.t.Fatalf("at %v: proxies and Envoys enforce %.3f, and %.3f is carved", time.Duration(m.now), sum, delegated)
+			m.t.Fatalf("at %v: proxies and Envoys enforce %.3f, and %.3f is delegated", time.Duration(m.now), sum, delegated)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func TestAResponseCountsUntilALaterOneIsConfirmed(t *testing.T) {
 		m.ask(a, false)
 	}
 	if got := m.limiter.Carved(m.now, nil); got != 1000*allocator.Unit {
-		t.Errorf("%v is carved before the cut is confirmed", got)
+		t.Errorf("%v is delegated before the cut is confirmed", got)
 	}
 	a.got = m.ask(a, false).Number
 	if m.ask(a, false); m.limiter.Carved(m.now, nil) != 0 {

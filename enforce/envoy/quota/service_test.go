@@ -120,7 +120,7 @@ func TestAnEnvoyGetsAssignmentsOverGRPC(t *testing.T) {
 		held := l.limiter.Carved(l.now(), nil)
 		for _, b := range e.buckets {
 			if got := b.enforced(l.now()); got <= 0 || got*1e6 > float64(held) {
-				t.Errorf("it enforces %.1f/s, %d are carved out", got, held)
+				t.Errorf("it enforces %.1f/s, %d are delegated", got, held)
 			}
 		}
 		reg := prometheus.NewPedanticRegistry()
@@ -145,7 +145,7 @@ func TestAnEnvoyGetsAssignmentsOverGRPC(t *testing.T) {
 		}
 		l.assignment(t, e, again)
 		if got := l.limiter.Carved(l.now(), nil); got > 1000*allocator.Unit {
-			t.Errorf("%d carved of 1000/s", got)
+			t.Errorf("%d delegated of 1000/s", got)
 		}
 	})
 }
@@ -215,7 +215,7 @@ func TestRenewKeepsStreams(t *testing.T) {
 			}
 		}
 		if next.Carved(l.now(), nil) == 0 {
-			t.Error("nothing is carved out of the successor")
+			t.Error("nothing is delegated from the successor")
 		}
 	})
 }

@@ -96,7 +96,7 @@ func TestADeadlineThatIsSetBeforeEveryRequestIsNotHandedOn(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if below.n != 0 {
-			t.Errorf("the poller was told of %d deadlines, want none", below.n)
+			t.Errorf("the socket got %d deadlines, want none", below.n)
 		}
 		end()
 	})
