@@ -18,7 +18,7 @@ func TestReplicasJoinAndLeaveWithoutAList(t *testing.T) {
 	replica := func(seed string, weight int64) subak.Config {
 		c := trio(seed)
 		c.Nodes, c.Bootstrap = nil, false
-		c.Auto = &subak.Auto{Weight: weight, RemoveAfter: 2 * time.Minute} // a stalled machine is no crash
+		c.Auto = &subak.Auto{Weight: weight, RemoveAfter: 2 * time.Minute} // so that a stalled test machine does not count as a crash
 		c.Budgets = []subak.Budget{{Name: "origin", Limit: "3000/s", Takeover: "50%"}}
 		return c
 	}
@@ -30,7 +30,7 @@ func TestReplicasJoinAndLeaveWithoutAList(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = a.Close(context.Background()) }()
-	// Programs take their handles before the node has found its cluster.
+	// A program may get its handles before the node has joined its cluster.
 	first, second := classOf(t, a, "default"), classOf(t, open(t, replica(a.GossipAddr(), 2), "b"), "default")
 	if err := os.WriteFile(file, []byte("a"), 0o600); err != nil {
 		t.Fatal(err)

@@ -24,8 +24,8 @@ import (
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-// single is a cluster of one node, as for a first look. The term is how long
-// a first start takes.
+// single returns the configuration of a one-node cluster. Its short term makes the node ready
+// quickly.
 func single() subak.Config {
 	return subak.Config{
 		Cluster: "example", Single: true, Bootstrap: true,
@@ -54,9 +54,9 @@ func start(ctx context.Context) (*subak.Node, *limit.Class) {
 	return node, class
 }
 
-// A cluster whose nodes share 20,000 requests per second to an origin. This one has
-// a single node, so that it runs anywhere, and a short term, so that it is ready at
-// once; one of several locations lists them all in Nodes, with seeds and keys.
+// This cluster allows 20,000 requests per second to an origin. It has a single node, so that the
+// example runs anywhere, and a short term, so that it is ready quickly. A cluster with several
+// locations lists them all in Nodes, and sets seeds and keys.
 func ExampleOpen() {
 	ctx := context.Background()
 	node, err := subak.Open(ctx, subak.Config{
@@ -78,7 +78,7 @@ func ExampleOpen() {
 		fmt.Println(err)
 		return
 	}
-	// Until the node is ready, Wait waits and Allow says no.
+	// Until the node is ready, Wait blocks and Allow returns false.
 	if err := class.Wait(ctx); err != nil {
 		fmt.Println(err)
 		return
@@ -91,18 +91,18 @@ func ExampleOpen() {
 	// true single node: serving on the whole budget
 }
 
-// All locations may share one file; each says which of its nodes it is.
+// All nodes may share one file. Each passes its own name in Options.
 func ExampleFile() {
 	node, err := subak.Open(context.Background(), subak.File("/etc/subak.yaml"), subak.Options{
 		Node: "ams", Log: slog.Default(),
 	})
 	if err != nil {
-		log.Fatal(err) // every mistake of the file, with its line and its fix
+		log.Fatal(err) // lists every error in the file, with its line and a fix
 	}
 	defer func() { _ = node.Close(context.Background()) }()
 }
 
-// Every mistake of a configuration is reported at once, by field.
+// Open reports all errors of a configuration together, by field.
 func ExampleOpen_errors() {
 	cfg := single()
 	cfg.Budgets[0].Limit = "fast"
@@ -114,8 +114,8 @@ func ExampleOpen_errors() {
 	// nodes[0].name: "ams 1" has characters that are not allowed in a name; fix: use letters from a to z, digits, dots, dashes and underscores, a letter or digit first
 }
 
-// Work that may turn out not to be done is paid by a reservation, which gives back
-// exactly what it took.
+// Use a reservation for work that may turn out to be unnecessary. Cancelling it returns exactly the
+// tokens that it took.
 func ExampleNode_Class_reserve() {
 	ctx := context.Background()
 	node, class := start(ctx)
@@ -126,7 +126,7 @@ func ExampleNode_Class_reserve() {
 		time.Sleep(r.Delay())
 		r = class.Reserve(1)
 	}
-	found := true // in the cache: the origin is not asked after all
+	found := true // a cache hit, so no request goes to the origin
 	if found {
 		r.Cancel()
 	}
@@ -140,7 +140,7 @@ func ExampleNode_Class_deadline() {
 	node, class := start(ctx)
 	defer func() { _ = node.Close(ctx) }()
 
-	for class.Allow() { // spend what there is
+	for class.Allow() { // use up the available tokens
 	}
 	soon, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
@@ -152,7 +152,7 @@ func ExampleNode_Class_deadline() {
 	// waited: false
 }
 
-// Middleware refuses as a Subak listener does.
+// The middleware refuses requests with the same response as a Subak listener.
 func Example_http() {
 	ctx := context.Background()
 	node, class := start(ctx)
@@ -161,7 +161,7 @@ func Example_http() {
 	wrap, err := httplimit.New(httplimit.Config{
 		Class: class,
 		Classify: func(r *http.Request) (*limit.Class, limit.Call) {
-			return nil, limit.Call{Cost: 600, Tenant: r.Header.Get("X-Api-Key")} // nil: Class
+			return nil, limit.Call{Cost: 600, Tenant: r.Header.Get("X-Api-Key")} // a nil class means Config.Class
 		},
 	})
 	if err != nil {
@@ -172,7 +172,7 @@ func Example_http() {
 		_, _ = io.WriteString(w, "served")
 	})))
 	defer server.Close()
-	for class.Allow() { // spend what there is
+	for class.Allow() { // use up the available tokens
 	}
 	resp, err := http.Get(server.URL)
 	if err != nil {
@@ -209,7 +209,7 @@ func Example_grpc() {
 		return
 	}
 	defer conn.Close()
-	for class.Allow() { // spend what there is
+	for class.Allow() { // use up the available tokens
 	}
 	_, err = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
 	fmt.Println(status.Code(err) == codes.ResourceExhausted, len(status.Convert(err).Details()))

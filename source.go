@@ -19,15 +19,16 @@ type Source interface {
 	admin() bool
 }
 
-// File is the path of a configuration file; subak config example prints one with every
-// field explained. Flags are ignored, and so is the environment but for ${env:NAME} in values.
-// The node opens the admin interface and all listeners that the file names.
+// File is the path of a configuration file; the command "subak config example" prints one with
+// every field explained. Command-line flags are ignored, and so is the environment, except for
+// ${env:NAME} in values. The node opens the admin interface and all listeners that the file names.
 type File string
 
 func (f File) load() (*config.Config, error) { return config.LoadShared([]string{string(f)}, nil, nil) }
 func (f File) admin() bool                   { return true }
 
-// YAML is the text of such a file. It cannot refer to variables or files.
+// YAML is the text of a configuration file. It cannot refer to environment variables or other
+// files.
 type YAML string
 
 func (y YAML) load() (*config.Config, error) { return config.Parse("YAML", []byte(y)) }
@@ -39,41 +40,44 @@ func (y YAML) admin() bool                   { return true }
 type Config struct {
 	// Cluster is the cluster's name; peers with a different one are refused. Required.
 	Cluster string
-	// Single says that there is one node only, which may spend the whole budget.
+	// Single declares that the cluster has only one node, which may use the entire budget.
 	Single bool
-	// Bootstrap marks the first start of the whole cluster, when nodes need no witnesses. Set
-	// it on all nodes, for that start only. With Auto, it has an effect only on the founder.
+	// Bootstrap marks the first start of the entire cluster, when a node need not wait for peers to
+	// confirm its configuration. Set it on all nodes, for that start only. With Auto, it has an
+	// effect only on the founder.
 	Bootstrap bool
-	// DataDir is the directory of the state file, with which a restarted node gets its base
-	// back sooner. With "" it needs a majority of its peers as witnesses.
+	// DataDir is the directory of the state file, with which a restarted node regains its own part
+	// of each budget sooner. With "", a majority of its peers must first confirm the restart.
 	DataDir string
 	Gossip  Gossip
 	// Admin is the address of the admin interface, IP:PORT or unix:/PATH. ""
 	// means none.
 	Admin string
-	// CoarseClock makes a busy core read the clock for only one in eight units that
-	// Class.Allow admits, which halves the time of a call. Up to seven units per core may then
-	// pass after a loan has ended. Buckets are that much smaller, so the limit still holds.
+	// CoarseClock makes a busy CPU core read the clock for only one in eight units that Class.Allow
+	// admits, which halves the time of a call. Up to seven units per core may then be admitted
+	// after borrowed capacity has expired. Token buckets are that much smaller, so the limit still
+	// holds.
 	CoarseClock bool
 	Nodes       []Member
 	Budgets     []Budget
-	// Auto replaces Nodes: any node with the cluster's name and key joins by Open and leaves
-	// by Close. It is "nodes: auto" in a file.
+	// Auto replaces Nodes: any node with the cluster's name and key joins when it calls Open and
+	// leaves when it calls Close. It is "nodes: auto" in a file.
 	Auto *Auto
-	// WithoutMajority says what the nodes do when half of them are lost: "refuse" waits for them
-	// or an operator, "regroup" goes on without them, and "witness" first asks Kubernetes. The
-	// last two need no Bootstrap and no founder. "" means "refuse".
+	// WithoutMajority selects what the remaining nodes do when half of the cluster is lost:
+	// "refuse" waits for the lost nodes or an operator, "regroup" continues without them, and
+	// "witness" first checks with the Kubernetes API. The last two need no Bootstrap and no
+	// founder. "" means "refuse".
 	WithoutMajority string
 }
 
-// Auto configures automatic membership, for replicas that scale by themselves. A node that
-// is cut off from the majority admits nothing, so run at least three. A node that joins
-// takes the budgets, MaxNodes, JoinsPerSecond and RemoveAfter from the cluster.
+// Auto configures automatic membership, for autoscaled replicas. A node that is cut off from the
+// majority admits nothing, so run at least three. A node that joins takes the budgets, MaxNodes,
+// JoinsPerSecond and RemoveAfter from the cluster.
 type Auto struct {
 	// Founder is the one node that starts a new cluster, if it also has Config.Bootstrap.
 	// If names are not known in advance, use [Options].BootstrapFile.
 	Founder        string
-	Weight         int64 // of this node's base; 0 means 1
+	Weight         int64 // sets this node's part of each budget; 0 means 1
 	MaxNodes       int   // further nodes wait without a share. 0 means 100
 	JoinsPerSecond int   // at most 16. 0 means 8
 	// RemoveAfter is how long a node may be cut off before it stops admitting and is removed;
@@ -84,24 +88,24 @@ type Auto struct {
 	WaitForSuccessor time.Duration
 }
 
-// Gossip is how nodes talk to each other.
+// Gossip configures the communication between nodes.
 type Gossip struct {
 	Listen    string   // IP:PORT, UDP and TCP. "" means 0.0.0.0:7946
-	Advertise string   // host:port at which peers reach this node, if another
+	Advertise string   // host:port at which peers reach this node, if it differs from Listen
 	Seeds     []string // host:port of some other nodes. Required unless Single
-	Keys      []string // base64 of 32 bytes each; the first encrypts. None: in clear text
+	Keys      []string // base64 of 32 bytes each; the first encrypts. Empty means unencrypted
 	Profile   string   // wan, lan or local. "" means wan
-	// Term is how long a loan lasts without news from its lender, and how long
-	// a node waits after a first start. 0 means 3 s.
+	// Term is how long a loan of capacity lasts unless its lender renews it, and how long a node
+	// waits after a first start. 0 means 3 s.
 	Term time.Duration
-	// Tick is the time between two reports of a node. 0 means 200 ms.
+	// Tick is the interval between a node's gossip messages. 0 means 200 ms.
 	Tick time.Duration
 }
 
 // Member is one node of the cluster.
 type Member struct {
 	Name   string
-	Weight int64 // of its base; 0 means 1
+	Weight int64 // sets the node's part of each budget; 0 means 1
 }
 
 // Budget is a capacity that the cluster shares.
@@ -112,26 +116,27 @@ type Budget struct {
 	// Classes are in order of priority, the highest first. None means one class
 	// named "default" that has the whole limit.
 	Classes []BudgetClass
-	// Fair makes the tenants of each class share it by weight.
+	// Fair divides each class's capacity among its tenants by weight.
 	Fair bool
 	// Weights are the weights of tenants by name, 1 to 1000; others have 1. They imply Fair.
 	Weights map[string]int
 	// TypicalCost is what one call costs, for budgets that are used through limit.Try.
 	TypicalCost int64
-	// Takeover is the part of a dead node's base that the others use after one term, such as
-	// 50%. A node gives up that part while no majority hears it. With any value, Close hands
-	// over the whole base at once. "" turns both off.
+	// Takeover is how much of a dead node's part of the budget the other nodes use after one Term,
+	// such as 50%. A node stops using that much while it cannot reach a majority. With any value,
+	// Close hands over the node's entire part immediately. "" turns both off.
 	Takeover string
-	// Adapt, if set, makes the cluster admit only what the origin can take at present. The
-	// middleware reports how calls went; other callers use [limit.Class.Begin].
+	// Adapt, if set, lowers the admitted rate to what the origin (the protected service) can
+	// currently handle. The middleware reports the outcome of each call; other callers use
+	// [limit.Class.Begin].
 	Adapt *Adapt
 }
 
-// Adapt says how a budget follows its origin. The zero value has the defaults.
+// Adapt configures how a budget adapts to overload of its origin. The zero value has the defaults.
 type Adapt struct {
-	Min string // the part of the limit that is admitted whatever the origin answers. "" means 5%
-	// Latency is the longest time to an answer that is no sign of overload. 0 means twice what
-	// the origin takes without a queue.
+	Min string // the part of the limit that is admitted regardless of the origin's responses. "" means 5%
+	// Latency is the maximum response time that does not count as overload. 0 means twice the
+	// origin's response time without queueing.
 	Latency time.Duration
 }
 
@@ -162,8 +167,8 @@ func (c Config) load() (*config.Config, error) {
 	return cfg, err
 }
 
-// withoutLines drops the line numbers, which refer to generated YAML that the user never
-// sees.
+// withoutLines removes the line numbers from configuration errors, because they refer to generated
+// YAML that the user never sees.
 func withoutLines(faults config.Faults) error {
 	var lines []string
 	for _, f := range faults {
@@ -267,7 +272,7 @@ func (b Budget) tenants(each string) map[string]any {
 	return tenants
 }
 
-// set writes a field that is not empty.
+// set stores value in m unless it is the zero value.
 func set[T comparable](m map[string]any, field string, value T) {
 	var empty T
 	if value != empty {

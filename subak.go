@@ -1,8 +1,8 @@
 // Package subak embeds a Subak node in a Go program.
 //
-// A node shares budgets with its peers by gossip. It decides each request from memory,
-// without a network call or a lock, in about the time it takes to read the clock. The
-// program asks through a handle for each class:
+// A node shares budgets (rate limits) with its peers by gossip. It decides each request from
+// memory, without a network call or a lock, in about the time it takes to read the clock. The
+// program requests admission through a handle for each class:
 //
 //	node, err := subak.Open(ctx, subak.File("subak.yaml"), subak.Options{Node: "ams", Log: slog.Default()})
 //	...
@@ -18,23 +18,23 @@
 //
 // # Changes
 //
-// The node is a full member of its cluster, like one that runs the binary, so subak apply
-// on any node can change its budgets and roster. Handles follow such changes and keep
-// their tokens. If a class is removed, its handle refuses everything and Err says why.
+// The node is a full member of its cluster, like one that runs the binary, so "subak apply" on any
+// node can change its budgets and membership. Handles follow such changes and keep their tokens. If
+// a class is removed, its handle refuses everything and Err returns the reason.
 //
 // # Starting and stopping
 //
-// [Open] returns when the node listens. The node is ready about one term later (3 s by
-// default). Until then Allow returns false and Wait waits. [Node.Close] leaves the
-// cluster; after that every handle refuses, and another process may take the node's name.
-// If a program exits without Close, peers get their loans back after one term.
+// [Open] returns when the node listens. The node is ready about one [Gossip].Term later (3 s by
+// default). Until then Allow returns false and Wait blocks. [Node.Close] leaves the cluster; after
+// that every handle refuses, and another process may take the node's name. If a program exits
+// without Close, peers regain the capacity that they lent to it after one term.
 //
 // # Binary size
 //
-// This package links the whole node, including gossip, gRPC, Prometheus and the dashboard.
-// That adds about 25 MB on amd64, or 15 MB if the program has gRPC and Prometheus already.
-// Code that is only passed handles can import enforce, enforce/limit and httplimit, which
-// need only the standard library and add about 0.4 MB.
+// This package links the entire node, including gossip, gRPC, Prometheus and the dashboard. That
+// adds about 25 MB on amd64, or 15 MB if the program has gRPC and Prometheus already. Code that is
+// only passed handles can import enforce, enforce/limit and httplimit, which need only the standard
+// library and add about 0.4 MB.
 //
 // Everything is safe for concurrent use.
 package subak
@@ -67,11 +67,12 @@ type Options struct {
 	// Drain bounds how long Close waits for requests at the node's own listeners.
 	// 0 means node.drain of the configuration.
 	Drain time.Duration
-	// Version is shown in the status and in budget_node_info. "" means Subak's own
-	// version, which budget_build_info names in any case.
+	// Version is shown in the status and in the metric budget_node_info. "" means Subak's own
+	// version, which budget_build_info always reports.
 	Version string
-	// BootstrapFile declares a cluster new after its nodes have started, as --bootstrap-file
-	// does. Write the founder's name to it, or "true" if the nodes are listed.
+	// BootstrapFile is the path of a file that bootstraps a new cluster after its nodes have
+	// started, as --bootstrap-file does. Write the founder's name to it, or "true" if the nodes are
+	// listed.
 	BootstrapFile string
 }
 
@@ -133,7 +134,7 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	}
 }
 
-// identify sets the node's name and checks that the roster lists it.
+// identify sets the node's name and checks that the configuration lists that node.
 func identify(cfg *config.Config, name string) error {
 	if name != "" {
 		cfg.Node.Name = name
@@ -164,7 +165,7 @@ func (n *Node) Class(budget, class string) (*limit.Class, error) {
 // Keys returns the handle of the key limits, which a [File] or [YAML] lists under key_limits.
 func (n *Node) Keys() *keylimit.Limits { return n.keys }
 
-// Ready reports whether the node has its share in force, and why or why not. It
+// Ready reports whether the node is enforcing its share of the budgets, and why or why not. It
 // agrees with /readyz.
 func (n *Node) Ready() (ok bool, reason string) {
 	select {
@@ -212,17 +213,17 @@ func (n *Node) GossipAddr() string { return n.node.GossipAddr() }
 // Metrics returns the node's metrics, so that the program can serve them itself.
 func (n *Node) Metrics() prometheus.Gatherer { return n.node.Metrics() }
 
-// Done is closed when the node has ended: after Close, or because a part of it
-// failed. Handles refuse from then on.
+// Done is closed when the node has stopped: after Close, or because one of its components failed.
+// Handles refuse all requests from then on.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Close returns the node's loans, leaves the cluster, drains the listeners and stops. It
-// returns the error of any part that had failed. If ctx ends first, Close returns its
-// error and the shutdown continues in the background. Close may be called more than once.
-// Finish the program's own work first, because handles refuse afterwards.
+// Close returns the node's borrowed capacity, leaves the cluster, drains the listeners and stops.
+// It returns the error of any component that had failed. If ctx ends first, Close returns its error
+// and the shutdown continues in the background. Close may be called more than once. Finish the
+// program's own work first, because handles refuse afterwards.
 //
-// With automatic membership, Close also waits until the members have removed this node.
-// A program that exits before then counts as crashed.
+// With automatic membership, Close also waits until the members have removed this node. A program
+// that exits before then counts as crashed.
 func (n *Node) Close(ctx context.Context) error {
 	n.stop()
 	select {

@@ -19,8 +19,8 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 )
 
-// A probe of memberlist's own may outlive its Shutdown by the probe's timeout;
-// nothing can join it.
+// A memberlist probe goroutine may outlive Shutdown by up to the probe timeout, and there is no way
+// to wait for it.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).Ping"))
@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 
 const key = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 
-// trio is the configuration of three nodes that share 3000 units per second; each
-// alone has 1000.
+// trio returns the configuration of three nodes that share 3000 units per second, with a base of
+// 1000 each.
 func trio(seed string) subak.Config {
 	c := single()
 	c.Single = false
@@ -93,8 +93,8 @@ func TestThreeEmbeddedNodesShareOneBudgetByGossip(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Only b is busy: callers that wait are its demand. It must get far more than
-	// its own third, and all nodes together never more than the budget.
+	// Only b has demand, from its blocked callers. It must get far more than its own third, and all
+	// nodes together must never exceed the budget.
 	busy := classOf(t, b, "confirmed")
 	ctx, stop := context.WithCancel(t.Context())
 	var admitted atomic.Int64
@@ -159,7 +159,7 @@ func TestHandlesFollowAReloadedFile(t *testing.T) {
 	batch := classOf(t, n, "batch")
 	eventually(t, "the new class admits", batch.Allow)
 
-	write(file + "]") // changes nothing
+	write(file + "]") // an invalid file changes nothing
 	n.Reload()
 	write(strings.Replace(file, "1000/s", "1500/s", 1))
 	n.Reload()

@@ -19,14 +19,14 @@ var (
 // goroutine owns it: the methods share scratch memory.
 type Allocator struct {
 	spec    Spec   // the configuration, with private copies of the slices used here
-	n, k    int    // locations, user-visible classes
+	n, k    int    // number of locations, and of configured classes
 	weights []Rate // scaled, see scaledWeights
 
-	// Configured cells, class-major: [k*n+i].
+	// The configured base of each cell, class-major: [k*n+i].
 	confBase []Rate
 	confPark []Rate // by class
 
-	// In force: as configured, or scaled to the ceilings.
+	// The values in force: as configured, or scaled to the ceilings.
 	base            []Rate
 	park            []Rate
 	floors          []Rate // nil if no cell has one
@@ -34,9 +34,9 @@ type Allocator struct {
 	ceilings        []Rate // nil when the configured bases are in force
 	confFloors      []Rate
 	classes         []class
-	classIndex      []int  // user-visible class to its place in classes
+	classIndex      []int  // maps a configured class to its index in classes
 	insured         bool   // classes[1] is the insurance of class 0
-	insurance       []Rate // by location: its demand, then its allocation
+	insurance       []Rate // by location: the insurance's demand, later replaced by its allocation
 	clamped         []Rate // demand within floors and caps; nil without them
 	maxSafe         uint64 // demands below this cannot overflow a sum
 	parked          Rate
@@ -51,32 +51,32 @@ type Allocator struct {
 	reservedRates   []Rate      // configured reservations, the fallback proportions
 }
 
-// class is one class of the class level: its limits, fixed between changes of
-// the bases, and its sums in the cycle under way.
+// class is the state of one class during the allocation: its limits, which change only with the
+// bases, and its sums in the current cycle.
 type class struct {
 	name     string
 	rule     Rule
 	preempts bool
 
-	base      []Rate // the cells in force, a part of Allocator.base
+	base      []Rate // the bases of the class's cells, a subslice of Allocator.base
 	reserve   Rate   // R
-	baseSum   Rate   // R without the park: the sum of base cells
+	baseSum   Rate   // the sum of the cells' bases: R minus the parked capacity
 	lendMax   Rate
 	borrowMax Rate
-	protect   Rate // what preemption must leave
+	protect   Rate // the quota that preemption must leave to the class
 	floor     Rate // sum of floors in force
 
 	met          Rate // M: sum of min(demand, base)
 	unmet        Rate // D: sum of (demand - base)+
 	spare        Rate // E = R - M
-	capacityLeft Rate // what cells can take beyond their met demand; only with caps
+	capacityLeft Rate // headroom that the cells can hold above their demand; set only with caps
 
-	want           Rate // what it asks of other classes
+	want           Rate // how much the class wants to borrow from other classes
 	lent, borrowed Rate
-	quota          Rate // Q: what the class gets
+	quota          Rate // Q: the class's total in this cycle
 }
 
-// New builds an allocator. It returns all problems of the specification.
+// New returns an allocator for s, or all errors in s.
 func New(s Spec) (*Allocator, error) {
 	if err := s.Validate(); err != nil {
 		return nil, fmt.Errorf("allocator: %w", err)
@@ -92,9 +92,9 @@ func New(s Spec) (*Allocator, error) {
 	return a, nil
 }
 
-// scaledWeights scales the weights by a power of two, so that their sum has 62
-// bits. This changes no proportion and no order of remainders, but makes the
-// level of a water-fill less than 1 as a rule, which saves a division a round.
+// scaledWeights scales the weights by a power of two, so that their sum has 62 bits. This changes
+// no proportion and no order of remainders. It usually makes the water-filling level less than 1,
+// which saves a division in each round.
 func scaledWeights(weights []int64) []Rate {
 	var sum uint64
 	for _, w := range weights {
@@ -136,8 +136,8 @@ func (a *Allocator) layOutCells(s *Spec) {
 	a.maxSafe = uint64(1) << (63 - bits.Len(uint(n*(k+1))))
 }
 
-// layOutClasses lists the classes of the class level: the configured ones, with
-// the insurance right below class 0.
+// layOutClasses builds a.classes: the configured classes, plus the insurance of class 0 (see
+// Spec.InsurancePPM) as a virtual class right below class 0.
 func (a *Allocator) layOutClasses() {
 	a.classIndex, a.capacityScratch = make([]int, a.k), make([]Rate, a.n)
 	a.reservedRates = make([]Rate, a.k)
@@ -182,15 +182,15 @@ func (a *Allocator) NodeBase(i int) Rate {
 	return sum
 }
 
-// Park is what the caps of class k keep out of every configured cell. No
-// location owns it; it can be lent to other classes.
+// Park returns the part of class k's reservation that fits in no cell because of caps. No location
+// owns it, but it can be lent to other classes.
 func (a *Allocator) Park(k int) Rate { return a.confPark[k] }
 
 // BaseInForce is the base of a cell in force: as configured, or scaled to the
 // location's ceiling.
 func (a *Allocator) BaseInForce(k, i int) Rate { return a.base[k*a.n+i] }
 
-// Parked is what the last Allocate could place in no cell, because of caps.
+// Parked returns the capacity that the last Allocate could not place in any cell because of caps.
 func (a *Allocator) Parked() Rate { return a.parked }
 
 // Allocate computes the target of every cell from its demand. Both vectors are
@@ -250,9 +250,9 @@ func (a *Allocator) measure(demand []Rate) error {
 	return nil
 }
 
-// needs sums what the cells need of their own base and beyond it, and ORs the
-// demands together. Inlined, the loop would keep its
-// sums in memory.
+// needs sums the demand of the cells up to their bases (met) and above them (unmet), and ORs the
+// demands together. It is not inlined, because the loop would then keep its sums in memory instead
+// of registers.
 //
 //go:noinline
 func needs(demand, base []Rate) (met, unmet Rate, seen uint64) {
@@ -309,7 +309,7 @@ func (a *Allocator) clamp(k int, demand []Rate) (seen uint64) {
 	return seen
 }
 
-// measureInsurance computes what the insurance of class 0 asks for.
+// measureInsurance computes the demand of the insurance, the extra headroom for class 0.
 func (a *Allocator) measureInsurance(demand []Rate) {
 	c := &a.classes[1]
 	c.met, c.unmet, c.spare = 0, 0, 0

@@ -7,15 +7,15 @@ import (
 	"slices"
 )
 
-// Bases: what part of a class's reservation is each location's own.
+// This file computes the bases: each location's own part of a class's reservation.
 
-// splitWithin splits total by weight with every part between its floor and its
-// cap, rounded by largest remainder over the cells that neither binds. It
-// returns the excess over the caps. The floors must add up to at most total.
+// splitWithin splits total by weight, keeping every part between its floor and its cap. The parts
+// strictly between are rounded by largest remainder. It returns the excess over the caps. The
+// floors must add up to at most total.
 //
-// The part of a cell is clamp(level*weight, floor, cap). A cell leaves its floor
-// at the level floor/weight and stops at cap/weight; going through these levels
-// in order finds the one at which the parts add up to total.
+// The part of a cell is clamp(level*weight, floor, cap). A cell leaves its floor at the level
+// floor/weight and stops at cap/weight; going through these levels in order finds the one at which
+// the parts add up to total.
 func splitWithin(out, weights, floors, limits []Rate, total Rate) (park Rate) {
 	var fits Rate
 	for _, l := range limits {
@@ -65,16 +65,16 @@ const (
 	atCap
 )
 
-// A breakpoint is the level at which a cell leaves its floor or stops at its
-// cap: level/weight, a fraction of the cell's floor or cap and its weight.
+// A breakpoint is the water-filling level at which a cell leaves its floor or reaches its cap. It
+// is the fraction level/weight, where level is that floor or cap.
 type breakpoint struct {
 	level, weight Rate
 	cell          int
 	leaves        bool
 }
 
-// breakpoints returns all of them in order of level; at equal levels a cell
-// leaves its floor before it stops.
+// breakpoints returns the breakpoints of all cells, sorted by level. At equal levels, a cell leaves
+// its floor before it reaches its cap.
 func breakpoints(weights, floors, limits []Rate) []breakpoint {
 	var points []breakpoint
 	for i, w := range weights {
@@ -105,21 +105,19 @@ func (a *Allocator) restoreBases() {
 	a.refreshClasses()
 }
 
-// SetCeilings puts the published ceilings of the live locations in force, one
-// for each location, instead of the configured bases: the base cells of
-// location i become its ceiling, split by largest remainder in proportion to
-// its configured cells (or to the reservations if it has none), and the budget
-// becomes the sum of ceilings. A location that is absent has ceiling 0. nil
-// restores the configured bases.
+// SetCeilings replaces the configured bases by ceilings: the capacity that each location currently
+// reports as usable. The ceiling of location i is split over its cells by largest remainder, in
+// proportion to their configured bases (or to the reservations if those are all 0), and the budget
+// becomes the sum of the ceilings. An absent location has ceiling 0. nil restores the configured
+// bases.
 //
-// To keep all laws, a class's reservation becomes the sum of its cells, and lend, borrow
-// and protect are shares of that. A floor comes out of the location's own base, so it is
-// at most the cell. Any excess over a cap goes to the class's park. The configured park is
-// in no location's ceiling, so it is not shared out.
+// To keep all laws, a class's reservation becomes the sum of its cells, and lend, borrow and
+// protect are fractions of that. A floor comes out of the location's own base, so it is limited to
+// the cell's base. Any excess over a cap is parked. The configured parked capacity is in no
+// location's ceiling, so it is not distributed.
 //
-// It fails, changing nothing, with ErrShape, ErrNegative or ErrOverflow. It
-// allocates at the first call only, and does nothing if the ceilings are those
-// in force.
+// It fails, changing nothing, with ErrShape, ErrNegative or ErrOverflow. It allocates memory at the
+// first call only, and does nothing if the ceilings are unchanged.
 func (a *Allocator) SetCeilings(ceilings []Rate) error {
 	if ceilings == nil {
 		if len(a.ceilings) > 0 {
@@ -164,8 +162,8 @@ func (a *Allocator) scaleNode(i int, ceiling Rate) {
 	}
 }
 
-// configured copies location i's configured cells to col and returns their sum.
-// A location without any takes the proportions of the reservations.
+// configured copies the configured bases of location i to col and returns their sum. If all are 0,
+// it uses the reservations instead.
 func (a *Allocator) configured(col []Rate, i int) (sum Rate) {
 	for k := range col {
 		col[k] = a.confBase[k*a.n+i]

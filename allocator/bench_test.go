@@ -49,15 +49,15 @@ func benchDemand(r *mixer, a *Allocator, scale func(c int) int64) []Rate {
 	return out
 }
 
-// BenchmarkAllocate measures cycles of scarce, uneven demand that differs from
-// one to the next.
+// BenchmarkAllocate measures cycles with scarce capacity and uneven demand that changes in every
+// cycle.
 //
-// Where classes lend freely, the pool goes by priority, and so exactly one class
-// has to split: higher ones get all they ask, lower ones just min(demand, base).
-// "default" (class 0 proportional, max-min below), "proportional" and "maxmin"
-// make each class in turn the one that splits. In "everyclass" (rules as in
-// default) nothing is lent, so that every class splits in every cycle. In
-// "headroom" demand is below the budget and every class splits its spare.
+// If classes lend freely, spare capacity goes by priority, so exactly one class has to split its
+// quota: higher classes get their entire demand, and lower ones just min(demand, base). "default"
+// (class 0 proportional, max-min below), "proportional" and "maxmin" make each class in turn the
+// one that splits. In "everyclass" (rules as in default) nothing is lent, so that every class
+// splits in every cycle. In "headroom" demand is below the budget and every class splits its spare
+// capacity.
 func BenchmarkAllocate(b *testing.B) {
 	standard := func(k int) Rule { return Rule(min(k, 1)) }
 	for _, size := range []struct{ n, k, vectors int }{{22, 2, 64}, {1000, 4, 16}, {100_000, 8, 8}} {

@@ -1,12 +1,13 @@
 package allocator
 
-// The class level: from each class's sums to its quota Q. In all modes the
-// quotas add up to the sum of reservations.
+// This file decides how classes lend to and borrow from each other. It computes each class's quota
+// Q from the class's cluster-wide sums. In all modes the quotas add up to the sum of the
+// reservations.
 
 // moves records the transfers between classes, by index into classes: [from*len+to].
 type moves struct {
 	lent, seized []Rate
-	own          []Rate // by class: own spare used for own deficits
+	own          []Rate // by class: spare capacity used for the class's own deficits
 }
 
 func newMoves(classes int) *moves {
@@ -15,7 +16,8 @@ func newMoves(classes int) *moves {
 	}
 }
 
-// setQuotas sets the quota of every class.
+// setQuotas sets the quota of every class: its reservation, adjusted by lending, preemption and
+// credits.
 func (a *Allocator) setQuotas() {
 	for k := range a.classes {
 		c := &a.classes[k]
@@ -30,10 +32,9 @@ func (a *Allocator) setQuotas() {
 	a.repay()
 }
 
-// useOwn lets class k meet its deficits from its own spare and sets want, the
-// deficit that is left, within its borrowing limit. The insurance has no spare
-// of its own: it uses that of class 0, whose headroom it is, and borrows within
-// what class 0 leaves of its limit.
+// useOwn covers class k's deficits from the class's own spare capacity, and sets want to the
+// remaining deficit, within the borrowing limit. The insurance has no reservation: it uses the
+// spare capacity of class 0, and the part of class 0's borrowing limit that class 0 leaves unused.
 func (a *Allocator) useOwn(k int) {
 	c := &a.classes[k]
 	own, limit := c, c.borrowMax
@@ -66,8 +67,8 @@ func (a *Allocator) lend(v, k int, x Rate) {
 	}
 }
 
-// lendByPriority is mode PoolFirst: classes draw on the pool of unused base in
-// priority order, each on its own part first, then from the lowest class up.
+// lendByPriority implements mode PoolFirst. In priority order, each class covers its deficits from
+// its own unused base first, and then borrows from the other classes, lowest priority first.
 func (a *Allocator) lendByPriority() {
 	for k := range a.classes {
 		a.useOwn(k)
@@ -85,11 +86,10 @@ func (a *Allocator) lendByPriority() {
 	}
 }
 
-// lendInProportion is mode Paper: what is spare after every class served its
-// own deficits is lent in proportion to what each class may lend, to the
-// classes in proportion to what each may borrow. Spare that no cell of the
-// lender could take goes first, or the allocation would not be a fixed point
-// (law 5).
+// lendInProportion implements mode Paper. Every class first covers its own deficits. The remaining
+// spare capacity is taken from the classes in proportion to what each may lend, and given out in
+// proportion to what each may borrow. Spare capacity that the lender's caps keep out of its own
+// cells is lent first; otherwise the allocation would not be a fixed point (law 5).
 func (a *Allocator) lendInProportion() {
 	can, stuck, want, out, in := a.lendScratch[0], a.lendScratch[1], a.lendScratch[2], a.lendScratch[3], a.lendScratch[4]
 	var cans, stucks, wants Rate
@@ -124,8 +124,8 @@ func (a *Allocator) lendInProportion() {
 	a.pair(out, in)
 }
 
-// pair matches what classes lend with what they borrow, both in class order.
-// Only the totals matter to the allocation.
+// pair turns the totals that each class lends (out) and borrows (in) into transfers between pairs
+// of classes, in class order. Only the totals affect the allocation.
 func (a *Allocator) pair(out, in []Rate) {
 	v := 0
 	for k := range in {
@@ -142,10 +142,9 @@ func (a *Allocator) pair(out, in []Rate) {
 	}
 }
 
-// preempt lets each preempting class, highest first, take what it still needs
-// from lower classes, lowest first, down to their protection and their floors.
-// A borrowing limit bounds this too. Sums are unsigned, as demand
-// and reservation together may pass 2^63.
+// preempt lets each preempting class, highest first, cover its unmet demand from lower classes,
+// lowest first, down to their protected share and their floors. The borrowing limit applies too.
+// Sums are unsigned, because demand and reservation together may exceed 2^63.
 func (a *Allocator) preempt() {
 	for k := range a.classes {
 		c := &a.classes[k]

@@ -1,14 +1,14 @@
 package allocator
 
-// SetCredits makes later cycles favour the classes that have lent over those that have
-// borrowed, as in Karma (Vuppalapati et al., OSDI 2023). credits has a rate for each class:
-// how much more it should get, or if negative how much less. nil turns credits off.
+// SetCredits makes later cycles favour the classes that have lent over those that have borrowed, as
+// in Karma (Vuppalapati et al., OSDI 2023). credits has a rate for each class: how much more it
+// should get, or if negative how much less. nil turns credits off.
 //
-// Credits move capacity only to unmet demand, within floors, caps and the limits on lending
-// and borrowing. A class gives up what it borrows. If its credits are negative it also gives
-// up that much of its reservation, but not what is protected. A class that preempts or has
-// insurance in force gives up nothing. Laws 1, 3, 4 and 8 still hold, and law 2 for protected
-// classes. No class's total changes by more than the credits change in sum, rounding apart.
+// Credits move capacity only to unmet demand, within floors, caps and the limits on lending and
+// borrowing. A class may lose capacity that it borrowed. If its credits are negative, it may also
+// lose that much of its reservation, except the protected share. A class that preempts or has
+// insurance in force loses nothing. Laws 1, 3, 4 and 8 still hold, and law 2 for protected classes.
+// Apart from rounding, no class's total changes by more than the sum of the changes in credits.
 func (a *Allocator) SetCredits(credits []Rate) error {
 	if len(credits) != 0 && len(credits) != a.k {
 		return ErrShape
@@ -40,8 +40,8 @@ func (a *Allocator) insuranceOf(k int) Rate {
 	return 0
 }
 
-// repay moves each quota by the class's credits less a price, as far as its bounds allow.
-// The price is the one at which the quotas keep their sum.
+// repay adjusts each quota by the class's credits minus a common price, within the class's bounds.
+// It finds by bisection the price at which the sum of the quotas stays the same.
 func (a *Allocator) repay() {
 	if a.repaid = false; len(a.credits) == 0 {
 		return

@@ -96,7 +96,7 @@ func TestCeilingsEqualToTheBasesChangeNothingWithoutPark(t *testing.T) {
 		a := sc.build(t)
 		for k := range a.Classes() {
 			if a.Park(k) > 0 {
-				return // no location's ceiling holds it
+				return // parked capacity is in no location's ceiling
 			}
 		}
 		want := run(t, a, sc.demand)
@@ -109,7 +109,7 @@ func TestCeilingsEqualToTheBasesChangeNothingWithoutPark(t *testing.T) {
 	})
 }
 
-// A live location never holds more than its ceiling of its own.
+// The bases of a live location never add up to more than its ceiling.
 func TestBasesInForceAddUpToTheCeiling(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sc := everything(8, 4).draw(t)
@@ -136,8 +136,8 @@ func TestFloorIsServedOutOfTheCeilingOnly(t *testing.T) {
 	}
 }
 
-// A class that may not borrow stays within its reservation, even on
-// an idle system, and a class never falls under what it keeps by limits.
+// A class that may not borrow stays within its reservation, even on an idle system, and no class
+// falls below the amount that its limits guarantee.
 func TestClassesStayWithinTheirLimits(t *testing.T) {
 	sh := everything(8, 5)
 	rapid.Check(t, func(t *rapid.T) {
@@ -192,7 +192,7 @@ func TestInsuranceComesAfterClass0DemandAndBeforeLowerDeficits(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		demand []Rate
-		want   Rate // class 0 in all
+		want   Rate // total of class 0
 	}{
 		{"demand 50, insured 60", []Rate{40, 10, 400, 400}, 60},
 		{"demand 80, low class idle", []Rate{70, 10, 0, 0}, 96},

@@ -9,17 +9,18 @@ import (
 type Reason uint8
 
 const (
-	// DemandMet: it got all it asked.
+	// DemandMet: the cell got its entire demand.
 	DemandMet Reason = iota
-	// CapReached: its own cap binds.
+	// CapReached: the cell's cap limits it.
 	CapReached
-	// BorrowLimitReached: its class borrows all it may.
+	// BorrowLimitReached: the cell's class has reached its borrowing limit.
 	BorrowLimitReached
 	// LendLimitReached: other classes have capacity to spare that they may not lend.
 	LendLimitReached
-	// BudgetUsed: every class uses all it has; the class's part is shared out.
+	// BudgetUsed: no class has spare capacity, and the quota of the cell's class is fully
+	// distributed.
 	BudgetUsed
-	// Preempted: a higher class took part of what the class needs of its own.
+	// Preempted: a higher class took capacity that the cell's class needs of its own reservation.
 	Preempted
 	// Repaying: capacity went to classes with more credits.
 	Repaying
@@ -32,35 +33,35 @@ type Flow struct {
 	Amount Rate
 }
 
-// Explanation says how one cell came to its target. The class level moves sums
-// of classes, not of cells, so a cell's part of a flow is its share by largest
-// remainder. Always
+// Explanation breaks down the target of one cell (a class at a location). Classes borrow from each
+// other as totals, so a cell's part of each flow is its proportional share, by largest remainder.
+// Always
 //
 //	Target = Kept + InClass + sum of Borrowed + sum of Seized + Insurance + Headroom + Credits
 //	Base   >= Kept + GivenInClass + sum of Lent + Idle
 //
-// and the second is an equality unless preemption took from what it needs.
-// All rates are in micro-units per second.
+// and the second is an equality unless preemption took base that the cell needs. All rates are in
+// micro-units per second.
 type Explanation struct {
 	Class, Node int
 	Name        string // of the class
-	Demand      Rate   // what it asked
-	Asked       Rate   // the same within floor and cap
-	Base        Rate   // its own base in force
+	Demand      Rate   // the cell's demand
+	Asked       Rate   // Demand, clamped to the cell's floor and cap
+	Base        Rate   // the cell's base in force
 
-	Kept      Rate   // of its own base, for its own demand
-	InClass   Rate   // of the unused base of its classmates
-	Borrowed  []Flow // of other classes' unused base
-	Seized    []Flow // by preemption
-	Insurance Rate   // room above the demand of class 0
-	Headroom  Rate   // capacity of the class that nobody asked for
-	Credits   Rate   // what credits added; may be negative. The other parts are as without them.
+	Kept      Rate   // base used for the cell's own demand
+	InClass   Rate   // received from the unused base of other cells in the class
+	Borrowed  []Flow // received from other classes' unused base
+	Seized    []Flow // taken from lower classes by preemption
+	Insurance Rate   // extra headroom above the demand of class 0
+	Headroom  Rate   // received from the class's capacity that no cell demands
+	Credits   Rate   // added by credits; may be negative. The other parts are computed without credits.
 	Target    Rate
 
-	GivenInClass Rate   // of its unused base, to classmates
-	Lent         []Flow // of its unused base, to other classes
-	Idle         Rate   // of its unused base, to the headroom of the class
-	Taken        Rate   // of its own need, by preemption
+	GivenInClass Rate   // unused base given to other cells in the class
+	Lent         []Flow // unused base lent to other classes
+	Idle         Rate   // unused base that became headroom of the class
+	Taken        Rate   // needed base that was lost to preemption
 
 	Reason Reason
 }
@@ -95,7 +96,7 @@ func (a *Allocator) Explain(k, i int, demand []Rate) (Explanation, error) {
 	a.explainLoans(&e, j)
 	e.Reason = a.reason(&e, j)
 	if a.credits = credits; len(credits) > 0 {
-		_ = a.Allocate(target, demand) // the same demand has just passed
+		_ = a.Allocate(target, demand) // cannot fail: the same demand was accepted above
 		e.Credits, e.Target = target[cell]-e.Target, target[cell]
 	}
 	if e.Credits < 0 {
@@ -145,8 +146,8 @@ func (a *Allocator) explainLoans(e *Explanation, j int) {
 	e.Lent = a.flows(parts[2:])
 }
 
-// shares is LargestRemainder over amounts that are known to be valid; without
-// any, the first takes all.
+// shares is LargestRemainder for amounts that are known to be valid. If all amounts are 0, the
+// first gets the total.
 func shares(total Rate, amounts []int64) []Rate {
 	if !slices.ContainsFunc(amounts, func(x int64) bool { return x > 0 }) {
 		out := make([]Rate, len(amounts))
@@ -174,7 +175,7 @@ func (a *Allocator) flows(amounts []Rate) (out []Flow) {
 	return out
 }
 
-// reason finds what stands in the way of a larger target.
+// reason returns the constraint that prevents a larger target.
 func (a *Allocator) reason(e *Explanation, j int) Reason {
 	c := &a.classes[j]
 	switch {

@@ -4,18 +4,17 @@ import (
 	"math/bits"
 )
 
-// Weighted water-filling: out[i] gets min(want[i], level*weight[i]) with the
-// level at which the total is used up, rounded by largest remainder over the
-// cells that the level leaves unsatisfied.
+// This file implements weighted water-filling: out[i] gets min(want[i], level*weight[i]), at the
+// level at which the total is used up. The cells that stay unsatisfied are rounded by largest
+// remainder.
 //
-// The level is found by Newton's method from below: with F the satisfied cells
-// at one level, the next is (total - sum of want in F) / (weight not in F). It
-// rises until F stands still. Let W be the weight outside F and g the last rise:
-// cells that join with weight share x of W lie within g of the new level, so
-// the next rise is at most g*x/(1-x) while W becomes W(1-x), and W*W*g falls by
-// the factor x(1-x) <= 1/4. It starts at no more than total*W and is at least 1
-// while cells join. So there are at most 2 + log4(total*W) <= 65 rounds whatever
-// the demand, and a handful in practice.
+// The level is found by Newton's method from below: with F the satisfied cells at one level, the
+// next level is (total - sum of want in F) / (weight not in F). It rises until F stops changing.
+// Let W be the weight outside F and g the last rise: cells that join with weight share x of W lie
+// within g of the new level, so the next rise is at most g*x/(1-x) while W becomes W(1-x), and
+// W*W*g falls by the factor x(1-x) <= 1/4. That product starts at no more than total*W and is at
+// least 1 while cells join. So there are at most 2 + log4(total*W) <= 65 rounds for any demand, and
+// a handful in practice.
 
 // fillCell is a cell that may stay unsatisfied.
 type fillCell struct {
@@ -61,11 +60,10 @@ func (s *scratch) addFill(out, v, weight []Rate, total Rate) Rate {
 	return total - fits
 }
 
-// lowerToLevel lowers the listed cells, which stand at full want in out, to the level
-// that uses total exactly. sum is the sum of their weights; total is at most the
-// sum of their wants. Both kinds of round drop the cells that the level
-// satisfies; roundLevel also finishes if there is none, so it is tried as soon as
-// few dropped out.
+// lowerToLevel lowers the listed cells, whose full wants are already in out, to the water-filling
+// level that uses total exactly. sum is the sum of their weights; total is at most the sum of their
+// wants. Both sift and roundLevel drop the cells that the level satisfies. roundLevel also finishes
+// if there is none, so it is tried as soon as a round drops few cells.
 func (s *scratch) lowerToLevel(out []Rate, list []fillCell, total, sum uint64) {
 	for few := false; len(list) > 0; {
 		s.passes++
@@ -84,10 +82,11 @@ func (s *scratch) lowerToLevel(out []Rate, list []fillCell, total, sum uint64) {
 	}
 }
 
-// A round has dropped few cells if it kept at least fewDropped times as many.
+// lowerToLevel switches to roundLevel once a round keeps at least fewDropped times as many cells as
+// it drops.
 const fewDropped = 3
 
-// level is total/sum as a whole part and a fraction.
+// level returns the quotient and the remainder of total/sum.
 func level(total, sum uint64) (whole uint64, part uint64) {
 	if total < sum {
 		return 0, total
@@ -96,9 +95,9 @@ func level(total, sum uint64) (whole uint64, part uint64) {
 	return whole, total - whole*sum
 }
 
-// sift moves the cells that want more than the level total/sum to the front and
-// returns how many they are, and the wants and weights of the others. It may
-// keep a cell that wants exactly what the level gives, rounded down.
+// sift moves the cells that want more than the level total/sum to the front. It returns their
+// number, and the summed wants and weights of the other cells. It may keep a cell that wants
+// exactly the level's amount, rounded down.
 func sift(list []fillCell, total, sum uint64) (kept int, taken, weight uint64) {
 	whole, part := level(total, sum)
 	r, _ := bits.Div64(part, 0, sum)
@@ -114,8 +113,8 @@ func sift(list []fillCell, total, sum uint64) (kept int, taken, weight uint64) {
 	return kept, taken, weight
 }
 
-// roundLevel rounds the level of the listed cells exactly and writes it to out,
-// unless some cell wants no more than that: then it drops those as sift does.
+// roundLevel rounds the listed cells' amounts at the level total/sum exactly and writes them to
+// out. If some cell wants no more than its amount, it instead drops those cells, as sift does.
 func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (kept int, taken, weight uint64) {
 	whole, part := level(total, sum)
 	round := s.newRounding(part, sum)
@@ -158,8 +157,8 @@ func (p *rounding) levels(level []Rate, list []fillCell) (given, overflow uint64
 	return given, overflow
 }
 
-// addWhole adds the whole part of the level and reports whether all cells want
-// more than that.
+// addWhole adds the integer part of the water-filling level to each cell's amount, and reports
+// whether all cells still want more.
 func addWhole(level []Rate, list []fillCell, whole Rate) (short bool) {
 	all := Rate(-1)
 	for j := range list {

@@ -4,7 +4,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A scenario is a valid specification with, perhaps, ceilings, and a demand.
+// A scenario is a valid specification, a demand and optional ceilings.
 type scenario struct {
 	spec     Spec
 	ceilings []Rate
@@ -29,7 +29,7 @@ func everything(nodes, classes int) shape {
 		[]Rule{Proportional, MaxMin}, true, true, true, true, true}
 }
 
-// magnitude draws a rate below most, small, middling or huge.
+// magnitude draws a rate up to maximum, of a random order of magnitude.
 func magnitude(t *rapid.T, maximum Rate, label string) Rate {
 	bits := rapid.IntRange(0, 62).Draw(t, label+" bits")
 	return Rate(rapid.Int64Range(0, int64(min(maximum, 1<<bits))).Draw(t, label))

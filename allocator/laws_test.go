@@ -15,8 +15,8 @@ var (
 	bothRules    = []Rule{Proportional, MaxMin}
 )
 
-// unlimited is everything but what may bind: no limits, caps, floors,
-// preemption or insurance. Ceilings stay: they only move the bases.
+// unlimited returns the shape of scenarios without limits, caps, floors, preemption or insurance.
+// Ceilings are allowed, since they only change the bases.
 func unlimited(nodes, classes int) shape {
 	return shape{maxNodes: nodes, maxClasses: classes, modes: bothModes, headrooms: allHeadrooms, rules: bothRules, ceilings: true}
 }
@@ -29,7 +29,7 @@ func TestAllocateEqualsTheSlowReference(t *testing.T) {
 					sh := everything(9, 5)
 					sh.modes, sh.headrooms, sh.rules = []Mode{mode}, []Headroom{headroom}, []Rule{rule, rule, Proportional}
 					if mode == Paper && rule == MaxMin {
-						sh.maxClasses, sh.insurance = 2, false // the pair is refused above
+						sh.maxClasses, sh.insurance = 2, false // Validate rejects max-min in mode Paper with more classes
 					}
 					rapid.Check(t, func(t *rapid.T) { equalsReference(t, sh.draw(t)) })
 				})
@@ -128,7 +128,7 @@ func TestLaw1TargetsAndParkAddUpToTheBudget(t *testing.T) {
 	})
 }
 
-// Independent rounding loses or creates capacity.
+// Rounding each share independently would lose or create capacity.
 func TestSharesOfLargeBudgetsAddUpExactly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sc := everything(200, 20).drawSized(t, rapid.IntRange(1, 200).Draw(t, "N"), rapid.IntRange(1, 20).Draw(t, "K"))
@@ -150,7 +150,7 @@ func TestSharesOfLargeBudgetsAddUpExactly(t *testing.T) {
 	})
 }
 
-// clampedDemand is a cell's demand within floor and cap in force.
+// clampedDemand returns a cell's demand, clamped to the floor and cap in force.
 func (a *Allocator) clampedDemand(c int, d Rate) Rate {
 	if a.floors != nil {
 		d = max(d, a.floors[c])
@@ -225,7 +225,7 @@ func TestLaw5AllocationFedBackAsDemandIsUnchanged(t *testing.T) {
 	sh.insurance = false
 	rapid.Check(t, func(t *rapid.T) {
 		sc := sh.draw(t)
-		// Preemption on top of lending limits moves single units again.
+		// With both preemption and lending limits, a second cycle can still move single units.
 		preempting := rapid.Bool().Draw(t, "preempting")
 		for k := range sc.spec.Classes {
 			c := &sc.spec.Classes[k]

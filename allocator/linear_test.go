@@ -36,8 +36,7 @@ func TestLaw10AllocateAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A radix selection has no pivot to spoil: the worst input keeps all candidates
-// in one bucket at every digit.
+// The worst input for a radix selection keeps all candidates in one bucket at every digit.
 func TestLaw10SelectionPassesAreBoundedByTheWordWidth(t *testing.T) {
 	const n = 1000
 	maximum := 1 + 2*((64+wideBits-1)/wideBits)
@@ -72,8 +71,8 @@ func TestLaw10SelectionPassesAreBoundedByTheWordWidth(t *testing.T) {
 	}
 }
 
-// chain builds demand whose deficits join the satisfied cells one at a time:
-// each sits just above the level at which the one before it joins.
+// chain builds the worst demand for water-filling, which satisfies one cell per round: each deficit
+// is just above the level that satisfies the previous one.
 func chain(n int, budget int64) []Rate {
 	left, demand := budget, make([]Rate, n)
 	for i := range demand {
@@ -131,7 +130,8 @@ func TestLaw10WaterFillingRoundsStayWithinTheirBound(t *testing.T) {
 	})
 }
 
-// FuzzAllocate feeds arbitrary demand: it is refused or conserved.
+// FuzzAllocate checks that any demand is either rejected or gives targets that add up to the
+// budget.
 func FuzzAllocate(f *testing.F) {
 	f.Add(uint64(1), int64(5), int64(-1), int64(1<<62))
 	f.Fuzz(func(t *testing.T, seed uint64, x, y, z int64) {

@@ -1,6 +1,6 @@
 package allocator
 
-// Pass 2: from each class's quota to its cells.
+// This file is pass 2 of the allocation, which distributes each class's quota over its cells.
 
 // place writes class k's targets and returns the excess over its caps.
 func (a *Allocator) place(k int, out, demand []Rate) (parked Rate) {
@@ -26,8 +26,8 @@ func (a *Allocator) place(k int, out, demand []Rate) (parked Rate) {
 	return 0
 }
 
-// shareDeficits gives every cell min(demand, base) and a share of got, which is
-// less than the class's deficits add up to.
+// shareDeficits gives every cell min(demand, base) plus a share of got, which is less than the sum
+// of the class's deficits.
 func (a *Allocator) shareDeficits(c *class, out, demand, base []Rate, got Rate) {
 	out, base = out[:len(demand)], base[:len(demand)]
 	if got == 0 { // nothing to share: the usual case in a class that lends
@@ -46,8 +46,8 @@ func (a *Allocator) shareDeficits(c *class, out, demand, base []Rate, got Rate) 
 	round.finish(out)
 }
 
-// shareCut shares a quota that preemption has cut below what the cells need of
-// their own base: each keeps its floor, the rest goes by that need.
+// shareCut distributes a quota that preemption has cut below the sum of min(demand, base). Each
+// cell keeps its floor, and the rest is divided over the cells' needs above their floors.
 func (a *Allocator) shareCut(c *class, k int, out, demand []Rate) {
 	need, base := a.s.vals[:a.n], c.base
 	for i, d := range demand {
@@ -71,11 +71,11 @@ func (a *Allocator) shareBy(c *class, out, v []Rate, total, sum Rate) {
 	a.s.addShare(out, v, total, sum)
 }
 
-// placeInsurance turns the insurance's demand into its allocation.
+// placeInsurance replaces the insurance's demand in a.insurance by its allocation.
 func (a *Allocator) placeInsurance() {
 	c := &a.classes[1]
 	if c.quota >= c.unmet {
-		return // all of it
+		return // the insurance gets its entire demand
 	}
 	ask := a.s.vals[:a.n]
 	copy(ask, a.insurance)
@@ -83,8 +83,8 @@ func (a *Allocator) placeInsurance() {
 	a.shareBy(c, a.insurance, ask, c.quota, c.unmet)
 }
 
-// addHeadroom adds to class k's cells the capacity nobody in it demands, by the
-// headroom rule, and returns what caps keep out.
+// addHeadroom distributes the part of class k's quota that no cell demands, according to
+// Spec.Headroom. It returns the amount that does not fit under the caps.
 func (a *Allocator) addHeadroom(c *class, k int, out, demand []Rate, spare Rate) (parked Rate) {
 	if spare == 0 {
 		return 0
@@ -117,9 +117,8 @@ func (a *Allocator) addHeadroom(c *class, k int, out, demand []Rate, spare Rate)
 	return spare
 }
 
-// addWithinCaps adds a share of total by weight to each of class k's cells, up
-// to its cap, and returns what is left. Where owners keep their headroom a cell
-// gets no more of it than its own unused base.
+// addWithinCaps adds a weighted share of total to each of class k's cells, up to its cap, and
+// returns the remainder. With HeadroomOwnerKeeps, a cell gets no more than its own unused base.
 func (a *Allocator) addWithinCaps(k int, out, weight []Rate, total Rate) Rate {
 	capacity := a.capacityScratch
 	for i, x := range out {
@@ -131,7 +130,7 @@ func (a *Allocator) addWithinCaps(k int, out, weight []Rate, total Rate) Rate {
 	return a.s.addFill(out, capacity, weight, total)
 }
 
-// headroomCapacity sums the headroom that the cells of class k can take above demand, at
+// headroomCapacity returns how much headroom the cells of class k can hold above their demand, at
 // most math.MaxInt64.
 func (a *Allocator) headroomCapacity(k int, demand []Rate) (sum Rate) {
 	for i, d := range demand {

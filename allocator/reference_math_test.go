@@ -61,10 +61,9 @@ func refRemainder(total *big.Int, v []*big.Int) []*big.Int {
 	return out
 }
 
-// refClamped splits total into parts clamp(level*weight, lo, hi), rounded by
-// largest remainder over the parts strictly between. It tries every level at
-// which a part starts or stops to move and solves for the level between. lo
-// must fit into total and total into hi.
+// refClamped splits total into parts clamp(level*weight, lo, hi), rounded by largest remainder over
+// the parts strictly between their bounds. It tries every level at which a part leaves lo or
+// reaches hi, and solves for the level in between. total must lie between the sums of lo and of hi.
 func refClamped(total *big.Int, weight, lo, hi []*big.Int) []*big.Int {
 	at := func(level *big.Rat, i int) *big.Rat {
 		x := new(big.Rat).Mul(level, new(big.Rat).SetInt(weight[i]))
@@ -76,7 +75,7 @@ func refClamped(total *big.Int, weight, lo, hi []*big.Int) []*big.Int {
 		}
 		return x
 	}
-	below := new(big.Rat) // the highest stop whose parts add up to at most total
+	below := new(big.Rat) // the highest breakpoint whose parts add up to at most total
 	for i := range weight {
 		if weight[i].Sign() == 0 {
 			continue
@@ -114,7 +113,7 @@ func refClamped(total *big.Int, weight, lo, hi []*big.Int) []*big.Int {
 	return out
 }
 
-// refFill is water-filling of want by weight; what does not fit is returned.
+// refFill water-fills total over want by weight, and also returns the amount left over.
 func refFill(total *big.Int, want, weight []*big.Int) (out []*big.Int, left *big.Int) {
 	hi, lo := make([]*big.Int, len(want)), make([]*big.Int, len(want))
 	for i := range want {

@@ -17,7 +17,7 @@ type refClass struct {
 	base, floor, limit, asked            []*big.Int // by location
 	park                                 *big.Int
 	quota                                *big.Int
-	insures                              bool // the virtual class: uses class 0's spare as its own
+	insures                              bool // marks the virtual insurance class, which uses class 0's spare capacity
 }
 
 func (c *refClass) met() []*big.Int {
@@ -44,7 +44,7 @@ type reference struct {
 	classes  []*refClass
 }
 
-// refAllocate returns targets and park.
+// refAllocate returns the targets and the parked capacity.
 func refAllocate(s Spec, ceilings, demand []Rate) (target []Rate, parked Rate) {
 	r := &reference{spec: s, ceilings: ceilings}
 	for _, w := range s.Weights {
@@ -69,7 +69,7 @@ func refPart(r *big.Int, share PPM, unlimited *big.Int) *big.Int {
 	return bigMin(x.Div(x, big.NewInt(Whole)), unlimited)
 }
 
-// refBase is the configured base of class k and its park.
+// refBase returns the configured bases of class k and its parked capacity.
 func (r *reference) refBase(k int) (base []*big.Int, park *big.Int) {
 	var lo, hi []*big.Int
 	for i := range r.weights {
@@ -127,7 +127,7 @@ func (r *reference) scale() {
 	}
 }
 
-// clampDemand brings demand within floors and caps and inserts the insurance.
+// clampDemand clamps demand to floors and caps, and inserts the insurance class.
 func (r *reference) clampDemand(demand []Rate) {
 	n := len(r.weights)
 	for k, c := range r.classes {
@@ -150,8 +150,8 @@ func (r *reference) clampDemand(demand []Rate) {
 	r.classes = append([]*refClass{top, ins}, r.classes[1:]...)
 }
 
-// selfServe lets class k use spare capacity of its own (the insurance: of class
-// 0), and returns what it may still borrow.
+// selfServe lets class k use its own spare capacity (class 0's for the insurance), and returns how
+// much it may still borrow.
 func (r *reference) selfServe(k int, spare []*big.Int, topWant *big.Int) (want *big.Int) {
 	c := r.classes[k]
 	owner, limit := k, c.borrowMax
@@ -165,8 +165,8 @@ func (r *reference) selfServe(k int, spare []*big.Int, topWant *big.Int) (want *
 	return bigMin(sub(bigSum(c.unmet()), own), limit)
 }
 
-// spares starts every class with its reservation and returns what it does not
-// need at its own cells.
+// spares sets every class's quota to its reservation, and returns the part of each that the class's
+// cells do not need of their bases.
 func (r *reference) spares() (spare []*big.Int) {
 	for _, c := range r.classes {
 		c.quota = c.reserve
@@ -231,7 +231,7 @@ func (r *reference) paper() {
 	}
 }
 
-// headroomCapacity is the headroom the cells of a class can hold.
+// headroomCapacity returns the headroom that the cells of a class can hold.
 func (r *reference) headroomCapacity(c *refClass) *big.Int {
 	sum := new(big.Int)
 	for i := range c.asked {
@@ -324,7 +324,7 @@ func (r *reference) place() (target []Rate, parked Rate) {
 	return target, parked
 }
 
-// headroom adds spare to out and returns what does not fit.
+// headroom adds spare to out and returns the amount that does not fit.
 func (r *reference) headroom(c *refClass, out []*big.Int, spare *big.Int) *big.Int {
 	weights := [][]*big.Int{c.base}
 	owner := make([]*big.Int, len(out))

@@ -1,21 +1,19 @@
 package allocator
 
-// Remainders follow the demand that clients make, so an adversary can shape
-// them. The selection (of more than fewCells; see selectFew) is therefore a
-// radix selection: one counting pass over fixed-width digits after the other,
-// most significant first, each over the candidates left by the one before. The
-// number of passes is bounded by the word width whatever the input; there is no
-// pivot to spoil.
+// The remainders depend on client demand, so an adversary can choose them. Selecting the largest
+// among more than fewCells (see selectFew) therefore uses radix selection: one counting pass per
+// fixed-width digit, most significant first, each over the candidates that the previous pass left.
+// The word width bounds the number of passes for any input; unlike quickselect, there is no pivot
+// to attack.
 const (
 	wideBits = 10
 	// Up to smallSet candidates are sorted by insertion.
 	smallSet = 12
 )
 
-// selectLargest chooses the count largest of rem, ties to the lower index. It
-// returns least and cut such that exactly those at least as large as least are
-// chosen before index cut, and those larger than least from cut on. All of rem
-// must be below 2^63; count must be at least 1 and below len(rem).
+// selectLargest chooses the count largest values of rem, with ties going to the lower index. The
+// chosen values are exactly those >= threshold before index cut, and those > threshold from cut on.
+// All of rem must be below 2^63; count must be at least 1 and below len(rem).
 func (s *scratch) selectLargest(rem []uint64, count uint64) (threshold uint64, cut int) {
 	const shift = 63 - wideBits
 	digit, count, all := s.wideDigit(rem, shift, count)
@@ -38,12 +36,12 @@ func (s *scratch) selectLargest(rem []uint64, count uint64) (threshold uint64, c
 	panic("allocator: fewer ties than counted")
 }
 
-// wideDigit finds the digit, the wideBits bits from shift up, of the count-th
-// largest of rem by that digit. It returns how many remainders with that digit
-// are chosen, and whether those are all of them.
+// wideDigit finds the digit (the wideBits bits from shift up) of the count-th largest value of rem,
+// comparing only that digit. It also returns how many values with that digit are chosen, and
+// whether that is all of them.
 func (s *scratch) wideDigit(rem []uint64, shift uint, count uint64) (digit, chosen uint64, all bool) {
 	s.passes++
-	var hist [1 << wideBits]uint32 // not in the scratch, of which every budget has one
+	var hist [1 << wideBits]uint32 // on the stack, because every budget has its own scratch and this would enlarge each
 	for _, r := range rem {
 		hist[r>>(shift&63)&(1<<wideBits-1)]++
 	}
@@ -55,8 +53,8 @@ func (s *scratch) wideDigit(rem []uint64, shift uint, count uint64) (digit, chos
 	return uint64(j), count, uint64(hist[j]) == count
 }
 
-// keepDigit copies to out, which may be set itself, those of set whose digit at
-// shift is digit, in order.
+// keepDigit copies the values of set whose digit at shift equals digit to out, in order. out may be
+// set itself.
 func (s *scratch) keepDigit(out, set []uint64, shift uint, digit uint64) []uint64 {
 	s.passes++
 	return withDigit(out[:len(set)], set, shift, digit)
@@ -72,9 +70,9 @@ func withDigit(out, set []uint64, shift uint, digit uint64) []uint64 {
 	return out[:found]
 }
 
-// nthLargest returns the count-th largest element of set, which agrees from bit
-// shift up; how many elements equal to it are among the count largest; and how
-// many there are. It reorders set.
+// nthLargest returns the count-th largest element of set, whose elements are equal from bit shift
+// up. It also returns how many elements equal to it are among the count largest, and how many there
+// are in total. It reorders set.
 func (s *scratch) nthLargest(set []uint64, shift uint, count uint64) (nth uint64, take, ties int) {
 	for len(set) > smallSet && shift > 0 {
 		shift -= min(shift, wideBits)

@@ -2,38 +2,36 @@ package allocator
 
 import "math/bits"
 
-// The selection of the largest remainders among few cells. A cycle over few
-// cells spends more on selection than on arithmetic, and branches that demand
-// decides cost more than either, so this one has almost none.
+// This file selects the largest remainders among at most 64 cells. A cycle over few cells spends
+// more time on selection than on arithmetic, and mispredicted branches cost more than either, so
+// this code has almost no branches.
 //
-// It is a radix selection by single bits over the leading digit of every
-// remainder, with sets of cells as words: one "plane" for each bit of the
-// digit, the set of the cells in whose remainder it is 1. From the top plane
-// down, the cells still in question are halved by it. Only cells with equal
-// digits are then compared in full.
+// It is a radix selection by single bits over the leading digit of every remainder. Sets of cells
+// are 64-bit words. There is one "plane" for each bit of the digit: the set of cells whose
+// remainder has that bit set. From the top plane down, each plane splits the undecided cells in
+// two. Only cells with equal digits are then compared in full.
 
 const (
-	// fewCells is the number of cells up to which selectFew chooses.
+	// fewCells is the maximum number of cells for selectFew.
 	fewCells = 64
 	// lowBits is the lowest bit of each byte of a word.
 	lowBits = 0x0101010101010101
 )
 
-// selectFew chooses the count largest of the first n of rem, ties to the lower
-// index, and returns them as a set: bit i is cell i. All of rem must be below
-// 2^63, n at most fewCells, count at least 1 and below n. The length of rem
-// must be a multiple of 8; entries from n on are ignored.
+// selectFew chooses the count largest of the first n values of rem, with ties going to the lower
+// index, and returns them as a set: bit i is cell i. All of rem must be below 2^63, n at most
+// fewCells, and count at least 1 and below n. The length of rem must be a multiple of 8; entries
+// from n on are ignored.
 //
-// It takes O(n) steps, and O(n^2) if remainders agree in their first 7 bits but
-// differ from each other; n being at most fewCells, that too is a constant, and
-// no more than the radix passes of selectLargest take over as many such cells.
+// It takes O(n) steps, or O(n^2) if different remainders share their first 7 bits. Since n is at
+// most fewCells, that is still no more than selectLargest takes for the same input.
 //
 //go:noinline
 func selectFew(rem []uint64, n int, count uint64) (chosen uint64) {
 	var p6, p5, p4, p3, p2, p1, p0 uint64
-	// One word holds the digits, bits 56 to 62, of 8 cells, one in each byte.
-	// In the planes byte j, bit g is cell 8g+j: so the bits of one word go to
-	// their planes together, and move up as the words before it follow.
+	// w holds the leading digits (bits 56 to 62) of 8 cells, one per byte. In a plane, bit g of
+	// byte j is cell 8g+j. So one mask moves a bit of all 8 cells into its plane, and each later
+	// iteration shifts those bits up by one.
 	for at := (n - 1) / 8 * 8; at >= 0; at -= 8 {
 		r := (*[8]uint64)(rem[at:])
 		w := r[0]>>56 | r[1]>>56<<8 | r[2]>>56<<16 | r[3]>>56<<24 |
@@ -55,19 +53,20 @@ func selectFew(rem []uint64, n int, count uint64) (chosen uint64) {
 		return transpose(s.chosen | s.open)
 	}
 
-	cells := uint64(1)<<n - 1 // places from n on count as digit 0
+	cells := uint64(1)<<n - 1 // masks out positions from n on, which had digit 0
 	return transpose(s.chosen) | largestOf(rem, transpose(s.open)&cells, int(s.count))
 }
 
-// halving is a selection under way: the cells chosen for sure, those still in
-// question, and how many of these are to be chosen.
+// halving is a selection in progress: the cells already chosen, the undecided (open) cells, and how
+// many of the open cells remain to be chosen.
 type halving struct {
 	chosen, open uint64
 	count        int64
 }
 
-// by decides between the open cells in plane, which are larger, and the others.
-// The three conditions are one, written so that each is a conditional move.
+// by splits the open cells into those in plane, which are larger, and the rest, and decides one of
+// the two groups. The condition is repeated three times so that each assignment compiles to a
+// conditional move.
 func (s halving) by(plane uint64) halving {
 	high := s.open & plane
 	next := halving{s.chosen | high, s.open &^ plane, s.count - int64(bits.OnesCount64(high))}
@@ -84,8 +83,8 @@ func (s halving) by(plane uint64) halving {
 	return next
 }
 
-// transpose swaps the bits 8g+j and 8j+g for all g and j: single bits within
-// squares of 2 by 2, then squares within larger ones.
+// transpose swaps the bits 8g+j and 8j+g for all g and j, which transposes an 8x8 bit matrix. It
+// swaps single bits within 2x2 blocks, then blocks within larger blocks.
 func transpose(x uint64) uint64 {
 	t := (x ^ x>>7) & 0x00aa00aa00aa00aa
 	x ^= t ^ t<<7

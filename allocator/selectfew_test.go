@@ -29,7 +29,7 @@ func sortedChoice(rem []uint64, count int) (chosen uint64) {
 	return chosen
 }
 
-// padded is rem followed by stale memory.
+// padded returns rem, padded to a multiple of 8 with values that selectFew must ignore.
 func padded(rem []uint64) []uint64 {
 	out := slices.Clone(rem)
 	for len(out)%8 != 0 {
@@ -41,7 +41,8 @@ func padded(rem []uint64) []uint64 {
 func TestSelectFewChoosesAsSortingWould(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(2, fewCells).Draw(t, "n")
-		// Few bits make ties and equal digits; high ones differ in the digit.
+		// Narrow values cause ties and equal leading digits; shifted values differ in the leading
+		// digit.
 		width, shift := rapid.IntRange(1, 63).Draw(t, "width"), 0
 		if rapid.Bool().Draw(t, "high") {
 			shift = 63 - width

@@ -36,18 +36,18 @@ func LargestRemainder(total Rate, weights []int64) ([]Rate, error) {
 	return out, nil
 }
 
-// scratch is the memory the kernels work in, sized once so that a cycle
-// allocates nothing. Nothing in it outlives a kernel call.
+// scratch is the working memory of the arithmetic routines. It is allocated once, so that a cycle
+// allocates nothing, and holds nothing between calls.
 type scratch struct {
-	rem  []uint64 // remainders of the shares being rounded; longer, see selectFew
-	pick []uint64 // candidates for the next larger remainder
+	rem  []uint64 // remainders of the shares being rounded; padded to a multiple of 8 for selectFew
+	pick []uint64 // remaining candidates of the radix selection
 
 	vals []Rate // proportions built by the caller of addShare
 
-	filling []fillCell // cells still rising in a water-fill
-	level   []Rate     // and their rounded level
+	filling []fillCell // cells that water-filling has not yet satisfied
+	level   []Rate     // the rounded amounts of those cells
 
-	round rounding // the rounding under way
+	round rounding // the rounding in progress
 
 	passes int // passes over cells by selection and water-filling, for tests of law 10
 }
@@ -85,27 +85,26 @@ func (s *scratch) addShare(out, v []Rate, total, sum Rate) {
 	round.finish(out[:len(v)])
 }
 
-// A rounding is one largest-remainder split under way: total times x over sum
-// for every cell's x. The cells' remainders are in scratch, and left units are
-// not handed out yet.
+// A rounding is one largest-remainder split in progress, which computes total*x/sum for every
+// cell's value x. The cells' remainders are in scratch, and left is the number of units not yet
+// assigned.
 //
-// It multiplies by num/den, num < den < 2^63, exactly and without dividing. With
-// r = floor(num * 2^64 / den), the high word q of x*r is floor(x*num/den) or one
-// less, as x*num/den - x*r/2^64 < x/2^64 < 1. The remainder x*num - q*den,
-// computed modulo 2^64, tells which: it is below 2*den < 2^64. As q is rarely
-// short, the loops only note (in the top bit of late) that some remainder
-// reached den, and correct repairs those. They return what they gave out rather
-// than write it to left, which keeps their registers to themselves.
+// It multiplies by num/den, num < den < 2^63, exactly and without dividing. With r = floor(num *
+// 2^64 / den), the high word q of x*r is floor(x*num/den) or one less, as x*num/den - x*r/2^64 <
+// x/2^64 < 1. The remainder x*num - q*den, computed modulo 2^64, shows which: it is below 2*den <
+// 2^64. Since q is rarely one less, the loops only record (in the top bit of overflow) that some
+// remainder reached den, and correct repairs those cells. The loops return the amount assigned
+// instead of updating left, which keeps their variables in registers.
 type rounding struct {
 	num, den, r uint64
 	s           *scratch
 	left        uint64
 }
 
-// newRounding starts to split total over cells whose values add up to sum, with
-// total < sum < 2^63. It scales both by a power of two, and the remainders with
-// them, so that the leading digit of a remainder is at a fixed place. The
-// rounding stays in the scratch: to copy it right after writing it would stall.
+// newRounding starts to split total over cells whose values add up to sum, with total < sum < 2^63.
+// It scales both by a power of two, and the remainders with them, so that the leading digit of a
+// remainder is at a fixed position. It returns a pointer into the scratch, because copying the
+// struct right after writing it would stall the CPU.
 func (s *scratch) newRounding(total, sum uint64) *rounding {
 	shift := uint(bits.LeadingZeros64(sum)-1) & 63
 	p := &s.round
@@ -149,8 +148,8 @@ func (p *rounding) deficitFloors(out, demand, base []Rate) (given, overflow uint
 	return given, overflow
 }
 
-// correct accounts for the units given out and repairs quotients that are one
-// short, if late says that there are any.
+// correct subtracts given from the units left. If the top bit of overflow is set, it also repairs
+// the quotients that are one too low.
 func (p *rounding) correct(out []Rate, given, overflow uint64) {
 	p.left -= given
 	if overflow>>63 == 0 {
@@ -182,7 +181,7 @@ func (p *rounding) finish(out []Rate) {
 	}
 }
 
-// bumpFrom adds one to every cell whose remainder is at least least.
+// bumpFrom adds one to every cell whose remainder is at least threshold.
 //
 //go:noinline
 func bumpFrom(out []Rate, rem []uint64, threshold uint64) {

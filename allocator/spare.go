@@ -2,8 +2,9 @@ package allocator
 
 import "math"
 
-// The second round: headroom goes to a second, lower demand. It moves only what the
-// first round gave to cells beyond their demand, floor and insurance.
+// This file implements the second allocation round, which gives headroom to a second demand of
+// lower priority. It moves only capacity that the first round gave to cells beyond their demand,
+// floor and insurance.
 
 // A location keeps a margin of its headroom, so that an unexpected request finds a token.
 // The margin is demand/marginOfDemand + base/marginOfBase of each cell without a second
@@ -15,26 +16,26 @@ const (
 
 // spareRound is the scratch of ShareSpare.
 type spareRound struct {
-	free, want []Rate // by cell: headroom that may move; second demand not yet met
+	free, want []Rate // by cell: headroom that may move, and unmet second demand
 	classes    []spareClass
 }
 
 type spareClass struct {
-	free, left Rate // headroom of its cells, and what nobody has taken of it
+	free, left Rate // the headroom of the class's cells, and the part of it not yet taken
 	want, got  Rate
 	mayLend    Rate
 }
 
-// ShareSpare moves headroom to cells that have a second demand, on top of their
-// first one. Call it right after Allocate, with the same target and demand; second
-// is class-major too, and a negative entry counts as 0.
+// ShareSpare moves headroom to cells that have a second demand of lower priority, on top of their
+// first one. Call it right after Allocate, with the same target and demand; second is class-major
+// too, and a negative entry counts as 0.
 //
-// A class uses its own headroom first. Then classes borrow by priority, within the
-// limits on lending and borrowing. Inside a class the rule is max-min by weight, so
-// asking for more than is there gains nothing. The sum of the targets stays the
-// same, and without any second demand so does every target.
+// A class uses its own headroom first. Then classes borrow by priority, within the limits on
+// lending and borrowing. Inside a class the division is weighted max-min, so overstating demand
+// gains nothing. The sum of the targets stays the same, and without any second demand so does every
+// target.
 //
-// It allocates at the first call only, and panics on a wrong length.
+// It allocates memory at the first call only, and panics on a wrong length.
 func (a *Allocator) ShareSpare(target, demand, second []Rate) {
 	if a.spare == nil {
 		a.spare = &spareRound{make([]Rate, a.n*a.k), make([]Rate, a.n*a.k), make([]spareClass, a.k)}
@@ -54,8 +55,8 @@ func (a *Allocator) ShareSpare(target, demand, second []Rate) {
 	}
 }
 
-// freeHeadroom takes the headroom above the margin out of the targets of location
-// i, and notes what its cells then lack.
+// freeHeadroom removes the headroom above the margin from the targets of location i, and records
+// the unmet second demand of its cells.
 func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 	capacity, kept := a.column[0], a.column[1]
 	var all, margin Rate
@@ -87,7 +88,8 @@ func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 				both = min(both, a.limits[c])
 			}
 			r.want[c] = max(0, both-target[c])
-			// What the cell needs of its own headroom is not given back to it twice.
+			// A cell first covers its second demand from its own headroom, which is then not
+			// redistributed.
 			own := min(r.want[c], r.free[c])
 			target[c], r.free[c], r.want[c] = target[c]+own, r.free[c]-own, r.want[c]-own
 		}
@@ -96,7 +98,7 @@ func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 	}
 }
 
-// lendSpare is the class level of the second round.
+// lendSpare lends headroom between classes for the second round.
 func (a *Allocator) lendSpare() {
 	classes := a.spare.classes
 	for k := range classes {

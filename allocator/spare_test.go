@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// bothRounds returns the targets before and after the round for a drawn second demand.
+// bothRounds returns the targets before and after ShareSpare, for a random second demand.
 func bothRounds(t *rapid.T, sc scenario) (a *Allocator, first, got, second []Rate) {
 	a = sc.build(t)
 	first = run(t, a, sc.demand)

@@ -11,27 +11,26 @@ import (
 type Mode uint8
 
 const (
-	// PoolFirst is the default. Every cell keeps what it needs of its own base;
-	// the unused base of all classes is one pool, taken by class priority: a
-	// class takes its own unused base first, then that of the lowest class
-	// upward. A flooded location of a low class cannot soak up capacity that a
-	// higher class needs elsewhere.
+	// PoolFirst is the default. Every cell keeps as much of its own base as it needs. The unused
+	// base of all classes forms one pool, from which the classes draw in priority order: first
+	// their own unused base, then that of the lowest class upward. So a flood in a low class at one
+	// location cannot absorb capacity that a higher class needs elsewhere.
 	PoolFirst Mode = iota
-	// Paper nets spare and deficit inside each class first, and lends only what
-	// is then left, in proportion to what each class can lend and wants.
+	// Paper first covers each class's deficits from its own spare capacity, and lends only the
+	// remainder, in proportion to what each class can lend and wants.
 	Paper
 )
 
-// Rule says how a class shares scarce capacity over its locations (level 1).
+// Rule says how a class divides scarce capacity among its locations. Error messages call it the
+// level-1 rule.
 type Rule uint8
 
 const (
-	// Proportional shares in proportion to each location's deficit. A location
-	// that inflates its report gains by it: use it for classes whose demand
-	// nobody can fake.
+	// Proportional divides in proportion to each location's deficit. A location gains by
+	// overstating its demand, so use it only for classes whose demand cannot be faked.
 	Proportional Rule = iota
-	// MaxMin fills the deficits like water, weighted by the location weights.
-	// Inflating a report gains nothing (law 9).
+	// MaxMin divides by weighted max-min fairness (water-filling), using the location weights. A
+	// location gains nothing by overstating its demand (law 9).
 	MaxMin
 )
 
@@ -39,18 +38,18 @@ const (
 type Headroom uint8
 
 const (
-	// HeadroomByBase adds it in proportion to base, within caps: every location
-	// has room for a jump. The default.
+	// HeadroomByBase distributes undemanded capacity in proportion to base, within caps, so that
+	// every location can absorb a sudden increase. It is the default.
 	HeadroomByBase Headroom = iota
-	// HeadroomOwnerKeeps leaves it where it is unused, as the paper does. Every
-	// target lies between demand and base (law 2), but a busy cell has no headroom.
+	// HeadroomOwnerKeeps leaves undemanded capacity in the cell whose base it is, as the paper
+	// does. Every target lies between demand and base (law 2), but a busy cell has no headroom.
 	HeadroomOwnerKeeps
-	// HeadroomByDemand adds it in proportion to demand, within caps: room where
-	// the traffic is, none where it may appear next.
+	// HeadroomByDemand distributes undemanded capacity in proportion to demand, within caps. Busy
+	// locations get headroom, and idle ones get none.
 	HeadroomByDemand
 )
 
-// PPM is a share in parts per million: 1,000,000 is the whole.
+// PPM is a fraction in parts per million.
 type PPM = int64
 
 const (
@@ -61,7 +60,7 @@ const (
 
 	// MaxClasses bounds the classes of one budget.
 	MaxClasses = 64
-	// maxNodes keeps cell indices within 32 bits, with the class index on top.
+	// maxNodes keeps cell indices, which combine node and class, within 32 bits.
 	maxNodes = 1 << 24
 )
 
@@ -69,29 +68,28 @@ const (
 // borrows and is not protected from preemption.
 type ClassSpec struct {
 	Name string
-	// Reservation is the class's part of the budget, >= 0. All of them add up to
-	// the budget exactly.
+	// Reservation is the class's part of the budget, >= 0. The reservations of all classes add up
+	// to the budget exactly.
 	Reservation Rate
-	// Lend is the most the class lends to others, as a share of its reservation:
+	// Lend is the maximum that the class lends to other classes, as a fraction of its reservation:
 	// 0 to Whole, or Unlimited. 0 means that it lends nothing.
 	Lend PPM
-	// Borrow is the most the class gets above its reservation, as a share of its
-	// reservation: 0 or more (above Whole is fine), or Unlimited. What it takes
-	// by preemption and by insurance counts too, so 0 means never above its
-	// reservation.
+	// Borrow is the maximum that the class gets above its reservation, as a fraction of its
+	// reservation: 0 or more (it may exceed Whole), or Unlimited. Capacity from preemption and
+	// insurance counts too, so with 0 the class never exceeds its reservation.
 	Borrow PPM
-	// Protect is the share of the reservation that preempting higher classes
-	// must leave, 0 to Whole. Floors are left in any case.
+	// Protect is the fraction of the reservation that higher classes cannot preempt, 0 to Whole.
+	// Floors are never preempted.
 	Protect PPM
-	// Preempts lets the class take from lower ones, while it has unmet demand,
-	// what they have above their protection. This gives up the promise that a
-	// class keeps what it needs of its own reservation.
+	// Preempts lets the class cover unmet demand with the unprotected capacity of lower classes.
+	// Those classes then lose the guarantee that they keep as much of their reservation as they
+	// need.
 	Preempts bool
-	// Rule is the level-1 rule of the class.
+	// Rule says how the class divides scarce capacity among its locations.
 	Rule Rule
 }
 
-// Spec is the whole configuration of one budget's allocation.
+// Spec is the configuration of one budget's allocation.
 type Spec struct {
 	Budget  Rate        // B > 0, micro-units per second
 	Classes []ClassSpec // in priority order, highest first; 1 to MaxClasses
@@ -101,9 +99,9 @@ type Spec struct {
 	Floors, Caps [][]Rate
 	Mode         Mode
 	Headroom     Headroom
-	// InsurancePPM is extra room for class 0, as a share of each location's
-	// class 0 demand (0 to Whole), served after all class 0 demand and before
-	// the deficits of lower classes. It idles capacity on purpose.
+	// InsurancePPM is extra headroom for class 0, as a fraction of each location's class 0 demand
+	// (0 to Whole). It is served after all class 0 demand and before the deficits of lower classes.
+	// It leaves capacity idle on purpose.
 	InsurancePPM PPM
 }
 
@@ -185,10 +183,9 @@ func (s *Spec) validateWeights() error {
 	return errors.Join(problems...)
 }
 
-// validateRules refuses max-min sharing under the proportional class level as
-// soon as two classes can compete for a third one's spare: an inflated report
-// would then win capacity for the classmates of the inflater. The insurance
-// counts as a class.
+// validateRules rejects MaxMin in mode Paper if two classes can compete for the spare capacity of a
+// third. A location that overstates its demand would then win capacity for the other locations of
+// its class. The insurance counts as a class.
 func (s *Spec) validateRules() error {
 	k := len(s.Classes)
 	if s.InsurancePPM > 0 {
@@ -223,7 +220,7 @@ func (s *Spec) validateCells() error {
 			if lo > hi {
 				problems = append(problems, fmt.Errorf("class %d, location %d: floor %d is above the cap %d", k, i, lo, hi))
 			}
-			sum = min(sum+uint64(lo), 1<<63) // above every reservation
+			sum = min(sum+uint64(lo), 1<<63) // saturates above every valid reservation
 		}
 		if sum > uint64(max(0, s.Classes[k].Reservation)) {
 			problems = append(problems, fmt.Errorf("class %d (%s): floors add up to more than the reservation %d",
@@ -264,7 +261,7 @@ func (s *Spec) limit(k, i int) Rate {
 	return s.Caps[k][i]
 }
 
-// partOf is floor(r * share / Whole), limited to most.
+// partOf returns floor(r * share / Whole), limited to maximum.
 func partOf(r Rate, share PPM, maximum Rate) Rate {
 	if share == Unlimited {
 		return maximum

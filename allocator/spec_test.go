@@ -92,14 +92,15 @@ func TestMaxMinSharingIsRefusedWithThreeClassesInPaperMode(t *testing.T) {
 	}
 }
 
-// Why the pair is refused: the classmate of an inflater is served more.
+// This shows why Validate rejects MaxMin in mode Paper: when one location overstates its demand,
+// another location of its class gets more.
 func TestMaxMinSharingInPaperModeWouldLetClassmatesGain(t *testing.T) {
 	s := Spec{Budget: 400, Mode: Paper, Weights: []int64{1, 1}, Classes: []ClassSpec{
 		{Reservation: 100, Borrow: Unlimited}, {Reservation: 100, Borrow: Unlimited}, {Reservation: 200, Lend: Whole},
 	}}
 	a := (&scenario{spec: s}).build(t)
 	for _, j := range a.classIndex {
-		a.classes[j].rule = MaxMin // past validation
+		a.classes[j].rule = MaxMin // bypasses validation
 	}
 	honest := run(t, a, []Rate{100, 100, 150, 150, 50, 50})
 	lied := run(t, a, []Rate{100, 900, 150, 150, 50, 50})

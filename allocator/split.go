@@ -5,25 +5,26 @@ import (
 	"math"
 )
 
-// Split divides what a node may enforce now over its classes. While a change is
-// under way share differs from the node's target, so it goes in this order:
+// Split divides share, the total rate that a node may currently enforce, among its classes. While
+// loans between nodes are still changing, share differs from the sum of the node's targets. It is
+// assigned in this order:
 //
 //  1. min(target, base in force) of each class, by priority;
 //  2. the rest of each class's target, by priority;
-//  3. what is then left by base, within caps. If the node has no base in force,
-//     the configured base or the reservations give the proportions.
+//  3. the remainder in proportion to base, within caps. If the node has no base
+//     in force, the configured base or the reservations give the proportions.
 //
-// dst (one rate for each class) adds up to at most share; any excess over the caps
-// stays unused. target is the class-major result of Allocate. It allocates
-// nothing and panics on a wrong length, as that is the caller's own mistake.
+// dst (one rate for each class) adds up to at most share; any excess over the caps stays unused.
+// target is the class-major result of Allocate. Split allocates no memory, and panics on a wrong
+// length, which is a programming error.
 func (a *Allocator) Split(dst []Rate, share Rate, node int, target []Rate) {
 	a.split(dst, share, node, target, false)
 }
 
-// SplitRevocable is Split for a node whose classes use each other's unused tokens. Between
-// steps 1 and 2, each class also gets the rest of its base in force, by priority. Another
-// class whose target counts on that base is served from the unused tokens, so the owner
-// can have its whole base back at once, without waiting for a cycle.
+// SplitRevocable is like Split, for a node whose classes can use each other's unused tokens.
+// Between steps 1 and 2, each class also gets the rest of its base in force, by priority. A class
+// whose target relies on that base is served from the unused tokens instead. The owning class can
+// then regain its entire base immediately, without waiting for a cycle.
 func (a *Allocator) SplitRevocable(dst []Rate, share Rate, node int, target []Rate) {
 	a.split(dst, share, node, target, true)
 }

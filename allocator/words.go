@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Words says the explanation in plain English, one sentence to a line, for the
-// command line, the dashboard and the debug header. perSecond writes a rate; nil
-// writes units per second.
+// Words returns the explanation in plain English, one sentence per line, for the command line, the
+// dashboard and the debug header. perSecond formats a rate; if it is nil, rates are in units per
+// second.
 func (e Explanation) Words(perSecond func(Rate) string) []string {
 	if perSecond == nil {
 		perSecond = plainPerSecond
@@ -26,7 +26,7 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 			lines = append(lines, fmt.Sprintf(format, perSecond(amount)))
 		}
 	}
-	if e.InClass >= Unit/1000 { // less is the rounding of demand
+	if e.InClass >= Unit/1000 { // a smaller amount only comes from the rounding of demand
 		say(e.InClass, "It got %s of the unused base of other locations in its class.")
 	}
 	lines = append(lines, flowSentences(perSecond, e.Borrowed, "It borrowed %s from class %s.")...)
@@ -37,7 +37,7 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 	say(-e.Credits, "It gave %s of that to classes with more credits.")
 	say(e.GivenInClass, "Of its unused base, %s went to other locations in its class.")
 	for _, f := range e.Lent {
-		if f.Class == e.Class { // its insurance is a class of its own, counted as this one
+		if f.Class == e.Class { // the insurance is a separate class internally, but is reported as class 0
 			lines = append(lines, fmt.Sprintf("Of its unused base, %s went to the insurance of its class.", perSecond(f.Amount)))
 		} else {
 			lines = append(lines, flowSentences(perSecond, []Flow{f}, "Of its unused base, %s was lent to class %s.")...)
@@ -66,7 +66,7 @@ func flowSentences(perSecond func(Rate) string, flows []Flow, format string) (li
 	return lines
 }
 
-// Words says the reason as the end of a sentence.
+// Words returns the reason as the end of an English sentence.
 func (r Reason) Words() string {
 	if int(r) >= len(reasonWords) {
 		return "unknown reason " + strconv.Itoa(int(r)) + "."

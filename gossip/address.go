@@ -119,8 +119,8 @@ func Addresses(ctx context.Context, listen, advertise string) (bound, adv netip.
 	return bound, adv, err
 }
 
-// pickAddress prefers the family of bound and then the lowest address: resolvers
-// rotate their answers, and a node must not move with each rotation.
+// pickAddress prefers the IP family of bound, and then the lowest address. Resolvers rotate their
+// results, and a node must not change its address with each rotation.
 func pickAddress(ips []netip.Addr, bound netip.Addr) netip.Addr {
 	best := ips[0]
 	for _, ip := range ips[1:] {

@@ -55,7 +55,7 @@ func TestLongPartitionHealsWithinAMinute(t *testing.T) {
 		}
 		c.net.setRule(func(s, d string) link { return link{delay: 20 * time.Millisecond, cut: side[s] != side[d]} })
 		c.within(3*time.Minute, "each side sees itself only", c.see(size/2-1))
-		time.Sleep(2 * time.Minute) // longer than all time-outs: memberlist has forgotten the dead
+		time.Sleep(2 * time.Minute) // longer than all timeouts, so memberlist has removed the dead nodes
 		c.net.setRule(func(string, string) link { return link{delay: 20 * time.Millisecond} })
 		t.Logf("one cluster again after %v", c.within(time.Minute, "one cluster", c.see(size-1)))
 		c.stop()
@@ -85,7 +85,7 @@ func TestOneNodeCutOffReportsIsolationAndComesBack(t *testing.T) {
 	})
 }
 
-// The addresses of members seen help where every configured seed is gone.
+// If all configured seeds are gone, nodes reconnect through the addresses of former members.
 func TestLostMembersFindEachOtherWithoutSeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 20)
@@ -97,14 +97,14 @@ func TestLostMembersFindEachOtherWithoutSeeds(t *testing.T) {
 			c.kill(i)
 		}
 		c.within(3*time.Minute, "both are alone", c.see(0))
-		time.Sleep(2 * time.Minute) // memberlist has forgotten the dead
+		time.Sleep(2 * time.Minute) // memberlist has removed the dead nodes
 		c.net.setRule(func(string, string) link { return link{delay: time.Millisecond} })
 		c.within(time.Minute, "they meet", c.see(1))
 		c.stop()
 	})
 }
 
-// A seed that is down costs a start no pause.
+// A seed that is down does not delay a node's start.
 func TestAStartTriesSeedAfterSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 21)
@@ -135,7 +135,7 @@ func TestNeverJoinedIsNotLostPeers(t *testing.T) {
 	})
 }
 
-// All restart at once, with the names and addresses they had.
+// All nodes restart at once, with the same names and addresses.
 func TestAllRestartedNodesSeeEachOtherWithin30s(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 30
@@ -145,8 +145,8 @@ func TestAllRestartedNodesSeeEachOtherWithin30s(t *testing.T) {
 		seq := uint64(1)
 		for round := range 3 {
 			if round == 1 {
-				// Some nodes go early enough to be held for dead by those still there,
-				// so that accusations are around when they come back.
+				// Some nodes stop early enough to be declared dead by the rest, so that those
+				// declarations are still circulating when they restart.
 				for i := range 8 {
 					c.kill(i + 10)
 				}
@@ -172,8 +172,8 @@ func TestAllRestartedNodesSeeEachOtherWithin30s(t *testing.T) {
 	})
 }
 
-// A row from a peer believed dead leads to contact with it at once, although
-// the peer itself contacts nobody and the next rejoin is far.
+// A row from a peer that is marked dead triggers an immediate contact, although the peer itself
+// contacts nobody and the next rejoin is far off.
 func TestRowFromADeadPeerBringsItBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 6)
@@ -184,7 +184,7 @@ func TestRowFromADeadPeerBringsItBack(t *testing.T) {
 		c.within(15*time.Second, "all see all", c.see(3))
 		c.kill(3)
 		c.within(2*time.Minute, "3 is gone", c.see(2))
-		time.Sleep(time.Minute) // memberlist gossips to the dead for 30 s, which would wake it too
+		time.Sleep(time.Minute) // memberlist gossips to dead nodes for 30 s, which would also revive the peer
 		c.start(3, func(cfg *Config) { cfg.Seeds = nil })
 		f := frame{kind: kindRow, fingerprint: 42, from: nameOf(3), packet: row(nameOf(3), 2, 1)}
 		delegate{c.nodes[1].Gossip}.NotifyMsg(f.encode())
@@ -208,7 +208,7 @@ func TestRowsArriveByRelayWhereTheDirectLinkIsBroken(t *testing.T) {
 		if direct != 0 {
 			t.Errorf("%d rows came over a link that is cut", direct)
 		}
-		if relay < 30 { // of 100; each is replaced by the next after 200 ms
+		if relay < 30 { // out of 100 rows; the next row replaces each in the relay queue after 200 ms
 			t.Errorf("only %d of 100 rows arrived by relay", relay)
 		}
 		if got := n.newest(nameOf(3))[1]; got < 97 {

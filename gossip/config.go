@@ -39,8 +39,8 @@ const (
 	keyBytes        = 32
 	maxKeys         = 16
 	maxSeeds        = 256
-	// datagramBytes is memberlist's UDPBufferSize: the largest datagram it
-	// fills by itself.
+	// datagramBytes is memberlist's UDPBufferSize: the maximum size of a datagram into which
+	// memberlist packs messages.
 	datagramBytes = 1400
 )
 
@@ -107,13 +107,13 @@ type Config struct {
 	// wait is drawn from 2/3 to 4/3 of it. Zero means 7.5 s, so 5 to 10 s.
 	// Shorter heals partitions sooner and costs one push/pull each time.
 	RejoinInterval time.Duration
-	// Fingerprint identifies the lineage: the first epoch, from which the cluster's
-	// configuration descends. Peers with another fingerprint are refused. Zero means
-	// unknown: every peer accepts such a provisional node as a member, but it exchanges
-	// only unicast packets until SetFingerprint.
+	// Fingerprint identifies the lineage: the cluster's first config epoch, from which its
+	// configuration descends. Peers with another fingerprint are refused. Zero means unknown: every
+	// peer accepts such a provisional node as a member, but it exchanges only unicast packets until
+	// SetFingerprint.
 	Fingerprint uint64
-	// QueueLen bounds the inbox, in messages. Zero means 1024. Longer hides
-	// stalls of the reader for longer and costs up to 1.2 kB per message.
+	// QueueLen bounds the inbox, in messages. Zero means 1024. A longer queue absorbs longer stalls
+	// of the reader, and costs up to 1.2 kB per message.
 	QueueLen int
 	// Key identifies packets; required.
 	Key KeyFunc

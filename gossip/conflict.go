@@ -11,7 +11,7 @@ import (
 // Conflict is a name claimed by two nodes.
 type Conflict struct {
 	Name  string
-	Addr  string // the name's owner, in this node's view
+	Addr  string // the node that holds the name in this node's member list
 	Other string // the second node that claims it
 	Count int    // how often that was noticed
 	Last  time.Time
@@ -32,7 +32,7 @@ func (t *conflictTable) note(c Conflict) {
 		t.byName = map[string]Conflict{}
 	}
 	old, known := t.byName[c.Name]
-	if known || len(t.byName) < maxConflicts { // else the caller still counts and logs it
+	if known || len(t.byName) < maxConflicts { // if the table is full, the caller still counts and logs the conflict
 		c.Count = old.Count + 1
 		t.byName[c.Name] = c
 	}

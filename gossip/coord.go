@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 )
 
-// The payload of a ping's answer is our Vivaldi coordinate in fixed form:
-// version(1), then big-endian float64: 8 dimensions, error, adjustment, height.
-// Later versions may append. Units are seconds, as in serf.
+// The payload of a ping response is this node's Vivaldi network coordinate: version(1), then
+// big-endian float64: 8 dimensions, error, adjustment, height. Later versions may append fields.
+// Units are seconds, as in serf.
 const (
 	coordVersion = 1
 	coordDims    = 8

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// customTransport lets a [Config.Transport] carry the datagrams that bypass memberlist, as the
-// sockets do: express packets, and the frames of the shortcut.
+// customTransport wraps a [Config.Transport] so that, like the real sockets, it can divert the
+// datagrams that bypass memberlist: express packets and those that type shortcut handles.
 type customTransport struct {
 	memberlist.Transport
-	packets chan *memberlist.Packet // those that are left for memberlist
+	packets chan *memberlist.Packet // the datagrams that are passed on to memberlist
 	down    chan struct{}
 	once    sync.Once
 	wg      sync.WaitGroup
@@ -23,7 +23,7 @@ func newCustomTransport(inner memberlist.Transport) *customTransport {
 	return &customTransport{Transport: inner, packets: make(chan *memberlist.Packet), down: make(chan struct{})}
 }
 
-// receive offers each datagram to take, and passes it to memberlist unless that returns true.
+// receive offers each datagram to take, and passes it to memberlist if take returns false.
 func (t *customTransport) receive(take func([]byte, netip.AddrPort) bool) {
 	for {
 		select {
@@ -46,7 +46,7 @@ func (t *customTransport) receive(take func([]byte, netip.AddrPort) bool) {
 	}
 }
 
-// WriteToAddress passes the node's name on to a transport that wants it.
+// WriteToAddress includes the node's name if the inner transport is a NodeAwareTransport.
 func (t *customTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if aware, ok := t.Transport.(memberlist.NodeAwareTransport); ok {
 		return aware.WriteToAddress(b, a)

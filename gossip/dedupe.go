@@ -7,24 +7,23 @@ import (
 )
 
 const (
-	// maxSeen bounds the duplicate table. A forgotten key costs a repeated
-	// delivery, nothing else.
+	// maxSeen bounds the duplicate table. Evicting a key only causes a repeated delivery.
 	maxSeen = 4096
-	// seenFor is how long an entry that does not advance suppresses lower orders. It spans
-	// many ticks.
+	// seenFor is how long an entry suppresses packets with a lower order if no newer packet
+	// arrives. It spans many gossip ticks.
 	seenFor = 5 * time.Second
 )
 
 type dedupeResult uint8
 
 const (
-	verdictFresh     dedupeResult = iota // newer than all seen
-	verdictRevived                       // not newer, but the newest is old: deliver, do not relay further
-	verdictDuplicate                     // seen, or older than seen
-	verdictRefused                       // the inbox had no room: not recorded
+	verdictFresh     dedupeResult = iota // newer than all packets seen with this key
+	verdictRevived                       // not newer, but the entry has expired: deliver, and do not relay a relayed packet
+	verdictDuplicate                     // already seen, or older than a packet seen
+	verdictRefused                       // the inbox was full, so the packet was not recorded
 )
 
-// seenTable remembers the newest order per key.
+// seenTable records the highest order seen for each key, to detect duplicates.
 type seenTable struct {
 	mu   sync.Mutex
 	max  int
@@ -65,7 +64,7 @@ func (t *seenTable) admit(key string, order [2]uint64, now time.Time, deliver fu
 	return v
 }
 
-// record notes a packet of our own, so that its echoes are duplicates.
+// record adds a packet that this node published, so that relayed copies of it count as duplicates.
 func (t *seenTable) record(key string, order [2]uint64, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,7 +92,7 @@ func (t *seenTable) len() int {
 	return len(t.keys)
 }
 
-// greater orders (incarnation, sequence).
+// greater compares two (incarnation, sequence) pairs.
 func greater(a, b [2]uint64) bool {
 	return a[0] > b[0] || a[0] == b[0] && a[1] > b[1]
 }

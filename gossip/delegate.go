@@ -15,14 +15,14 @@ import (
 // and never call memberlist.
 type delegate struct{ g *Gossip }
 
-// NodeMeta is announced with our name and address.
+// NodeMeta returns the metadata that memberlist announces with this node's name and address.
 func (d delegate) NodeMeta(limit int) []byte {
 	m := d.g.keys.announced.Load().appendTo(encodeMeta(d.g.Fingerprint()))
 	return m[:min(limit, len(m))]
 }
 
-// NotifyMsg takes one frame, from a datagram or a stream, and does not keep buf. The shortcut calls it on
-// the goroutine that reads the socket, so it must not block.
+// NotifyMsg handles one frame from a datagram or a stream, and does not keep buf. It may be called
+// on the goroutine that reads the socket (see shortcut.go), so it must not block.
 func (d delegate) NotifyMsg(buf []byte) {
 	g := d.g
 	defer g.recoverPanic()
@@ -31,7 +31,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 		return
 	}
 	switch f.kind {
-	case kindState: // belongs in a push/pull only
+	case kindState: // valid only in a push/pull
 		g.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
 	case kindUnicast:
 		g.enqueue(&f, Direct)
@@ -42,7 +42,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindReach:
 		g.reach.takeReach(&f)
 	default:
-		if len(f.packet) > MaxPacket { // it would block the relay queue for ever
+		if len(f.packet) > MaxPacket { // an oversized packet would stay in the relay queue forever
 			g.metrics.dropped.WithLabelValues(reasonOversize).Inc()
 			return
 		}
@@ -50,7 +50,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	}
 }
 
-// takeRow delivers a published row once and passes it on.
+// takeRow delivers a published row to the inbox unless it is a duplicate, and queues it for relay.
 func (g *Gossip) takeRow(f *frame) {
 	via, now := Relay, time.Now()
 	if f.kind == kindRow {
@@ -76,7 +76,7 @@ func (g *Gossip) takeRow(f *frame) {
 	}
 }
 
-// queueRelay queues a row of another node for relay.
+// queueRelay queues a row for relay.
 func (g *Gossip) queueRelay(key string, f *frame) {
 	r := frame{kind: kindRelay, fingerprint: f.fingerprint, counter: f.counter, from: f.from, packet: f.packet}
 	g.relay.add(key, r.encode())
@@ -113,7 +113,7 @@ func (g *Gossip) open(b []byte, limit int) (frame, bool) {
 	return frame{}, false
 }
 
-// enqueue puts a copy of the packet into the inbox, if there is room.
+// enqueue puts a copy of the packet into the inbox, unless the inbox is full.
 func (g *Gossip) enqueue(f *frame, via Via) bool {
 	select {
 	case g.inbox <- Message{From: f.from, Fingerprint: f.fingerprint, Packet: append([]byte(nil), f.packet...), Via: via}:
@@ -138,12 +138,12 @@ func (g *Gossip) recoverPanic() {
 	}
 }
 
-// GetBroadcasts gives frames for relay.
+// GetBroadcasts returns the queued frames for memberlist to relay.
 func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return d.g.relay.take(overhead, limit)
 }
 
-// LocalState is handed out in push/pulls.
+// LocalState returns the state blob for a push/pull.
 func (d delegate) LocalState(bool) []byte {
 	p, fp := d.g.state.Load(), d.g.Fingerprint()
 	if p == nil || fp == 0 {
@@ -153,7 +153,7 @@ func (d delegate) LocalState(bool) []byte {
 	return f.encode()
 }
 
-// MergeRemoteState takes the other side's LocalState.
+// MergeRemoteState delivers a peer's state blob from a push/pull to the inbox.
 func (d delegate) MergeRemoteState(buf []byte, _ bool) {
 	g := d.g
 	defer g.recoverPanic()
@@ -172,7 +172,7 @@ func (d delegate) MergeRemoteState(buf []byte, _ bool) {
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	g := d.g
 	if n.Name == g.cfg.Name {
-		return nil // memberlist must see it, to refute it or report a conflict
+		return nil // memberlist must see its own name, to refute the message or report a conflict
 	}
 	if !validName(n.Name) {
 		g.metrics.refused.WithLabelValues(reasonName).Inc()
@@ -190,7 +190,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// refuse counts, and logs the first time per peer.
+// refuse counts and records the refusal of a peer, and logs it the first time.
 func (g *Gossip) refuse(name string, n *memberlist.Node, fp uint64, reason string) {
 	g.metrics.refused.WithLabelValues(reason).Inc()
 	text := "peer refused: it was bootstrapped with a different configuration"
@@ -231,8 +231,8 @@ func (d delegate) NotifyUpdate(n *memberlist.Node) {
 	d.g.keys.changed()
 }
 
-// NotifyLeave is called for nodes that left and for nodes declared dead alike,
-// and the Node does not say which; so a node that leaves also tells us itself.
+// NotifyLeave is called both for nodes that left and for nodes declared dead, and n does not show
+// which. A leaving node therefore also sends its own leave message.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
 	if n.Name == d.g.cfg.Name {
 		return
@@ -243,10 +243,11 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	d.g.log.Info("peer gone", "peer", n.Name, "addr", n.Address(), "state", s.String())
 }
 
-// AckPayload is our coordinate.
+// AckPayload returns this node's network coordinate, for ping responses.
 func (d delegate) AckPayload() []byte { return encodeCoord(d.g.coords.GetCoordinate()) }
 
-// NotifyPingComplete learns from memberlist's own probes.
+// NotifyPingComplete records the round trip and the peer's coordinate from one of memberlist's own
+// probes.
 func (d delegate) NotifyPingComplete(other *memberlist.Node, rtt time.Duration, payload []byte) {
 	g := d.g
 	defer g.recoverPanic()

@@ -13,17 +13,18 @@ import (
 	"time"
 )
 
-// An express packet shares the gossip port, but passes neither memberlist nor the inbox:
+// An express packet is a low-latency datagram that shares the gossip port, but bypasses memberlist
+// and the inbox:
 //
 //	mark(1) salt(16) number(4) sealed( fingerprint(8) name length(1) name packet ) tag(16)
 //
-// A sender derives a key of its own from the gossip key and a salt, and numbers its packets.
-// Random nonces would not do: they are safe for 2^32 packets under one key, which a busy cluster
-// sends in hours. Without gossip keys nothing is sealed, and there is no tag.
+// A sender derives its own key from the gossip key and a salt, and uses its packet number as the
+// nonce. Random nonces are not enough: they are safe for 2^32 packets under one key, which a busy
+// cluster sends in hours. Without gossip keys nothing is encrypted, and there is no tag.
 //
-// The salt is a random session ID(12), which lasts as long as the process, and a generation(4) that
-// rises. The first bits of the number give the packet's kind. express_receive.go opens packets, and
-// express_session.go keeps recorded ones from being accepted again.
+// The salt is a random session ID(12), which lasts as long as the process, and an increasing
+// generation(4). The top bits of the number give the packet's kind. express_receive.go decrypts
+// packets, and express_session.go protects against replay.
 const (
 	expressMark   = 245 // memberlist's packets begin with 244, for their label
 	saltBytes     = 16
@@ -35,14 +36,14 @@ const (
 	kindShift      = 28
 )
 
-// expressKind says what an express packet holds. Only peers with flagProves get any but the first.
+// expressKind is the type of an express packet. Peers without flagProves get only expressData.
 type expressKind uint32
 
 const (
 	expressData      expressKind = iota
-	expressChallenge             // random bytes
-	expressProof                 // the bytes of a challenge
-	// Only peers with flagRelays get the following ones.
+	expressChallenge             // carries a random nonce
+	expressProof                 // returns the nonce of a challenge
+	// The following kinds are sent only to peers with flagRelays.
 	expressProbe
 	expressProbeReply
 	expressToRelay
@@ -51,12 +52,12 @@ const (
 
 type salt [saltBytes]byte
 
-// express sends and receives such packets, without allocating.
+// express sends and receives express packets, without allocating.
 type express struct {
 	*station
 	handler atomic.Pointer[func(from string, packet []byte)]
 	began   time.Time
-	checks  chan *pathCheck // to checkLoop
+	checks  chan *pathCheck // new path checks, for checkLoop
 
 	sendMu sync.Mutex // guards the next four
 	sealer sealKey
@@ -83,9 +84,9 @@ func newExpress(s *station) *express {
 	return e
 }
 
-// sealKey is the cipher of one salt. It has none if gossip is not encrypted.
+// sealKey is the cipher derived for one salt. aead is nil if gossip is not encrypted.
 type sealKey struct {
-	from  []byte // the gossip key
+	from  []byte // the gossip key from which the cipher was derived
 	aead  cipher.AEAD
 	nonce [12]byte
 }
@@ -102,18 +103,19 @@ func deriveKey(key, salt []byte, purpose string) sealKey {
 	return *newCipher(derived, key)
 }
 
-// OnExpress sets the receiver of what peers give to [Gossip.SendExpress]. Calls do not overlap, and
-// most are made on the goroutine that reads the socket, so it must be brief. It must not keep the bytes.
-// It gets only packets of live peers, and each at most once.
+// OnExpress sets the handler for packets that peers send with [Gossip.SendExpress]. Calls do not
+// overlap, and most are made on the goroutine that reads the socket, so the handler must be fast.
+// It must not keep the bytes. It gets only packets of live peers, and each at most once.
 func (g *Gossip) OnExpress(receive func(from string, packet []byte)) {
 	g.express.handler.Store(&receive)
 }
 
 // SendExpress sends a packet of at most MaxPacket bytes in one datagram, at little more than the
-// cost of the system call. The packet may be lost. It reports false if nothing was
-// sent: the peer is not live, is of another lineage, or runs an older release.
+// cost of the system call. The packet may be lost. It returns false if nothing was sent: the peer
+// is not live, belongs to another lineage (cluster identity), or runs an older release.
 //
-// If the peer stops answering directly but another peer reaches it, packets go through that one.
+// If the peer stops responding directly but another peer can reach it, packets are relayed through
+// that peer.
 func (g *Gossip) SendExpress(name string, packet []byte) bool {
 	t, ok := findTarget(*g.peers.targets.Load(), name)
 	return ok && metaHas(t.node.Meta, flagExpress) && g.fits(packet, MaxPacket) && g.sendData(t, packet)

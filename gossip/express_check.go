@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// A path check runs from when a peer falls silent until the direct path works again. It sends probes,
-// which the peer returns on the path that they came by, so a reply proves a path in both directions.
+// A path check runs from when a peer stops responding until the direct path works again. It sends
+// probes, which the peer returns on the path by which they came, so a reply proves a path in both
+// directions.
 //
 //  1. The first round probes only the direct path. A reply ends the check, so a false alarm costs two packets.
 //  2. Further rounds also probe a few relays, in the order of relaysTo. The first that replies is used.
@@ -17,20 +18,22 @@ import (
 //  3. While a relay is used, each round probes it and the direct path. If the relay stops replying, the
 //     search begins again. When the direct path has replied several times in a row, the check ends.
 //
-// If a link is cut in one direction, only the node at its far end notices silence. Its probes say so,
-// and make the other node start a check too.
+// If a link is cut in one direction, only the receiving node notices. Its probes carry the silent
+// flag, which makes the other node start a check too.
 //
-// A probe and its reply are: silent(1) time of sending(8), on the prober's clock.
+// The format of a probe and its reply is: silent(1) send time(8), on the prober's clock.
 const probeBytes = 1 + 8
 
 const (
-	// directTimeout and one round trip are the length of the first round.
+	// The first round of a path check lasts directTimeout plus one round trip.
 	directTimeout = 30 * time.Millisecond
-	// The rounds of a search take searchEvery for fastRounds, and then double up to searchEveryMax.
+	// The first fastRounds rounds of a relay search last searchEvery each. The interval then
+	// doubles up to searchEveryMax.
 	searchEvery    = 100 * time.Millisecond
 	fastRounds     = 6
 	searchEveryMax = 2 * time.Second
-	// rankedPerRound relays are probed in a round, so that one lost packet or bad estimate costs no time.
+	// rankedPerRound is the number of relays probed per round. With more than one, a lost packet or
+	// a bad estimate causes no delay.
 	rankedPerRound = 2
 	// A relay in use is probed every keepEvery. It has failed after relayTimeout and a round trip without a
 	// reply, which allows for one lost probe.
@@ -40,25 +43,26 @@ const (
 	healedAfter = 3
 	// A check ends when no data has been sent to the peer for checkIdle.
 	checkIdle = 10 * time.Second
-	// maxProbeEvents is how many events may wait for a check.
+	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
 )
 
-// pathCheck is the part of a running check that other goroutines use.
+// pathCheck is the state of a running path check that other goroutines access.
 type pathCheck struct {
 	target target
 	used   atomic.Bool // data was sent since the last round
 	events chan probeEvent
 }
 
-// probeEvent is a reply to a probe, or a probe of the peer that has come through a relay.
+// probeEvent is a reply to one of this node's probes, or a probe from the peer that arrived through
+// a relay.
 type probeEvent struct {
 	relay string // "" for the direct path
 	reply bool
 	rtt   time.Duration // of a reply
 }
 
-// startCheck starts a check unless one runs. It never blocks.
+// startCheck starts a path check to the peer unless one is running. It never blocks.
 func (g *Gossip) startCheck(t target) {
 	if t.route.check.Load() != nil || !t.relays() {
 		return
@@ -108,7 +112,7 @@ func (g *Gossip) sendProbe(relay string, t target) {
 	}
 }
 
-// checkLoop gives each check a goroutine.
+// checkLoop starts a goroutine for each path check.
 func (g *Gossip) checkLoop() {
 	for {
 		select {
@@ -165,22 +169,23 @@ func (g *Gossip) setRelay(t target, relay string) {
 	}
 }
 
-// pathSearch makes the decisions of one check. It is told the time, and does no I/O.
+// pathSearch is the state machine of one path check. It gets the time as an argument, and does no
+// I/O.
 type pathSearch struct {
 	directRTT time.Duration
 	rank      func() []string // the possible relays, the best first
 	random    func(n int) int // from 0 to n-1
 
-	relay string // the one in use, or ""
+	relay string // the relay in use, or ""
 	done  bool
 
 	usedAt   time.Duration
-	rounds   int      // of the present search
-	ranked   []string // the relays of the present search
+	rounds   int      // rounds so far in the current search
+	ranked   []string // the candidate relays of the current search
 	next     int      // index into ranked
 	likely   string   // a relay that has worked lately, in one direction at least
 	relayDue time.Duration
-	directAt time.Duration // of the last direct reply
+	directAt time.Duration // time of the last direct reply
 	directs  int           // direct replies in a row
 }
 

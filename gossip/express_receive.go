@@ -8,19 +8,20 @@ import (
 )
 
 const (
-	// maxOpeners bounds the senders' keys that are remembered. Those in use are soon derived again.
+	// maxOpeners bounds the cache of senders' derived keys. A full cache is cleared, and the keys
+	// in use are derived again.
 	maxOpeners = 2 * maxPeers
 	// maxUnopened is the length of each queue of datagrams with an unknown salt.
 	maxUnopened = 256
 	// expressMax is the size of the largest express datagram.
 	expressMax = expressHeader + expressFixed + MaxName + relayHeader + MaxPacket + 16
-	// derivePause follows a datagram that no key opens. Anybody can send those, and with the pause
-	// they cost at most a thousand attempts a second.
+	// derivePause is the delay after a datagram that no key decrypts. Anybody can send such
+	// datagrams, and the delay limits them to a thousand key derivations per second.
 	derivePause = time.Millisecond
 )
 
-// receiveExpress takes untrusted bytes that begin with the mark. It runs on the goroutine that reads
-// the socket, so it leaves the derivation of keys to deriveLoop.
+// receiveExpress handles an untrusted datagram that begins with expressMark. It runs on the
+// goroutine that reads the socket, so it leaves key derivation to deriveLoop.
 func (g *Gossip) receiveExpress(b []byte, from netip.AddrPort) {
 	e := g.express
 	switch {
@@ -54,7 +55,8 @@ func (g *Gossip) isPeerAddress(at netip.AddrPort) bool {
 	})
 }
 
-// receiveKnownSalt reports false, and does nothing, if the datagram's key has not been derived yet.
+// receiveKnownSalt decrypts and handles a datagram. It returns false, and does nothing, if the key
+// for the datagram's salt has not been derived yet.
 func (g *Gossip) receiveKnownSalt(b []byte) (known bool) {
 	defer g.recoverPanic()
 	e := g.express
@@ -75,7 +77,8 @@ func (g *Gossip) receiveKnownSalt(b []byte) (known bool) {
 	return true
 }
 
-// deriveLoop opens the datagrams that had an unknown salt when they arrived.
+// deriveLoop derives the keys for datagrams that arrived with an unknown salt, and then handles
+// those datagrams.
 func (g *Gossip) deriveLoop() {
 	e := g.express
 	for {
@@ -97,7 +100,8 @@ func (g *Gossip) deriveLoop() {
 	}
 }
 
-// derive remembers the key of a datagram's salt, if a gossip key in force gives one that opens it.
+// derive tries each gossip key with the datagram's salt, and caches the derived key that decrypts
+// the datagram.
 func (e *express) derive(b []byte) bool {
 	s := salt(b[1:])
 	for _, key := range e.keys.orPlaintext() {
@@ -116,8 +120,8 @@ func (e *express) derive(b []byte) bool {
 	return false
 }
 
-// unseal appends the content of a datagram to a buffer. It does not work in place, because a failure
-// wipes the output.
+// unseal appends the decrypted content of datagram b to a buffer. It does not decrypt in place,
+// because a failure wipes the output.
 func (l *sealKey) unseal(to, b []byte) (plain []byte, ok bool) {
 	if l.aead == nil {
 		return append(to, b[expressHeader:]...), true
@@ -127,7 +131,8 @@ func (l *sealKey) unseal(to, b []byte) (plain []byte, ok bool) {
 	return plain, err == nil
 }
 
-// openLocked returns the sender and the content of a datagram with a known salt, or why it is dropped.
+// openLocked decrypts a datagram with a known salt. It returns the sender's session and the
+// content, or the reason for dropping the datagram.
 func (e *express) openLocked(b []byte) (s *session, packet []byte, reason string) {
 	l := e.openers[salt(b[1:])]
 	if l.aead != nil && !e.keys.has(l.from) {

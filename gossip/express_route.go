@@ -22,14 +22,15 @@ import (
 const relayHeader = 8 + 1
 
 const (
-	// The direct path is checked when suspectAfterPackets packets in a row, the first of them longer than
-	// suspectDelay and two round trips ago, were followed by nothing from the peer. Counting packets
-	// adapts to their rate: peers that only exchange heartbeats, however slowly, never get that far.
+	// A path check starts when suspectAfterPackets packets in a row were followed by nothing from
+	// the peer, and the first of them was sent more than suspectDelay plus two round trips ago.
+	// Counting packets adapts to their rate: healthy peers that only exchange heartbeats, however
+	// slowly, never trigger a check.
 	suspectAfterPackets = 3
 	suspectDelay        = 50 * time.Millisecond
 )
 
-// nodeID stands for a name in a relayed packet, which has no room for a long one.
+// nodeID is a hash of a node name. Relayed packets carry it because a long name would not fit.
 type nodeID uint64
 
 func nodeIDOf(name string) nodeID {
@@ -41,7 +42,7 @@ func nodeIDOf(name string) nodeID {
 // route is the path of express packets to one peer. Senders and the socket's reader use it without a lock.
 type route struct {
 	unanswered atomic.Int64 // data packets sent since the last packet that came directly from the peer
-	firstSent  atomic.Int64 // when the first of those was sent, by express.now
+	firstSent  atomic.Int64 // when the first unanswered packet was sent, by express.now
 	rtt        atomic.Int64 // of the direct path, as last measured
 
 	check atomic.Pointer[pathCheck] // nil while the direct path is trusted
@@ -55,10 +56,10 @@ func (r *route) relayName() string {
 	return ""
 }
 
-// silent reports whether packets to the peer have gone unanswered on the direct path.
+// silent reports whether several packets in a row got no response from the peer on the direct path.
 func (r *route) silent() bool { return r.unanswered.Load() >= suspectAfterPackets }
 
-// now is a monotonic clock.
+// now returns the time on a monotonic clock.
 func (e *express) now() time.Duration { return time.Since(e.began) }
 
 // sendData sends a packet of SendExpress on the peer's present path.
@@ -83,7 +84,7 @@ func (g *Gossip) sendData(t target, packet []byte) bool {
 	return g.sendVia(relay, t, expressData, packet)
 }
 
-// sendVia sends a packet through a relay, or directly if that is "".
+// sendVia sends a packet through the named relay, or directly if relay is "".
 func (g *Gossip) sendVia(relay string, t target, kind expressKind, packet []byte) bool {
 	if relay == "" {
 		return g.sendExpress(t, kind, packet)
@@ -97,10 +98,10 @@ func (g *Gossip) sendWrapped(to target, outer expressKind, id nodeID, inner expr
 	return g.sendExpress(to, outer, append(append(binary.BigEndian.AppendUint64(buffer[:0], uint64(id)), byte(inner)), packet...))
 }
 
-// relays reports whether a peer's release knows relayed packets and probes.
+// relays reports whether the peer's release supports relayed packets and probes.
 func (t target) relays() bool { return metaHas(t.node.Meta, flagRelays) }
 
-// acceptLocked takes a packet that has come directly from a peer, and has passed the checks against replay.
+// acceptLocked handles a packet that came directly from a peer and has passed the replay checks.
 func (g *Gossip) acceptLocked(from target, kind expressKind, packet []byte) (reason string) {
 	from.route.unanswered.Store(0)
 	if kind != expressToRelay && kind != expressFromRelay {
@@ -127,7 +128,7 @@ func (g *Gossip) acceptLocked(from target, kind expressKind, packet []byte) (rea
 	return ""
 }
 
-// dispatchLocked takes a packet that is meant for this node. relay is "" if it came directly.
+// dispatchLocked handles a packet addressed to this node. relay is "" if it came directly.
 func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, packet []byte) (reason string) {
 	switch {
 	case kind == expressData:
@@ -142,10 +143,10 @@ func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, pac
 	return ""
 }
 
-// relaysTo returns the peers that could relay to a peer, with the shortest estimated round trip first.
-// This node measures its own distance to each. Only the Vivaldi coordinates tell it the distance from a
-// relay to the target (Dabek et al., SIGCOMM 2004). Without them, it assumes the worst that the triangle
-// inequality allows.
+// relaysTo returns the peers that could relay to the named peer, with the shortest estimated round
+// trip first. This node measures its own distance to each relay. The distance from a relay to the
+// target comes from Vivaldi coordinates (Dabek et al., SIGCOMM 2004). Without coordinates, it
+// assumes the worst that the triangle inequality allows.
 func (g *Gossip) relaysTo(name string) []string {
 	type candidate struct {
 		name string

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// heartbeat is how often the key counter sends to an idle peer.
+	// heartbeat is how often the key limit subsystem sends a packet to an idle peer.
 	heartbeat = 200 * time.Millisecond
 	// relayWithin is the documented bound from a cut until packets pass again, on a LAN.
 	relayWithin = 3*heartbeat + 200*time.Millisecond
@@ -99,7 +99,7 @@ func (m *mesh) cut(directions ...[2]int) {
 
 func bothWays(a, b int) [][2]int { return [][2]int{{a, b}, {b, a}} }
 
-// expectFlow checks the longest silence between nodes 0 and 1 since the last call.
+// expectFlow checks the longest gap between packets of nodes 0 and 1 since the last call.
 func (m *mesh) expectFlow(maximum time.Duration) {
 	m.t.Helper()
 	var longest time.Duration
@@ -138,7 +138,7 @@ func TestRuleRelayAroundCut_PacketsPassAndReturnToTheDirectPath(t *testing.T) {
 			inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
 				m.cut(cuts...)
 				time.Sleep(time.Minute)
-				m.expectFlow(relayWithin + heartbeat) // the first packet after that is up to a heartbeat later
+				m.expectFlow(relayWithin + heartbeat) // the first packet is sent up to one heartbeat after the relay is found
 				m.cut()
 				time.Sleep(time.Second)
 				forwarded, probes := m.total(forwardedBy), m.total(probesOf)
@@ -167,8 +167,8 @@ func TestABusyLinkIsRelayedBeforeAnOwnerCountsAsSilent(t *testing.T) {
 	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
 		m.nodes[1].OnExpress(func(string, []byte) {})
 		m.cut(bothWays(0, 1)...)
-		time.Sleep(2 * lanDelay)                                                      // packets that were on their way arrive
-		for start := time.Now(); m.relay() == ""; time.Sleep(30 * time.Millisecond) { // as an ask is repeated
+		time.Sleep(2 * lanDelay)                                                      // let packets in flight arrive
+		for start := time.Now(); m.relay() == ""; time.Sleep(30 * time.Millisecond) { // the interval at which a request is retried
 			if m.nodes[0].SendExpress(nameOf(1), nil); time.Since(start) >= 120*time.Millisecond {
 				t.Fatal("there is no relay after 120 ms")
 			}
@@ -214,7 +214,8 @@ func TestProbesEndWhenNothingIsSent(t *testing.T) {
 }
 
 func TestTheRelayNearestToBothEndsIsChosen(t *testing.T) {
-	// Places on a line. Nodes 2 and 3 are the nearest to node 0, but lie away from node 1.
+	// Positions on a line. Nodes 2 and 3 are the nearest to node 0, but on the side away from node
+	// 1.
 	at := []int{0, 100, -10, -15, 160, 50, 190}
 	distance := func(a, b int) time.Duration { return time.Duration(max(at[a]-at[b], at[b]-at[a])) * time.Millisecond }
 	inMesh(t, len(at), distance, func(t *testing.T, m *mesh) {
@@ -249,7 +250,7 @@ func TestAThirdSiteIsFoundWhenTheLinkBetweenTwoIsCut(t *testing.T) {
 	})
 }
 
-// asReleased makes a node see a peer as one of v0.3.0.
+// asReleased makes node n treat a peer as running release v0.3.0.
 func asReleased(n *node, name string) {
 	known, _ := n.peers.nodeOf(name)
 	released := copyNode(known)
@@ -265,14 +266,15 @@ func TestAnOlderReleaseIsNeitherRelayNorTarget(t *testing.T) {
 					asReleased(n, nameOf(older))
 				}
 				for _, to := range *n.peers.targets.Load() {
-					if i == older { // it starts no check either
+					if i == older { // an older release starts no path check either
 						asReleased(n, to.name)
 					}
 				}
 			}
 			m.cut(bothWays(0, 1)...)
 			time.Sleep(3 * time.Second)
-			// Each of the nodes would drop a relayed packet that is from or for an older one.
+			// A node would drop a relayed packet from or to an older release, so none may have been
+			// sent.
 			dropped := m.total(func(m *metrics) float64 { return counter(m.dropped.WithLabelValues(reasonUnknownPeer)) })
 			if m.relay() != "" || dropped != 0 || older == 1 && m.total(probesOf) != 0 {
 				t.Errorf("node %d is older: the relay is %q, with %v probes and %v dropped packets", older, m.relay(), m.total(probesOf), dropped)

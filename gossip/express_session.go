@@ -8,35 +8,40 @@ import (
 	"time"
 )
 
-// Encryption shows who has made a packet, but not when. A recorded packet could bring back the hash
-// secret of an earlier cluster, or an override that has ended. So a packet is delivered only if
+// This file protects express packets against replay. Encryption shows who made a packet, but not
+// when. A replayed packet could restore the hash secret of an earlier cluster, or an override that
+// has ended. So a packet is delivered only if
 //
 //   - its sender is a live peer,
-//   - its session has repeated a random challenge, which only a running process can do, and
+//   - its session has returned a random challenge, which only a running process can do, and
 //   - its sequence number is recent, and has not been seen (the window of RFC 4303, section 3.4.3).
 //
-// No clocks are compared. A peer without flagProves cannot answer a challenge, so its packets get only
-// the other two checks.
+// No clocks are compared. A peer without flagProves cannot respond to a challenge, so its packets
+// get only the other two checks.
 const (
-	// windowSize is how far a packet may be overtaken. A sender numbers the packets to all peers together.
+	// windowSize is the replay window: by how many sequence numbers a packet may be reordered. A
+	// sender uses one sequence for all its peers.
 	windowSize = 4096
-	// maxHeld is how many packets of a session wait for its proof, which takes one round trip.
+	// maxHeld is how many packets of a session are buffered until it responds to the challenge,
+	// which takes one round trip.
 	maxHeld = 32
-	// A challenge is repeated when a packet arrives challengeEvery later, and is void after challengeFor.
+	// A challenge is resent when a packet arrives at least challengeEvery after it, and expires
+	// after challengeFor.
 	challengeEvery = 50 * time.Millisecond
 	challengeFor   = 5 * time.Second
-	// maxSessions bounds the memory for the senders' processes, those that have ended included.
+	// maxSessions bounds the session table, which also holds the sessions of processes that have
+	// ended.
 	maxSessions = 2 * maxPeers
 )
 
 type sessionID [sessionBytes]byte
 
-// session is what a receiver knows of one process of a peer.
+// session is the receiver's replay state for one process of a peer.
 type session struct {
 	name    string
 	seen    window
 	proven  bool
-	pending *challenge // nil unless one is unanswered
+	pending *challenge // nil unless a challenge is outstanding
 }
 
 type challenge struct {
@@ -51,12 +56,13 @@ type heldPacket struct {
 	packet   []byte
 }
 
-// sessionLocked returns nil if the name is not valid, or is not that of the session's earlier packets.
+// sessionLocked finds or creates the session id. It returns nil if name is invalid, or differs from
+// the name in the session's earlier packets.
 func (e *express) sessionLocked(id sessionID, name []byte) *session {
 	s := e.sessions[id]
 	if s == nil && validName(string(name)) {
 		if len(e.sessions) >= maxSessions {
-			clear(e.sessions) // those that still run prove it again
+			clear(e.sessions) // running senders pass a new challenge
 		}
 		s = &session{name: string(name)}
 		e.sessions[id] = s
@@ -67,7 +73,8 @@ func (e *express) sessionLocked(id sessionID, name []byte) *session {
 	return s
 }
 
-// admitLocked handles an authentic packet. It returns why that is dropped, or "".
+// admitLocked applies the replay checks to an authentic packet and handles it. It returns the
+// reason for dropping the packet, or "".
 func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, packet []byte) (reason string) {
 	peer, live := findTarget(*g.peers.targets.Load(), s.name)
 	switch {
@@ -75,7 +82,7 @@ func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, pack
 		return reasonUnknownPeer
 	case !s.seen.add(sequence):
 		return reasonReplay
-	case kind == expressChallenge: // even of an unproven session, or two new peers would wait for each other
+	case kind == expressChallenge: // respond even to an unproven session, or two new peers would wait for each other
 		g.sendExpress(peer, expressProof, packet)
 	case kind == expressProof:
 		g.takeProofLocked(s, peer, packet)
@@ -95,7 +102,7 @@ func (e *express) deliver(from string, packet []byte) {
 	}
 }
 
-// holdLocked keeps the newest packets of an unproven session, and asks the peer for a proof.
+// holdLocked buffers the newest packets of an unproven session, and sends the peer a challenge.
 func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
 	now := time.Now()
 	if s.pending == nil || now.Sub(s.pending.made) > challengeFor {
@@ -113,8 +120,9 @@ func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
 	}
 }
 
-// takeProofLocked delivers the held packets that were sent shortly before the proof. A peer has one
-// process at a time, so its other sessions must prove themselves again.
+// takeProofLocked handles the response to a challenge, and delivers the buffered packets that are
+// still within the replay window. A peer runs one process at a time, so its other sessions are
+// deleted and must pass a new challenge.
 func (g *Gossip) takeProofLocked(s *session, peer target, nonce []byte) {
 	c := s.pending
 	if c == nil || !bytes.Equal(nonce, c.nonce[:]) || time.Since(c.made) > challengeFor {
@@ -133,16 +141,16 @@ func (g *Gossip) takeProofLocked(s *session, peer target, nonce []byte) {
 	}
 }
 
-// window remembers which of the last windowSize sequence numbers have been seen.
+// window records which of the last windowSize sequence numbers have been seen.
 type window struct {
 	newest uint64
 	bits   [windowSize / 64]uint64 // by sequence number modulo windowSize
 }
 
-// covers reports whether a number is recent enough to tell if it has been seen.
+// covers reports whether sequence number n is within the window or newer.
 func (w *window) covers(n uint64) bool { return n > w.newest || w.newest-n < windowSize }
 
-// add reports false for a number that has been seen or is too old.
+// add records sequence number n. It returns false if n has been seen or is too old.
 func (w *window) add(n uint64) bool {
 	if !w.covers(n) {
 		return false

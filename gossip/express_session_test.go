@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// recorder is a node's handler of express packets, and a socket from which to send it recorded ones.
+// recorder collects the express packets that a node receives, and has a socket for replaying
+// recorded datagrams to that node.
 type recorder struct {
 	t    *testing.T
 	got  chan string
@@ -71,7 +72,7 @@ func TestExpressPacketsOfAnEarlierProcessOrOfAStrangerAreNotDelivered(t *testing
 	r := recordAt(t, b)
 	earlier, stranger := expressNode(t, "a", "k", 1), expressNode(t, "stranger", "k", 1)
 	r.send(sealedBy(earlier, "old secret"), sealedBy(stranger, "foreign secret"), lockedSeal(a, "first"))
-	r.expect("first") // so the challenge to the earlier process has been answered too, by the present one
+	r.expect("first") // by now the current process has also responded to the challenge for the earlier one
 	r.send(sealedBy(earlier, "old override"), lockedSeal(a, "last"))
 	r.expect("last")
 }
@@ -86,7 +87,7 @@ func TestPacketsOfAReleaseWithoutProofsAreDeliveredOnce(t *testing.T) {
 	first := sealedBy(released, "first")
 	r.send(first)
 	r.expect("first")
-	_, _ = rand.Read(released.express.salt[:]) // as that release makes its next salt
+	_, _ = rand.Read(released.express.salt[:]) // that release generates each salt entirely at random
 	released.express.number = packetsPerSalt
 	r.send(first, sealedBy(released, "next"))
 	r.expect("next")
@@ -97,7 +98,7 @@ func TestANewSaltOfAProvenSessionNeedsNoProof(t *testing.T) {
 	r := recordAt(t, b)
 	r.send(lockedSeal(a, "first"))
 	r.expect("first")
-	a.express.sockets.Store(nil) // it cannot answer any more
+	a.express.sockets.Store(nil) // a can no longer respond to a challenge
 	a.express.sendMu.Lock()
 	a.express.number = packetsPerSalt
 	a.express.sendMu.Unlock()

@@ -25,7 +25,7 @@ func sealedBy(g *Gossip, text string) []byte {
 	return slices.Clone(g.express.sealLocked(expressData, []byte(text)))
 }
 
-// openedBy decrypts a datagram, without asking whether it is fresh.
+// openedBy decrypts a datagram, without the replay checks.
 func openedBy(g *Gossip, b []byte) (from string, packet []byte, reason string) {
 	e := g.express
 	if len(b) < expressHeader {
@@ -103,7 +103,7 @@ func TestAnExpressPacketAllocatesNothingAndFitsTheSmallestMTU(t *testing.T) {
 	}
 }
 
-// expressPair returns two running nodes that have met.
+// expressPair returns two running nodes that are each other's live peers.
 func expressPair(t testing.TB) (a, b *Gossip) {
 	a = expressNode(t, "a", "k", 1)
 	b = expressNode(t, "b", "k", 1, a.Addr())

@@ -18,8 +18,8 @@ type fakeNet struct {
 	rng   *rand.Rand
 	hosts map[string]*fakeTransport
 	rule  func(src, dst string) link
-	// shut says what does not get in at a host, from any sender; what it sends and
-	// the streams that it opens are not touched. nil for nothing.
+	// shut reports which inbound traffic is blocked at a host, from any sender. It does not affect
+	// the packets and streams that the host originates. nil blocks nothing.
 	shut func(dst string) (packets, streams bool)
 }
 
@@ -143,7 +143,7 @@ func (t *fakeTransport) DialTimeout(addr string, timeout time.Duration) (net.Con
 	if _, streams := t.net.shutAt(addr); out.cut || back.cut || streams {
 		return nil, t.fail(timeout, os.ErrDeadlineExceeded)
 	}
-	if lostOut || lostBack { // one SYN again
+	if lostOut || lostBack { // simulate one retransmitted SYN
 		time.Sleep(time.Second)
 	}
 	time.Sleep(out.delay + back.delay)

@@ -5,12 +5,12 @@ import (
 	"errors"
 )
 
-// Every packet travels in a frame, because memberlist does not tell its
-// delegate who sent a message or by which path:
+// Every packet travels in a frame, because memberlist does not report to its delegate who sent a
+// message or by which path:
 //
 //	version(1) kind|flags(1) fingerprint(8) counter(2) name length(1) name packet
 //
-// A relayed frame keeps name and fingerprint of the publisher.
+// A relayed frame keeps the name and the fingerprint of the publisher.
 const (
 	frameVersion = 1
 	frameFixed   = 1 + 1 + 8 + 2 + 1
@@ -23,12 +23,12 @@ type kind uint8
 
 const (
 	kindRow      kind = iota + 1 // a published row, straight from its publisher
-	kindRelay                    // a published row by way of a broadcast
+	kindRelay                    // a published row, relayed by broadcast
 	kindUnicast                  // to this node alone: never relayed, never a duplicate
 	kindState                    // the blob of a push/pull
 	kindLeave                    // the sender is shutting down; no packet
 	kindReach                    // a network test, see reach.go
-	kindGreeting                 // passes between any lineages, see greeting.go
+	kindGreeting                 // delivered even between different lineages, see greeting.go
 )
 
 var (
@@ -107,11 +107,11 @@ const (
 	metaVersion = 1
 	metaBytes   = 1 + 8
 	flagGreets  = 1
-	flagHeld    = 2  // the IDs of its secrets follow, see keys.go
-	flagExpress = 4  // it reads express packets; an older release would report them as another cluster's
-	flagProves  = 8  // it answers challenges, see express_session.go
-	flagStreams = 16 // it accepts streams, see stream.go
-	flagRelays  = 32 // it answers path probes and relays, see express_route.go
+	flagHeld    = 2  // the IDs of the node's keys follow, see keys.go
+	flagExpress = 4  // the node reads express packets; an older release would report them as another cluster's
+	flagProves  = 8  // the node responds to challenges, see express_session.go
+	flagStreams = 16 // the node accepts streams, see stream.go
+	flagRelays  = 32 // the node responds to path probes and acts as a relay, see express_route.go
 )
 
 func encodeMeta(fingerprint uint64) []byte {

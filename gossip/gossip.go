@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Errors that callers may branch on.
+// Errors that callers may test for.
 var (
 	ErrClosed      = errors.New("gossip: closed")
 	ErrOversize    = errors.New("gossip: packet over the limit")
@@ -31,9 +31,10 @@ const (
 	// resendAfter is the delay of the second copy of a changed row.
 	resendAfter = 25 * time.Millisecond
 	maxResends  = 64
-	// reconnectEvery is how often a peer believed dead that sends rows is contacted.
+	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but
+	// sends rows.
 	reconnectEvery = 2 * time.Second
-	// reconnectRetry is the time after a contact that failed.
+	// reconnectRetry replaces reconnectEvery after a failed contact.
 	reconnectRetry = 200 * time.Millisecond
 	maxReconnects  = 32
 	// maxStreams bounds SendReliable calls in flight.
@@ -46,19 +47,19 @@ type Via uint8
 
 // The paths.
 const (
-	Direct   Via = iota // from the node that made it
+	Direct   Via = iota // directly from the sender
 	Relay               // through another node
 	Sync                // the state of a push/pull
-	Greeting            // from Greet, of any lineage
+	Greeting            // sent with Greet, possibly from another lineage
 )
 
 func (v Via) String() string {
 	return [...]string{"direct", "relay", "sync", "greeting", "unknown"}[min(v, Greeting+1)]
 }
 
-// Message is one received packet; its bytes belong to the receiver. From names the node
-// that made it, and Fingerprint is that node's lineage, or 0 if it is provisional.
-// Anyone with the key can forge both.
+// Message is one received packet; its bytes belong to the receiver. From names the node that
+// created it. Fingerprint identifies that node's lineage (cluster identity), or is 0 if the node
+// has none yet. Anyone with the gossip key can forge both.
 type Message struct {
 	From        string
 	Fingerprint uint64
@@ -75,7 +76,7 @@ type Gossip struct {
 	express  *express
 	shortcut *shortcut
 
-	transport      atomic.Pointer[transport] // replaced when the node moves
+	transport      atomic.Pointer[transport] // replaced when the advertised address changes
 	relayedStreams atomic.Int64
 	streamHandler  atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
 
@@ -87,18 +88,18 @@ type Gossip struct {
 	inbox   chan Message
 	state   atomic.Pointer[[]byte]
 	resends chan resend
-	streams chan struct{} // slots of SendReliable
+	streams chan struct{} // semaphore that bounds SendReliable calls in flight
 
 	moveMu     sync.Mutex     // guards bound and adv once New is done
 	bound      netip.AddrPort // invalid with a custom transport
 	adv        netip.AddrPort // the advertised address
 	offline    atomic.Bool    // ml is shut down, see move
 	running    atomic.Bool
-	announcing chan struct{} // full while an announcement is made
+	announcing chan struct{} // a lock, held while metadata is announced
 }
 
-// station is what all parts of a Gossip stand on: memberlist, the peers that it knows, and the
-// time for which goroutines may use them.
+// station is the state that all components of a Gossip share: memberlist, the peer table, the keys,
+// and the lifetime of the goroutines.
 type station struct {
 	cfg     Config
 	log     *slog.Logger
@@ -112,22 +113,22 @@ type station struct {
 	rngMu sync.Mutex
 	rng   *rand.Rand
 
-	ml      atomic.Pointer[memberlist.Memberlist] // replaced when the node moves
-	sockets atomic.Pointer[sockets]               // likewise; nil with a custom transport
-	custom  atomic.Pointer[transport]             // nil without one
+	ml      atomic.Pointer[memberlist.Memberlist] // replaced when the advertised address changes
+	sockets atomic.Pointer[sockets]               // replaced together with ml; nil with a custom transport
+	custom  atomic.Pointer[transport]             // nil without a custom transport
 	self    atomic.Pointer[string]                // the advertised address
 	leaving atomic.Bool
 
-	ctx        context.Context // ends in Close
+	ctx        context.Context // cancelled by Close
 	cancel     context.CancelFunc
 	shutdownMu sync.RWMutex // read-held while memberlist must not be shut down
-	closed     bool         // guarded by life
+	closed     bool         // guarded by shutdownMu
 	wg         sync.WaitGroup
-	pingWG     sync.WaitGroup // pingLoop, which ends before the network does
+	pingWG     sync.WaitGroup // waits for pings, which must end before the network is shut down
 }
 
-// joiner contacts the nodes that memberlist would not: seeds, lost members, and the holders of
-// a disputed name.
+// joiner contacts the nodes that memberlist would not: seeds, members marked dead, and nodes with
+// conflicting names.
 type joiner struct {
 	*station
 	seeds      seedTable
@@ -276,10 +277,11 @@ func (g *Gossip) Close() error {
 	g.closed = true
 	g.shutdownMu.Unlock()
 	g.cancel()
-	g.pingWG.Wait() // healthy peers answer soon, the others cost pingGrace
+	g.pingWG.Wait() // healthy peers respond quickly; others delay this by up to pingGrace
 	err := g.ml.Load().Shutdown()
 	g.wg.Wait()
-	// A move that was under way may have replaced memberlist; else this does nothing.
+	// A concurrent address change may have replaced memberlist. Otherwise this second Shutdown does
+	// nothing.
 	err = errors.Join(err, g.ml.Load().Shutdown())
 	g.metrics.unregister()
 	return err
@@ -291,10 +293,9 @@ func (g *Gossip) Addr() string { return *g.self.Load() }
 // Inbox delivers packets from other nodes. It is never closed.
 func (g *Gossip) Inbox() <-chan Message { return g.inbox }
 
-// Leave tells the peers that this node is leaving, and stops rejoining. It returns when
-// the message has been sent, or with an error after timeout (zero or less means 2 s).
-// It does not wait if no peer answers a ping. The node still sends and receives until
-// Close.
+// Leave announces to the peers that this node is leaving, and stops rejoining. It returns when the
+// message has been sent, or with an error after timeout (zero or less means 2 s). It does not wait
+// if no peer responds to a ping. The node still sends and receives until Close.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	if timeout <= 0 {
 		timeout = defaultLeave

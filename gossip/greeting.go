@@ -6,9 +6,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Greet sends a packet to a peer whatever its lineage, which receives it with Via set to
-// [Greeting]. That is how two lineages of one cluster settle which of them goes on. The packet
-// may be lost. It is not sent unless [Member].Greets is set.
+// Greet sends a packet to a peer even if it belongs to another lineage (a separately bootstrapped
+// cluster of the same name). The peer receives it with Via set to [Greeting]. Two lineages use
+// greetings to decide which of them continues. The packet may be lost. It is not sent unless
+// [Member].Greets is set.
 func (g *Gossip) Greet(name string, packet []byte) {
 	node := g.peers.greetable(name)
 	if node == nil || !g.fits(packet, MaxLong) {
@@ -22,12 +23,13 @@ func (g *Gossip) Greet(name string, packet []byte) {
 	}
 }
 
-// Overheard reports whether a frame of some lineage arrived while this node had none. Peers
-// that have not noticed a restart keep sending rows, and do not call.
+// Overheard reports whether a frame from an existing cluster arrived while this node had no
+// fingerprint. Peers that have not noticed a restart keep sending rows, but do not open a
+// push/pull.
 func (g *Gossip) Overheard() bool { return g.overheard.Load() }
 
-// takeGreeting delivers a greeting. If memberlist has missed that the sender or this node
-// changed its lineage, a push/pull mends that.
+// takeGreeting delivers a greeting. If memberlist has missed that the sender or this node changed
+// its fingerprint, it requests a push/pull to fix that.
 func (g *Gossip) takeGreeting(f *frame) {
 	if f.from != g.cfg.Name && g.peers.greeted(f.from, f.fingerprint, time.Now()) {
 		g.joiner.requestReconnect(f.from)
@@ -44,7 +46,8 @@ func (t *peerTable) greetable(name string) *memberlist.Node {
 	return nil
 }
 
-// greeted notes a greeting, and reports whether the entry of its sender is out of date.
+// greeted records a greeting, and reports whether the sender's entry is outdated and needs a
+// push/pull.
 func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (reconnect bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,7 +59,7 @@ func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (rec
 			p.refusedAt = now
 		}
 	case p.member && p.refused == "" && p.fingerprint != fingerprint && announces(p.node, fingerprint):
-		p.fingerprint = fingerprint // a late row had passed for its present lineage
+		p.fingerprint = fingerprint // a delayed row had set an outdated fingerprint
 		t.publishLocked()
 	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.reconnectedAt) >= reconnectEvery:
 		p.reconnectedAt = now

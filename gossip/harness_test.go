@@ -59,7 +59,7 @@ func (l *logText) count(sub string) int {
 	return n
 }
 
-// node is a Gossip in a bubble with a reader of its inbox.
+// node is a Gossip in a synctest bubble, with a goroutine that reads its inbox.
 type node struct {
 	*Gossip
 	logs   *logText
@@ -135,7 +135,7 @@ func newCluster(t testing.TB, seed uint64) *cluster {
 	return &cluster{t: t, net: newFakeNet(seed)}
 }
 
-// config is node i's: the first three are everybody's seeds.
+// config returns the configuration of node i. The first three nodes are the seeds.
 func (c *cluster) config(i int) Config {
 	return Config{
 		Cluster: "test", Name: nameOf(i), Profile: LAN, Fingerprint: 42, Key: rowKey, Seed: uint64(i + 1),

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 )
 
-// offlineGossip is a Gossip without memberlist, for feeding its delegate.
+// offlineGossip returns a Gossip without memberlist, for calling its delegate directly.
 func offlineGossip(t testing.TB) *Gossip {
 	t.Helper()
 	coords, err := coordinate.NewClient(coordinate.DefaultConfig())
@@ -29,7 +29,7 @@ func offlineGossip(t testing.TB) *Gossip {
 	return g
 }
 
-// drained empties the inbox and checks what a reader may rely on.
+// drained empties the inbox and checks the guarantees that a reader relies on.
 func drained(t *testing.T, g *Gossip) {
 	limit := map[Via]int{Relay: MaxPacket, Direct: MaxLong, Sync: MaxState, Greeting: MaxLong} // Direct: a unicast may come by stream
 	for {
@@ -44,7 +44,7 @@ func drained(t *testing.T, g *Gossip) {
 	}
 }
 
-// alive is a node as memberlist announces it.
+// alive returns a node as memberlist would announce it.
 func alive(name string, fingerprint uint64) *memberlist.Node {
 	return &memberlist.Node{Name: name, Addr: []byte{10, 0, 0, 1}, Port: 7946, Meta: encodeMeta(fingerprint)}
 }
@@ -73,14 +73,14 @@ func FuzzMessage(f *testing.F) {
 		g := offlineGossip(t)
 		d := delegate{g}
 		g.peers.joined(&memberlist.Node{Name: "peer"}, 42, time.Now())
-		for own := range uint64(3) { // of another lineage, provisional, of the peer's
+		for own := range uint64(3) { // the receiver's fingerprint: none, the peer's, or a different one
 			g.peers.setOwn([]uint64{43, 0, 42}[own])
 			d.NotifyMsg(b)
 			d.MergeRemoteState(b, true)
 		}
 		drained(t, g)
 		noPanics(t, g)
-		for _, frame := range d.GetBroadcasts(3, datagramBytes) { // what we pass on is well-formed
+		for _, frame := range d.GetBroadcasts(3, datagramBytes) { // relayed frames must be well-formed
 			if _, err := parseFrame(frame); err != nil {
 				t.Fatal(err)
 			}

@@ -14,15 +14,15 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Keys are replaced while the cluster runs. Every node announces the IDs of its keys, and
-// encrypts with the first of its own that all live peers have. So a new key can be put first
-// at one node after another, and comes into use when the last one has it.
+// Keys can be rotated while the cluster runs. Every node announces the IDs of its keys, and
+// encrypts with the first of its keys that all live peers have. So a new key can be put first at
+// one node after another, and comes into use when the last node has it.
 
-// ErrEncryption says that a running node cannot begin or cease to encrypt.
+// ErrEncryption means that encryption cannot be turned on or off while the node runs.
 var ErrEncryption = errors.New("gossip: encryption is turned on or off only at the start")
 
-// idBytes is the length of a key's ID and of a stamp: enough to tell a few apart, and no
-// help in finding a random secret.
+// idBytes is the length of a key's ID and of a stamp. It is enough to distinguish a few secrets,
+// and too short to help in guessing a random one.
 const idBytes = 3
 
 type keyID [idBytes]byte
@@ -34,15 +34,18 @@ func idOf(secret []byte) keyID {
 
 func (id keyID) String() string { return hex.EncodeToString(id[:]) }
 
-// Held is what a node announces of its secrets. It is empty for an older release.
+// Held identifies the secrets that a node has, as the node announces them. It is empty for an older
+// release.
 type Held struct {
-	// Keys are the IDs of its keys, separated by spaces. It encrypts with the first.
+	// Keys are the IDs of the node's gossip keys, separated by spaces. The node encrypts with the
+	// first.
 	Keys string
-	// Stamp is the ID of what it gave to [Gossip.SetStamp].
+	// Stamp is the ID of the secret that the node passed to [Gossip.SetStamp].
 	Stamp string
 }
 
-// keyMeta is the end of a node's metadata: stamp(3) count(1) IDs(3 each). A stamp of zeros is none.
+// keyMeta is the last part of a node's metadata: stamp(3) count(1) IDs(3 each). A stamp of zeros
+// means none.
 type keyMeta struct {
 	stamp keyID
 	keys  []keyID
@@ -57,7 +60,7 @@ func (h *keyMeta) appendTo(meta []byte) []byte {
 	return meta
 }
 
-// parseKeyMeta reads untrusted metadata.
+// parseKeyMeta parses the key IDs in untrusted node metadata.
 func parseKeyMeta(meta []byte) (h keyMeta) {
 	const stampAt, countAt = metaBytes + 1, metaBytes + 1 + idBytes
 	if len(meta) <= countAt || meta[metaBytes]&flagHeld == 0 {
@@ -82,7 +85,8 @@ func (h keyMeta) export() (w Held) {
 	return w
 }
 
-// keyring is a node's keys. It outlives memberlist, which is replaced when the node moves.
+// keyring holds a node's gossip keys. It outlives memberlist, which is replaced when the advertised
+// address changes.
 type keyring struct {
 	ring      *memberlist.Keyring // nil without encryption
 	announced atomic.Pointer[keyMeta]
@@ -132,7 +136,7 @@ func (k *keyring) metaLocked() *keyMeta {
 	return h
 }
 
-// changed never blocks, so that memberlist's callbacks can call it.
+// changed wakes keysLoop. It never blocks, so that memberlist's callbacks can call it.
 func (k *keyring) changed() {
 	select {
 	case k.review <- struct{}{}:
@@ -140,7 +144,8 @@ func (k *keyring) changed() {
 	}
 }
 
-// replace installs valid keys. The ring's errors are only about unknown and invalid ones.
+// replace installs keys, which must be valid. It ignores the ring's errors, which occur only for
+// unknown or invalid keys.
 func (k *keyring) replace(keys [][]byte, peers []target) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -158,8 +163,8 @@ func (k *keyring) replace(keys [][]byte, peers []target) {
 	k.chooseLocked(peers)
 }
 
-// chooseLocked encrypts with the first key that the fewest peers lack. Older releases do not
-// say what they have, so they follow the operator's order alone.
+// chooseLocked selects for encryption the first key that the most peers have. Older releases do not
+// announce their keys, so among them only the configured order counts.
 func (k *keyring) chooseLocked(peers []target) {
 	if len(k.keys) < 2 {
 		return
@@ -173,7 +178,8 @@ func (k *keyring) chooseLocked(peers []target) {
 	_ = k.ring.UseKey(slices.MaxFunc(k.keys, func(a, b []byte) int { return has[idOf(a)] - has[idOf(b)] }))
 }
 
-// update chooses the key again, and reports whether there is something new to announce.
+// update chooses the encryption key again, and reports whether the metadata to announce has
+// changed.
 func (k *keyring) update(peers []target) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -182,13 +188,13 @@ func (k *keyring) update(peers []target) bool {
 	return k.announced.Swap(now).export() != now.export()
 }
 
-// tryOthers calls try with each key but the one in use, until it succeeds. A node without
-// peers cannot know which of its keys they have.
+// tryOthers switches to each key except the one in use and calls try, until try succeeds. A node
+// that has no live peers has no announcements from which to choose a key.
 func (k *keyring) tryOthers(try func() bool) {
 	defer k.changed()
 	for i, key := range k.inUse() {
 		k.mu.Lock()
-		usable := i > 0 && k.ring.UseKey(key) == nil // it may have been removed since
+		usable := i > 0 && k.ring.UseKey(key) == nil // the key may have been removed meanwhile
 		k.mu.Unlock()
 		if usable && try() {
 			return
@@ -196,8 +202,9 @@ func (k *keyring) tryOthers(try func() bool) {
 	}
 }
 
-// Keys returns the keys in force, which the caller must not change. All of them open messages.
-// Seal with the first: the live peers have it. Ask for each use, because a reload replaces them.
+// Keys returns the current keys, which the caller must not modify. Decrypt with any of them, and
+// encrypt with the first, which the live peers have. Call Keys for each use, because a reload
+// replaces them.
 func (g *Gossip) Keys() [][]byte { return g.keys.inUse() }
 
 // SetKeys replaces Config.Keys at a running node.
@@ -216,7 +223,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return nil
 }
 
-// warnOfPeersWithoutKey names the live peers that cannot read this node any more.
+// warnOfPeersWithoutKey logs the live peers that lack the key with which this node encrypts.
 func (g *Gossip) warnOfPeersWithoutKey() {
 	var names []string
 	sealing := idOf(g.Keys()[0])
@@ -231,8 +238,8 @@ func (g *Gossip) warnOfPeersWithoutKey() {
 	}
 }
 
-// SetStamp announces an ID of secrets that are not gossip's, so that an operator can see which
-// nodes have the same. An empty secret has none.
+// SetStamp announces an ID of secrets that are used outside gossip, so that an operator can see
+// which nodes have the same ones. An empty secret has no ID.
 func (g *Gossip) SetStamp(secret []byte) {
 	g.keys.mu.Lock()
 	defer g.keys.mu.Unlock()
@@ -242,7 +249,7 @@ func (g *Gossip) SetStamp(secret []byte) {
 	g.keys.changed()
 }
 
-// Held returns what this node announces.
+// Held returns the IDs of the secrets that this node announces.
 func (g *Gossip) Held() Held { return g.keys.announced.Load().export() }
 
 // keysLoop keeps the choice of the key and its announcement up to date.

@@ -36,7 +36,8 @@ func keyedCluster(t *testing.T) *cluster {
 	return c
 }
 
-// allUse reports whether every node has these keys, the first to encrypt, and sees that of all.
+// allUse reports whether every node has these keys, encrypts with the first, and sees the same keys
+// announced by all peers.
 func (c *cluster) allUse(letters string) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {

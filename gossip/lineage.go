@@ -14,8 +14,8 @@ const (
 	foreign relation = iota
 	// sameLineage: everything is exchanged.
 	sameLineage
-	// provisional: one of the two does not know its lineage yet. They are
-	// members to each other and exchange unicast packets, but no rows and no state.
+	// provisional: one of the two nodes has no fingerprint yet. They accept each other as members
+	// and exchange unicast packets, but no rows and no state.
 	provisional
 )
 
@@ -30,7 +30,7 @@ func relate(a, b uint64) relation {
 	}
 }
 
-// carries reports whether frames of kind k are read from such a node.
+// carries reports whether frames of kind k are accepted from a node with this relation.
 func (r relation) carries(k kind) bool {
 	return r == sameLineage || r == provisional && (k == kindUnicast || k == kindLeave || k == kindReach)
 }
@@ -39,11 +39,11 @@ func (r relation) carries(k kind) bool {
 // them. They stay queued and are sent anyway.
 const announceWait = time.Millisecond
 
-// Fingerprint returns what this node announces now, see Config.Fingerprint.
+// Fingerprint returns the fingerprint that this node currently announces, see Config.Fingerprint.
 func (g *Gossip) Fingerprint() uint64 { return g.peers.own.Load() }
 
-// SetFingerprint sets and announces the node's lineage. Members of another lineage,
-// which a provisional node had to accept, are refused from then on.
+// SetFingerprint sets and announces the node's lineage (cluster identity). Members with another
+// fingerprint, which the node had to accept while it had none, are refused from then on.
 func (g *Gossip) SetFingerprint(fp uint64) {
 	foreignPeers, changed := g.peers.setOwn(fp)
 	if !changed {
@@ -60,8 +60,8 @@ func (g *Gossip) SetFingerprint(fp uint64) {
 	}
 }
 
-// announce broadcasts the current metadata. The only possible error is the expected
-// timeout. Calls take turns, or older metadata could overtake newer.
+// announce broadcasts the current metadata. The only possible error is the expected timeout. Calls
+// are serialized, or older metadata could overtake newer.
 func (g *Gossip) announce() {
 	g.announcing <- struct{}{}
 	_ = g.ml.Load().UpdateNode(announceWait)

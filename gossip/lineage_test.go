@@ -105,7 +105,7 @@ func TestRowsFlowBothWaysOnceTheFingerprintIsSet(t *testing.T) {
 	})
 }
 
-// The metadata may be lost on the way; the first row is proof enough.
+// A peer's updated metadata may be lost. Its first row is enough to establish its fingerprint.
 func TestARowIsAheadOfTheMetadata(t *testing.T) {
 	g := offlineGossip(t)
 	d := delegate{g}
@@ -126,8 +126,8 @@ func TestARowIsAheadOfTheMetadata(t *testing.T) {
 	}
 }
 
-// A provisional node accepts every peer, but that does not merge two clusters,
-// and is refused as soon as it knows where it belongs.
+// A node without a fingerprint accepts every peer, but that does not merge two clusters. The other
+// cluster refuses the node as soon as it has a fingerprint.
 func TestAProvisionalNodeIsNoBridgeBetweenLineages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 24)

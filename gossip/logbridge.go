@@ -62,7 +62,7 @@ func reportKinds() []reportKind {
 		{"Push/Pull with", "pushpull_failed", "", "", slog.LevelInfo, reportEvery},
 		{"fallback TCP ping", "ping_failed", "", "", slog.LevelInfo, reportEvery},
 		{"over TCP but UDP probes failed", "udp_blocked", "", "TCP works but UDP does not: check firewalls", w, reportEvery},
-		{"without encryption", "unencrypted", "", "", d, reportEvery}, // New says so itself
+		{"without encryption", "unencrypted", "", "", d, reportEvery}, // New logs its own warning
 		{"", "other", "", "", w, reportEvery},
 	}
 }
@@ -70,7 +70,7 @@ func reportKinds() []reportKind {
 // Write implements io.Writer for a log.Logger without prefix and flags.
 func (b *logBridge) Write(p []byte) (int, error) {
 	level, text := splitLevel(p)
-	if level < slog.LevelWarn { // chatter: failure detection, connections
+	if level < slog.LevelWarn { // routine messages about failure detection and connections
 		if b.log.Enabled(context.Background(), slog.LevelDebug) {
 			b.log.Debug("memberlist: " + text)
 		}
@@ -106,7 +106,7 @@ func (b *logBridge) report(k *reportKind, text string) {
 
 // splitLevel reads "[LEVEL] memberlist: text". Lines without a level are warnings.
 func splitLevel(p []byte) (slog.Level, string) {
-	const maxLine = 512 // foreign strings may be quoted in it
+	const maxLine = 512 // a line may quote untrusted strings
 	p = bytes.TrimSpace(p)
 	level := slog.LevelWarn
 	if len(p) > 0 && p[0] == '[' {
@@ -124,8 +124,7 @@ func splitLevel(p []byte) (slog.Level, string) {
 	return level, strings.ToValidUTF8(string(p[:min(len(p), maxLine)]), "?")
 }
 
-// logLimit lets through one line per key and period. Keys beyond its bound
-// share one.
+// logLimit allows one log line per key and period. Keys beyond maxLimitKeys share one entry.
 type logLimit struct {
 	mu   sync.Mutex
 	last map[string]*limited

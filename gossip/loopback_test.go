@@ -172,8 +172,8 @@ func TestBytesOnTheWireAreCountedBothWays(t *testing.T) {
 		}
 		return true
 	})
-	// While both run: a node that has stopped no longer counts what its peer
-	// goes on sending it. What came in is read first, for it was sent before.
+	// Compare while both nodes run, because a stopped node does not count what its peer still
+	// sends. Read the received bytes first, so that they cannot exceed the sent bytes.
 	eventually(t, "a counts what b sends", func() bool {
 		in := bytes(a, "in", "udp")
 		out := bytes(b, "out", "udp")

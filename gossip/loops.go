@@ -15,8 +15,9 @@ const (
 
 	// firstDelayMax spreads the first contact after a restart of all nodes.
 	firstDelayMax = 250 * time.Millisecond
-	// eagerEvery is the mean time between contacts while no peer is live, and for
-	// the first few: when all nodes start at once, islands form around the seeds.
+	// eagerEvery is the mean interval between contacts to seeds while no peer is live, and for the
+	// first eagerTries contacts. When all nodes start at once, disconnected groups form around the
+	// seeds.
 	eagerEvery  = 1500 * time.Millisecond
 	eagerTries  = 5
 	seedTimeout = time.Second
@@ -55,9 +56,8 @@ func (s *station) pause(d time.Duration) bool {
 	}
 }
 
-// rejoinLoop keeps contacting one random seed and one lost member. It does so even when
-// no peer seems to be missing, because an island may never have heard of the other
-// nodes.
+// rejoinLoop keeps contacting one random seed and one member marked dead. It does so even when no
+// peer seems to be missing, because a disconnected group may have no record of the other nodes.
 func (k *joiner) rejoinLoop() {
 	wait := k.random(firstDelayMax)
 	for try := 1; k.pause(wait); try++ {
@@ -84,7 +84,7 @@ func (k *joiner) rejoinSeed() {
 			continue
 		}
 		if len(addrs) == 0 {
-			continue // ourselves
+			continue // the seed is this node
 		}
 		if k.contactSeed(seed, addrs) || k.joined().State == Joined {
 			return
@@ -116,7 +116,7 @@ func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	return false
 }
 
-// resolveSeed gives memberlist's form of the seed's addresses, without our own.
+// resolveSeed returns the seed's addresses as host:port strings, excluding this node's own.
 func (k *joiner) resolveSeed(seed string) ([]string, error) {
 	host, port, err := splitHostPort(seed, -1)
 	if err != nil {
@@ -199,16 +199,16 @@ func joinHint(text string) string {
 	return "the node keeps trying"
 }
 
-// requestReconnect schedules a contact with a peer that is believed dead but sends rows.
+// requestReconnect schedules a push/pull with a peer that is marked dead but sends rows.
 func (k *joiner) requestReconnect(name string) {
 	select {
 	case k.reconnects <- name:
-	default: // the next row asks again
+	default: // the peer's next row repeats the request
 	}
 }
 
-// reconnectLoop contacts such peers. The push/pull tells them that they were declared dead,
-// which they refute with a higher memberlist incarnation.
+// reconnectLoop contacts peers that are marked dead but send rows. The push/pull shows them that
+// they were declared dead, which they refute with a higher memberlist incarnation.
 func (k *joiner) reconnectLoop() {
 	for {
 		select {
@@ -242,7 +242,7 @@ func (g *Gossip) pingLoop() {
 func (g *Gossip) ping(t target) {
 	rtt, err := g.pingAt(g.ctx, t.name, udpAddr(t.node))
 	if g.ctx.Err() != nil {
-		return // says nothing about the peer
+		return // this node is stopping, so the failure is not the peer's
 	}
 	if err != nil {
 		g.metrics.pings.WithLabelValues(resultFailed).Inc()
@@ -289,9 +289,9 @@ func (g *Gossip) watchLoop() {
 	}
 }
 
-// moveLoop follows the advertised name: when it resolves to another address, the
-// node leaves and comes back under the new one, as memberlist cannot change the
-// address of a live node.
+// moveLoop periodically resolves the advertised host name. When the address changes, the node
+// leaves and rejoins under the new one, because memberlist cannot change the address of a live
+// node.
 func (g *Gossip) moveLoop() {
 	if g.cfg.Advertise == "" || g.cfg.Transport != nil || isLiteral(g.cfg.Advertise) {
 		return
@@ -303,7 +303,8 @@ func (g *Gossip) moveLoop() {
 	}
 }
 
-// follow resolves the advertised name, moves if it has to, and says whether it did.
+// follow resolves the advertised host name, restarts memberlist if the address has changed, and
+// reports whether it did.
 func (g *Gossip) follow() bool {
 	g.moveMu.Lock()
 	defer g.moveMu.Unlock()
@@ -334,7 +335,7 @@ func (g *Gossip) move(adv netip.AddrPort) bool {
 	g.log.Warn("advertised address has changed: rejoining under the new one", "was", g.adv.String(), "now", adv.String())
 	if !g.offline.Load() {
 		old := g.ml.Load()
-		_ = old.Leave(time.Second) // bounded; a lost leave costs the others a time-out
+		_ = old.Leave(time.Second) // if the leave message is lost, peers only wait for a timeout
 		g.offline.Store(true)
 		_ = old.Shutdown()
 		g.peers.allGone(time.Now())
@@ -343,7 +344,7 @@ func (g *Gossip) move(adv netip.AddrPort) bool {
 		g.log.Error("cannot start under the new address; trying again", "error", err)
 		return false
 	}
-	g.announce() // the fingerprint may have been set since memberlist asked for it
+	g.announce() // the fingerprint may have changed since memberlist read the metadata
 	g.metrics.moves.Inc()
 	return true
 }

@@ -3,7 +3,7 @@ package gossip
 import "math/bits"
 
 const (
-	rowWindow  = 128 // rows looked back at
+	rowWindow  = 128 // number of recent rows in the estimate
 	rowMin     = 40  // fewer expected rows give no estimate
 	pingWindow = 32
 	pingMin    = 16
@@ -17,7 +17,7 @@ const (
 // The zero value is ready.
 type rowLoss struct {
 	head  uint16
-	width int       // how many rows, up to head, are judged
+	width int       // number of rows, up to head, that the window covers
 	seen  [2]uint64 // bit i of the 128: row head-i has arrived
 }
 
@@ -50,7 +50,7 @@ func (l *rowLoss) shift(n uint) {
 	l.seen[0] <<= n
 }
 
-// estimate is the fraction lost in parts per million.
+// estimate returns the fraction of rows lost, in parts per million.
 func (l *rowLoss) estimate() (lost int, ok bool) {
 	if l.width < rowMin {
 		return 0, false

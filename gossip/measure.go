@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 )
 
-// rowArrived updates the loss estimate for a row of our lineage. It returns true, at
-// most once per every, if the sender is believed dead and should be contacted.
+// rowArrived updates the loss estimate for a row that came directly from a peer. It returns true,
+// at most once per reconnectEvery, if the sender is marked dead and should be contacted.
 func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now time.Time) (reconnect bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -16,7 +16,7 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	if p == nil {
 		return false
 	}
-	if p.member && p.fingerprint == 0 { // its row arrived before its new metadata
+	if p.member && p.fingerprint == 0 { // the peer's row arrived before its new metadata
 		p.fingerprint = t.own.Load()
 		t.publishLocked()
 	}
@@ -31,8 +31,9 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	return true
 }
 
-// reconnectFailed lets the next poke come soon. The last row of a node that stops causes a poke
-// that fails, which must not keep its next life waiting.
+// reconnectFailed allows the next reconnect attempt after only reconnectRetry. The last row of a
+// stopping node triggers an attempt that fails, which must not delay the contact after that node
+// restarts.
 func (t *peerTable) reconnectFailed(name string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,7 +89,7 @@ func (t *peerTable) duePings(now time.Time, every time.Duration, n int) (due []t
 			continue
 		}
 		p.nextPing = now.Add(every)
-		if p.rttCount < rttSamples { // a new peer: learn its distance soon
+		if p.rttCount < rttSamples { // a new peer: measure its round trip soon
 			p.nextPing = now.Add(min(every, 2*time.Second))
 		}
 		due = append(due, tg)
@@ -96,7 +97,8 @@ func (t *peerTable) duePings(now time.Time, every time.Duration, n int) (due []t
 	return due
 }
 
-// roundTrip is the median of direct pings, else the coordinates' estimate.
+// roundTrip returns the median of the direct pings, or else the estimate from the network
+// coordinates.
 func (t *peerTable) roundTrip(name string, distance func(*coordinate.Coordinate) time.Duration) (time.Duration, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,26 +10,26 @@ import (
 const (
 	viaRowOut      = "row"      // published rows, straight to peers
 	viaCopyOut     = "copy"     // second copies to lossy peers
-	viaRelayOut    = "relay"    // on memberlist's own traffic
+	viaRelayOut    = "relay"    // piggybacked on memberlist's own traffic
 	viaUnicastOut  = "unicast"  // SendTo
 	viaReliableOut = "reliable" // SendReliable
 )
 
 // Values of the label reason.
 const (
-	reasonFull        = "full"        // no room in the inbox
+	reasonFull        = "full"        // the inbox is full
 	reasonMalformed   = "malformed"   // not a frame
 	reasonOversize    = "oversize"    // over MaxPacket or MaxState
 	reasonFingerprint = "fingerprint" // from another lineage
-	reasonProvisional = "provisional" // rows and state from or to a node that does not know its lineage yet
-	reasonPanic       = "panic"       // recovered at the boundary: a defect, please report
+	reasonProvisional = "provisional" // rows and state from or to a node that has no fingerprint yet
+	reasonPanic       = "panic"       // a recovered panic, which is a bug to report
 	reasonMeta        = "meta"        // node metadata that cannot be read
 	reasonName        = "name"        // node name that cannot be accepted
 	reasonTable       = "table_full"  // peer table at its bound
 	reasonLabel       = "label"       // of another cluster
 	reasonKey         = "key"         // cannot be decrypted
-	reasonReplay      = "replay"      // an express packet that was seen before, or is too old to tell
-	reasonUnproven    = "unproven"    // an express packet of a process that has not shown that it still runs
+	reasonReplay      = "replay"      // an express packet that was seen before, or is older than the replay window
+	reasonUnproven    = "unproven"    // an express packet of a process that has not yet passed the replay challenge
 	reasonError       = "error"       // a network error
 	reasonUnknownPeer = "unknown_peer"
 	reasonClosed      = "closed"

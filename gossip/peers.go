@@ -16,24 +16,24 @@ import (
 const (
 	// maxPeers bounds the peer table, refused and dead peers included.
 	maxPeers = 2048
-	// forgetAfter is how long peers that are gone stay known: long enough to
-	// rejoin them after an outage, short enough that a recycled address does not
-	// tie two clusters together.
+	// forgetAfter is how long departed peers stay in the table: long enough to rejoin them after an
+	// outage, and short enough that a recycled address does not join two clusters together.
 	forgetAfter = 10 * time.Minute
 	// refusedFor is how long a member stays refused after it showed another fingerprint.
 	refusedFor = 30 * time.Second
 	// suspectAfter unanswered direct pings in a row make a live peer suspect.
 	suspectAfter = 2
-	// leftFor is how long after its leave message a missing peer counts as Left, not Dead.
+	// leftFor is how long a leave message is valid: a peer that memberlist removes within that time
+	// counts as Left, not Dead.
 	leftFor    = time.Minute
 	rttSamples = 5
 )
 
-// State is this node's opinion of a peer.
+// State is a peer's state as this node sees it.
 type State uint8
 
-// The states. Suspect is this node's own finding: memberlist still lists the
-// peer as alive, but our last two direct pings went unanswered.
+// The states. Suspect means that memberlist still lists the peer as alive, but this node's last two
+// direct pings got no response.
 const (
 	Alive State = iota
 	Suspect
@@ -45,30 +45,30 @@ func (s State) String() string {
 	return [...]string{"alive", "suspect", "dead", "left"}[s&3]
 }
 
-// Member is one peer as seen from here; this node itself is not among them.
+// Member describes one peer as this node sees it. There is no Member for this node itself.
 type Member struct {
 	Name        string
 	Addr        string // host:port it advertises; may be empty for refused peers
 	State       State
-	Since       time.Time // of State, without regard to Suspect
+	Since       time.Time // when State last changed, ignoring Suspect
 	Fingerprint uint64    // as announced; 0 if unreadable
 	Refused     string    // reason, or "" for a peer we exchange rows with
-	RefusedAt   time.Time // when a refused peer was last met
-	Greets      bool      // its release knows Greet
-	Provisional bool      // it does not know its lineage yet: no rows
+	RefusedAt   time.Time // time of the last contact with a refused peer
+	Greets      bool      // the peer's release supports Greet
+	Provisional bool      // the peer has no fingerprint yet, so no rows are exchanged
 	RTT         time.Duration
 	Estimate    time.Duration // by Vivaldi coordinates; 0 if unknown
 	LossPPM     int           // estimated one-way loss of direct rows, parts per million
 	Lossy       bool          // changed rows are sent to it twice
 	Held        Held
-	Relay       string // the peer through which express packets and streams reach it now; "" if they go directly
+	Relay       string // the node through which express packets and streams currently reach the peer; "" if they go directly
 }
 
 // peer is one entry of the table; guarded by the table's lock unless said
 // otherwise.
 type peer struct {
 	node        *memberlist.Node // an immutable copy of memberlist's entry, replaced as a whole
-	successor   *memberlist.Node // another node of that name, which answers in its place; mostly nil
+	successor   *memberlist.Node // a node with the same name at a new address, which has replaced node; usually nil
 	state       State            // never Suspect here
 	since       time.Time
 	fingerprint uint64 // as announced when it became a member
@@ -106,10 +106,10 @@ type peerTable struct {
 	mu      sync.Mutex
 	byName  map[string]*peer
 	own     atomic.Uint64            // this node's fingerprint; written with mu held
-	reach   atomic.Pointer[[]target] // live, not refused, sorted by name
-	targets atomic.Pointer[[]target] // those of reach that rows are exchanged with
+	reach   atomic.Pointer[[]target] // the live peers that are not refused, sorted by name
+	targets atomic.Pointer[[]target] // the peers in reach that have this node's fingerprint, and so exchange rows
 	members atomic.Int64             // number of peers that memberlist lists as alive
-	met     atomic.Bool              // there was a target once
+	met     atomic.Bool              // targets has been non-empty at some time
 }
 
 func newPeerTable(own uint64) *peerTable {
@@ -120,8 +120,8 @@ func newPeerTable(own uint64) *peerTable {
 	return t
 }
 
-// setOwn changes this node's fingerprint. It names the members that are foreign
-// by the new one, and says whether there was a change.
+// setOwn changes this node's fingerprint. It returns the members whose fingerprint differs from the
+// new one, and whether the fingerprint changed.
 func (t *peerTable) setOwn(fp uint64) (foreignPeers []string, changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -216,7 +216,7 @@ func (t *peerTable) allGone(now time.Time) {
 	t.publishLocked()
 }
 
-// refusalResult is the result of refuse.
+// refusalResult is the result of peerTable.refuse.
 type refusalResult uint8
 
 const (
@@ -243,7 +243,7 @@ func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, 
 		p.since = now
 	}
 	p.refused, p.refusedAt, p.refusedFP = reason, now, fingerprint
-	if p.member && p.fingerprint == 0 { // it has joined another lineage, which does not expire
+	if p.member && p.fingerprint == 0 { // the peer has joined another lineage; unlike the refusal, this does not expire
 		p.fingerprint = fingerprint
 	}
 	if n != nil && !p.member {
@@ -287,8 +287,8 @@ func (t *peerTable) evictLocked() bool {
 	return true
 }
 
-// expire forgets peers gone for long and refusals of members that were not
-// renewed. It returns the names forgotten.
+// expire removes peers that have been gone for forgetAfter, and lifts refusals of members that were
+// not renewed. It returns the names removed.
 func (t *peerTable) expire(now time.Time) (forgotten []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -356,8 +356,8 @@ func findTarget(targets []target, name string) (target, bool) {
 
 func udpAddr(n *memberlist.Node) net.Addr { return &net.UDPAddr{IP: n.Addr, Port: int(n.Port)} }
 
-// lostAddresses lists host:port of members believed dead, sorted by name. Nodes
-// that left by themselves are not among them.
+// lostAddresses returns the names and addresses of the members marked dead, sorted by name. It
+// excludes nodes that announced their leave.
 func (t *peerTable) lostAddresses() (names, addrs []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

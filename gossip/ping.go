@@ -9,20 +9,21 @@ import (
 )
 
 const (
-	// pingGrace is how long a ping is waited for even when the node stops. A healthy peer
-	// answers within it.
+	// pingGrace is how long a stopping node still waits for the response to a ping. A healthy peer
+	// responds within it.
 	pingGrace = 300 * time.Millisecond
 	// pingPause separates pings to the same node, so that they are not lost together.
 	pingPause = 300 * time.Millisecond
 )
 
-// pingAt is memberlist's Ping, given up when ctx ends. memberlist cannot cancel one: its
-// goroutine stays until the probe timeout, at most 3 s, and does nothing more.
+// pingAt calls memberlist's Ping, and returns early when ctx ends. memberlist cannot cancel a ping,
+// so its goroutine stays idle until the probe timeout, at most 3 s.
 func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.Duration, error) {
 	var rtt time.Duration
 	done, start := make(chan error, 1), time.Now()
 	go func() {
-		// memberlist starts its clock after the send, so its own figure can be below zero.
+		// Measure the round trip here: memberlist starts its timer after the send, so its result
+		// can be negative.
 		_, err := s.ml.Load().Ping(name, addr)
 		rtt = time.Since(start)
 		done <- err
@@ -40,7 +41,7 @@ func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.
 	}
 }
 
-// anyResponds pings each node the given number of times, and reports whether any answers in
+// anyResponds pings each node the given number of times, and reports whether any node responds in
 // time.
 func (s *station) anyResponds(within time.Duration, times int, nodes ...*memberlist.Node) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, within)

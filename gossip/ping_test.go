@@ -19,7 +19,7 @@ func TestANodeWhosePeersAreDeadStopsAtOnce(t *testing.T) {
 			c.kill(2)
 			time.Sleep(after)
 			start := time.Now()
-			_ = c.nodes[0].Leave(0) // nobody hears it
+			_ = c.nodes[0].Leave(0) // no peer is alive to receive the leave
 			if err := c.nodes[0].Close(); err != nil {
 				t.Error(err)
 			}

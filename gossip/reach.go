@@ -24,15 +24,15 @@ import (
 // in total.
 
 const (
-	reachSeedWait = 6500 * time.Millisecond // two pings of the slowest profile
+	reachSeedWait = 6500 * time.Millisecond // two ping timeouts of the slowest profile
 	reachPeerWait = 4 * time.Second
-	reachAgain    = time.Second // before a peer is asked again
+	reachAgain    = time.Second // interval at which a request to a peer is repeated
 	maxReachSeeds = 16
 	maxReachPings = 3
 	maxReachPeers = 3
 	maxReachText  = 200
 
-	maxDialBacks   = 4 // under way
+	maxDialBacks   = 4 // maximum in progress
 	dialBackEvery  = 250 * time.Millisecond
 	dialBacksKnown = 32
 )
@@ -50,10 +50,10 @@ type Reach struct {
 // SeedReach is the result for one seed. Error fields are empty on success.
 type SeedReach struct {
 	Seed    string
-	Self    bool          // it is this node
+	Self    bool          // the seed is this node
 	Addrs   []string      // its addresses, without this node's own
 	Resolve string        // why the name has no address
-	UDP     string        // why no answer to a ping arrived at the advertised address
+	UDP     string        // why no ping response arrived at the advertised address
 	RTT     time.Duration // of the successful ping
 	TCP     string        // why no push/pull was possible
 	Hint    string        // advice on the TCP error
@@ -62,7 +62,7 @@ type SeedReach struct {
 // PeerReach says whether one peer can reach this node's advertised address.
 type PeerReach struct {
 	Peer, Addr string
-	UDP, TCP   bool   // the peer's call arrived
+	UDP, TCP   bool   // the peer reached this node over that protocol
 	Error      string // the peer's TCP error, if its report arrived
 }
 
@@ -100,14 +100,14 @@ type reach struct {
 	*station
 	joiner *joiner
 
-	testMu sync.Mutex // held while this node asks
+	testMu sync.Mutex // held while this node runs a test
 
 	mu      sync.Mutex
-	waiting map[uint64]chan reachMessage // questions of this node, by nonce
+	waiting map[uint64]chan reachMessage // this node's outstanding requests, by nonce
 
 	pace   *rate.Limiter
 	slots  chan struct{}
-	served [dialBacksKnown]uint64 // nonces already answered: a request arrives over both UDP and TCP
+	served [dialBacksKnown]uint64 // nonces already handled, since a request arrives over both UDP and TCP
 	next   int
 }
 
@@ -118,7 +118,8 @@ func newReach(s *station, k *joiner) *reach {
 	}
 }
 
-// admit says whether a question may be answered, and takes a slot for that.
+// admit reports whether a request is new (fresh), and whether the limits allow serving it (ok). If
+// so, it takes a slot.
 func (x *reach) admit(nonce uint64) (fresh, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -154,7 +155,8 @@ func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
 	return r, ctx.Err()
 }
 
-// background runs f on a goroutine that Close waits for; false once closed.
+// background runs f on a goroutine that Close waits for. It returns false, without running f, once
+// Close has begun.
 func (s *station) background(group *sync.WaitGroup, f func()) bool {
 	if !s.shutdownMu.TryRLock() { // callbacks of memberlist must not wait
 		return false
@@ -232,7 +234,7 @@ func (x *reach) reachSeed(ctx context.Context, seed string) SeedReach {
 	return s
 }
 
-// pingAddress pings an address up to maxReachPings times, whichever node is there.
+// pingAddress pings an address up to maxReachPings times, regardless of the name of the node there.
 func (x *reach) pingAddress(ctx context.Context, addr string) (rtt time.Duration, err error) {
 	to, err := net.ResolveUDPAddr("udp", addr) // an IP address: nothing is looked up
 	if err != nil {
@@ -246,7 +248,8 @@ func (x *reach) pingAddress(ctx context.Context, addr string) (rtt time.Duration
 	return rtt, err
 }
 
-// reachPeers asks some peers to call back, lost ones if no others are left.
+// reachPeers asks a few peers to connect back. It uses peers marked dead if there are too few live
+// ones.
 func (x *reach) reachPeers(ctx context.Context) []PeerReach {
 	ctx, cancel := context.WithTimeout(ctx, reachPeerWait)
 	defer cancel()
@@ -271,8 +274,8 @@ func (x *reach) reachPeers(ctx context.Context) []PeerReach {
 	return out
 }
 
-// reachPeer sends its request over both UDP and TCP, since either may be broken, and
-// waits for both answers or the end of ctx.
+// reachPeer sends its request over both UDP and TCP, since either may be broken, and waits for both
+// responses or the end of ctx.
 func (x *reach) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach {
 	p := PeerReach{Peer: peer.Name, Addr: peer.Address()}
 	nonce, answers := x.registerRequest()
@@ -282,7 +285,7 @@ func (x *reach) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach 
 	again := time.NewTicker(reachAgain)
 	defer again.Stop()
 	for {
-		_ = x.ml.Load().SendBestEffort(peer, ask) // a failure shows as a missing answer
+		_ = x.ml.Load().SendBestEffort(peer, ask) // a failure shows as a missing response
 		select {
 		case <-ctx.Done():
 			return p
@@ -326,7 +329,8 @@ func (x *reach) reachFrame(n reachMessage) []byte {
 	return f.encode()
 }
 
-// takeReach takes a question or an answer, on a goroutine of memberlist.
+// takeReach handles a request or a response of the network test. It runs on one of memberlist's
+// goroutines.
 func (x *reach) takeReach(f *frame) {
 	n, ok := parseReach(f.packet)
 	switch {
@@ -338,7 +342,7 @@ func (x *reach) takeReach(f *frame) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		select {
-		case x.waiting[n.nonce] <- n: // nil, and never ready, if nobody waits
+		case x.waiting[n.nonce] <- n: // the channel is nil, and so never ready, for an unknown nonce
 		default:
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// reached is a cluster of four in which n03 asks how far it reaches.
+// reached starts a cluster of four and runs the network test on n03.
 func reached(t *testing.T, shut func(dst string) (packets, streams bool)) (c *cluster, r Reach) {
 	c = newCluster(t, 11)
 	c.net.shut = shut
@@ -68,7 +68,7 @@ func TestAFirewallThatLetsDatagramsInOnlyIsNamed(t *testing.T) {
 		c.net.shut = func(dst string) (bool, bool) { return false, dst == addrOf(3) }
 		defer c.stop()
 		for i := range 4 {
-			c.start(i, func(cfg *Config) { cfg.Profile = Local }) // streams are given up after a second
+			c.start(i, func(cfg *Config) { cfg.Profile = Local }) // connection attempts time out after a second
 		}
 		time.Sleep(4 * time.Second)
 		r, err := c.nodes[3].Reach(t.Context())
@@ -129,8 +129,8 @@ func TestReachRunsOneAtATimeAndEndsWithTheNode(t *testing.T) {
 	})
 }
 
-// A peer must not become a scanner: it calls nobody but a node of the cluster, at
-// the address that this node announces, and not often.
+// Connecting back must not turn a peer into a port scanner. It connects only to a node of the
+// cluster, at that node's announced address, and at a limited rate.
 func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 15)
@@ -149,11 +149,11 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 		}
 		for nonce := range uint64(100) {
 			ask("n01", 2+nonce)
-			ask("n01", 2+nonce) // both ways bring the question
+			ask("n01", 2+nonce) // the request arrives over both UDP and TCP
 			time.Sleep(10 * time.Millisecond)
 		}
-		// 4 at once, and 4 in the second that this took; the copies of those are no
-		// new questions.
+		// The limiter allows 4 requests at once, and 4 more in the second that this took. Their
+		// duplicates do not count as new requests.
 		if got, maximum := 200-dropped(reasonBusy), 2.0*(maxDialBacks+4); got > maximum || got < maxDialBacks {
 			t.Errorf("%v of 200 questions were heard, want at most %v", got, maximum)
 		}

@@ -33,7 +33,7 @@ func (r *relayQueue) add(key string, frame []byte) {
 	}
 }
 
-// take returns what fits the rest of a datagram.
+// take returns queued frames that fit in the rest of a datagram.
 func (r *relayQueue) take(overhead, limit int) [][]byte {
 	out := r.q.GetBroadcasts(overhead, limit)
 	for _, f := range out {

@@ -8,52 +8,55 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A node that died may be replaced by one of the same name at another address, as
-// when a container is started again elsewhere. memberlist keeps the name for the
-// dead node until its failure detector is sure, 14 to 45 s later, and the
-// newcomer would stay without rows for that long. So both sides help:
+// A node that died may be replaced by one of the same name at another address, as when a container
+// is restarted elsewhere. memberlist reserves the name for the dead node until its failure detector
+// confirms the death, 14 to 45 s later, and the new node would get no rows for that long. To
+// shorten that:
 //
-//   - The newcomer notices that its name is taken and makes itself known to every
-//     member, since memberlist does not pass such news on.
-//   - Each member that hears of it looks for both holders of the name. If only the
-//     newcomer answers, rows go there from now on. If the old one answers too, these
-//     are two processes under one name: nothing changes, and the conflict is reported.
+//   - The new node notices that its name is taken and contacts every member, since memberlist does
+//     not propagate name conflicts.
+//   - Each member that sees the conflict pings both addresses. If only the new node responds, rows
+//     go there from then on. If the old one responds too, they are duplicate nodes: nothing
+//     changes, and the conflict is reported.
 //
-// Whom rows are sent to has no part in keeping the budget: the ledger tells lives of
-// one name apart by their incarnation.
+// The destination of rows does not affect the safety of the budget, because the ledger
+// distinguishes the processes of one name by their incarnation numbers.
 
 const (
-	// holderPings are sent to a holder of a disputed name, so that one lost datagram does
-	// not make it look dead. It has holderWait to answer one of them.
+	// holderPings is the number of pings sent to each node in a name conflict, so that one lost
+	// datagram does not make it look dead. The node must respond to one of them within holderWait.
 	holderPings = 3
 	holderWait  = 1500 * time.Millisecond
-	// mergeWait lets memberlist take in the rest of the list in which it found our name.
+	// mergeWait gives memberlist time to merge the rest of the member list in which this node's
+	// name appeared.
 	mergeWait = 200 * time.Millisecond
-	// conflictCheckEvery is the least time between two looks at the same name, and between
-	// two rounds in which a newcomer makes itself known.
+	// conflictCheckEvery is the minimum interval between two checks of the same name conflict, and
+	// between two rounds in which a replacement node contacts all members.
 	conflictCheckEvery = 5 * time.Second
-	// maxQueuedConflicts is how many claims wait to be looked at, and maxIntroductions how many
-	// members a newcomer speaks to at a time.
+	// maxQueuedConflicts bounds the name conflicts that wait to be checked, and maxIntroductions
+	// the members that a replacement node contacts concurrently.
 	maxQueuedConflicts, maxIntroductions = 32, 8
 )
 
-// nameConflict is a name that memberlist holds for one node while another bears it too.
+// nameConflict is a pair of nodes with the same name: holder is in memberlist's list, and other is
+// not.
 type nameConflict struct{ holder, other *memberlist.Node }
 
-// queueConflict notes a claim for conflictLoop. memberlist's lock may be held.
+// queueConflict queues a name conflict for conflictLoop. It may be called with memberlist's lock
+// held.
 func (k *joiner) queueConflict(holder, other *memberlist.Node) {
 	if ok, _ := k.limit.allow("claim "+holder.Name+" "+other.Address(), conflictCheckEvery); !ok {
 		return
 	}
 	select {
 	case k.conflicts <- nameConflict{copyNode(holder), copyNode(other)}:
-	default: // the newcomer comes again
+	default: // the new node will make contact again
 	}
 }
 
-// NotifyMerge sees a peer's list of nodes before a join merges it. memberlist reports a
-// conflict only while the old holder of our name counts as alive, not once it is suspect
-// or dead, though the name is still kept for it then.
+// NotifyMerge looks for this node's name at another address in a peer's member list, before a join
+// merges that list. memberlist reports a conflict only while the old node counts as alive, but also
+// reserves the name while that node is suspect or dead.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	self := d.g.self.Load()
 	for _, n := range nodes {
@@ -81,7 +84,7 @@ func (k *joiner) conflictLoop() {
 	}
 }
 
-// introduce makes this node known to every member.
+// introduce does a push/pull with every member, so that each sees this node's address.
 func (k *joiner) introduce() {
 	if !k.pause(mergeWait) {
 		return
@@ -104,10 +107,10 @@ func (k *joiner) introduce() {
 	}
 }
 
-// resolveConflict finds out who of the two answers, and sends rows there.
+// resolveConflict pings both nodes, and redirects rows to the new one if only that one responds.
 func (k *joiner) resolveConflict(c nameConflict) {
 	if to, ok := k.peers.find(c.holder.Name); ok {
-		c.holder = to.node // a successor is the holder, though memberlist does not know yet
+		c.holder = to.node // use an earlier replacement, which memberlist may not have accepted yet
 	}
 	if k.anyResponds(holderWait, holderPings, c.holder) || !k.anyResponds(holderWait, holderPings, c.other) || k.ctx.Err() != nil {
 		return
@@ -118,13 +121,13 @@ func (k *joiner) resolveConflict(c nameConflict) {
 	}
 }
 
-// replace makes another node of the same name the one that is meant by it, until
-// memberlist knows that one itself, or it stops answering.
+// replace redirects traffic for a name to node n, until memberlist accepts n itself or n stops
+// responding.
 func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[n.Name]
-	if p == nil || p.member && p.successor == nil && p.node.Address() == n.Address() { // memberlist was faster
+	if p == nil || p.member && p.successor == nil && p.node.Address() == n.Address() { // memberlist has already accepted n
 		return false
 	}
 	if changed = p.successor == nil || p.successor.Address() != n.Address(); changed {
@@ -135,7 +138,7 @@ func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 	return changed
 }
 
-// endpoint is where a peer is spoken to; nil if that is not known.
+// endpoint returns the node to which traffic for the peer is sent, or nil if it is unknown.
 func (p *peer) endpoint() *memberlist.Node {
 	return cmp.Or(p.successor, p.node)
 }

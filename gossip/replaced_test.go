@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// listening returns a condition: that many nodes send what is meant for name to addr.
+// listening returns a condition that holds when want nodes send their traffic for name to addr.
 func (c *cluster) listening(name, addr string, want int) func() bool {
 	return func() bool {
 		got := 0
@@ -38,7 +38,8 @@ func TestANodeThatDiedAndComesBackElsewhereGetsRowsWithinSeconds(t *testing.T) {
 				took := c.within(6*time.Second, "everybody speaks to the new one", c.listening(nameOf(4), addrOf(size), size-1))
 				t.Logf("%v after %v", profile, took)
 
-				// It stays so while memberlist gives the old one up and takes the new one in.
+				// Rows must keep going to the new address while memberlist removes the old node and
+				// accepts the new one.
 				for range 120 {
 					time.Sleep(time.Second)
 					if !c.listening(nameOf(4), addrOf(size), size-1)() {
@@ -97,7 +98,7 @@ func TestASuccessorThatStopsAnsweringIsGivenUp(t *testing.T) {
 	}
 }
 
-// memberlist tells a newcomer of a conflict only while the old node counts as alive.
+// memberlist reports a name conflict to the new node only while the old node counts as alive.
 func TestAReplacementIsFoundWheneverItStarts(t *testing.T) {
 	for _, profile := range []Profile{Local, LAN, WAN} {
 		for _, after := range []time.Duration{3 * time.Second, 8 * time.Second, 20 * time.Second, 45 * time.Second} {
@@ -111,7 +112,7 @@ func TestAReplacementIsFoundWheneverItStarts(t *testing.T) {
 					}
 					c.within(time.Minute, "all see all", c.see(size-1))
 					c.kill(4)
-					c.net.setRule(func(_, dst string) link { return link{cut: dst == addrOf(4)} }) // its machine is gone
+					c.net.setRule(func(_, dst string) link { return link{cut: dst == addrOf(4)} }) // the old node's machine is gone
 					time.Sleep(after)
 					c.start(size, func(cfg *Config) {
 						cfg.Name, cfg.Profile, cfg.Fingerprint = nameOf(4), profile, 0

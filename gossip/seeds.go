@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// A seed that has just restarted may know no other node, and may be about to found a cluster.
-// So its peers call it every 1 to 2 s while it is missing.
+// A seed that has just restarted may have no record of any other node, and may be about to
+// bootstrap a new cluster. So its peers contact it every 1 to 2 s while it is missing.
 
-// maxCalls bounds the calls to missing seeds that are under way.
+// maxCalls bounds the concurrent contacts to missing seeds.
 const maxCalls = 8
 
 // seedTable holds the addresses that each seed had when it last resolved.
 type seedTable struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.AddrPort
-	// skipped are the addresses that are being called, or that have answered and are no
-	// member's, such as a load balancer's. The regular contacts are enough for those.
+	// skipped holds the addresses that are being contacted, or that responded but belong to no
+	// member, such as a load balancer's. The regular contacts of rejoinLoop are enough for those.
 	skipped map[netip.AddrPort]bool
 	calls   int
 }
@@ -108,13 +108,13 @@ func (k *joiner) callLoop() {
 }
 
 func (k *joiner) callMissing(seed string, live map[string]bool) {
-	if _, err := k.resolveSeed(seed); err != nil { // it may have moved
+	if _, err := k.resolveSeed(seed); err != nil { // resolve again, since the seed's address may have changed
 		return
 	}
 	for _, a := range k.seeds.missing(seed, live) {
 		if k.seeds.beginCall(a) {
 			k.wg.Go(func() {
-				_, err := k.ml.Load().Join([]string{a.String()}) // the regular contacts report failures
+				_, err := k.ml.Load().Join([]string{a.String()}) // rejoinLoop reports failures
 				k.seeds.endCall(a, err == nil)
 			})
 		}

@@ -34,10 +34,10 @@ func (g *Gossip) Overhead() int {
 	return n
 }
 
-// Publish sends this node's row to every live peer now, and queues it for relay
-// in place of the one before. If changed, lossy peers get it again 25 ms later
-// (see "Loss" in the package comment). A packet over MaxPacket is counted
-// and refused. A provisional node publishes nothing. packet is not kept.
+// Publish sends this node's row to every live peer immediately, and queues it for relay in place of
+// the previous row. If changed is set, lossy peers get it again 25 ms later (see "Loss" in the
+// package comment). A packet over MaxPacket is counted and dropped. A node without a fingerprint
+// publishes nothing. packet is not kept.
 func (g *Gossip) Publish(packet []byte, changed bool) {
 	if g.Fingerprint() == 0 || !g.fits(packet, MaxPacket) {
 		return
@@ -204,7 +204,7 @@ func (g *Gossip) fits(packet []byte, limit int) bool {
 	return false
 }
 
-// count notes how the sending of a frame went.
+// count updates the metrics for a sent frame, and logs a failure.
 func (g *Gossip) count(to target, via string, frame []byte, err error) {
 	if err == nil {
 		g.metrics.sent(via, len(frame))
@@ -214,8 +214,8 @@ func (g *Gossip) count(to target, via string, frame []byte, err error) {
 	g.logEvery("send", 10*time.Second, slog.LevelWarn, "cannot send", "peer", to.name, "error", err)
 }
 
-// SetState sets the blob handed out in push/pulls. One over MaxState is
-// counted and refused, and the one before stays. blob is kept: do not change it.
+// SetState sets the blob that push/pulls send to peers. A blob over MaxState is counted and
+// rejected, and the previous one stays. The caller must not modify blob afterwards.
 func (g *Gossip) SetState(blob []byte) {
 	if len(blob) > MaxState {
 		g.metrics.sendFailed.WithLabelValues(reasonOversize).Inc()

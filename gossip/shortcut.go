@@ -15,9 +15,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Most datagrams hold one frame under the key in use. For each, memberlist would set up a cipher,
-// make several copies and pass through two goroutines. The shortcut writes and reads the same bytes
-// without that, and leaves all other datagrams to memberlist:
+// The shortcut is a fast path around memberlist. Most datagrams hold one frame, encrypted with the
+// key in use. For each, memberlist would set up a cipher, make several copies and pass through two
+// goroutines. The shortcut writes and reads the same bytes without that, and leaves all other
+// datagrams to memberlist:
 //
 //	244 label length(1) label 1 nonce(12) sealed( 12 checksum(4) 8 frame ) tag(16)
 const (
@@ -29,7 +30,7 @@ const (
 
 type shortcut struct {
 	*station
-	head   []byte // all before the nonce
+	head   []byte // the bytes before the nonce
 	label  []byte
 	cipher atomic.Pointer[sealKey]
 
@@ -57,14 +58,15 @@ func (s *shortcut) aead() cipher.AEAD {
 	return l.aead
 }
 
-// newCipher returns the lock of a key that comes from a gossip key. Both have a valid length.
+// newCipher returns the cipher for key, which was derived from the gossip key from. Both must have
+// a valid length.
 func newCipher(key, from []byte) *sealKey {
 	block, _ := aes.NewCipher(key)
 	aead, _ := cipher.NewGCM(block)
 	return &sealKey{from: from, aead: aead}
 }
 
-// send is memberlist's SendBestEffort.
+// send is equivalent to memberlist's SendBestEffort.
 func (s *shortcut) send(to *memberlist.Node, frame []byte) error {
 	aead := s.aead()
 	if aead == nil {
@@ -86,7 +88,8 @@ func (s *shortcut) seal(b []byte, aead cipher.AEAD, frame []byte) []byte {
 	return aead.Seal(b[:sealedAt], nonce, plain, s.label)
 }
 
-// open returns the frame in an untrusted datagram, until the next call, or nil.
+// open decrypts an untrusted datagram and returns its frame, which is valid until the next call. It
+// returns nil if the datagram must go to memberlist.
 func (s *shortcut) open(b []byte) (frame []byte) {
 	b, ours := bytes.CutPrefix(b, s.head)
 	aead := s.aead()
@@ -97,14 +100,15 @@ func (s *shortcut) open(b []byte) (frame []byte) {
 	if err != nil {
 		return nil
 	}
-	// The tag has proved more than the checksum could.
+	// The checksum is not verified, because the authentication tag is a stronger check.
 	if s.in = plain; len(plain) <= checkedAt || plain[0] != checksumMark || plain[checkedAt] != userMark {
 		return nil
 	}
 	return plain[checkedAt+1:]
 }
 
-// takeDatagram reports whether an untrusted datagram has been dealt with, without memberlist.
+// takeDatagram handles an untrusted datagram without memberlist if it can, and reports whether it
+// did.
 func (g *Gossip) takeDatagram(b []byte, from netip.AddrPort) bool {
 	if b[0] == expressMark {
 		g.receiveExpress(b, from)

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// The shortcut must stay true to memberlist's format, which released nodes speak.
+// The shortcut must use exactly memberlist's format, which released nodes read and write.
 func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	a, b := expressPair(t)
 	to, _ := a.peers.nodeOf("b")

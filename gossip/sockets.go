@@ -30,12 +30,13 @@ const (
 type sockets struct {
 	tcp    *net.TCPListener
 	udp    *net.UDPConn
-	direct udp.Conn // of udp
+	direct udp.Conn // faster access to the socket in udp
 	logger *log.Logger
-	// received counts the bytes of datagrams, from when it is set.
+	// received, once set, counts the bytes of received datagrams.
 	received atomic.Pointer[prometheus.Counter]
-	sent     prometheus.Counter // by send; set before that is called
-	// first sees each datagram before memberlist, from when it is set, and reports whether it took it.
+	sent     prometheus.Counter // counts the bytes of send; must be set before send is called
+	// first, once set, gets each datagram before memberlist, and reports whether it handled the
+	// datagram.
 	first   atomic.Pointer[func([]byte, netip.AddrPort) bool]
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -71,12 +72,12 @@ func openSockets(bind netip.AddrPort, logger *log.Logger) (*sockets, error) {
 
 func (s *sockets) port() uint16 { return s.tcp.Addr().(*net.TCPAddr).AddrPort().Port() }
 
-// receive passes datagrams on, each in a slice of its own size.
+// receive reads datagrams and passes each to memberlist in a slice of exactly its size.
 func (s *sockets) receive() {
 	buffer := make([]byte, datagramMax)
 	for {
 		n, from, err := s.direct.ReadFromUDPAddrPort(buffer)
-		at := time.Now() // read at once, because it ends a round-trip measurement
+		at := time.Now() // read the clock immediately, because it ends a round-trip measurement
 		if err != nil {
 			if s.ended(err) {
 				return
@@ -140,8 +141,8 @@ func (s *sockets) ended(err error) bool {
 	}
 }
 
-// FinalAdvertiseAddr only satisfies the interface: the wrapping transport answers
-// instead.
+// FinalAdvertiseAddr only satisfies the interface. The wrapping transport supplies the advertised
+// address.
 func (s *sockets) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	a := s.tcp.Addr().(*net.TCPAddr)
 	return a.IP, a.Port, nil

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// A stranger is refused in both directions, counted, and logged once
-// on either side.
+// A node of another cluster, key or lineage is refused in both directions, counted, and logged once
+// on each side.
 func TestStrangersAreRefusedInBothDirections(t *testing.T) {
 	ring := func(b byte) [][]byte { return [][]byte{append(make([]byte, 31), b)} }
 	tests := []struct {
 		name    string
 		base    func(*Config)
 		strange func(*Config)
-		reason  string // in the refusal counter of the node that is called
+		reason  string // label of the refusal counter at the node that is contacted
 	}{
 		{"cluster", nil, func(c *Config) { c.Cluster = "other" }, reasonLabel},
 		{"key", func(c *Config) { c.Keys = ring(1) }, func(c *Config) { c.Keys = ring(2) }, reasonKey},

@@ -15,22 +15,24 @@ import (
 	"time"
 )
 
-// A stream is a TCP connection to the gossip port that bypasses memberlist:
+// A stream is an encrypted TCP connection to the gossip port that bypasses memberlist:
 //
 //	caller: mark(1) salt(16)
 //	callee: salt(16)
 //	both:   records, each length(4) sealed( bytes ) tag(16)
 //
-// Each direction has its own key, derived from a gossip key and both salts, and numbers its records.
-// Since both sides contribute a random salt, a recorded stream cannot be replayed to either. The
-// caller's first record is its introduction, which the callee tries to open with each of its keys:
+// Each direction has its own key, derived from a gossip key and both salts, and numbers its
+// records. Since both sides contribute a random salt, a recorded stream cannot be replayed to
+// either. The caller's first record is its introduction, which the callee tries to decrypt with
+// each of its keys:
 //
 //	fingerprint(8) cluster " " callee " " caller [ " " target ]
 //
-// With a target, the callee is a relay (express_route.go). It connects to the target and copies bytes both
-// ways, and the caller makes a second handshake, with the target, inside the first stream.
+// With a target, the callee is a relay (express_route.go). It connects to the target and copies
+// bytes both ways, and the caller makes a second handshake, with the target, inside the first
+// stream.
 //
-// Without gossip keys nothing is sealed, and there is no tag.
+// Without gossip keys nothing is encrypted, and there is no tag.
 const (
 	streamMark = 246 // memberlist's streams begin with 244, for their label
 	// maxRecord bounds the content of a record, and so the two buffers of a stream.
@@ -127,7 +129,7 @@ func (s *station) introductionTo(callee string, fingerprint uint64) []byte {
 	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, fingerprint), "%s %s ", s.cfg.Cluster, callee)
 }
 
-// serveStream takes an untrusted connection whose mark has been read.
+// serveStream handles an untrusted connection whose first byte, streamMark, has been read.
 func (g *Gossip) serveStream(conn *trackedConn) {
 	defer func() { _ = conn.Close() }()
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() })
@@ -165,9 +167,9 @@ func (g *Gossip) relayStream(s *secureStream, name string) {
 	copying.Wait()
 }
 
-// authenticate is the callee's half of the handshake. It returns the introduction from the caller's name
-// on, or why the stream is refused. The caller need not be a live peer here: the handshake proves that it
-// runs, and a node that has announced its leave may still hand over state.
+// authenticate is the callee's half of the handshake. It returns the introduction from the caller's
+// name on, or the reason for refusing the stream. The caller need not be a live peer: the handshake
+// proves that it is running, and a node that has announced its leave may still hand over state.
 func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason string) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails
@@ -200,7 +202,7 @@ func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason str
 type secureStream struct {
 	conn        io.ReadWriteCloser
 	station     *station
-	fingerprint uint64 // this node's, at the handshake
+	fingerprint uint64 // this node's fingerprint at the time of the handshake
 	in, out     direction
 	unread      []byte // the rest of the last record
 }
@@ -219,7 +221,8 @@ func (s *station) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs sa
 	return &secureStream{conn: conn, station: s, fingerprint: s.peers.own.Load(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
 }
 
-// revoked reports whether the handshake would no longer succeed.
+// revoked reports whether the stream's key was removed or this node's fingerprint has changed since
+// the handshake.
 func (s *secureStream) revoked() bool {
 	return s.station.peers.own.Load() != s.fingerprint || s.in.aead != nil && !s.station.keys.has(s.in.from)
 }

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// answerWithName reads size bytes from each stream, and returns them behind the caller's name.
+// answerWithName reads size bytes from each stream, and responds with the caller's name followed by
+// those bytes.
 func answerWithName(g *Gossip, size int) {
 	g.OnStream(func(from string, s io.ReadWriteCloser) {
 		b := make([]byte, size)

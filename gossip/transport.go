@@ -27,24 +27,24 @@ const (
 
 var errStreamTooLong = errors.New("gossip stream: over the limit")
 
-// transport stands between memberlist and the network. It counts bytes, gives
-// the advertised address, and knows every open stream, so that closing it ends
-// memberlist's goroutines at once rather than after their time-outs.
+// transport sits between memberlist and the network. It counts bytes, supplies the advertised
+// address, and tracks every open stream, so that closing it ends memberlist's goroutines
+// immediately rather than after their timeouts.
 type transport struct {
 	inner   memberlist.Transport
-	adv     netip.AddrPort // invalid: ask inner
+	adv     netip.AddrPort // if invalid, the inner transport supplies the address
 	metrics *metrics
 
 	ctx     context.Context
 	cancel  context.CancelFunc
 	streams chan net.Conn
 	wg      sync.WaitGroup
-	// serveStream takes the connections that begin with streamMark, from when it is set.
+	// serveStream, once set, handles the connections that begin with streamMark.
 	serveStream atomic.Pointer[func(*trackedConn)]
 
 	mu    sync.Mutex
 	conns map[*trackedConn]struct{} // guarded by mu; nil once closed
-	in    int                       // accepted ones among conns, guarded by mu
+	in    int                       // number of inbound connections in conns; guarded by mu
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -81,7 +81,7 @@ func newTransport(inner memberlist.Transport, adv netip.AddrPort, m *metrics) *t
 	return t
 }
 
-// forward passes accepted streams on, tracked.
+// forward tracks each accepted connection and dispatches it.
 func (t *transport) forward() {
 	for {
 		select {
@@ -101,7 +101,7 @@ func (t *transport) forward() {
 func (t *transport) dispatch(c *trackedConn) {
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = c.Close() })
 	first := make([]byte, 1)
-	n, _ := io.ReadFull(c, first) // memberlist meets the same error, and reports it
+	n, _ := io.ReadFull(c, first) // after an error, memberlist gets the same error and reports it
 	timeout.Stop()
 	if serve := t.serveStream.Load(); serve != nil && first[0] == streamMark {
 		(*serve)(c)
@@ -177,7 +177,7 @@ func (t *transport) dialStream(ctx context.Context, addr string) (*trackedConn, 
 	}
 }
 
-// dial ends when the transport closes, unless the network is a custom one.
+// dial opens a TCP connection. Closing the transport cancels it, except with a custom transport.
 func (t *transport) dial(addr string, timeout time.Duration) (net.Conn, error) {
 	if _, real := t.inner.(*sockets); real {
 		return (&net.Dialer{Timeout: timeout}).DialContext(t.ctx, "tcp", addr)
@@ -244,11 +244,12 @@ type trackedConn struct {
 	t        *transport
 	accepted bool   // it counts towards maxInbound; guarded by t.mu
 	left     int64  // bytes that may still be read; one reader at a time
-	unread   []byte // what dispatch has read ahead
+	unread   []byte // the bytes that dispatch has already read
 }
 
-// trust lifts the bounds that protect memberlist. The users of streams have their own, and must not
-// use up the connections that a push/pull needs.
+// trust exempts an authenticated stream from maxStreamBytes and maxInbound, which protect
+// memberlist. The users of streams have their own limits, and must not use up the connections that
+// a push/pull needs.
 func (c *trackedConn) trust() {
 	c.left = math.MaxInt64
 	c.t.mu.Lock()

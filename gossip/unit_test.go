@@ -115,7 +115,7 @@ func TestSeenTableIsBoundedAndForgetsTheOldest(t *testing.T) {
 	s := newSeenTable(3)
 	now := time.Unix(0, 0)
 	yes := func() bool { return true }
-	for _, k := range []string{"a", "b", "c", "a", "d"} { // a is renewed, so b goes
+	for _, k := range []string{"a", "b", "c", "a", "d"} { // a is renewed, so b is evicted
 		s.admit(k, [2]uint64{1, uint64(now.Unix() + 1)}, now, yes)
 		now = now.Add(time.Second)
 	}
@@ -130,7 +130,7 @@ func TestSeenTableIsBoundedAndForgetsTheOldest(t *testing.T) {
 	}
 }
 
-// The loss window against a plain list of what arrived.
+// Compare the loss window with a plain list of the rows that arrived.
 func TestRowLossAgreesWithAList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l rowLoss
@@ -296,8 +296,8 @@ func TestProfilesHaveNamesAndNoCompression(t *testing.T) {
 	}
 }
 
-// The relay queue must be able to send the largest packet under the longest
-// names: memberlist keeps what does not fit for ever, silently.
+// The relay queue must be able to send the largest packet under the longest names: memberlist
+// silently keeps a message that does not fit queued forever.
 func TestLargestRelayFrameFitsADatagram(t *testing.T) {
 	g := &Gossip{station: &station{cfg: Config{Cluster: strings.Repeat("c", MaxName), Name: strings.Repeat("n", MaxName), Keys: [][]byte{nil}}}}
 	const compound = 2 + 2 // memberlist's header and its overhead per message
@@ -306,7 +306,7 @@ func TestLargestRelayFrameFitsADatagram(t *testing.T) {
 	}
 	q := newRelayQueue(1, func() int { return 1 }, newMetrics())
 	q.add("k", make([]byte, MaxPacket+frameFixed+MaxName))
-	// What memberlist offers beside label and encryption.
+	// The limit is the space that memberlist has left after label and encryption.
 	if got := q.take(2+1, datagramBytes-2-(2+MaxName)-29); len(got) != 1 {
 		t.Error("memberlist would never send it")
 	}

@@ -3,17 +3,18 @@ package steer
 import "gonum.org/v1/gonum/floats"
 
 // allotments divides each backend's capacity among the sources. Nodes with the same view get
-// allotments that sum to at most AllowedUtilization of it, whatever their splits are.
+// allotments that sum to at most AllowedUtilization of the capacity, regardless of their splits.
 //
-// They start from the market's plan. Allotments that started from the reported loads would feed
-// back into those loads, and near full load that loop oscillates when rows are late.
+// The division starts from the loads that the market solver plans. Starting from the reported loads
+// would create a feedback loop, which oscillates near full load when gossip is delayed.
 type allotments struct {
-	// of has every source's allotments as parts of the capacities, so that those of a source
-	// that falls silent are known.
+	// of holds every source's allotments as fractions of the capacities, so that they are still
+	// known if a source stops reporting.
 	of [][]float64
-	// free is what a backend has left, and kept the part of its load that fits.
+	// free is each backend's remaining capacity, and kept is the fraction of its planned load that
+	// fits.
 	free, kept, own []float64
-	// totals and wanted are the sums of the last division.
+	// totals and wanted are the sums from the last call of divide.
 	totals []backendTotals
 	wanted float64
 }
@@ -23,12 +24,12 @@ func newAllotments(sources, backends int) allotments {
 	return allotments{of: Matrix(sources, backends), free: row(), kept: row(), own: row(), totals: make([]backendTotals, backends)}
 }
 
-// backendTotals sums what the sources with a route to one backend bring to its division.
+// backendTotals sums the inputs of the division over all sources that have a route to one backend.
 type backendTotals struct{ want, load, rate, count float64 }
 
-// divide returns the node's own allotments. Each source keeps its planned load, cut in
-// proportion where a backend has too much. The room that is left goes first to sources that
-// may admit more than they keep, and then by load, by rate and evenly.
+// divide returns this node's allotments. Each source keeps its planned load, reduced in proportion
+// if a backend is overloaded. The remaining capacity goes first to sources that may admit more than
+// they keep. The rest is divided partly by load, partly by rate and partly evenly.
 func (a *allotments) divide(c *cluster) []float64 {
 	a.reserve(c)
 	a.wanted = 0
@@ -63,7 +64,7 @@ func (a *allotments) want(s *source) float64 {
 	return max(0, max(s.Limit, s.Rate)-floats.Dot(a.kept, s.planned))
 }
 
-// urgent is the part of the room that goes by want.
+// urgent returns the fraction of the free capacity that is divided in proportion to source.want.
 func (a *allotments) urgent(wanted float64) float64 {
 	return min(0.95, ratio(wanted, floats.Sum(a.free)))
 }
@@ -74,8 +75,9 @@ func (a *allotments) allot(s *source, j int, all backendTotals, urgent float64) 
 	return a.kept[j]*s.planned[j] + weight*a.free[j]
 }
 
-// reserve sets room and kept. A silent source may still be sending behind a partition, so it
-// keeps its last allotments. One that was never heard is assumed to split by capacity.
+// reserve computes free and kept. A source that has stopped reporting may still be sending behind a
+// partition, so it keeps its last allotments. A source that never reported is assumed to split by
+// capacity.
 func (a *allotments) reserve(c *cluster) {
 	var limits float64
 	for i := range c.sources {

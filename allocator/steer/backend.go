@@ -9,8 +9,8 @@ const (
 	MaxUtilization = 0.90
 	// AllowedUtilization is the part of a backend's capacity that is divided into allotments.
 	AllowedUtilization = 0.95
-	// Knee is the utilization above which a price grows linearly, so that an overloaded
-	// backend has a finite price and a slope that leads back.
+	// Knee is the utilization above which a price grows linearly, so that an overloaded backend has
+	// a finite price whose slope steers traffic away.
 	Knee = 0.98
 )
 

@@ -2,19 +2,20 @@ package steer
 
 import "math"
 
-// echoTicks is how many of its own rows a node remembers.
+// echoTicks is how many ticks of its own reports a node keeps.
 const echoTicks = 16
 
-// ownHistory gives a node its own row as late as its peers have it. If each node put its newest row
-// into the market, all whose traffic has just risen would expect the others to make room.
+// ownHistory delays a node's own report by as long as gossip delays it for the peers. If each node
+// solved the market with its own newest report, every node whose traffic has just risen would
+// expect the others to move away.
 type ownHistory struct {
 	rate  [echoTicks]float64
 	delay [][]float64
 	ticks int
 }
 
-// delayed records the node's own source, and sets its bid to that of some ticks ago.
-// A route that went down or came back counts at once.
+// delayed records the node's own source, and replaces its bid and route delays by those of stale
+// ticks ago. A route that went down or came back takes effect immediately.
 func (e *ownHistory) delayed(own *source, stale float64) {
 	e.rate[e.ticks%echoTicks] = own.Rate
 	copy(e.delay[e.ticks%echoTicks], own.Delay)

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// The first source has more traffic than the backend next to it serves well.
+// The first source has more traffic than its nearest backend can serve quickly.
 func ExampleNode_Step() {
 	var node steer.Node
 	view := steer.View{

@@ -52,7 +52,7 @@ func (p *Problem) SafeStep(optimum [][]float64, stale int) float64 {
 	return min(1, 2*math.Sin(math.Pi/float64(4*stale+2))/(1+gain))
 }
 
-// respond writes the rates that cost a source least at fixed prices.
+// respond writes source i's best response: the rates that minimize its cost at fixed prices.
 func (p *Problem) respond(i int, prices, best []float64) {
 	clear(best)
 	if p.Rate[i] == 0 {

@@ -8,17 +8,19 @@ import (
 
 const (
 	// maxSoftness is the difference in cost over which a source's preference for a route falls by
-	// the factor e. With a hard choice, nodes whose views differ slightly would disagree on
-	// where whole sources go.
+	// the factor e. With a hard choice, nodes whose views differ slightly would disagree on where
+	// all of a source's traffic goes.
 	maxSoftness = 0.004
-	// cleared is the excess demand, as a part of a backend's capacity, that ends the search.
+	// cleared is the tolerance of the price search: the excess demand, as a fraction of a backend's
+	// capacity, at which it stops.
 	cleared = 1e-3
 	// negligible is the exponent beyond which a route gets no traffic.
 	negligible = 16
 )
 
-// market finds the prices at which the sources send each backend the load that has this price.
-// They maximize the smoothed dual, which is concave and has one variable for each backend.
+// market finds the equilibrium prices, at which the load that the sources choose for each backend
+// produces exactly that backend's price. They maximize the smoothed dual, which is concave and has
+// one variable for each backend.
 type market struct {
 	price, trial, step []float64
 	// fixed is the load that does not follow prices.
@@ -28,7 +30,7 @@ type market struct {
 	choice            []float64
 	// shed scales the rates down to what the allotments will let through.
 	shed float64
-	// softness is that of the last solution.
+	// softness is the smoothing parameter of the last solution, see maxSoftness.
 	softness float64
 	warm     bool
 }
@@ -41,7 +43,7 @@ func newMarket(backends int) market {
 	}
 }
 
-// solve clears the market and writes each source's planned load and the node's own split.
+// solve finds the equilibrium prices, and writes each source's planned load and this node's split.
 func (m *market) solve(c *cluster, split []float64) {
 	copy(m.fixed, c.other)
 	var bids, free, queue float64
@@ -64,7 +66,8 @@ func (m *market) solve(c *cluster, split []float64) {
 	m.softness = softness
 
 	if !m.warm || !m.search(c, softness, 12) {
-		// Newton's method needs a start nearby, and a softer market gives one.
+		// Newton's method needs a nearby starting point, so solve more strongly smoothed problems
+		// first.
 		for j, b := range c.backends {
 			m.price[j] = b.Base
 		}

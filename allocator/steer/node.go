@@ -10,11 +10,11 @@ import (
 type Method int
 
 const (
-	// Price moves the split towards the routes that are cheaper at the reported loads. It
-	// gives way to Market for a step at the start and when sources, routes or capacities
-	// change or the split exceeds an allotment, and for every step above 50 sources.
+	// Price moves the split towards the routes that are cheaper at the reported loads. A node uses
+	// Market instead for its first step, for one step when sources, routes or capacities change or
+	// the split exceeds an allotment, and always with more than 50 sources.
 	Price Method = iota
-	// Market solves the whole cluster's problem and takes the node's own part.
+	// Market solves the entire cluster's problem and takes this node's part of the solution.
 	Market
 )
 
@@ -28,11 +28,12 @@ func (m Method) String() string {
 const (
 	// DefaultExplore is the value of Node.Explore that nodes use.
 	DefaultExplore = 0.005
-	// manySources is the size above which each source's steps by price are too small.
+	// manySources is the number of sources above which the steps of method Price are too small.
 	manySources = 50
-	// capacityJump is the relative change of a capacity in one tick that calls for the market.
+	// capacityJump is the relative change of a capacity in one tick that triggers method Market.
 	capacityJump = 0.1
-	// usedRoute is the least part of a source's traffic that makes a route count for Spread.
+	// usedRoute is the minimum fraction of a source's traffic at which a route counts for
+	// Plan.Spread.
 	usedRoute = 0.02
 )
 
@@ -50,7 +51,8 @@ type Plan struct {
 	Load, Price []float64
 	// Cost is the route's delay plus the price, or +Inf for a route that is down.
 	Cost []float64
-	// Spread is the highest cost of a used route less the lowest of any. It is 0 at the optimum.
+	// Spread is the highest cost of a used route minus the lowest cost of any route. It is 0 at the
+	// optimum.
 	Spread float64
 	// Method made this plan.
 	Method Method
@@ -118,7 +120,7 @@ func (n *Node) Step(v View) *Plan {
 	return p
 }
 
-// follow sets the plan's split: the given one, with a part spread over all routes.
+// follow sets the plan's split to split, with the fraction explore spread evenly over all routes.
 func (p *Plan) follow(split []float64, explore float64) {
 	clear(p.Split)
 	p.Spread = 0

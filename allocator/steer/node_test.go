@@ -30,7 +30,7 @@ func newFleet(p *Problem, method Method) *fleet {
 	return &fleet{Problem: p, nodes: slices.Repeat([]Node{{Method: method}}, len(p.Rate)), flow: p.ByCapacity()}
 }
 
-// tick steps every node with rows that are stale ticks old, and that edit may change.
+// tick steps every node with a view that is stale ticks old. edit may modify the view.
 func (f *fleet) tick(stale int, edit func(*View)) {
 	now := viewOf(f.Problem, f.flow)
 	f.views = append(f.views, now)

@@ -8,8 +8,8 @@ import (
 	"gonum.org/v1/gonum/lapack/gonum"
 )
 
-// sanitize returns x if it can be a rate or a delay, and 0 otherwise. Within its range no
-// product of a few amounts overflows or vanishes.
+// sanitize returns x if it is a plausible rate or delay, and 0 otherwise. Within the accepted
+// range, no product of a few values overflows or underflows.
 func sanitize(x float64) float64 {
 	if x > 1e-12 && x < 1e18 {
 		return x
@@ -19,7 +19,7 @@ func sanitize(x float64) float64 {
 
 func finite(x float64) bool { return x <= math.MaxFloat64 }
 
-// ratio returns x/whole, and 0 if the whole is 0.
+// ratio returns x/whole, or 0 if whole is 0.
 func ratio(x, whole float64) float64 {
 	if whole > 0 {
 		return x / whole
@@ -57,8 +57,8 @@ func solveLinear(a, b []float64) bool {
 	return true
 }
 
-// fill finds the marginal cost between low and high at which a source's routes take its rate
-// together, and writes what each takes into x. take must not fall as the cost rises.
+// fill finds by bisection the marginal cost between low and high at which a source's routes
+// together carry rate, and writes each route's rate into x. take must not fall as the cost rises.
 func fill(x []float64, rate, low, high float64, take func(j int, cost float64) float64) {
 	taken := func(cost float64) (sum float64) {
 		for j := range x {

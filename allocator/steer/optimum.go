@@ -12,7 +12,7 @@ type Solution struct {
 	Total, Bound float64
 }
 
-// Gap is the most by which the solution can miss the optimum, relative to its total.
+// Gap returns an upper bound on the solution's distance from the optimum, relative to its total.
 func (s Solution) Gap() float64 { return max(0, ratio(s.Total-s.Bound, s.Total)) }
 
 // Optimum aims for the first gap, and accepts the second where rounding prevents that.
@@ -58,7 +58,8 @@ type barrier struct {
 	flow, move [][]float64
 	// compliance is the inverse of each route's curvature.
 	gradient, compliance [][]float64
-	// Sources interact only through prices, so a Newton step is a system for the prices' shift.
+	// Sources interact only through prices, so a Newton step solves a linear system for the change
+	// in prices.
 	system, shift []float64
 }
 
@@ -83,7 +84,7 @@ func (b *barrier) direction(curved float64) bool {
 			}
 		}
 		// Only differences matter. Keeping the numbers small, and summing over pairs of routes,
-		// prevents a huge give from multiplying a rounding error.
+		// prevents a huge compliance from amplifying a rounding error.
 		floats.AddConst(-gradient[floats.MaxIdx(compliance)], gradient)
 		sum := floats.Sum(compliance)
 		for j := range n {

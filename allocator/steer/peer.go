@@ -1,10 +1,11 @@
 package steer
 
-// Peer returns the plan that another source makes by [Market] from the rows of the last
-// [Node.Step], if it knows its own newer Rate, Limit and Load. Its routes are those of its row.
+// Peer returns the plan that another source would compute by [Market] from the view of the last
+// [Node.Step], given that source's own newer Rate, Limit and Load. Its routes are those in the
+// view.
 //
-// Sources that have the same rows solve the same market. So a simulation can step one node and
-// ask it for the plans of all others, at a cost that does not grow with their number.
+// Sources with the same view solve the same market. So a simulation can step one node and derive
+// the plans of all others from it, at a cost per plan that does not grow with their number.
 func (n *Node) Peer(index int, own Source) Plan {
 	c, a := &n.cluster, &n.allotments
 	reported, p := &c.sources[index], newPlan(len(c.backends))

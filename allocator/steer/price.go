@@ -2,8 +2,8 @@ package steer
 
 import "gonum.org/v1/gonum/floats"
 
-// byLoad is the part of a source's weight at a backend that follows its load there. The rest
-// follows its rate, which lets it start on a route that it does not use yet.
+// byLoad is the fraction of a source's weight at a backend that is proportional to its load there.
+// The rest is proportional to its total rate, which lets it start to use a new route.
 const byLoad = 0.8
 
 // followPrices moves the split towards the best response to the reported loads.

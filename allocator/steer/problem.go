@@ -8,8 +8,9 @@ import (
 	"gonum.org/v1/gonum/floats"
 )
 
-// Problem is the whole cluster at one instant. A flow for it has a row for each source, with
-// the rate that the source sends to each backend. Its methods but Optimum need it to be valid.
+// Problem describes the entire cluster at one time. A flow is a matrix with a row for each source,
+// which holds the rate that the source sends to each backend. All methods except Optimum require a
+// valid Problem.
 type Problem struct {
 	// Rate is the traffic of each source.
 	Rate     []float64
@@ -130,8 +131,8 @@ func (p *Problem) Costs(flow [][]float64) [][]float64 {
 	return costs
 }
 
-// Used reports whether a route with the rate x counts as used by a source. The solvers only
-// approach 0, so a route counts from a thousandth of the source's rate.
+// Used reports whether a source's route with the rate x counts as used. The solvers never reach
+// exactly 0, so a route counts only above a thousandth of the source's rate.
 func (p *Problem) Used(source int, x float64) bool { return x > p.Rate[source]/1000 }
 
 // Wardrop measures how far a flow is from the optimum, for the worst source and relative to

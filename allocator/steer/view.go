@@ -6,55 +6,57 @@ import (
 	"gonum.org/v1/gonum/floats"
 )
 
-// Source is what a node last heard from one source of traffic.
+// Source is the latest report from one source of traffic.
 type Source struct {
 	// Rate is the traffic that the source has to place. It counts as at least the sum of Load.
 	Rate float64
-	// Limit is the most that the source may admit, or 0 if that is unknown.
+	// Limit is the maximum rate that the source may admit, or 0 if that is unknown.
 	Limit float64
 	// Load is the rate that it sends to each backend, or nil if that is unknown.
 	Load []float64
-	// Delay is the unloaded delay of each of its routes, +Inf for a route that is down, or nil
-	// if unknown. A node passes its own as published, so that all solve the same problem.
+	// Delay is the unloaded delay of each of the source's routes, +Inf for a route that is down, or
+	// nil if unknown. A node passes its own delays as it published them, so that all nodes solve
+	// the same problem.
 	Delay []float64
-	// Silent marks a source that has not been heard for several ticks. Its last allotment
-	// stays reserved, unless it has neither a Limit nor a Rate.
+	// Silent marks a source that has not reported for several ticks. Its last allotment stays
+	// reserved, unless it has neither a Limit nor a Rate.
 	Silent bool
 }
 
-// View is what a node knows in one tick. Sources and backends keep their order between steps.
-// A number that is missing, negative or NaN counts as 0; a delay of NaN counts as +Inf.
+// View is a node's input for one tick. Sources and backends keep their order between steps. A
+// number that is missing, negative or NaN counts as 0; a delay of NaN counts as +Inf.
 type View struct {
 	Backends []Backend
 	Sources  []Source
 	// Self is the node's own index in Sources.
 	Self int
-	// Stale is the age of the peers' rows in ticks, at the 95th percentile.
+	// Stale is the age of the peers' reports in ticks, at the 95th percentile.
 	Stale float64
 	// Other is the load of each backend that no source reports. It may be nil.
 	Other []float64
 }
 
-// source is a Source with every number usable.
+// source is a Source whose numbers have been sanitized.
 type source struct {
 	Source
-	// followsPrices says that the source can be expected to follow prices.
+	// followsPrices is set if the source can be expected to react to prices.
 	followsPrices bool
-	// bid is its rate in the market, and planned the load that the market gives it.
+	// bid is the source's rate as the market solver sees it, and planned is the resulting load by
+	// backend.
 	bid     float64
 	planned []float64
-	// want is how much more than its planned load it may admit.
+	// want is how much the source may admit beyond its planned load.
 	want float64
 }
 
-// cluster is a View with every number usable.
+// cluster is a View whose numbers have been sanitized.
 type cluster struct {
 	backends    []Backend
 	sources     []source
 	self        int
 	stale       float64
 	other, load []float64
-	// rate is the sum over the sources that move.
+	// rate is the total rate of the sources that follow prices.
 	rate float64
 }
 
@@ -101,7 +103,7 @@ func (c *cluster) read(v View) (changed bool) {
 	return changed
 }
 
-// maxDelay keeps a price from vanishing in the rounding of delay plus price.
+// maxDelay bounds delays, so that a price is not lost to rounding when it is added to a delay.
 const maxDelay = 3600
 
 func at(row []float64, j int) float64 {

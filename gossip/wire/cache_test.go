@@ -26,7 +26,7 @@ func TestADecoderThatReadRowsBeforeReadsTheNextAsAFreshOneDoes(t *testing.T) {
 			switch rapid.IntRange(0, 3).Draw(t, "loans or caps") {
 			case 0:
 				r.Sections[0].Loans = []ledger.Loan{{To: 3, Amount: 7}}
-			case 1: // its bytes are the same in the next row, and mean one higher
+			case 1: // the next row has the same bytes, but they decode to a seq that is one higher
 				r.Sections[0].Caps = []ledger.Cap{{Lender: 3, Seq: r.Seq - 1, Amount: 7}}
 			}
 			packet, _, err := from.enc.Row(&r, ep)
@@ -70,7 +70,8 @@ func TestRowsWithEqualContentShareTheirSections(t *testing.T) {
 	if third := read(asks); &third.Sections[0] == &first.Sections[0] || third.Sections[0].Demand[0] != ledger.DemandGrain {
 		t.Error("a row that asks for more shares what one before said")
 	}
-	// The borrower of a loan and the row of a release depend on more than the bytes.
+	// Loans and releases also depend on the row's refs and seq, so equal bytes do not imply equal
+	// sections.
 	lends := *fullRow(22)
 	lends.Seq += 5
 	a := read(lends)
@@ -95,7 +96,7 @@ func TestARowNotNewerThanTheMergedOneIsNotRead(t *testing.T) {
 		{ledger.Row{Inc: r.Inc, Seq: r.Seq}, true},
 		{ledger.Row{Inc: r.Inc, Seq: r.Seq + 1}, true},
 		{ledger.Row{Inc: r.Inc - 1, Seq: r.Seq + 1}, false},
-		{ledger.Row{Inc: r.Inc + 1, Seq: 1}, false}, // below the floor, which the ledger counts
+		{ledger.Row{Inc: r.Inc + 1, Seq: 1}, false}, // an ended incarnation is still decoded, so that the ledger can count the row
 	} {
 		to.dec.SetMerged(func(ledger.NodeID) *ledger.Row { return &c.merged })
 		if _, err := to.dec.Decode(packet); errors.Is(err, StaleError{}) != c.stale {

@@ -8,25 +8,25 @@ import (
 // Message is one packet, decoded. Which fields are set depends on Kind.
 type Message struct {
 	Kind Kind
-	// Row of a KindRow, KindDelta or KindCopy.
+	// Row is set for KindRow, KindDelta and KindCopy.
 	Row *ledger.Row
-	// Inc and Have of a KindRowWanted: the asked node's life, and the seq of the
-	// row that the asker has of it, 0 for none.
+	// Inc and Have are set for KindRowWanted: the publisher's incarnation, and the sequence number
+	// of the newest row that the requester has from it, or 0.
 	Inc, Have uint64
-	// Digest of a KindVector that is now complete (0 while parts are missing) or
-	// of a KindVectorWanted.
+	// Digest is set for KindVectorWanted, and for KindVector once all parts of the vector have
+	// arrived.
 	Digest uint64
-	// ID of a KindEpoch or KindEpochWanted.
+	// ID is set for KindEpoch and KindEpochWanted.
 	ID ledger.EpochID
 	// Epoch is set by the last missing part of a KindEpoch. It stays nil for
 	// other parts and for an epoch that is known already.
 	Epoch *EpochBody
-	// Parcel of a KindParcel.
+	// Parcel is set for KindParcel.
 	Parcel *Parcel
 }
 
-// EpochBody is an epoch as it travels. The body is opaque here: the caller
-// checks that it hashes to ID and derives the rest.
+// EpochBody is a config epoch as it is sent. This package does not interpret Body: the caller
+// checks that it hashes to ID, and parses it.
 type EpochBody struct {
 	ID, Parent ledger.EpochID
 	Root       uint64
@@ -40,25 +40,24 @@ type Decoder struct {
 	vectors *Vectors
 	epochs  func(ledger.EpochID) *ledger.Epoch
 	merged  func(ledger.NodeID) *ledger.Row
-	cells   []allocator.Rate // room for the demand of the row that is being read
+	cells   []allocator.Rate // preallocated space for the demand of the row being decoded
 	names   refCache
 	parts   assemblies
 	learned int                              // names added to the directory, at most MaxLearned
-	cache   map[ledger.NodeID]cachedSections // by publisher, of the newest row read, at most MaxPacket each
+	cache   map[ledger.NodeID]cachedSections // by publisher: the sections of the newest row decoded, at most MaxPacket each
 
 	// Scratch of one row.
 	ids    []ledger.NodeID // by ref
-	width  int             // of the directory once the row's names are learned
-	extras [][]byte        // into the packet
-	short  bool            // the row's amounts are in the form of deltas
+	width  int             // length of the directory after the row's new names are added
+	extras [][]byte        // slices of the packet
+	short  bool            // the row's amounts use the compact encoding of deltas
 }
 
-// NewDecoder returns a decoder for the lineage with that root fingerprint. epochs
-// returns the epoch of an ID, always the same pointer for the same ID, or nil if
-// it is not known.
+// NewDecoder returns a decoder for the cluster whose first epoch has the hash root. epochs returns
+// the epoch of an ID, always the same pointer for the same ID, or nil if it is unknown.
 //
-// Root 0 accepts every lineage. It is for a joiner that has yet to learn its root
-// from the first epoch it is sent; it then calls SetRoot.
+// Root 0 accepts packets of every cluster. A joining node uses it until it receives its first
+// epoch, and then calls SetRoot.
 func NewDecoder(root uint64, dir *ledger.Directory, vectors *Vectors, epochs func(ledger.EpochID) *ledger.Epoch) *Decoder {
 	return &Decoder{root: root, dir: dir, vectors: vectors, epochs: epochs, names: refCache{dir: dir}, cache: map[ledger.NodeID]cachedSections{}}
 }
@@ -68,11 +67,11 @@ func NewDecoder(root uint64, dir *ledger.Directory, vectors *Vectors, epochs fun
 // as lost, and every row is read.
 func (d *Decoder) SetMerged(merged func(ledger.NodeID) *ledger.Row) { d.merged = merged }
 
-// SetRoot changes the lineage, for a node that learned it only after its start.
+// SetRoot sets the cluster's root hash, for a node that did not have it at startup.
 func (d *Decoder) SetRoot(root uint64) { d.root = root }
 
-// Node translates the publisher in a row's header. It reports false while the
-// epoch is unknown and for publishers outside the epoch's rosters.
+// Node returns the ID of the publisher in a row's header. It returns false while the epoch is
+// unknown, and for publishers that are members of neither the epoch nor its parent.
 func (d *Decoder) Node(h Header) (ledger.NodeID, bool) {
 	if !h.Kind.isRow() {
 		return 0, false
@@ -134,8 +133,8 @@ func (d *Decoder) Decode(packet []byte) (Message, error) {
 	}
 }
 
-// rest skips the n fields of a later minor, refuses bytes behind them and
-// returns the packet's first error.
+// rest skips n fields that a later minor version added, rejects trailing bytes, and returns the
+// packet's first error.
 func (r *reader) rest(n int) error {
 	r.skip(n, "later")
 	r.end()

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// base reads the distance of a base from the row seq.
+// base reads a delta's base, as its distance from the row's sequence number.
 func (r *reader) base(seq uint64, needed bool) uint64 {
 	base := r.uint(MaxValue, "base")
 	if base == 0 && needed || base >= max(seq, 1) {
@@ -16,9 +16,9 @@ func (r *reader) base(seq uint64, needed bool) uint64 {
 	return base
 }
 
-// copyFrame is the part of a copy that only copies have.
+// copyFrame holds the fields that only the per-peer copy of a row has.
 type copyFrame struct {
-	of        int // ref
+	of        int // ref of the peer for which the copy was made
 	inc, code uint64
 }
 
@@ -39,8 +39,8 @@ func (d *Decoder) only(row *ledger.Row, f *copyFrame) error {
 	return nil
 }
 
-// changes rebuilds row.Sections from the newest row merged of its publisher. Only
-// what changed takes new memory, beside one slice of section headers.
+// changes rebuilds row.Sections by applying a delta to the publisher's newest merged row. It
+// allocates only for the changed parts, and one slice of section headers.
 func (d *Decoder) changes(row *ledger.Row, f *rowFrame) error {
 	base, err := d.baseOf(row, f)
 	if err != nil {
@@ -80,13 +80,14 @@ func (d *Decoder) stale(row *ledger.Row) bool {
 	return m != nil && m.Inc == row.Inc && m.Seq >= row.Seq
 }
 
-// baseOf returns a row that the changes can be applied to: any of the life and
-// epoch that is not older than the base and not newer than the row.
+// baseOf returns a row to which the delta can be applied: the publisher's newest merged row, if it
+// has the same incarnation and epoch, and is neither older than the delta's base nor newer than the
+// delta.
 func (d *Decoder) baseOf(row *ledger.Row, f *rowFrame) (*ledger.Row, error) {
 	m := d.mergedOf(row)
 	lost := &LostBaseError{Node: row.Node, Inc: row.Inc, Base: row.Seq - f.base, Seq: row.Seq}
 	switch {
-	case int(row.Node) >= d.dir.Len(): // not learned from a row that was not read
+	case int(row.Node) >= d.dir.Len(): // a rejected row adds no name to the directory
 		lost.Node = -1
 		return nil, lost
 	case m == nil || m.Inc < row.Inc:

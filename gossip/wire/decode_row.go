@@ -11,25 +11,25 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// rowFrame is a row whose fields were read but whose bins were not. They alias
-// the packet.
+// rowFrame is a row whose msgpack fields have been read, but whose binary fields are not yet
+// decoded. Those alias the packet.
 type rowFrame struct {
 	Header
 	marks, term uint64
 	digest      uint32
 	clock       uint32 // 0 if absent
-	sections    []byte // or changes
-	base        uint64 // distance of the base's seq; 0: all sections
+	sections    []byte // all sections, or a delta's changes
+	base        uint64 // the row's seq minus the base's seq; 0 if the row has all sections
 	copy        copyFrame
-	vector      uint64 // the digest of incs if those are in the packet
-	incs        []byte // nil if not in the packet
+	vector      uint64 // digest of the incarnation vector; computed from incs if the packet has them
+	incs        []byte // the incarnation vector, or nil if it is not in the packet
 	heard, wait []byte
 	pressure    []byte
 	tagged      []byte
 }
 
-// row reads the frame, resolves the refs, then reads the bins. It keeps an inline vector
-// and learns new names only if the whole row is valid.
+// row decodes a row: it reads the fields, resolves the refs, then decodes the binary fields. It
+// stores an inline vector and adds new names to the directory only if the entire row is valid.
 func (d *Decoder) row(r *reader, h Header, fields int) (*ledger.Row, error) {
 	f := d.frame(r, h, fields)
 	if err := r.err(); err != nil {
@@ -104,7 +104,7 @@ func (d *Decoder) frame(r *reader, h Header, fields int) (f rowFrame) {
 	}
 	if h.Kind == KindCopy {
 		f.copy = r.copyFrame()
-		fields += 2 // there is no vector and no heard
+		fields += 2 // a copy has no vector field and no heard field
 	} else {
 		if fields > 0 {
 			f.vector, f.incs = r.vector()
@@ -147,7 +147,7 @@ func (r *reader) vector() (digest uint64, incs []byte) {
 	return digestOf(incs), incs
 }
 
-// readExtras reads names into d.extras: each once, sorted.
+// readExtras reads the row's extra node names into d.extras. They must be sorted and unique.
 func (d *Decoder) readExtras(r *reader) {
 	for range r.array(MaxExtras, "extras") {
 		name := r.name("extras")
@@ -162,8 +162,8 @@ func (d *Decoder) readExtras(r *reader) {
 	}
 }
 
-// resolve fills d.ids. Names that the directory lacks get the numbers it would
-// give them next; learn makes that true once the row has passed.
+// resolve fills d.ids. Names that the directory lacks get the IDs that it would assign next; learn
+// adds them once the row has been validated.
 func (d *Decoder) resolve(n *refTable) error {
 	d.ids = append(d.ids[:0], n.ids...)
 	next := d.dir.Len()
@@ -185,7 +185,7 @@ func (d *Decoder) resolve(n *refTable) error {
 	return nil
 }
 
-// learn adds the row's new names to the directory. A name outside the rosters comes from
+// learn adds the row's new names to the directory. A name outside the membership rosters comes from
 // an epoch that this node never saw, and rule "wait-set" needs it.
 func (d *Decoder) learn(n *refTable) error {
 	before := d.dir.Len()
@@ -200,8 +200,8 @@ func (d *Decoder) learn(n *refTable) error {
 	return nil
 }
 
-// heard fills row.Heard, with room for the row's new names. It stays nil if the row does
-// not carry it.
+// heard fills row.Heard, sized to include the row's new names. It stays nil if the row does not
+// carry the field.
 func (d *Decoder) heard(row *ledger.Row, f *rowFrame) error {
 	if len(f.heard) == 0 {
 		if len(f.incs) > 0 {
@@ -248,12 +248,12 @@ func heardOf(seq, inc, code uint64) (h ledger.Heard, ok bool) {
 
 func (d *Decoder) unknownVector(node ledger.NodeID, digest uint64) error {
 	if int(node) >= d.dir.Len() {
-		node = -1 // not learned from a row that was not read
+		node = -1 // a rejected row adds no name to the directory
 	}
 	return &UnknownVectorError{Node: node, Digest: digest}
 }
 
-// wait fills row.Extra in the order of refs.
+// wait decodes the row's wait set into row.Extra, in the order of refs.
 func (d *Decoder) wait(row *ledger.Row, b []byte) error {
 	r := reader{b: b}
 	for ref := 0; r.left() > 0 && r.why == ReasonNone; {
@@ -272,7 +272,7 @@ func (d *Decoder) wait(row *ledger.Row, b []byte) error {
 	return r.err()
 }
 
-// amount reads the amount of a loan or cap in the form that the row has.
+// amount reads the amount of a loan or cap (release), in the encoding that the current row uses.
 func (d *Decoder) amount(r *reader, field string) allocator.Rate {
 	if !d.short {
 		return r.rate(field)
@@ -319,7 +319,7 @@ func plain(sections []ledger.Section) bool {
 // freshSections reads the sections into one allocation, sized for the epoch's budgets but
 // bounded by the packet's length.
 func (d *Decoder) freshSections(row *ledger.Row, f *rowFrame, ep *ledger.Epoch) error {
-	const minimum = 3 // bytes of a section
+	const minimum = 3 // minimum size of a section in bytes
 	r := &reader{b: f.sections}
 	if r.left() == 0 {
 		return nil
@@ -370,9 +370,9 @@ func (d *Decoder) section(r *reader, row *ledger.Row, self int) (s ledger.Sectio
 	return s
 }
 
-// demandOf returns room for the demand of k classes.
+// demandOf returns a slice for the demand of k classes.
 func (d *Decoder) demandOf(k int) []allocator.Rate {
-	if k > len(d.cells) { // not what the epoch says; the ledger will refuse it
+	if k > len(d.cells) { // more classes than the epoch has; the ledger will reject the row
 		return make([]allocator.Rate, k)
 	}
 	cells := d.cells[:k:k]
@@ -386,8 +386,8 @@ func (r *reader) demand() allocator.Rate {
 
 func (r *reader) rate(field string) allocator.Rate { return allocator.Rate(r.varint(MaxValue, field)) }
 
-// count reads how many entries of at least size bytes each follow, and refuses fewer than
-// least.
+// count reads the number of following entries, each of at least size bytes, and rejects a number
+// below minimum.
 func (d *Decoder) count(r *reader, size, minimum int, field string) int {
 	n := int(r.varint(uint64(len(d.ids)), field))
 	if n < minimum {
@@ -402,7 +402,8 @@ func (d *Decoder) count(r *reader, size, minimum int, field string) int {
 	return n
 }
 
-// nextRef reads a ref above the one before it and other than the publisher's.
+// nextRef reads a ref (a node's index in the row's names), which must be above the previous one and
+// differ from the publisher's.
 func (d *Decoder) nextRef(r *reader, last *int, self int, field string) ledger.NodeID {
 	ref := int(r.varint(uint64(len(d.ids)-1), field))
 	if ref <= *last || ref == self {

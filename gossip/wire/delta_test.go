@@ -77,9 +77,9 @@ func (m *merger) take(packet []byte) error {
 	return nil
 }
 
-// Whatever is lost, repeated, late or relayed, a row that a receiver rebuilds is
-// the one that was published under its number, and one question brings a receiver
-// that lacks a base up to date.
+// Under any loss, duplication, delay or relaying, a row that a receiver rebuilds from deltas equals
+// the published row with that sequence number. One request brings a receiver that lacks a base up
+// to date.
 func TestRebuiltRowsAreThePublishedOnes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const n = 6
@@ -189,7 +189,7 @@ func TestADeltaReachesBackAsFarAsItsBytesAllow(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := r.Seq
-	for range 10 { // quiet rows: a receiver that missed nine still reads the tenth
+	for range 10 { // unchanged rows: a receiver that missed nine can still decode the tenth
 		r = next(r, rng, 0.002)
 		packet, extra, err := from.enc.Row(r, ep)
 		if err != nil || len(packet) > MaxDelta {
@@ -254,7 +254,7 @@ func TestADeltaAcrossEpochsOrIncarnationsIsLost(t *testing.T) {
 		t.Errorf("the first row of an epoch goes as %v", h.Kind)
 	}
 	r = next(r, rng, 0.01)
-	packet, _, _ := from.enc.Row(r, ep2) // since the row that was lost
+	packet, _, _ := from.enc.Row(r, ep2) // a delta whose base is the lost row
 	lost, ok := errors.AsType[*LostBaseError](receiver.take(bytes.Clone(packet)))
 	if !ok || lost.Have != 0 {
 		t.Errorf("%+v", lost)

@@ -137,29 +137,28 @@ const (
 	FormatMinor = 0
 )
 
-// Limits on everything that arrives. All are part of the format: raising one
-// needs every node to know it.
+// Limits on all received data. They are part of the format: raising one requires upgrading every
+// node.
 const (
-	// MaxPacket is the size in bytes up to which a packet may be a datagram:
-	// 1280 (the smallest IPv6 MTU) less IP, UDP, label, encryption, MAC and the
-	// frame around a packet, with names of up to 30 bytes.
+	// MaxPacket is the maximum size in bytes of a packet sent as a datagram: 1280 (the smallest
+	// IPv6 MTU) minus IP, UDP, label, encryption, MAC and the frame around a packet, with names of
+	// up to 30 bytes.
 	MaxPacket = 1100
-	// MaxDelta is the size in bytes that a delta has at most, if it can: with
-	// the frame, the encryption and the label around it, a datagram of 1000.
+	// MaxDelta is the target maximum size of a delta, in bytes. With frame, encryption and label,
+	// it makes a datagram of 1000 bytes.
 	MaxDelta = 920
-	// MaxLong is the size in bytes up to which a packet is read at all. Between
-	// MaxPacket and MaxLong it can come by stream only.
+	// MaxLong is the maximum size in bytes of any packet. A packet above MaxPacket must be sent by
+	// stream.
 	MaxLong = 64 << 10
 	// MaxState is the size in bytes of the longest push/pull state that [Packets] reads.
 	MaxState = 4 << 20
-	// MaxStateSent is the size in bytes of the longest state that [AppendState] builds.
-	// A node's transport drops a longer one whole.
+	// MaxStateSent is the size in bytes of the longest state that [AppendState] builds. A node's
+	// transport drops a longer state entirely.
 	MaxStateSent = 1 << 20
-	// MaxName is the length of a node name in bytes; names are valid UTF-8 and
-	// not empty.
+	// MaxName is the maximum length of a node name in bytes. Names are valid UTF-8 and not empty.
 	MaxName = 64
-	// MaxNodes bounds a roster, MaxExtras the names of one row outside the
-	// rosters, and MaxRefs everything a row can refer to.
+	// MaxNodes bounds an epoch's membership roster, MaxExtras the names in one row that are in
+	// neither its epoch's roster nor the parent's, and MaxRefs all names that a row can refer to.
 	MaxNodes  = 4096
 	MaxExtras = 256
 	MaxRefs   = 2*MaxNodes + MaxExtras
@@ -184,7 +183,7 @@ type Kind uint8
 
 // The kinds of packet. The numbers are part of the format.
 const (
-	KindUnknown Kind = iota // of a later version: skip it
+	KindUnknown Kind = iota // from a later version: skip the packet
 	KindRow
 	KindVector
 	KindVectorWanted
@@ -229,11 +228,11 @@ func (k Kind) String() string {
 // isRow reports whether packets of the kind carry a row in some form.
 func (k Kind) isRow() bool { return k == KindRow || k == KindDelta || k == KindCopy }
 
-// ForAll reports whether packets of the kind carry a row that means the same to
-// every node, so that it may be relayed and told from a duplicate by Peek.
+// ForAll reports whether packets of the kind carry a row that is valid for every receiver, so that
+// it may be relayed, and deduplicated with Peek.
 func (k Kind) ForAll() bool { return k == KindRow || k == KindDelta }
 
-// RootTag returns the 32 bits by which packets name the lineage root. Two
-// clusters share a tag once in 2^32; their rows are then still refused, because
-// they name epochs that the other never heard of.
+// RootTag returns the 32-bit tag by which packets identify their cluster, given the hash of its
+// first epoch. Two clusters share a tag once in 2^32; their rows are then still rejected, because
+// they refer to unknown epochs.
 func RootTag(root uint64) uint32 { return uint32(root ^ root>>32) }

@@ -18,7 +18,7 @@ type Encoder struct {
 	vectors *Vectors
 	current vectorState
 	history history
-	limit   int // bytes that deltas are kept within, if they can be
+	limit   int // target maximum size of a delta, in bytes
 
 	buf bytes.Buffer
 	out *msgpack.Encoder // into buf
@@ -30,28 +30,28 @@ type Encoder struct {
 	wait     []byte
 	pressure []byte
 	waiting  []bool // by ref
-	sections []byte // all of them, or changes since base
-	base     uint64 // seq of the row less that of the base; 0: all sections
+	sections []byte // all sections, or the changes since base
+	base     uint64 // the row's seq minus the base's seq; 0 if the row has all sections
 	pairs    []pair
 	copied   copied
 }
 
-// vectorState says which vector the rows refer to and how often that one was
-// published.
+// vectorState identifies the incarnation vector that this node's rows refer to, and counts the rows
+// that have used it.
 type vectorState struct {
 	digest uint64
 	rows   uint64
 }
 
-// A changed vector goes with the next few rows, in case some are lost, and then
+// A changed incarnation vector is sent with the next few rows, in case some are lost, and then
 // periodically, for nodes that have joined since.
 const (
 	freshRows  = 3
 	repeatRows = 16
 )
 
-// NewEncoder returns an encoder for the lineage with that root fingerprint.
-// Vectors and the directory are shared with the node's Decoder.
+// NewEncoder returns an encoder for the cluster whose first epoch has the hash root. vectors and
+// dir are shared with the node's Decoder.
 func NewEncoder(root uint64, dir *ledger.Directory, vectors *Vectors) *Encoder {
 	e := &Encoder{root: root, dir: dir, vectors: vectors, names: refCache{dir: dir}, limit: MaxDelta}
 	e.buf.Grow(MaxPacket)
@@ -59,11 +59,11 @@ func NewEncoder(root uint64, dir *ledger.Directory, vectors *Vectors) *Encoder {
 	return e
 }
 
-// SetLimit sets the size in bytes, at most MaxDelta, up to which the next deltas reach
-// back to older bases. Changes since the previous row are sent in any case.
+// SetLimit sets the size in bytes, at most MaxDelta, up to which deltas also repeat older changes.
+// The changes since the previous row are always sent.
 func (e *Encoder) SetLimit(bytes int) { e.limit = min(bytes, MaxDelta) }
 
-// SetRoot changes the lineage, for a node that learned it only after its start.
+// SetRoot sets the cluster's root hash, for a node that did not have it at startup.
 func (e *Encoder) SetRoot(root uint64) { e.root = root }
 
 // start begins a packet of n fields after the ones all packets share.
@@ -92,33 +92,31 @@ func (e *Encoder) epochID(id ledger.EpochID) {
 // finish returns a copy of the packet.
 func (e *Encoder) finish() []byte { return slices.Clone(e.buf.Bytes()) }
 
-// EpochWanted returns a packet that asks a peer for an epoch. The answer is
-// [Encoder.Epoch].
+// EpochWanted returns a packet that requests an epoch from a peer. The response is [Encoder.Epoch].
 func (e *Encoder) EpochWanted(id ledger.EpochID) []byte {
 	e.start(KindEpochWanted, epochWantedFields-headFields)
 	e.epochID(id)
 	return e.finish()
 }
 
-// LineageWanted returns a packet that asks a peer for the epoch that it works
-// under. An encoder of root 0 makes one that every lineage reads. The answer is
-// [Encoder.Epoch].
+// LineageWanted returns a packet that requests a peer's current epoch. If the encoder has root 0,
+// every cluster accepts the packet. The response is [Encoder.Epoch].
 func (e *Encoder) LineageWanted() []byte {
 	e.start(KindLineageWanted, lineageWantedFields-headFields)
 	return e.finish()
 }
 
-// VectorWanted returns a packet that asks a peer for an incarnation vector. The
-// answer is [Encoder.Vector].
+// VectorWanted returns a packet that requests an incarnation vector from a peer. The response is
+// [Encoder.Vector].
 func (e *Encoder) VectorWanted(digest uint64) []byte {
 	e.start(KindVectorWanted, vectorWantedFields-headFields)
 	e.uint(digest)
 	return e.finish()
 }
 
-// RowWanted returns a packet that asks the publisher for its newest row, in the
-// life inc, for a node that has row have of it (0 for none). The answer is
-// [Encoder.Repair].
+// RowWanted returns a packet that requests a publisher's newest row. inc is the publisher's
+// incarnation, and have is the sequence number of the newest row that this node has from it, or 0.
+// The response is [Encoder.Repair].
 func (e *Encoder) RowWanted(inc, have uint64) []byte {
 	e.start(KindRowWanted, rowWantedFields-headFields)
 	e.uint(inc)
@@ -126,9 +124,9 @@ func (e *Encoder) RowWanted(inc, have uint64) []byte {
 	return e.finish()
 }
 
-// Vector returns the packets that carry the vector of that digest, published by
-// this node or by another, or nil if it is not stored. A vector of n names takes
-// about n/125 packets; the caller limits how often it answers.
+// Vector returns the packets that carry the incarnation vector with that digest, whichever node
+// published it, or nil if it is not stored. A vector of n names takes about n/125 packets; the
+// caller limits how often it responds.
 func (e *Encoder) Vector(digest uint64) [][]byte {
 	incs := e.vectors.get(digest)
 	if incs == nil {

@@ -11,20 +11,20 @@ import (
 type history struct {
 	last    *ledger.Row
 	seq     uint64       // of last
-	first   uint64       // seq of the first row of this life and epoch
+	first   uint64       // seq of the first row of this incarnation and epoch
 	changed []changeSeqs // by section
-	seqs    []uint64     // of the rows before last, rising: what may be a base
+	seqs    []uint64     // of the rows before last, ascending: the possible bases of a delta
 }
 
-// changeSeqs are the seqs of the rows in which the parts of a section last changed.
+// changeSeqs holds the sequence numbers of the rows in which each part of a section last changed.
 type changeSeqs struct{ ceiling, demand, loans, caps uint64 }
 
-// historyMax is how many rows back a base may be: 12 s of ticks. A peer that has missed
-// more asks for the row.
+// historyMax is how many rows back a delta's base may be: 12 s of ticks. A peer that has missed
+// more requests the row.
 const historyMax = 64
 
-// note records the next row. One of another life or epoch, or out of order, resets the
-// history.
+// note records this node's next row. A row of another incarnation or epoch, or one that is out of
+// order, resets the history.
 func (h *history) note(r *ledger.Row) {
 	switch {
 	case h.last == nil || h.last.Node != r.Node || h.last.Inc != r.Inc || h.last.Epoch != r.Epoch ||
@@ -111,8 +111,9 @@ func (e *Encoder) putChanges(r *ledger.Row, n *refTable, self int, base uint64) 
 	return nil
 }
 
-// tryFullRow writes the row with all sections and reports whether it fits in a datagram. It
-// skips a row that is certainly too large, unless there is no base for a delta.
+// tryFullRow writes the row with all sections and reports whether it fits in a datagram. It skips a
+// row that is certainly too large. Without a base for a delta, it always writes the row and returns
+// true.
 func (e *Encoder) tryFullRow(r *ledger.Row, n *refTable, self int, digest uint64) (fits bool, err error) {
 	alone := len(e.history.seqs) == 0
 	minimum := len(e.heard)
@@ -132,7 +133,7 @@ func (e *Encoder) tryFullRow(r *ledger.Row, n *refTable, self int, digest uint64
 // oldestBase writes the changes since the oldest base for which write returns a size
 // within the limit. A newer base never gives a larger packet, so it uses binary search.
 func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() int) error {
-	low, high := 0, len(e.history.seqs)-1 // high is taken if nothing fits
+	low, high := 0, len(e.history.seqs)-1 // falls back to the newest base if none fits
 	for {
 		at := (low + high) / 2
 		if err := e.putChanges(r, n, self, e.history.seqs[at]); err != nil {
@@ -150,10 +151,10 @@ func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() 
 	}
 }
 
-// Repair encodes the newest row for a node that has row have of the life inc: as
-// a delta from there, or whole. The packet is valid until the next call. It may be
-// over MaxPacket: send it by stream then. It is nil if no row was encoded yet or
-// the asker is up to date. The caller limits how often it answers.
+// Repair encodes this node's newest row for a peer that has row have of incarnation inc: as a delta
+// from that row, or in full. The packet is valid until the next call. If it is over MaxPacket, send
+// it by stream. It is nil if no row was encoded yet or the peer is up to date. The caller limits
+// how often it responds.
 func (e *Encoder) Repair(ep *ledger.Epoch, inc, have uint64) ([]byte, error) {
 	h := &e.history
 	r := h.last
@@ -173,15 +174,15 @@ func (e *Encoder) Repair(ep *ledger.Epoch, inc, have uint64) ([]byte, error) {
 	return e.writeLong(r, self, false)
 }
 
-// copied is the row that copies are being made of.
+// copied is the row from which [Encoder.Copy] makes per-peer copies.
 type copied struct {
 	row   *ledger.Row
 	names *refTable
 	self  int
 }
 
-// StartCopies prepares r, published at ep, for [Encoder.Copy]. The errors are
-// those of Row. No other method may be called before the last copy was made.
+// StartCopies prepares r, published under epoch ep, for [Encoder.Copy]. It returns the same errors
+// as Row. No other method may be called until the last copy is made.
 func (e *Encoder) StartCopies(r *ledger.Row, ep *ledger.Epoch) error {
 	n, self, err := e.prepare(r, ep)
 	if err != nil {
@@ -198,15 +199,15 @@ func (e *Encoder) StartCopies(r *ledger.Row, ep *ledger.Epoch) error {
 	return nil
 }
 
-// Copy returns the copy of the row for one peer, valid until the next call. One
-// over MaxPacket goes by stream. It is nil for a peer outside the epoch's rosters,
-// which gets the row itself.
+// Copy returns the copy of the row for one peer, valid until the next call. Send a copy over
+// MaxPacket by stream. The result is nil for a peer that is a member of neither the epoch nor its
+// parent; such a peer gets the row itself.
 func (e *Encoder) Copy(to ledger.NodeID) []byte {
 	r, ref := e.copied.row, e.copied.names.ref(to)
 	if ref < 0 {
 		return nil
 	}
-	tail := max(3, e.tailFields(r)-2) // a copy has no vector and no heard
+	tail := max(3, e.tailFields(r)-2) // a copy has no vector field and no heard field
 	e.startRow(r, e.copied.self, KindCopy, copyFields+tail)
 	e.uint(e.base)
 	e.uint(uint64(ref))

@@ -9,23 +9,20 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Row encodes r, which was published at ep: whole if that fits in a datagram,
-// else as a delta (see the package comment). The packet is valid until the next
-// call of any method. Rows of one publisher must be encoded in order.
+// Row encodes r, which was published under epoch ep: in full if that fits in a datagram, and
+// otherwise as a delta (see the package comment). The packet is valid until the next call of any
+// method. Rows of one publisher must be encoded in order.
 //
-// While the vector that the row refers to is fresh and does not fit into the
-// row, extra contains it in separate packets, to be sent beside the row; they are
-// the caller's to keep. That, a vector used for the first time and an epoch seen
-// for the first time are the only cases that allocate.
+// While the row's incarnation vector is new and does not fit into the row, extra contains it in
+// separate packets, to be sent with the row; the caller may keep those. Row allocates only in that
+// case, for a vector used for the first time, and for an epoch seen for the first time.
 //
-// A packet over MaxPacket is returned together with a *[TooLargeError]: it is
-// complete, and the caller counts it and sends it by stream. With any other error
-// there is no packet: a *[MalformedError] for a row that the format cannot carry,
-// a *[ForeignRootError] for an epoch of another lineage, a *[TooLargeError] for a
-// row over MaxLong.
-// Errors name the first error; nothing is ever left out or rounded up. The term
-// is rounded down to milliseconds, which is safe: a borrower uses the smaller
-// term, and the lender waits by its own.
+// A packet over MaxPacket is returned together with a *[TooLargeError]: it is complete, and the
+// caller counts it and sends it by stream. With any other error there is no packet: a
+// *[MalformedError] for a row that the format cannot carry, a *[ForeignRootError] for an epoch of
+// another cluster, a *[TooLargeError] for a row over MaxLong. Only the first error is reported;
+// nothing is ever omitted or rounded up. The term is rounded down to milliseconds, which is safe: a
+// borrower uses the shorter term, and the lender waits for its own.
 func (e *Encoder) Row(r *ledger.Row, ep *ledger.Epoch) (packet []byte, extra [][]byte, err error) {
 	names, self, err := e.prepare(r, ep)
 	if err != nil {
@@ -71,9 +68,9 @@ func limited(packet []byte, extra [][]byte) ([]byte, [][]byte, error) {
 	return packet, extra, nil
 }
 
-// Whole encodes any node's row with all its sections, and with its
-// vector if the cluster is small: for a push/pull state, whose reader may know
-// nothing yet. The packet is valid until the next call; it may be over MaxPacket.
+// Whole encodes any node's row with all its sections, and with its incarnation vector if the
+// cluster is small. It is for a push/pull state, whose receiver may have no earlier data. The
+// packet is valid until the next call, and may be over MaxPacket.
 func (e *Encoder) Whole(r *ledger.Row, ep *ledger.Epoch) ([]byte, error) {
 	names, self, err := e.prepare(r, ep)
 	if err != nil {
@@ -85,7 +82,8 @@ func (e *Encoder) Whole(r *ledger.Row, ep *ledger.Epoch) ([]byte, error) {
 	return e.writeLong(r, self, len(e.incs) > 0 && len(e.incs) <= inlineMax)
 }
 
-// writeLong writes a row that may go by stream, and stores its vector for peers that ask.
+// writeLong writes a row that may be sent by stream, and stores its incarnation vector for peers
+// that request it.
 func (e *Encoder) writeLong(r *ledger.Row, self int, inline bool) ([]byte, error) {
 	digest := uint64(0)
 	if len(e.incs) > 0 {
@@ -99,11 +97,12 @@ func (e *Encoder) writeLong(r *ledger.Row, self int, inline bool) ([]byte, error
 	return e.buf.Bytes(), nil
 }
 
-// inlineMax is the size in bytes of a vector that is worth repeating in each of
-// several packets to one receiver: 64 names.
+// inlineMax is the maximum size in bytes of an incarnation vector that is repeated in each row of a
+// push/pull state: 64 names.
 const inlineMax = 64 * 8
 
-// vectorOf says which vector the row refers to and whether it is due to be sent.
+// vectorOf returns the digest of the row's incarnation vector, and whether the vector must be sent
+// because it is new (fresh) or periodically (repeat).
 func (e *Encoder) vectorOf() (digest uint64, fresh, repeat bool) {
 	if len(e.incs) == 0 {
 		return 0, false, false
@@ -117,13 +116,13 @@ func (e *Encoder) vectorOf() (digest uint64, fresh, repeat bool) {
 	repeat = g.rows%repeatRows == 0
 	g.rows++
 	if fresh || repeat {
-		e.vectors.put(digest, e.incs) // kept as long as this node publishes it
+		e.vectors.put(digest, e.incs) // keeps the vector cached as long as this node publishes it
 	}
 	return digest, fresh, repeat
 }
 
-// prepare checks the row and fills the scratch with its parts but the sections.
-// It returns the epoch's names and the publisher's ref.
+// prepare validates the row and encodes all its parts except the sections into the scratch space.
+// It returns the epoch's table of refs and the publisher's ref.
 func (e *Encoder) prepare(r *ledger.Row, ep *ledger.Epoch) (n *refTable, self int, err error) {
 	if ep.Root != e.root {
 		return nil, 0, &ForeignRootError{Tag: RootTag(ep.Root)}
@@ -192,8 +191,8 @@ func (e *Encoder) gatherExtras(r *ledger.Row, n *refTable) error {
 	return nil
 }
 
-// mention notes id if it is outside the epoch's names. It reports false for a
-// number that is not in the directory.
+// mention adds id to the row's extra names if the epoch does not list it. It returns false for an
+// ID that is not in the directory.
 func (e *Encoder) mention(n *refTable, id ledger.NodeID) bool {
 	if n.ref(id) >= 0 {
 		return true
@@ -207,7 +206,7 @@ func (e *Encoder) mention(n *refTable, id ledger.NodeID) bool {
 	return true
 }
 
-// ref returns the ref of a name that was mentioned.
+// ref returns the ref of a node that the epoch lists or that was passed to mention.
 func (e *Encoder) ref(n *refTable, id ledger.NodeID) int {
 	if ref := n.ref(id); ref >= 0 {
 		return ref
@@ -215,7 +214,7 @@ func (e *Encoder) ref(n *refTable, id ledger.NodeID) int {
 	return len(n.ids) + slices.Index(e.extras, id)
 }
 
-// id returns the name behind a ref.
+// id returns the node ID of a ref.
 func (e *Encoder) id(n *refTable, ref int) ledger.NodeID {
 	if ref < len(n.ids) {
 		return n.ids[ref]
@@ -223,8 +222,8 @@ func (e *Encoder) id(n *refTable, ref int) ledger.NodeID {
 	return e.extras[ref-len(n.ids)]
 }
 
-// putHeard fills heard and the incarnation vector; both stay empty if the row does
-// not carry Heard. A Heard of zeros is carried: it says that nobody was heard.
+// putHeard encodes r.Heard and the incarnation vector; both stay empty if the row does not carry
+// Heard. A Heard of all zeros is encoded, and means that the publisher has received no rows.
 func (e *Encoder) putHeard(r *ledger.Row, n *refTable) error {
 	e.heard, e.incs = e.heard[:0], e.incs[:0]
 	if len(r.Heard) == 0 {
@@ -241,7 +240,7 @@ func (e *Encoder) putHeard(r *ledger.Row, n *refTable) error {
 		}
 		e.heard = binary.AppendUvarint(e.heard, heardCode(r.Seq, h))
 		if h == (ledger.Heard{}) && id == r.Node {
-			h.Inc = r.Inc // so that quiet nodes share one vector
+			h.Inc = r.Inc // so that all nodes of a stable cluster have the same vector
 		}
 		e.incs = binary.BigEndian.AppendUint64(e.incs, h.Inc)
 	}
@@ -258,11 +257,11 @@ func heardCode(seq uint64, h ledger.Heard) uint64 {
 	return heardNever
 }
 
-// Codes of what was heard of a name.
+// Codes for one entry of the heard field.
 const (
-	heardNever       = 0 // nothing
+	heardNever       = 0 // the publisher has no record of the node
 	heardIncarnation = 1 // the incarnation is known, but no row of it was merged
-	heardRow         = 2 // and more: a row, by the distance of its seq from the own
+	heardRow         = 2 // this and higher codes: a merged row, by the distance of its seq from the publisher's
 )
 
 // zigzag returns the difference own - other of two numbers up to MaxValue as an
@@ -272,13 +271,13 @@ func zigzag(own, other uint64) uint64 {
 	return uint64(d)<<1 ^ uint64(d>>63)
 }
 
-// unzigzag returns the other number.
+// unzigzag is the inverse of zigzag: it returns other, given own and the code.
 func unzigzag(own, code uint64) uint64 {
 	return own - (code>>1 ^ -(code & 1))
 }
 
-// putWait fills wait with the lengths of alternate runs of refs out of and in
-// the wait set, ending with one that is in.
+// putWait encodes the row's wait set as run lengths over the refs, alternately outside and inside
+// the set. The last run is inside.
 func (e *Encoder) putWait(r *ledger.Row, n *refTable) {
 	e.wait = e.wait[:0]
 	if len(r.Extra) == 0 {

@@ -10,14 +10,14 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// pair is a loan or a cap on its way to or from the wire.
+// pair is a loan or a cap (release) that is being encoded.
 type pair struct {
 	ref    int
 	seq    uint64 // 0 for a loan
 	amount allocator.Rate
 }
 
-// putSections fills sections with all of them.
+// putSections encodes all sections of r.
 func (e *Encoder) putSections(r *ledger.Row, n *refTable, self int) error {
 	e.sections, e.base = e.sections[:0], 0
 	for i := range r.Sections {
@@ -103,8 +103,8 @@ func (e *Encoder) putCaps(r *ledger.Row, n *refTable, self int, caps []ledger.Ca
 	return e.putPairs(r.Seq, self, "caps")
 }
 
-// putAmount appends the amount of a loan or cap: in a delta without the zeros that
-// a multiple of a power of two ends in.
+// putAmount appends the amount of a loan or cap. In a delta it omits low-order zero bytes, which
+// are common because loans are multiples of a power of two.
 func (e *Encoder) putAmount(a allocator.Rate) {
 	v := uint64(a)
 	if e.base != 0 {
@@ -114,8 +114,8 @@ func (e *Encoder) putAmount(a allocator.Rate) {
 	e.sections = binary.AppendUvarint(e.sections, v)
 }
 
-// amountShifts is how many shifts, by bytes, an amount in a delta may have. Times
-// four, amounts up to MaxValue still fit in 64 bits.
+// amountShifts is the number of possible shifts (0 to 3 bytes) of an amount in a delta. Amounts up
+// to MaxValue still fit in 64 bits when multiplied by it.
 const amountShifts = 4
 
 // putPairs appends the pairs of the row seq, sorted by ref, since the order by NodeID differs

@@ -24,12 +24,12 @@ const (
 	ReasonText          // name empty or not UTF-8
 	ReasonFormat        // another major format
 	ReasonMismatch      // parts, digest or reference that do not fit together
-	ReasonDirectory     // no room to learn another name
+	ReasonDirectory     // the limit on names added to the directory is reached
 	ReasonTooLarge      // larger than may be sent or read
-	ReasonForeignRoot   // another cluster's
-	ReasonUnknownEpoch  // ask for the epoch
-	ReasonUnknownVector // ask for the vector
-	ReasonLostBase      // ask for the row
+	ReasonForeignRoot   // the packet belongs to another cluster
+	ReasonUnknownEpoch  // request the epoch
+	ReasonUnknownVector // request the incarnation vector
+	ReasonLostBase      // request the row
 	ReasonStale         // a row that was merged already
 	ReasonOther         // an error from another package
 	reasonEnd
@@ -72,8 +72,8 @@ func (e *MalformedError) Error() string { return "wire: " + e.Field + ": " + e.W
 // Reason returns Why.
 func (e *MalformedError) Reason() Reason { return e.Why }
 
-// TooLargeError is a packet over MaxPacket (from an encoder, which returns the
-// packet beside it if a stream can carry it) or over MaxLong.
+// TooLargeError reports a packet over MaxLong, or an encoded packet over MaxPacket. In the second
+// case the encoder also returns the packet, which can be sent by stream.
 type TooLargeError struct{ Size int } // bytes
 
 func (e *TooLargeError) Error() string { return fmt.Sprintf("wire: packet of %d bytes", e.Size) }
@@ -123,7 +123,7 @@ type LostBaseError struct {
 	Node      ledger.NodeID // the publisher
 	Inc       uint64
 	Base, Seq uint64
-	Have      uint64 // seq of the newest row of that life merged here, 0 if none
+	Have      uint64 // seq of the newest row of that incarnation that this node has merged, or 0
 }
 
 func (e *LostBaseError) Error() string {

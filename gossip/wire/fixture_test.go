@@ -16,8 +16,8 @@ import (
 
 const testRoot = 0xfeedfacecafe1234
 
-// side is one node's half of a conversation: its own directory, so that the same
-// name has different numbers on the two sides.
+// side is one node's encoder and decoder. Each side has its own directory, so that the same name
+// has different IDs on the two sides.
 type side struct {
 	dir     *ledger.Directory
 	vectors *Vectors
@@ -65,8 +65,8 @@ const tickSeq = 460_123_456 // 200 ms ticks since 2024, in 2026
 
 var testEpoch = ledger.EpochID{Version: 7, Hash: 0xa1b2c3d4e5f60718}
 
-// fullRow is an ordinary row of a budget of 2 classes: node 0 of n, everybody
-// heard within a few ticks, two loans.
+// fullRow returns a typical row of node 0 of n, with one budget of 2 classes and two loans. It
+// acknowledges a recent row of every node.
 func fullRow(n int) *ledger.Row {
 	r := &ledger.Row{
 		Node: 0, Inc: inc(0), Seq: tickSeq, Term: 3 * time.Second, Epoch: testEpoch, Acked: true, Digest: 0xdeadbeef, Clock: 3_456_789_012,
@@ -86,7 +86,8 @@ func fullRow(n int) *ledger.Row {
 	return r
 }
 
-// namedRow is a row without numbers that only mean something on one side.
+// namedRow is a row with names instead of node IDs, so that rows of different sides can be
+// compared.
 type namedRow struct {
 	Node                  string
 	Inc, Seq              uint64
@@ -156,7 +157,7 @@ func mustEqualRows(t fataler, from *side, want *ledger.Row, to *side, got *ledge
 	}
 }
 
-// decodeRow decodes and follows the protocol: an unknown vector is asked for.
+// decodeRow decodes a row, and requests its incarnation vector if that is unknown.
 func decodeRow(t fataler, from, to *side, packet []byte) *ledger.Row {
 	t.Helper()
 	m, err := to.dec.Decode(packet)
@@ -173,7 +174,7 @@ func decodeRow(t fataler, from, to *side, packet []byte) *ledger.Row {
 	return m.Row
 }
 
-// answer lets from answer to's question for a vector.
+// answer delivers to's request for a vector to from, and from's response to to.
 func answer(t fataler, from, to *side, question []byte) {
 	t.Helper()
 	q, err := from.dec.Decode(question)
@@ -192,8 +193,7 @@ func answer(t fataler, from, to *side, question []byte) {
 	}
 }
 
-// pairOf returns two sides that know an epoch of n nodes, the second with other
-// numbers for the names.
+// pairOf returns two sides that have the same epoch of n nodes, but different IDs for the names.
 func pairOf(t *testing.T, n int) (from, to *side, ep *ledger.Epoch) {
 	t.Helper()
 	roster := rosterOf(n)

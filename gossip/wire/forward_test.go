@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// later returns the packet as a later minor might send it: the minor raised and
-// fields of any type appended.
+// later returns the packet as a later minor version might send it, with a higher version and
+// additional fields of any type.
 func later(t *testing.T, packet []byte, more ...any) []byte {
 	t.Helper()
 	r := reader{b: packet}
@@ -39,7 +39,7 @@ func TestFieldsOfALaterMinorAreSkipped(t *testing.T) {
 			t.Fatalf("packet %d: %v", k, err)
 		}
 		if head.Kind == KindRow && fieldsOf(p) < rowFields+5 {
-			continue // the optional fields come before the later ones
+			continue // later fields can only follow all optional fields
 		}
 		got, err := now.dec.Decode(later(t, p, laterFields...))
 		if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// pack writes any values by the library, as a hostile or later peer could.
+// pack encodes arbitrary values with the msgpack library, as a hostile or newer peer could.
 func pack(t testing.TB, fields ...any) []byte {
 	t.Helper()
 	var buf bytes.Buffer
@@ -47,7 +47,7 @@ func incsOf(incs ...uint64) []byte {
 	return b
 }
 
-// Places of a row's fields.
+// Indices of a row's fields.
 const (
 	atFormat = iota
 	atKind
@@ -69,7 +69,7 @@ const (
 
 var tag = uint64(RootTag(testRoot))
 
-// goodRow is the fields of a row by node 1 of three that mentions one stranger.
+// goodRow returns the fields of a valid row by node 1 of three, which mentions one non-member.
 func goodRow() []any {
 	return []any{
 		uint64(16), uint64(KindRow), tag, testEpoch.Version, testEpoch.Hash, uint64(1), uint64(99), uint64(1000), uint64(1),
@@ -317,7 +317,7 @@ func samples(t testing.TB) (s *side, packets [][]byte) {
 	return s, append(packets, epochs...)
 }
 
-// receiver is a side that knows the epoch of the samples under other numbers.
+// receiver returns a side that has the samples' epoch, with different node IDs.
 func receiver() *side {
 	names := rosterOf(22)
 	slices.Reverse(names)

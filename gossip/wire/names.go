@@ -7,12 +7,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// refTable is the list that refs of one epoch's rows index: the roster in the
-// epoch's order, then the parent roster's other names, sorted.
+// refTable maps between node IDs and refs, the indices by which the rows of one epoch refer to
+// nodes. It lists the epoch's members in roster order, then the parent epoch's other members,
+// sorted by name.
 type refTable struct {
 	epoch *ledger.Epoch
 	ids   []ledger.NodeID // by ref
-	refs  []int32         // by NodeID; -1 for a name outside
+	refs  []int32         // by NodeID; -1 for a node that is not listed
 }
 
 // ref returns the ref of id, or -1.
@@ -43,16 +44,16 @@ func (n *refTable) add(id ledger.NodeID) {
 	}
 }
 
-// refCache keeps the lists of the epochs in use. Nodes use one epoch at most
-// times and a few during a change, so eight, replaced in turn, are plenty.
+// refCache caches the refTables of the epochs in use. Nodes usually use one epoch, and a few during
+// a change, so eight entries with round-robin replacement are plenty.
 type refCache struct {
 	dir  *ledger.Directory
 	kept [8]*refTable
 	next int
 }
 
-// of returns the list of ep. Epochs are told apart by pointer: an epoch is
-// immutable and shared (ledger.Epoch).
+// of returns the refTable of ep. Epochs are compared by pointer, since a ledger.Epoch is immutable
+// and shared.
 func (c *refCache) of(ep *ledger.Epoch) (*refTable, error) {
 	for _, n := range c.kept {
 		if n != nil && n.epoch == ep {

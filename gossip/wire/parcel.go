@@ -2,23 +2,23 @@ package wire
 
 import "slices"
 
-// Sizes of parcels, in bytes.
+// Size limits of chunked messages (see [Parcel]), in bytes.
 const (
-	// ParcelPart is the payload of every part but the last.
+	// ParcelPart is the payload size of every chunk except the last.
 	ParcelPart = 60 << 10
-	// MaxParcel bounds a value over all its parts.
+	// MaxParcel bounds the total size of a chunked message.
 	MaxParcel = 64 << 20
 )
 
-// Parcel is one part of a value that is opaque here.
+// Parcel is one chunk of a large message, which this package does not interpret.
 type Parcel struct {
-	Tag           uint8  // what kind of value it is
-	Digest        uint64 // of the whole value
+	Tag           uint8  // the type of the message
+	Digest        uint64 // hash of the entire message
 	Total, Offset int
 	Part          []byte
 }
 
-// Parcel returns the packet of a part.
+// Parcel returns the packet for one chunk.
 func (e *Encoder) Parcel(p Parcel) []byte {
 	e.start(KindParcel, parcelFields-headFields)
 	e.uint(uint64(p.Tag))

@@ -6,11 +6,11 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Vectors and epochs are sent in parts of PartSize bytes; the last is shorter. Each part
-// names the whole, its total length and the part's offset.
+// Incarnation vectors and epochs are sent in parts of PartSize bytes; the last is shorter. Each
+// part identifies the entire value, and carries its total length and the part's offset.
 
-// assemblyKey names what a part is part of. All fields must agree for two parts to
-// belong together.
+// assemblyKey identifies the value to which a part belongs. Two parts belong together only if all
+// fields agree.
 type assemblyKey struct {
 	kind   Kind
 	digest uint64 // of a vector
@@ -19,8 +19,8 @@ type assemblyKey struct {
 	total  int // bytes
 }
 
-// Bounds of the unfinished wholes: their number, and their age counted in parts
-// that arrived since the last one that fitted.
+// Bounds on partly received values: their number, and their age, measured as the number of other
+// parts that have arrived since their last part.
 const (
 	maxAssemblies  = 16
 	maxAssemblyAge = 4096
@@ -28,20 +28,20 @@ const (
 
 type assembly struct {
 	assemblyKey
-	parts [][]byte // by offset/PartSize; nil: not here yet
+	parts [][]byte // by offset/PartSize; nil if not yet received
 	have  int
 	fed   uint64
 }
 
-// assemblies joins parts. Its memory is bounded by maxAssemblies times the largest whole,
-// and grows only with bytes that have arrived.
+// assemblies reassembles values from their parts. Its memory is bounded by maxAssemblies times the
+// largest value, and grows only with the bytes that have arrived.
 type assemblies struct {
 	open  []*assembly
 	clock uint64 // parts seen
 }
 
-// add takes a part, whose length and offset were checked (partFits), and returns
-// the joined bytes once all parts of the whole are here.
+// add stores a part that has passed partFits, and returns the reassembled value once all its parts
+// have arrived.
 func (a *assemblies) add(w assemblyKey, offset int, part []byte) []byte {
 	a.clock++
 	if w.total == len(part) {

@@ -7,8 +7,8 @@ type Header struct {
 	Kind  Kind
 	Root  uint32 // RootTag of the sender's lineage
 	Epoch ledger.EpochID
-	// Ref is the publisher as an index of the epoch's names; [Decoder.Node]
-	// translates it once the epoch is known.
+	// Ref is the publisher's index in the epoch's list of names; [Decoder.Node] translates it once
+	// the epoch is known.
 	Ref      int
 	Inc, Seq uint64
 }
@@ -28,7 +28,7 @@ func Peek(packet []byte) (Header, error) {
 	return h, nil
 }
 
-// The least number of fields of each kind, including the three common ones.
+// The minimum number of fields of each kind, including the three common ones.
 const (
 	headFields          = 3
 	rowFields           = 12
@@ -43,7 +43,7 @@ const (
 	parcelFields        = 8
 )
 
-// fieldsLimit bounds the fields of a packet of a later minor.
+// fieldsLimit bounds the number of fields in a packet of a later minor version.
 const fieldsLimit = 1024
 
 func (k Kind) fields() int {
@@ -76,7 +76,7 @@ func (r *reader) header() (h Header, fields int) {
 	return h, fields - headFields
 }
 
-// rowHeader reads what tells one row from another.
+// rowHeader reads the fields that identify a row.
 func (r *reader) rowHeader(h *Header) (marks uint64) {
 	h.Epoch = r.epochID("epoch")
 	h.Ref = int(r.uint(MaxRefs-1, "node"))

@@ -15,7 +15,7 @@ const (
 	pressureMaskSize
 )
 
-// putPressures fills pressure; it stays empty for a row without any.
+// putPressures encodes r.Pressures. The result is empty if the row has none.
 func (e *Encoder) putPressures(r *ledger.Row) (err error) {
 	b, last := e.pressure[:0], -1
 	for _, p := range r.Pressures {
@@ -47,7 +47,7 @@ func (e *Encoder) putPressures(r *ledger.Row) (err error) {
 	return nil
 }
 
-// readPressures fills row.Pressures. The row has its sections already.
+// readPressures fills row.Pressures. row.Sections must be filled already.
 func readPressures(row *ledger.Row, b []byte) error {
 	r := reader{b: b}
 	for at := -1; r.left() > 0 && r.why == ReasonNone; {

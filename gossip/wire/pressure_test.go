@@ -47,7 +47,7 @@ func TestPressureComesAndGoesInEveryFormOfARow(t *testing.T) {
 	}
 }
 
-// Whatever is accepted as pressure can be written again, as a push/pull state does.
+// Any pressure field that decodes can be encoded again, as a push/pull state requires.
 func FuzzPressure(f *testing.F) {
 	for _, seed := range [][]byte{{4}, {0}, {1, 5}, {1, 5, 6, 7, 0, 0, 3}, {2, 0}, {44}, {0xff}} {
 		f.Add(seed)

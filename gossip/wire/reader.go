@@ -7,9 +7,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// reader is a cursor over bytes from outside. Each read accepts exactly one
-// type. The first error sticks and every later read returns zero, so that
-// callers check once, before they use anything. It never allocates.
+// reader is a cursor over untrusted bytes. Each read accepts exactly one type. After the first
+// error every read returns zero, so callers check once, before they use any result. It never
+// allocates.
 type reader struct {
 	b     []byte
 	i     int
@@ -23,7 +23,7 @@ func (r *reader) fail(why Reason, field string) {
 	}
 }
 
-// err returns the first error as an error.
+// err returns the first error, or nil.
 func (r *reader) err() error {
 	if r.why == ReasonNone {
 		return nil
@@ -173,9 +173,9 @@ func (r *reader) varint(limit uint64, field string) uint64 {
 	return 0
 }
 
-// skip passes over n values of any type. It keeps no stack: what is nested is
-// added to the values to come. Each value takes a byte at least, so a false count
-// ends with the bytes.
+// skip skips n values of any type. It needs no stack, because it adds nested values to the number
+// still to skip. Each value takes at least one byte, so a false count fails at the end of the
+// input.
 func (r *reader) skip(n int, field string) {
 	for pending := uint64(max(n, 0)); pending > 0 && r.why == ReasonNone; pending-- {
 		pending += r.skipOne(field)

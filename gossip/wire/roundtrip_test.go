@@ -16,8 +16,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// world is two sides that know the same epoch under different numbers. Some of
-// the names outside the epoch are unknown to the receiver.
+// world is two sides that have the same epoch, with different node IDs. Some of the names outside
+// the epoch are unknown to the receiver.
 type world struct {
 	from, to *side
 	ep       *ledger.Epoch
@@ -161,8 +161,8 @@ func mustPeek(t fataler, packet []byte, r *ledger.Row) {
 	}
 }
 
-// mustSecondOpinion reads the packet with the library's generic decoder: it must
-// be one array of the announced head and nothing else.
+// mustSecondOpinion decodes the packet with the msgpack library's generic decoder. It must be
+// exactly one array with the expected header.
 func mustSecondOpinion(t fataler, packet []byte) {
 	t.Helper()
 	in := bytes.NewReader(packet)

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// settled returns an encoder whose vector is no longer fresh, so that rows refer
-// to it by digest.
+// settled returns an encoder that has already sent its incarnation vector, so that rows refer to it
+// by digest.
 func settled(t testing.TB, n int) (*Encoder, *ledger.Row, *ledger.Epoch) {
 	t.Helper()
 	s := newSide(rosterOf(n)...)
@@ -113,7 +113,7 @@ func BenchmarkEncodeRowWithVector(b *testing.B) {
 			rowBytes := 0
 			b.ReportAllocs()
 			for b.Loop() {
-				e.current.rows = repeatRows // due
+				e.current.rows = repeatRows // the vector is due to be repeated
 				packet, _, err := e.Row(r, ep)
 				if err != nil {
 					b.Fatal(err)

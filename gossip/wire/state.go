@@ -5,8 +5,8 @@ import (
 	"iter"
 )
 
-// A push/pull state is packets one after another, each behind its length as a
-// varint. It has no count and no header: it ends where the bytes end.
+// A push/pull state is a sequence of packets, each preceded by its length as a varint. It has no
+// count and no header.
 
 // AppendState appends one packet to a state and returns the longer state. It
 // refuses, and returns dst as it was, if the packet is empty or over MaxLong, or
@@ -21,8 +21,8 @@ func AppendState(dst, packet []byte) ([]byte, error) {
 	return append(binary.AppendUvarint(dst, uint64(len(packet))), packet...), nil
 }
 
-// Packets walks over the packets of a state without copying them. After the
-// first error it yields nil and the error and ends; the packets before stand.
+// Packets iterates over the packets of a push/pull state without copying them. At the first error
+// it yields nil and the error, and stops. The packets before the error remain valid.
 func Packets(state []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if len(state) > MaxState {

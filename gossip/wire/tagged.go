@@ -6,15 +6,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// writeTagged writes a row's optional parts as a str. The type tells the field from
-// pressure, which can then be left out, and a short str has a header of one byte.
+// writeTagged writes a row's extension fields as a msgpack str. The type distinguishes them from
+// the pressure field (a bin), which can then be omitted, and a short str has a header of only one
+// byte.
 func (e *Encoder) writeTagged(t ledger.Tagged) {
 	switch n := len(t); {
 	case n <= int(msgpcode.FixedStrMask):
 		e.buf.WriteByte(msgpcode.FixedStrLow | byte(n))
 	case n < 1<<8:
 		e.buf.Write([]byte{msgpcode.Str8, byte(n)})
-	default: // a packet with more than 16 bits of length is refused as too large
+	default: // a longer value makes the packet too large anyway
 		e.buf.Write([]byte{msgpcode.Str16, byte(n >> 8), byte(n)})
 	}
 	e.buf.Write(t)

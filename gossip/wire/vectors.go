@@ -22,8 +22,8 @@ type vector struct {
 	incs   []byte // 8 bytes for each ref, big endian
 }
 
-// Bounds of a Vectors. A cluster in quiet times uses one vector in all, one with
-// every node's view in flux a few for each node.
+// Bounds of a Vectors. A stable cluster uses a single vector. While the nodes' views are changing,
+// it uses a few for each node.
 const (
 	maxVectors     = 4096
 	maxVectorBytes = 8 << 20

@@ -13,7 +13,8 @@ import (
 	"unsafe"
 )
 
-// Direct returns the cheaper way to use a socket that is not connected.
+// Direct returns a Conn that uses raw system calls on an unconnected socket, or the socket itself
+// if that is not possible.
 func Direct(socket *net.UDPConn) Conn {
 	raw, err := socket.SyscallConn()
 	if err != nil {
@@ -75,7 +76,7 @@ func (c *conn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 
 func (c *conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	ip := to.Addr()
-	if !ip.IsValid() || ip.Zone() != "" || c.family == syscall.AF_INET && !ip.Is4() { // package net knows the zones, and words the errors
+	if !ip.IsValid() || ip.Zone() != "" || c.family == syscall.AF_INET && !ip.Is4() { // leave IPv6 zones and invalid addresses to package net
 		return c.socket.WriteToUDPAddrPort(b, to)
 	}
 	c.mu.Lock()
@@ -93,7 +94,7 @@ func (c *conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 // address is a sockaddr_in or a sockaddr_in6.
 type address [syscall.SizeofSockaddrInet6]byte
 
-// Where its fields begin, after the family.
+// Offsets of the fields in a sockaddr, after the family.
 const portAt, ip4At, ip6At, zoneAt = 2, 4, 8, 24
 
 func (a *address) set(family int, to netip.AddrPort) (size uint32) {
@@ -107,7 +108,8 @@ func (a *address) set(family int, to netip.AddrPort) (size uint32) {
 	return syscall.SizeofSockaddrInet6
 }
 
-// get gives a zone by its number, which package net accepts as well as a name.
+// get decodes the address. It returns an IPv6 zone as a number, which package net accepts as well
+// as a name.
 func (a *address) get(family int) netip.AddrPort {
 	port := binary.BigEndian.Uint16(a[portAt:])
 	if family == syscall.AF_INET {
