@@ -1,5 +1,9 @@
-// Package wire is the codec of what Subak nodes send each other: rows, the
-// incarnation vectors that rows refer to, and config epochs.
+// Package wire encodes and decodes the packets that Subak nodes exchange: rows (a node's
+// periodic gossip message, see [ledger.Row]), the incarnation vectors that rows refer to,
+// config epochs, and chunks of larger messages. Package gossip carries the packets.
+//
+// Start with encode_row.go and decode_row.go. The *_delta.go files handle deltas and
+// per-peer copies, and reader.go is the strict msgpack parser.
 //
 // # Model
 //
@@ -8,20 +12,20 @@
 // encryption around it. Numbers are unsigned integers; nothing else is accepted
 // in their place. Every packet starts with the same three fields:
 //
-//	format   16*major + minor. Another major is refused, any minor is read.
+//	format   16*major + minor. Another major version is refused, any minor is read.
 //	kind     1 row, 2 vector, 3 vector wanted, 4 epoch, 5 epoch wanted,
-//	         6 lineage wanted, 7 delta, 8 copy, 9 row wanted, 10 parcel. Others
-//	         are skipped (KindUnknown), so that new ones can be added.
-//	root     32 bits of the lineage's fingerprint (RootTag): packets of another
-//	         cluster are refused before anything else is read. 0 in a lineage
-//	         wanted of a node that does not know its own yet.
+//	         6 lineage wanted, 7 delta, 8 copy, 9 row wanted, 10 parcel (a chunk).
+//	         Others are skipped (KindUnknown), so that new ones can be added.
+//	root     32 bits of the lineage's fingerprint (RootTag), which identifies
+//	         the cluster. Packets of another cluster are refused before anything
+//	         else is read. 0 in a "lineage wanted" from a node that has none yet.
 //
 // The fields after these, by kind:
 //
 //	row            version, hash   the epoch the row was published at (EpochID)
 //	               node            ref: who published it
 //	               inc, seq        each >= 1
-//	               marks           2*recovering + acked; higher bits are a later minor's
+//	               marks           2*recovering + acked; higher bits are for later versions
 //	               term            lease length in ms, rounded down, >= 1
 //	               digest          32 bits, shown to operators
 //	               sections        bin, below
@@ -33,7 +37,7 @@
 //	                               that are out, in, out, in ... of it
 //	               extras          array of names (str), sorted
 //	               clock           the publisher's lease clock in ms modulo 2^32;
-//	                               only with heard, without which it bounds nothing
+//	                               only with heard, which drift measurement needs
 //	               pressure        bin, below; left out when empty
 //	               tagged          str (not text): the optional parts, as in
 //	                               [ledger.Tagged]; left out when empty. Older
@@ -49,11 +53,11 @@
 //	copy           as a row, with all sections or those that changed, then
 //	               base            as above; 0: all sections
 //	               of              ref: the peer that the copy is for
-//	               life            the incarnation heard of it, 0 for none
+//	               life            that peer's known incarnation, 0 for none
 //	               heard           code as in heard below
 //	               and of the optional fields wait, extras, clock, pressure, tagged
-//	row wanted     inc of the asked node, seq of the row that the asker has, or 0
-//	lineage wanted nothing; the answer is the epoch that the asked node works under
+//	row wanted     inc of the publisher, seq of the requester's newest row of it, or 0
+//	lineage wanted nothing; the response is the peer's current epoch
 //	parcel         tag, digest of the value, total, offset, part (bin) of ParcelPart bytes
 //
 // A later version may append fields to the array of a kind; this one skips them. A relay
@@ -61,8 +65,8 @@
 //
 // A ref is an index into a list of names: the epoch's roster, then the names of
 // its parent roster that are not in the roster, sorted, then the row's extras,
-// which are all the other names the row mentions. Rows thus carry no names as
-// long as nobody outside two rosters matters.
+// which are all the other names the row mentions. A row thus carries no names
+// unless it mentions a node outside the two rosters.
 //
 // Inside the bins of a row all numbers are varints (unsigned LEB128, shortest
 // form), because msgpack has no integer between 4 and 8 bytes:
@@ -85,39 +89,39 @@
 //
 // # The incarnation vector
 //
-// The incarnations that a node has heard change only with restarts, so a row names their
+// The incarnations that a node has recorded change only with restarts, so a row names their
 // list, the vector, by its 64-bit hash (xxhash). The vector has 8 bytes for each ref, big
-// endian, 0 for never heard. It includes the publisher's own incarnation, so in a quiet
+// endian, 0 for never heard. It includes the publisher's own incarnation, so in a stable
 // cluster all nodes have the same vector. Vectors are stored by hash ([Vectors]), so a
-// relay can answer for the publisher. The encoder includes the vector in the first rows
+// relay can respond for the publisher. The encoder includes the vector in the first rows
 // after a change and in every 16th row. If it does not fit, separate packets accompany the
-// first rows. A receiver that lacks the vector treats the row as lost and asks
+// first rows. A receiver that lacks the vector treats the row as lost and requests it
 // ([UnknownVectorError]).
 //
 // # Deltas and copies
 //
 // A row that does not fit in a datagram is sent as a delta: the sections that changed
-// since the base, an earlier row of the same life and epoch. The encoder picks the oldest
-// base that keeps the packet within its limit (at most MaxDelta), so that most receivers
+// since the base, an earlier row of the same incarnation and epoch. The encoder picks the
+// oldest base that keeps the packet within its limit (at most MaxDelta), so that most receivers
 // can apply it. A delta contains absolute values, so it applies to the base or any later
-// row of that life and epoch, and gives the complete row. A receiver without such a row
-// treats the delta as lost ([LostBaseError]) and sends "row wanted"; the publisher answers
-// with a suitable delta or the whole row ([Encoder.Repair]). If even the changes since the
+// row of that incarnation and epoch, and gives the complete row. A receiver without such a
+// row treats the delta as lost ([LostBaseError]) and sends "row wanted"; the publisher responds
+// with a suitable delta or the full row ([Encoder.Repair]). If even the changes since the
 // previous row do not fit, they go by stream. Rows are never split, because one lost part
 // would lose the row.
 //
-// A copy is made for one peer and carries, of heard, only that peer's entry. The
+// A copy is made for one peer and carries only that peer's entry of heard. The
 // vector grows with the cluster; the copy does not.
 //
 // # Invariants
 //
-//   - Bytes from outside never panic, never block, and never allocate by a length
-//     they claim: every length is bounded by the bytes that are there or by a
-//     limit below first.
-//   - A packet is accepted whole or not at all. A refused packet changes nothing
-//     but, for a part, the bounded store of unfinished assemblies.
+//   - Untrusted bytes cannot make the decoder panic, block, or allocate by a length
+//     that they merely claim: every length is first checked against the bytes
+//     that remain, or against one of the limits below.
+//   - A packet is accepted entirely or not at all. A refused packet changes no
+//     state, except that a part may change the bounded reassembly buffers.
 //   - Nothing is dropped from a row to make it fit. A row over MaxPacket is
-//     returned with a [TooLargeError]: it is whole and may travel by stream.
+//     returned with a [TooLargeError]: it is complete and may travel by stream.
 //   - A decoded message shares no memory with the packet. Its sections may be those
 //     of rows decoded before, if equal, so they must not be changed.
 //
