@@ -33,7 +33,7 @@ func NewDoor(s *Service) *Door {
 	return d
 }
 
-// Service returns the present service.
+// Service returns the current service.
 func (d *Door) Service() *Service { return d.service.Load() }
 
 // Swap installs s and returns the previous service.

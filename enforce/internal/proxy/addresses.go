@@ -35,7 +35,7 @@ type addressSet struct {
 	resolvedAt atomic.Int64 // when the last lookup finished, by the lease clock
 
 	mu      sync.Mutex
-	pending chan struct{} // closed at the end of the lookup under way, or nil; guarded by mu
+	pending chan struct{} // closed when the lookup in progress ends, or nil; guarded by mu
 }
 
 // endpoint is one address of a backend.

@@ -123,7 +123,7 @@ func (p *Proxy) TryReturn() bool {
 // InFlight returns how many requests have arrived and not departed.
 func (p *Proxy) InFlight() int64 { return p.concurrency.inFlight.Load() }
 
-// Queued returns how many requests wait for a seat.
+// Queued returns how many requests wait for a concurrency slot.
 func (p *Proxy) Queued() int64 { return int64(p.concurrency.seats.Waiting()) }
 
 // HasSeats reports whether requests must call TakeSeat.
@@ -172,7 +172,7 @@ func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int)
 	return nil, problem
 }
 
-// Leave gives the seat back.
+// Leave releases the concurrency slot.
 func (s *Seat) Leave() {
 	if s.backend != nil {
 		s.concurrency.mu.Lock()
