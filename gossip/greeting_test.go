@@ -61,6 +61,6 @@ func TestAFailedReconnectDoesNotDelayTheNextIncarnation(t *testing.T) {
 	table.rowArrived("b", 1, false, now)
 	table.reconnectFailed("b", now)
 	if table.rowArrived("b", 2, false, now.Add(reconnectRetry/2)) || !table.rowArrived("b", 1, false, now.Add(reconnectRetry)) {
-		t.Errorf("want the next poke after %v", reconnectRetry)
+		t.Errorf("want the next reconnect after %v", reconnectRetry)
 	}
 }

@@ -115,7 +115,7 @@ func TestReachRunsOneAtATimeAndEndsWithTheNode(t *testing.T) {
 		go func() { _, err := c.nodes[0].Reach(t.Context()); done <- err }()
 		time.Sleep(time.Second)
 		if _, err := c.nodes[0].Reach(t.Context()); !errors.Is(err, ErrBusy) {
-			t.Errorf("a second question: %v, want ErrBusy", err)
+			t.Errorf("a second request: %v, want ErrBusy", err)
 		}
 		start := time.Now()
 		n := c.nodes[0]
@@ -145,7 +145,7 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 		}
 		ask("stranger", 1)
 		if got := dropped(reasonUnknownPeer); got != 1 {
-			t.Errorf("a stranger's question: %v dropped, want 1", got)
+			t.Errorf("a stranger's request: %v dropped, want 1", got)
 		}
 		for nonce := range uint64(100) {
 			ask("n01", 2+nonce)
@@ -155,7 +155,7 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 		// The limiter allows 4 requests at once, and 4 more in the second that this took. Their
 		// duplicates do not count as new requests.
 		if got, maximum := 200-dropped(reasonBusy), 2.0*(maxDialBacks+4); got > maximum || got < maxDialBacks {
-			t.Errorf("%v of 200 questions were heard, want at most %v", got, maximum)
+			t.Errorf("%v of 200 requests were served, want at most %v", got, maximum)
 		}
 		time.Sleep(time.Second)
 		ask("n02", 1000)

@@ -83,7 +83,7 @@ func TestASuccessorThatStopsAnsweringIsGivenUp(t *testing.T) {
 	}
 	table.joined(node(1).node, 42, now)
 	if !table.replace(node(2).node, now) || table.replace(node(2).node, now) {
-		t.Error("only the first of two is news")
+		t.Error("only the first of two counts as a change")
 	}
 	at := func() string { to, ok := table.find("a"); return fmt.Sprint(ok, " ", to.node.Addr) }
 	if got := at(); got != "true 10.0.0.2" {

@@ -97,7 +97,7 @@ func TestAStaleSeenEntryYieldsToThePublishersNextPacket(t *testing.T) {
 		{"same again", 0, [2]uint64{1, 5}, verdictDuplicate},
 		{"older", 0, [2]uint64{1, 4}, verdictDuplicate},
 		{"newer", 0, [2]uint64{1, 6}, verdictFresh},
-		{"next life with a low sequence", 0, [2]uint64{2, 1}, verdictFresh},
+		{"next incarnation with a low sequence", 0, [2]uint64{2, 1}, verdictFresh},
 		{"forged, from the far future", 0, [2]uint64{math.MaxUint64, math.MaxUint64}, verdictFresh},
 		{"the real one, at once", time.Second, [2]uint64{2, 2}, verdictDuplicate},
 		{"the real one, later", seenFor, [2]uint64{2, 30}, verdictRevived},
@@ -123,10 +123,10 @@ func TestSeenTableIsBoundedAndForgetsTheOldest(t *testing.T) {
 		t.Fatalf("%d keys, want 3", s.len())
 	}
 	if got := s.admit("a", [2]uint64{1, 1}, now, yes); got != verdictDuplicate {
-		t.Error("a was forgotten though it was renewed")
+		t.Error("a was evicted though it was renewed")
 	}
 	if got := s.admit("b", [2]uint64{1, 1}, now, yes); got != verdictFresh {
-		t.Error("b should have been forgotten")
+		t.Error("b should have been evicted")
 	}
 }
 
@@ -249,7 +249,7 @@ func TestRefusalOfAMemberRunsOut(t *testing.T) {
 	}
 	here := &memberlist.Node{Name: "p"}
 	if table.refuse("p", here, 2, reasonFingerprint, now) != refusedFirst || table.refuse("p", here, 2, reasonFingerprint, now) != refusedKnown {
-		t.Error("a refusal is news once")
+		t.Error("a refusal is reported as new once")
 	}
 	if _, ok := table.find("p"); ok {
 		t.Error("refused, but still sent to")
@@ -547,7 +547,7 @@ func TestStreamsAreBoundedInNumberAndLength(t *testing.T) {
 	defer near.Close()
 	c, err := tr.track(far, true)
 	if err != nil {
-		t.Fatal("no room after a stream has ended")
+		t.Fatal("no free slot after a stream has ended")
 	}
 	c.left = 3
 	go func() { _, _ = near.Write([]byte("12345")) }()

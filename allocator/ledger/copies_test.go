@@ -46,10 +46,10 @@ func TestACopyForAnotherPeerIsRefusedAndEndsNoLoan(t *testing.T) {
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 3 * unit}))
 	f.wantEnforced(13)
 	for name, r := range map[string]*Row{
-		"for another":    onlyFor(f.row(b, incB, 3, 1, f.epoch), c),
-		"with a vector":  {Only: &Entry{Of: a}, Heard: []Heard{}},
-		"life of no seq": {Only: &Entry{Of: a, Heard: Heard{0, 1}}},
-		"seq too large":  {Only: &Entry{Of: a, Heard: Heard{incA, MaxSeq + 1}}},
+		"for another":           onlyFor(f.row(b, incB, 3, 1, f.epoch), c),
+		"with a vector":         {Only: &Entry{Of: a}, Heard: []Heard{}},
+		"incarnation of no seq": {Only: &Entry{Of: a, Heard: Heard{0, 1}}},
+		"seq too large":         {Only: &Entry{Of: a, Heard: Heard{incA, MaxSeq + 1}}},
 	} {
 		if r.Node == 0 {
 			whole := f.row(b, incB, 3, 1, f.epoch)
@@ -129,8 +129,8 @@ func TestARowBeforeACopyStillConcurs(t *testing.T) {
 
 func TestACopyThatTakesBackTheAcknowledgementCounts(t *testing.T) {
 	for name, spoil := range map[string]func(*Row){
-		"not acknowledged": func(r *Row) { r.Acked = false },
-		"a new life":       func(r *Row) { r.Inc++ },
+		"not acknowledged":  func(r *Row) { r.Acked = false },
+		"a new incarnation": func(r *Row) { r.Inc++ },
 	} {
 		f := three(t)
 		f.meet()
@@ -162,6 +162,6 @@ func TestACopyEndsTheQuarantineEarly(t *testing.T) {
 	g.merge(onlyFor(g.row(b, incB, 9, seq, g.epoch), a))
 	g.merge(onlyFor(g.row(c, incC, 9, seq, g.epoch), a))
 	if g.l.incarnation.Quarantined() {
-		t.Error("every possible borrower has heard the new life")
+		t.Error("every possible borrower has heard the new incarnation")
 	}
 }

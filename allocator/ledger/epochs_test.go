@@ -116,7 +116,7 @@ func TestRuleStaleAck_ARestartedNodePassesOnTheIncarnationsItKnows(t *testing.T)
 		t.Errorf("heard of c: %+v", got)
 	}
 	if got := g.l.Merge(0, g.row(c, incC-1, 9, 0, g.epoch)); got != BelowFloor {
-		t.Errorf("row of c's former life: %v", got)
+		t.Errorf("row of c's former incarnation: %v", got)
 	}
 }
 
@@ -238,8 +238,8 @@ func TestRuleForceWaits_TheWaitIsForTheLongestTermOfAnyBorrower(t *testing.T) {
 
 func TestRuleForceOneLife_ForceCoversOnlyTheIncarnationThatTheOperatorSaw(t *testing.T) {
 	for name, heard := range map[string]func(f *fixture, e2 *Epoch){
-		"a row of the later life": func(f *fixture, e2 *Epoch) { f.merge(f.row(c, incC+1, 1, 0, f.epoch)) },
-		"a peer heard the later life": func(f *fixture, e2 *Epoch) {
+		"a row of the later incarnation": func(f *fixture, e2 *Epoch) { f.merge(f.row(c, incC+1, 1, 0, f.epoch)) },
+		"a peer heard the later incarnation": func(f *fixture, e2 *Epoch) {
 			r := f.row(b, incB, 900, 0, e2)
 			r.Heard[c] = Heard{incC + 1, 4}
 			f.merge(r)

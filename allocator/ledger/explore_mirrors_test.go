@@ -1,4 +1,4 @@
-//nolint:unused // a twin needs all fields of its part, so that each is in the same place
+//nolint:unused // a mirror type needs all fields of its component, so that the offsets match
 package ledger
 
 import (

@@ -347,7 +347,7 @@ func (w *smallWorld) begin(n *worldState, i NodeID, e *Epoch, first bool) {
 	n.incarnations[i]++
 	cfg.Inc = uint64(n.incarnations[i])
 	if cfg.Inc >= maxIncarnations {
-		panic("more lives than the explorer's masks hold")
+		panic("more incarnations than the explorer's masks hold")
 	}
 	now := w.clock(int(i), n.t)
 	l, err := New(cfg, e, now)

@@ -63,7 +63,7 @@ func (w *smallWorld) rowText(r *Row) string {
 			t.WriteString("; heard")
 		}
 		if h.Seq == 0 {
-			fmt.Fprintf(&t, " of life %s%d", w.nodeName(NodeID(k)), h.Inc)
+			fmt.Fprintf(&t, " of incarnation %s%d", w.nodeName(NodeID(k)), h.Inc)
 		} else {
 			fmt.Fprintf(&t, " %s", w.rowName(NodeID(k), h))
 		}
@@ -160,7 +160,7 @@ func (w *smallWorld) nodeText(s *worldState, i int) string {
 func (w *smallWorld) trace(path []move) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "world %q: %s\n", w.name, w.shows)
-	fmt.Fprintf(&t, "amounts in thousands of micro-units; a1.4 is the fourth row of a's first life\n")
+	fmt.Fprintf(&t, "amounts in thousands of micro-units; a1.4 is the fourth row of a's first incarnation\n")
 	for _, e := range w.epochs {
 		fmt.Fprintf(&t, "epoch %s:", w.epochName(e.ID))
 		for k, m := range e.Roster {

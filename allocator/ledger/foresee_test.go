@@ -16,7 +16,7 @@ func TestForeseePredictsTheLoanAfterAMerge(t *testing.T) {
 			f.publish()
 			return f.row(b, incB, 3, f.seq(), f.epoch, Loan{a, 5 * unit})
 		},
-		"by a lender that heard a former life": func(f *fixture) *Row {
+		"by a lender that heard a former incarnation": func(f *fixture) *Row {
 			r := f.row(b, incB, 3, 0, f.epoch, Loan{a, 5 * unit})
 			r.Heard[a] = Heard{incA - 1, 1}
 			return r

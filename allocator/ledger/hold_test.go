@@ -26,14 +26,14 @@ func TestOnHoldOnlyNamesOnDiskGetLoans(t *testing.T) {
 	version := f.l.StoredVersion()
 	f.settle(4, 13, 13)
 	if !f.l.Remember(f.now) {
-		t.Error("nothing to remember, yet c has never had a loan")
+		t.Error("nothing to save, yet c has never had a loan")
 	}
 	r := f.publish()
 	if toB, toC := loanTo(r.Sections[0].Loans, b), loanTo(r.Sections[0].Loans, c); toB != 3*unit || toC != 0 {
 		t.Errorf("lends %d to b and %d to c, want 3 units and 0", toB, toC)
 	}
 	if f.l.StoredVersion() != version {
-		t.Error("the row rests on memory that is not on disk")
+		t.Error("the row depends on state that is not on disk")
 	}
 	f.l.Saved() // the save of the borrowers that Remember added has succeeded
 	f.l.Hold(false)
@@ -48,7 +48,7 @@ func TestRememberAddsTheNextBorrowersToStored(t *testing.T) {
 	f.settle(4, 13, 13)
 	f.l.Remember(f.now)
 	if got := f.l.Stored().LentTo; len(got) != 2 {
-		t.Errorf("remembers loans to %v, want b and c", got)
+		t.Errorf("stores loans to %v, want b and c", got)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestOnHoldANewIncarnationOfAPeerCountsAsLost(t *testing.T) {
 		t.Fatalf("outcome %v, want unsaved", got)
 	}
 	if h := f.publish().Heard[b]; h.Inc != incB || f.l.StoredVersion() != version {
-		t.Errorf("says that it heard life %d of b", h.Inc)
+		t.Errorf("says that it heard incarnation %d of b", h.Inc)
 	}
 	f.l.Hold(false)
 	if got := f.l.Merge(f.now, r); got != Applied {

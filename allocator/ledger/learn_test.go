@@ -79,7 +79,7 @@ func TestTheHighestKnownIncarnationCountsWhatOthersHeard(t *testing.T) {
 	r.Heard[c] = Heard{incC + 5, 0}
 	f.merge(r)
 	if got := f.l.HighestOf(c); got != incC+5 {
-		t.Errorf("highest life of c: %d", got)
+		t.Errorf("highest incarnation of c: %d", got)
 	}
 	if f.l.HighestOf(d) != 0 || f.l.Age(f.now, d) != -1 || f.l.Age(f.now+7, b) != 7 {
 		t.Error("a node never heard of, or the age of a row")
@@ -90,7 +90,7 @@ func TestRuleForceByMember_OnlyWhoWasAMemberThroughoutMayForceDuringAChange(t *t
 	bases := map[NodeID]allocator.Rate{a: 10, b: 10, c: 10}
 	f := three(t)
 	if !f.l.MayForce() {
-		t.Error("in quiet times")
+		t.Error("without a pending change")
 	}
 	f.adopt(f.child(bases))
 	if !f.l.MayForce() {
@@ -105,7 +105,7 @@ func TestRuleForceByMember_OnlyWhoWasAMemberThroughoutMayForceDuringAChange(t *t
 	g.now = leaseWait(g.l, term)
 	g.l.Control(g.now)
 	if !g.l.MayForce() {
-		t.Error("after a restart that remembers the same")
+		t.Error("after a restart with the same persisted state")
 	}
 	f.adopt(epochOf(3, f.l.Epoch(), bases)) // this epoch's parent was activated without this node's acknowledgement
 	if f.l.MayForce() {
@@ -120,7 +120,7 @@ func TestRuleForceByMember_OnlyWhoWasAMemberThroughoutMayForceDuringAChange(t *t
 	s = f.l.Stored()
 	g = startFixture(t, func(cfg *Config) { cfg.Inc, cfg.Stored = incA+1, &s }, f.dir, f.l.Epoch())
 	if again := g.l.Stored(); !s.Strayed || !again.Strayed {
-		t.Error("a restart forgets that")
+		t.Error("a restart loses that state")
 	}
 	f.ackedTogether(f.l.Epoch(), b, c)
 	if f.l.Active() != f.l.Epoch().ID || !f.l.MayForce() {

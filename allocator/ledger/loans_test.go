@@ -28,9 +28,9 @@ func TestRuleSameLife_LoanRestingOnARowThatIsNotInThePublishLogIsNotUsed(t *test
 
 func TestRuleUniqueLife_OwnNameSeenHigherStopsThisIncarnation(t *testing.T) {
 	cases := map[string]func(f *fixture) *Row{
-		"a row of a later life":           func(f *fixture) *Row { return f.row(a, incA+5, 1, 0, f.epoch) },
+		"a row of a later incarnation":    func(f *fixture) *Row { return f.row(a, incA+5, 1, 0, f.epoch) },
 		"a later row of this incarnation": func(f *fixture) *Row { return f.row(a, incA, 99, 0, f.epoch) },
-		"a peer heard a later life": func(f *fixture) *Row {
+		"a peer heard a later incarnation": func(f *fixture) *Row {
 			r := f.row(b, incB, 9, 0, f.epoch)
 			r.Heard[a] = Heard{incA + 5, 1}
 			return r
@@ -60,7 +60,7 @@ func TestRuleUniqueLife_OwnNameSeenHigherStopsThisIncarnation(t *testing.T) {
 			}
 			f.wantEnforced(0)
 			if r := f.publish(); !r.Recovering || r.Acked || r.Sections[0].Ceiling != 0 || r.Seq != 1 {
-				t.Errorf("first row of the new life: %+v", r)
+				t.Errorf("first row of the new incarnation: %+v", r)
 			}
 		})
 	}
@@ -95,7 +95,7 @@ func TestRuleNewestRow_AnOlderRowIsNeverAppliedAfterANewer(t *testing.T) {
 	f.wantEnforced(10)
 	f.merge(f.row(b, incB+1, 1, 1, f.epoch))
 	if got := f.l.Merge(f.now, f.row(b, incB, 3, 1, f.epoch, Loan{a, 5 * unit})); got != BelowFloor {
-		t.Errorf("row of an ended life: %v", got)
+		t.Errorf("row of an ended incarnation: %v", got)
 	}
 	f.wantEnforced(10)
 }
@@ -327,7 +327,7 @@ func TestRuleCountEachLife_LoansToTwoIncarnationsOfABorrowerAddUp(t *testing.T) 
 	f.settle(0, 20, 10)
 	r := f.publish()
 	if got := loanTo(r.Sections[0].Loans, b); got != 4*unit {
-		t.Errorf("lends %d to the new life while 6 units are out to the old", got)
+		t.Errorf("lends %d to the new incarnation while 6 units are out to the old", got)
 	}
 	f.wantOut(10)
 	f.wantEnforced(0)

@@ -28,8 +28,8 @@ func TestStateOutdatedByALaterIncarnationIsNotUsed(t *testing.T) {
 		name string
 		row  func(f *fixture) *Row
 	}{
-		{"a peer heard the later life", func(f *fixture) *Row { return knowsLater(f.row(b, incB, 5, 0, f.epoch)) }},
-		{"a row of the later life comes back", func(f *fixture) *Row { return f.row(a, incA+1, 77, 0, f.epoch) }},
+		{"a peer heard the later incarnation", func(f *fixture) *Row { return knowsLater(f.row(b, incB, 5, 0, f.epoch)) }},
+		{"a row of the later incarnation comes back", func(f *fixture) *Row { return f.row(a, incA+1, 77, 0, f.epoch) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := oldCopy(t)
@@ -42,7 +42,7 @@ func TestStateOutdatedByALaterIncarnationIsNotUsed(t *testing.T) {
 			var s Status
 			f.l.Status(f.now, &s)
 			if !s.MemoryOld || !s.Recovering || mirrorsOf(f.l).incarnation.shortQuarantine || !f.l.Stored().Recovering {
-				t.Errorf("status %+v, shortcut %v: want a start without memory", s, mirrorsOf(f.l).incarnation.shortQuarantine)
+				t.Errorf("status %+v, shortcut %v: want a start without persisted state", s, mirrorsOf(f.l).incarnation.shortQuarantine)
 			}
 			// The missing incarnation is recorded, so a second report of it causes no further
 			// restart.
@@ -66,7 +66,7 @@ func TestTheStoredIncarnationDoesNotOutdateTheState(t *testing.T) {
 		t.Errorf("outcome %v, want applied", got)
 	}
 	if got := f.l.Merge(f.now, f.row(a, incA, 50, 0, f.epoch)); got != Stale {
-		t.Errorf("own row of that life: %v, want stale", got)
+		t.Errorf("own row of that incarnation: %v, want stale", got)
 	}
 }
 
@@ -81,7 +81,7 @@ func (f *fixture) confirm(from NodeID, inc, seq uint64, ep *Epoch) {
 
 // An outdated state file may lack borrowers to which a later incarnation lent.
 func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterIncarnation(t *testing.T) {
-	for name, confirmed := range map[string]bool{"confirmed": true, "nobody tells of former lives": false} {
+	for name, confirmed := range map[string]bool{"confirmed": true, "no peer reports former incarnations": false} {
 		t.Run(name, func(t *testing.T) {
 			f := oldCopy(t)
 			if confirmed {
@@ -115,7 +115,7 @@ func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheStateDoesNotKnow(t *testin
 				f.adopt(ep)
 			}
 			if !f.l.incarnation.Quarantined() {
-				t.Fatal("over before b has heard of this life")
+				t.Fatal("over before b has heard of this incarnation")
 			}
 			f.merge(f.row(b, incB, 5, f.publish().Seq, ep))
 			// d may hold a loan from an incarnation of a that had adopted the later epoch.

@@ -12,9 +12,9 @@ func TestRulePairAlone_OnlyOneOfTwoWithStateDoesWithoutAWitness(t *testing.T) {
 		memory bool
 		want   allocator.Rate
 	}{
-		"one of two":     {map[NodeID]allocator.Rate{a: 10, b: 10}, true, 10},
-		"without memory": {map[NodeID]allocator.Rate{a: 10, b: 10}, false, 0},
-		"one of three":   {map[NodeID]allocator.Rate{a: 10, b: 10, c: 10}, true, 0},
+		"one of two":              {map[NodeID]allocator.Rate{a: 10, b: 10}, true, 10},
+		"without persisted state": {map[NodeID]allocator.Rate{a: 10, b: 10}, false, 0},
+		"one of three":            {map[NodeID]allocator.Rate{a: 10, b: 10, c: 10}, true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, bootstrapped, c.bases)

@@ -76,7 +76,7 @@ func TestRuleWitnessRemembers_StatelessNodesDoNotVouchForOneAnother(t *testing.T
 	}
 	f.wantEnforced(0)
 	if f.l.incarnation.Proved() {
-		t.Error("proved by nodes without memory")
+		t.Error("proved by nodes without persisted state")
 	}
 }
 
@@ -271,7 +271,7 @@ func TestProofTakesOverTheWitnessesKnowledgeOfIncarnations(t *testing.T) {
 		t.Fatal("of two, the other is enough")
 	}
 	if got := f.l.Merge(0, f.row(c, incC-1, 5, 0, f.epoch)); got != BelowFloor {
-		t.Errorf("row of an ended life: %v", got)
+		t.Errorf("row of an ended incarnation: %v", got)
 	}
 }
 

@@ -10,7 +10,7 @@ func TestARowCarriesItsPublishersClock(t *testing.T) {
 	}{
 		{"milliseconds, rounded down", 12_345_999_999, 12_345},
 		{"modulo 2^32", (1<<32 + 7) * 1_000_000, 7},
-		{"not zero, which would be not told", 1 << 32 * 1_000_000, 1<<32 - 1},
+		{"not zero, which would mean absent", 1 << 32 * 1_000_000, 1<<32 - 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := rowClock(c.now); got != c.want {
@@ -34,6 +34,6 @@ func TestPublishNotesTheClockInTheRowAndInTheLog(t *testing.T) {
 	}
 	echo.Heard[a] = Heard{incA + 1, r.Seq}
 	if _, ok := f.l.EchoOf(echo); ok {
-		t.Error("a row of another life has a reading of this one")
+		t.Error("a row of another incarnation has a reading of this one")
 	}
 }

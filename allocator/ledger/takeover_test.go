@@ -221,9 +221,9 @@ func TestRulePortions_ANodeOutOfSightKeepsItsPortion(t *testing.T) {
 
 func TestRuleVotesRemembered_ARestartedVoterDoesNotChangeSidesAtOnce(t *testing.T) {
 	for name, restart := range map[string]func(*voters){
-		"with memory":    func(v *voters) { v.start(b, v.stop(b)) },
-		"without memory": func(v *voters) { v.start(b, withoutState) },
-		"twice":          func(v *voters) { v.start(b, withoutState); v.start(b, v.stop(b)) },
+		"with persisted state":    func(v *voters) { v.start(b, v.stop(b)) },
+		"without persisted state": func(v *voters) { v.start(b, withoutState) },
+		"twice":                   func(v *voters) { v.start(b, withoutState); v.start(b, v.stop(b)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := newVoters(t, 3, 100)
@@ -306,7 +306,7 @@ func TestWithoutTakeoverRowsAndStateHaveNoVotes(t *testing.T) {
 	for _, v := range []*voters{without, turnedOff} {
 		v.want(12, 12, 12)
 		if l := v.all[a]; l.last.Tagged != nil || l.Stored().Votes != nil {
-			t.Errorf("the row has %x and the memory %+v", l.last.Tagged, l.Stored().Votes)
+			t.Errorf("the row has %x and the persisted state %+v", l.last.Tagged, l.Stored().Votes)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestARowNotNewerThanTheMergedOneIsNotRead(t *testing.T) {
 	} {
 		to.dec.SetMerged(func(ledger.NodeID) *ledger.Row { return &c.merged })
 		if _, err := to.dec.Decode(packet); errors.Is(err, StaleError{}) != c.stale {
-			t.Errorf("row %d of life %x, and %d of %x merged: %v", r.Seq, r.Inc, c.merged.Seq, c.merged.Inc, err)
+			t.Errorf("row %d of incarnation %x, and %d of %x merged: %v", r.Seq, r.Inc, c.merged.Seq, c.merged.Inc, err)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func TestRebuiltRowsAreThePublishedOnes(t *testing.T) {
 				}
 				q, err := from.dec.Decode(to.enc.RowWanted(r.Inc, have))
 				if err != nil || q.Kind != KindRowWanted {
-					t.Fatalf("question: %+v %v", q, err)
+					t.Fatalf("request: %+v %v", q, err)
 				}
 				answer, err := from.enc.Repair(ep, q.Inc, q.Have)
 				if err != nil {
@@ -388,13 +388,13 @@ func TestHostileDeltasAreRefusedForTheRightReason(t *testing.T) {
 		{"base before the first row", base(uint64(1000)), ReasonRange},
 		{"base of nil", base(nil), ReasonType},
 		{"base not merged", base(uint64(1)), ReasonLostBase},
-		{"of an older life", inc(98), ReasonStale},
-		{"of a newer life", inc(100), ReasonLostBase},
+		{"of an older incarnation", inc(98), ReasonStale},
+		{"of a newer incarnation", inc(100), ReasonLostBase},
 		{"older than what is merged", seq(996), ReasonStale},
 		{"no base field", kind(KindDelta, goodRow()[:atSections+1]), ReasonShort},
 		{"good copy", replica(uint64(0), uint64(0), uint64(5), uint64(2)), ReasonNone},
 		{"copy for nobody", replica(uint64(0), uint64(3), uint64(5), uint64(2)), ReasonMismatch},
-		{"copy that heard no life", replica(uint64(0), uint64(0), uint64(0), uint64(2)), ReasonRange},
+		{"copy that heard no incarnation", replica(uint64(0), uint64(0), uint64(0), uint64(2)), ReasonRange},
 		{"copy that heard a seq over the limit", replica(uint64(0), uint64(0), uint64(1), 2+zigzag(1000, MaxValue+1)), ReasonRange},
 		{"copy without heard", replica(uint64(0), uint64(0), uint64(1)), ReasonShort},
 	} {

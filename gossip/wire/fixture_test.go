@@ -179,7 +179,7 @@ func answer(t fataler, from, to *side, question []byte) {
 	t.Helper()
 	q, err := from.dec.Decode(question)
 	if err != nil || q.Kind != KindVectorWanted {
-		t.Fatalf("question: %v %v", q.Kind, err)
+		t.Fatalf("request: %v %v", q.Kind, err)
 	}
 	packets := from.enc.Vector(q.Digest)
 	for i, p := range packets {

@@ -118,7 +118,7 @@ func TestAnEncoderWritesOnlyItsOwnLineage(t *testing.T) {
 		t.Errorf("row of another lineage's epoch: %v", err)
 	}
 	if _, err := to.dec.Decode(from.enc.EpochWanted(testEpoch)); ReasonOf(err) != ReasonForeignRoot {
-		t.Errorf("question of another lineage: %v", err)
+		t.Errorf("request of another lineage: %v", err)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestOnlyALineageRequestIsAcceptedFromANodeWithoutLineage(t *testing.T) {
 	from, to, _ := pairOf(t, 22)
 	from.enc.SetRoot(0)
 	if m, err := to.dec.Decode(from.enc.LineageWanted()); err != nil || m.Kind != KindLineageWanted {
-		t.Errorf("question of a node without a lineage arrives as %+v %v", m, err)
+		t.Errorf("request of a node without a lineage arrives as %+v %v", m, err)
 	}
 	for _, other := range [][]byte{from.enc.EpochWanted(testEpoch), from.enc.VectorWanted(1)} {
 		if _, err := to.dec.Decode(other); ReasonOf(err) != ReasonForeignRoot {
@@ -135,6 +135,6 @@ func TestOnlyALineageRequestIsAcceptedFromANodeWithoutLineage(t *testing.T) {
 	}
 	from.enc.SetRoot(testRoot + 1)
 	if _, err := to.dec.Decode(from.enc.LineageWanted()); ReasonOf(err) != ReasonForeignRoot {
-		t.Errorf("question of a node of another lineage: %v", err)
+		t.Errorf("request of a node of another lineage: %v", err)
 	}
 }

@@ -184,7 +184,7 @@ func TestHostileRowsAreRefusedForTheRightReason(t *testing.T) {
 		{"vector too long", with(atVector, incsOf(11, 99, 13, 14, 15)), ReasonMismatch},
 		{"vector of odd length", with(atVector, incsOf(11, 99, 13, 14)[1:]), ReasonMismatch},
 		{"heard without incarnation", with(atVector, incsOf(0, 99, 13, 14)), ReasonRange},
-		{"life without incarnation", lifeless, ReasonRange},
+		{"heard entry without incarnation", lifeless, ReasonRange},
 		{"vector but nobody heard", with(atHeard, []byte{}), ReasonMismatch},
 		{"heard too few", with(atHeard, vars(2, 0, 1)), ReasonTruncated},
 		{"heard too many", with(atHeard, vars(2, 0, 1, 6, 1)), ReasonTrailing},

@@ -216,7 +216,7 @@ func TestOnlyPublishersOfAKnownEpochsRostersAreTranslated(t *testing.T) {
 
 func TestAnEmptyHeardVectorDiffersFromAnAbsentOne(t *testing.T) {
 	for name, heard := range map[string][]ledger.Heard{
-		"not carried": nil, "nobody": make([]ledger.Heard, 22), "one life": {{}, {Inc: 5}},
+		"not carried": nil, "nobody": make([]ledger.Heard, 22), "one incarnation": {{}, {Inc: 5}},
 	} {
 		from, to, ep := pairOf(t, 22)
 		r := fullRow(22)
@@ -267,7 +267,7 @@ func TestStableNodesShareOneVector(t *testing.T) {
 		}
 	}
 	if got := to.vectors.Len(); got != 1 {
-		t.Errorf("%d vectors held for %d nodes that heard the same lives, want 1", got, n)
+		t.Errorf("%d vectors held for %d nodes that heard the same incarnations, want 1", got, n)
 	}
 }
 
@@ -290,7 +290,7 @@ func TestAVectorGoesWithTheFirstRowsAfterAChangeAndEvery16th(t *testing.T) {
 		r.Heard[5].Inc = inc(100 + life) // node 5 restarted
 		for row := range 40 {
 			if got, want := inline(), row < freshRows || row%repeatRows == 0; got != want {
-				t.Errorf("life %d row %d: inline %v, want %v", life, row, got, want)
+				t.Errorf("incarnation %d row %d: inline %v, want %v", life, row, got, want)
 			}
 		}
 	}
@@ -412,7 +412,7 @@ func TestAnUnknownEpochIsNamed(t *testing.T) {
 	}
 	m, err := from.dec.Decode(to.enc.EpochWanted(unknown.ID))
 	if err != nil || m.Kind != KindEpochWanted || m.ID != ep.ID {
-		t.Errorf("question arrives as %+v %v", m, err)
+		t.Errorf("request arrives as %+v %v", m, err)
 	}
 }
 
