@@ -1,8 +1,8 @@
-// Package drf divides several resources by dominant resource fairness (Ghodsi et al., NSDI
-// 2011): weighted max-min on the largest part that each tenant takes of any resource.
+// Package drf divides several resources by dominant resource fairness (Ghodsi et al., NSDI 2011):
+// weighted max-min fairness on the largest fraction that each tenant takes of any resource.
 //
-// The functions are pure and exact. They say what fair classes converge to when requests
-// are charged to several budgets; admission itself does not call them.
+// The functions are pure and exact. They compute the allocation to which fair classes converge when
+// requests are charged to several budgets; admission itself does not call them.
 package drf
 
 import (
@@ -16,7 +16,7 @@ import (
 type Tenant struct {
 	Cost   []int64 // of one request, by resource; at least one is positive
 	Weight int64   // 0 means 1
-	Wants  int64   // the most requests that it takes; 0 means any number
+	Wants  int64   // the maximum number of requests; 0 means unlimited
 }
 
 // steps returns the dominant share of one request of each tenant, divided by its weight.
@@ -44,8 +44,8 @@ func rat(n int64) *big.Rat { return big.NewRat(n, 1) }
 
 func times(x *big.Rat, n int64) *big.Rat { return new(big.Rat).Mul(x, rat(n)) }
 
-// Divisible returns the requests of each tenant where fractions count, as they do in a rate.
-// No tenant gains by misstating its costs.
+// Divisible returns the number of requests allocated to each tenant when fractions are allowed, as
+// in a rate. No tenant gains by misstating its costs.
 func Divisible(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 	step, err := steps(capacity, tenants)
 	if err != nil {
@@ -83,9 +83,9 @@ func Divisible(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 	return got, nil
 }
 
-// Whole hands out whole requests, each to the tenant with the lowest dominant share whose
-// request still fits; the earlier tenant wins a tie. A tenant can gain by misstating its
-// costs. The time taken grows with the number of requests.
+// Whole allocates indivisible requests one at a time, each to the tenant with the lowest dominant
+// share whose request still fits; the earlier tenant wins a tie. A tenant can gain by misstating
+// its costs. The running time grows with the number of requests.
 func Whole(capacity []int64, tenants []Tenant) ([]int64, error) {
 	return allocateWhole(capacity, tenants, 0)
 }

@@ -12,7 +12,7 @@ import (
 func TestExamples(t *testing.T) {
 	a, b := []int64{1, 4}, []int64{3, 1}
 	for want, tenants := range map[string][]Tenant{
-		"[3/1 2/1] [3 2] [3 2]":     {{Cost: a}, {Cost: b}}, // the paper's
+		"[3/1 2/1] [3 2] [3 2]":     {{Cost: a}, {Cost: b}}, // the example from Ghodsi et al.
 		"[9/2] [4] [4]":             {{Cost: a}},
 		"[1/1 8/3] [1 2] [1 2]":     {{Cost: a, Wants: 1}, {Cost: b}},
 		"[54/13 18/13] [4 1] [4 1]": {{Cost: a, Weight: 2}, {Cost: b}},

@@ -39,8 +39,8 @@ func TestConcurrentTakesOnOneKeyStayWithinTheCredit(t *testing.T) {
 	wg.Wait()
 	granted := credit.Load() - begin
 	for k := range taken {
-		// The first request's tokens, at most 9 of each who found the key new at
-		// once, are on top.
+		// Allow for initial tokens: each goroutine that inserts the key concurrently can get up to
+		// 9.
 		if got := taken[k].Load(); got > granted+9*goroutines || got < granted*9/10 {
 			t.Errorf("key %d: %d taken of %d granted", k, got, granted)
 		}
@@ -50,13 +50,13 @@ func TestConcurrentTakesOnOneKeyStayWithinTheCredit(t *testing.T) {
 	}
 }
 
-// Far more keys than buckets, all of one set, handed over all the time.
+// There are far more keys than buckets, all in one set, so buckets are reassigned constantly.
 func TestConcurrentKeysInOneSetAreNotDuplicatedOrOverdrawn(t *testing.T) {
 	const goroutines, each = 8, 20_000
 	table := New(1)
 	var credit atomic.Uint64
 	var held sync.Map
-	var place Place // of all of them
+	var place Place // shared by all goroutines
 	var wg sync.WaitGroup
 	for g := range goroutines {
 		wg.Go(func() {
@@ -180,7 +180,8 @@ func TestABucketThatHasGoneToAnotherKeyIsNotTouched(t *testing.T) {
 	}
 }
 
-// What a bucket may ask for beyond what it gets is what it would have got.
+// A key's demand, including refused work, is capped at the amount that its bucket would have
+// admitted.
 func TestDemandOfAKeyIsCappedByItsBucket(t *testing.T) {
 	table := New(10)
 	c := Terms{Cap: 10, Need: 1}
@@ -189,7 +190,7 @@ func TestDemandOfAKeyIsCappedByItsBucket(t *testing.T) {
 		c.Credit = 1000 + uint64(i/10)
 		b, out := table.Take(2, c)
 		switch {
-		case out == Taken && i%3 == 0: // let in by everybody else as well
+		case out == Taken && i%3 == 0: // also admitted by all other limits
 			taken++
 		case out == Taken:
 			b.Return(2, c.Need)
@@ -269,10 +270,10 @@ func TestOfTwoBucketsOfOneKeyTheOneThatLookupsFindStays(t *testing.T) {
 	table := New(1)
 	_, at := table.locate(2)
 	s := &table.pages.At(0)[0]
-	first, second := (at+3)%ways, (at+5)%ways // two have found it new at once
+	first, second := (at+3)%ways, (at+5)%ways // two callers inserted the key concurrently
 	s[second].key.Store(2)
 	s[first].key.Store(2)
-	for range 2 { // each of the two settles
+	for range 2 { // each of the two callers removes duplicates
 		if s.dedupe(2, at) != &s[first] {
 			t.Error("another bucket stays than the first")
 		}

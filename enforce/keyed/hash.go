@@ -9,16 +9,17 @@ import (
 	"github.com/subak-io/subak/internal/base/clientaddr"
 )
 
-// Hash returns a name's key. It is at least 2, because 0 and 1 are reserved. All users of a
-// table must share one seed and keep it secret, so that clients cannot aim at a set.
+// Hash returns a name's key. It is at least 2, because 0 and 1 are reserved. All users of a table
+// must share one seed and keep it secret, so that clients cannot choose names that collide in one
+// set.
 func Hash(seed maphash.Seed, name string) uint64 { return max(maphash.String(seed, name), 2) }
 
 // HashBytes is Hash of the same bytes.
 func HashBytes(seed maphash.Seed, name []byte) uint64 { return max(maphash.Bytes(seed, name), 2) }
 
-// HashAddress returns the key of a client's address, or 0 if that is invalid. Of IPv6 only the
-// first 64 bits count, which is the least that a site gets. An address of NAT64, 6to4 or Teredo
-// counts as the IPv4 address in it. secret is the Hash of "".
+// HashAddress returns the key of a client's address, or 0 if the address is invalid. Only the first
+// 64 bits of an IPv6 address count, because a site gets at least a /64. A NAT64, 6to4 or Teredo
+// address counts as its embedded IPv4 address. secret is the Hash of "".
 func HashAddress(secret uint64, a netip.Addr) uint64 {
 	if !a.IsValid() {
 		return 0

@@ -1,7 +1,6 @@
 package keyed
 
-// install gives a key a bucket that contains what a new key starts with. It returns nil if it
-// loses a race.
+// install assigns a bucket with the initial tokens to a new key. It returns nil if it loses a race.
 func (t *Table) install(key uint64, c Terms) *Bucket {
 	s, at := t.locate(key)
 	b, old := s.victim(at, c)
@@ -18,9 +17,8 @@ func (t *Table) install(key uint64, c Terms) *Bucket {
 	return s.dedupe(key, at)
 }
 
-// victim returns the bucket that a new key gets and the key that has it: a free
-// one, or else the one that was idle for longest; nil when all are being handed
-// over.
+// victim chooses the bucket for a new key, and returns it with its current key: a free bucket, or
+// else the one that has been idle for longest. It returns nil if all buckets are being reassigned.
 func (s *set) victim(at int, c Terms) (victim *Bucket, key uint64) {
 	var maximum uint64
 	for i := range ways {

@@ -2,5 +2,5 @@
 
 package keyed
 
-// newKeys is how many new keys come to a table of a hundred thousand.
+// newKeys is the number of distinct keys sent to a table sized for a hundred thousand.
 const newKeys = 1_000_000

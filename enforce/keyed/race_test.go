@@ -2,5 +2,6 @@
 
 package keyed
 
-// strangers is how many new keys come: the race detector makes each word expensive.
+// newKeys is the number of distinct keys sent to the table. It is lower here because the race
+// detector makes each word expensive.
 const newKeys = 250_000

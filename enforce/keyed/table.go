@@ -12,9 +12,9 @@ import (
 
 const (
 	ways     = 8   // buckets of one set
-	perKey   = 2   // buckets for each key that a table is made for
-	busy     = 1   // the key of a bucket that is being handed over
-	attempts = 4   // lookups of one call
+	perKey   = 2   // buckets for each key that a table is sized for
+	busy     = 1   // the key of a bucket that is being reassigned
+	attempts = 4   // maximum lookups in one call
 	setBytes = 256 // of one set
 
 	pageSets = paged.Bytes / setBytes
@@ -25,14 +25,15 @@ const MaxCap = 1 << 60
 
 // Terms are the inputs of one decision.
 type Terms struct {
-	Credit uint64 // what every bucket was ever granted; wraps around
-	Cap    uint64 // what a bucket keeps at most, up to MaxCap
-	Need   uint64 // what the request costs, 1..MaxCap
+	Credit uint64 // the total credit granted to each bucket so far; wraps around
+	Cap    uint64 // the bucket size, up to MaxCap
+	Need   uint64 // the request's cost, 1..MaxCap
 	// Late is the credit earned during the longest pause of a caller, up to MaxCap. A
 	// caller with a stale Credit may see that much debt. Debt beyond both Late and Cap
 	// means that Credit has wrapped around.
 	Late uint64
-	// Start is what a new key has, up to Cap. It has at least Need.
+	// Start is the initial content of a new key's bucket. It is limited to Cap, and raised to at
+	// least Need.
 	Start uint64
 }
 
@@ -42,19 +43,20 @@ func (c Terms) first() uint64 { return max(min(c.Start, c.Cap), c.Need) }
 // Table is a bounded table of buckets. The zero value is unusable.
 type Table struct {
 	sets    uint64
-	id      uint64 // random; its buckets have it too
+	id      uint64 // random; also stored in each bucket, to validate a Place
 	pages   paged.Array[[pageSets]set]
 	evicted atomic.Int64
 }
 
-// A bucket is half a cache line, so a hit on the first probe reads one line.
+// set is the buckets that one key can map to. A bucket is half a cache line, so a hit on the first
+// probe reads one line.
 type set [ways]Bucket
 
 // Bucket is one slot of a table. Its key can change.
 type Bucket struct {
 	key  atomic.Uint64 // 0 is none
 	used atomic.Uint64 // credit spent
-	// offered is what used would be if the work passed to Ask had been admitted. It is
+	// offered is the value that used would have if the work passed to Ask had been admitted. It is
 	// meaningful only while it is ahead of used.
 	offered atomic.Uint64
 	table   uint64 // Table.id
@@ -75,21 +77,20 @@ func New(keys int) *Table {
 // Bytes returns the table's size in memory once it is full.
 func (t *Table) Bytes() int { return int(t.sets) * setBytes }
 
-// Evicted returns how many keys were forgotten for others.
+// Evicted returns the number of keys that were evicted to make space for new keys.
 func (t *Table) Evicted() int64 { return t.evicted.Load() }
 
-// spend returns what a bucket's word becomes when it pays, and whether it holds
-// enough.
+// spend returns a bucket's spent credit after it pays c.Need, and whether the bucket holds enough.
 func (c Terms) spend(used uint64) (after uint64, ok bool) {
 	if have := c.Credit - used; have > c.Cap && !c.inDebt(have) {
-		used = c.Credit - c.Cap // what overflowed is gone
+		used = c.Credit - c.Cap // discard the credit that overflowed the bucket
 	}
 	after = used + c.Need
 	return after, int64(c.Credit-after) >= 0
 }
 
-// level returns what a bucket holds; negative in debt, to callers whose reading
-// of the time is older than that of others.
+// level returns the tokens in a bucket. It is negative in debt, which a caller with a stale
+// timestamp can also observe.
 func (c Terms) level(used uint64) int64 {
 	if have := c.Credit - used; have <= c.Cap || c.inDebt(have) {
 		return int64(have)
@@ -109,7 +110,7 @@ func (c Terms) idle(used uint64) uint64 {
 // inDebt reports whether a bucket has spent more than was granted.
 func (c Terms) inDebt(have uint64) bool { return -have-1 < max(c.Cap, c.Late) }
 
-// locate returns the set of a key, and the way at which to look first.
+// locate returns the set of a key, and the index in it to probe first.
 func (t *Table) locate(key uint64) (*set, int) {
 	hi, lo := bits.Mul64(key, t.sets)
 	return &t.pages.At(hi / pageSets)[hi%pageSets], int(lo >> (64 - 3))
@@ -123,8 +124,8 @@ func (t *Table) Fetch(key uint64) {
 	}
 }
 
-// find returns the bucket of a key, nil if it has none. If there are two, it is the
-// one that everybody else finds.
+// find returns the bucket of a key, or nil. If the key temporarily has two buckets, all callers
+// find the same one.
 func (t *Table) find(key uint64) *Bucket {
 	hi, lo := bits.Mul64(key, t.sets)
 	page := t.pages.Peek(hi / pageSets)
@@ -162,10 +163,10 @@ func (t *Table) First(key uint64) *Bucket {
 	return &s[at]
 }
 
-// Remember makes p the place of a bucket, which may be nil.
+// Remember stores the location of a bucket in p. b may be nil.
 func (p *Place) Remember(b *Bucket) { p.bucket.Store(b) }
 
-// Outcome is what became of a charge.
+// Outcome is the result of a charge.
 type Outcome uint8
 
 // The outcomes.
@@ -207,7 +208,7 @@ func (b *Bucket) Take(key uint64, c Terms) Outcome {
 		if !b.used.CompareAndSwap(u, after) {
 			continue
 		}
-		// While asked is ahead, it must include admitted work too.
+		// While offered is ahead of used, it must include admitted work too.
 		if ahead(a, after-c.Need) {
 			b.offered.CompareAndSwap(a, a+c.Need)
 		}
@@ -224,8 +225,8 @@ func (b *Bucket) TryTake(key, credit, size, need uint64) bool {
 	return have >= int64(need) && int64(b.offered.Load()-credit) <= 0 && b.key.Load() == key && b.used.CompareAndSwap(u, credit+need)
 }
 
-// Return gives a key back what a Take of the same Need took, once, if the bucket
-// is still the key's. b may be nil.
+// Return refunds the need that an earlier Take charged, if the bucket still belongs to the key.
+// Call it at most once per Take. b may be nil.
 func (b *Bucket) Return(key, need uint64) {
 	if b == nil {
 		return
@@ -247,8 +248,7 @@ func (b *Bucket) Return(key, need uint64) {
 // ahead reports whether a is ahead of u, allowing for wraparound.
 func ahead(a, u uint64) bool { return a-u-1 < 2*MaxCap }
 
-// Return gives a key back what a Take of the same Need took, if it was not
-// forgotten since.
+// Return refunds the need that an earlier Take charged, unless the key has been evicted since.
 func (t *Table) Return(key, need uint64) { t.find(key).Return(key, need) }
 
 // Ask records work that was refused by something other than the key's bucket. It reports
@@ -273,7 +273,8 @@ func (b *Bucket) offer(key uint64, c Terms) bool {
 	}
 }
 
-// Level returns a key's tokens, negative in debt. An unknown key has what a new one starts with.
+// Level returns a key's tokens, negative in debt. An unknown key has the initial tokens of a new
+// key.
 func (t *Table) Level(key uint64, c Terms) int64 {
 	b := t.find(key)
 	if b == nil {
@@ -282,12 +283,12 @@ func (t *Table) Level(key uint64, c Terms) int64 {
 	return c.level(b.used.Load())
 }
 
-// Owe charges a key c.Need even if its bucket contains less. The debt stops at the most
-// that can be told from a wraparound: the larger of c.Cap and c.Late.
+// Owe charges a key c.Need even if that overdraws its bucket. The debt is limited to the larger of
+// c.Cap and c.Late, the most that can be distinguished from a wraparound.
 func (t *Table) Owe(key uint64, c Terms) {
 	for b := t.find(key); b != nil; {
 		u := b.used.Load()
-		level := max(c.level(u)-int64(c.Need), -int64(max(c.Cap, c.Late)/16*15)) // with room for stale callers
+		level := max(c.level(u)-int64(c.Need), -int64(max(c.Cap, c.Late)/16*15)) // leaves a margin for callers with stale timestamps
 		if b.key.Load() != key || b.used.CompareAndSwap(u, c.Credit-uint64(level)) {
 			return
 		}

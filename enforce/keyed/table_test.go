@@ -6,9 +6,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is the slow second implementation: a list of buckets for each set, in no
-// order, with tokens that are topped up. It shares with the table only which set
-// a key belongs to.
+// model is a slow reference implementation: an unordered list of buckets for each set, with
+// explicitly refilled tokens. It shares only the mapping of keys to sets with the table.
 type model struct {
 	sets    map[*set][]entry
 	table   *Table
@@ -19,11 +18,11 @@ type model struct {
 type entry struct {
 	key     uint64
 	tokens  int64 // kept at most cap
-	virtual int64 // tokens if everything asked for had been admitted, where fewer
+	virtual int64 // the tokens if all offered work had been admitted, where that is fewer
 	idle    uint64
 }
 
-// grant moves every bucket on by some credit.
+// grant adds credit to every bucket.
 func (m *model) grant(credit, cap uint64) {
 	m.credit += credit
 	for _, es := range m.sets {
@@ -49,7 +48,7 @@ func (m *model) find(key uint64) *entry {
 	return nil
 }
 
-// take says what becomes of a request, and follows it.
+// take returns the outcome of a request, and applies it to the model.
 func (m *model) take(key, need uint64) Outcome {
 	e := m.find(key)
 	if e == nil {
@@ -79,8 +78,7 @@ func (m *model) begin(key, need uint64) *entry {
 	for _, e := range m.sets[s] {
 		maximum = max(maximum, e.idle)
 	}
-	// Of several that were idle for equally long, the model forgets the one that
-	// the table forgot.
+	// If several keys have been idle equally long, the model evicts the one that the table evicted.
 	for i, e := range m.sets[s] {
 		if e.idle == maximum && m.table.find(e.key) == nil {
 			m.sets[s][i] = fresh
@@ -103,8 +101,8 @@ func (m *model) ask(key, need uint64) bool {
 	return true
 }
 
-// takeByAnyPath is Take, or what decisions do first where they know a place, or
-// none.
+// takeByAnyPath charges a key with Table.Take, or first tries a fast path with or without a cached
+// Place, as decisions do.
 func takeByAnyPath(table *Table, p *Place, how int, key uint64, c Terms) Outcome {
 	out := Gone
 	switch how {
@@ -132,9 +130,9 @@ func TestTableMatchesTheReferenceModel(t *testing.T) {
 		for i := range keys {
 			keys[i] = rapid.Uint64Range(2, 1<<64-1).Draw(t, "key")
 		}
-		taken := map[uint64][]uint64{} // what may be returned
+		taken := map[uint64][]uint64{} // the charges that may be refunded
 		other := New(40)
-		places := make([]Place, 4) // whatever was found there last, here or elsewhere
+		places := make([]Place, 4) // each points to its last lookup, in this table or another
 		for range 200 {
 			key := rapid.SampledFrom(keys).Draw(t, "which")
 			c := Terms{Credit: m.credit, Cap: cap, Need: rapid.Uint64Range(1, 20).Draw(t, "need")}
@@ -142,8 +140,8 @@ func TestTableMatchesTheReferenceModel(t *testing.T) {
 			case "grant":
 				m.grant(rapid.SampledFrom([]uint64{1, 3, 10, 100}).Draw(t, "granted"), cap)
 			case "recap":
-				// Only ever less: a word is clamped when it is next read, so a cap
-				// that was lower in between went by unnoticed.
+				// The cap only decreases, because a bucket is clamped when it is next read, so a
+				// temporarily lower cap would go unnoticed.
 				cap = rapid.Uint64Range(20, cap).Draw(t, "cap")
 				m.recap(cap)
 			case "take":
@@ -212,7 +210,7 @@ func TestAPlaceIsOfOneTableOnly(t *testing.T) {
 				}
 			}
 			p.Remember(nil)
-			p.Fetch() // of nothing
+			p.Fetch() // an empty Place
 			if of.At(&p) != nil {
 				t.Fatal("a place that was told nothing has a bucket")
 			}

@@ -20,7 +20,7 @@ type Tags struct {
 
 const pageTagSets = paged.Bytes / ways / uint64(unsafe.Sizeof(Tag{}))
 
-// Tag is one slot of Tags. A caller that is paused while its slot passes to another key
+// Tag is one slot of Tags. A caller that is paused while its slot is reassigned to another key
 // updates that key's Value once.
 type Tag struct {
 	id    atomic.Uint64 // fingerprint<<32 | note; 0 if the slot is free
@@ -34,7 +34,7 @@ func NewTags(keys int) *Tags {
 	return t
 }
 
-// Evicted returns how many keys were forgotten for others.
+// Evicted returns the number of keys that were evicted to make space for new keys.
 func (t *Tags) Evicted() int64 { return t.evicted.Load() }
 
 func (t *Tags) locate(key uint64) (set, first, fingerprint uint64) {
@@ -66,8 +66,8 @@ func (t *Tags) Find(key uint64) *Tag {
 	return nil
 }
 
-// Insert returns the slot of a key. A new key starts with the given value and note 0. In a
-// full set it replaces the key of least worth.
+// Insert returns the slot of a key. A new key starts with the given value and note 0. In a full set
+// it evicts the key for which worth returns the lowest value.
 func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
 	at, first, fingerprint := t.locate(key)
 	set := &t.pages.At(at / pageTagSets)[at%pageTagSets]
@@ -99,10 +99,10 @@ func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
 	}
 }
 
-// Note returns the 32 bits that the caller keeps beside the tag.
+// Note returns the 32 bits of caller-defined data that are stored beside the tag.
 func (s *Tag) Note() uint32 { return uint32(s.id.Load()) }
 
-// SetNote replaces the note of a key's slot, unless the slot has passed to another key.
+// SetNote replaces the note of a key's slot, unless the slot was reassigned to another key.
 func (t *Tags) SetNote(s *Tag, key uint64, note uint32) {
 	_, _, fingerprint := t.locate(key)
 	if id := s.id.Load(); id>>32 == fingerprint && uint32(id) != note {

@@ -9,11 +9,11 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Attempt is an admitted call on its way to the origin. A budget with adapt finds its rate from
-// how attempts end.
+// Attempt is an admitted call that is being sent to the origin. A budget with the adapt setting
+// adjusts its rate from the outcomes of attempts.
 type Attempt struct {
 	call   adapt.Call
-	class  *Class // nil unless the budget adapts
+	class  *Class // nil unless the budget has the adapt setting
 	began  int64
 	cost   int64
 	caller uint64
@@ -30,31 +30,33 @@ type Request struct {
 	Header map[string][]string
 }
 
-// Answer is how an [Attempt] ended. The zero value says nothing about the origin.
+// Answer describes the origin's response to an [Attempt]. The zero value gives no information about
+// the origin.
 type Answer struct {
-	// Status is an HTTP status, or the nearest one. Below 400 the origin has served the call. 429,
-	// 503, 504 and 529 say that it could not. Others say nothing.
+	// Status is an HTTP status, or the nearest equivalent. Below 400 means that the origin served
+	// the call. 429, 503, 504 and 529 mean that it could not. Other values are ignored.
 	Status int
 	// Header is the origin's http.Header, for Retry-After and its rate limit fields. It may be nil.
 	Header map[string][]string
-	// Err is for a call without an answer. A time-out counts as 504, and anything else says nothing.
+	// Err is the error of a call that got no response. A timeout counts as 504, and other errors
+	// are ignored.
 	Err error
-	// Cost is the true cost, if that is not the call's.
+	// Cost is the actual cost, if it differs from the call's.
 	Cost int64
-	// Latency is the time until the answer began. 0 means the time since Begin.
+	// Latency is the time until the response began. 0 means the time since Begin.
 	Latency time.Duration
 }
 
-// Adapts reports whether the budget has adapt at present.
+// Adapts reports whether the budget currently has the adapt setting.
 func (c *Class) Adapts() bool { return c.target.Load().admitter.Origin().Adapts() }
 
-// Begin notes that an admitted call goes to the origin now. It charges nothing. Call
-// [Attempt.End] exactly once afterwards. Of call, only Cost, Tenant and Key count: the limit is
-// not lowered while the origin throttles some of them only.
+// Begin records that an admitted call is being sent to the origin. It charges nothing. Call
+// [Attempt.End] exactly once afterwards. Only Cost, Tenant and Key of call are used: the limit is
+// not lowered while the origin throttles only some tenants or keys.
 func (c *Class) Begin(call Call) Attempt { return c.BeginRequest(call, Request{}) }
 
-// BeginRequest is Begin for an origin that may have a quota for each credential, route or the
-// like. The limit is not lowered while the origin answers 429 to some of those only.
+// BeginRequest is Begin for an origin that may have a separate quota for each credential, route or
+// similar. The limit is not lowered while the origin responds with 429 to only some of them.
 func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	origin := c.target.Load().admitter.Origin()
 	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
@@ -68,8 +70,8 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	return a
 }
 
-// End reports the answer. Without adapt it only counts throttled calls, so that the node can
-// suggest it.
+// End reports the origin's response. If the budget lacks the adapt setting, End only counts
+// throttled calls, so that the node can recommend that setting.
 func (a Attempt) End(answer Answer) {
 	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), Who: a.caller, Latency: answer.Latency}
 	if timedOut(answer.Err) {

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// What a handle costs beside the limiter itself, with a clock that costs nothing.
+// BenchmarkAllow measures the overhead of a handle over the limiter itself, with a fake clock that
+// costs nothing.
 func BenchmarkAllow(b *testing.B) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	l.SetSchedule(0, rate(1_000_000_000))

@@ -15,7 +15,7 @@ import (
 type Class struct {
 	target  atomic.Pointer[target]
 	now     func() int64
-	waited  atomic.Bool // a caller has waited for one of its tenants
+	waited  atomic.Bool // some caller has waited on a Tenant handle of this class
 	waiters waitQueue
 	set     *Set
 	budget  string
@@ -38,7 +38,7 @@ func (c *Class) Fair() bool {
 	return b.admitter.Fair(b.class)
 }
 
-// Quota says what the class may spend on this node now.
+// Quota returns the current state of the class's bucket on this node.
 func (c *Class) Quota() enforce.Quota {
 	b := c.target.Load()
 	return enforce.Quota(b.admitter.Quota(c.now(), b.class))
@@ -58,7 +58,8 @@ func (c *Class) AllowN(n int64) bool {
 	return b.admitter.Prepaid(b.class, n) || b.admitter.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
 }
 
-// moved reports whether b has been replaced. Its refusal must then be decided again.
+// moved reports whether the limiter in b has been replaced. A refusal by that limiter must then be
+// decided again.
 func (c *Class) moved(b *target) bool { return c.target.Load() != b }
 
 // Wait blocks until one unit of work may be done, and charges it.
@@ -87,11 +88,11 @@ type Call struct {
 	// Client is a hash of the sender and the request, by which repeats of a refused call
 	// are recognised. 0 means unknown.
 	Client uint64
-	// Key names the caller inside its tenant, or is "". In a fair class, the keys of a tenant
-	// share its part equally.
+	// Key identifies the caller within its tenant, or is "". In a fair class, the keys of a tenant
+	// divide its fair share equally.
 	Key string
-	// Address is where the call comes from, by [Class.Address], or 0. In a fair class, the
-	// addresses of a key share its part equally.
+	// Address is the client's address as hashed by [Class.Address], or 0. In a fair class, the
+	// addresses of a key divide its fair share equally.
 	Address uint64
 	// Priority orders the calls of one tenant in a fair class.
 	Priority enforce.Priority
@@ -100,17 +101,19 @@ type Call struct {
 // Address returns the hash of a client's address for a [Call]. An IPv6 address counts by its /64.
 func (c *Class) Address(a netip.Addr) uint64 { return keyed.HashAddress(c.set.cfg.Tenant(""), a) }
 
-// Decision is the answer to a [Call].
+// Decision is the result of a [Call].
 type Decision struct {
 	enforce.Verdict
-	// A ticket is too large to return by value on the fast path, and few callers need one.
+	// These fields can rebuild a ticket on demand. A ticket is too large to return by value on the
+	// fast path, and few callers need one.
 	admitter *admit.Limiter
 	request  admit.Request
 	now      int64
 	why      enforce.Cause
 }
 
-// fill writes a call into an empty request, all but its class. Returning a copy is slower.
+// fill copies a call into an empty request, except for the class. That is faster than returning a
+// request by value.
 func (c *Class) fill(r *admit.Request, call *Call) {
 	if call.Tenant != "" {
 		r.Tenant = c.set.cfg.Tenant(call.Tenant)
@@ -144,9 +147,9 @@ func (c *Class) Decide(call Call) (d Decision) {
 	}
 }
 
-// Probe tells whether a call would be refused, for a caller that refuses it anyway and wants to name the
-// longest wait. It charges nothing and is no demand. The node's share follows demand, so a share that is
-// 0 or too small for the cost does not count as a refusal.
+// Probe reports whether a call would be refused. It is for a caller that refuses the call anyway
+// and wants to report the longest wait. It charges nothing and does not count as demand. The node's
+// share follows demand, so a share that is 0 or too small for the cost does not count as a refusal.
 func (c *Class) Probe(call Call) (d Decision) {
 	b := c.target.Load()
 	c.fill(&d.request, &call)
@@ -167,15 +170,15 @@ func (d Decision) RetryAfter() time.Duration {
 // Cause returns which limit refused the call, or would have in shadow mode.
 func (d Decision) Cause() enforce.Cause { return d.why }
 
-// Binding returns what to tell the caller: the limit that refused it and when to come back, or
-// else the limit that it will run into first and what it has left of that.
+// Binding returns the limit to report to the caller: the limit that refused the call and the retry
+// time, or else the limit that the caller will reach first and its remaining quota.
 func (d Decision) Binding() enforce.Binding {
 	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
 	t.Restore(d.why, int(d.From))
 	return t.Binding(d.now)
 }
 
-// Quota returns what the whole class has on this node just after the decision.
+// Quota returns the state of the entire class's bucket on this node just after the decision.
 func (d Decision) Quota() enforce.Quota {
 	return enforce.Quota(d.admitter.Quota(d.now, d.request.Class))
 }

@@ -1,29 +1,29 @@
-// Package limit is the door for Go code: a program asks a handle before it does a piece of
-// work.
+// Package limit is the rate limiting API for Go programs: a program calls a handle before it does a
+// piece of work. The subpackages httplimit and grpclimit provide middleware, and keylimit provides
+// key limits.
 //
 // # Model
 //
-// A [Set] belongs to one node and hands out a [Class] for each (budget, class). A handle
-// asks the limiter in force (package enforce) with one reading of the node's clock: no
-// lock, no network, no allocation. When the configuration changes while the program runs,
-// the node points all handles at the new limiters ([Set.Renew]); handles are made once and
-// kept.
+// A [Set] belongs to one node and hands out a [Class] for each (budget, class). A handle calls the
+// current limiter (package enforce) with one reading of the node's clock: no lock, no network, no
+// allocation. When the configuration changes while the program runs, the node points all handles at
+// the new limiters ([Set.Renew]), so a program creates its handles once and keeps them.
 //
 //   - [Class.Allow] admits or refuses at once.
 //   - [Class.Wait] blocks until the work is admitted, in order of arrival.
-//   - [Class.Reserve] takes tokens that can be given back, exactly and once.
+//   - [Class.Reserve] takes tokens that can be refunded once.
 //   - [Class.For] returns a handle for one tenant of the class.
 //   - [Class.Decide] also gives the reason and the time to retry.
 //
 // # No future tokens
 //
-// A node's share may shrink at any time, as when a loan ends, so a token that does not
-// exist yet may never come. A waiter has only a place in the queue, and a reservation takes
-// only existing tokens. So callers cannot exceed the limiter's bound.
+// A node's share may shrink at any time, as when a loan from a peer expires, so future tokens are
+// not guaranteed. A waiter holds only a position in the queue, and a reservation takes only
+// existing tokens. So callers cannot exceed the limiter's bound.
 //
 // # Units
 //
-// n is a cost in the budget's whole units: requests, bytes. A cost below 1 is refused.
+// n is a cost in the budget's units: requests, bytes. A cost below 1 is refused.
 //
 // # Concurrency
 //

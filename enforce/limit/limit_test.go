@@ -27,8 +27,8 @@ func (o *one) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 	return o.limiter.Load(), 0, budget == "b" && class == "c"
 }
 
-// steady makes a set over a limiter of a constant rate whose bucket holds burst
-// units at most and nothing yet, in a bubble's time.
+// steady creates a set over a constant-rate limiter whose bucket starts empty and holds burst's
+// worth of that rate. It uses time.Now, which is virtual under synctest.
 func steady(perSecond int64, burst time.Duration, more ...func(*Config)) (*Class, *one, *Set) {
 	o := &one{}
 	start := time.Now()
@@ -122,8 +122,8 @@ func TestWaitersAreServedInTheirOrderAtTheRate(t *testing.T) {
 	})
 }
 
-// What waits is demand before it is served: otherwise a node whose callers all
-// wait would never ask its peers for more.
+// Waiting work counts as demand before it is served. Otherwise a node whose callers all wait would
+// never request more capacity from its peers.
 func TestAWaiterCountsAsDemandImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, _ := steady(1, time.Second)
@@ -226,7 +226,7 @@ func TestNoCallerOvertakesAWaiter(t *testing.T) {
 		go func() { served <- c.WaitN(t.Context(), 10) }()
 		synctest.Wait()
 		c.Reserve(5).Cancel()
-		for range 90 { // a flood that takes every token as it comes would starve it
+		for range 90 { // without the queue, this flood would take every token and starve the waiter
 			time.Sleep(10 * time.Millisecond)
 			if c.Allow() || c.Reserve(1).OK() {
 				t.Fatal("a token of the waiter's was taken")
@@ -288,8 +288,7 @@ func TestAWaiterNoticesARisingShare(t *testing.T) {
 	})
 }
 
-// Whatever callers do, what is admitted stays within rate x time + cap, and it
-// never hangs: the law of the limiter, seen through the handles.
+// For any mix of callers, the handles admit at most rate x time + cap, and no caller hangs.
 func TestNoMixOfCallersAdmitsMoreThanTheBound(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		perSecond := rapid.Int64Range(1, 200).Draw(rt, "rate")
@@ -350,7 +349,7 @@ func TestCancelGivesBackExactlyWhatWasTakenAndOnce(t *testing.T) {
 		if !r.OK() || r.Delay() != 0 {
 			t.Fatal("7 of 10 were refused")
 		}
-		for _, n := range []int64{3, 4, 2} { // later ones change nothing about it
+		for _, n := range []int64{3, 4, 2} { // later reservations do not change the refund
 			_ = c.Reserve(n)
 		}
 		var all sync.WaitGroup
@@ -528,7 +527,7 @@ func TestLimitersAreSucceededUnderLoad(t *testing.T) {
 	if got, most := admitted.Load()+waited.Load(), end/1000+10_000; got > most {
 		t.Errorf("admitted %d in %v, at most %d may be", got, time.Duration(end), most)
 	}
-	// A decision under way while its limiter is succeeded may be counted nowhere.
+	// A decision that is in flight while its limiter is replaced may go uncounted.
 	const underWay = 4 * changes
 	got := admitted.Load() + waited.Load()
 	if n := c.counts(); n.Admitted > got || n.Admitted < got-underWay {
@@ -536,7 +535,7 @@ func TestLimitersAreSucceededUnderLoad(t *testing.T) {
 	}
 }
 
-// tenanted is a class whose tenants have some rate each, units per second.
+// tenanted configures a class in which each tenant is limited to the given units per second.
 func tenanted(each int64) (enforce.LimiterConfig, []enforce.Step) {
 	t := enforce.TenantConfig{Rate: allocator.Rate(each) * allocator.Unit, Keys: 100}
 	return enforce.LimiterConfig{Classes: 1, Burst: time.Second, Tenants: []enforce.TenantConfig{t}}, rate(1_000_000)
@@ -546,11 +545,11 @@ func TestAHandleFindsItsTenantsBucketAfterEveryChangeOfTheLimiter(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		c, o, s := steady(1_000_000, time.Second)
 		held, again := c.For("ams"), c.For("ams")
-		for _, each := range []int64{5, 7, 7, 3} { // without tenants before
+		for _, each := range []int64{5, 7, 7, 3} { // the first limiter had no per-tenant limit
 			cfg, steps := tenanted(each)
 			o.limiter.Store(o.limiter.Load().Succeed(c.now(), cfg, []int{0}, steps))
 			s.Renew(o)
-			held.Allow() // so that the handle knows its bucket
+			held.Allow() // caches the bucket's location in the handle
 			time.Sleep(time.Minute)
 			for i := range each {
 				ok := false
@@ -588,7 +587,7 @@ func TestCallersOfOneHandleWaitInOneQueue(t *testing.T) {
 		}
 		const waiters = 50
 		var served atomic.Int64
-		for range waiters { // all at once: one of them makes the line
+		for range waiters { // all at once, so that they race to create the queue
 			go func() {
 				if held.Wait(t.Context()) == nil {
 					served.Add(1)

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
-// Reservation is the answer to [Class.Reserve].
+// Reservation is the result of [Class.Reserve].
 type Reservation struct {
 	ticket   [1]admit.Ticket
 	ok       bool

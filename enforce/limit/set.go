@@ -13,22 +13,21 @@ import (
 
 // Errors of a handle that refuses everything.
 var (
-	// ErrUnknown says that no such class is in force.
+	// ErrUnknown means that the current configuration has no such class.
 	ErrUnknown = errors.New("limit: no such budget or class")
-	// ErrClosed says that the node has ended.
+	// ErrClosed means that the node has shut down.
 	ErrClosed = errors.New("limit: the node is closed")
 )
 
 // Config configures a [Set].
 type Config struct {
-	// Limits finds the limiters in force. Required.
+	// Limits looks up the current limiters. Required.
 	Limits enforce.Limits
 	// Now reads the clock in which the limiters' schedules are given, in
 	// nanoseconds. Required.
 	Now func() int64
-	// Tenant hashes a tenant's name to a key other than 0 or 1. A node passes one function
-	// to all its doors, so that a tenant has one bucket. nil means a hash with a random
-	// seed.
+	// Tenant hashes a tenant's name to a key other than 0 or 1. A node passes the same function to
+	// all its frontends, so that a tenant has one bucket. nil means a hash with a random seed.
 	Tenant func(name string) uint64
 	// Waiters bounds how many callers may wait in one queue; see [Class.Wait]. 0
 	// means DefaultWaiters. Each costs its goroutine and about 200 bytes.
@@ -47,7 +46,7 @@ type Set struct {
 	classes map[[2]string]*Class // guarded by mu
 }
 
-// NewSet returns a set over the limiters in force.
+// NewSet returns a set of handles for the limiters in cfg.Limits.
 func NewSet(cfg Config) *Set {
 	if cfg.Tenant == nil {
 		seed := maphash.MakeSeed()
@@ -76,9 +75,9 @@ func (s *Set) Class(budget, class string) (*Class, error) {
 	return c, nil
 }
 
-// Renew points every handle at the limiters that are in force from now on. A class that is
-// gone refuses everything until a class of its name is back. Call it right after
-// [enforce.Limiter.Succeed], because retired limiters refuse everything.
+// Renew points every handle at the given limiters. The handle of a removed class refuses everything
+// until a class with that name exists again. Call it right after [enforce.Limiter.Succeed], because
+// retired limiters refuse everything.
 func (s *Set) Renew(limits enforce.Limits) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +97,7 @@ func (s *Set) Close() {
 	s.rebind()
 }
 
-// rebind points every handle at what is in force; s.mu is held.
+// rebind points every handle at its current limiter. s.mu must be held.
 func (s *Set) rebind() {
 	for key, c := range s.classes {
 		b := s.find(key)
@@ -108,7 +107,7 @@ func (s *Set) rebind() {
 	}
 }
 
-// find looks a class up among the limiters in force; s.mu is held.
+// find looks up a class among the current limiters. s.mu must be held.
 func (s *Set) find(key [2]string) *target {
 	if s.limits == nil {
 		return &target{admitter: refuseAll(), err: ErrClosed}
@@ -123,11 +122,11 @@ func (s *Set) find(key [2]string) *target {
 type target struct {
 	admitter *admit.Limiter
 	class    int
-	typical  int64 // the cost that every bucket has room for
-	err      error // why there is no such class; way then refuses
+	typical  int64 // the limiter's LargestCost, which every bucket can hold
+	err      error // why the class is unavailable; admitter then refuses everything
 }
 
-// refuseAll is a limiter that refuses everything: one without a schedule.
+// refuseAll returns a limiter without a schedule, which refuses every request.
 func refuseAll() *admit.Limiter {
 	return admit.Of(enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, 0))
 }

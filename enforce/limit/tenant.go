@@ -20,18 +20,19 @@ type Tenant struct {
 	*tenantRest
 }
 
-// tenantRest is what most decisions do not read. It is apart so that handles stay in the cache.
+// tenantRest holds the fields that most decisions do not read. It is separate so that more handles
+// fit in the CPU cache.
 type tenantRest struct {
 	name    string
 	waiters atomic.Pointer[waitQueue] // nil until a caller waits
 }
 
-// For returns a new handle of a tenant of this class. "" is a tenant like others.
+// For returns a new handle for a tenant of this class. The name "" is an ordinary tenant.
 func (c *Class) For(name string) *Tenant {
 	return &Tenant{class: c, key: c.set.cfg.Tenant(name), tenantRest: &tenantRest{name: name}}
 }
 
-// Class returns the class whose tenant it is.
+// Class returns the class that the tenant belongs to.
 func (t *Tenant) Class() *Class { return t.class }
 
 // Allow is [Class.Allow] for the tenant.
@@ -62,8 +63,8 @@ func (t *Tenant) hasWaiters() bool {
 // Wait is [Class.Wait] for the tenant.
 func (t *Tenant) Wait(ctx context.Context) error { return t.WaitN(ctx, 1) }
 
-// WaitN is [Class.WaitN] for the tenant. Callers of one handle are served in their
-// order; those of several handles, and of the class itself, compete.
+// WaitN is [Class.WaitN] for the tenant. Callers of one handle are served in order of arrival.
+// Callers of different handles, and of the class itself, compete for tokens.
 func (t *Tenant) WaitN(ctx context.Context, n int64) error { return wait(ctx, t, n) }
 
 // Reserve is [Class.Reserve] for the tenant.
@@ -78,7 +79,7 @@ func (t *Tenant) readClock() int64 { return t.class.now() }
 
 func (t *Tenant) waiting() *waitQueue { return t.waiters.Load() }
 
-// queue creates the line on first use.
+// queue returns the handle's wait queue, and creates it on first use.
 func (t *Tenant) queue() *waitQueue {
 	t.class.waited.Store(true)
 	if t.waiters.Load() == nil {

@@ -26,28 +26,30 @@ var (
 	// ErrCost means that the cost is below 1 or above the current size of this node's
 	// bucket.
 	ErrCost = errors.New("limit: the cost is below 1 or exceeds this node's burst")
-	// ErrBlocked means that the tenant's limit is written as blocked.
+	// ErrBlocked means that the tenant is configured as blocked.
 	ErrBlocked = errors.New("limit: the tenant is blocked")
 )
 
 const (
-	// pollMin keeps the first waiter from spinning on a fast bucket that others empty.
+	// pollMin is the first waiter's minimum sleep. It prevents spinning on a fast bucket that other
+	// callers keep emptying.
 	pollMin = 100 * time.Microsecond
-	// pollMax bounds its sleep, because a share can rise without notice.
+	// pollMax is the first waiter's maximum sleep, because the node's share can rise without
+	// notice.
 	pollMax = 100 * time.Millisecond
 )
 
-// handle is a Class or a Tenant.
+// handle is implemented by Class and Tenant.
 type handle interface {
-	// at returns the limiter in force, and the request without its cost.
+	// at returns the current limiter, and the request without its cost.
 	at() (*target, admit.Request)
 	readClock() int64
-	// waiting is the line, nil if there is none yet; queue makes it.
+	// waiting returns the wait queue, or nil if there is none yet; queue creates it if needed.
 	waiting() *waitQueue
 	queue() *waitQueue
 }
 
-// ticketOf fills in a ticket for work of cost n, with the limiter in force.
+// ticketOf fills in a ticket for work of cost n, with the current limiter.
 func ticketOf(ticket *admit.Ticket, t handle, n int64) *target {
 	b, r := t.at()
 	r.Cost = n
@@ -55,7 +57,7 @@ func ticketOf(ticket *admit.Ticket, t handle, n int64) *target {
 	return b
 }
 
-// decide judges new work with the current limiter.
+// decide decides on new work, and decides again if the limiter was replaced in the meantime.
 func decide(ticket *admit.Ticket, t handle, n int64) (b *target, now int64) {
 	for {
 		b, now = ticketOf(ticket, t, n), t.readClock()
@@ -68,7 +70,7 @@ func decide(ticket *admit.Ticket, t handle, n int64) (b *target, now int64) {
 	}
 }
 
-// offer counts new work as demand without judging it.
+// offer counts new work as demand without deciding on it.
 func offer(t handle, n int64) (counted bool) {
 	var ticket admit.Ticket
 	ticketOf(&ticket, t, n)
@@ -91,7 +93,7 @@ func (b *target) permanentError(t *admit.Ticket) error {
 }
 
 // estimateWait estimates the wait for n units behind ahead queued units. It is exact for a class at
-// a constant rate, and too short for a tenant.
+// a constant rate, and an underestimate for a tenant.
 func estimateWait(t handle, n, ahead int64) time.Duration {
 	var ticket admit.Ticket
 	b, now := ticketOf(&ticket, t, n), t.readClock()
@@ -103,32 +105,32 @@ func estimateWait(t handle, n, ahead int64) time.Duration {
 	if q.Rate <= 0 {
 		return max(own, enforce.NoToken)
 	}
-	// An estimate: what is admitted does not depend on it.
+	// Floating point is fine here, because admission does not depend on this estimate.
 	ns := float64(ahead+n-q.Tokens-1) * float64(time.Second) * float64(allocator.Unit) / float64(q.Rate)
 	return max(own, time.Duration(min(max(ns, 0), math.MaxInt64/2)))
 }
 
-// waitQueue is a queue of callers. Only the first of them asks for tokens.
+// waitQueue is a FIFO queue of callers. Only the first caller tries to take tokens.
 type waitQueue struct {
-	length atomic.Int64 // of queue
+	length atomic.Int64 // queue.Len(), readable without the lock
 	limit  int
 
 	mu    sync.Mutex
 	queue list.List // of *waiter; guarded by mu
-	cost  int64     // of all in queue; guarded by mu
+	cost  int64     // total cost of the queued callers; guarded by mu
 }
 
 type waiter struct {
 	cost    int64
-	counted bool          // as demand
-	turn    chan struct{} // closed when it is the first
-	place   *list.Element // guarded by the line's mu
+	counted bool          // the work has been counted as demand
+	turn    chan struct{} // closed when the waiter reaches the head of the queue
+	place   *list.Element // guarded by the queue's mu
 }
 
-// busy reports whether somebody is in line. l may be nil.
+// busy reports whether any caller is waiting. l may be nil.
 func (l *waitQueue) busy() bool { return l != nil && l.length.Load() != 0 }
 
-// wait waits in t's line for work of cost n.
+// wait blocks in t's queue until work of cost n is admitted.
 func wait(ctx context.Context, t handle, n int64) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -179,7 +181,7 @@ func (w *waiter) take(ctx context.Context, t handle) error {
 	}
 }
 
-// try asks once for tokens. Only what was counted as demand is charged.
+// try makes one attempt to take tokens. Work is charged only after it has been counted as demand.
 func (w *waiter) try(t handle) (ok bool, err error) {
 	var ticket admit.Ticket
 	b := ticketOf(&ticket, t, w.cost)
@@ -193,7 +195,7 @@ func (w *waiter) try(t handle) (ok bool, err error) {
 	return ok, b.permanentError(&ticket)
 }
 
-// join puts a caller at the end and returns the cost before it.
+// join appends a caller to the queue, and returns the total cost of the callers ahead of it.
 func (l *waitQueue) join(w *waiter) (ahead int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -210,7 +212,8 @@ func (l *waitQueue) join(w *waiter) (ahead int64, err error) {
 	return ahead, nil
 }
 
-// leave takes a caller out, wherever it stands, and lets the next one begin.
+// leave removes a caller from any position in the queue. If it was the first, leave wakes the next
+// caller.
 func (l *waitQueue) leave(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

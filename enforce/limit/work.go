@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
-// Use is what a piece of work is expected to take from one class.
+// Use is the expected cost of a piece of work in one class.
 type Use struct {
 	Class *Class
 	// Estimate is in the budget's units; 0 means 1. If the budget has a typical_cost, only
@@ -30,8 +30,8 @@ type Work struct {
 	costs   []int64
 }
 
-// Try charges all uses or none. The classes must be of one node, and differ. Of call, it
-// ignores Cost. Like [Class.Decide], it does not queue behind callers of [Class.Wait].
+// Try charges all uses or none. The classes must be distinct and belong to one node. call.Cost is
+// ignored. Like [Class.Decide], Try does not queue behind callers of [Class.Wait].
 func Try(call Call, uses ...Use) *Work {
 	n := len(uses)
 	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
@@ -88,12 +88,12 @@ func (w *Work) OK() bool { return w.ok }
 // Delay returns how long to wait before trying again, or 0 if the work was admitted.
 func (w *Work) Delay() time.Duration { return w.delay }
 
-// SetCost replaces what the work has paid to a class by its true cost so far. The
-// difference is refunded, or becomes a debt that the class pays before it admits more. It
-// may be called many times; without any call, the estimate stands.
+// SetCost replaces the amount that the work has paid to a class by its actual cost so far. The
+// difference is refunded, or becomes a debt that the class repays before it admits more. It may be
+// called many times; without any call, the estimate stands.
 //
-// It ignores a negative cost, a class that the work does not use, and refused work. Bound
-// a figure that comes from another party, because a debt has no other limit.
+// It ignores a negative cost, a class that the work does not use, and refused work. Cap any cost
+// that comes from another party, because nothing else limits a debt.
 func (w *Work) SetCost(c *Class, cost int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,14 +10,15 @@ import (
 	"github.com/subak-io/subak/internal/base/paged"
 )
 
-// Every tenant has a tag, but only a few thousand have an account: a name, counters, a rule
-// and the state of flows and retries. A request takes a free account if there is
-// one, so the more requests a tenant sends, the sooner it has one. Collect frees those of
-// the lightest tenants when few are left. Accounts with a weight or a rule are pinned.
+// Every tenant has a tag, but only a few thousand have an account: a name, usage counters, a rule,
+// and the state of flows and retries. A request takes a free account if there is one, so the more
+// requests a tenant sends, the sooner it has an account. When few free accounts are left, Collect
+// frees those of the least active tenants. Accounts with a weight or a rule are pinned and never
+// freed.
 
 const (
 	maxAccounts  = 4096
-	freeAccounts = 1024 // that Collect keeps ready
+	freeAccounts = 1024 // the number of accounts that Collect keeps free
 )
 
 // The states of an account.
@@ -25,45 +26,46 @@ const (
 	accountFree    = iota
 	accountBusy    // its name is being written
 	accountOpen    // in use
-	accountClosing // requests under way may still count on it
+	accountClosing // being freed; requests in flight may still update its counters
 )
 
 type account struct {
 	weight    atomic.Int64
-	tagWeight atomic.Int64 // by which the tenant's tag was last moved
+	tagWeight atomic.Int64 // the weight with which the tenant's tag was last advanced
 	limit     atomic.Pointer[bucket.Group]
 	usage
 
 	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
 	runUntil  atomic.Int64  // see Fair.run
-	retryAt   atomic.Uint64 // the last time to come back that was given out
-	refusal   atomic.Int64  // the last one; see recordRefusal
+	retryAt   atomic.Uint64 // the latest retry time that was assigned to the tenant
+	refusal   atomic.Int64  // time and cause of the last refusal; see recordRefusal
 	refusedIn atomic.Uint32 // 1 + the round of its last refusal
 	state     atomic.Uint32
 	index     uint16
 	length    uint8 // of label
 	label     [labelMax]byte
-	name      string // label, once the control loop has needed it; guarded by roster.mu
-	recentUse int64  // recent units, fading; guarded by roster.mu
+	name      string // label as a string, created on demand; guarded by registry.mu
+	recentUse int64  // exponentially decaying sum of recent units; guarded by registry.mu
 }
 
-// entry is all of an account that the usual admission touches. Entries are in an array of
-// their own, which is small enough to stay in the processor's cache.
+// entry is the part of an account that the fast path touches. Entries are in a separate array,
+// which is small enough to stay in the processor's cache.
 type entry struct {
 	key      atomic.Uint64 // of the account's tenant; 0 while unknown
 	requests atomic.Int64  // admitted
 }
 
-// pinnedNote is set in the note of a pinned account. No other has a weight or a limit.
+// pinnedNote is a flag in a tag's note that marks a pinned account. Only pinned accounts have a
+// weight or a limit.
 const pinnedNote = 1 << 15
 
-// usage counts since the last Collect. The usual admission adds to one field only.
+// usage holds the counters since the last Collect. A typical admission updates only one field.
 type usage struct {
 	*entry
 	extra    atomic.Int64 // units admitted beyond one for each request
 	refusals atomic.Int64
 	refused  atomic.Int64 // units
-	repeated atomic.Int64 // units decided that had counted as demand before
+	repeated atomic.Int64 // units that were decided but had already counted as demand
 
 	blocked, surcharge atomic.Int64 // see enforce.TenantUse
 }
@@ -75,20 +77,21 @@ func (u *usage) admit(cost int64) {
 	}
 }
 
-// registry is the accounts of a class. A tenant's tag has a note of its account's index, and of
-// the edition of the pinned names against which the tenant's name was checked.
+// registry holds the accounts of a class. The note (32 spare bits) beside a tenant's tag stores the
+// index of its account, and the version of the pinned names against which the tenant's name was
+// last checked.
 type registry struct {
 	accounts paged.Array[[pageAccounts]account] // the first is unused; see restOf for the last ones
 	entries  paged.Array[[pageEntries]entry]
 	version  atomic.Uint32 // 16 bits, never 0
 	pinned   atomic.Pointer[map[string]*account]
-	free     atomic.Int32 // accounts that requests may take
-	cursor   atomic.Int64 // where to look for one, modulo their number
+	free     atomic.Int32 // number of accounts that requests may take
+	cursor   atomic.Int64 // where the search for a free account starts, modulo maxAccounts
 
-	mu      sync.Mutex // guards what follows, and every change of state but an opening
+	mu      sync.Mutex // guards the fields below, and every account state change except opening
 	weights map[string]Weight
 	rules   map[string]Rule
-	pending []Use // of accounts that were freed between two calls of Collect
+	pending []Use // usage of accounts that were freed between two calls of Collect
 }
 
 // Accounts are opened in order, so a class with few tenants has one page of each array.
@@ -123,7 +126,8 @@ func (b *registry) account(i uint64) *account {
 	return &b.accounts.At(i / pageAccounts)[i%pageAccounts]
 }
 
-// restOf returns the index at which a core counts all tenants that have no account.
+// restOf returns the index of the account in which a core counts all tenants that have no account
+// of their own.
 func restOf(core int) int { return maxAccounts + core&(bucket.StripesMax-1) }
 
 // restSpacing keeps the entries of two cores 128 bytes apart.
@@ -138,8 +142,8 @@ func (b *registry) usageOf(a *account, core int) *usage {
 	return &b.account(uint64(restOf(core))).usage
 }
 
-// noted returns the account of a note, if it is still the tenant's, and whether the note is
-// up to date.
+// noted returns the account that a tag's note refers to, if it still belongs to the tenant, and
+// whether the note is up to date.
 func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
 	current = note>>16 == b.version.Load()
 	if uint16(note) == 0 {
@@ -151,9 +155,10 @@ func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
 	return a, current
 }
 
-// find returns a tenant's account, or nil, and its new note. had is the account so far.
+// find returns a tenant's account, or nil, and the new note for its tag. had is the tenant's
+// previous account.
 func (b *registry) find(had *account, key uint64, name string) (*account, uint32) {
-	note := b.version.Load() << 16 // first, so that the note is never newer than the names
+	note := b.version.Load() << 16 // read first, so that the note's version is never newer than the pinned names
 	a := lookUp(*b.pinned.Load(), name)
 	if a != nil {
 		note |= pinnedNote
@@ -177,7 +182,7 @@ func (b *registry) open(name string) *account {
 			break
 		}
 	}
-	for i := b.cursor.Load(); ; i++ { // one of the free accounts is now this caller's
+	for i := b.cursor.Load(); ; i++ { // the decrement has reserved one free account for this caller
 		if a := b.account(uint64(i % maxAccounts)); a.state.Load() == accountFree && a.state.CompareAndSwap(accountFree, accountBusy) {
 			bucket.Raise(&b.cursor, i+1)
 			a.begin(name)
@@ -186,7 +191,7 @@ func (b *registry) open(name string) *account {
 	}
 }
 
-// opened returns an index from which no account has ever been in use.
+// opened returns an upper bound on the indexes of the accounts that have ever been in use.
 func (b *registry) opened() int64 { return min(b.cursor.Load(), maxAccounts) }
 
 func (a *account) begin(name string) {
@@ -201,7 +206,7 @@ func (a *account) begin(name string) {
 	a.state.Store(accountOpen)
 }
 
-// tenant returns the name of an open or closing account. roster.mu must be held.
+// tenant returns the name of an open or closing account. registry.mu must be held.
 func (a *account) tenant() string {
 	if a.name != string(a.label[:a.length]) {
 		a.name = string(a.label[:a.length])
@@ -234,8 +239,8 @@ func (u *usage) drainTo(use *Use) {
 	use.Demand += used + refused - drain(&u.repeated)
 }
 
-// Collect returns what each tenant has done since the last call, and frees the accounts of light
-// tenants.
+// Collect returns each tenant's usage since the last call, and frees the accounts of the least
+// active tenants.
 func (f *Fair) Collect() (uses []Use) {
 	b := f.registry
 	b.mu.Lock()

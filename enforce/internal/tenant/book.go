@@ -5,21 +5,22 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// ChargeCompleted charges and counts work that is done, in place of Take and CountAdmitted. It may leave a debt.
+// ChargeCompleted charges and counts work that is already done, in place of Take and CountAdmitted.
+// It may overdraw the tenant's buckets.
 func (t *Tenant) ChargeCompleted(now int64, core int, dominant int64) {
-	if t.bounded { // only a bucket that exists can owe
+	if t.bounded { // create the tenant's bucket first, since only an existing bucket can be overdrawn
 		if _, out := t.table.bounds.Take(t.key, t.terms(now, 1)); out == keyed.Taken {
 			t.returnToBound(1)
 		}
 	}
 	t.Adjust(now, t.cost)
-	if t.limit = nil; t.fair != nil { // Adjust has counted for the limit
+	if t.limit = nil; t.fair != nil { // Adjust has already updated the counters of the tenant's limit
 		t.served(core, dominant, false)
 	}
 }
 
-// CountMoreRefused adds units to a refusal that has been counted, and reports whether they are
-// demand of the class.
+// CountMoreRefused adds units to a refusal that has already been counted, and reports whether they
+// count as demand of the class.
 func (t *Tenant) CountMoreRefused(why cause.Cause, units int64, again bool) (demand bool) {
 	if t.fair != nil {
 		u := t.fair.registry.usageOf(t.account, 0)

@@ -6,15 +6,16 @@ import (
 	"github.com/subak-io/subak/enforce/internal/repeat"
 )
 
-// CountAdmitted charges an admitted request to the tenant's standing and account. dominant is
-// its cost by dominant resource, in micro-units.
+// CountAdmitted charges an admitted request to the tenant's fair position and account. dominant is
+// its cost under dominant resource fairness, in micro-units.
 func (t *Tenant) CountAdmitted(core int, dominant int64, m repeat.Mark) {
 	if t.fair != nil {
 		t.served(core, dominant+t.fair.repeatFee(&t.position, m, dominant), m.Repeat())
 	}
 }
 
-// served is CountAdmitted in a fair class. offered says that the work has counted as demand before.
+// served implements CountAdmitted for a fair class. offered means that the work has already counted
+// as demand.
 func (t *Tenant) served(core int, dominant int64, offered bool) {
 	f, cost := t.fair, t.cost
 	f.serve(&t.position, cost, dominant)
@@ -33,9 +34,9 @@ func (t *Tenant) served(core int, dominant int64, offered bool) {
 	}
 }
 
-// CountRefused records a refusal, and reports whether it is demand of the class. Work beyond a
-// tenant's fair part is, because a larger share would serve it. Work beyond its bound or limit is
-// not. again says that the request is a repeat.
+// CountRefused records a refusal, and reports whether it counts as demand of the class. Work beyond
+// a tenant's fair share does, because a larger node share would admit it. Work beyond the tenant's
+// own limits does not. again means that the request is an early retry.
 func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bool) {
 	if t.fair != nil {
 		t.refused(now, why, again)
@@ -50,7 +51,7 @@ func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bo
 	return demand
 }
 
-// refused is the part of CountRefused that only a fair class has.
+// refused is the part of CountRefused that applies only to a fair class.
 func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 	f, st, cost := t.fair, &t.position, t.cost
 	u := f.registry.usageOf(st.account, 0)
@@ -83,14 +84,15 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 	if again {
 		f.recordRepeat(st)
 	}
-	// Repeats get a time too: they may be the parallel calls of one client to one URL.
+	// Early retries get a retry time too, because they may be parallel calls from one client to one
+	// URL.
 	if !f.front.hold.isOf(st.sender, now) {
 		f.scheduleRetry(st, now, now+int64(f.classWait(st, f.buckets.At(now), cost)), cost)
 	}
 }
 
-// recordShortage handles a refusal for lack of tokens, and reports whether it hit a tenant
-// that is far behind.
+// recordShortage handles a refusal for lack of tokens, and reports whether the refused tenant is
+// far behind the most-served tenants.
 func (f *Fair) recordShortage(st *position, now, cost int64) (starved bool) {
 	if f.front.recordRound(&f.front.refusedAt) {
 		f.suspendLending()
@@ -105,13 +107,14 @@ func (f *Fair) recordShortage(st *position, now, cost int64) (starved bool) {
 	return true
 }
 
-// Offer counts work that will wait as the tenant's demand, unless its bound or limit refuses it.
+// Offer counts work that will be queued as the tenant's demand, unless one of the tenant's own
+// limits refuses it.
 func (t *Tenant) Offer(now int64) (counted bool) {
 	if t.limit.Blocked() || t.checkBound(now, 0) != cause.None {
 		return false
 	}
 	if t.checkLimit(now) != cause.None {
-		t.limit.Stripe(0).CountRefused(t.cost, false) // or this node might never get a share of the limit
+		t.limit.Stripe(0).CountRefused(t.cost, false) // count the demand, or this node might never get a share of the tenant's limit
 		return false
 	}
 	if t.fair != nil {
@@ -120,7 +123,8 @@ func (t *Tenant) Offer(now int64) (counted bool) {
 	return true
 }
 
-// AddWaitingDemand adds units to the tenant's demand, and to that on its limit, for work that still waits.
+// AddWaitingDemand adds units of work that is still queued to the tenant's demand, and to the
+// demand on the tenant's limit.
 func (t *Tenant) AddWaitingDemand(units int64) {
 	if t.fair != nil {
 		t.fair.registry.usageOf(t.account, 0).repeated.Add(-units)
@@ -130,7 +134,7 @@ func (t *Tenant) AddWaitingDemand(units int64) {
 	}
 }
 
-// CountAgain records the outcome of one more try of work that waits.
+// CountAgain records the outcome of another admission attempt for queued work.
 func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 	switch {
 	case t.fair == nil:
@@ -141,8 +145,8 @@ func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 	}
 }
 
-// Recount corrects the standing and account of an admitted request by delta units, and its
-// dominant cost from was to is.
+// Recount corrects the fair position and the account after an admitted request's cost changed by
+// delta units, and its dominant-resource cost from was to is.
 func (t *Tenant) Recount(delta, was, is int64) {
 	if f := t.fair; f != nil {
 		f.recharge(&t.position, was, is)
@@ -153,7 +157,8 @@ func (t *Tenant) Recount(delta, was, is int64) {
 	}
 }
 
-// Waive takes units off the tenant's own limit and its usage. Its fair share still counts them.
+// Waive refunds units to the tenant's own limit and removes them from its usage. They still count
+// against its fair share.
 func (t *Tenant) Waive(now, units int64) {
 	if t.limit != nil {
 		t.limit.Adjust(now, 0, 0, -units)
@@ -165,7 +170,8 @@ func (t *Tenant) Waive(now, units int64) {
 	}
 }
 
-// Report adds what another data plane decided for a tenant of a fair class to its account.
+// Report adds usage that an external proxy decided for a tenant of a fair class to the tenant's
+// account.
 func (tb *Table) Report(key uint64, use Use) {
 	var t Tenant
 	if !use.Rest {

@@ -9,31 +9,10 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// A fair class shares its tokens among its tenants by weighted max-min, without a queue.
-//
-// Each tenant has a tag: the cost that it was served, divided by its weight. The class has a
-// front: the tag of the tenants that were served most. A fair queue would serve the lowest
-// tag first. Here the class's bucket does the sorting: the nearer a tenant is to the front,
-// the more tokens it must leave in the bucket. Tenants at the front thus get only what all
-// others have left, but they get all of that, and their admissions move the front.
-//
-// Fairness only ever refuses. The buckets of class and budget keep the bound.
-//
-//   - reserve.go: how many tokens a request must leave; trim.go measures what the others
-//     need, and shallow.go adds to it in a deep bucket.
-//   - tag.go: the tags of tenants.
-//   - front.go: the front, and what is measured once per round.
-//   - nest.go: keys, addresses and priorities inside a tenant.
-//   - inside.go: the same, where the tenant's own bucket is the bottleneck.
-//   - count.go: what an outcome does to the tenant's standing and account.
-//   - retry.go: the fee on repeats, the retry budget, staggered Retry-After.
-//   - account.go, rule.go: counters, weights and limits by name.
-//   - tuning.go: the constants, with their reasons.
-
 // Weight is a tenant's weight in thousandths.
 type Weight int64
 
-// The weight of a tenant that is not named, and the highest.
+// The default weight of a tenant, and the maximum weight.
 const (
 	UnitWeight Weight = 1000
 	MaxWeight         = 1000 * UnitWeight
@@ -49,19 +28,20 @@ type FairConfig struct {
 	Capacity    allocator.Rate
 }
 
-// Fair divides one class among its tenants.
+// Fair divides one class among its tenants by weighted max-min fairness. The package comment
+// explains the algorithm.
 type Fair struct {
 	buckets *bucket.Group
 	class   int
 	largest int64 // units of a large request
 	cfg     FairConfig
-	plain   bool // the class has no setting that Try ignores
+	plain   bool // the fast path Try may be used: there are no merged names and no per-tenant buckets
 
-	// A successor shares these.
+	// The remaining fields are shared with a successor limiter.
 	front    *front
 	registry *registry
-	tags     *keyed.Tags // of tenants
-	flows    *keyed.Tags // the tags and fronts inside tenants
+	tags     *keyed.Tags // one tag per tenant
+	flows    *keyed.Tags // the tags and fronts of keys and addresses within tenants
 	senders  *keyed.Tags // the retry times and retry budgets of refused senders
 }
 
@@ -91,7 +71,8 @@ func (f *Fair) inherit(old *Fair) {
 // Weight returns a tenant's configured weight.
 func (f *Fair) Weight(name string) Weight { return cmp.Or(lookUp(f.cfg.Weights, name), UnitWeight) }
 
-// Capacity returns the size of the resource that the class stands for, or 0 if f is nil.
+// Capacity returns the total rate of the class's resource, for dominant resource fairness, or 0 if
+// f is nil.
 func (f *Fair) Capacity() int64 {
 	switch {
 	case f == nil:

@@ -9,16 +9,16 @@ import (
 
 // Tags wrap around at 2^64 and are compared by signed difference.
 const (
-	unitStep = 1 << 16 // by which one unit of cost moves the tag of a tenant of weight 1
-	stepMax  = 1 << 52 // of one request
-	leadMax  = 1 << 56 // a tag further ahead than this has fallen behind by a wraparound
+	unitStep = 1 << 16 // the amount by which one unit of cost advances the tag of a tenant of weight 1
+	stepMax  = 1 << 52 // the maximum tag advance for one request
+	leadMax  = 1 << 56 // a tag that appears further ahead than this is really behind, after a wraparound
 	scaleMax = 1 << 60
 )
 
 // scale returns a*b/c, at most scaleMax. a and b must not be negative, and c is positive.
 func scale(a, b, c int64) int64 { return wide.MulDiv(a, b, c, scaleMax) }
 
-// stepOf returns by how much a cost moves the tag of a tenant.
+// stepOf returns the amount by which a cost advances the tag of a tenant with weight w.
 func stepOf(cost int64, w Weight) int64 {
 	if w == UnitWeight {
 		return min(cost*unitStep, stepMax)
@@ -31,32 +31,32 @@ func microStep(micro int64, w Weight) int64 {
 	return min(scale(micro, unitStep*int64(UnitWeight), int64(w)*bucket.Unit), stepMax)
 }
 
-// front is the virtual time of a fair class, with the figures that scale its rules. A round
-// lasts one burst, and the first request after it updates the figures. The fields are not
-// updated together; each is an estimate that is useful by itself.
+// front is the virtual time of a fair class, together with the estimates that scale the fairness
+// rules. A round lasts one burst, and the first request after it updates the estimates. The fields
+// are not updated atomically, which is safe because each is an independent estimate.
 type front struct {
 	at       atomic.Uint64 // the tag of the tenants that were served most
-	atRound  atomic.Uint64 // the same when the round began
-	began    atomic.Int64  // when that was
+	atRound  atomic.Uint64 // the value of at when the round began
+	began    atomic.Int64  // the time at which the round began
 	speed    atomic.Int64  // how far the front moved in a recent round
-	stride   atomic.Int64  // the largest recent step of a tenant at the front
-	perUnit  atomic.Int64  // the step of one unit for the tenant that moved the front last
+	stride   atomic.Int64  // the largest recent tag advance of one request at the front
+	perUnit  atomic.Int64  // the tag advance per unit of cost for the tenant that last moved the front
 	rounds   atomic.Uint32
-	peak     atomic.Int64 // units that all tenants but one at the front need in a round
+	peak     atomic.Int64 // peak units per round needed by all tenants except one at the front
 	trim     atomic.Int64 // micro-units by which the reserve is corrected
-	admitted atomic.Int64 // the class's units when the round began
-	tokens   atomic.Int64 // the micro-units in its bucket then
+	admitted atomic.Int64 // the class's admitted count when the round began
+	tokens   atomic.Int64 // the micro-units in the class's bucket when the round began
 
 	_          [64]byte
 	starved    atomic.Int64 // units refused in this round to tenants far behind the front
-	refusedAt  atomic.Int64 // when the round of the last refusal began
-	deprivedAt atomic.Int64 // the same for a tenant so far behind that it is losing its part
-	served     atomic.Int64 // units, as the clock of Fair.run
-	inside     atomic.Int64 // units admitted in this round to small flows of tenants at the front
+	refusedAt  atomic.Int64 // start time of the last round with a refusal
+	deprivedAt atomic.Int64 // like refusedAt, for a tenant so far behind that it is losing its fair share
+	served     atomic.Int64 // total units served; the clock of Fair.run
+	inside     atomic.Int64 // units admitted in this round to low-traffic flows of tenants at the front
 	hold       hold
 
-	contending   atomic.Int64 // the weight of the tenants refused in this round
-	waitingUntil atomic.Int64 // a round; see waiting
+	contending   atomic.Int64 // the total weight of the tenants refused in this round
+	waitingUntil atomic.Int64 // a round number; see waiting
 }
 
 func newFront(now int64) *front {
@@ -68,16 +68,16 @@ func newFront(now int64) *front {
 	return v
 }
 
-// window returns how far a tag may fall behind: a round's progress, so that a tenant can
-// send its part in batches, and a dozen requests, so that random arrivals lose nothing.
-// large is the step of a large request of the tenant.
+// window returns the maximum lag of a tag behind the front. It covers the front's progress in one
+// round, so that a tenant can send its fair share in batches, plus a dozen requests, so that random
+// arrivals lose nothing. large is the tag advance of a maximum-cost request of the tenant.
 func (v *front) window(at uint64, large int64) int64 {
 	speed := min(max(v.speed.Load(), int64(at-v.atRound.Load())), leadMax)
 	return speed + speed/windowMarginParts + windowStrides*max(v.stride.Load(), large) + windowRequests*large
 }
 
-// push moves the front towards a tenant that was admitted although it was lead ahead. A
-// lead from debts or penalties is closed gradually, or a single spare token would cancel it.
+// push moves the front towards a tenant that was admitted while lead ahead of it. A lead from debts
+// or penalties is closed gradually, because otherwise a single spare token would cancel it.
 func (v *front) push(at uint64, lead, step, cost int64) {
 	if step > v.stride.Load() {
 		v.stride.Store(step)
@@ -88,21 +88,23 @@ func (v *front) push(at uint64, lead, step, cost int64) {
 	v.at.CompareAndSwap(at, at+uint64(min(lead, pushStrides*v.stride.Load())))
 }
 
-// shrink drops the figures that a tenant has inflated with a weight that it no longer has.
-// Otherwise the others would keep a lag of many requests for each one of its own.
+// shrink rescales the stride and speed estimates after a tenant's weight rose from was to is. Under
+// its old weight the tenant inflated both, which would let other tenants keep a lag of many
+// requests for each request of that tenant.
 func (v *front) shrink(was, is int64) {
 	v.stride.Store(scale(v.stride.Load(), was, is))
 	v.speed.Store(scale(v.speed.Load(), was, is))
 	v.atRound.Store(v.at.Load())
 }
 
-// recordRound stores when the round began. Only the first call of a round writes, and says so.
+// recordRound stores the current round's start time in the given field. Only the first call in a
+// round writes, and returns true.
 func (v *front) recordRound(in *atomic.Int64) (first bool) {
 	began := v.began.Load()
 	return in.Load() != began && in.Swap(began) != began
 }
 
-// advanceRound ends the round if it is over.
+// advanceRound starts a new round if the current one is over.
 func (f *Fair) advanceRound(now int64) {
 	if now-f.front.began.Load() >= int64(f.cfg.Burst) {
 		f.endRound(now)
@@ -126,11 +128,11 @@ func (f *Fair) endRound(now int64) {
 	v.stride.Store(decay(v.stride.Load(), 1, strideDecayParts))
 }
 
-// decay returns x without n of its parts.
+// decay returns x reduced by n/parts of its value, and at least 0.
 func decay(x, n, parts int64) int64 { return scale(x, max(parts-n, 0), parts) }
 
-// suspendLending stops a class that is refusing from lending: what is in its bucket is kept for its
-// small tenants.
+// suspendLending stops a class that is refusing requests from lending tokens to other classes,
+// because the tokens in its bucket are reserved for its low-traffic tenants.
 func (f *Fair) suspendLending() {
 	f.buckets.SuspendLending(f.class, f.front.refusedAt.Load()+lendPauseRounds*int64(f.cfg.Burst))
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Where a tenant's bound or limit is the bottleneck, that bucket sorts the tenant's flows as the
-// class's bucket sorts tenants. Otherwise the key that asks most often would get every token.
+// If one of a tenant's own buckets is the bottleneck, that bucket orders the tenant's keys and
+// addresses in the same way as the class's bucket orders tenants. Otherwise the key that sends most
+// often would get every token.
 
-// requiredInside returns the micro-units that a bucket of the tenant must contain for a
-// request to pass. The busiest flows leave four requests, or half of a small bucket. That falls
-// to nothing within half a window, and a lead of as much doubles it.
+// requiredInside returns the micro-units that one of the tenant's own buckets must contain for a
+// request to pass. The busiest flows must leave four requests, or half of a small bucket. That
+// reserve falls to zero at a lag of half a window, and doubles at a lead of half a window.
 func (f *Fair) requiredInside(st *position, size, need int64) int64 {
 	if size <= need {
 		return need
@@ -21,8 +22,9 @@ func (f *Fair) requiredInside(st *position, size, need int64) int64 {
 	return need + scale(mark, half-clampAbs(st.bonus, half), half)
 }
 
-// waitInside returns how long a request must wait because the tokens of its tenant's bound and
-// limit are kept for the tenant's other flows; 0 if they are not.
+// waitInside returns how long a request must wait because the tokens in the per-tenant bucket
+// (bound) and in the tenant's named limit are reserved for the tenant's other flows; 0 if they are
+// not.
 func (t *Tenant) waitInside(now int64) (bound, limit time.Duration) {
 	if t.fair == nil || t.nest.depth == 0 {
 		return 0, 0
@@ -44,7 +46,8 @@ func (t *Tenant) waitInside(now int64) (bound, limit time.Duration) {
 	return bound, limit
 }
 
-// keptInside names the bucket that keeps its tokens for the tenant's other flows, or None.
+// keptInside returns the cause of refusal if one of the tenant's buckets reserves its tokens for
+// the tenant's other flows, or None.
 func (t *Tenant) keptInside(now int64) cause.Cause {
 	switch bound, limit := t.waitInside(now); {
 	case bound > 0:

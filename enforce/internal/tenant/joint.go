@@ -2,8 +2,9 @@ package tenant
 
 import "github.com/subak-io/subak/enforce/internal/bucket"
 
-// sharedReserveParts bounds a reserve to this part of a joint bucket, or to savings.ReserveRequests. The
-// bucket stores a whole period, and what one burst has taught the reserve would stay unused for long.
+// sharedReserveParts caps the fairness reserve in a shared bucket at 1/sharedReserveParts of its
+// size, or at sharedbucket.ReserveRequests if that is more. Such a bucket stores an entire period,
+// so a reserve inflated by one burst would stay unused for a long time.
 const sharedReserveParts = 16
 
 // Required returns the micro-units that a bucket of some size must contain for a request of a
@@ -12,8 +13,10 @@ func (t *Tenant) Required(now, size int64) int64 {
 	return t.fair.required(&t.position, now, size, t.cost*bucket.Unit)
 }
 
-// FarBehind reports whether the tenant is fair, and has lately had much less than those at the front.
+// FarBehind reports whether the tenant is in a fair class and has recently received much less than
+// the most-served tenants.
 func (t *Tenant) FarBehind() bool { return t.fair != nil && t.lag >= t.fair.farBehindLag(&t.position) }
 
-// Ahead reports whether the tenant is fair, and has had much more than its part.
+// Ahead reports whether the tenant is in a fair class and has received much more than its fair
+// share.
 func (t *Tenant) Ahead() bool { return t.fair != nil && t.lag < -t.fair.farBehindLag(&t.position) }

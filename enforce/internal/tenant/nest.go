@@ -5,16 +5,16 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Inside a tenant, keys have tags and a front of their own, and so have the addresses of each
-// key. A request whose address is behind is judged as if its key were further behind, and one
-// whose key is behind as if its tenant were. It is charged to all three tags, so more
-// addresses gain a key nothing, and more keys gain a tenant nothing.
+// Within a tenant, keys have their own tags and front, and so do the addresses of each key. An
+// address's lag adds to its key's lag for that request, and the key's lag adds to the tenant's. The
+// request is charged to all three tags, so a key gains nothing by using more addresses, and a
+// tenant gains nothing by using more keys.
 //
-// The requests of the anonymous tenant come from strangers. It has one more level on top:
-// the names that FairConfig.Together has merged, and the addresses of requests without a name.
+// The requests of the anonymous tenant come from unrelated clients, so it has one more level on
+// top: the names that FairConfig.Together has merged, and the addresses of requests without a name.
 
-// flow is a request's place inside its tenant. It has the priority in its lowest bits, then the
-// key, then the address.
+// flow identifies a request's sender within its tenant. The lowest bits hold the priority, then
+// come the key and the address.
 type flow uint64
 
 const (
@@ -36,26 +36,27 @@ func (f flow) address() uint64 { return uint64(f >> addressShift) }
 
 func (f flow) priority() int64 { return int64(int8(f<<6) >> 6) }
 
-// nest is where a request stands inside its tenant.
+// nest is a request's position in the fair order within its tenant.
 type nest struct {
 	levels [3]level // the outermost first
 	depth  int      // 0 if the tenant has only ever had one flow
-	lag    int64    // at the outermost level, with its shift
+	lag    int64    // the lag at the outermost level, including that level's shift
 }
 
 // level is one member of a group, such as a key of a tenant.
 type level struct {
-	group, member uint64 // where Fair.flows has the group's front and the member's tag
-	shift         int64  // what the levels below add to the member's lag
+	group, member uint64 // the keys in Fair.flows of the group's front and the member's tag
+	shift         int64  // the amount that the inner levels add to the member's lag
 }
 
-// senderOf identifies a request's tenant, key and address together.
+// senderOf hashes a request's tenant, key and address into one sender ID.
 func senderOf(r *Request) uint64 { return repeat.Mix(r.Tenant^repeat.Mix(flow(r.Flow).place(), 0), 0) }
 
-// manyFlows is account.flow once the tenant has had two.
+// manyFlows is the value of account.flow once the tenant has used more than one flow.
 const manyFlows = 1
 
-// hasSeveralFlows notes a request's flow, and reports whether the tenant has had another.
+// hasSeveralFlows records a request's flow, and reports whether the tenant has also used a
+// different flow.
 func (a *account) hasSeveralFlows(r *Request) bool {
 	first := a.flow.Load()
 	if first == manyFlows {
@@ -69,7 +70,8 @@ func (a *account) hasSeveralFlows(r *Request) bool {
 	return true
 }
 
-// rank sets the bonus by which the requests of one tenant are ordered.
+// rank sets st.bonus, the adjustment to the tenant's lag that orders the requests of one tenant by
+// key, address and priority.
 func (f *Fair) rank(st *position, r *Request, again bool) {
 	priority, n := flow(r.Flow).priority()*st.window, &st.nest
 	n.depth, n.lag = 0, 0
@@ -79,7 +81,7 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 		}
 		return
 	}
-	if again { // innermost and small, so that it yields only to its own sender's new requests
+	if again { // a small penalty at the innermost level, so that an early retry yields only to its own sender's new requests
 		n.lag = -st.step / 2
 	}
 	unrelated, parent := st.key == anonymous || r.Name == "", st.key
@@ -90,7 +92,7 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 	}
 	n.descend(n.descend(parent, flow(r.Flow).key()), flow(r.Flow).address())
 	for i := n.depth - 1; i >= 0; i-- {
-		if i == 0 && unrelated { // a priority must not count against other strangers
+		if i == 0 && unrelated { // a priority must not give an advantage over unrelated anonymous clients
 			n.lag, priority = n.lag+priority/2, 0
 		}
 		n.levels[i].shift = clampAbs(innerLagGain*n.lag, st.window)
@@ -109,7 +111,8 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 
 func clampAbs(x, maximum int64) int64 { return min(max(x, -maximum), maximum) }
 
-// smallInside reports whether a request is far behind inside a tenant that is not.
+// smallInside reports whether a request's flow is far behind within its tenant, while the tenant
+// itself is not far behind in the class.
 func (f *Fair) smallInside(st *position) bool {
 	return st.nest.depth > 0 && st.nest.lag >= f.farBehindLag(st) && st.lag-st.nest.lag < f.farBehindLag(st)
 }
@@ -131,11 +134,12 @@ func (f *Fair) lagAt(lv *level, window int64) int64 {
 	return max(lagOf(tag.Value.Load()-uint64(lv.shift), front.Value.Load(), window), -window)
 }
 
-// chargeNest moves the tags inside a tenant on. Only this adds to Fair.flows, so a flood of
-// refused keys or addresses evicts nothing.
+// chargeNest advances the tags of a request's key and address. It is the only function that inserts
+// into Fair.flows, so a flood of refused keys or addresses evicts nothing.
 func (f *Fair) chargeNest(st *position, step int64, admission bool) {
 	for _, lv := range st.nest.levels[:st.nest.depth] {
-		// A front that was evicted starts far from the tags that it has left behind.
+		// A front that was evicted restarts at a pseudo-random value, far from its members' stale
+		// tags.
 		front := &f.slot(f.flows, lv.group, repeat.Mix(st.front, 0)).Value
 		at, spared := front.Load(), max(lv.shift, 0)
 		tag := &f.slot(f.flows, lv.member, at-unknownLag).Value
@@ -145,7 +149,8 @@ func (f *Fair) chargeNest(st *position, step int64, admission bool) {
 	}
 }
 
-// slot returns a key's slot, which starts at fresh. It evicts the one unused for longest.
+// slot returns a key's slot. A new slot starts with the value fresh, and evicts the least recently
+// used one.
 func (f *Fair) slot(table *keyed.Tags, key, fresh uint64) *keyed.Tag {
 	round := f.front.rounds.Load()
 	slot := table.Find(key)

@@ -6,13 +6,14 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// The shortcuts, for speed only. Each admits a request as a ticket would, or takes nothing.
+// This file has the fast paths. Each either admits a request exactly as admit.Ticket would, or
+// takes nothing.
 
-// TryAt admits a request of a class that is not fair in the usual case of a busy handle: p points
-// at the tenant's bound, that has the tokens, and the core has a lease. tb may be nil.
+// TryAt admits a request of a class that is not fair in the common case of a busy handle: p points
+// at the tenant's bucket, that bucket has the tokens, and the core has a lease. tb may be nil.
 //
-// It is short and calls next to nothing, so that the processor can start on the cache misses
-// of the caller's next decision. With many tenants, those misses are most of a decision's time.
+// It is short and makes almost no calls, so that the processor can start on the cache misses of the
+// caller's next decision. With many tenants, those misses are most of a decision's time.
 func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
@@ -71,11 +72,11 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 	return true
 }
 
-// Try admits a request in the usual case: a known tenant without a limit, behind the front,
-// while tokens are plentiful.
+// Try is the fast path of a fair class. It admits a request of a known tenant that has no limit of
+// its own and is not ahead of the front, while the bucket is nearly full.
 //
-// Among many tenants, the processor cannot predict which of them has an account. So that
-// choice is made by arithmetic, and all loads come before the first compare-and-swap.
+// With many tenants, the branch predictor cannot guess which of them has an account. So that choice
+// is made by arithmetic, and all loads come before the first compare-and-swap.
 func (f *Fair) Try(now int64, r *Request) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
@@ -104,7 +105,8 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.version.Load()) != 0 {
 		return false
 	}
-	// Flows and runs matter little at rates that have leases. Below those, they are worth a cache miss.
+	// At rates high enough for per-core leases, flows and consecutive requests hardly matter. At
+	// lower rates, checking them is worth a cache miss.
 	if !leased && (g.Deep() || index != 0 && b.account(index).hasSeveralFlows(r)) {
 		return false
 	}
@@ -133,7 +135,8 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	return true
 }
 
-// Fetch prefetches what a shortcut reads first. Call it just before reading the clock. tb may be nil.
+// Fetch prefetches the memory that the fast paths read first. Call it just before reading the
+// clock. tb may be nil.
 func (tb *Table) Fetch(key uint64) {
 	switch {
 	case tb == nil:

@@ -21,7 +21,7 @@ import (
 
 const sec = int64(time.Second)
 
-// class is one class of two cores, and the way to it.
+// class is one class with two cores, and the limiter that decides on its requests.
 type class struct {
 	*admit.Limiter
 	buckets *bucket.Group
@@ -119,7 +119,7 @@ func TestTryDecidesAsATicket(t *testing.T) {
 	}
 }
 
-// The first request after a loan has ended finds the buckets still under the old share.
+// The first request after a loan has expired still finds the segment of the old share installed.
 func TestTryGrantsATenantNothingOfALoanThatHasEnded(t *testing.T) {
 	for name, p := range map[string]*keyed.Place{"by key": nil, "by place": {}} {
 		c := newClass(bucket.TenantRateConfig{Share: 500_000}, nil)

@@ -10,9 +10,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// What a tenant has left, and of which limit.
+// This file describes a tenant's limits and remaining quota for responses to clients.
 
-// Spendable narrows the quota of a fair class to what the tenant can have of it.
+// Spendable reduces the quota of a fair class to the tokens that fairness lets the tenant spend.
 func (t *Tenant) Spendable(v bucket.View, q bucket.Quota) bucket.Quota {
 	if t.fair != nil {
 		q.Tokens = min(q.Tokens, t.fair.spendable(&t.position, v, t.cost))
@@ -20,7 +20,7 @@ func (t *Tenant) Spendable(v bucket.View, q bucket.Quota) bucket.Quota {
 	return q
 }
 
-// Quota narrows the quota of the class to what the tenant can have of it.
+// Quota reduces the class's quota to the tokens that fairness and the tenant's own limits allow.
 func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
 	if q = t.Spendable(v, q); t.keptInside(v.Now()) != cause.None {
 		q.Tokens = 0
@@ -41,8 +41,8 @@ func (t *Tenant) boundQuota(v bucket.View, maximum int64) bucket.Quota {
 	return t.table.tenantRate.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), maximum)
 }
 
-// Tightest describes the tenant's own limit that has least left, and returns the rate at which
-// that refills at this node. It is the zero Limit if the tenant has none.
+// Tightest describes the tenant's own limit with the fewest units remaining, and returns that
+// limit's refill rate at this node. It returns the zero Limit if the tenant has no limit.
 func (t *Tenant) Tightest(v bucket.View) (l binding.Limit, rate allocator.Rate) {
 	switch {
 	case t.bounded:
@@ -59,8 +59,8 @@ func (t *Tenant) Tightest(v bucket.View) (l binding.Limit, rate allocator.Rate) 
 	return l, rate
 }
 
-// Refusing describes the tenant's limit that refused for a cause. Reset is at least the time
-// that this limit needs, even beyond the longest wait that buckets report.
+// Refusing describes the tenant's limit that refused a request with the given cause. Reset is at
+// least that limit's refill time, even if it exceeds the maximum wait that buckets report.
 func (t *Tenant) Refusing(v bucket.View, why cause.Cause) (l binding.Limit) {
 	switch {
 	case why == cause.TenantAllowance:
@@ -103,7 +103,7 @@ type Refusal struct {
 	Ago   time.Duration
 }
 
-// causeBits is how much of an instant gives way to a cause, so that one word has both.
+// causeBits masks the low bits of a timestamp that store a cause, so that both fit in one word.
 const causeBits = 1<<8 - 1
 
 func (a *account) recordRefusal(now int64, why cause.Cause) {

@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// A class that only bounds its tenants has no accounts, because an admission there counts nothing
-// by name. To say who is refused, it remembers the tenants that were refused most lately. A new
-// one replaces the least refused of its set, so invented names displace only each other.
+// A class that limits its tenants but is not fair has no accounts, because its admissions count
+// nothing by name. To report who is being refused, it tracks the tenants with the most recent
+// refusals in a set-associative table. A new tenant replaces the least refused one in its set, so a
+// flood of invented names evicts only other invented names.
 
 const (
 	refusedSets, refusedWays = 32, 8
@@ -16,7 +17,8 @@ const (
 	refusedSpan = int64(5 * time.Second)
 )
 
-// Refused is a tenant of a class that is not fair, since its first refusal that is remembered.
+// Refused holds the refusal counts of a tenant in a class that is not fair, since the tenant
+// entered the table.
 type Refused struct {
 	Name            string
 	Refusals, Units int64
@@ -26,7 +28,8 @@ type Refused struct {
 type refusedTenant struct {
 	key             atomic.Uint64
 	refusals, units atomic.Int64
-	// The units of the span with this number, and of the one before.
+	// present is the units refused in the interval numbered span, and past those of the interval
+	// before.
 	span, present, past atomic.Int64
 
 	length uint8 // of label; both are guarded by the set's lock
@@ -34,7 +37,7 @@ type refusedTenant struct {
 }
 
 type refusedSet struct {
-	mu      sync.Mutex // requests only try it
+	mu      sync.Mutex // requests use only TryLock
 	tenants [refusedWays]refusedTenant
 }
 
@@ -61,7 +64,8 @@ func (s *refusedSet) find(key uint64) *refusedTenant {
 	return nil
 }
 
-// add needs the lock.
+// add returns the tenant's entry, and evicts the least refused tenant if there is none. s.mu must
+// be held.
 func (s *refusedSet) add(now int64, key uint64, name string) *refusedTenant {
 	if x := s.find(key); x != nil {
 		return x
@@ -93,7 +97,7 @@ func (x *refusedTenant) count(now, cost int64) {
 	x.present.Add(cost)
 }
 
-// recent estimates the units of the last refusedSpan.
+// recent estimates the units refused during the last refusedSpan.
 func (x *refusedTenant) recent(now int64) float64 {
 	left := 1 - float64(now%refusedSpan)/float64(refusedSpan)
 	switch age := now/refusedSpan - x.span.Load(); {
@@ -105,7 +109,7 @@ func (x *refusedTenant) recent(now int64) float64 {
 	return 0
 }
 
-// MostRefused returns the tenants that are remembered, and false if the class does not count them.
+// MostRefused returns the tracked tenants, and false if the class does not track refusals by name.
 // tb may be nil.
 func (tb *Table) MostRefused(now int64) (list []Refused, counted bool) {
 	if tb == nil || tb.refused == nil {

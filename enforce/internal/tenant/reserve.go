@@ -8,19 +8,16 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// A fair class has no queue. Instead, a tenant that has had more must leave more tokens in the
-// bucket, so those that have had less still find some.
-//
-// A tenant's tag rises by a step for each admitted request: its cost divided by the tenant's
-// weight. The front is the tag of those that were served most. A tenant's lag is how far it is
-// behind the front, at most a window; a negative lag is a lead. A round lasts one burst.
+// This file computes the reserve: the tokens that a request must leave in the class's bucket. A
+// tenant that has received more must leave more, so that tenants that have received less still find
+// tokens. The package comment defines tag, front, lag, window and round.
 
 // Payer returns the class whose bucket can pay for a request of a fair class and keep its
 // reserve: its own, else a lender. It returns -1 if there is none.
 func (t *Tenant) Payer(v bucket.View) int {
 	f, now := t.fair, v.Now()
 	if t.lag >= t.window || !f.front.hold.inForce(now) && f.buckets.NearlyFull(now, f.class, t.cost) {
-		return f.class // it need leave nothing, or the buckets are too full for a reserve to matter
+		return f.class // the tenant needs no reserve, or the buckets are too full for a reserve to matter
 	}
 	budget := v.Tokens(bucket.Budget)
 	return v.Payer(f.class, func(k int, kept int64) bool {
@@ -28,17 +25,18 @@ func (t *Tenant) Payer(v bucket.View) int {
 	})
 }
 
-// farBehindLag returns the lag from which a tenant counts as far behind.
+// farBehindLag returns the lag from which a tenant counts as far behind the most-served tenants.
 func (f *Fair) farBehindLag(st *position) int64 {
 	return min(farBehindStrides*max(f.front.stride.Load(), st.step), st.window/2)
 }
 
-// reserve returns the micro-units that a request must leave in a bucket of some size. It is
-// below the full mark, so no token overflows while the request is refused.
+// reserve returns the micro-units that a request must leave in a bucket of the given size. The
+// result is below the level at which the bucket counts as full, so no token overflows while the
+// request is refused.
 //
-// At the front, it is what the other tenants have needed in a round, and a little more. It
-// falls to nearly nothing within the grade, and to nothing at the end of the window. A lead
-// raises it, so that of two tenants beyond the front the nearer one goes first.
+// For a tenant at the front, the reserve is slightly more than the other tenants have needed in one
+// round. It falls to almost zero at farBehindLag, and to zero at the end of the window. A lead
+// raises it, so that of two tenants ahead of the front, the one with the smaller lead goes first.
 func (f *Fair) reserve(st *position, size, need int64) int64 {
 	space := size - need
 	if space <= 0 || st.lag >= st.window {
@@ -55,7 +53,8 @@ func (f *Fair) reserve(st *position, size, need int64) int64 {
 	return run + scale(mark-mark/tailParts, max(farLag-st.lag, 0), farLag) + scale(mark/tailParts, st.window-st.lag, st.window)
 }
 
-// baseReserve returns the reserve at the front before it is trimmed, and its minimum.
+// baseReserve returns the reserve for a tenant at the front, before the feedback correction (trim),
+// and the minimum of that reserve.
 func (f *Fair) baseReserve(size, need int64) (usual, minimum int64) {
 	space, large := max(size-need, 0), max(need, f.largest*bucket.Unit)
 	maximum := max(space/2, min(space-space/headroomParts, space-headroomRequests*need))
@@ -71,32 +70,33 @@ func (f *Fair) required(st *position, now, size, need int64) int64 {
 	return need + max(f.reserve(st, size, need), f.front.hold.heldFrom(st, now))
 }
 
-// classWait returns when the class's bucket has what a request needs and must leave.
+// classWait returns the time until the class's bucket holds the request's cost plus its reserve.
 func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Duration) {
 	size, need := v.Size(f.class), cost*bucket.Unit
-	if f.buckets.Shared() { // the ticket knows better than the present rate
+	if f.buckets.Shared() { // the ticket estimates the wait, since the node's current rate is a poor guide
 		return 0
 	}
 	required := f.required(st, v.Now(), size, need)
-	if required > size && need <= size { // because of a hold
+	if required > size && need <= size { // tokens are held for another sender
 		wait, required = time.Duration(f.front.hold.until.Load()-v.Now()), size
 	}
 	return max(wait, v.TimeUntil(f.class, required))
 }
 
-// spendable returns the units that a tenant could have now, without what it must leave.
+// spendable returns the units that a tenant could spend now, excluding the reserve that it must
+// leave.
 func (f *Fair) spendable(st *position, v bucket.View, cost int64) int64 {
 	lag := st.lag
 	behind := scale(max(lag-f.farBehindLag(st), 0), cost, st.step)
-	st.lag = min(lag, -st.step) // where the tenant will stand once it has caught up
+	st.lag = min(lag, -st.step) // the tenant's lag once it has caught up with the front
 	spare := v.Tokens(f.class) - f.reserve(st, v.Size(f.class), cost*bucket.Unit)
 	st.lag = lag
 	return max(behind, spare/bucket.Unit)
 }
 
-// hold keeps the next tokens for one sender that was refused although it is far behind. It
-// serves where a bucket is too small for a reserve: there, the tenant that asks most often
-// would get every token.
+// hold reserves the next tokens for one sender that was refused although it is far behind its fair
+// share. It is used when a bucket is too small for a reserve, where the tenant that sends most
+// often would otherwise get every token.
 type hold struct {
 	key    atomic.Uint64 // of the sender; 0 if there is no hold
 	tenant atomic.Uint64
@@ -106,7 +106,7 @@ type hold struct {
 	step   atomic.Int64
 }
 
-// heldFrom returns the micro-units that the hold keeps from a request.
+// heldFrom returns the micro-units that a request must leave in the bucket because of the hold.
 func (c *hold) heldFrom(st *position, now int64) int64 {
 	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
 		return 0
@@ -125,8 +125,8 @@ func (c *hold) release(key uint64) {
 	}
 }
 
-// placeHold places a hold for a refused request, if there is none. A hold that is never
-// used wastes at most the request's cost, which its tenant is then charged.
+// placeHold reserves the next tokens for a refused request, unless another hold is active. A hold
+// that expires unused wastes at most the request's cost, which is then charged to its tenant.
 func (f *Fair) placeHold(st *position, now, cost int64) {
 	c, v := &f.front.hold, f.buckets.At(now)
 	if cost*bucket.Unit <= v.Size(f.class)/holdParts {

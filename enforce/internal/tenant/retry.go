@@ -8,24 +8,27 @@ import (
 	"github.com/subak-io/subak/enforce/internal/repeat"
 )
 
-// A client that obeys Retry-After sleeps for whole seconds and so misses a few tokens. To keep
-// that the better choice, the admitted repeats of a sender that hammers move its tags by
-// 1/feeParts more, while some client of the class is waiting. Only admissions pay, so this
-// locks nobody out.
+// repeatBudget returns the key of the tag that counts a sender's refused early retries.
 //
-// Parallel calls to one URL look like repeats even if each of them waits. So a sender hammers
-// only if its refused repeats exceed a multiple of its tenant's part.
+// A client that obeys Retry-After sleeps for whole seconds and so misses a few tokens. To keep
+// obeying the better strategy, a sender that retries aggressively pays a fee: its admitted early
+// retries advance its tags by an extra 1/feeParts, while some client of the class is obeying
+// Retry-After. Only admissions pay the fee, so it locks nobody out.
+//
+// Parallel calls to one URL look like early retries even if each of them waits. So a sender pays
+// only if its refused early retries exceed a multiple of its tenant's fair share.
 
 func (st *position) repeatBudget() uint64 { return repeat.Mix(st.sender, 2) }
 
-// recordRepeat records a refused repeat.
+// recordRepeat records a refused early retry.
 func (f *Fair) recordRepeat(st *position) {
 	if f.front.waiting() {
 		f.spend(st, st.repeatBudget(), st.step/freeRepeats)
 	}
 }
 
-// repeatFee returns what an admitted request pays on top of its cost.
+// repeatFee returns the extra cost that is charged to the tags of an admitted request for
+// aggressive retrying.
 func (f *Fair) repeatFee(st *position, m repeat.Mark, cost int64) int64 {
 	switch v := f.front; {
 	case m.Waited():
@@ -36,31 +39,33 @@ func (f *Fair) repeatFee(st *position, m repeat.Mark, cost int64) int64 {
 	return 0
 }
 
-// waiting reports whether some client has obeyed Retry-After lately.
+// waiting reports whether some client has obeyed Retry-After in the last waitingRounds rounds.
 func (v *front) waiting() bool { return int64(v.rounds.Load()) < v.waitingUntil.Load() }
 
-// Each sender has a retry budget of its own, so that no key, address or forger spends that
-// of another. The budget is a tag that refusals move. Once it is ahead of the front, the
-// sender stands no better than it. The lead is bounded, so a sender that stops hammering has
-// its part again within a few bursts.
+// retryBudget returns the key of the tag that tracks a sender's retry budget. Each sender has its
+// own budget, so that no key, address or forged request can spend another sender's. Refusals
+// advance the tag. Once the tag is ahead of the front, the sender's requests are ranked as if they
+// had at least that lead. The lead is bounded, so a sender that stops retrying regains its fair
+// share within a few bursts.
 
 func (st *position) retryBudget() uint64 { return repeat.Mix(st.sender, 1) }
 
 // spendRetryBudget charges a refusal to its sender.
 func (f *Fair) spendRetryBudget(st *position, cost int64) {
 	if f.spend(st, st.retryBudget(), scale(st.step, 1e6, f.cfg.RetryBudget)) {
-		f.front.starved.Add(cost) // what the sender forfeits must be kept for the others
+		f.front.starved.Add(cost) // raise the reserve, so that other senders get the tokens that this sender forfeits
 	}
 }
 
-// penalize lowers the standing of a sender that has spent its retry budget.
+// penalize moves a sender that has overspent its retry budget back in the fair order.
 func (f *Fair) penalize(st *position) {
 	if st.penalty = f.overspent(st, st.retryBudget()); st.penalty > 0 {
 		st.lag = min(st.lag, -st.penalty)
 	}
 }
 
-// spend moves a budget's tag on, and reports whether that added to a lead.
+// spend advances the tag of a retry budget, and reports whether that increased a lead over the
+// front.
 func (f *Fair) spend(st *position, budget uint64, step int64) bool {
 	tag, size := &f.slot(f.senders, budget, st.front-unknownLag).Value, retryWindows*st.window
 	return lagOf(tag.Load(), st.front, size) > -st.window/2 && advance(tag, st.front, size, step) < 0
@@ -74,14 +79,15 @@ func (f *Fair) overspent(st *position, budget uint64) int64 {
 	return 0
 }
 
-// retryGap returns the time between two retries that share a rate.
+// retryGap returns the nanoseconds between two scheduled retries of the given cost at the given
+// rate.
 func retryGap(cost, rate int64) int64 {
 	gap := min(scale(cost*bucket.Unit, int64(time.Second), max(rate, 1)), retryGapMax)
 	return gap - min(gap/retryEarlyParts, retryEarlyMax)
 }
 
-// scheduleRetry gives a refused request a time to come back: first, when its tokens will be there,
-// unless other requests of its tenant are still waiting.
+// scheduleRetry assigns a retry time to a refused request. The time is first, when its tokens will
+// be available, or later if other requests of its tenant are still waiting.
 func (f *Fair) scheduleRetry(st *position, now, first, cost int64) {
 	rate := int64(f.buckets.At(now).Rate(bucket.Budget))
 	horizon := max(retryHorizon, horizonRequests*retryGap(cost, rate))
@@ -94,7 +100,8 @@ func (f *Fair) scheduleRetry(st *position, now, first, cost int64) {
 		}
 		return uint64(at)
 	}
-	// A sender takes one place in its tenant's line, so that a flood delays only itself.
+	// Each sender takes one slot in its tenant's retry schedule, so that a flooding sender delays
+	// only itself.
 	if own := &f.slot(f.senders, st.sender, uint64(now)).Value; int64(own.Load()) > now || st.nest.depth == 0 {
 		next(own)
 	} else {
@@ -102,8 +109,8 @@ func (f *Fair) scheduleRetry(st *position, now, first, cost int64) {
 	}
 }
 
-// contenders notes a tenant that was refused. It returns the weight of all such tenants in
-// this round. That gives a tenant's part from its first refusal.
+// contenders records that a tenant was refused, and returns the total weight of the tenants refused
+// in this round. That gives an estimate of the tenant's fair share as early as its first refusal.
 func (f *Fair) contenders(st *position) int64 {
 	v, weight := f.front, int64(st.weight)
 	if round := v.rounds.Load() + 1; st.account.refusedIn.Load() != round && st.account.refusedIn.Swap(round) != round {
@@ -112,7 +119,8 @@ func (f *Fair) contenders(st *position) int64 {
 	return max(v.contending.Load(), weight)
 }
 
-// ScheduledRetry returns how long after now the request's sender was last told to come back, or 0.
+// ScheduledRetry returns the time from now until the last retry time assigned to the request's
+// sender, or 0.
 func (t *Tenant) ScheduledRetry(now int64) time.Duration {
 	if f := t.fair; f != nil && !f.front.hold.isOf(t.sender, now) {
 		if scheduled := f.senders.Find(t.sender); scheduled != nil {

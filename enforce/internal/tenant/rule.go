@@ -12,11 +12,11 @@ import (
 // Rule is enforce.TenantRule.
 type Rule struct {
 	Weight Weight
-	Limit  *bucket.Group // of one class, or nil
+	Limit  *bucket.Group // a group with one class, or nil
 }
 
-// SetRules replaces the rules of all tenants, by [Label]. With the weights, they must leave
-// freeAccounts and one more.
+// SetRules replaces the rules of all tenants, by [Label]. Rules and weights together must leave at
+// least freeAccounts+1 accounts unpinned.
 func (f *Fair) SetRules(rules map[string]Rule) {
 	f.registry.mu.Lock()
 	defer f.registry.mu.Unlock()
@@ -31,7 +31,8 @@ func (b *registry) setWeights(weights map[string]Weight) {
 	b.pin()
 }
 
-// pin gives an account to each name that has a weight or a rule, and sets both.
+// pin gives a permanent account to each name that has a weight or a rule, and stores the weight and
+// limit in it.
 func (b *registry) pin() {
 	old, pinned := *b.pinned.Load(), map[string]*account{}
 	for name := range b.weights {
@@ -61,8 +62,8 @@ func (b *registry) pin() {
 	}
 }
 
-// assignAccounts finds an account for each name that lacks one: the tenant's own, else a free one,
-// else that of the lightest tenant.
+// assignAccounts finds an account for each pinned name that lacks one: the tenant's existing
+// account, else a free one, else that of the least active tenant.
 func (b *registry) assignAccounts(pinned map[string]*account) {
 	for i := range b.opened() {
 		if a := b.account(uint64(i)); a.state.Load() == accountOpen {
@@ -92,8 +93,8 @@ func (b *registry) assignAccounts(pinned map[string]*account) {
 
 const labelMax = 64
 
-// Label returns the name by which a tenant is reported. A name over 64 bytes is cut,
-// and ends in a hash of the whole.
+// Label returns the name under which a tenant is reported. A name over 64 bytes is truncated, and
+// ends in a hash of the full name.
 func Label(name string) string {
 	if len(name) <= labelMax {
 		return name

@@ -6,14 +6,16 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
-// A new tenant stands a dozen requests behind the front. A deep bucket has room for fewer, so it
-// could empty the bucket and keep it empty until it has caught up. Under a limit per minute
-// that takes a minute. So in such a bucket a tenant's last few requests count as well.
+// A new tenant starts a dozen requests behind the front. A deep bucket (bucket.DeepRequests) holds
+// fewer than that, so the tenant could empty the bucket and keep it empty until it has caught up,
+// which takes a minute under a per-minute limit. So in such a bucket, a tenant's run of consecutive
+// requests also raises its reserve.
 
-// run returns by how many units a tenant was lately served more than all others together.
+// run returns the units by which a tenant's recent admissions exceed those of all other tenants
+// together.
 func (f *Fair) run(a *account) int64 { return max(a.runUntil.Load()-f.front.served.Load(), 0) }
 
-// recordRun records units that a tenant has paid, or got back if they are negative.
+// recordRun adds units that a tenant has paid to its run. Negative units are a refund.
 func (f *Fair) recordRun(a *account, units int64) {
 	if a != nil && f.buckets.Deep() {
 		run := min(f.run(a)+units, bucket.DeepRequests*f.largest)
@@ -21,7 +23,8 @@ func (f *Fair) recordRun(a *account, units int64) {
 	}
 }
 
-// runReserve returns the part of mark that a tenant leaves because of its run.
+// runReserve returns the part of the reserve mark that a tenant must leave because of its
+// consecutive requests.
 func (f *Fair) runReserve(st *position, mark int64) int64 {
 	a := st.account
 	if a == nil || !f.buckets.Deep() || f.smallInside(st) {
@@ -32,8 +35,9 @@ func (f *Fair) runReserve(st *position, mark int64) int64 {
 	return scale(mark-mark/runSpareParts, min(max(f.run(a)-shortRun*large, 0), span), span)
 }
 
-// advanceIdleFront moves the front on after a round without shortage, by what the class could have
-// served. Small tenants that were alone for a while then stand like new ones.
+// advanceIdleFront advances the front after a round without shortage, by the service that the class
+// could have given. Low-traffic tenants that had no competition for a while then rank like new
+// tenants.
 func (f *Fair) advanceIdleFront(began, now int64) {
 	v, view := f.front, f.buckets.At(now)
 	size := view.Size(f.class)

@@ -1,16 +1,74 @@
-// Package tenant tells apart those who share a class at this node: API keys, customers or
-// client addresses. [Table.Find] looks a request's tenant up once. The [Tenant] then has all
-// that concerns it:
+// Package tenant limits the tenants of one class at one node, and divides the class fairly among
+// them. A tenant is an API key, a customer or a client address. Package admit calls [Table.Find]
+// once per request; the resulting [Tenant] gives access to:
 //
-//   - its bound, a bucket that each tenant has so that it cannot use up the class;
-//   - in a [Fair] class, its standing among the others;
-//   - there also its account: a name, counters, a weight, and perhaps a limit of its own.
+//   - the per-tenant bucket ("bound" in identifiers), which keeps any one tenant from using up the
+//     class;
+//   - in a [Fair] class, the tenant's position in the fair order;
+//   - in a fair class, its account: a name, usage counters, a weight, and possibly a named limit.
 //
-// A request over its tenant's bound or limit takes no tokens from others and is not demand.
-// Requests that the class refuses count as demand up to the bound.
+// A request over one of its tenant's limits takes no tokens from other tenants and does not count
+// as demand. Requests that the class refuses count as demand up to the per-tenant limit.
 //
-// Start at tenant.go. A Table is safe for concurrent use, and a decision takes no lock. A
-// Tenant belongs to one request.
+// # Fair scheduling
+//
+// A fair class approximates weighted fair queueing without a queue. A fair queue would serve the
+// tenant with the least service first. Here the class's token bucket produces that order: the more
+// service a tenant has received, the more tokens its requests must leave in the bucket.
+//
+//   - A tenant's tag is its total admitted cost divided by its weight. One request advances the tag
+//     by a step.
+//   - The front is the tag of the most-served tenants, and is the class's virtual time. Their
+//     admissions advance it. The stride is the largest recent step at the front.
+//   - A tenant's lag is the distance of its tag behind the front; a negative lag is a lead. The lag
+//     is capped at the window, and a new or idle tenant starts there.
+//   - The reserve is the tokens that a request must leave in the bucket. At the front it is
+//     slightly more than the other tenants have needed in one round. It falls to almost zero at a
+//     lag of four strides ("far behind"), and rises with a lead.
+//   - A round lasts one burst. All estimates are updated after each round, including the trim, a
+//     feedback correction to the reserve.
+//   - A flow is a key, a client address and a priority within a tenant. Flows are ordered by the
+//     same method.
+//
+// # Invariants
+//
+//   - Fairness can only refuse requests. The buckets of class and budget enforce the limit, so an
+//     error here cannot exceed it.
+//   - The reserve stays below a full bucket, so tenants at the front get all tokens that the other
+//     tenants leave.
+//   - No lag exceeds the window, so an idle or evicted tenant gains at most one window of extra
+//     service.
+//   - Every admission is charged to the tenant's tag, so a tenant gains nothing by using more keys,
+//     more addresses or a higher priority.
+//
+// # Example
+//
+// A class has 100 requests/s and a bucket of 100. Tenant G sends 1,000/s and tenant S sends 10/s,
+// with equal weights. G is at the front. The other tenants need 10 tokens per round, so G's reserve
+// is about 14: those 10 plus the minimum of 4. G is admitted only while the bucket holds about 15
+// tokens, and gets 90/s. The front therefore advances by 90 steps per second and S's tag by only
+// 10, so S's lag stays at the window, about 125 steps. Its reserve is 0, and its requests are paid
+// from the 14 tokens that G leaves.
+//
+// If S now floods too, it goes first until it has used up its lag. Then both tenants are near the
+// front, the one further behind has the smaller reserve, and each gets 50/s.
+//
+// # Files
+//
+//   - tenant.go, table.go: tenant lookup, and the tenant's own buckets. Start here.
+//   - reserve.go: the reserve. trim.go measures the other tenants' needs; run.go and shared.go
+//     adjust the reserve for deep and shared buckets.
+//   - tag.go, front.go: tags, the front, and the per-round estimates.
+//   - nest.go: keys, addresses and priorities within a tenant. inside.go applies that order when
+//     the tenant's own bucket is the bottleneck.
+//   - count.go: the effect of a decision on the tenant's position and account.
+//   - retry.go: the fee on early retries, the retry budget, and staggered Retry-After.
+//   - account.go, rule.go: counters, weights and limits by name.
+//   - tuning.go: the constants, with their reasons.
+//   - fastpath.go: for speed only.
+//
+// docs/internals/fairness.md lists the test that protects each rule. A Table is safe for concurrent
+// use, and a decision takes no lock. A Tenant belongs to one request.
 package tenant
 
 import (
@@ -30,23 +88,23 @@ type Request struct {
 	Flow           uint64 // see FlowOf
 }
 
-// Table is the tenants of one class. Its memory follows use up to a bound, however many names
-// clients invent. A nil Table is a class that does not tell tenants apart.
+// Table holds the tenants of one class. Its memory grows with use up to a fixed maximum, however
+// many names clients invent. A nil Table represents a class that does not distinguish tenants.
 type Table struct {
 	buckets    *bucket.Group
 	class      int
-	tenantRate *bucket.TenantRate       // what each bound is granted; nil if there are none
-	bounds     *keyed.Table             // what each has spent
+	tenantRate *bucket.TenantRate       // the credit granted to each per-tenant bucket; nil if there is no per-tenant limit
+	bounds     *keyed.Table             // the per-tenant buckets: the credit that each tenant has spent
 	fair       *Fair                    // nil unless the class is fair
-	refused    *paged.Array[refusedSet] // nil if it is
+	refused    *paged.Array[refusedSet] // nil if the class is fair
 
 	_      [64]byte
-	excess atomic.Int64 // units that were refused and are no demand
+	excess atomic.Int64 // refused units that do not count as demand
 	_      [56]byte
 }
 
-// NewTable returns the table of a class, or nil if it has no [bucket.TenantRate] and is not fair. keys
-// is how many bounds it is made for.
+// NewTable returns the tenant table of a class, or nil if the class has no [bucket.TenantRate] and
+// is not fair. keys is the number of per-tenant buckets that the table is sized for.
 func NewTable(buckets *bucket.Group, class, keys int, fair *FairConfig, now int64) *Table {
 	tb := &Table{buckets: buckets, class: class, tenantRate: buckets.TenantRate(class)}
 	if tb.tenantRate != nil {
@@ -64,7 +122,8 @@ func NewTable(buckets *bucket.Group, class, keys int, fair *FairConfig, now int6
 	return tb
 }
 
-// Inherit continues a predecessor's table, as far as its settings are unchanged. Either may be nil.
+// Inherit takes over the state of a predecessor's table wherever the settings are unchanged. Either
+// table may be nil.
 func (tb *Table) Inherit(old *Table) {
 	if tb == nil || old == nil {
 		return
@@ -89,15 +148,15 @@ func (tb *Table) Fair() *Fair {
 	return tb.fair
 }
 
-// AdvanceRound lets a fair class end its round.
+// AdvanceRound starts a new measurement round in a fair class if the current one is over.
 func (tb *Table) AdvanceRound(now int64) {
 	if tb.fair != nil {
 		tb.fair.advanceRound(now)
 	}
 }
 
-// Counts returns the units refused because of a tenant alone, and the tenants forgotten because
-// the table was full. tb may be nil.
+// Counts returns the units refused only because of a tenant's own limit, and the number of tenants
+// evicted because the table was full. tb may be nil.
 func (tb *Table) Counts() (excess, evicted int64) {
 	if tb == nil {
 		return 0, 0
@@ -111,8 +170,8 @@ func (tb *Table) Counts() (excess, evicted int64) {
 	return tb.excess.Load(), evicted
 }
 
-// ReportExcess counts units that another data plane refused by the bound, if there is one. tb
-// may be nil.
+// ReportExcess counts units that an external proxy refused because of the per-tenant limit, if the
+// class has one. tb may be nil.
 func (tb *Table) ReportExcess(units int64) {
 	if tb != nil && tb.tenantRate != nil {
 		tb.excess.Add(units)

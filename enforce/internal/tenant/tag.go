@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// position is where one request's tenant stands in its class. Distances are those of tags.
+// position is the place of one request's tenant in its class's fair order. All distances are in the
+// units of tags.
 type position struct {
 	key     uint64
 	tag     *keyed.Tag
@@ -16,12 +17,12 @@ type position struct {
 	sender  uint64        // see senderOf
 	nest    nest
 	weight  Weight
-	front   uint64 // as it was read
-	step    int64  // of the request's cost
-	window  int64  // the largest lag that counts
-	bonus   int64  // what the request's flow adds to the lag
+	front   uint64 // the class's front when the position was computed
+	step    int64  // the tag advance for the request's cost
+	window  int64  // the maximum lag
+	bonus   int64  // the amount that the request's flow adds to the lag
 	penalty int64  // by how much the sender has overspent its retry budget
-	lag     int64  // behind the front, with the bonus; negative for a lead
+	lag     int64  // distance behind the front, including bonus; negative for a lead
 }
 
 // lagOf returns how far a tag is behind a front, at most window.
@@ -32,7 +33,8 @@ func lagOf(tag, front uint64, window int64) int64 {
 	return window
 }
 
-// locate fills in the standing of st.sender of the tenant st.key. A new tenant stands like one that was idle.
+// locate computes the position of sender st.sender of tenant st.key. A new tenant is placed like
+// one that has been idle.
 func (f *Fair) locate(st *position, r *Request, again bool) {
 	key, name := st.key, r.Name
 	if key == anonymous {
@@ -66,8 +68,8 @@ func (f *Fair) locate(st *position, r *Request, again bool) {
 // unknownLag is the lag of a tag that was never charged.
 const unknownLag = 1 << 62
 
-// insert makes room for a tenant. It evicts the one that is furthest behind, which gains
-// least by being forgotten, and spares those that have an account.
+// insert adds a tag for a new tenant. In a full set it evicts the tenant that is furthest behind,
+// which gains least from starting over, and evicts tenants with an account last.
 func (f *Fair) insert(key, front uint64) *keyed.Tag {
 	return f.tags.Insert(key, front-unknownLag, func(t *keyed.Tag) int64 {
 		worth := -lagOf(t.Value.Load(), front, leadMax)
@@ -78,7 +80,8 @@ func (f *Fair) insert(key, front uint64) *keyed.Tag {
 	})
 }
 
-// reweigh converts a lead to a new weight, so that it still stands for the same units.
+// reweigh rescales a tenant's lead over the front after a change of weight, so that the lead still
+// represents the same number of units.
 func (f *Fair) reweigh(st *position, cost int64) {
 	was, tag := st.account.tagWeight.Swap(int64(st.weight)), st.tag.Value.Load()
 	if was == 0 {
@@ -92,8 +95,8 @@ func (f *Fair) reweigh(st *position, cost int64) {
 	}
 }
 
-// advance moves a tag on by step, from at most window behind the front. It returns the lag
-// before that.
+// advance advances a tag by step, after limiting its lag behind the front to window. It returns the
+// lag before the step.
 func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
 	for {
 		was := tag.Load()
@@ -104,8 +107,8 @@ func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
 	}
 }
 
-// serve charges an admitted request to its tags. dominant is its cost by dominant resource,
-// in micro-units.
+// serve charges an admitted request to the tags of its tenant, key and address. dominant is its
+// cost under dominant resource fairness, in micro-units.
 func (f *Fair) serve(st *position, cost, dominant int64) {
 	step := st.step
 	if dominant != cost*bucket.Unit {
@@ -120,7 +123,7 @@ func (f *Fair) serve(st *position, cost, dominant int64) {
 	}
 }
 
-// charge moves the tenant's tag on, and returns its lag before.
+// charge advances the tenant's tag by step, and returns the previous lag.
 func (st *position) charge(step int64) int64 {
 	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
 }

@@ -9,27 +9,29 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Tenant is the tenant of one request. The zero value is none, and refuses nothing. It reaches
-// its bound by key, because a slot may pass to another tenant while the request is under way.
+// Tenant is the tenant of one request. The zero value means no tenant, and refuses nothing. It
+// looks up its per-tenant bucket by key each time, because a table slot may be reassigned to
+// another tenant while the request is in flight.
 //
-// It may have two buckets of its own: the bound that every tenant of its class has, and a limit
-// that was set for its name. A limit that was written for it replaces the bound. In a fair class, locate looks up that limit and measures the
-// standing that reserve.go judges by. keptInside shares both buckets among the tenant's callers.
+// A tenant can have two buckets of its own: the per-tenant bucket that every tenant of its class
+// has (the "bound"), and a limit that was set for its name. A limit that was configured explicitly
+// for the tenant replaces the bound. In a fair class, locate looks up that limit and computes the
+// position that reserve.go uses. keptInside divides both buckets fairly among the tenant's callers.
 type Tenant struct {
 	table     *Table
-	fair      *Fair // the table's
+	fair      *Fair // copy of table.fair
 	cost      int64 // of the request
 	named     bool  // the request has a name
-	boundable bool  // the class has bounds, and the request a tenant
-	bounded   bool  // and no limit replaces the bound
+	boundable bool  // the class has per-tenant buckets, and the request has a tenant
+	bounded   bool  // boundable, and no named limit replaces the per-tenant bucket
 	position
 }
 
-// anonymous is the tenant of requests that name none in a fair class.
+// anonymous is the key of the tenant to which a fair class assigns requests without a tenant.
 const anonymous = 0x616e6f6e796d6f75
 
-// Identify returns the key under which a request counts for its bound, its standing and its
-// account: its own, unless a fair class merges it with others. tb may be nil.
+// Identify returns the tenant key to which a request is charged: the request's own, unless a fair
+// class merges its tenant with others. tb may be nil.
 func (tb *Table) Identify(r *Request) uint64 {
 	f := tb.Fair()
 	if f != nil && f.cfg.Together && (r.Tenant == 0 || lookUp(f.cfg.Weights, r.Name) == 0) {
@@ -38,7 +40,7 @@ func (tb *Table) Identify(r *Request) uint64 {
 	return r.Tenant
 }
 
-// Find makes t the tenant of a valid request. again says that it is a repeat.
+// Find sets t to the tenant of a valid request. again means that the request is an early retry.
 func (tb *Table) Find(t *Tenant, r *Request, again bool) {
 	key := tb.Identify(r)
 	t.table, t.fair = tb, tb.fair
@@ -49,8 +51,8 @@ func (tb *Table) Find(t *Tenant, r *Request, again bool) {
 	tb.update(t, r, again)
 }
 
-// Refresh is Find for a tenant that may have been found before, for the same request. It then
-// keeps its identity, and only the standing is measured again. tb may be nil.
+// Refresh is Find for a t that may already hold the tenant of the same request. In that case t
+// keeps its identity, and only its fair position is recomputed. tb may be nil.
 func (tb *Table) Refresh(t *Tenant, r *Request, again bool) {
 	switch tb {
 	case nil:
@@ -70,13 +72,13 @@ func (tb *Table) update(t *Tenant, r *Request, again bool) {
 	t.bounded = t.boundable && !t.limit.Own()
 }
 
-// Reset makes t no tenant.
+// Reset clears t, so that it represents no tenant.
 func (t *Tenant) Reset() { t.table, t.fair, t.bounded, t.limit = nil, nil, false, nil }
 
 // Fair reports whether the tenant's class is fair.
 func (t *Tenant) Fair() bool { return t.fair != nil }
 
-// Is reports whether both pay from the same bound.
+// Is reports whether t and o pay from the same per-tenant bucket.
 func (t *Tenant) Is(o *Tenant) bool {
 	return t.bounded && o.bounded && t.table == o.table && t.key == o.key
 }
@@ -85,8 +87,8 @@ func (t *Tenant) terms(now, cost int64) keyed.Terms {
 	return t.table.tenantRate.Terms(t.table.buckets.At(now), cost)
 }
 
-// Check returns what Take would after the same call has taken earlier micro-units from the
-// bound. It takes nothing.
+// Check returns the result that Take would have if the same call had already taken earlier
+// micro-units from the per-tenant bucket. It takes nothing.
 func (t *Tenant) Check(now, earlier int64) cause.Cause {
 	if !t.bounded && t.limit == nil {
 		return cause.None
@@ -109,7 +111,7 @@ func (t *Tenant) checkBound(now, earlier int64) cause.Cause {
 		return cause.TooLargeForTenant
 	}
 	if earlier > 0 {
-		c.Need = uint64(earlier) // the least that a new tenant's bucket begins with
+		c.Need = uint64(earlier) // a new tenant's bucket starts with at least the cost of its first charge
 	}
 	if t.table.bounds.Level(t.key, c)-earlier < t.cost*bucket.Unit {
 		return cause.Each
@@ -125,7 +127,7 @@ func (t *Tenant) checkLimit(now int64) cause.Cause {
 	return ofLimit(why)
 }
 
-// Take charges the tenant's bound and its limit, or neither.
+// Take charges the per-tenant bucket and the tenant's named limit, or neither.
 func (t *Tenant) Take(now int64) cause.Cause {
 	if !t.bounded && t.limit == nil {
 		return cause.None
@@ -158,7 +160,8 @@ func (t *Tenant) take(now int64) cause.Cause {
 	return cause.None
 }
 
-// ofLimit turns the cause that the buckets of a tenant's limit give into that of the request.
+// ofLimit converts a refusal by the buckets of a tenant's named limit into the corresponding
+// tenant-specific cause.
 func ofLimit(why cause.Cause) cause.Cause {
 	switch why {
 	case cause.None:
@@ -184,7 +187,7 @@ func (t *Tenant) returnToBound(units int64) {
 	}
 }
 
-// Adjust changes what the bound and the limit have paid by delta units. It may leave a debt.
+// Adjust changes the charge to the tenant's own buckets by delta units. It may overdraw them.
 func (t *Tenant) Adjust(now, delta int64) {
 	if delta <= 0 {
 		t.returnToBound(-delta)
@@ -196,7 +199,7 @@ func (t *Tenant) Adjust(now, delta int64) {
 	}
 }
 
-// RetryAfter returns when the tenant could pay, if its class can after wait.
+// RetryAfter returns the time until the tenant could pay, given that its class can pay after wait.
 func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 	if t.limit.Blocked() {
 		return max(wait, bucket.NoToken)
@@ -218,7 +221,7 @@ func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 	return max(wait, t.boundWait(v, c))
 }
 
-// boundWait returns when the bound holds c.Need.
+// boundWait returns the time until the per-tenant bucket holds c.Need.
 func (t *Tenant) boundWait(v bucket.View, c keyed.Terms) time.Duration {
 	return t.table.tenantRate.TimeToEarn(v, int64(c.Need)-t.table.bounds.Level(t.key, c))
 }

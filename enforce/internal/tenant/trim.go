@@ -6,12 +6,14 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
-// What a tenant at the front must leave for the others is updated once per round. It starts
-// from their peak, and is trimmed by its effects. Refusals of tenants that are far behind
-// raise it. Tokens that overflow in a round with refusals lower it, or tenants that send their
-// batches together would each wait for the other.
+// The reserve that a most-served tenant must leave for other tenants is updated once per round. It
+// starts from the other tenants' peak demand, and a feedback term (the trim) corrects it. Refusals
+// of tenants that are far behind raise the trim. Tokens that overflow in a round with refusals
+// lower it, because otherwise tenants that send their batches at the same time would each wait for
+// the other.
 
-// measureOthers updates the peak and the trim.
+// measureOthers updates the peak demand of the tenants behind the front, and the feedback
+// correction (trim) to the reserve.
 func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	v, view := f.front, f.buckets.At(now)
 	total, starved := f.buckets.Exact(f.class).Admitted, v.starved.Swap(0)
@@ -24,7 +26,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	if v.refusedAt.Load() != began {
 		lost = 0
 	}
-	// Count one burst of the bucket. A round of many would always lose the whole reserve.
+	// Count the overflow of only one bucket burst. A round that spans many bursts would otherwise
+	// always appear to lose the entire reserve.
 	lost = min(lost/int64(max(f.cfg.Burst/f.buckets.Burst(), 1)), size)
 
 	was, _ := f.baseReserve(size, large)
@@ -35,16 +38,16 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	trim, missed := v.trim.Load(), min(bucket.BoundCost(starved)*bucket.Unit, size/missedParts)
 	switch decayed := earned / trimDecayBuckets; {
 	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
-		// The bucket fills while a refused client sleeps. If all clients sleep, the whole
-		// reserve overflows. So it falls, and does not follow the peak back up.
+		// The bucket fills up while a refused client sleeps, and if all clients sleep the entire
+		// reserve overflows. So lower the reserve, and do not let it rise again with the peak.
 		change := -lost
-		if v.deprivedAt.Load() == began { // fairness comes before the last few tokens
+		if v.deprivedAt.Load() == began { // fairness takes precedence over using the last few tokens
 			change = size / sleepRaiseParts
 		}
 		trim = min(was+trim+change-usual, max(trim, 0))
 	case trim >= 0:
 		trim = decay(trim, decayed, size) + missed - lost
-	case missed > 0: // the lower reserve has begun to hurt
+	case missed > 0: // the lowered reserve has caused refusals of tenants that are far behind
 		trim = trim/2 + missed - lost
 	default:
 		trim = -decay(-trim, decayed, size) - lost

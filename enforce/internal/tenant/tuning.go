@@ -6,120 +6,147 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
-// The constants that tune a fair class. A name that ends in Parts divides: 4 means a quarter.
-// A large request costs LargestCost, or what the request at hand costs if that is more.
+// These constants tune a fair class. A constant whose name ends in Parts is a divisor: 4 means a
+// quarter. A "large request" costs LargestCost, or the current request's cost if that is higher.
 // docs/internals/fairness.md names the test that fails without each rule.
 
-// The window is how far a tag may fall behind the front, and so what an idle tenant saves up.
+// The window is the maximum lag of a tag behind the front. It limits the extra service that an idle
+// tenant can accumulate.
 const (
-	// It is a round's progress and this part more, because a batch may come a little late.
+	// The window is the front's progress in one round plus 1/windowMarginParts of it, because a
+	// batch may arrive slightly late.
 	windowMarginParts = 4
-	// Three strides of the front are added, or one request of a light tenant would cut off
-	// the lag of a heavy one.
+	// The window also includes this many strides (largest recent steps of the front). Otherwise one
+	// request of a low-weight tenant would truncate the lag of a high-weight tenant.
 	windowStrides = 3
-	// So many large requests are added too, so that random arrivals lose nothing.
+	// The window also includes this many large requests, so that a tenant with random arrivals
+	// loses nothing.
 	windowRequests = 9
-	// A tenant is far behind from so many strides. Busy tenants take turns at the front, and
-	// stay closer than that.
+	// A tenant counts as far behind at a lag of this many strides. Busy tenants take turns at the
+	// front, and stay closer than that.
 	farBehindStrides = 4
-	// A tenant that is refused this far into its window is about to lose some of its part.
+	// A tenant that is refused at a lag of 1/deprivedParts of its window or more is about to lose
+	// some of its fair share.
 	deprivedParts = 3
-	// One admission moves the front by at most so many strides, or a spare token would cancel
-	// a debt or a penalty.
+	// One admission advances the front by at most this many strides. Otherwise a single spare token
+	// would cancel a tenant's debt or penalty.
 	pushStrides = 2
-	// A weight that grows by more than this factor leaves a stride and a pace that are far too large.
+	// If a tenant's weight grows by more than this factor, the stride and speed estimates are far
+	// too large, and are rescaled.
 	reweighFactor = 4
 )
 
-// What the front has measured loses this part of itself in a round.
+// Each estimate of the front decays by one part in this many per round.
 const (
-	speedDecayParts  = 2  // quickly: the pace of busy tenants is measured anew in each round
-	strideDecayParts = 8  // large requests may be some rounds apart
-	peakDecayParts   = 16 // and so may the batches of small tenants
+	speedDecayParts  = 2  // fast, because the front's speed is measured again in every round
+	strideDecayParts = 8  // slower, because large requests may be several rounds apart
+	peakDecayParts   = 16 // slowest, because the batches of low-traffic tenants may be several rounds apart too
 )
 
-// The reserve is what a request must leave in the class's bucket.
+// The reserve is the tokens that a request must leave in the class's bucket.
 const (
-	// At the front it starts from so many large requests, for small tenants that arrive together,
+	// At the front, the reserve is at least this many large requests, for low-traffic tenants that
+	// arrive at the same time.
 	reserveRequests = 4
-	// or from this part of a large bucket, for the first batch of a tenant that nobody expects.
+	// The reserve at the front is also at least 1/reserveLeastParts of a large bucket, for the
+	// first batch of a new tenant.
 	reserveLeastParts = 32
-	// It leaves room above it for so many requests that arrive close together, but no more
-	// than half of a small bucket,
+	// The bucket keeps free space above the reserve for this many requests that arrive close
+	// together, but no more than half of a small bucket.
 	headroomRequests = 6
-	// and at least this part of a large one.
+	// The free space above the reserve is at least 1/headroomParts of a large bucket.
 	headroomParts = 8
-	// A lead adds at most so many large requests, and leaves this part of the room above unused.
+	// A lead over the front raises the reserve by at most leadRequests large requests, and leaves
+	// at least 1/leadSpareParts of the space above the reserve free.
 	leadRequests, leadSpareParts = 6, fullParts / headroomParts
-	// No reserve reaches into this last part of a bucket. Above it, a bucket counts as full.
+	// No reserve extends into the top 1/fullParts of a bucket. A bucket filled to that level counts
+	// as full.
 	fullParts = bucket.NearFullParts
-	// This part of the reserve lasts beyond the grade, to order the tenants that are far behind.
+	// 1/tailParts of the reserve still applies to tenants that are far behind, so that they too are
+	// ordered by their lag.
 	tailParts = 32
 )
 
-// A class lends nothing for so many rounds after one with a refusal began. A busy tenant's
-// batches may be more than a round apart.
+// lendPauseRounds is the number of rounds for which a class lends no tokens to other classes,
+// counted from the start of a round with a refusal. A busy tenant's batches may be more than a
+// round apart.
 const lendPauseRounds = 3
 
-// The trim corrects the reserve by what it did in the last round.
+// The trim is a feedback correction to the reserve, based on the refusals and overflow of the last
+// round.
 const (
-	// It adds at most so many large requests, which is what chance adds to the others' peak.
+	// The trim adds at most this many large requests, which covers the random variation in the
+	// other tenants' peak demand.
 	trimRequests = 3
-	// Refusals of tenants far behind add up to this part of the bucket, so one flood does not fill it.
+	// In one round, refusals of tenants that are far behind raise the trim by at most 1/missedParts
+	// of the bucket, so that one flood cannot reserve the entire bucket.
 	missedParts = 8
-	// It fades while the class earns so many buckets, so it outlasts the pauses between batches.
+	// The trim decays over the time in which the class earns this many full buckets, so it outlasts
+	// the pauses between batches.
 	trimDecayBuckets = 16
-	// Retry-After is at least a second. A bucket of a second and this part more fills while a client sleeps.
+	// Retry-After is at least a second, so a bucket that holds up to 1 + 1/sleepMarginParts seconds
+	// of its rate is assumed to fill while a refused client sleeps.
 	sleepMarginParts = 2
-	// There, the reserve rises by this part of the bucket after a tenant was deprived.
+	// In a bucket that fills while clients sleep, the reserve rises by 1/sleepRaiseParts of the
+	// bucket after a tenant got less than its fair share.
 	sleepRaiseParts = 6
 )
 
-// In a deep bucket, a tenant leaves nothing more after shortRun requests in a row. After longRun,
-// it leaves the reserve of the front but for this part, which still orders the tenants.
+// In a deep bucket, up to shortRun consecutive requests of one tenant do not raise its reserve.
+// After longRun requests, the tenant must leave the same reserve as a tenant at the front, except
+// for 1/runSpareParts of it, which still depends on the tenant's lag.
 const shortRun, longRun, runSpareParts = 2, 4, 8
 
-// Tokens are held for a request only if it needs more than this part of the bucket. Smaller
-// requests have the reserve.
+// holdParts limits holds to requests that need more than 1/holdParts of the bucket. Smaller
+// requests are protected by the reserve.
 const holdParts = reserveRequests
 
-// holdGrace allows for a Retry-After that is rounded up to seconds, and for the network.
+// holdGrace extends a hold on tokens to allow for network latency and for a Retry-After that is
+// rounded up to seconds.
 const holdGrace = int64(time.Second + 250*time.Millisecond)
 
-// Repeats and retries.
+// Early retries and retry scheduling.
 const (
-	// A sender that hammers pays this part more. That outweighs what a client misses while it
-	// sleeps for whole seconds.
+	// A sender that retries aggressively is charged 1/feeParts more. That outweighs the tokens that
+	// a well-behaved client misses while it sleeps for whole seconds.
 	feeParts = 4
-	// A sender hammers once its refused repeats exceed so many times its tenant's part. A few
-	// parallel calls to one URL stay below that.
+	// A sender counts as aggressive once its refused early retries exceed this multiple of its
+	// tenant's fair share. A few parallel calls to one URL stay below that.
 	freeRepeats = 4
-	// A client that has waited is remembered for so many rounds, which outlasts retryHorizon.
+	// After a client obeys Retry-After, the fee on aggressive retries applies for this many rounds,
+	// which is longer than retryHorizon.
 	waitingRounds = 16
-	// A sender can save up so many windows of its retry budget, for the refusals of one batch.
+	// A sender can accumulate this many windows of unused retry budget, enough for the refusals of
+	// one batch.
 	retryWindows = 4
-	// Retries are spread over this time, which most clients will wait,
+	// Retry times are spread over this duration, which most clients are willing to wait.
 	retryHorizon = int64(10 * time.Second)
-	// or over the time that the node takes to earn so many of them.
+	// At low rates, retry times are instead spread over the time in which the node earns this many
+	// requests.
 	horizonRequests = 4
-	// Retries come sooner than their rate by this part of their gap, so that the rate is used
-	// even if some clients give up.
+	// The gap between scheduled retries is shortened by 1/retryEarlyParts, so that the rate is
+	// fully used even if some clients give up.
 	retryEarlyParts = 3
-	// Slow ones come hardly sooner: the bucket stores what is not used, and a client has few attempts.
+	// The gap is shortened by at most this much. At low rates the bucket stores unused tokens, and
+	// a client has few attempts to waste.
 	retryEarlyMax = int64(20 * time.Millisecond)
-	// A longer gap would only make clients give up.
+	// retryGapMax caps the gap between scheduled retries, because a longer gap would only make
+	// clients give up.
 	retryGapMax = int64(time.Minute)
 )
 
-// The order of one tenant's requests, in parts of a window.
+// These constants order the requests of one tenant, in fractions of a window.
 const (
-	// A tenant with one flow has three priorities to fit in its window. A repeat counts as one lower.
+	// In a tenant with one flow, the three priorities are 1/priorityParts of a window apart. An
+	// early retry counts as one priority lower.
 	priorityParts = 3
-	// With several flows, each has a lag of up to half a window either way. High and low
-	// requests begin so many eighths from normal ones, and their lags count for a part, so that
-	// no lag of theirs makes up for the priority.
+	// With several flows, each flow has a lag of up to half a window in either direction. High and
+	// low priority requests are offset from normal ones by highEighths and lowEighths of a window.
+	// Their flow's lag is divided by highLagParts and lowLagParts, so that it cannot make up for
+	// the priority.
 	highEighths, highLagParts = 5, 3
 	lowEighths, lowLagParts   = 4, 2
-	// A batch uses up the lag of every level at once. So many times the lag still lasts for half a round.
+	// innerLagGain multiplies the lag of an inner level. A batch uses up the lag of every level at
+	// once; with this factor, the lag still lasts for half a round.
 	innerLagGain = 2
 )

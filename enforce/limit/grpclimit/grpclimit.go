@@ -1,17 +1,17 @@
-// Package grpclimit provides interceptors for google.golang.org/grpc over [limit]. A
-// refused call ends with RESOURCE_EXHAUSTED and a google.rpc.RetryInfo that says when to
-// retry. Servers also send grpc-retry-pushback-ms.
+// Package grpclimit provides interceptors for google.golang.org/grpc over [limit]. A refused call
+// ends with RESOURCE_EXHAUSTED and a google.rpc.RetryInfo that says when to retry. Servers also
+// send grpc-retry-pushback-ms.
 //
 // # Model
 //
-// On servers each call is judged before its handler begins: [Config.UnaryServer],
-// [Config.StreamServer]. A stream is charged when it opens, and, if [Config.Messages] is
-// set, for each message that it receives after its first. On clients a call waits for its
-// tokens within its deadline or, if [Config.Refuse] is set, fails at once, before anything
-// is sent: [Config.UnaryClient], [Config.StreamClient]. Use these to limit calls to a
-// service that has no limiter.
+// On servers each call is admitted or refused before its handler runs: [Config.UnaryServer],
+// [Config.StreamServer]. A stream is charged when it opens, and, if [Config.Messages] is set, for
+// each message that it receives after its first. On clients a call waits for its tokens within its
+// deadline or, if [Config.Refuse] is set, fails at once, before anything is sent:
+// [Config.UnaryClient], [Config.StreamClient]. Use these to limit calls to a service that has no
+// limiter.
 //
-// A budget with adapt is told how each unary call went.
+// The outcome of each unary call is reported to budgets that have the adapt setting.
 //
 // Everything is safe for concurrent use.
 package grpclimit
@@ -36,10 +36,10 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 )
 
-// Config says what calls are charged to.
+// Config selects the limits that calls are charged to.
 type Config struct {
-	// Class is charged where Classify is nil or names no class. A call for which there is
-	// none is refused with PERMISSION_DENIED.
+	// Class is charged if Classify is nil or returns no class. A call without any class is refused
+	// with PERMISSION_DENIED.
 	Class *limit.Class
 	// Classify returns an RPC's class, cost and tenant, given its context and full method
 	// name ("/package.Service/Method"). nil charges Class with a cost of 1. The call's Address
@@ -140,7 +140,7 @@ func (c Config) StreamClient() grpc.StreamClientInterceptor {
 	}
 }
 
-// find returns what an RPC is charged to.
+// find returns the class and the call that an RPC is charged as.
 func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.Call, error) {
 	class, call := c.Class, limit.Call{}
 	if c.Classify != nil {
@@ -168,8 +168,8 @@ func addressOf(ctx context.Context) netip.Addr {
 	return netip.Addr{}
 }
 
-// admit judges a server's RPC. It sets the pushback trailer, because retry policies ignore
-// RetryInfo.
+// admit admits or refuses a server's RPC. A refusal sets the pushback trailer, because gRPC retry
+// policies ignore RetryInfo.
 func (c *Config) admit(ctx context.Context, method string) (to charged, err error) {
 	if c.Class != nil || c.Classify != nil || c.Keys == nil {
 		if to.class, to.call, err = c.find(ctx, method); err != nil {
@@ -201,16 +201,16 @@ func (c *Config) pay(ctx context.Context, method string, class *limit.Class, cal
 
 // refuse returns the error of a server's RPC that a class refuses, and sets the pushback trailer.
 func refuse(ctx context.Context, class *limit.Class, d limit.Decision) error {
-	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(permanent(class, d), d.Binding().Reset))) // fails where there is no server's stream
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(permanent(class, d), d.Binding().Reset))) // fails only outside a server's stream
 	return Refusal(class, d)
 }
 
-// permanent reports whether no wait would help.
+// permanent reports whether the call would be refused after any wait.
 func permanent(class *limit.Class, d limit.Decision) bool {
 	return d.Cause().Final() || answer.Never(d.Reason) || class.Err() != nil
 }
 
-// spend waits for the tokens of a client's RPC, or decides at once.
+// spend charges a client's RPC. It waits for the tokens unless Config.Refuse is set.
 func (c *Config) spend(ctx context.Context, method string) (to charged, err error) {
 	if to.class, to.call, err = c.find(ctx, method); err != nil {
 		return to, err

@@ -55,7 +55,7 @@ func newClass(t *testing.T) (*limit.Class, *clock, *limit.Set) {
 	return class, c, s
 }
 
-// service answers checks, and echoes a stream's messages.
+// service serves health checks, and echoes a stream's messages.
 type service struct {
 	healthpb.UnimplementedHealthServer
 	reflectpb.UnimplementedServerReflectionServer
@@ -79,7 +79,7 @@ func (s *service) ServerReflectionInfo(stream reflectpb.ServerReflection_ServerR
 	}
 }
 
-// dial serves over memory and connects.
+// dial starts a server on an in-memory listener and connects to it.
 func dial(t *testing.T, server []grpc.ServerOption, client ...grpc.DialOption) (*grpc.ClientConn, *service) {
 	t.Helper()
 	srv, svc, wire := grpc.NewServer(server...), &service{}, bufconn.Listen(1<<16)
@@ -108,7 +108,7 @@ func check(ctx context.Context, conn *grpc.ClientConn) error {
 	return err
 }
 
-// details returns what a refusal carries.
+// details returns the error details of a refusal.
 func details(t *testing.T, err error) (retry *errdetails.RetryInfo, quota *errdetails.QuotaFailure) {
 	t.Helper()
 	s, ok := status.FromError(err)
@@ -168,7 +168,7 @@ func TestACostThatCannotBePaidHasNoRetryInfo(t *testing.T) {
 	}
 }
 
-// What a client's own retry policy reads.
+// A gRPC client's retry policy reads the pushback trailer.
 func TestARefusalSetsThePushbackTrailer(t *testing.T) {
 	class, _, _ := newClass(t)
 	for cost, want := range map[int64]string{10: "1001" /* credit rounds down */, 11: "-1"} {
@@ -250,13 +250,13 @@ func TestAClientWaitsForItsTokensOrFailsAtOnce(t *testing.T) {
 
 	soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	details(t, check(soon, patient)) // known at once: it does not wait for its deadline
+	details(t, check(soon, patient)) // fails immediately, without waiting for the deadline
 	if soon.Err() != nil {
 		t.Error("the error came at the deadline")
 	}
 	served := make(chan error, 1)
 	go func() { served <- check(t.Context(), patient) }()
-	for class.Reserve(1).OK() { // never: the bucket is empty and the clock stands
+	for class.Reserve(1).OK() { // never true: the bucket is empty and the clock is stopped
 		t.Error("a token out of nothing")
 	}
 	clock.at.Add(int64(200 * time.Millisecond))

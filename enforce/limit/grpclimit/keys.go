@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 )
 
-// payKeys makes the keys of a server's RPC pay. class may be nil.
+// payKeys charges a server's RPC to the key limits that match it. class may be nil.
 func (c *Config) payKeys(ctx context.Context, hold keyapi.Tab, method string, class *limit.Class, call *limit.Call) error {
 	r := keyapi.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 	if class != nil {
@@ -35,11 +35,11 @@ func (c *Config) payKeys(ctx context.Context, hold keyapi.Tab, method string, cl
 		}
 	}
 	b := result.Limit
-	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails where there is no server's stream
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails only outside a server's stream
 	return exhausted(string(answer.AppendName(nil, result.Name, &b)), result.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
 }
 
-// asRequest returns an RPC as a listener would see it.
+// asRequest converts an RPC to the HTTP request that a Subak listener would see.
 func asRequest(ctx context.Context, method string) *http.Request {
 	r := &http.Request{Method: http.MethodPost, RequestURI: method, Header: http.Header{}}
 	if from := addressOf(ctx); from.IsValid() {

@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// charged is what an admitted RPC has paid to. class is nil if only its keys have paid.
+// charged records the class and call that an admitted RPC was charged as. class is nil if only key
+// limits were charged.
 type charged struct {
 	class *limit.Class
 	call  limit.Call
@@ -21,8 +22,8 @@ type charged struct {
 
 func (c *charged) adapts() bool { return c.class != nil && c.class.Adapts() }
 
-// report runs a unary call as an attempt at the origin. Streams are not reported: they last as
-// long as their clients like.
+// report runs a unary call and reports its outcome for rate adaptation. Streams are not reported,
+// because their clients control how long they last.
 func (c *charged) report(ctx context.Context, method string, fields metadata.MD, run func() error) error {
 	if from := addressOf(ctx); c.call.Tenant == "" && c.call.Key == "" && from.IsValid() {
 		c.call.Key = from.String() // so that one client's errors do not slow the others
@@ -33,7 +34,7 @@ func (c *charged) report(ctx context.Context, method string, fields metadata.MD,
 		header[http.CanonicalHeaderKey(name)] = values
 	}
 	attempt := c.class.BeginRequest(c.call, limit.Request{Path: method, Header: header})
-	defer func() { attempt.End(answer) }() // a panic says nothing
+	defer func() { attempt.End(answer) }() // after a panic the result is empty, and is ignored
 	err := run()
 	switch verdict := adapt.VerdictOfGRPC(int(status.Code(err))); {
 	case errors.Is(ctx.Err(), context.Canceled):

@@ -1,16 +1,15 @@
-// Package httplimit is net/http middleware over [limit]: it judges each request before the
-// handler sees it, and refuses like a Subak listener: 429 with Retry-After, the RateLimit
-// fields and an application/problem+json body, or a gRPC status for a gRPC call (package
-// answer).
+// Package httplimit is net/http middleware over [limit]. It admits or refuses each request before
+// the handler sees it, and refuses like a Subak listener: 429 with Retry-After, the RateLimit
+// fields and an application/problem+json body, or a gRPC status for a gRPC call (package answer).
 //
 // # Model
 //
-// [New] makes a wrapper for handlers. [Config.Class] charges all requests alike, and
-// [Config.Classify] chooses for each. [Config.Keys] adds the node's key limits. A request is
-// charged on arrival, and is not refunded if its handler fails. For a budget with adapt, the
-// handler is the origin: its status and latency are reported.
+// [New] makes a wrapper for handlers. [Config.Class] charges all requests to one class, and
+// [Config.Classify] chooses a class for each. [Config.Keys] adds the node's key limits. A request
+// is charged on arrival, and is not refunded if its handler fails. For a budget with the adapt
+// setting, the handler is treated as the origin: its status and latency are reported.
 //
-// A handler, and everything made here, is safe for concurrent use.
+// Everything is safe for concurrent use.
 package httplimit
 
 import (
@@ -27,7 +26,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 )
 
-// Config says what requests are charged to, and how refusals look.
+// Config selects the limits that requests are charged to, and the format of refusals.
 type Config struct {
 	// Class is charged where Classify is nil or names no class.
 	Class *limit.Class
@@ -41,15 +40,15 @@ type Config struct {
 	// TrustedHops is how many proxies in front append to X-Forwarded-For. Key limits find the
 	// client that many entries from the right; with 0 it is the connection's peer.
 	TrustedHops int
-	// Fields selects the quota fields of answers; the zero value is answer.IETF.
+	// Fields selects the rate limit headers of responses; the zero value is answer.IETF.
 	Fields answer.Fields
-	// QuietAdmitted leaves them off admitted answers.
+	// QuietAdmitted omits the rate limit headers from responses to admitted requests.
 	QuietAdmitted bool
 	// RetryJitter adds up to this much at random to Retry-After, so that refused
 	// clients do not come back together. Whole seconds.
 	RetryJitter time.Duration
-	// Refused, if set, is called with each request that its class refuses, before the
-	// answer: to log or count it.
+	// Refused, if set, is called with each request that its class refuses, before the response is
+	// written. Use it for logging or counting.
 	Refused func(*http.Request, limit.Decision)
 }
 
@@ -80,10 +79,10 @@ func New(cfg Config) (wrap func(next http.Handler) http.Handler, err error) {
 	return func(next http.Handler) http.Handler { return handler{m, next} }, nil
 }
 
-// middleware is what the handlers of one wrapper share.
+// middleware is the state shared by all handlers of one wrapper.
 type middleware struct {
 	cfg     Config
-	answers sync.Map // *limit.Class to *answer.Class: bounded by the handles made
+	answers sync.Map // *limit.Class to *answer.Class; bounded by the number of class handles
 }
 
 type handler struct {
@@ -91,7 +90,7 @@ type handler struct {
 	next http.Handler
 }
 
-// ServeHTTP judges one request.
+// ServeHTTP admits or refuses one request.
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	class, call := h.cfg.Class, limit.Call{}
 	if h.cfg.Classify != nil {
@@ -117,8 +116,8 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// admit makes the keys pay and then the class, and writes the refusal or the quota fields. tab and
-// class may be nil.
+// admit charges the key limits and then the class, and writes the refusal or the rate limit
+// headers. hold and class may be nil.
 func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.Tab, class *limit.Class, call *limit.Call) bool {
 	var result keyapi.Told
 	ok := true
@@ -171,7 +170,7 @@ func (m *middleware) preferLonger(key *keyapi.Told, class *limit.Class, call *li
 
 func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decision {
 	if class.Fair() && call.Address == 0 {
-		from, _ := netip.ParseAddrPort(r.RemoteAddr) // a Unix socket has none
+		from, _ := netip.ParseAddrPort(r.RemoteAddr) // a Unix socket has no address
 		call.Address = class.Address(from.Addr())
 	}
 	return class.Decide(*call)

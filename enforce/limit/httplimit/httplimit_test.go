@@ -20,8 +20,8 @@ import (
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-// fixture is a node of two classes at 10/s each whose buckets are just full, by
-// a clock that stands.
+// fixture is a node with two classes of 10/s each. Its clock is stopped at the time when the
+// buckets have just filled.
 type fixture struct {
 	budgets gate.Budgets
 	set     *limit.Set
@@ -80,7 +80,7 @@ func TestTheHandlerSeesWhatIsAdmittedAndNothingElse(t *testing.T) {
 	}
 }
 
-// A client must not be able to tell by the refusal which door it met.
+// A client must not be able to distinguish the middleware's refusal from that of a Subak listener.
 func TestARefusalIsThatOfAListener(t *testing.T) {
 	for name, f := range map[string]struct {
 		fields answer.Fields

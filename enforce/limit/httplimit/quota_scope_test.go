@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
-// lowestFactor makes 100 calls in each of eight seconds.
+// lowestFactor makes 100 calls in each of eight seconds, and returns the lowest factor that adapt
+// applied to the rate.
 func lowestFactor(w *fixture, call func(nth int)) int64 {
 	second, lowest := adapttest.Follow(w.budgets[0].Limiter.Origin(), 100), int64(adapt.One)
 	for nth := range 800 {

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 )
 
-// serveReporting runs the handler as the origin of a budget with adapt.
+// serveReporting runs the handler, and reports its status and latency for rate adaptation.
 func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, class *limit.Class, call limit.Call) {
 	if call.Tenant == "" && call.Key == "" { // so that one client's errors do not slow the others
 		call.Key, _, _ = net.SplitHostPort(r.RemoteAddr)
@@ -22,14 +22,14 @@ func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, c
 		r = r.WithContext(r.Context()) // a copy
 		r.Body = timedBody{r.Body, rep}
 	}
-	defer func() { attempt.End(rep.answer) }() // a panic says nothing
+	defer func() { attempt.End(rep.answer) }() // after a panic the result is empty, and is ignored
 	next.ServeHTTP(rep, r)
 	if r.Context().Err() == nil {
 		rep.record(http.StatusOK)
 	}
 }
 
-// reporter notes the head of a handler's answer.
+// reporter records the status, latency and Retry-After of a handler's response.
 type reporter struct {
 	http.ResponseWriter
 	began     time.Time
@@ -42,7 +42,8 @@ func (rep *reporter) record(status int) {
 		return
 	}
 	rep.answer.Status, rep.answer.Latency = status, max(1, time.Since(rep.began)-time.Duration(rep.uploading.Load()))
-	if wait := rep.Header()["Retry-After"]; wait != nil { // the rate limit fields are the middleware's own
+	// Only Retry-After, because the middleware itself wrote the rate limit headers.
+	if wait := rep.Header()["Retry-After"]; wait != nil {
 		rep.answer.Header = http.Header{"Retry-After": wait}
 	}
 }
@@ -59,7 +60,7 @@ func (rep *reporter) Write(p []byte) (int, error) {
 	return rep.ResponseWriter.Write(p)
 }
 
-// Flush and Hijack are for handlers that ask for them by type.
+// Flush and Hijack exist for handlers that find them by type assertion.
 func (rep *reporter) Flush() { _ = rep.FlushError() }
 
 func (rep *reporter) FlushError() error {

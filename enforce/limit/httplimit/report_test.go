@@ -34,7 +34,7 @@ func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 			w.(http.Flusher).Flush()
-			time.Sleep(time.Minute) // a long answer
+			time.Sleep(time.Minute) // a slow response body
 		}))
 		for i := range 10 {
 			h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", []string{"/", "/busy"}[i%2], slowBody{strings.NewReader("x")}))

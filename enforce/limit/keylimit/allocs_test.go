@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// The race detector makes pools drop what they are given.
+// This test cannot run under the race detector, which makes sync.Pool drop items.
 func TestADecisionWithTokensAtHandAllocatesNothing(t *testing.T) {
 	l := keylimittest.Limit(1e6, policy.Source{From: policy.Header, Name: "X-Api-Key"}, policy.Source{From: policy.Client},
 		policy.Source{From: policy.Query, Name: "user"}, policy.Source{From: policy.Cookie, Name: "sid"}, policy.Source{From: policy.Path})

@@ -1,13 +1,14 @@
-// Package keylimit is the door to key limits for Go code. The limits are those of key_limits in
-// the node's configuration, and a key has one count at all doors of all nodes.
+// Package keylimit lets Go programs use key limits. The limits are those of key_limits in the
+// node's configuration, and a key has a single count across all frontends and nodes.
 //
-// Give [Limits] to httplimit or grpclimit, which read the keys from each request as a listener
+// Pass [Limits] to httplimit or grpclimit, which read the keys from each request as a listener
 // does. Or name a limit and a key yourself:
 //
 //	d, err := node.Keys().Decide(ctx, keylimit.Call{Limit: "per-account"}, account)
-//	if err == nil && !d.OK { /* come back after d.Reset */ }
+//	if err == nil && !d.OK { /* retry after d.Reset */ }
 //
-// Unlike a class of a budget, a key may need one round trip to the node that counts it.
+// Unlike a decision for a class of a budget, a decision for a key may need one round trip to the
+// node that owns the key.
 package keylimit
 
 import (
@@ -24,7 +25,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 )
 
-// ErrUnknown says that no key limit of that name is in force.
+// ErrUnknown means that the current configuration has no key limit with that name.
 var ErrUnknown = errors.New("keylimit: no such key limit")
 
 // Limits is the handle of a node's key limits. It follows their changes, and is safe for
@@ -34,12 +35,13 @@ type Limits struct {
 	done    <-chan struct{}
 }
 
-// New is for the node, which closes done when it has ended. Programs call Keys of their subak.Node.
+// New is for use by the node, which closes done when it shuts down. Programs call Keys on their
+// subak.Node instead.
 func New(service *keylimit.Service, done <-chan struct{}) *Limits {
 	return &Limits{keycheck.New(service, answer.Plain), done}
 }
 
-// Open is for httplimit and grpclimit.
+// Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
 func (l *Limits) Open() keyapi.Tab {
 	if hold := l.checker.Open(); hold != nil {
 		return hold
@@ -49,9 +51,9 @@ func (l *Limits) Open() keyapi.Tab {
 
 // Call describes one piece of work.
 type Call struct {
-	// Limit is the name of an entry of key_limits. Its match is not looked at.
+	// Limit is the name of an entry of key_limits. The entry's match conditions are ignored.
 	Limit string
-	// Plan is the key's plan. An unknown one has the limit's default.
+	// Plan is the key's plan. An unknown plan gets the limit's default.
 	Plan string
 	// Cost is in the limit's unit; 0 means 1.
 	Cost int64
@@ -59,21 +61,22 @@ type Call struct {
 	Estimate bool
 }
 
-// Decision is the answer to a [Call]. It has the amount that refused the call, or else the one
-// with least left. That is zero for an unlimited key, and in shadow mode.
+// Decision is the result of a [Call]. Its Binding describes the quota that refused the call, or
+// else the quota with the fewest units remaining. The Binding is zero for an unlimited key, and in
+// shadow mode.
 type Decision struct {
 	OK bool
 	enforce.Binding
 
-	hold   *keycheck.Tab // of an estimate that was admitted
+	hold   *keycheck.Tab // set only for an admitted call with an estimated cost
 	budget string
 }
 
-// Decide admits or refuses a call, and charges its key if so. key has a part for each source of the
-// limit's per, in that order; a client is an IP address.
+// Decide admits or refuses a call, and charges its key if it is admitted. key has one element for
+// each source in the limit's per setting, in that order; the element for client is an IP address.
 //
-// If the answer of another node does not come before ctx ends, this node decides alone, and a
-// strict limit refuses. The error is [ErrUnknown], [limit.ErrClosed] or a mistake in the call.
+// If another node's response does not arrive before ctx ends, this node decides alone, and a strict
+// limit refuses. The error is [ErrUnknown], [limit.ErrClosed], or describes an invalid call.
 func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decision, err error) {
 	select {
 	case <-l.done:
@@ -106,8 +109,9 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 	return d, err
 }
 
-// SetCost replaces an admitted estimate by the true cost. The difference is given back, or becomes
-// a debt of the key. Call it once. It ignores other calls, and a negative cost.
+// SetCost replaces an admitted estimate by the actual cost. The difference is refunded, or becomes
+// a debt of the key. Call it once. It ignores a negative cost, and calls that were refused or were
+// not estimates.
 func (d Decision) SetCost(cost int64) {
 	if cost >= 0 {
 		d.hold.Settle(d.budget, cost)

@@ -33,7 +33,7 @@ type oneLimiter struct{ l *enforce.Limiter }
 
 func (o oneLimiter) Limiter(string, string) (*enforce.Limiter, int, bool) { return o.l, 0, true }
 
-// classOf returns a class that has so many tokens, and earns no more.
+// classOf returns a class that has the given number of tokens, and earns no more.
 func classOf(t *testing.T, tokens allocator.Rate) *limit.Class {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: tokens * allocator.Unit, Classes: []allocator.Rate{tokens * allocator.Unit}}})

@@ -6,32 +6,35 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// The head of a line reports the most that each of its limits can admit from now on. The line is served
-// in order, so a call that needs more than that before its deadline, together with the calls ahead of it,
-// cannot make it. It is refused at once. Other lines and other nodes can only leave less for this one.
+// The first call of each lane reports an upper bound on the future admissions of each of its
+// limits. A lane is served in order, so if a call and the calls ahead of it need more than that
+// bound before its deadline, the call cannot be admitted in time and is refused immediately. Other
+// lanes and other nodes can only reduce the supply, so ignoring them is safe.
 
-// Need is what a call is certain to pay to one limit.
+// Need is the minimum number of units that a call will be charged by one limit.
 type Need struct {
-	Limit uint64 // the same for all calls that pay from one count
+	Limit uint64 // identifies the limit; equal for all calls that are charged to the same counter
 	Units int64
 }
 
-// Supply is an upper bound on what a limit admits from the time of a look on.
+// Supply is an upper bound on the units that a limit will admit, from the time of an admission
+// attempt onwards.
 type Supply struct {
 	Limit uint64
-	// Units are there already. Step more come after First, and again after each Every. With Even they come
-	// one by one instead: the first after First, which may be negative, and Step of them in each Every.
+	// Units are available now. Step more units arrive after First, and again after each Every. With
+	// Even, units arrive one at a time instead: the first after First, which may be negative, and
+	// Step of them in each Every.
 	Units, Step  int64
 	First, Every time.Duration
 	Even         bool
-	// Cause is for the caller, who gets it back in a Shortfall.
+	// Cause is opaque to this package, and is returned to the caller in a Shortfall.
 	Cause uint8
 }
 
-// maxForecast bounds a forecast, far from overflow.
+// maxForecast caps a forecast wait, far below overflow.
 const maxForecast = int64(20 * 366 * 24 * time.Hour)
 
-// until returns the least time in which the limit admits n units.
+// until returns the minimum time in which the limit admits n units.
 func (s *Supply) until(n int64) time.Duration {
 	beyond := n - s.Units - 1
 	switch {
@@ -43,22 +46,23 @@ func (s *Supply) until(n int64) time.Duration {
 	return s.First + time.Duration(wide.MulDiv(beyond/s.Step, int64(s.Every), 1, maxForecast))
 }
 
-// Shortfall says why a call cannot be admitted in time.
+// Shortfall identifies the limit that prevents a call from being admitted before its deadline.
 type Shortfall struct {
 	Limit uint64
 	Cause uint8
-	// Wait is the least time until that limit has admitted the calls ahead and this one.
+	// Wait is the minimum time until that limit has admitted this call and the calls ahead of it.
 	Wait time.Duration
 }
 
-// sweepEach spaces the checks of a whole line, by this much for each call in it.
+// sweepEach limits how often an entire lane is checked for infeasible calls: the minimum interval
+// is sweepEach per call in the lane.
 const sweepEach = 20 * time.Microsecond
 
-// forecast is the last report of a line's head, and what the line needs.
+// forecast holds the supplies that a lane's first call last reported, and the lane's total needs.
 type forecast struct {
 	supplies []Supply
 	at       time.Time
-	needed   needs // by all calls in the line
+	needed   needs // the sum over all calls in the lane
 }
 
 // needs is the sum of some calls' needs, by limit.
@@ -72,7 +76,8 @@ func (n needs) add(w *waiter, sign int64) {
 	}
 }
 
-// misses reports whether a call cannot be admitted in time behind others, and then notes why.
+// misses reports whether w cannot be admitted before its deadline behind calls that need ahead. If
+// so, it sets w.shortfall.
 func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 	var worst Shortfall
 	for i := range f.supplies {
@@ -93,8 +98,9 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 	return true
 }
 
-// forecastLocked takes the report of a line's head, and removes the calls that cannot make it, which may
-// include the head. If the line was checked too recently, it returns after how long the head should report again.
+// forecastLocked stores the supplies that a lane's first call reported, and removes the calls that
+// cannot be admitted in time, possibly including the first. If the lane was checked too recently,
+// it returns the delay after which the first call should report again.
 func (r *Room) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
 	f, now := &l.forecast, time.Now()
 	if f.supplies, f.at = supplies, now; len(supplies) == 0 {

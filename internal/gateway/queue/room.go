@@ -1,22 +1,26 @@
-// Package queue is the room in which a reverse proxy's requests wait for their limits. It knows no
-// limit: it only says whose turn it is to look, and who must go when the room is full.
+// Package queue is the wait queue ([Room]) in which a reverse proxy's requests wait for their
+// limits. It contains no limit logic. It only decides which call may attempt admission next, and
+// which call is evicted when the queue is full.
 //
 // # Model
 //
-// Calls that pay the same limits stand in one line, first come first served, and only its head
-// looks. A head that its own limit refuses, such as that of its key, sleeps until that limit has
-// room, and holds up no other line. Heads that lack what they share take turns (turn.go), and the
-// one whose turn it is keeps it until it is served. So small calls cannot starve a large one.
-// A head that lacks only limits which are fair by themselves keeps no other tenant from looking.
+// Calls that are charged to the same limits form one FIFO lane, identified by a [Line], and only
+// the lane's first call (its head) attempts admission. A head that is refused by a limit of its
+// own, such as its key's, sleeps until that limit has capacity, and delays no other lane. Heads
+// that are refused by a shared limit take turns (turn.go), and a head keeps its turn until it is
+// admitted, so small calls cannot starve a large one. A head that is refused only by limits that
+// already enforce fairness does not block other tenants' attempts.
 //
-// A call that cannot be admitted before its deadline, given the calls ahead of it, leaves at once (forecast.go).
+// A call that cannot be admitted before its deadline, given the calls ahead of it, is refused
+// immediately (forecast.go).
 //
-// The room has a fixed number of places, and no tenant can keep another out (space.go). The bodies
-// of its calls are under the proxy's bound on all that it keeps.
+// The queue holds at most [MaxWaiters] calls, and no tenant can lock another out (occupancy.go).
+// The bodies of queued calls count towards the proxy's overall buffer limit.
 //
 // # Concurrency
 //
-// A Room is safe for concurrent use. It starts no goroutine, and holds no lock during a look.
+// A Room is safe for concurrent use. It starts no goroutine, and holds no lock during an admission
+// attempt.
 package queue
 
 import (
@@ -28,98 +32,104 @@ import (
 )
 
 const (
-	// A head rests for at least retryMin, and retryPerLane more for each other line. So all heads that
-	// are refused look at most 20,000 times a second together.
+	// The first call of a lane waits at least retryMin between attempts, plus retryPerLane for each
+	// lane. So all lanes together make at most 20,000 refused attempts per second.
 	retryMin     = time.Millisecond
 	retryPerLane = 50 * time.Microsecond
 )
 
-// Room has the waiting calls of a node. The zero value is empty and warm.
+// Room is the wait queue of a node. The zero value is empty and not cold (see SetCold).
 type Room struct {
 	cold    atomic.Bool
 	waiting atomic.Int64
 
-	mu        sync.Mutex // guards what follows, and all lines and turns
+	mu        sync.Mutex // guards the fields below, and all lanes and turns
 	lanes     map[Line]*lane
 	turns     map[Line]*turn
-	short     map[uint64]int // by Line.Pool: the calls in lines that are short
+	short     map[uint64]int // by Line.Pool: the number of calls in lanes that wait for the pool's shared limits
 	occupancy occupancy
 }
 
-// Line names the limits that a call pays.
+// Line identifies a FIFO lane by the limits that its calls are charged to.
 type Line struct {
-	// Pool stands for those that it shares with other tenants, and Keys for its key limits.
+	// Pool identifies the limits that the call shares with other tenants, and Keys identifies its
+	// key limits.
 	Pool, Tenant, Keys uint64
-	// Apart says that the pool is fair by itself, so that its tenants need not take turns.
+	// Apart means that the pool's limits already enforce fairness, so its tenants need not take
+	// turns.
 	Apart bool
-	// Large says that its limit sets tokens aside for it, so that smaller calls need not stand back.
+	// Large means that the limit earmarks tokens for this call, so smaller calls need not queue
+	// behind it.
 	Large bool
 }
 
 // Call is a request that may wait.
 type Call struct {
 	Line
-	// Class ranks it when the room is full: 0 is the highest.
+	// Class is the call's priority for eviction from a full queue: 0 is the highest.
 	Class int
-	// Cost is its weight among the tenants that take turns.
+	// Cost is the call's size for fair queueing among tenants.
 	Cost int64
-	// Most is how long it may wait. The wait also ends when Stop is closed.
+	// Most is the maximum time that the call may wait. The wait also ends when Stop is closed.
 	Most time.Duration
 	Stop <-chan struct{}
-	// Needs is what it is certain to pay.
+	// Needs lists the minimum units that each limit will charge for the call.
 	Needs []Need
 }
 
-// Look is what a call has found.
+// Look is the result of one admission attempt.
 type Look struct {
 	// Done ends the wait: the call is admitted, or waiting cannot help.
 	Done bool
-	// Shared says that it lacks what other lines want too.
+	// Shared means that the call was refused by a limit that other lanes also use.
 	Shared bool
-	// Fair says that all it lacks is fair by itself, and may be keeping tokens for other tenants.
+	// Fair means that all limits that refused the call enforce fairness themselves, and may be
+	// reserving tokens for other tenants.
 	Fair bool
-	// Rest is the time until the next look.
+	// Rest is the delay until the next attempt.
 	Rest time.Duration
-	// Supplies bounds what its limits can admit. The room keeps the slice.
+	// Supplies holds upper bounds on the future admissions of the call's limits. The queue keeps
+	// the slice.
 	Supplies []Supply
 }
 
-// Crowd is who waits when a call looks, itself included.
+// Crowd counts the waiting calls at the time of an admission attempt, including the call that makes
+// the attempt.
 type Crowd struct {
-	InLine int // calls in its line
-	InPool int // those, and the calls of other lines that are short of its pool
+	InLine int // calls in the same lane
+	InPool int // InLine, plus the calls of other lanes that wait for the same pool of shared limits
 }
 
-// Ending is why a wait has ended.
+// Ending is the reason why a wait ended.
 type Ending uint8
 
-// The endings.
+// The reasons why a wait ends.
 const (
-	Done       Ending = iota // a look has said so
+	Done       Ending = iota // an attempt returned Look.Done
 	TimedOut                 // Call.Most has passed
-	Full                     // there was no place, or another call had a better right to it
+	Full                     // the queue was full, or the call was evicted for another call
 	Canceled                 // the context has ended
 	Stopped                  // Call.Stop was closed
-	Infeasible               // it could not have been admitted in time
+	Infeasible               // the call could not have been admitted before its deadline
 )
 
-// waiter is a call in the room. Room.mu guards all but Call, wake and deadline.
+// waiter is a queued call. Room.mu guards all fields except Call, wake and deadline.
 type waiter struct {
 	Call
 	wake         chan struct{}
-	lane         *lane // nil once it has left
+	lane         *lane // nil once the call has left the queue
 	inLane, held *list.Element
 	deadline     time.Time
-	shortfall    Shortfall // why it had to leave, if it is hopeless
+	shortfall    Shortfall // set if the call was removed as Infeasible
 }
 
-// lane is the calls of one Line.
+// lane is the FIFO queue of the calls that have the same Line.
 type lane struct {
 	calls    list.List // of *waiter
 	turn     *turn
-	short    bool  // it counts in Room.short
-	contends bool  // it waits for its turn, or has it
-	tag      int64 // see turn
+	short    bool  // the lane's calls are counted in Room.short
+	contends bool  // the lane is waiting for its turn, or holds it
+	tag      int64 // fair queueing finish tag; see turn
 	forecast forecast
 	sweepDue time.Time // the earliest time at which all its calls are checked again
 }
@@ -133,16 +143,17 @@ func (w *waiter) signal() {
 	}
 }
 
-// SetCold says whether the node is still waiting for its first share.
+// SetCold records whether the node is still waiting for its first share.
 func (r *Room) SetCold(cold bool) { r.cold.Store(cold) }
 
-// Cold reports what SetCold was told last. r may be nil.
+// Cold reports whether the node is still waiting for its first share, as last set by SetCold. r may
+// be nil.
 func (r *Room) Cold() bool { return r != nil && r.cold.Load() }
 
 // Empty reports whether nobody waits. It takes no lock.
 func (r *Room) Empty() bool { return r.waiting.Load() == 0 }
 
-// Ahead reports whether a new call of a line must let others go first.
+// Ahead reports whether a new call in the given lane must queue behind waiting calls.
 func (r *Room) Ahead(of Line) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -150,21 +161,21 @@ func (r *Room) Ahead(of Line) bool {
 	return r.lanes[of] != nil || t != nil && t.holder != nil
 }
 
-// Wait calls look, in the caller's goroutine, whenever it is the call's turn.
-// The shortfall goes with Hopeless.
+// Wait queues a call, and runs try in the caller's goroutine whenever the call may attempt
+// admission. The Shortfall is set only if the result is Infeasible.
 func (r *Room) Wait(ctx context.Context, c Call, try func(Crowd) Look) (Ending, Shortfall) {
 	w := &waiter{Call: c, wake: make(chan struct{}, 1), deadline: time.Now().Add(c.Most)}
 	outcome := Full
 	if r.enter(w) {
 		outcome = r.stay(ctx, w, try)
 	}
-	if outcome == Full && w.shortfall.Wait > 0 { // it has left the room, so no lock is needed
+	if outcome == Full && w.shortfall.Wait > 0 { // the call has left the queue, so no lock is needed
 		return Infeasible, w.shortfall
 	}
 	return outcome, Shortfall{}
 }
 
-// stay is the wait of a call that has entered. It returns Full if the room has removed the call.
+// stay runs the wait loop of a queued call. It returns Full if the queue has removed the call.
 func (r *Room) stay(ctx context.Context, w *waiter, try func(Crowd) Look) Ending {
 	defer r.leave(w)
 	late, rest := time.NewTimer(w.Most), time.NewTimer(w.Most)
@@ -231,7 +242,8 @@ func (r *Room) enter(w *waiter) bool {
 	return true
 }
 
-// mayTry reports whether it is a call's turn. A head that finds others contending joins them.
+// mayTry reports whether a call may attempt admission now. If another lane holds the turn, the
+// call's lane joins the contention for it.
 func (r *Room) mayTry(w *waiter) (c Crowd, inside, may bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -249,7 +261,8 @@ func (r *Room) mayTry(w *waiter) (c Crowd, inside, may bool) {
 	return c, true, !l.contends || l.turn.holder == l
 }
 
-// refused notes what a head has found, and returns how long it rests.
+// refused records the refused attempt of a lane's first call, and returns the delay until its next
+// attempt.
 func (r *Room) refused(w *waiter, found Look) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -259,8 +272,8 @@ func (r *Room) refused(w *waiter, found Look) time.Duration {
 		}
 	}
 	switch l := w.lane; {
-	case l == nil: // it has lost its place, and has been roused
-	case found.Shared && found.Fair && !w.Apart: // with the turn, it would hold up those whom the tokens are kept for
+	case l == nil: // the call was removed from the queue, and has been signalled
+	case found.Shared && found.Fair && !w.Apart: // holding the turn would block the tenants for which the tokens are reserved
 		r.withdrawLocked(l)
 		r.setShortLocked(l, true)
 	case found.Shared:
@@ -279,7 +292,8 @@ func (r *Room) leave(w *waiter) {
 	}
 }
 
-// removeLocked takes a call out, wherever it stands, and lets the next one begin.
+// removeLocked removes a call from any position in its lane. If it was the first, the lane's next
+// call takes over.
 func (r *Room) removeLocked(w *waiter) {
 	l, wasHead := w.lane, w.lane.head() == w
 	if l.calls.Len() == 1 {

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// fixture is a room in front of one bucket that earns a token each millisecond, in virtual time.
+// fixture is a wait queue in front of one bucket that earns a token each millisecond, in virtual
+// time.
 type fixture struct {
 	Room
 	calls sync.WaitGroup

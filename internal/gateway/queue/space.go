@@ -2,11 +2,13 @@ package queue
 
 import "container/list"
 
-// MaxWaiters is how many calls may wait at a node, as many as Linux queues at a listener.
+// MaxWaiters is the maximum number of waiting calls at a node. It matches the default listen
+// backlog of Linux.
 const MaxWaiters = 4096
 
-// occupancy is who has the places of the room. One tenant may have them all while nobody else asks.
-// When they run out, the newest call of the largest holder makes way, the lowest class first.
+// occupancy lists the queued calls by class and tenant. One tenant may fill the queue while no
+// other tenant needs it. When the queue is full, the newest call of the tenant with the most calls
+// is evicted, starting with the lowest class.
 type occupancy map[holder]*list.List // of *waiter, the newest last
 
 type holder struct {
@@ -30,8 +32,8 @@ func (s occupancy) remove(w *waiter) {
 	}
 }
 
-// victim returns the call that must make way for a new one, or nil. It is of a lower class, or its
-// tenant has more places than the newcomer's would.
+// victim returns the call to evict in favour of the new call w, or nil. The victim is in a lower
+// class, or its tenant has more queued calls than w's tenant would have.
 func (s occupancy) victim(w *waiter) (other *waiter) {
 	class, maximum := w.Class, 1
 	if own := s[w.holder()]; own != nil {

@@ -5,18 +5,19 @@ import (
 	"slices"
 )
 
-// turn is the right to look for what some lines share. It goes round the tenants by self-clocked
-// fair queueing (Golestani, 1994): a head's tag is its cost added to the later of the clock and its
-// tenant's last tag, the lowest tag is next, and the clock is the tag of the holder.
+// turn is the right to attempt admission against limits that several lanes share. It rotates among
+// tenants by self-clocked fair queueing (Golestani, 1994). The tag of a lane's first call is its
+// cost plus the later of the virtual clock and its tenant's last tag. The lowest tag goes next, and
+// the virtual clock is the tag of the current holder.
 type turn struct {
 	lanes  int
-	holder *lane   // nil only if no line contends
-	next   []*lane // by tag, and then as they came
+	holder *lane   // nil only if no lane contends
+	next   []*lane // ordered by tag, then by arrival
 	clock  int64
-	last   map[uint64]int64 // by tenant, while it is ahead of the clock
+	last   map[uint64]int64 // each tenant's last tag, while it is ahead of the clock
 }
 
-// turnKey returns what the lines of one turn have in common.
+// turnKey returns the key that is common to all lanes that contend for the same turn.
 func (l Line) turnKey() Line {
 	if l.Apart {
 		return Line{Pool: l.Pool, Tenant: l.Tenant, Apart: true, Large: l.Large}
@@ -41,7 +42,7 @@ func (r *Room) leaveTurnLocked(of Line) {
 	}
 }
 
-// setShortLocked says whether a line's calls count as short of their pool.
+// setShortLocked sets whether a lane's calls count as waiting for their pool's shared limits.
 func (r *Room) setShortLocked(l *lane, short bool) {
 	if l.short == short {
 		return
@@ -54,7 +55,7 @@ func (r *Room) setShortLocked(l *lane, short bool) {
 	}
 }
 
-// contendLocked makes a line wait for the turn, or gives it the turn if nobody has it.
+// contendLocked queues a lane for the turn, or gives it the turn if no lane holds it.
 func (r *Room) contendLocked(l *lane) {
 	if l.contends {
 		return
@@ -69,7 +70,7 @@ func (r *Room) contendLocked(l *lane) {
 	}
 }
 
-// withdrawLocked ends a line's contention, and passes the turn on if it has it.
+// withdrawLocked removes a lane from contention, and passes the turn on if the lane holds it.
 func (r *Room) withdrawLocked(l *lane) {
 	if r.setShortLocked(l, false); !l.contends {
 		return

@@ -6,33 +6,36 @@ import (
 )
 
 const (
-	// fanoutMax is how many peers are asked for tokens at once.
+	// fanoutMax is the maximum number of peers that receive a token request in one round.
 	fanoutMax = 8
-	// An open ask is sent again after repeatAfter.
+	// repeatAfter is the interval at which a pending request is retransmitted.
 	repeatAfter = int64(150 * time.Millisecond)
-	// A peer that had too little is asked again after pollAfter, and counts as dry for emptyFor.
+	// A peer that granted less than was requested gets the next request after pollAfter, and counts
+	// as empty for emptyFor.
 	pollAfter, emptyFor = int64(200 * time.Millisecond), int64(time.Second)
-	// Borrowed room is renewed after renewAfter, so two renewals may be lost.
+	// renewAfter is the interval at which borrowed bucket capacity is renewed. It allows two
+	// renewals to be lost.
 	renewAfter = Term / 4
-	// A peer that does not answer may run an older release. It is left alone for unresponsiveFor.
+	// A peer that does not respond may run an older release. It gets no requests for
+	// unresponsiveFor.
 	unresponsiveFor = int64(5 * time.Second)
 )
 
-// peerState is all that is open between this node and one peer.
+// peerState is the state of the token exchange between this node and one peer, in both directions.
 type peerState struct {
 	name string
 
-	// This node asks.
+	// State of this node's requests to the peer.
 	pending                 bool
 	request                 Message
 	repeatAt, due           int64
 	borrowed                Held
-	needsAck                bool // the peer withholds room for the last gift, until it hears another ask
+	needsAck                bool // the peer withholds capacity for its last grant until another request acknowledges it
 	unresponsive, offered   bool
 	offeredClass            int
-	emptyUntil, requestedAt int64 // requestedAt is when the last ask was made
+	emptyUntil, requestedAt int64 // requestedAt is the time of the last request
 
-	// The peer asks.
+	// State of the peer's requests to this node.
 	lent loan
 }
 
@@ -59,7 +62,8 @@ func (d *peerState) inUse(now int64) int64 {
 	return d.borrowed.Room
 }
 
-// expire gives up an ask that is too old, and reports whether nothing is open.
+// expire abandons a request that has been pending for a Term, and reports whether nothing is
+// pending, borrowed or lent.
 func (d *peerState) expire(now int64) (closed bool) {
 	if d.pending && now >= d.request.ID.At+Term {
 		d.pending, d.needsAck, d.unresponsive, d.due = false, false, true, now+unresponsiveFor
@@ -67,13 +71,14 @@ func (d *peerState) expire(now int64) (closed bool) {
 	return !d.pending && d.inUse(now) == 0 && now >= d.lent.until
 }
 
-// fetchPlan is what one round of asks is to get.
+// fetchPlan is the total of tokens and bucket capacity to request from peers in one round.
 type fetchPlan struct {
-	class            int // -1 if none lacks tokens
+	class            int // -1 if no class lacks tokens
 	tokens, capacity int64
 }
 
-// sendRequests sends the asks that are due. Room that they give back is out of use before they leave.
+// sendRequests sends the requests that are due. If a request returns borrowed capacity, the node
+// stops using that capacity before it sends the request.
 func (a *Account) sendRequests(now int64, send func(to string, n Message)) {
 	o := a.planFetch(now)
 	var chosen []*peerState
@@ -115,8 +120,8 @@ func (a *Account) sendRequests(now int64, send func(to string, n Message)) {
 	}
 }
 
-// planFetch chooses a class that lacks tokens, and how much to ask for: all that fits, since more
-// calls are likely to follow.
+// planFetch chooses a class that lacks tokens, and the amount to request: all that fits in its
+// bucket, since more calls are likely to follow.
 func (a *Account) planFetch(now int64) fetchPlan {
 	for i := range a.classes {
 		k := (a.next + i) % len(a.classes)
@@ -126,7 +131,7 @@ func (a *Account) planFetch(now int64) fetchPlan {
 		}
 		o := fetchPlan{class: k, tokens: a.freeSpace(now, k)}
 		if goal := a.classes[k].goal(); goal > size && a.hasOldestClaim(now, a.since, a.Self) {
-			a.since = max(a.since, 1) // a class may lack room although the node does not
+			a.since = max(a.since, 1) // a class may lack capacity although the node does not
 			o.capacity = goal - size
 			for _, d := range a.peerStates {
 				if d.pending {
@@ -139,7 +144,8 @@ func (a *Account) planFetch(now int64) fetchPlan {
 	return fetchPlan{class: -1}
 }
 
-// freeSpace returns the tokens that fit into a class's bucket, besides those that were asked for.
+// freeSpace returns the tokens that fit into a class's bucket, minus those that have already been
+// requested.
 func (a *Account) freeSpace(now int64, class int) int64 {
 	tokens, size := a.Buckets.Level(now, class)
 	free := size - tokens
@@ -151,7 +157,8 @@ func (a *Account) freeSpace(now int64, class int) int64 {
 	return min(max(free, 0), amountMax)
 }
 
-// surplusCapacity returns the borrowed room that neither holds tokens nor is about to.
+// surplusCapacity returns the bucket capacity that neither holds tokens nor is needed for requested
+// ones. Borrowed capacity up to this amount can be returned.
 func (a *Account) surplusCapacity(now int64) int64 {
 	tokens, size := a.Buckets.Level(now, -1)
 	for _, d := range a.peerStates {
@@ -165,7 +172,7 @@ func (a *Account) surplusCapacity(now int64) int64 {
 	return max(size-max(tokens, 0), 0)
 }
 
-// newRequest returns an ask for a class that lacks tokens, without its amounts.
+// newRequest returns a request for a class that lacks tokens. The caller fills in the amounts.
 func (a *Account) newRequest(class int) Message {
 	c := &a.classes[class]
 	n := Message{Class: a.Classes[class], Goal: min(c.goal(), amountMax), Urgency: Brief}
@@ -178,7 +185,7 @@ func (a *Account) newRequest(class int) Message {
 	return n
 }
 
-// handleGrant takes the gift for the open ask.
+// handleGrant accepts a peer's grant if it matches the pending request and has not expired.
 func (a *Account) handleGrant(now int64, from string, class int, grant *Message) {
 	d := a.find(from)
 	//mutant:gift-once set false at 2

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// peerShortFor is how long a peer counts as short after it said so.
+// peerShortFor is how long a peer counts as short of tokens after it reported a sustained shortage.
 const peerShortFor = int64(3 * time.Second)
 
-// loan is the answer to a peer's newest ask.
+// loan records the grant with which this node responded to a peer's newest request.
 type loan struct {
 	grant    Message
-	capacity int64 // withheld for it
+	capacity int64 // bucket capacity withheld for this grant
 	until    int64
-	since    uint64 // of the ask
+	since    uint64 // Message.Since of the request
 }
 
 func (l *loan) withheld(now int64) int64 {
@@ -24,7 +24,8 @@ func (l *loan) withheld(now int64) int64 {
 	return l.capacity
 }
 
-// lentCapacity is withheld without the tokens on their way.
+// lentCapacity returns the bucket capacity lent to peers. Unlike withheld, it excludes the capacity
+// withheld for tokens in transit.
 func (a *Account) lentCapacity(now int64) (sum int64) {
 	for _, d := range a.peerStates {
 		sum += min(d.lent.withheld(now), d.lent.grant.Capacity)
@@ -32,8 +33,9 @@ func (a *Account) lentCapacity(now int64) (sum int64) {
 	return sum
 }
 
-// hasOldestClaim reports whether no call has lacked room for longer than that of a node. Only that one gets
-// more, or several would each hold a part and wait for the rest.
+// hasOldestClaim reports whether the named node's call, which has lacked bucket capacity from the
+// wall time since, has waited longest among all known calls. Only that node gets more capacity.
+// Otherwise several nodes could each hold a part and deadlock waiting for the rest.
 func (a *Account) hasOldestClaim(now int64, since uint64, name string) bool {
 	before := func(other uint64, otherName string) bool {
 		return other != 0 && otherName != name && (since == 0 || other < since || other == since && otherName < name)
@@ -42,7 +44,8 @@ func (a *Account) hasOldestClaim(now int64, since uint64, name string) bool {
 		!slices.ContainsFunc(a.peerStates, func(d *peerState) bool { return now < d.lent.until && before(d.lent.since, d.name) })
 }
 
-// handleRequest gives a peer what it may have. The tokens and the room are out of use before the gift leaves.
+// handleRequest grants a peer the tokens and capacity that this node can spare. The node stops
+// using both before it sends the grant.
 func (a *Account) handleRequest(now int64, d *peerState, class int, request *Message, send func(to string, n Message)) {
 	switch order := request.ID.compare(d.lent.grant.ID); {
 	case order == 0 && now < d.lent.until:
@@ -71,7 +74,8 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	maximum, floor := a.grantLimits(now, class, request, oldest)
 	saved := a.Buckets.Withdraw(now, class, min(wanted-spilled, maximum), floor)
 	tokens, _ := a.Buckets.Level(now, -1)
-	if c := &a.classes[class]; oldest { // a claim here begins anew, or small calls would leave what is gone
+	// Lower the local earmark, or small calls would have to leave tokens that were just given away.
+	if c := &a.classes[class]; oldest {
 		c.earmark = min(c.earmark, max(tokens-a.keep(), 0))
 	}
 	more = max(min(more, a.size(now)-max(tokens, 0)), 0)
@@ -82,10 +86,12 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	send(d.name, d.lent.grant)
 }
 
-// grantLimits returns how many tokens an ask may have at most, and how many must stay.
+// grantLimits returns the maximum number of tokens that a request may be granted, and the number
+// that must remain in this node's bucket.
 func (a *Account) grantLimits(now int64, class int, request *Message, oldest bool) (maximum, floor int64) {
 	c := &a.classes[class]
-	// The last step may be too old: requests that were just refused here must not lose their tokens.
+	// Read the deficit again, because the last Step may be too old: requests that were just refused
+	// at this node must not lose their tokens.
 	w := a.Buckets.Want(now, class)
 	goal, brief := max(w.Short, w.Claim), request.Urgency == Brief
 	switch {
@@ -96,14 +102,15 @@ func (a *Account) grantLimits(now int64, class int, request *Message, oldest boo
 	case goal == 0, oldest && a.since != 0 && (w.Short == 0 || !a.small(w.Short)):
 		return amountMax, a.keep()
 	case brief && a.small(request.Goal) && (a.shortage.sustained() || 4*request.Goal <= goal):
-		// A few small calls elsewhere go before a flood here, or before a call that must wait anyway.
+		// A few small calls at the peer take precedence over a local flood, or over a local call
+		// that must wait anyway.
 		return 2 * request.Goal, c.earmark
 	}
 	return 0, 0
 }
 
-// overflowBuffer keeps tokens for a moment that fit in no bucket here: refunds, and those of room that has
-// gone to another node.
+// overflowBuffer briefly stores tokens that fit in no local bucket: refunds, and tokens whose
+// bucket capacity has moved to another node.
 type overflowBuffer struct {
 	batches []batch // the oldest first
 	offerAt int64
@@ -120,7 +127,7 @@ func (p *overflowBuffer) add(now int64, class int, tokens int64) {
 	}
 }
 
-// take removes at most some tokens of a class.
+// take removes up to maximum tokens of a class, and drops expired batches.
 func (p *overflowBuffer) take(now int64, class int, maximum int64) (taken int64) {
 	for i := range p.batches {
 		if l := &p.batches[i]; l.class == class && now < l.until {
@@ -132,7 +139,8 @@ func (p *overflowBuffer) take(now int64, class int, maximum int64) (taken int64)
 	return taken
 }
 
-// drainOverflow puts what fits back into the buckets, and offers the rest to peers.
+// drainOverflow moves buffered tokens back into the buckets as far as they fit, and offers the rest
+// to peers.
 func (a *Account) drainOverflow(now int64, send func(to string, n Message)) {
 	p := &a.overflow
 	for k := range a.classes {

@@ -8,27 +8,28 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// Kind is what a note does. The numbers are part of the format.
+// Kind is the type of a message. The values are part of the wire format.
 type Kind uint8
 
-// The kinds of note.
+// The kinds of message.
 const (
-	Request Kind = 1 + iota // for tokens and room; it replaces the sender's earlier asks
-	Grant                   // the answer
+	Request Kind = 1 + iota // requests tokens and bucket capacity; replaces the sender's earlier requests
+	Grant                   // the response to a Request
 	Offer                   // the sender has tokens that fit in none of its buckets
 )
 
-// Urgency says which of a giver's tokens an ask may have.
+// Urgency describes the requester's shortage. It determines which of its tokens a peer will grant.
 type Urgency uint8
 
-// The moods.
+// The urgencies.
 const (
-	Sustained  Urgency = iota // the asker has long been short, and gets what the giver does not need
-	Brief                     // it has only just run out
-	NoShortage                // it lacks nothing, and answers an offer
+	Sustained  Urgency = iota // the requester has a sustained shortage, and gets only tokens that the peer does not need
+	Brief                     // the requester has only just run out of tokens
+	NoShortage                // the requester lacks nothing, and is responding to an Offer
 )
 
-// ID names an ask by the life that sent it, and that life's clock at its first sending.
+// ID identifies a request by the sender's incarnation, and that incarnation's clock when the
+// request was first sent.
 type ID struct {
 	Incarnation uint64
 	At          int64
@@ -38,21 +39,22 @@ func (a ID) compare(b ID) int {
 	return cmp.Or(cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(a.At, b.At))
 }
 
-// Message is a message between two nodes. It names budget and class, since the two may be in
-// different epochs. Amounts are micro-units.
+// Message is exchanged between two nodes. It identifies budget and class by name, since the nodes
+// may have different config epochs. Amounts are micro-units.
 type Message struct {
 	Kind          Kind
 	Budget, Class string
 	ID            ID
-	// An ask is for Tokens that fit in the asker's bucket, and for Room, full of tokens if possible.
-	// A gift has both as they were given, and Room includes what is renewed.
+	// In a request, Tokens is the amount that fits in the requester's bucket, and Capacity is the
+	// additional bucket capacity to borrow, filled with tokens if possible. In a grant, both are
+	// the amounts given, and Capacity includes renewed capacity.
 	Tokens, Capacity int64
 
-	// The rest belongs to asks.
+	// The remaining fields are used only in requests.
 	Urgency Urgency
-	InUse   int64  // the giver's room that the asker still uses
-	Goal    int64  // what its smallest refused call needs
-	Since   uint64 // the wall clock when a call began to lack room, or 0
+	InUse   int64  // the recipient's capacity that the requester still uses
+	Goal    int64  // the tokens that the requester's smallest refused call needs
+	Since   uint64 // the wall clock time at which a call began to lack bucket capacity, or 0
 }
 
 const (
@@ -60,7 +62,7 @@ const (
 	amountMax = 1 << 60
 )
 
-// Append encodes the note.
+// Append appends the encoded message to dst.
 func (n *Message) Append(dst []byte) []byte {
 	for _, x := range [...]uint64{
 		uint64(n.Kind), n.ID.Incarnation, uint64(n.ID.At), uint64(n.Tokens), uint64(n.Capacity), uint64(n.Urgency), uint64(n.InUse), uint64(n.Goal), n.Since,
@@ -73,7 +75,8 @@ func (n *Message) Append(dst []byte) []byte {
 	return dst
 }
 
-// Parse decodes untrusted bytes. It skips what follows, so that a later version can add fields.
+// Parse decodes a message from untrusted bytes. It ignores trailing bytes, so that a later version
+// can add fields.
 func Parse(b []byte) (n Message, ok bool) {
 	r := decode.VarintReader{Rest: b}
 	amount := func() int64 { return int64(r.Uint(amountMax)) }

@@ -5,48 +5,54 @@ import (
 	"time"
 )
 
-// This part is the border between the buckets of a joint budget, in package enforce, and the
-// part of the core that moves tokens between nodes. Amounts are micro-units, and instants are
-// nanoseconds of the lease clock.
+// This file defines the interface between a node's token buckets, in package enforce, and the
+// [Account] that moves tokens between nodes. Amounts are micro-units, and times are nanoseconds of
+// the lease clock.
 
-// ReserveRequests is how many typical calls a fair tenant may have to leave in a small joint bucket.
+// ReserveRequests is the number of typical calls that a fair tenant may have to leave for other
+// tenants in a small shared bucket.
 const ReserveRequests = 6
 
-// Depth returns for how long a joint budget with a period saves up its rate. The origin's bucket has
-// the whole period, and the rest covers requests that overtake each other on their way there.
+// Depth returns the size of a shared bucket, as a duration's worth of its limit. The origin's
+// bucket holds the entire period; the difference is a margin for requests that are reordered on
+// their way to the origin.
 func Depth(period time.Duration) time.Duration { return period - min(period/20, 3*time.Second) }
 
-// Buckets are those of one budget at one node. They are safe for concurrent use.
+// Buckets is the token buckets of one budget at one node. It is safe for concurrent use.
 type Buckets interface {
-	// SetRoom sizes them, and returns when every later decision obeys that. Tokens above the new
-	// size are dropped. r must not change afterwards; nil sizes them by their rate again.
+	// SetRoom sets the buckets' capacity, and returns once every later decision obeys it. Tokens
+	// above the new size are dropped. r must not change afterwards; nil sizes the buckets by their
+	// rate again.
 	SetRoom(now int64, r *Room)
-	// Level returns what a class holds, or with -1 the budget, and the most that it can hold.
+	// Level returns the tokens and the size of a class's bucket, or of the budget's for class -1.
 	// Tokens are negative in debt.
 	Level(now int64, class int) (tokens, size int64)
-	// Rate returns what a class earns in a second.
+	// Rate returns the micro-units that a class earns per second.
 	Rate(now int64, class int) int64
-	// Withdraw takes out at most some tokens for a class, leaves floor, and returns what it took.
+	// Withdraw removes up to maximum tokens for a class, leaves at least floor, and returns the
+	// amount removed.
 	Withdraw(now int64, class int, maximum, floor int64) int64
-	// Deposit adds the tokens that fit. They add to the bound, unless they were withdrawn elsewhere.
+	// Deposit adds as many of the tokens as fit. They raise the admission bound, unless they were
+	// withdrawn at another node.
 	Deposit(now int64, class int, tokens int64)
 	// Spilled returns the refunds of a class that did not fit, since the last call.
 	Spilled(class int) int64
-	// Want returns what the requests of a class have lacked.
+	// Want returns the tokens that the refused requests of a class need.
 	Want(now int64, class int) Want
-	// Advise tells the decisions of a class how things stand.
+	// Advise passes the state of the cluster to the admission decisions of a class.
 	Advise(class int, a Advice)
 }
 
-// Room is the size of a node's buckets.
+// Room is a node's capacity in a shared bucket: the size of its local buckets.
 type Room struct {
-	Own   int64   // the node's part, less what it has lent; may be negative
-	Parts []int64 // by class: what it has of the node's part, whatever its rate
-	Held  []Held  // borrowed
-	Least int64   // the size below which no bucket with a rate falls
+	Own   int64   // the node's own capacity, minus the capacity that it has lent; may be negative
+	Parts []int64 // by class: the class's part of the node's own capacity, regardless of its current rate
+	Held  []Held  // capacity borrowed from peers
+	Least int64   // the minimum size of a bucket with a positive rate
 }
 
-// Held is room that ends at an instant, even if the control loop is paused.
+// Held is bucket capacity borrowed from a peer. It expires at Until, even if the control loop is
+// paused.
 type Held struct{ Room, Until int64 }
 
 // Equal reports whether both are the same. Either may be nil.
@@ -57,22 +63,23 @@ func (r *Room) Equal(o *Room) bool {
 	return r.Own == o.Own && r.Least == o.Least && slices.Equal(r.Parts, o.Parts) && slices.Equal(r.Held, o.Held)
 }
 
-// Want is what the refused requests of a class need in the bucket. The zero value is nothing.
+// Want is the tokens that the refused requests of a class need in the bucket. The zero value means
+// no shortage.
 type Want struct {
-	Short int64 // for a request that was refused just now
-	// Claim is for the largest call that was refused and is expected back, and Claims counts
-	// such calls.
+	Short int64 // needed by a request that was just refused
+	// Claim is the amount needed by the largest refused call that is expected to retry. Claims
+	// counts such calls, so that a new claim can be detected.
 	Claim, Claims int64
 }
 
-// Advice is what decisions cannot know by themselves.
+// Advice is the cluster-wide state that admission decisions for a shared bucket need.
 type Advice struct {
-	Whole   int64         // the limit of a period, as written; no call may be larger
-	Period  time.Duration // of that limit
-	Most    int64         // the most room that this node can get
-	Rate    int64         // what the class can expect to get in a second, at least
-	All     int64         // what all nodes together earn in a second
-	Earmark int64         // the tokens that smaller calls leave for the claim
+	Whole   int64         // the configured limit for one period; no call may be larger
+	Period  time.Duration // the period of that limit
+	Most    int64         // the maximum bucket capacity that this node can obtain
+	Rate    int64         // the minimum rate that the class can expect, per second
+	All     int64         // the combined rate of all nodes, per second
+	Earmark int64         // the tokens that smaller calls must leave for the waiting large call (Want.Claim)
 	Dry     bool          // no peer had tokens to give
-	Lasting bool          // this node has been short for more than a moment
+	Lasting bool          // this node has a sustained shortage of tokens
 }

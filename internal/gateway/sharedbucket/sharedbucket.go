@@ -1,23 +1,53 @@
-// Package sharedbucket makes the buckets that all nodes have of one budget act as one bucket of about a
-// period, such as a language model's provider has.
+// Package sharedbucket makes the token buckets that all nodes have for one budget act as a single
+// bucket that holds about one period, like the bucket of a language model provider. Package core
+// runs an [Account] for each such budget and carries its messages. Package enforce implements
+// [Buckets].
 //
 // # Model
 //
-// Each node owns *room*: its part of the whole bucket. It saves up tokens in that. A node whose
-// requests lack tokens asks its peers (ask.go), who take saved tokens out of their buckets and send
-// them (give.go). For a call that is larger than its room, it also borrows room. Rates move by
-// loans as in any budget; this only moves what was saved. docs/internals/protocol.md has the rules.
+// Each node owns a part of the shared bucket's capacity, equal to its own rate times [Depth], and
+// stores tokens in it. A node whose calls lack tokens sends a Request to its peers (request.go).
+// Each peer withdraws stored tokens from its bucket and returns them in a Grant (grant.go). For a
+// call that is larger than its own capacity, the node also borrows capacity for one [Term] at a
+// time. Rates move between nodes by loans, as in any budget; this package moves only stored tokens
+// and capacity.
+//
+// message.go has the wire format, and buckets.go the interface to package enforce. There, and in
+// rule names, capacity is called "room". docs/internals/protocol.md states the rules, and
+// docs/reference/shared-buckets.md the resulting behaviour.
 //
 // # Invariants
 //
-//   - A token is in one place. It leaves the giver's bucket before the gift is sent, a repeated
-//     ask gets the same gift, and the asker takes one gift for an ask (rule "gift-once").
-//   - The giver withholds the room that it lent, and that of the tokens on their way, for longer
-//     than the asker may use either (rules "room-first" and "room-expires"). So all nodes together
-//     never have more saved than their own rooms add up to.
-//   - Notes may be lost, late, repeated or overtaken. That loses tokens, and never makes any.
+//   - A token is in at most one place. It leaves the donor's bucket before the grant is sent, a
+//     duplicate request gets the same grant, and the requester accepts one grant per request (rule
+//     "gift-once").
+//   - The donor withholds the capacity that it lent, and the capacity of the tokens in transit, for
+//     longer than the requester may use either (rules "room-first" and "room-expires"). So the
+//     tokens stored at all nodes and in transit never exceed the sum of the nodes' own capacities.
+//   - Messages may be lost, delayed, duplicated or reordered. That can lose tokens, but never
+//     creates any.
 //
-// Amounts are micro-units, and instants nanoseconds of the lease clock. One goroutine owns an Account.
+// # Example
+//
+// Nodes A, B and C share 180,000 tokens per minute, or 1,000 per second each. The depth is 57 s, so
+// each owns a capacity of 57,000. B and C are idle and full. A is empty, and refuses a call of
+// 20,000 tokens.
+//
+// A requests enough to fill its bucket: 28,500 from each peer. B withdraws 28,500 tokens, shrinks
+// its bucket by the same amount so that it cannot refill while they are in transit, and sends the
+// grant. C does the same. A deposits the tokens and admits the call. Its next request acknowledges
+// the grants, and B and C restore their capacity. Without an acknowledgement, they restore it after
+// 2.25 s, when A can no longer accept the grants.
+//
+// A call of 80,000 tokens needs a bucket a quarter larger than its cost: 100,000. So A also borrows
+// 21,500 of capacity from each peer, along with tokens to fill it. A renews that capacity every
+// half second while it is needed. If A is paused, the borrowed capacity and the tokens in it expire
+// 2 s after the last request, before the peers reuse it.
+//
+// # Units and concurrency
+//
+// Amounts are micro-units, and times are nanoseconds of the lease clock. One goroutine owns an
+// Account.
 package sharedbucket
 
 import (
@@ -28,29 +58,35 @@ import (
 )
 
 const (
-	// Term is how long after an ask's first sending its gift may be taken, and its room used.
+	// Term is how long after a request was first sent its grant may be accepted, and the granted
+	// capacity used.
 	Term = int64(2 * time.Second)
-	// withheldFor is that at the giver, with a margin for the rates of clocks.
+	// withheldFor is how long the donor withholds the capacity of a grant: Term plus a margin for
+	// clock drift.
 	withheldFor = Term + Term/8
-	// OverflowTTL is how long tokens that fit in no bucket here are kept for peers.
+	// OverflowTTL is how long tokens that fit in no local bucket are kept for peers.
 	OverflowTTL = int64(3 * time.Second)
 
-	// A node keeps these parts of its own room, and of the tokens in it, for its own calls.
+	// A node never lends the last 1/keptCapacityParts of its own capacity. While it is serving
+	// calls, it also keeps tokens for 1/keptParts of that capacity.
 	keptCapacityParts, keptParts = 4, 8
-	// A claim is given this part of the whole rate, so smaller calls at half load never notice it.
-	// They keep at least half of the node's rate.
+	// Tokens are earmarked for a waiting large call at 1/earmarkParts of the cluster's rate, so
+	// smaller calls at half load are unaffected. The smaller calls always keep at least half of the
+	// node's rate.
 	earmarkParts = 3
-	// A node has long been short once it has strained for sustainedAfter. Strain adds up to at most
-	// shortageMax, and fades more slowly than it grows, so that pauses for Retry-After do not hide it.
+	// A shortage counts as sustained once its accumulated time exceeds sustainedAfter. That time is
+	// capped at shortageMax, and decays shortageDecayParts times more slowly than it grows, so that
+	// clients pausing for Retry-After do not hide the shortage.
 	sustainedAfter, shortageMax, shortageDecayParts = int64(2 * time.Second), int64(4 * time.Second), 4
 )
 
-// Amount returns what a rate earns in some time.
+// Amount returns the micro-units that a rate earns in the duration d.
 func Amount(rate int64, d time.Duration) int64 {
 	return wide.MulDiv(rate, int64(d), int64(time.Second), amountMax)
 }
 
-// Config are what the rest of the core says about a budget.
+// Config is the configuration of an Account. Package core derives it from the budget and the
+// cluster's state.
 type Config struct {
 	Buckets     Buckets
 	Self        string
@@ -59,44 +95,45 @@ type Config struct {
 	Classes     []string
 	Period      time.Duration
 
-	PeriodLimit int64   // the limit of a period, as written
+	PeriodLimit int64   // the configured limit for one period
 	ClusterRate int64   // the rate of all nodes together
-	Rates       []int64 // by class: this node's own rate, which decides its room
-	MinSize     int64   // see Room
-	// Reserve is what fair tenants may have to leave in a bucket.
+	Rates       []int64 // by class: this node's own rate, which determines its bucket capacity
+	MinSize     int64   // see Room.Least
+	// Reserve is the amount that fair tenants may have to leave in a bucket.
 	Reserve int64
-	Peers   []Peer // the live ones that may give and take
+	Peers   []Peer // the live peers that may exchange tokens
 }
 
-// Peer is another node, with the rate that decides its room.
+// Peer is another node, with the rate that determines its bucket capacity.
 type Peer struct {
 	Name string
 	Rate int64
 }
 
-// Account is one node's part in a joint bucket. The zero value has none until Configure.
+// Account manages one node's part of a shared bucket. The zero value has no capacity until
+// Configure is called.
 type Account struct {
 	Config
 	own          int64
-	filled       int64 // of own; see Fill
-	checkpointed bool  // see Stow
+	filled       int64 // the part of own that Fill has filled
+	checkpointed bool  // see Checkpoint
 	parts        []int64
-	capacity     *Room   // in force
-	capacityOf   Buckets // that were told it
+	capacity     *Room   // the capacity last passed to SetRoom
+	capacityOf   Buckets // the buckets on which it was set
 	peerStates   []*peerState
 	classes      []class
 	overflow     overflowBuffer
 
 	steppedAt, lastRequestID int64
-	next                     int      // counts rounds of asks, so that peers and classes take turns
-	shortage, smallShortage  shortage // of all calls, and of small ones
+	next                     int      // counts rounds of requests, so that peers and classes take turns
+	shortage, smallShortage  shortage // for all calls, and for small calls only
 	usedAt                   int64    // when this node last had requests; 0 for never
-	peerShortUntil           int64    // a peer has long been short
+	peerShortUntil           int64    // until this time, some peer counts as having a sustained shortage
 	yielding                 bool
-	since                    uint64 // see Note.Since
+	since                    uint64 // see Message.Since
 }
 
-// class is what one class lacks.
+// class holds the token deficit of one class, and the tokens earmarked for its waiting large call.
 type class struct {
 	Want
 	earmark int64
@@ -104,7 +141,8 @@ type class struct {
 
 func (c *class) goal() int64 { return max(c.Short, c.Claim) }
 
-// Configure puts terms in force. A smaller room applies when it returns. The account keeps t's slices.
+// Configure applies a new configuration. A smaller capacity is in effect when it returns. The
+// account keeps t's slices.
 func (a *Account) Configure(now int64, t Config) {
 	was, all := a.own, a.ClusterRate
 	if !slices.Equal(t.Classes, a.Classes) {
@@ -120,14 +158,14 @@ func (a *Account) Configure(now int64, t Config) {
 	switch {
 	case t.ClusterRate < all-all/50:
 		a.discardStoredTokens(now)
-	case a.own < was && t.ClusterRate == all: // the room has gone to other nodes, and its tokens follow
+	case a.own < was && t.ClusterRate == all: // capacity has moved to other nodes, so offer them its tokens
 		a.takeOut(now, max(a.size(now), 0), func(k int, tokens int64) { a.overflow.add(now, k, tokens) })
 	}
 	a.resize(now)
 }
 
-// discardStoredTokens drops most saved tokens when the rate is lowered. The origin has shown that it
-// has not saved as much.
+// discardStoredTokens drops most stored tokens when the cluster's rate is lowered, because the
+// origin has shown that its own bucket holds fewer.
 func (a *Account) discardStoredTokens(now int64) {
 	keep := a.own / keptCapacityParts
 	for k := range a.classes {
@@ -144,9 +182,10 @@ func (a *Account) takeOut(now, floor int64, to func(class int, tokens int64)) {
 	}
 }
 
-// Fill fills the node's own room, as the origin's bucket is full before the first request. A later
-// call fills only what the room has grown by. It reports false if the buckets can hold nothing yet.
-// Unless stowed is nil, it has the most that each class gets, and is reduced by that.
+// Fill fills the node's own capacity with tokens, to match the origin's bucket, which is full
+// before the first request. A later call fills only the capacity added since. It returns false if
+// the buckets have no capacity yet. If checkpointed is not nil, it caps the tokens for each class,
+// and is reduced by the amounts used.
 func (a *Account) Fill(now int64, checkpointed []int64) bool {
 	if _, size := a.Buckets.Level(now, -1); size == 0 {
 		return false
@@ -163,12 +202,13 @@ func (a *Account) Fill(now int64, checkpointed []int64) bool {
 	return true
 }
 
-// Checkpoint takes out the tokens in the node's own room, by class, for its next life. They keep that
-// room, so this life has none from now on.
+// Checkpoint removes and returns the tokens in the node's own capacity, by class, to be persisted
+// for its next incarnation. The persisted tokens still occupy that capacity, so this incarnation
+// has none from now on.
 func (a *Account) Checkpoint(now int64) []int64 {
 	tokens, capacity := make([]int64, len(a.classes)), max(a.own-a.withheld(now), 0)
 	for k := range tokens {
-		has, _ := a.Buckets.Level(now, k) // or it would take what other classes lend
+		has, _ := a.Buckets.Level(now, k) // limit the withdrawal to the class's own tokens, or it would borrow from other classes
 		tokens[k] = a.Buckets.Withdraw(now, k, max(min(has, capacity), 0), 0)
 		capacity -= tokens[k]
 	}
@@ -177,7 +217,8 @@ func (a *Account) Checkpoint(now int64) []int64 {
 	return tokens
 }
 
-// withheld returns the part of its own room that the node may not use.
+// withheld returns the part of the node's own capacity that it may not use because of grants to
+// peers.
 func (a *Account) withheld(now int64) (sum int64) {
 	for _, d := range a.peerStates {
 		sum = min(sum+d.lent.withheld(now), amountMax)
@@ -185,7 +226,8 @@ func (a *Account) withheld(now int64) (sum int64) {
 	return sum
 }
 
-// size returns the room that the node may use.
+// size returns the capacity that the node may use: its own, minus the withheld part, plus borrowed
+// capacity.
 func (a *Account) size(now int64) int64 {
 	size := a.own - a.withheld(now)
 	for _, d := range a.peerStates {
@@ -194,7 +236,7 @@ func (a *Account) size(now int64) int64 {
 	return size
 }
 
-// resize tells the buckets their room.
+// resize applies the current capacity to the buckets.
 func (a *Account) resize(now int64) {
 	r := Room{Own: a.own - a.withheld(now), Parts: a.parts, Least: a.MinSize}
 	for _, d := range a.peerStates {
@@ -208,8 +250,8 @@ func (a *Account) resize(now int64) {
 	}
 }
 
-// Step reads what requests lack, and sends the notes that are due. used says that there were
-// requests since the last step. It reports whether the next step should come soon.
+// Step reads the token deficits of refused calls, and sends the messages that are due. used means
+// that the node had calls since the last step. Step reports whether the next step should come soon.
 func (a *Account) Step(now int64, wallMillis uint64, used bool, send func(to string, n Message)) (busy bool) {
 	if used {
 		a.usedAt = now
@@ -224,7 +266,8 @@ func (a *Account) Step(now int64, wallMillis uint64, used bool, send func(to str
 	return short || len(a.overflow.batches) > 0 || slices.ContainsFunc(a.peerStates, func(d *peerState) bool { return d.pending })
 }
 
-// readDeficits reports whether some class lacks tokens.
+// readDeficits updates each class's deficit and earmark, and reports whether any class lacks
+// tokens.
 func (a *Account) readDeficits(now int64, wallMillis uint64) (short bool) {
 	passed := min(max(now-a.steppedAt, 0), int64(time.Second))
 	a.steppedAt = now
@@ -252,7 +295,8 @@ func (a *Account) readDeficits(now int64, wallMillis uint64) (short bool) {
 	return short
 }
 
-// shortage is for how long a node has lately been short; see sustainedAfter.
+// shortage is the accumulated time, in nanoseconds, for which a node has recently lacked tokens;
+// see sustainedAfter.
 type shortage int64
 
 func (s *shortage) pass(passed int64, short bool) {
@@ -264,7 +308,8 @@ func (s *shortage) pass(passed int64, short bool) {
 
 func (s shortage) sustained() bool { return int64(s) > sustainedAfter }
 
-// lacks reports whether a class refuses requests, or has yet to gather its claim.
+// lacks reports whether a class is refusing calls, or has not yet accumulated the tokens for a
+// waiting large call.
 func (a *Account) lacks(now int64, k int) bool {
 	c := &a.classes[k]
 	if c.goal() == 0 {
@@ -274,15 +319,16 @@ func (a *Account) lacks(now int64, k int) bool {
 	return c.Short > 0 || tokens < c.Claim
 }
 
-// small reports whether a call needs no more than an average node keeps.
+// small reports whether a call needs no more tokens than an average node keeps for itself.
 func (a *Account) small(goal int64) bool {
 	return goal <= max(Amount(a.ClusterRate, Depth(a.Period))/int64(1+len(a.Peers))/keptParts, a.MinSize*2)
 }
 
-// keep returns the tokens that stay for the node's own calls.
+// keep returns the tokens that the node keeps for its own calls instead of granting them.
 func (a *Account) keep() int64 { return min(a.own/keptParts+a.Reserve, a.own/keptCapacityParts) }
 
-// advise tells the decisions what the peers can do for them.
+// advise updates the Advice that admission decisions use to estimate the tokens and capacity
+// available from peers.
 func (a *Account) advise(now int64) {
 	maximum, peersEmpty := a.own, true
 	for _, p := range a.Peers {
@@ -301,7 +347,8 @@ func (a *Account) advise(now int64) {
 	}
 }
 
-// updateYielding decides on Eased. The two levels are far apart, because each move of a rate loses a little.
+// updateYielding updates the result of Yielding. The thresholds for starting and stopping are far
+// apart, because each transfer of rate between nodes loses a few tokens.
 func (a *Account) updateYielding(now int64, short bool) {
 	tokens, _ := a.Buckets.Level(now, -1)
 	enough := a.keep() - a.keep()/8
@@ -311,15 +358,16 @@ func (a *Account) updateYielding(now int64, short bool) {
 	a.yielding = !short && now < a.peerShortUntil && tokens >= enough
 }
 
-// Yielding reports whether the node should ask only for the rate that it uses. Peers have long been
-// short, and loans divide the rest among them by classes and tenants, which gifts do not.
+// Yielding reports whether the node should request only the rate that it actually uses, because
+// peers have a sustained shortage. Loans then divide the remaining rate among those peers by class
+// and tenant, which token grants do not.
 func (a *Account) Yielding() bool { return a.yielding }
 
 func (a *Account) isPeer(name string) bool {
 	return slices.ContainsFunc(a.Peers, func(p Peer) bool { return p.Name == name })
 }
 
-// Receive takes a note about the budget.
+// Receive handles a message from a peer about this budget.
 func (a *Account) Receive(now int64, from string, n *Message, send func(to string, n Message)) {
 	class := slices.Index(a.Classes, n.Class)
 	switch {

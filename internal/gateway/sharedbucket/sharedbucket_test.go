@@ -14,15 +14,15 @@ import (
 
 var seeds = flag.Uint64("seeds", 4, "how many seeds the search for a broken bound tries")
 
-// The origin's bucket is modelled with code of its own. If the nodes never hold more than it does,
-// it refuses no call that they paid in full.
+// The test models the origin's bucket independently. If the nodes together never hold more tokens
+// than that bucket, the origin refuses no call that they paid in full.
 func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 	borrowed, moved := false, false
 	for seed := range *seeds {
 		w := newCluster(t, seed, 2+int(seed%3))
 		r, nodes, restarts := w.rand, int64(len(w.nodes)), seed%2 == 1
 		depth := nodes * capacity
-		if restarts { // a new life does not know what the former one had lent
+		if restarts { // a restarted node has no record of the capacity that it had lent
 			depth += Amount(nodes*base, time.Duration(Term))
 		}
 		var cut *node
@@ -179,7 +179,7 @@ func TestCheckpointedTokensKeepTheirCapacity(t *testing.T) {
 	w := newCluster(t, 0, 3)
 	n := w.nodes[0]
 	w.call(n, 30_000)
-	w.run(time.Second, nil) // it has borrowed room, full of tokens
+	w.run(time.Second, nil) // the node has now borrowed capacity, filled with tokens
 	w.wantTokens("stowed", n.account.Checkpoint(w.now)[0], capacity)
 	w.configure(n, base)
 	w.run(period, nil)

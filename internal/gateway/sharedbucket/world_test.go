@@ -17,18 +17,18 @@ const (
 	unit     = int64(allocator.Unit)
 	period   = 20 * time.Second
 	base     = 1000 * unit // the rate of each node
-	capacity = 19 * base   // its own
+	capacity = 19 * base   // the own capacity of each node
 	step     = int64(50 * time.Millisecond)
 )
 
-// cluster is some accounts with real buckets. Notes pass through their encoding.
+// cluster simulates several accounts with real buckets. Messages are encoded and parsed in transit.
 type cluster struct {
 	t        *testing.T
 	rand     *rand.Rand
 	now      int64
 	nodes    []*node
 	messages []packet
-	// deliver returns the delay of each copy of a note that arrives.
+	// deliver returns one delay for each copy of a message that is to arrive.
 	deliver func(from, to *node, n Message) []int64
 	spent   int64 // micro-units
 }
@@ -36,8 +36,8 @@ type cluster struct {
 type node struct {
 	name    string
 	life    uint64
-	factor  int64 // percent, of all rates
-	stalled int64 // its loop does not run until then
+	factor  int64 // percentage applied to all rates
+	stalled int64 // the node's control loop is paused until this time
 	limiter *enforce.Limiter
 	account *Account
 }
@@ -124,7 +124,7 @@ func (w *cluster) run(d time.Duration, each func()) {
 	}
 }
 
-// billOf has an estimate of some tokens, for a body of as many bytes.
+// billOf returns a bill that estimates the given number of tokens for a body of as many bytes.
 func billOf(n *node, tokens int64) *cost.Bill {
 	return &cost.Bill{
 		Charges: []enforce.Charge{{Limiter: n.limiter}},
@@ -162,14 +162,15 @@ func (w *cluster) sums() (tokens, size int64) {
 	return tokens, size
 }
 
-// freeze leaves the nodes a rate that adds nothing worth counting.
+// freeze lowers the nodes' rates to a negligible value.
 func (w *cluster) freeze() {
 	for _, n := range w.nodes {
 		w.setRate(n, 1)
 	}
 }
 
-// wantTokens allows for rounding and for frozen rates.
+// wantTokens compares two amounts with a tolerance of one unit, for rounding and for the negligible
+// rates set by freeze.
 func (w *cluster) wantTokens(what string, got, want int64) {
 	w.t.Helper()
 	if max(got-want, want-got) > unit {
@@ -177,7 +178,7 @@ func (w *cluster) wantTokens(what string, got, want int64) {
 	}
 }
 
-// reportViolation fails the test in the words that chaos/mutants looks for.
+// reportViolation fails the test with the message format that chaos/mutants matches.
 func (w *cluster) reportViolation(what string, got, want int64) {
 	w.t.Helper()
 	w.t.Errorf(`checker "joint" objects at a peak of %d ppm: %s: %d tokens, want %d`, max(got, 0)/max(want/1e6, 1), what, got/unit, want/unit)
