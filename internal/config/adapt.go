@@ -35,7 +35,7 @@ func (d *linter) adapting() {
 	for i, b := range c.Budgets {
 		watches := func(l Listener) bool { return l.watches(b.Name) }
 		if b.Adapt != nil && !slices.ContainsFunc(c.Listeners, watches) {
-			d.warnf(fmt.Sprintf("budgets[%d].adapt", i), "no door in this file sees the origin's answers, so the whole limit stays in force unless another node or a Go program reports them; "+
+			d.warnf(fmt.Sprintf("budgets[%d].adapt", i), "no listener in this file sees the origin's responses, so the entire limit stays in force unless another node or a Go program reports them; "+
 				"give a listener of this budget backends, and a probe.path if no requests pass through it")
 		}
 	}

@@ -50,7 +50,7 @@ func TestAdaptWarnsIfNoFrontendSeesResponses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Contains(strings.Join(c.Warnings(), "\n"), "sees the origin's answers"); got != warns {
+		if got := strings.Contains(strings.Join(c.Warnings(), "\n"), "sees the origin's responses"); got != warns {
 			t.Errorf("%s: %q", rest, c.Warnings())
 		}
 	}

@@ -25,7 +25,7 @@ func (k frontendChecker) envoys() {
 	for i := range es {
 		path := fmt.Sprintf("envoy[%d]", i)
 		if j, again := listeners[es[i].Name]; again && es[i].Name != "" {
-			k.Fault(path+".name", fmt.Sprintf("%q is the name of listeners[%d] too", es[i].Name, j), "give each door its own name")
+			k.Fault(path+".name", fmt.Sprintf("%q is the name of listeners[%d] too", es[i].Name, j), "give each listener and Envoy service its own name")
 		}
 		k.envoy(path, &es[i])
 	}
@@ -41,7 +41,7 @@ func (k frontendChecker) envoy(path string, e *Envoy) {
 	}
 	k.onUnknown(path, &e.OnUnknown, &e.Default)
 	if !e.RLS && !e.Quota.Enabled {
-		k.Fault(path, "serves nothing: rls is false and quota is not enabled", "enable one of them, or remove the door")
+		k.Fault(path, "serves nothing: rls is false and quota is not enabled", "enable one of them, or remove this entry")
 	}
 	switch ttl, term := e.Quota.TTL, k.c.Gossip.Term; {
 	case !e.Quota.Enabled && !k.Given(path+".quota.ttl"), k.Bad("gossip.term"):

@@ -19,7 +19,7 @@ import (
 //
 // must produce exactly that error, and unmarked lines must produce none.
 func TestEveryMistakeIsReportedOnceWithLineFieldAndFix(t *testing.T) {
-	for _, name := range []string{"ten.yaml", "cluster.yaml", "budgets.yaml", "listeners.yaml", "doors.yaml", "envoy.yaml", "gateway.yaml", "kinds.yaml"} {
+	for _, name := range []string{"ten.yaml", "cluster.yaml", "budgets.yaml", "listeners.yaml", "frontends.yaml", "envoy.yaml", "gateway.yaml", "kinds.yaml"} {
 		t.Run(name, func(t *testing.T) {
 			file := "testdata/" + name
 			data, err := os.ReadFile(file)

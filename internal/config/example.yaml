@@ -2,32 +2,32 @@
 # node.name differs, and is usually given as --node NAME or SUBAK_NODE=NAME.
 #
 # Every field outside of a list is also an environment variable and a flag:
-# gossip.listen is SUBAK_GOSSIP_LISTEN and --gossip-listen. Flags win over the
-# environment, the environment wins over the file.
+# gossip.listen is SUBAK_GOSSIP_LISTEN and --gossip-listen. Flags override the
+# environment, and the environment overrides the file.
 #
 # Any value may contain ${env:NAME}, ${env:NAME:-default} or ${file:PATH}.
 #
 # Check a file with: subak config check FILE
 
-# The version of this file's format; it has no flag and no variable. Default 1.
+# The file format's version; it has no flag or environment variable. Default 1.
 format: 1
 
 # ---- the cluster ------------------------------------------------------------
 cluster:
   # Nodes with another cluster name are refused. Required.
   name: edge
-  # "new" only at the first start of the whole cluster (better: --bootstrap);
-  # a node then takes its base after one term. Default existing.
+  # "new" only at the first start of the entire cluster (better: --bootstrap);
+  # a node then starts admitting after one gossip.term. Default existing.
   state: existing
   # true confirms that there is only one node, which may spend the whole budget.
   # Default false.
   single: false
-  # Durable state, a few hundred bytes. Default empty: a restarted node waits
-  # for a peer to vouch for it before it uses its own base again.
+  # Directory for persisted state. Default empty: a restarted node only borrows
+  # capacity until a majority of the nodes confirms it.
   data_dir: /var/lib/subak
-  # Where the days of allowances and usage begin, such as Europe/Berlin. Default UTC.
+  # The time zone in which days and months begin, such as Europe/Berlin. Default UTC.
   time_zone: UTC
-  # The day on which their months begin; in a shorter month, its last. Default 1.
+  # The day on which monthly counts restart; shorter months use their last day. Default 1.
   first_day: 1
 
 # ---- this process -----------------------------------------------------------
@@ -35,7 +35,7 @@ node:
   # Which entry of nodes this process is (env SUBAK_NODE, flag --node).
   # Required to run.
   name: ams
-  # Only with nodes: auto. Default 0: a member keeps its weight, and a new node gets 1.
+  # Used only with nodes: auto. Default 0: a member keeps its weight, and a new node gets 1.
   weight: 0
   # true halves the cost of decisions in a Go program that embeds the node: a busy
   # core reads the clock only once for eight units. Up to seven more units per core
@@ -45,11 +45,11 @@ node:
   # true reloads this file when it changes, as SIGHUP does (flag --watch). It also
   # follows a Kubernetes ConfigMap. Default false.
   watch: false
-  # How long requests under way may go on when the node stops. 1s to 24h. Default 8s.
+  # How long in-flight requests may continue when the node stops. 1s to 24h. Default 8s.
   drain: 8s
-  # The most counts of key_limits that this node keeps, at about 30 bytes each. Default 4000000.
+  # The maximum number of key limit counters, at about 30 bytes each. Default 4000000.
   key_table: 4000000
-  # The longest round trip that a request waits for the node that counts its key. Default 10ms.
+  # The longest round trip that a request waits for its key's owner node. Default 10ms.
   key_wait: 10ms
 
 # ---- gossip between the nodes -----------------------------------------------
@@ -71,7 +71,7 @@ gossip:
   # How often a node reports to its peers; large changes are sent at once. 20ms to 5s.
   # Default 200ms. A longer tick saves packets and delays small changes.
   tick: 200ms
-  # How long a loan lasts without news. At least 4 ticks, at most 60s. Default
+  # How long a loan (a lease of capacity) lasts without renewal. 4 ticks to 60s. Default
   # 3s. A longer term tolerates more packet loss; a shorter one recovers loans to
   # dead nodes sooner.
   term: 3s
@@ -80,14 +80,14 @@ gossip:
 protocol:
   # Largest rate error of any node's clock. 0% to 10%. Default 0.1%.
   drift: 0.1%
-  # How much longer than the term a lender waits; at least 2*drift/(1-drift).
+  # How much longer than the term a lender waits to reclaim a loan; at least 2*drift/(1-drift).
   # Default 1%.
   eps: 1%
   # How long before a loan's end the borrower stops using it. 20ms to term/4. Default
   # 25ms.
   guard: 25ms
   # How long a node may be silent before its peers ignore its demand; at
-  # least 3 ticks. Default 0s: the term.
+  # least 3 ticks. Default 0s, which means gossip.term.
   live: 0s
 
 # ---- for operators: status, metrics, dashboard ------------------------------
@@ -97,15 +97,15 @@ admin:
   listen: 127.0.0.1:7947
   # File with bearer tokens, one on each line; requests must send one. Default empty: none.
   token_file: ""
-  # File with tokens that only read, for Prometheus. Default empty: none.
+  # File with read-only tokens, such as for Prometheus. Default empty: none.
   read_token_file: ""
-  # true allows an open address without a token. Default false.
+  # true allows a non-loopback address without a token. Default false.
   insecure: false
-  # Host names by which it may be reached without a token, besides IP addresses
+  # Host names accepted without a token, in addition to IP addresses
   # and localhost. Default none.
   hosts: []
-  # false makes a node not ready when it lost its peers, though it still serves
-  # on its own base. Default true.
+  # false fails the readiness probe when the node has lost its peers, although it
+  # still serves its own part of each budget. Default true.
   ready_when_isolated: true
 
 log:
@@ -118,7 +118,7 @@ log:
 access_log:
   # none, refused or all. Default none.
   requests: none
-  # Default empty: standard output.
+  # The log's path. Default empty: standard output.
   file: ""
 
 # What the node records about the tenants of fair classes; see subak top.
@@ -127,13 +127,13 @@ usage:
   names: false
   # Tenants per class with their own monthly totals, 1 to 100000. Default 10000.
   tenants: 10000
-  # The data directory ends with the node, so a stop gives the totals to a peer. Default false.
+  # true transfers the totals to a peer on shutdown; for an ephemeral data_dir. Default false.
   hand_over: false
   # Tenants per class in the metrics, 0 to 1000. Default 10.
   metrics: 10
 
-# ---- the roster: every node, this one included. Required --------------------
-# base = limit * weight / sum of weights: what a node has when nobody borrows.
+# ---- the members: every node, including this one. Required ------------------
+# A node's base is its own part of each budget: limit * weight / sum of weights.
 # Weight is a whole number from 1. Default 1.
 nodes:
   - {name: ams, weight: 55}
@@ -142,27 +142,27 @@ nodes:
 
 # With "nodes: auto" instead of a list, a node joins by starting and leaves by
 # stopping. A list of nodes can use only remove_after and without_majority. The
-# first three have no flag and no variable.
+# first three fields have no flag or environment variable.
 membership:
-  # Further nodes wait without a share. 2 to 1000. Default 100.
+  # The maximum number of members; further nodes wait. 2 to 1000. Default 100.
   max_nodes: 100
-  # How fast the roster may grow. 1 to 16. Default 8.
+  # How many nodes may join per second. 1 to 16. Default 8.
   joins_per_second: 8
-  # A node that is cut off from most members for this long stops admitting requests,
-  # and they remove it. 3 terms to 1h, or 0s for never. With a list of nodes: how long
+  # A node that is cut off from the majority for this long stops admitting requests
+  # and is removed. 3 terms to 1h, or 0s for never. With a list of nodes: how long
   # a majority may be missing before regroup or witness acts. Default 10s.
   remove_after: 10s
   # The one node that may start a new cluster, if it also has --bootstrap (flag
   # --founder). Default empty.
   founder: ""
-  # How long the last member delays its stop, so that a new node can continue the
+  # How long the last member delays stopping, so that a new node can inherit the
   # cluster. Default 0s.
   wait_for_successor: 0s
-  # What happens when no majority of the nodes works. Default refuse.
+  # What the nodes do after losing their majority. Default refuse.
   #   refuse   The nodes wait for an operator. The limit always holds.
-  #   regroup  The nodes that hear each other go on. Groups that are cut off from
-  #            each other may each use the whole limit.
-  #   witness  They go on once Kubernetes says that no other pod runs. The limit
+  #   regroup  The nodes that reach each other continue. Each side of a partition
+  #            may use the entire limit.
+  #   witness  They continue once Kubernetes confirms that no other pod runs. The limit
   #            always holds.
   # With regroup and witness the first start needs no --bootstrap.
   without_majority: refuse
@@ -177,25 +177,25 @@ budgets:
     # passes in any w seconds. 10ms to 1h. Default 1s; 3s for a limit per minute, 3m
     # per hour.
     burst: 1s
-    # What one call costs, for Go programs that use limit.Try. Default 0: none.
+    # The usual cost of one limit.Try call in a Go program. Default 0: none.
     typical_cost: 0
-    # pool-first: unused base is one pool, taken by class priority. paper: each
-    # class evens out among its nodes first. Default pool-first.
+    # pool-first: unused capacity is one pool, taken by class priority. paper: each
+    # class balances among its nodes first. Default pool-first.
     mode: pool-first
-    # Where capacity beyond all demand goes: by-base, owner-keeps or by-demand.
+    # Which nodes hold the capacity beyond total demand: by-base, owner-keeps or by-demand.
     # Default by-base.
     headroom: by-base
-    # Headroom for the first class, in percent of its demand. Default 0%.
+    # Spare capacity for the first class, in percent of its demand. Default 0%.
     insurance: 0%
-    # For how long loans between classes are remembered and paid back, from spare
-    # capacity and from what "protect" leaves open. Default 0s: off.
+    # How long lending between classes is tracked and repaid, from spare capacity
+    # and from the unprotected part of reserves. Default 0s: off.
     credits: 0s
-    # The part of a silent node's base that the others use after one term. A node
-    # that no majority hears gives up that part. With any value, a planned stop
-    # hands over the whole base. Off by default; 50% suits three nodes or more.
+    # The part of a silent node's base that its peers use after one term. A node
+    # cut off from the majority gives up that part. With any value, a planned stop
+    # hands over the entire base. Off by default; 50% suits three nodes or more.
     # takeover: 50%
-    # Admit only what the origin can take at present, as its answers show, but at least min
-    # of the limit. With latency, slower answers count as overload. Off by default; "adapt: true"
+    # Lower the limit while the origin's responses show overload, down to min.
+    # Responses slower than latency count as overload. Off by default; "adapt: true"
     # turns it on.
     # adapt: {min: 5%, latency: 500ms}
     # A class may use tokens that another class leaves unused, until that class needs them.
@@ -207,20 +207,20 @@ budgets:
     # that has the whole limit.
     classes:
       - name: confirmed
-        # Its own part of the limit, 60% or 12000/s; all add up to the limit.
+        # The class's guaranteed part, 60% or 12000/s; all reserves add up to the limit.
         # Required.
         reserve: 60%
         # proportional or maxmin sharing among nodes. Default proportional for
         # the first class, maxmin for the others.
         level1: proportional
-        # How much of its reservation it may lend. Default 100%.
+        # How much of its reserve the class may lend. Default 100%.
         lend: 100%
-        # The most it may borrow, in percent of its reservation. Default
+        # The maximum that the class may borrow, in percent of its reserve. Default
         # unlimited.
         borrow: unlimited
-        # The part that "credits" and "preempts" cannot take. Default 100%.
+        # The part of the reserve that "credits" and "preempts" cannot take. Default 100%.
         protect: 100%
-        # true lets it take the unprotected part of lower classes.
+        # true lets the class take the unprotected reserve of lower classes.
         # Default false.
         preempts: false
         # The next class explains these fields; subak audit tests them.
@@ -238,68 +238,68 @@ budgets:
           named:
             - name: acme
               weight: 3
-              # The most that it gets at all nodes together, in place of "each";
+              # The tenant's cluster-wide maximum rate, which overrides "each";
               # or blocked. Default none.
               limit: 5000/s
-              # Like those of a budget. Default none.
+              # The tenant's totals per calendar day or month. Default none.
               allowances: []
-          # separate, or together: all other names are one tenant, so that invented
-          # names get one part in all. Default separate.
+          # separate, or together: all unlisted tenants count as one, so that inventing
+          # names gains nothing. Default separate.
           unnamed: together
-          # Refusals beyond this much of a tenant's part count against that part.
+          # A client whose refused traffic exceeds this part of its tenant's share is served last.
           # Default none.
           retry_budget: 200%
-          # For how long an unused part is remembered and paid back. Default 0s.
+          # How long a tenant's unused share is tracked and repaid. Default 0s.
           credits: 0s
-          # The most that a tenant gets: a rate at each node (50/s), or a percentage
+          # The cap for each tenant: a rate on each node (50/s), or a percentage
           # (10%) of what the class could get there, or of its base if that is
           # larger. Required without fair. It applies to each name at each node, so
           # a low value rewards clients that use several.
           each: 75%
-          # Seconds of its rate that a tenant can save up, at least two requests.
-          # A new tenant has them at once. 10ms to 1h. Default 0s: the period of an
+          # Seconds of its rate that a tenant can accumulate, at least two requests.
+          # A new tenant starts full. 10ms to 1h. Default 0s: the period of an
           # "each" such as 5/min, or else the budget's burst.
           burst: 0s
           # How many tenants a node tracks at once, at 28 bytes for "fair" and 64
           # for "each". Default 100000.
           keys: 100000
-    # Bounds for single classes on single nodes. Default none.
+    # Minimum and maximum rates for one class on one node. Default none.
     cells:
-      # floor is kept even without demand (default 0/s); cap is the most that the
+      # floor is kept even without demand (default 0/s); cap is the maximum that the
       # class gets on that node (default no cap).
       - {node: ams, class: confirmed, floor: 10/s, cap: 15000/s}
 
   # A budget in bytes, for responses. It has the same fields.
   - name: egress
     limit: 800Mbit/s
-    # Amounts per calendar day and month over all nodes, beside the limit,
+    # Cluster-wide totals per calendar day and month, in addition to the limit,
     # such as [2TB/day, 20TB/month]. Default none.
     allowances: []
     classes: [{name: pages, reserve: 70%}, {name: downloads, reserve: 30%}]
 
 # ---- a limit for every key, over all nodes. Default none ---------------------
-# Every entry that matches applies, at every door. A file with these needs no budget.
+# Every matching entry applies, at every frontend. A file with key limits needs no budget.
 key_limits:
   - name: accounts
-    # What a key is. With several sources, each combination is a key. Required.
+    # The request parts that form the key. Each combination is limited separately. Required.
     per: [{header: X-Account, client: false, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: ""}]
-    # Which requests, as in a listener's rule; descriptor is for Envoy. Default all.
+    # The requests to limit, as in a listener's rule; descriptor is for Envoy. Default all.
     match: {method: [], path: /api/*, host: "", header: {}, network: [], descriptor: {}}
     # One amount, several that all apply, unlimited or blocked. Required.
     limit: [10/s, 50000/day]
-    # Other limits, named by a header that your own proxy sets, or by a descriptor. Default none.
+    # Alternative limits, selected by a header that your own proxy sets, or by a descriptor. Default none.
     plans: {header: X-Plan, descriptor: "", limits: {pro: [100/s, 5M/month], staff: unlimited}}
-    # Other limits for single keys, at most 1000 in the file. Default none.
+    # Limits for individual keys, at most 1000 in the file. Default none.
     keys: {}
     # Makes the shortest period a token bucket of this size. Default none: a window.
     burst: 20
-    # fixed, or sliding: no period at all holds more than the limit. Default fixed.
+    # fixed, or sliding, which enforces the limit over every interval. Default fixed.
     window: fixed
     # true never exceeds the limit, and refuses without a majority of nodes. Default false.
     strict: false
     # true counts and reports, but refuses nothing. Default false.
     shadow: false
-    # A budget whose costs count here too, such as tokens. Default none: a request counts 1.
+    # A budget whose request costs also count against the key. Default none: a request counts 1.
     cost_of: ""
 
 # ---- dollars for a million tokens, for limits such as $500/month. Default none
@@ -308,20 +308,20 @@ key_limits:
 #   file: model_prices.json
 #   # Prefixes under which a model is looked up in that table first. Default by the backends' domains.
 #   providers: [azure]
-#   # These replace the table's. cached_input and cache_write are as input by default.
+#   # These override the table. cached_input and cache_write default to the input price.
 #   models:
 #     my-model: {input: 2.50, cached_input: 1.25, cache_write: 3, output: 10}
 #     my-deployment: {like: gpt-4o}
 #   # For all other models. Default none: their calls are refused.
 #   default: {input: 15, output: 75}
 
-# ---- the doors for requests. Default none -----------------------------------
+# ---- the HTTP listeners. Default none ---------------------------------------
 listeners:
   - name: edge
     # IP:PORT. Required.
     listen: 0.0.0.0:8080
     # Where admitted requests go, by weight (default 1). Default none: the
-    # listener only answers checks.
+    # listener only serves forward-auth checks.
     backends:
       # For steering: name (default host and port), capacity (the rate at which the
       # backend saturates; required) and penalty (added to its latency; default 0s).
@@ -329,13 +329,13 @@ listeners:
       # Headers for this backend alone, such as a provider's key. Its url may have a path.
       # Default none.
         # set_headers: {Authorization: "Bearer ${file:provider.key}"}
-      # What a request pays only if it goes to one backend. It then goes where there is
-      # room, and elsewhere after a 429 or 5xx. Default none.
+      # Budgets charged only for requests sent to this backend. Requests go to a backend
+      # with capacity left, and fail over after a 429 or 5xx. Default none.
         # budget: calls-eu
         # class: default
         # charges: [{budget: tokens-eu, measure: llm-tokens}]
-    # Let only teams in, by a file with lines of "TEAM KEY". The team is then the tenant.
-    # Not with check. Default none.
+    # Require a team's API key, from a file with lines of "TEAM KEY". The team is then the tenant.
+    # Cannot be combined with check. Default none.
     # auth: {key_file: teams.txt}
     # Send requests where they are served fastest: off, price or market. Default off.
     # sticky, load_metric and export_weights take effect only with steering.
@@ -348,7 +348,7 @@ listeners:
     # Active health checks, with or without steering. Default none: only backends that are
     # down are probed. host: default the one in the backend's url. headers: default none.
     probe: {path: /healthz, host: www.example.com, headers: {Accept: text/plain}, interval: 1s}
-    # Give the split to a proxy that sends the requests itself. Default none.
+    # Pass the steering weights to an external proxy that routes the requests. Default none.
     export_weights:
       envoy: {file: /var/lib/subak-weights/site.json, cluster: site}
       nginx: {file: /var/lib/subak-weights/site.conf, reload: [nginx, -s, reload], interval: 10s}
@@ -357,8 +357,8 @@ listeners:
     # without backends. path: default /v1/check. refusal_status: 400 to 499,
     # default 403 (nginx); 429 for Traefik and Caddy.
     check: {enabled: false, path: /v1/check, refusal_status: 403}
-    # Quotas let nginx and HAProxy decide by themselves; `subak snippet` prints their
-    # side. Only without backends, and with trusted_peers or on loopback. Default false.
+    # Quotas let nginx and HAProxy decide locally; `subak snippet` prints their
+    # configuration. Only without backends, and with trusted_peers or on loopback. Default false.
     quota: {enabled: false}
     # How many of your proxies are in front: 1 behind nginx, Traefik or Caddy. The
     # node trusts their headers for the client's address and, in a check, for the
@@ -371,7 +371,7 @@ listeners:
     proxy_protocol_from: []
     # Rate-limit headers in responses: ietf, draft03, x or off. Default ietf.
     headers: ietf
-    # How to recognize a repeat of a refused request, which gets only the capacity
+    # How to recognize an early retry of a refused request, which gets only the capacity
     # that new requests leave: request, address or off. Default request.
     retry_by: request
     # Random addition to Retry-After, 0s to 1m. Default 0s.
@@ -405,29 +405,29 @@ listeners:
     tenant: {header: X-Tenant, client: false, key: X-Api-Key, priority: Priority}
     # A budget in bytes that paces response bodies. Default none.
     egress: {budget: egress, class: pages}
-    # What each request pays besides its class: all of it, or the request is refused.
+    # Further charges for each request. It is refused unless all of them fit.
     # An entry for the request's own class replaces its cost. Default none.
     charges:
       - budget: origin
         class: uncleared
-        # What a typical request costs, and the most that one pays. Both are required
+        # A typical request's cost, and the maximum cost of one request. Both are required
         # with a measure. Default 1 and 0.
         cost: 1
         max: 0
-        # What it pays until its cost is known: fixed (cost), body (cost plus the body's
+        # The provisional charge until the cost is known: fixed (cost), body (cost plus the body's
         # size over bytes_per_unit) or recent (the tenant's mean). Default fixed and 4.
         estimate: fixed
         bytes_per_unit: 4
-        # Where the answer shows the cost: none, llm-tokens, llm-input-tokens,
+        # How to read the cost from the response: none, llm-tokens, llm-input-tokens,
         # llm-output-tokens, bytes, time (in ms), header or json. The last two add up
         # fields, such as [X-Cost] or [usage.total_tokens]. Default none.
         measure: none
         fields: []
-        # The least that an answer pays if it hides its cost. Default 0: cost.
+        # The minimum charge for a response that does not report its cost. Default 0: cost.
         unreported: 0
         # true makes OpenAI's chat streams report their usage. Default false.
         ask_usage: false
-        # A measured request is cut after this long. 0s is no limit. Default 1h.
+        # A request with a measured cost is cut off after this long. 0s is no limit. Default 1h.
         timeout: 1h
     # How long a request may wait for its budgets and key limits, up to 1h. Not with check.
     # Default 0s: it is refused at once.
@@ -435,7 +435,7 @@ listeners:
     # Requests in flight for each tenant and each backend, and how many more may wait
     # for how long. Default 0 (no limit, no queue) and 1s.
     concurrency: {per_tenant: 0, per_backend: 0, queue: 0, queue_timeout: 1s}
-    # Answer 503, to the lowest class first, while work waits this long for a processor
+    # Respond 503, to the lowest class first, while work waits this long for a CPU
     # (try 2ms), or memory or requests in flight are above these. Default 0: never.
     shed: {delay: 0s, memory: 0B, in_flight: 0}
     # true sends the backend's own name as Host, not the client's. Default false, but
@@ -498,7 +498,7 @@ listeners:
         # Default: the listener's.
         wait: 0s
 
-# ---- the doors for Envoy proxies, over gRPC. Default none -------------------
+# ---- the gRPC services for Envoy proxies. Default none ----------------------
 envoy:
   - name: envoys
     # IP:PORT or unix:/path. Required.
@@ -506,7 +506,7 @@ envoy:
     # As for a listener; with client_ca_file, Envoys must present certificates. Default
     # no TLS.
     tls: {cert_file: "", key_file: "", client_ca_file: "", min_version: "1.2"}
-    # true decides and counts and answers OK to everything. Default false.
+    # true counts refusals but responds OK to every call. Default false.
     shadow: false
     # When no rule of a domain matches: default (the class below), deny or allow.
     # Default default.
@@ -518,7 +518,7 @@ envoy:
     # whole seconds from 1s to 10s and below gossip.term. Default false and 2s.
     # With ttl 10s and term 13s a restart of this node does not interrupt them.
     quota: {enabled: false, ttl: 2s}
-    # A descriptor key that identifies a client, so that its repeats of refused
+    # A descriptor key that identifies a client, so that its early retries of refused
     # requests do not count as new demand. Default empty: every request is new.
     client_key: ""
     # Rate-limit headers in responses: ietf, draft03, x or off. Default ietf.
@@ -527,8 +527,8 @@ envoy:
     retry_jitter: 0s
     # true sends budget, class and reason for Envoy's access log. Default false.
     metadata: false
-    # Answers as envoyproxy/ratelimit does, by its own configuration. What that admits
-    # goes on to the domains below. Default none.
+    # Enforces envoyproxy/ratelimit configuration. Calls that it admits are
+    # also charged to the domains below. Default none.
     # ratelimit:
     #   dir: /etc/ratelimit/config  # its files; or, in place of dir:
     #   xds: {address: "envoy-gateway:18001", node: default, tls: false,
@@ -541,7 +541,7 @@ envoy:
         # The class for descriptors that match no rule. Default none: on_unknown decides.
         budget: origin
         class: uncleared
-        # true books a cost above 1 whatever the answer, as a debt if need be: for
+        # true always records a cost above 1, as debt if necessary. It is for
         # gateways that report costs afterwards. Default false.
         costs_afterwards: false
         # The first rule that matches decides, for each descriptor. Default none.
@@ -560,6 +560,6 @@ envoy:
             costs_afterwards: false
             # The descriptor key whose value is the tenant. Default none.
             tenant: account
-            # The descriptor keys of a key and a priority inside the tenant. Default none.
+            # The descriptor keys for an API key and a priority within the tenant. Default none.
             tenant_key: api_key
             tenant_priority: priority

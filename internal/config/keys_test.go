@@ -157,7 +157,7 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{perHeader + "limit: 5/s, keys: {free-*: 1/s}", keyedDoor, "stands only for itself"},
 		{perHeader + "limit: 5/s, match: {path: '/users/:id'}", keyedDoor, "only * stands"},
 		{"per: {header: x-forwarded-for}, limit: 5/s", keyedDoor, "a new key for each request"},
-		{"per: {descriptor: user}, limit: 5/s", keyedDoor, "no door for Envoy"},
+		{"per: {descriptor: user}, limit: 5/s", keyedDoor, "no Envoy service"},
 		{"per: {descriptor: user}, limit: 5/s", "envoy: [{name: e, listen: '127.0.0.1:81'}]\n", ""},
 		{perHeader + "limit: 5/s", "envoy: [{name: e, listen: '127.0.0.1:81', quota: {enabled: true}}]\n", "Envoys that take quotas"},
 		{"per: {tenant: true}, limit: 5/s", keyedDoor, "all requests are one key"},

@@ -54,7 +54,7 @@ func (d *linter) withoutBudgets(path string, l *Listener) {
 // frontend lints the settings common to listeners and Envoy services.
 func (d *linter) frontend(path string, tls TLS, unknown OnUnknown) {
 	if tls.CertFile == "" {
-		d.unused(path+".tls", tls, "without cert_file: this door speaks no TLS", "min_version")
+		d.unused(path+".tls", tls, "without cert_file: TLS is off", "min_version")
 	}
 	if unknown != ToDefault && d.Given(path+".default") {
 		d.warnf(path+".default", "has no effect with on_unknown: %s", unknown)

@@ -109,9 +109,9 @@ func (d *linter) keyLimitsAtFrontends() {
 		switch {
 		case len(d.c.Envoy) > 0 || !d.c.standalone:
 		case forEnvoy:
-			d.warnf(path, "limits nothing at this node: it reads descriptors, and there is no door for Envoy")
+			d.warnf(path, "limits nothing at this node: it reads descriptors, and there is no Envoy service")
 		case p.PlanBy.From == policy.Descriptor:
-			d.warnf(path+".plans.descriptor", "has no effect at this node: there is no door for Envoy")
+			d.warnf(path+".plans.descriptor", "has no effect at this node: there is no Envoy service")
 		}
 		for j := range d.c.Listeners {
 			if !forEnvoy {
@@ -119,7 +119,7 @@ func (d *linter) keyLimitsAtFrontends() {
 			}
 		}
 		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.source != "" }) {
-			d.warnf(path+".per", "no door of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
+			d.warnf(path+".per", "no frontend of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
 		}
 		if p.CostOf != "" && p.CostOf != policy.Priced && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.Budget == p.CostOf && !w.egress }) {
 			d.warnf(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; add it to a listener's charges", p.CostOf)

@@ -134,7 +134,7 @@ func (d *linter) tenantWiring() {
 				if len(b.Classes) > 1 {
 					path += fmt.Sprintf(".classes[%d]", j)
 				}
-				d.warnf(path, "limits nothing at this node: no listener, rule or door for Envoy charges it")
+				d.warnf(path, "limits nothing at this node: no listener, rule or Envoy service charges it")
 			}
 		}
 		for _, s := range d.tenantSections(i) {
@@ -142,7 +142,7 @@ func (d *linter) tenantWiring() {
 			for _, j := range s.classes {
 				n, ok := named[Target{b.Name, b.Classes[j].Name}]
 				if !s.Fair && n <= addressIfFair && (ok || !d.c.standalone) || ok && n == noName {
-					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no door of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy door", b.Name, b.Classes[j].Name)
+					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no frontend of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy service", b.Name, b.Classes[j].Name)
 				}
 				best, charged = max(best, n), charged || ok
 			}

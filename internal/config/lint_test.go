@@ -61,7 +61,7 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 		{limit, proxy + "check: {refusal_status: 429}", "refusal_status: has no effect until check.enabled"},
 		{limit, proxy + "concurrency: {per_backend: 2, queue_timeout: 5s}", "queue_timeout: has no effect"},
 		{limit, proxy + "charges: [{budget: api, timeout: 5s}]", "timeout: has no effect"},
-		{limit, "tls: {min_version: '1.3'}", "this door speaks no TLS"},
+		{limit, "tls: {min_version: '1.3'}", "TLS is off"},
 		{limit, proxy + "on_unknown: deny, default: {class: default}, rules: [{match: {path: /a}}]", "default: has no effect with on_unknown: deny"},
 		{limit, proxy + "rules: [{match: {path: /a/*}}, {match: {path: /a/b*, method: [GET]}, cost: 5}]", "rules[1]: never decides"},
 		{limit, proxy + "rules: [{match: {path: /a/b*, method: [GET]}}, {match: {path: /a/*}}, {match: {host: a}}]", ""},

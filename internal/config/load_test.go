@@ -314,12 +314,12 @@ func TestRiskyFrontendSettingsGetWarnings(t *testing.T) {
 	frontend := "listeners: [{name: l, listen: 0.0.0.0:1, on_unknown: deny, backends: [{url: http://h}], rules: [{match: {path: /a}, budget: origin, class: hi%s}]}]\n"
 	broken := write(t, "no certificate")
 	for _, tc := range []struct{ name, text, want string }{
-		{"tenants nobody tells apart", base, "class hi bounds its tenants, but no door"},
-		{"a door without a tenant", base + fmt.Sprintf(frontend, ""), "class hi bounds its tenants, but no door"},
+		{"tenants nobody tells apart", base, "class hi bounds its tenants, but no frontend"},
+		{"a listener without a tenant", base + fmt.Sprintf(frontend, ""), "class hi bounds its tenants, but no frontend"},
 		{"a tenant of the client's choosing", base + fmt.Sprintf(frontend, ", tenant: {header: X-Key}"), "with the header X-Key: add trusted_peers"},
-		{"an open door for Envoys", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow, shadow: true}]", "anyone who reaches 0.0.0.0:2 can spend"},
+		{"an unauthenticated Envoy service", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow, shadow: true}]", "anyone who reaches 0.0.0.0:2 can spend"},
 		{"everything allowed", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow}]", "lets descriptors that no rule matches pass"},
-		{"shadow", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, shadow: true}]", "envoy door e is in shadow mode"},
+		{"shadow", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, shadow: true}]", "Envoy service e is in shadow mode"},
 		{"no certificate there", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, tls: {cert_file: /nonexistent/c, key_file: /nonexistent/k}}]", "/nonexistent/c is not there yet"},
 		{"a broken certificate", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, tls: {cert_file: " + broken + ", key_file: " + broken + "}}]", "envoy[0].tls cannot be used"},
 	} {

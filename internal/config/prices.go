@@ -276,9 +276,9 @@ func (k *checker) dollars() {
 		case p.OnlyEnvoy():
 			k.Fault(path+".limit", "is in dollars and reads a descriptor, but Envoy shows neither the model nor the answer", "remove the descriptor, and "+chargeFix)
 		case !measuring && (k.c.standalone || len(k.c.Listeners)+len(k.c.Envoy) > 0):
-			k.Fault(path+".limit", "is in dollars, but no door measures tokens", chargeFix)
+			k.Fault(path+".limit", "is in dollars, but no listener measures tokens", chargeFix)
 		case len(k.c.Envoy) > 0 || slices.ContainsFunc(k.c.Listeners, func(l Listener) bool { return l.Check.Enabled || l.Quota.Enabled }):
-			k.Warn(path, "counts nothing at checks, quotas and doors for Envoy: they see no answers")
+			k.Warn(path, "counts nothing at checks, quotas and Envoy services: they see no responses")
 		}
 	}
 }

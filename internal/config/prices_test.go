@@ -99,7 +99,7 @@ func TestDollarsThatNothingCanCountAreRefusedWithTheCause(t *testing.T) {
 	prices := func(text string) string { return pricedBase + pricedDoor + "prices: " + text + "\n" }
 	for _, c := range []struct{ text, want string }{
 		{pricedBase + pricedDoor + dollars, "there are no prices"},
-		{pricedBase + pricedModels + dollars + "listeners: [{name: g, listen: 127.0.0.1:8080, check: {enabled: true}, budget: calls}]", "no door measures tokens"},
+		{pricedBase + pricedModels + dollars + "listeners: [{name: g, listen: 127.0.0.1:8080, check: {enabled: true}, budget: calls}]", "no listener measures tokens"},
 		{pricedBase + pricedModels + pricedDoor + spend("limit: $5/day, cost_of: tokens"), "dollars come from prices"},
 		{pricedBase + pricedModels + pricedDoor + spend("limit: $5/day, keys: {a: 2000/month}"), "not in dollars"},
 		{pricedBase + pricedModels + pricedDoor + spend("limit: 5 dollars/day"), "write it as $500/month"},

@@ -149,7 +149,7 @@ func (l *Listener) summary() ListenerSummary {
 // words describes how requests that match no rule are handled.
 func (u OnUnknown) words(t Target) string {
 	if u == ToDefault && t == (Target{}) {
-		return "the budgets of a backend that has room"
+		return "the budgets of a backend that has capacity"
 	} else if u == ToDefault {
 		return fmt.Sprintf("class %s of budget %s", t.Class, t.Budget)
 	}

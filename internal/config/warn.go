@@ -54,7 +54,7 @@ func (k *checker) warn() {
 	}
 	c.warnSize(warnf)
 	if len(c.Listeners)+len(c.Envoy) == 0 {
-		warnf("there are no listeners and no doors for Envoy: this node decides nothing and lends all it has")
+		warnf("there are no listeners and no Envoy services: this node decides nothing and lends all it has")
 	}
 	sizes := c.Sizes()
 	for i := range c.Budgets {
@@ -82,19 +82,19 @@ func (k *checker) warn() {
 
 func (c *Config) warnEnvoy(e *Envoy, warnf func(string, ...any)) {
 	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 && e.RateLimit == nil {
-		warnf("envoy door %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
+		warnf("Envoy service %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
 	if e.RateLimit != nil && e.Quota.Enabled {
-		warnf("envoy door %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; give those Envoy's rate limit filter as well", e.Name, e.OnUnknown)
+		warnf("Envoy service %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; give those Envoy's rate limit filter as well", e.Name, e.OnUnknown)
 	}
 	if e.Shadow {
-		warnf("envoy door %s is in shadow mode: nothing is refused there", e.Name)
+		warnf("Envoy service %s is in shadow mode: nothing is refused there", e.Name)
 	}
 	if !e.Listen.Loopback() && e.TLS.ClientCAFile == "" {
-		warnf("envoy door %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
+		warnf("Envoy service %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
 	}
 	if r := e.RateLimit; r != nil && r.HTTP != nil && !r.HTTP.Loopback() && e.TLS.ClientCAFile != "" {
-		warnf("envoy door %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)
+		warnf("Envoy service %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)
 	}
 }
 
@@ -119,7 +119,7 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 		}
 		if r.Cost > 1 {
 			if b := c.budget(r.Budget); b != nil && r.Cost > unitsIn(b.Limit.Rate, b.BurstInForce()) {
-				warnf("listener %s, rule %d: cost %d is more than limit * burst of budget %s; every bucket must have room for one such request, so that much more may pass at once", l.Name, i, r.Cost, b.Name)
+				warnf("listener %s, rule %d: cost %d is more than limit * burst of budget %s; every bucket must fit one such request, so that much more may pass at once", l.Name, i, r.Cost, b.Name)
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"reflect"
+	"regexp"
 	"strings"
 
 	"github.com/subak-io/subak/internal/base/yamlfile"
@@ -13,8 +14,11 @@ error with its fix, and ` + "`subak config example`" + ` prints a file with all 
 In a heading, ` + "`[]`" + ` marks a list.
 
 Most fields outside of lists are also [flags and environment variables](commands.md#subak-run).
-Flags win over the environment, which wins over the file. Of several files the later one wins, and
-a list replaces a list.`
+Flags override the environment, which overrides the files. A later file overrides an earlier one, and
+replaces its lists entirely. The [glossary](../start/glossary.md) defines the terms.`
+
+// manualPage matches the path of a manual page in a field's comment, which becomes a link.
+var manualPage = regexp.MustCompile(`\bdocs/(\w+/([\w-]+)\.md)`)
 
 // fields writes the configuration reference page.
 type fields struct {
@@ -43,7 +47,8 @@ func (f fields) section(path string, t reflect.Type) {
 			continue
 		}
 		at := yamlfile.Join(path, name)
-		f.printf("* **`%s`** %s", name, f.describe("field "+at, f.of(t.Name(), field.Name, "")))
+		about := f.describe("field "+at, f.of(t.Name(), field.Name, ""))
+		f.printf("* **`%s`** %s", name, manualPage.ReplaceAllString(about, "[$2](../$1)"))
 		inner := field.Type
 		for !yamlfile.IsLeaf(inner) && (inner.Kind() == reflect.Slice || inner.Kind() == reflect.Pointer) {
 			if inner.Kind() == reflect.Slice {
@@ -55,7 +60,7 @@ func (f fields) section(path string, t reflect.Type) {
 			if f.paths[inner] == "" {
 				f.paths[inner], below = at, append(below, inner)
 			}
-			f.printf(" [Its fields](#%s).", strings.NewReplacer(".", "", "[]", "").Replace(f.paths[inner]))
+			f.printf(" [Fields](#%s).", strings.NewReplacer(".", "", "[]", "").Replace(f.paths[inner]))
 		} else if c, ok := reflect.New(inner).Interface().(yamlfile.Chooser); ok {
 			f.printf(" Values: `%s`.", strings.Join(c.Choices(), "`, `"))
 		}

@@ -69,7 +69,7 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 	case v.Kind() == reflect.Map:
 		d.table(path, n, v)
 	default:
-		panic(fmt.Sprintf("strict: no YAML for fields of type %s", v.Type()))
+		panic(fmt.Sprintf("yamlfile: no YAML for fields of type %s", v.Type()))
 	}
 }
 

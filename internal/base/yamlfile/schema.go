@@ -76,7 +76,7 @@ func SetDefaults(v reflect.Value) {
 		switch {
 		case ok:
 			if err := SetText(field, text); err != nil {
-				panic(fmt.Sprintf("strict: default %q of field %s: %v", text, f.Name, err))
+				panic(fmt.Sprintf("yamlfile: default %q of field %s: %v", text, f.Name, err))
 			}
 		case field.Kind() == reflect.Struct && !IsLeaf(field.Type()) && FieldName(f) != "":
 			SetDefaults(field)
@@ -142,7 +142,7 @@ func setBasic(v reflect.Value, text string) error {
 		}
 		v.SetInt(n)
 	default:
-		panic(fmt.Sprintf("strict: no texts for fields of type %s", v.Type()))
+		panic(fmt.Sprintf("yamlfile: no texts for fields of type %s", v.Type()))
 	}
 	return nil
 }

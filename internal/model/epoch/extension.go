@@ -44,11 +44,11 @@ func (c *content) readExtension(rest *bytes.Reader) error {
 		return err
 	}
 	if len(c.History) < 2 || c.History[len(c.History)-1] != hashOf(plain) {
-		return errors.New("epoch: the annex is not the one that the record names")
+		return errors.New("epoch: the extension does not match the hash in the record")
 	}
 	var a extension
 	if err := json.Unmarshal(plain, &a); err != nil {
-		return fmt.Errorf("epoch: decode the annex: %w", err)
+		return fmt.Errorf("epoch: decode the extension: %w", err)
 	}
 	c.Document, c.sealed = *c.Document.WithSizes(a.Sizes), true
 	return nil

@@ -165,7 +165,7 @@ func (c *comparison) size(a, b Size, defaultBurst bool) {
 		c.note("default burst", enforce.DefaultBurstFor(a.Period).String(), enforce.DefaultBurstFor(b.Period).String())
 	}
 	c.note("adapt", a.Adapt.String(), b.Adapt.String())
-	c.note("joint bucket", yes(a.SharedBucket), yes(b.SharedBucket))
+	c.note("shared bucket", yes(a.SharedBucket), yes(b.SharedBucket))
 	c.cost("typical cost", a.Typical, b.Typical)
 	c.cost("largest cost", cmp.Or(a.Largest, 1), cmp.Or(b.Largest, 1))
 }

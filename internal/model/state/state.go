@@ -43,7 +43,7 @@ var (
 )
 
 // ErrTooLarge means that the state exceeds the file size that Load accepts.
-var ErrTooLarge = errors.New("the memory is too large to be saved")
+var ErrTooLarge = errors.New("the state is too large to be saved")
 
 // ErrLocked says that another process of this node is running.
 var ErrLocked = errors.New("another process holds this data directory")
