@@ -15,50 +15,54 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// This part makes the budgets with adapt follow their origins. Each tick, for each of them:
+// This file lowers the limit of each budget with adapt to the rate that its origin can serve. Every
+// tick, for each such budget:
 //
-//	the doors' answers and the peers' reports -> package adapt -> a factor -> [share.Set.Adapt]
+//	responses seen by the frontends, and peers' reports -> package adapt -> a factor -> [share.Set.Adapt]
 //
-// The factor only lowers a share, so the bound does not depend on any of this. What is known of
-// an origin goes by the budget's name, and so outlasts epochs. A node that starts learns it from
-// its peers' rows (part.go).
+// The factor can only lower a share, so the bound on admissions does not depend on it. The state of
+// an origin is keyed by budget name, and so survives config epochs. A node that has just started
+// gets the state from its peers' gossip rows (adapt_encoding.go).
 
-// throttleCheckInterval is how often the budgets without adapt are looked at.
+// throttleCheckInterval is how often the budgets without adapt are checked for throttling by their
+// origin.
 const throttleCheckInterval = int64(time.Second)
 
-// AdaptiveBudgets is the origins of a node's budgets.
+// AdaptiveBudgets tracks the origins behind a node's budgets, and lowers the shares of the budgets
+// that have adapt.
 type AdaptiveBudgets struct {
 	node    *local.Node
 	shares  *share.Set
-	record  func(ledger.EpochID) *epoch.Record // nil if the epoch is not known
+	record  func(ledger.EpochID) *epoch.Record // returns nil for an unknown epoch
 	budgets []*adaptiveBudget
 
-	next              int // the origin that the next row begins with
+	next              int // index of the last budget considered for a row, for round-robin
 	nextThrottleCheck int64
-	throttled         map[string]Throttling // by budget
+	throttled         map[string]Throttling // by budget name
 }
 
-// adaptiveBudget is that of one budget with adapt.
+// adaptiveBudget is the state of one budget with adapt.
 type adaptiveBudget struct {
 	budget   *share.Budget
-	id       uint32 // names the budget in rows
+	id       uint32 // identifies the budget in gossip rows
 	observer *adapt.Observer
 	follower *adapt.Follower
 	state    adapt.State
-	// canaryOnly says that only this node, as a canary, has adapt. It gives way for all the others, so
-	// its factor is far too low for a cluster: it tells nobody, and forgets it with the trial.
+	// canaryOnly means that only this node has adapt, as the canary of a config change. It then
+	// compensates for the load of all nodes, so its factor is far too low for the cluster. The
+	// factor is not published, and is discarded when the trial ends.
 	canaryOnly bool
 }
 
-// newAdaptiveBudgets returns a set without budgets.
+// newAdaptiveBudgets returns an empty set, and registers its extension field of the node's rows.
 func newAdaptiveBudgets(node *local.Node, shares *share.Set, record func(ledger.EpochID) *epoch.Record) *AdaptiveBudgets {
 	s := &AdaptiveBudgets{node: node, shares: shares, record: record, throttled: map[string]Throttling{}}
 	node.Attach(ledger.TagAdapt, s.appendPart)
 	return s
 }
 
-// replace puts drafted budgets in force by calling install. They have their factors before that,
-// so that no epoch lets the whole limit through for a moment.
+// replace applies the current factors to the drafted budgets, and then calls install to put them in
+// force. In the opposite order, a new config epoch would briefly admit the full limit.
 func (s *AdaptiveBudgets) replace(now int64, rec *epoch.Record, budgets []*share.Budget, install func()) {
 	before := s.budgets
 	s.budgets = nil
@@ -91,7 +95,7 @@ func (s *AdaptiveBudgets) replace(now int64, rec *epoch.Record, budgets []*share
 	s.nextThrottleCheck = 0
 }
 
-// OffUnder reports whether an epoch is known to have a budget without adapt.
+// OffUnder reports whether the given epoch is known and contains the budget b without adapt.
 func (s *AdaptiveBudgets) OffUnder(id ledger.EpochID, b *share.Budget) bool {
 	r := s.record(id)
 	return r != nil && slices.ContainsFunc(r.Doc.Budgets, func(x epoch.Budget) bool { return x.Name == b.Name }) &&
@@ -108,7 +112,7 @@ func (s *AdaptiveBudgets) newBudget(now int64, b *share.Budget) *adaptiveBudget 
 	return o
 }
 
-// tick follows the origins. It must precede [share.Set.Settle].
+// tick updates the factor of each adaptive budget. It must be called before [share.Set.Settle].
 func (s *AdaptiveBudgets) tick(now int64) {
 	for _, o := range s.budgets {
 		o.budget.Limiter.Origin().Tally(now)
@@ -120,15 +124,15 @@ func (s *AdaptiveBudgets) tick(now int64) {
 	}
 }
 
-// settings counts only the ceilings of the nodes that this one hears, because only their requests
-// are in the sums.
+// settings returns the estimator's settings. Their limit is the sum of the ceilings of the live
+// nodes only, because the reports cover only the requests of those nodes.
 func (o *adaptiveBudget) settings() adapt.Settings {
 	b := o.budget
 	var live allocator.Rate
 	for _, ceiling := range b.View.Ceilings {
 		live = min(live+ceiling, b.Doc.Spec.Budget)
 	}
-	if live == 0 { // no rate could be a part of that
+	if live == 0 { // a factor of a zero limit would be meaningless
 		live = b.Doc.Spec.Budget
 	}
 	return adapt.Settings{Limit: int64(live), Written: int64(b.Doc.Spec.Budget), Min: b.Adapt.MinPPM, Latency: b.Adapt.Latency}
@@ -139,15 +143,15 @@ func (s *AdaptiveBudgets) enforce(o *adaptiveBudget, state adapt.State) {
 	s.shares.Adapt(o.budget, max(state.Factor, o.budget.Adapt.MinPPM), state.Until)
 }
 
-// busy reports whether all peers need a row every tick.
+// busy reports whether some budget has a report that all peers need every tick.
 func (s *AdaptiveBudgets) busy() bool {
 	return slices.ContainsFunc(s.budgets, (*adaptiveBudget).busy)
 }
 
 func (o *adaptiveBudget) busy() bool { return !o.canaryOnly && o.follower.Busy() }
 
-// State returns what the node enforces of a budget with adapt, and why. Its instants are of the
-// lease clock. ok is false for any other budget.
+// State returns the factor that the node enforces for a budget with adapt, and the reason for it.
+// Its timestamps are on the lease clock. ok is false for a budget without adapt.
 func (s *AdaptiveBudgets) State(b *share.Budget) (state adapt.State, ok bool) {
 	for _, o := range s.budgets {
 		if o.budget.Name == b.Name {
@@ -157,13 +161,14 @@ func (s *AdaptiveBudgets) State(b *share.Budget) (state adapt.State, ok bool) {
 	return adapt.State{Factor: adapt.One}, false
 }
 
-// Throttling says that an origin refuses what this node admits of a budget without adapt.
+// Throttling describes an origin that rejects requests which this node admitted under a budget
+// without adapt.
 type Throttling struct {
-	Fraction int64 // of the admitted units, in millionths
-	Since    int64 // on the lease clock
+	Fraction int64 // throttled fraction of the admitted units, in millionths
+	Since    int64 // when throttling began, on the lease clock
 }
 
-// Throttling reports whether a budget without adapt has lately been throttled by its origin.
+// Throttling reports whether the origin of a budget without adapt has recently throttled requests.
 func (s *AdaptiveBudgets) Throttling(b *share.Budget) (t Throttling, ok bool) {
 	t, ok = s.throttled[b.Name]
 	return t, ok

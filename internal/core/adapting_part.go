@@ -8,14 +8,17 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// A row's part has, for some budgets with adapt, four bytes that name the budget and then its
-// report. They do not depend on the epoch, so a canary and the others still follow one origin.
+// The adapt extension field of a gossip row is a list of entries: a four-byte budget id, followed
+// by that budget's [adapt.Report]. The id does not depend on the config epoch, so a canary and the
+// other nodes still share one estimate.
 
-// maxAdaptBytes is the size in bytes from which a part takes no further report, so that the row stays
-// one datagram. The budgets then take turns, which delays their reports and loses nothing.
+// maxAdaptBytes is the size of the extension field at which no further report is added, so that the
+// row fits in one datagram. The budgets then rotate, which delays their reports but loses no
+// counts.
 const maxAdaptBytes = 512
 
-// appendPart writes the reports of the busy budgets. That of an idle one would tell nobody anything.
+// appendPart appends the reports of the busy budgets. The report of an idle budget has no new
+// information.
 func (s *AdaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
 	end := len(dst) + maxAdaptBytes
 	for range s.budgets {
@@ -30,7 +33,7 @@ func (s *AdaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
 	return dst
 }
 
-// merge takes in the reports of a peer's row.
+// merge passes the adapt reports in a peer's row to the budgets that they belong to.
 func (s *AdaptiveBudgets) merge(now int64, row *ledger.Row) {
 	if len(s.budgets) == 0 {
 		return

@@ -12,7 +12,8 @@ import (
 
 var settings = adapt.Settings{Limit: 100 * adapt.One}
 
-// newTestBudgets returns origins that have each had so many requests throttled.
+// newTestBudgets returns adaptive budgets whose origins have each throttled the given number of
+// requests.
 func newTestBudgets(incarnation uint64, origins, throttled int) *AdaptiveBudgets {
 	s := &AdaptiveBudgets{node: &local.Node{CountDrop: func(string) {}}}
 	for id := range origins {

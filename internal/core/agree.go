@@ -10,29 +10,30 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// This part tells operators whether peers allocate from the same facts as this
-// node. No decision depends on it.
+// This file shows operators whether peers compute their allocations from the same inputs as this
+// node. No decision depends on the result.
 //
-// A node's digest is the sum of the content hashes of the rows in its view. Two nodes
-// rarely have the same rows at the same moment, but each row lists the rows that its
-// publisher had heard. The receiver adds up the hashes of exactly those and compares.
+// A node's digest is the sum of the content hashes of the gossip rows in its view. Two nodes rarely
+// hold the same rows at the same moment, but each row lists the rows that its publisher had
+// received. The receiver adds up the hashes of exactly those rows, and compares the sum with the
+// digest.
 
-// agreementTracker compares the digests of peers with this node's.
+// agreementTracker compares the allocation inputs of peers with this node's, by their digests.
 type agreementTracker struct {
 	node      *local.Node
 	shares    *share.Set
 	histories []rowHistory     // by NodeID
-	content   []allocator.Rate // scratch of the hashes
+	content   []allocator.Rate // scratch buffer for hashing
 	digest    uint32
 	digestAt  uint64 // shares.ViewChanges when digest was computed
 }
 
-// newAgreementTracker returns a tracker that has seen no row.
+// newAgreementTracker returns a tracker with an empty history.
 func newAgreementTracker(node *local.Node, shares *share.Set) *agreementTracker {
 	return &agreementTracker{node: node, shares: shares}
 }
 
-// currentDigest returns the digest of the present view, including this node's next row.
+// currentDigest returns the digest of this node's view of all rows, including its own next row.
 func (a *agreementTracker) currentDigest() uint32 {
 	if at := a.shares.ViewChanges(); at != a.digestAt {
 		a.digest, a.digestAt = a.sumViews(), at
@@ -40,7 +41,8 @@ func (a *agreementTracker) currentDigest() uint32 {
 	return a.digest
 }
 
-// recordOwn records this node's row and reports whether its content has changed.
+// recordOwn records a row that this node publishes, and reports whether its content differs from
+// the previous row's.
 func (a *agreementTracker) recordOwn(r *ledger.Row) (changed bool) {
 	t := a.historyOf(r.Node)
 	before := t.hash
@@ -48,8 +50,8 @@ func (a *agreementTracker) recordOwn(r *ledger.Row) (changed bool) {
 	return t.hash != before
 }
 
-// merge checks the digest of a peer's row. If some rows that it lists have not
-// arrived, the check is repeated with that peer's next row.
+// merge records a peer's row and checks its digest. If some of the rows that it lists have not
+// arrived, the check is repeated when that peer's next row arrives.
 func (a *agreementTracker) merge(now int64, r *ledger.Row) {
 	t := a.historyOf(r.Node)
 	own := a.rowHash(r)
@@ -63,33 +65,33 @@ func (a *agreementTracker) merge(now int64, r *ledger.Row) {
 	}
 }
 
-// agrees reports whether a peer's rows matched within the last term.
+// agrees reports whether a peer's digest matched within the last loan term.
 func (a *agreementTracker) agrees(now int64, id ledger.NodeID) bool {
 	at := a.historyOf(id).agreed
 	return at != 0 && now-at <= a.node.Term.Nanoseconds()
 }
 
-// pendingRow is a row that could not be judged yet, and its content's hash.
+// pendingRow is a row whose digest could not be checked yet, with the hash of its content.
 type pendingRow struct {
 	row  *ledger.Row
 	hash uint32
 }
 
-// compare compares a row's digest with this node's copies of the rows that it lists.
-// It returns false if one is missing.
+// compare checks a row's digest against this node's copies of the rows that it lists. It returns
+// false if one of those copies is missing.
 func (a *agreementTracker) compare(now int64, r *ledger.Row, sum uint32) (decided bool) {
 	if len(a.shares.Budgets()) == 0 { // a cluster with only key limits allocates nothing
 		a.historyOf(r.Node).agreed = now
 		return true
 	}
-	live := a.shares.Budgets()[0].View.Live // as of the last pass
+	live := a.shares.Budgets()[0].View.Live // as of the last control pass
 	for i, m := range a.node.Epoch.Roster {
 		if m.ID == r.Node || !live[i] || int(m.ID) >= len(r.Heard) {
 			continue
 		}
 		hash, ok := a.historyOf(m.ID).find(r.Heard[m.ID])
 		if !ok {
-			return false // too old, or not here yet
+			return false // that row is too old, or has not arrived yet
 		}
 		sum += hash
 	}
@@ -117,7 +119,8 @@ func (a *agreementTracker) sumViews() (sum uint32) {
 	return sum
 }
 
-// rowHash is the hash of a published row's content.
+// rowHash returns the hash of a row's content. It caches the result for rows that share their
+// sections.
 func (a *agreementTracker) rowHash(r *ledger.Row) uint32 {
 	t := a.historyOf(r.Node)
 	if t.sections != nil && share.SameMemory(t.sections, r.Sections) {
@@ -136,7 +139,7 @@ func (a *agreementTracker) hashOf(r *ledger.Row) uint32 {
 	return contentHash(a.node.Dir.Name(r.Node), a.content)
 }
 
-// contentHash condenses what a row brings to the allocation.
+// contentHash hashes a node's inputs to the allocation: its name, ceilings and demand.
 func contentHash(name string, content []allocator.Rate) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name))
@@ -148,17 +151,17 @@ func contentHash(name string, content []allocator.Rate) uint32 {
 	return h.Sum32()
 }
 
-// rowHistoryLen is how many rows of each node are remembered: a few seconds' worth.
+// rowHistoryLen is the number of rows per node whose hashes are kept. They cover a few seconds.
 const rowHistoryLen = 64
 
-// rowHistory remembers the newest rows of one node.
+// rowHistory is a ring buffer with the hashes of one node's newest rows.
 type rowHistory struct {
 	rows [rowHistoryLen]rowHashEntry
 	next int
-	// agreed is when a row of the node last matched, lease clock; 0 for never.
+	// agreed is when a digest of the node last matched, on the lease clock; 0 for never.
 	agreed   int64
 	waiting  pendingRow
-	sections []ledger.Section // of the newest row, and their hash
+	sections []ledger.Section // sections of the newest row; hash is their hash
 	hash     uint32
 }
 
@@ -167,7 +170,7 @@ type rowHashEntry struct {
 	hash  uint32
 }
 
-// historyOf returns the memory of a node's rows.
+// historyOf returns the row history of a node, and creates it if necessary.
 func (a *agreementTracker) historyOf(id ledger.NodeID) *rowHistory {
 	for int(id) >= len(a.histories) {
 		a.histories = append(a.histories, rowHistory{})
@@ -180,8 +183,8 @@ func (w *rowHistory) add(h ledger.Heard, hash uint32) {
 	w.next++
 }
 
-// find returns the hash of a row. A row that never arrived is assumed to match its
-// two neighbours if those are equal.
+// find returns the hash of a row. If the row never arrived but the rows before and after it have
+// equal hashes, it is assumed to have that hash too.
 func (w *rowHistory) find(h ledger.Heard) (uint32, bool) {
 	after := w.at(1)
 	for i := 1; i <= rowHistoryLen; i++ {
@@ -199,5 +202,5 @@ func (w *rowHistory) find(h ledger.Heard) (uint32, bool) {
 	return 0, false
 }
 
-// at is the i-th newest.
+// at returns the i-th newest entry, counting from 1.
 func (w *rowHistory) at(i int) *rowHashEntry { return &w.rows[(w.next-i+rowHistoryLen)%rowHistoryLen] }

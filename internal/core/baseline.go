@@ -13,13 +13,14 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// The testbed compares the protocol with two baselines. Neither lends, borrows or
-// waits. Both publish their demand, so meters, gossip and views are the product's.
+// The testbed compares the loan protocol with two simpler baselines, which never lend, borrow or
+// wait. Both still publish their demand, so they use the same meters, gossip and views as the
+// product.
 const (
 	// BaselineStatic enforces the node's base, whatever the demand.
 	BaselineStatic = "static"
-	// BaselineNaive enforces the target from the node's own view at once, and shares
-	// out the bases of nodes that it cannot see. Nodes whose views differ exceed the budget.
+	// BaselineNaive immediately enforces the target computed from the node's own view, and
+	// redistributes the bases of unreachable nodes. Nodes whose views differ exceed the budget.
 	BaselineNaive = "naive"
 )
 
@@ -38,8 +39,8 @@ type baseline struct {
 	naive bool
 }
 
-// View shows a static node only itself, and spreads the whole budget over the nodes
-// that a naive one sees.
+// View implements [share.Source]. A static node sees only itself. For a naive node, the entire
+// budget is spread over the live nodes.
 func (s baseline) View(b *Budget) *ledger.View {
 	view := b.View
 	view.Pressures = nil

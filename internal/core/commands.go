@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Apply is [change.Tracker.Apply], followed by a row.
+// Apply calls [change.Tracker.Apply] and publishes a gossip row if the change succeeds.
 func (c *Core) Apply(now int64, wallMillis uint64, ch Change) (Plan, error) {
 	c.endExpiredIncarnation(now)
 	p, err := c.changes.Apply(now, ch)
@@ -19,19 +19,20 @@ func (c *Core) Apply(now int64, wallMillis uint64, ch Change) (Plan, error) {
 	return p, c.announce(now, wallMillis, err)
 }
 
-// Promote is [change.Tracker.Promote], followed by a row.
+// Promote calls [change.Tracker.Promote] and publishes a gossip row if it succeeds.
 func (c *Core) Promote(now int64, wallMillis uint64) (ledger.EpochID, error) {
 	id, err := c.changes.Promote(now)
 	return id, c.announce(now, wallMillis, err)
 }
 
-// Abandon is [change.Tracker.Abandon], followed by a row.
+// Abandon calls [change.Tracker.Abandon] and publishes a gossip row if it succeeds.
 func (c *Core) Abandon(now int64, wallMillis uint64) (Plan, error) {
 	p, err := c.changes.Abandon(now)
 	return p, c.announce(now, wallMillis, err)
 }
 
-// announce runs a pass unless the change failed with err, which it returns.
+// announce runs a control pass if err is nil, so that peers see the change promptly. It returns
+// err.
 func (c *Core) announce(now int64, wallMillis uint64, err error) error {
 	if err == nil {
 		c.wakeDue = c.pass(now, wallMillis, true)
@@ -39,20 +40,20 @@ func (c *Core) announce(now int64, wallMillis uint64, err error) error {
 	return err
 }
 
-// Freeze sets the kill switch. While it is on, the node returns to its base, which
-// needs no peer.
+// Freeze sets the kill switch. While the switch is on, the node stops trading capacity and returns
+// to its base share, which depends on no peer.
 func (c *Core) Freeze(now int64, wallMillis uint64, on bool) {
 	c.quotas.freeze(on)
 	c.node.Urgent = true
 	c.pass(now, wallMillis, true)
 }
 
-// Stow is [share.Set.Stow]. Call it when the doors are closed, and before Leave: a node without a
-// rate keeps no tokens.
+// Stow calls [share.Set.Stow]. Call it after the frontends are closed, and before Leave, because a
+// bucket whose rate falls to zero loses its tokens.
 func (c *Core) Stow(now int64) Stowed { return c.shares.Stow(now) }
 
-// Leave publishes zero demand from now on, which releases all borrowed capacity. With
-// takeover it also begins the handover of the base.
+// Leave makes the node publish zero demand, which releases all borrowed capacity. With takeover, it
+// also starts handing the node's base over to its peers.
 func (c *Core) Leave(now int64, wallMillis uint64) {
 	c.leaving = true
 	c.node.Ledger.Leave()
@@ -62,8 +63,8 @@ func (c *Core) Leave(now int64, wallMillis uint64) {
 	c.pass(now, wallMillis, true)
 }
 
-// SetFile changes [Config].File. Affected limiters are replaced as in a change of epoch. An
-// error changes nothing.
+// SetFile replaces [Config].File. The affected limiters are replaced in the same way as for a new
+// config epoch. If SetFile returns an error, nothing has changed.
 func (c *Core) SetFile(now int64, file epoch.File) error {
 	before := c.node.File
 	if c.node.File = file; !c.shares.Resized(c.changes.Document()) {
@@ -78,12 +79,15 @@ func (c *Core) SetFile(now int64, file epoch.File) error {
 	return nil
 }
 
-// ReserveKnown is [quotaGuard.ReserveKnown]. Call it before the first Turn.
+// ReserveKnown reserves, for ttl, only the quotas that the previous incarnation is known to have
+// delegated to proxies, instead of the entire base. It returns the rate of each budget that the
+// proxies may keep using. Call it before the first Turn.
 func (c *Core) ReserveKnown(now int64, former map[string]FormerQuotas, ttl time.Duration) map[string]allocator.Rate {
 	return c.quotas.reserveKnown(now, former, ttl)
 }
 
-// Chunked returns what carries values of any size to peers. The next Turn sends them.
+// Chunked returns the transport for messages that are too large for a row. The next Turn sends the
+// queued messages.
 func (c *Core) Chunked() *chunked.Transport { return c.chunks }
 
 // TryDisk saves the state now and reports whether that worked.

@@ -1,29 +1,69 @@
-// Package core makes all decisions of a node. It has no clocks, sockets, files or
-// goroutines: its caller supplies the time and the packets. Package node runs one core
-// in real time, and the simulators run many in virtual time.
+// Package core is the control loop of a node: it measures demand, decides how much of each budget
+// the node may admit, and exchanges that state with its peers. It has no clocks, sockets, files or
+// goroutines. The caller supplies the time and the packets: package node runs one core in real
+// time, and the simulators run many in virtual time.
 //
-// Start with order.go, which lists the steps and the reason for their order. The work
-// is done by these packages, each of which imports only ones listed after it:
+// # The control loop
 //
-//	member  nodes that join, leave and crash, where no operator lists them
-//	change  changes of configuration: making, adopting and spreading epochs
-//	life    the state file, and other processes with this node's name
-//	rows    packets in and out
-//	parcel  values of any size, for one peer
-//	agree   whether peers see the same facts (for display)
-//	adapting  how much of a limit its origin takes
-//	steering  which backend gets the admitted requests
-//	quota   capacity assigned to Envoys (a hook of share)
-//	tenants one part for a tenant over all nodes (usage.go, with packages allowance and credits)
-//	share   demand -> targets -> loans -> the limiter's schedule
-//	joint   saved tokens that move between the buckets of nodes
-//	demand  the limiter's counters -> demand
-//	local   the node's name, ledger and epoch
+// Each node owns a fixed part of every budget, its base. It lends the base that it does not need to
+// other nodes, as leases called loans, and borrows when it needs more. Once per tick it gossips a
+// row: its demand and its loans. [Core.Turn] in order.go runs the steps below. Start there; it
+// gives the reason for the position of each step.
 //
-// Instants are nanoseconds of the lease clock (package clock). The wall clock only
-// keeps the sequence numbers of all nodes close together, and dates allowances.
+//	step                                    where
+//	measure each class's demand             package demand, called by share.Set.Sample (share/share.go)
+//	merge the rows of peers                 receive.go, into package ledger
+//	compute a target for each class, node   share/target.go, with package allocator
+//	lend, recall and release                share.Set.Settle (share/target.go) calls ledger.Ledger.Settle
+//	program the limiters                    share/install.go, into package enforce
+//	save the state                          local/disk.go
+//	send the row                            publish in order.go, then rows/send.go
 //
-// One goroutine owns a Core. Only the limiters and planes of its budgets are shared.
+// timing.go decides when the meters are read and when a row is due.
+//
+// # Where a class borrows
+//
+// There is no request for a loan. Every node runs the same allocator on the demand in the rows, and
+// so computes the same targets. Borrowing has two levels:
+//
+//   - Between classes, in the allocator: Set.allocate in share/target.go gives a class a target
+//     above its reserve if other classes leave theirs unused.
+//   - Between nodes, in the ledger: the targets of a node's classes are added up. A node whose
+//     total is below its base lends the difference in its next row, to nodes whose totals are above
+//     their bases.
+//
+// share/install.go then splits the node's share (base, minus loans out, plus loans in) over the
+// classes, according to their targets.
+//
+// # Subpackages
+//
+//	share       demand -> targets -> loans -> the limiter's schedule
+//	demand      the limiter's counters -> demand
+//	rows        sending and receiving rows and epochs
+//	chunked     messages of any size to one peer
+//	change      configuration changes: creating, adopting and distributing epochs
+//	membership  automatic joining, leaving and removal of crashed nodes
+//	local       the node's name, ledger and epoch, its state file, and duplicate nodes
+//	drift       detection of peers whose clocks drift too much for loans
+//	tenants     fair sharing between the tenants of a class, across all nodes
+//	allowance   totals per day or month, across all nodes
+//	steering    choice of the backend for admitted requests
+//	loop        running a function on the goroutine that owns the core
+//
+// # Other files
+//
+//	commands.go, inspect.go   commands for a core, and read-only accessors
+//	obstacle.go, remedy.go    readiness, and what to do about unreachable nodes
+//	accounts.go               connects tenants, credits and allowances to the loop
+//	credits.go                repays classes that have lent capacity
+//	quota*.go                 protects capacity that is delegated to Envoy proxies
+//	adapt*.go                 lowers limits to what their origins can serve (package adapt)
+//	agreement.go              checks whether peers allocate from the same inputs, for display
+//
+// Timestamps are nanoseconds on the lease clock (package clock). The wall clock only keeps the
+// sequence numbers of all nodes close together, and selects the windows of allowances.
+//
+// One goroutine owns a Core. Other goroutines may use only the limiters and planes of its budgets.
 package core
 
 import (
@@ -42,24 +82,24 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Types of the parts that every caller needs.
+// Aliases for the types of subpackages that most callers need.
 type (
 	// Budget is one budget's working state.
 	Budget = share.Budget
-	// Change is an operator's request.
+	// Change is an operator's request to change the configuration.
 	Change = change.Change
-	// Plan says what a change does.
+	// Plan describes the effect of a Change.
 	Plan = change.Plan
-	// Stowed is the saved tokens that a life leaves to the next one.
+	// Stowed holds the stored tokens that a stopping node passes to its next incarnation.
 	Stowed = share.Stowed
 	// EachOutbox is an Outbox that can send each peer a different packet.
 	EachOutbox = rows.EachNetwork
 )
 
-// ErrNotSaved is the one error of a change after which it may still come into force.
+// ErrNotSaved is the only error after which a configuration change may still take effect.
 var ErrNotSaved = change.ErrNotSaved
 
-// Outbox is how a core acts on the world.
+// Outbox performs a core's I/O: sending packets and saving state.
 type Outbox interface {
 	rows.Network
 	// Save returns when the state is durable.
@@ -69,12 +109,12 @@ type Outbox interface {
 // Config configures a core.
 type Config struct {
 	Self string // a node outside the roster is an observer and enforces 0
-	Inc  uint64 // this life's incarnation, above Stored.Incarnation
-	// Weight is what the node asks for under automatic membership; 0 for the default.
+	Inc  uint64 // the incarnation (run) of this process; above Stored.Incarnation
+	// Weight is the weight that the node requests under automatic membership; 0 for the default.
 	Weight int64
-	// Tick is the usual time between two rows, and GapMin the shortest.
+	// Tick is the usual interval between two gossip rows, and GapMin is the minimum interval.
 	Tick, GapMin time.Duration
-	// FirstTick is the instant of the first row; 0 means at once.
+	// FirstTick is the time of the first gossip row; 0 means immediately.
 	FirstTick int64
 	// These fields are passed to [ledger.Config].
 	Term, Live time.Duration
@@ -83,33 +123,35 @@ type Config struct {
 	Bootstrap  bool
 	Durable    bool
 	Stored     *ledger.Stored
-	// Stowed is a result of [Core.Stow] that no other core is given. It counts only if it is of
-	// the life that saved Stored.
+	// Stowed is a result of [Core.Stow], and must not be given to any other core. It is ignored
+	// unless it comes from the incarnation that saved Stored.
 	Stowed Stowed
-	// KeepsBase lets a node that has lost its lease use its base until it hears the others again.
+	// KeepsBase lets a node whose membership lease has expired keep using its base until it reaches
+	// its peers again.
 	KeepsBase bool
-	// NewIncarnation returns an incarnation above floor that no other process of this name uses.
+	// NewIncarnation returns an incarnation above floor that no other process with this name uses.
 	NewIncarnation func(floor uint64) (uint64, error)
-	// DelegatedBefore is how long Envoys may still spend quotas of a former life. The
-	// node does not use its base during that time.
+	// DelegatedBefore is how long Envoys may still spend quotas that a previous incarnation
+	// delegated to them. The node does not use its base during that time.
 	DelegatedBefore time.Duration
-	// Baseline replaces the protocol by one that it is compared with (baseline.go).
-	// It must be empty unless the build has the tag baseline.
+	// Baseline replaces the loan protocol with a simpler one, for comparisons (baseline.go). It
+	// must be empty unless the build has the tag baseline.
 	Baseline string
-	// File is what this node's own file says. Its sizes count where the epoch has none.
+	// File is this node's own configuration file. Its periods and costs apply if the epoch
+	// specifies none.
 	File epoch.File
 	// CoarseClock is passed to the limiters.
 	CoarseClock bool
 	Usage       Usage
 	// CountDrop counts unusable packets and failed actions by reason.
 	CountDrop func(reason string)
-	// Installed, if set, is called on the owner's goroutine after the budgets were
-	// replaced. Replaced limiters admit nothing by then, so doors must look them up again.
-	// The slice and the budgets' names, documents, limiters and planes never change.
+	// Installed, if set, is called on the core's goroutine after the budgets have been replaced.
+	// The old limiters admit nothing by then, so frontends must look up the new ones. The slice,
+	// and each budget's name, document, limiter and plane, are immutable.
 	Installed func(budgets []*Budget)
 }
 
-// Core connects the parts and decides when they run.
+// Core connects the components of the control loop and decides when each runs.
 type Core struct {
 	cfg       Config
 	node      *local.Node
@@ -140,7 +182,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	if err != nil {
 		return nil, fmt.Errorf("core: %w", err)
 	}
-	rec.Epoch, rec.Doc = e, doc // the caller may have pointers to these
+	rec.Epoch, rec.Doc = e, doc // keep the caller's pointers to e and doc valid
 	self := dir.Intern(cfg.Self)
 	node := &local.Node{
 		Name: cfg.Self, ID: self, Dir: dir, Epoch: e, Pos: e.Position(self),

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// The tests here need the core's insides. Those of whole clusters are in chaos/scenarios.
+// These tests need access to the core's internals. Tests of entire clusters are in chaos/scenarios.
 
 func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testing.T) {
 	t.Parallel()
@@ -35,7 +35,7 @@ func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testin
 	if n := readings(2*time.Second, 100); n < 75 {
 		t.Errorf("%d readings in 2 s under load, want 100", n)
 	}
-	readings(30*time.Second, 0) // until the estimate is zero
+	readings(30*time.Second, 0) // wait until the demand estimate is zero
 	if n := readings(2*time.Second, 0); n > 25 {
 		t.Errorf("%d readings in 2 s without demand again, want 20", n)
 	}
@@ -45,7 +45,7 @@ func TestANodeWithoutLoansSettlesOnlyBudgetsThatNeedALoan(t *testing.T) {
 	t.Parallel()
 	p, b := threeNodes(t)
 	p.ticks(10)
-	b.full = true // so it lends nothing, and stays quiet
+	b.full = true // with a full disk the node cannot lend, so it stays without loans
 	looksAgain := func() bool {
 		p.ticks(30)
 		view := &b.core.Budgets()[1].View
@@ -65,7 +65,7 @@ func TestAStatusRequestDoesNotHideAFailedPeerFromAnIdleBudget(t *testing.T) {
 	t.Parallel()
 	p, b := threeNodes(t)
 	p.ticks(30)
-	for range 30 { // the peers are silent
+	for range 30 { // the peers send nothing
 		p.now += int64(testTick)
 		_, _ = b.core.Explain(p.now, b.core.Budgets()[0], 0, 0)
 		b.core.pass(p.now, uint64(p.now/1e6), true)
@@ -90,7 +90,8 @@ func TestMalformedPacketsChangeNothing(t *testing.T) {
 			packet = packet[:rng.IntN(len(packet))]
 		}
 		to := p.boxes[rng.IntN(5)].core
-		if _, ok := to.rows.Decode(p.now, "n004", packet); !ok { // a readable one is a forgery, which the gossip key keeps out
+		// A packet that still decodes would be a forgery, which the gossip key prevents.
+		if _, ok := to.rows.Decode(p.now, "n004", packet); !ok {
 			to.Receive(p.now, "n004", packet)
 		}
 	}

@@ -13,34 +13,37 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// This part remembers what the classes of a budget have lent and borrowed, so that the
-// allocator can pay lenders back.
+// This file tracks how much each class of a budget has lent to and borrowed from the other classes,
+// so that the allocator can repay the lenders.
 //
-// Nodes with different balances would compute different targets, and leave capacity unused
-// between them. So the first live node of the roster counts, and the others copy its rows.
-// All publish the balances, from which a restarted node learns them. They only move targets:
-// a wrong balance costs fairness, never the bound.
+// Nodes with different balances would compute different targets, and leave capacity unused. So only
+// the first live node of the membership roster updates the balances, and the other nodes copy them
+// from its gossip rows. All nodes publish the balances, so a restarted node can recover them.
+// Balances only shift targets: a wrong balance is unfair, but cannot cause the limit to be
+// exceeded.
 //
-// A row's part is a zigzag varint for each class of each budget with credits, in the epoch's
-// order.
+// The row's extension field has one zigzag varint for each class of each budget with credits, in
+// the epoch's order.
 
 const (
-	// A balance is the time in which the whole budget earns it. It is sent in steps of grain.
+	// A balance is expressed as the time that the entire budget needs to earn it. It is sent in
+	// multiples of creditGrain.
 	creditGrain   = 100 * time.Microsecond
 	maxCreditCode = 1 << 34
 
-	// A class asks for its balance within repayTicks. That is slow beside the delay of rows
-	// and loans, so repayment ends without overshoot.
+	// A class may claim its balance at a rate that repays it in repayTicks. That is slow compared
+	// with the delay of gossip and loans, so repayment does not overshoot.
 	repayTicks = 16
 )
 
-// classCredits is the balances at one node.
+// classCredits holds this node's copy of the credit balances of all classes.
 type classCredits struct {
 	node      *local.Node
 	shares    *share.Set
 	accounts  []creditAccount
 	countedAt int64
-	// A node that has just started publishes nothing until it has copied a peer or waited.
+	// A node that has just started publishes no balances until it has copied them from a peer, or
+	// has waited for one loan term.
 	initialized bool
 	waited      time.Duration
 }
@@ -50,12 +53,13 @@ type creditAccount struct {
 	balances []time.Duration // by class; positive for a lender
 }
 
-// newClassCredits returns a book without budgets.
+// newClassCredits returns a tracker without budgets.
 func newClassCredits(node *local.Node, shares *share.Set) *classCredits {
 	return &classCredits{node: node, shares: shares}
 }
 
-// replace follows a replacement of the budgets. Classes keep their balances by name.
+// replace switches to the budgets of a new epoch. A class keeps its balance if its name and its
+// budget's name are unchanged.
 func (b *classCredits) replace(now int64, budgets []*share.Budget) {
 	kept := map[[2]string]time.Duration{}
 	for _, a := range b.accounts {
@@ -76,7 +80,8 @@ func (b *classCredits) replace(now int64, budgets []*share.Budget) {
 	b.apply()
 }
 
-// tick counts what was lent since the last tick, unless a peer does that.
+// tick adds the capacity lent since the last tick to the balances, unless this node copies them
+// from a peer.
 func (b *classCredits) tick(now int64) {
 	if len(b.accounts) == 0 {
 		return
@@ -101,7 +106,7 @@ func (b *classCredits) tick(now int64) {
 	b.apply()
 }
 
-// source returns the row to copy from, or nil.
+// source returns the peer's row that this node copies the balances from, or nil if there is none.
 func (b *classCredits) source(now int64) *ledger.Row {
 	for _, m := range b.node.Epoch.Roster {
 		if m.ID == b.node.ID {
@@ -115,7 +120,7 @@ func (b *classCredits) source(now int64) *ledger.Row {
 	return nil
 }
 
-// merge copies the balances of a peer's row, if this node follows that peer.
+// merge copies the balances from a peer's row, if that peer is this node's source.
 func (b *classCredits) merge(now int64, row *ledger.Row) {
 	if len(b.accounts) == 0 {
 		return
@@ -131,7 +136,7 @@ func (b *classCredits) merge(now int64, row *ledger.Row) {
 	b.apply()
 }
 
-// read takes all balances from a part, or none.
+// read decodes the balances from a row's extension field. On an error it changes nothing.
 func (b *classCredits) read(part []byte) bool {
 	r, accounts := decode.VarintReader{Rest: part}, slices.Clone(b.accounts)
 	for i := range accounts {
@@ -148,7 +153,7 @@ func (b *classCredits) read(part []byte) bool {
 	return !r.Failed
 }
 
-// appendPart appends the balances to a row's part.
+// appendPart appends the balances to a row's extension field.
 func (b *classCredits) appendPart(_ int64, dst []byte) []byte {
 	if b.initialized {
 		for _, a := range b.accounts {
@@ -160,7 +165,8 @@ func (b *classCredits) appendPart(_ int64, dst []byte) []byte {
 	return dst
 }
 
-// apply gives the allocators the balances, rounded as peers read them.
+// apply passes the balances to the allocators, rounded as on the wire so that all nodes use the
+// same values.
 func (b *classCredits) apply() {
 	for _, a := range b.accounts {
 		rates := make([]allocator.Rate, len(a.balances))

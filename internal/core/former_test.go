@@ -7,15 +7,15 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// A node without memory whose clock was set back meets one former life after the
-// other, each higher than its own (timed adversary, seed 1110); one of them had met
-// another and had gone above it as this one does (seeds 1224, 1695).
+// A node without persisted state whose clock was set back sees several of its earlier incarnations
+// in turn, each higher than its own (timed adversary, seed 1110). One of those incarnations had
+// itself jumped above an earlier one, as this node does (seeds 1224, 1695).
 func TestEarlierIncarnationsAreNotMistakenForADuplicateNode(t *testing.T) {
 	t.Parallel()
-	const step = time.Hour // how far a new life begins above the one seen
+	const step = time.Hour // how far a new incarnation starts above the one that was seen
 	for _, c := range []struct {
 		name  string
-		above []time.Duration // the first life, by former lives
+		above []time.Duration // how far each earlier incarnation is above the node's first one
 		lives int
 	}{
 		{"below the next life", []time.Duration{time.Minute, 20 * time.Minute}, 1},
@@ -27,7 +27,7 @@ func TestEarlierIncarnationsAreNotMistakenForADuplicateNode(t *testing.T) {
 			h := p.boxes[0]
 			first := h.core.Ledger().HighestOwn()
 			for _, above := range c.above {
-				former := *p.boxes[1].core.Ledger().PeerRow(h.core.node.ID) // as that life's own row
+				former := *p.boxes[1].core.Ledger().PeerRow(h.core.node.ID) // replayed as a row of that earlier incarnation
 				former.Inc = first + uint64(above/time.Millisecond)<<ledger.IncarnationRandomBits
 				former.Seq++
 				if got := h.core.Ledger().Merge(p.now, &former); got == ledger.OwnNameHigher {

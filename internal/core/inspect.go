@@ -17,7 +17,7 @@ func (c *Core) Budgets() []*Budget { return c.shares.Budgets() }
 // Epoch returns the config epoch that the core works under.
 func (c *Core) Epoch() *ledger.Epoch { return c.node.Epoch }
 
-// Document returns the content of the adopted epoch. It must not be changed.
+// Document returns the configuration of the adopted epoch. The caller must not modify it.
 func (c *Core) Document() *epoch.Document { return c.changes.Document() }
 
 // Active returns the epoch that this node activated last.
@@ -32,57 +32,60 @@ func (c *Core) NodeName(id ledger.NodeID) string { return c.node.Dir.Name(id) }
 // Ledger returns the core's ledger, which is never replaced. Callers must only read it.
 func (c *Core) Ledger() *ledger.Ledger { return c.node.Ledger }
 
-// PeerTraffic is [share.Set.PeerTraffic].
+// PeerTraffic calls [share.Set.PeerTraffic].
 func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
 	return c.shares.PeerTraffic(id, b, class)
 }
 
-// Accounts returns the tenants and allowances.
+// Accounts returns the node's accounting of tenants, credits and allowances.
 func (c *Core) Accounts() *Accounts { return c.accounts }
 
 // Steering returns the node's steered listeners.
 func (c *Core) Steering() *steering.Set { return c.steering }
 
-// Adapting returns what is known of the budgets' origins.
+// Adapting returns the state of the origins behind the budgets.
 func (c *Core) Adapting() *AdaptiveBudgets { return c.adapting }
 
 // Frozen reports whether the kill switch is on.
 func (c *Core) Frozen() bool { return c.quotas.isFrozen() }
 
-// Clock returns what is known of the rate of a peer's lease clock.
+// Clock returns the proven bounds on the rate of a peer's lease clock.
 func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds {
 	return c.clocks.drift.Bounds(now, int(id))
 }
 
-// Duplicate returns what is known of another process of this name.
+// Duplicate returns the sightings of another process with this node's name.
 func (c *Core) Duplicate() local.Duplicate { return c.identity.Duplicate() }
 
-// Record returns an epoch that is remembered here, in force or not, or else nil.
+// Record returns the epoch with the given id if it is cached here, whether or not it is in force.
+// Otherwise it returns nil.
 func (c *Core) Record(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) }
 
-// StateOutdated is [local.Identity.MemoryOld].
+// StateOutdated calls [local.Identity.StateOutdated].
 func (c *Core) StateOutdated(now int64) bool { return c.identity.StateOutdated(now) }
 
-// Unsaved reports whether saving fails, and whether that keeps rows from being sent.
+// Unsaved reports whether saving the state fails, and whether that failure prevents the node from
+// sending rows.
 func (c *Core) Unsaved() (failing, silent bool) {
 	return c.disk.Failing(), c.disk.Failing() && c.disk.Behind()
 }
 
-// State is [rows.Exchange.State].
+// State calls [rows.Exchange.State].
 func (c *Core) State() []byte { return c.rows.State() }
 
-// Agrees is [agree.agreementTracker.Agrees].
+// Agrees reports whether a peer was seen to allocate from the same inputs as this node within the
+// last loan term.
 func (c *Core) Agrees(now int64, id ledger.NodeID) bool { return c.agreement.agrees(now, id) }
 
-// Progress is [change.Tracker.Progress].
+// Progress calls [change.Tracker.Progress].
 func (c *Core) Progress(now int64) change.Progress { return c.changes.Progress(now) }
 
-// SupersededBy is [change.Tracker.SupersededBy].
+// SupersededBy calls [change.Tracker.SupersededBy].
 func (c *Core) SupersededBy(id ledger.EpochID) (change.Superseded, bool) {
 	return c.changes.SupersededBy(id)
 }
 
-// Explain is [share.Set.Explain].
+// Explain calls [share.Set.Explain].
 func (c *Core) Explain(now int64, b *Budget, class, position int) (share.Explanation, error) {
 	return c.shares.Explain(now, b, class, position, c.Frozen())
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/subak-io/subak/internal/core/membership"
 )
 
-// endExpiredIncarnation begins a new life if this one's lease has run out. It comes before anything
-// else that the core does, because the peers may have declared the old life dead
-// (rule "lease-is-final").
+// endExpiredIncarnation starts a new incarnation if the membership lease of the current one has
+// expired. It must run before any other work of the core, because peers may have declared the old
+// incarnation dead (rule "lease-is-final").
 func (c *Core) endExpiredIncarnation(now int64) {
 	led := c.node.Ledger
 	if now < c.node.Until || led.Standing().Superseded || c.members.Outlives(now) {
@@ -27,20 +27,20 @@ func (c *Core) endExpiredIncarnation(now int64) {
 	c.node.Urgent = true
 }
 
-// Withdraw is [membership.Manager.Withdraw] and returns [membership.Manager.Departure]. Call it
-// until the node may stop.
+// Withdraw calls [membership.Manager.Withdraw] and returns [membership.Manager.Departure]. Call it
+// repeatedly until the result says that the node may stop.
 func (c *Core) Withdraw(now int64) membership.Departure {
 	c.members.Withdraw(now)
 	c.accounts.allowances.Withdraw()
 	stage := c.members.Departure(now)
 	if stage == membership.Last && c.disk.Behind() {
-		c.disk.Save() // or its next life would wait for the members that it has seen leave
+		c.disk.Save() // otherwise the next incarnation would wait for members that have already left
 	}
 	return stage
 }
 
-// StandAside says whether the node admits nothing for now. It goes on with the protocol, so that
-// its lineage can regain a majority.
+// StandAside sets whether the node temporarily admits nothing. The node keeps running the protocol,
+// so that its lineage (its side of the cluster) can regain a majority.
 func (c *Core) StandAside(now int64, aside bool) {
 	if c.node.Aside != aside {
 		c.node.Aside = aside
@@ -48,27 +48,29 @@ func (c *Core) StandAside(now int64, aside bool) {
 	}
 }
 
-// Membership is [membership.Manager.Status].
+// Membership calls [membership.Manager.Status].
 func (c *Core) Membership(now int64) membership.Status { return c.members.Status(now) }
 
-// LeaseEnd returns when this life ends unless its peers hear it; math.MaxInt64 for never.
+// LeaseEnd returns when this incarnation's membership lease expires unless peers renew it;
+// math.MaxInt64 for never.
 func (c *Core) LeaseEnd() int64 { return c.node.Until }
 
-// Names returns how many names of nodes this core has met. It keeps memory for each.
+// Names returns the number of distinct node names that this core has seen. Each name uses memory
+// for the lifetime of the core.
 func (c *Core) Names() int { return c.node.Dir.Len() }
 
-// Retire stops the limiters and closes the allowances of a core that another one replaces.
-// It saves the allowances, so call it before the other one is made.
+// Retire stops the limiters and closes the allowances of a core that is being replaced. It saves
+// the allowances, so call it before creating the new core.
 func (c *Core) Retire(now int64) {
 	c.shares.Retire(now)
 	c.accounts.allowances.Retire()
 }
 
-// Majority is [membership.Manager.Majority].
+// Majority calls [membership.Manager.Majority].
 func (c *Core) Majority(now int64) bool { return c.members.Majority(now) }
 
 // HasState is [membership.Manager.HasState].
 func (c *Core) HasState(id ledger.NodeID) bool { return c.members.HasState(id) }
 
-// EpochForJoiner is [change.Tracker.ForJoiner].
+// EpochForJoiner calls [change.Tracker.ForJoiner].
 func (c *Core) EpochForJoiner() *ledger.Epoch { return c.changes.ForJoiner() }

@@ -8,33 +8,34 @@ import (
 	"github.com/subak-io/subak/internal/core/allowance"
 )
 
-// Obstacle is why a node should get no traffic.
+// Obstacle is a reason why a node is not ready for traffic.
 type Obstacle uint8
 
-// The obstacles. If several hold, the first one is reported.
+// The obstacles. If several apply, the first one in this list is reported.
 const (
 	NoObstacle    Obstacle = iota
-	Leaving                // it is stopping
-	Yielded                // to another process of its name
-	Superseded             // by a later life
-	Aside                  // its lineage has no majority, and another one serves
-	Fenced                 // it has lost its lease
-	Outside                // the roster does not list it, or the change that does is pending
-	StateOutdated          // its state file was an old copy
-	Quarantined            // its former life's loans may still run
-	Unproved               // too few witnesses know of its start
-	Returning              // with takeover: no majority has voted for it since its start
-	ChangePending          // it has its base only once the adopted epoch is active
-	NothingLeft            // neither it nor the nodes that it hears have any capacity
-	CountsUnsaved          // it cannot save what it spends of the allowances, nor go on without
-	CountsMissing          // it has yet to get its first part of the allowances
+	Leaving                // the node is shutting down
+	Yielded                // the node has given way to another process with its name
+	Superseded             // a later incarnation of the node exists
+	Aside                  // the node's lineage has no majority, and another lineage is serving
+	Fenced                 // the node's membership lease has expired
+	Outside                // the node is not in the roster, or the change that adds it is pending
+	StateOutdated          // the node's state file was an outdated copy
+	Quarantined            // loans of the previous incarnation may not have expired yet
+	Unproved               // too few peers have confirmed the node's start
+	Returning              // with takeover: no majority has voted for the node since it started
+	ChangePending          // the node gets its base only when the adopted epoch becomes active
+	NothingLeft            // neither the node nor any reachable peer has capacity
+	CountsUnsaved          // the node cannot save its use of the allowances, and cannot continue without saving
+	CountsMissing          // the node has not yet obtained its first part of the allowances
 )
 
-// Obstacle decides whether the node should get traffic. It goes by the capacity that the node
-// has and only then looks for the cause, so a cause that nobody foresaw cannot pass for ready.
+// Obstacle returns why the node should get no traffic, or NoObstacle. It first checks whether the
+// node has capacity, and only then looks for a cause, so that an unforeseen cause cannot make the
+// node appear ready.
 //
-// A node that is without its base and could only borrow is not ready either. That halts a
-// rolling restart before it has taken the bases of the lenders too.
+// A node that lacks its base and could only borrow is not ready either. That halts a rolling
+// restart before the lenders have lost their bases too.
 func (c *Core) Obstacle(now int64) Obstacle {
 	switch o := c.rateObstacle(now); {
 	case o != NoObstacle:
@@ -77,20 +78,21 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 	case pending && !c.keptBase():
 		return ChangePending
 	case c.canBorrow() || !c.hasLimits():
-		return NoObstacle // the configuration or takeover leaves it no base of its own
+		return NoObstacle // the node has no base by configuration or because of takeover
 	}
 	return NothingLeft
 }
 
-// HasCapacity reports whether the node may use a part of some budget. One is enough, because
-// a budget that a pending change adds has no capacity at any node.
+// HasCapacity reports whether the node has capacity in at least one budget. One is enough, because
+// a budget that is added by a pending change has no capacity at any node.
 func (c *Core) HasCapacity(now int64) bool {
 	return now < c.node.ScheduleEnd() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
 		return b.Doc.Tenant == nil && c.node.Ledger.Ceiling(now, b.Index) > 0
 	})
 }
 
-// keptBase reports whether the node has a base from before the pending change, or gets none from it.
+// keptBase reports whether the node still has a base from before the pending config change, or gets
+// no base under that change anyway.
 func (c *Core) keptBase() bool {
 	return c.node.Ledger.HasBase() ||
 		!slices.ContainsFunc(c.node.Epoch.Budgets, func(b ledger.BudgetBase) bool { return b.Base[c.node.Pos] > 0 })
@@ -102,7 +104,7 @@ func (c *Core) canBorrow() bool {
 	})
 }
 
-// hasLimits is false if the operator wants nothing admitted, or there are no budgets.
+// hasLimits reports whether any budget has a limit above zero.
 func (c *Core) hasLimits() bool {
 	return slices.ContainsFunc(c.Budgets(), func(b *Budget) bool { return b.Doc.Spec.Budget > 0 })
 }

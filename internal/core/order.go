@@ -3,8 +3,8 @@ package core
 // This file is the order of a node's steps. Each comment gives the reason for a step's
 // position, and order_test.go checks the order from outside.
 
-// Turn does the work that is due and returns the latest instant for the next call.
-// news says that a packet or a command has arrived since the last turn.
+// Turn does the work that is due, and returns the time by which it must be called again. hasInput
+// means that a packet or a command has arrived since the last call.
 func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	tick := c.timing.takeTick(now)
 	c.node.WallMillis = wallMillis
@@ -18,12 +18,13 @@ func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	return min(c.timing.sampleDue, c.timing.tickDue, c.wakeDue, c.chunks.Flush(now))
 }
 
-// pass brings every decision up to date and returns when the next pass is due.
+// pass runs one iteration of the control loop, and returns when the next one is due.
 func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	c.endExpiredIncarnation(now)
 
-	// 2. Retry what had to wait: an epoch, a distrusted peer, the disk, rows that
-	// were delayed for quotas. All of these are inputs of step 3.
+	//   2. Do the periodic work, and retry what was deferred: adopting an epoch, trusting a peer's
+	//     clock again, saving to disk, and merging rows that were delayed for Envoy quotas. All of
+	//     these are inputs of step 3.
 	if tick {
 		c.shares.Tick(now)
 		c.changes.Tick(now)
@@ -33,13 +34,13 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 		c.clocks.check(now)
 		c.disk.Retry(now)
 		c.steering.Tick(now, c.leaving)             // the backends' health is an input of step 4
-		c.adapting.tick(now)                        // and so is what the origins take
-		c.accounts.tick(now, wallMillis, c.leaving) // the curves of tenants are an input of step 4
+		c.adapting.tick(now)                        // the rate that each origin can serve is an input of step 4
+		c.accounts.tick(now, wallMillis, c.leaving) // the demand curves of tenants are an input of step 4
 	}
 	c.quotas.advance(now, c.shares, c.merge)
 
-	// 3. Advance proof, quarantine, votes and activation. They set the ceiling that
-	// step 4 shares out.
+	//   3. Advance the confirmation of this node's start, its quarantine, takeover votes and epoch
+	//     activation. They determine the ceiling that step 4 distributes.
 	c.node.Ledger.Control(now)
 	c.timing.noteStanding()
 	c.node.Urgent = c.node.Urgent || c.node.Ledger.VotesDue(now)
@@ -52,12 +53,13 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	if due {
 		c.publish(now, wallMillis)
 	} else {
-		c.shares.Install(now) // step 7 alone
+		c.shares.Install(now) // only step 7, since no row is sent
 	}
 	return max(min(wake, c.node.Ledger.NextEvent(now)), now+1)
 }
 
-// publish sends a row. A wrong order above costs time; here it can exceed the budget.
+// publish builds and sends a gossip row. A wrong order of steps 1 to 4 only causes delay, but a
+// wrong order of the steps here can exceed the budget.
 func (c *Core) publish(now int64, wallMillis uint64) {
 	led, urgent := c.node.Ledger, c.node.Urgent
 	c.node.Urgent, c.timing.published = false, now
@@ -68,29 +70,29 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 		c.disk.Save()
 	}
 
-	// 6. Build the row. The ledger counts its loans as given only from here on, so
-	// an earlier step 7 would miss them.
+	//   6. Build the row. The ledger counts the row's loans as granted only from this point, so
+	//     step 7 must come afterwards to take them into account.
 	led.SetDigest(c.agreement.currentDigest())
 	row := led.Publish(now, wallMillis/uint64(c.cfg.Tick.Milliseconds()))
 	quiet := led.Quiet()
 	if !quiet {
-		c.shares.MarkAll() // the row may lend more of any budget
+		c.shares.MarkAll() // the row may have increased the loans of any budget
 	}
 
-	// 7. Update the limiters, before a peer can use what the row gives away
-	// (rule "lower-first").
+	//   7. Lower the limiters before a peer can use the capacity that the row gives away (rule
+	//     "lower-first").
 	//mutant:lower-first early
 	c.shares.Install(now)
 	if row == nil {
-		return // a later life of this node exists
+		return // a later incarnation of this node exists
 	}
 	c.node.WriteParts(now, row)
 	if c.agreement.recordOwn(row) {
 		c.rows.Wake(now)
 	}
 
-	// 8. Save the state, so that a restart knows what the row promised
-	// (rule "save-first").
+	//   8. Save the state, so that a restarted node honors the row's commitments (rule
+	//     "save-first").
 	if c.disk.Behind() && !c.disk.Save() {
 		c.cfg.CountDrop("state-not-saved")
 		return
@@ -100,5 +102,5 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	c.rows.Send(now, row, urgent, quiet && !c.hasReports())
 }
 
-// hasReports says that rows carry measurements which all peers need every tick.
+// hasReports reports whether this node's rows carry measurements that all peers need every tick.
 func (c *Core) hasReports() bool { return c.steering.Busy() || c.adapting.busy() }

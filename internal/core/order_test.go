@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// The numbers in the messages are those of the steps in order.go.
+// The numbers in the failure messages refer to the steps in order.go.
 
 func threeNodes(t *testing.T) (*testNetwork, *testNode) {
 	p := newTestNetwork(t, documentWith(3, 2), func(c *Config) { c.Durable = true })

@@ -11,41 +11,44 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// This part keeps a node from giving away capacity that it has assigned to Envoys.
+// This file prevents a node from giving away capacity that it has delegated to Envoy proxies.
 //
-// A quota is carved out of a limiter. An Envoy enforces it until it expires and cannot
-// be stopped sooner, so everything that would lower the share below it waits:
+// A quota is a part of a limiter's rate that is delegated to an Envoy. The Envoy enforces the quota
+// until it expires, and cannot be stopped sooner. So every action that would lower the node's share
+// below its quotas must wait:
 //
-//   - The node neither lends nor releases carved capacity ([quotaGuard.Floor]).
-//   - A row that recalls it is merged later, as if the network were slow ([quotaGuard.shouldDelay]).
-//     The loan still ends with its term, and no quota outlasts that.
-//   - An epoch that lowers the base or drops the budget is adopted at once, but
-//     acknowledged only when the quotas have expired ([quotaGuard.Replace]).
-//   - The kill switch returns loans once no quota needs them ([quotaGuard.Freeze]).
-//   - A new life does not use its base until the former life's quotas have expired,
-//     unless it knows what they were ([quotaGuard.ReserveKnown]).
+//   - The node neither lends nor releases delegated capacity ([quotaGuard.Floor]).
+//   - A peer's row that recalls delegated capacity is merged later, as if the network were slow
+//     ([quotaGuard.shouldDelay]). The loan still ends with its term, and no quota lasts beyond
+//     that.
+//   - An epoch that lowers the base or removes the budget is adopted immediately, but acknowledged
+//     only after the quotas have expired ([quotaGuard.Replace]).
+//   - The kill switch returns loans only when no quota depends on them ([quotaGuard.freeze]).
+//   - A restarted node does not use its base until the quotas of its previous incarnation have
+//     expired, unless their sizes are known ([quotaGuard.reserveKnown]).
 //
-// Meanwhile [quotaGuard.Entitle] limits renewals, so no wait is longer than a quota's time
-// to live. Capacity can still vanish at once, when the node meets a twin or finds a
-// lender's clock wrong. Limiter.CarveShort counts those cases.
+// Meanwhile [quotaGuard.Entitle] limits renewals, so no wait is longer than a quota's time to live.
+// Capacity can still vanish immediately, when the node detects a duplicate of itself or a lender
+// with a drifting clock. Limiter.CarveShort counts those cases.
 
 // quotaGuard implements [share.Quotas] for one node.
 type quotaGuard struct {
 	node    *local.Node
 	source  share.Source
 	budgets []*share.Budget
-	steps   []ledger.Step // scratch of allowed
+	steps   []ledger.Step // scratch buffer for allowed
 
 	delayed   map[ledger.NodeID]delayedRow
 	frozen    bool  // the kill switch is on
-	freezing  bool  // but not yet in the ledger
-	formerEnd int64 // when the former life's quotas have expired
+	freezing  bool  // the kill switch is on, but not yet applied to the ledger
+	formerEnd int64 // when the previous incarnation's quotas expire
 	resumed   resumedQuotas
 }
 
-// newQuotaGuard returns the guard of a node whose former life's quotas last until formerEnd.
+// newQuotaGuard returns the guard of a node whose previous incarnation's quotas last until
+// formerEnd.
 func newQuotaGuard(node *local.Node, source share.Source, formerEnd int64) *quotaGuard {
-	node.Ledger.DeferPortions(formerEnd) // the reserve for those quotas covers only the base
+	node.Ledger.DeferPortions(formerEnd) // the capacity reserved for those quotas covers only the base
 	return &quotaGuard{node: node, source: source, formerEnd: formerEnd, delayed: map[ledger.NodeID]delayedRow{}}
 }
 
@@ -54,7 +57,7 @@ func (g *quotaGuard) allowed(now int64, b *share.Budget) []ledger.Step {
 	return g.steps
 }
 
-// own returns the part of the share that remains when all loans in have ended.
+// own returns the part of the node's share that remains after all borrowed capacity has expired.
 func (g *quotaGuard) own(now int64, b *share.Budget) allocator.Rate {
 	if g.node.Pos < 0 {
 		return 0
@@ -74,21 +77,24 @@ func (g *quotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
 	}
 	steps := g.allowed(now, b)
 	ceiling, _ := g.node.Ledger.Fallback(b.Index)
-	if borrowed := steps[0].Rate - steps[len(steps)-1].Rate; borrowed > 0 { // only a target above the ceiling keeps loans
+	// The node keeps borrowed capacity only while its target is above its ceiling.
+	if borrowed := steps[0].Rate - steps[len(steps)-1].Rate; borrowed > 0 {
 		keep = ceiling + borrowed - spareAboveQuotas(now, steps, b.Limiter.CarvedProfile(now))
 	}
 	return keep + roundingMargin(b, ceiling)
 }
 
-// roundingMargin covers the grain of loans and releases, a millionth of the budget.
+// roundingMargin returns a margin for the rounding of loans and releases, whose granularity is a
+// millionth of the budget.
 func roundingMargin(b *share.Budget, ceiling allocator.Rate) allocator.Rate {
 	return max(ceiling>>16, b.Doc.Spec.Budget>>20) + 1
 }
 
-// spareAboveQuotas returns how far all steps could fall and still cover the quotas.
+// spareAboveQuotas returns by how much all steps of the schedule could fall and still cover the
+// delegated quotas.
 func spareAboveQuotas(now int64, steps []ledger.Step, profile []enforce.Hold) allocator.Rate {
 	minSpare, from := allocator.Rate(math.MaxInt64), now
-	for _, s := range steps { // a step is tightest where it begins
+	for _, s := range steps { // quotas only expire, so a step's margin is smallest at its start
 		minSpare = min(minSpare, s.Rate-delegatedAt(profile, from))
 		from = s.Until
 	}
@@ -114,7 +120,7 @@ func (g *quotaGuard) Entitle(now int64, b *share.Budget, plan []enforce.Step) {
 	}
 	maxRate := b.Total[g.node.Pos]
 	if g.frozen {
-		maxRate = min(plan[len(plan)-1].Total, b.Lowered(g.own(now, b))) // without loans
+		maxRate = min(plan[len(plan)-1].Total, b.Lowered(g.own(now, b))) // the share without borrowed capacity
 	}
 	if b.Paused() || b.ShedTo() > 0 && !g.frozen {
 		maxRate = b.ShedTarget(g.node.Pos)
@@ -149,13 +155,14 @@ func (g *quotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 		case share.Named(old, b.Name) != nil:
 			g.deferAck(now, b.Limiter, g.own(now, b))
 		case now < g.formerEnd && g.node.Pos >= 0:
-			// The former life assigned at most its base, plus loans that the lenders wait for.
+			// The previous incarnation delegated at most its base, plus borrowed capacity. The
+			// lenders wait for their loans to expire, so only the base must be reserved.
 			b.Limiter.Reserve(now, g.node.Base(b.Index), g.formerEnd)
 		}
 	}
 }
 
-// deferAck delays acknowledging the epoch until the quotas fit into rate
+// deferAck delays the acknowledgement of the epoch until the delegated quotas have shrunk to rate
 // (rule "recall-before-ack").
 func (g *quotaGuard) deferAck(now int64, l *enforce.Limiter, rate allocator.Rate) {
 	for _, delegated := range slices.Backward(l.CarvedProfile(now)) {

@@ -14,11 +14,11 @@ type delayedRow struct {
 	packet []byte
 }
 
-// shouldDelay reports whether a row must not be merged yet, because it recalls carved
-// capacity. The newest such row of each peer is kept for Advance.
+// shouldDelay reports whether a peer's row must not be merged yet, because it recalls capacity that
+// is delegated to a proxy. It keeps the newest such row of each peer, which advance retries.
 func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
 	if before := g.node.Ledger.PeerRow(row.Node); before == nil || !isNewerRow(row, before) {
-		return false // it recalls nothing
+		return false // a first or outdated row recalls nothing
 	}
 	if x, ok := g.delayed[row.Node]; ok && !isNewerRow(row, x.row) {
 		return true
@@ -36,7 +36,8 @@ func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set 
 
 func isNewerRow(a, b *ledger.Row) bool { return a.Inc > b.Inc || a.Inc == b.Inc && a.Seq > b.Seq }
 
-// freeze sets the kill switch. Turning it on reaches the ledger through Advance.
+// freeze sets the kill switch. Turning it on takes effect in the ledger only in advance, once no
+// quota depends on a loan.
 func (g *quotaGuard) freeze(on bool) {
 	g.frozen, g.freezing = on, on
 	if !on {
@@ -47,10 +48,10 @@ func (g *quotaGuard) freeze(on bool) {
 // isFrozen reports whether the kill switch is on.
 func (g *quotaGuard) isFrozen() bool { return g.frozen }
 
-// advance retries the delayed rows and the kill switch. It also marks the budgets
-// that have quotas, because those change without any row.
+// advance retries the delayed rows and a pending kill switch. It also marks the budgets that have
+// quotas as stale, because quotas change without any row arriving.
 func (g *quotaGuard) advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
-	if len(g.delayed) > 0 { // sorting allocates
+	if len(g.delayed) > 0 { // avoid the allocation of sorting in the common case
 		for _, id := range slices.Sorted(maps.Keys(g.delayed)) {
 			merge(now, g.delayed[id].row, g.delayed[id].packet)
 		}
@@ -80,14 +81,15 @@ func (g *quotaGuard) needsLoans(now int64) bool {
 	})
 }
 
-// recallsDelegated reports whether merging row would leave less than is carved.
+// recallsDelegated reports whether merging row would lower the node's share below the capacity that
+// it has delegated to proxies.
 func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Row) bool {
 	before, after := g.node.Ledger.Foresee(b.Index, row)
 	if before.Amount == 0 || now >= before.End {
 		return false
 	}
 	if after.Amount < before.Amount || after.End < before.End {
-		b.Limiter.Pin(now) // its schedule has the loan until the next turn, so no quota may grow meanwhile
+		b.Limiter.Pin(now) // the limiter's schedule includes the loan until the next turn, so stop quotas from growing
 	}
 	profile := b.Limiter.CarvedProfile(now)
 	if len(profile) == 0 {
@@ -102,7 +104,7 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 		}
 		return false
 	}
-	// The share falls only where a loan ends, so those instants are enough to check.
+	// The share falls only when a loan ends, so it is enough to check those times.
 	if check(now) || after.End > now && check(after.End) {
 		return true
 	}
@@ -114,7 +116,7 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 	return false
 }
 
-// recalled returns how much the delayed rows will take away.
+// recalled returns the total capacity that the delayed rows will take away when they are merged.
 func (g *quotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
 	for _, x := range g.delayed {
 		before, after := g.node.Ledger.Foresee(b.Index, x.row)
@@ -123,7 +125,7 @@ func (g *quotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
 	return sum
 }
 
-// loanReductionAt returns by how much a loan has shrunk at t.
+// loanReductionAt returns by how much the loan after is smaller than the loan before, at time t.
 func loanReductionAt(t int64, before, after ledger.Leased) allocator.Rate {
 	at := func(x ledger.Leased) allocator.Rate {
 		if t < x.End {

@@ -10,30 +10,31 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// A new life that knows the former life's quotas reserves only those, and lets the
-// Envoys renew them. That is safe even in quarantine: the quarantine waits for capacity
-// that the former life lent, and capacity that it assigned from its base was not lent.
+// If a restarted node knows the quotas of its previous incarnation, it reserves only those and lets
+// the Envoys renew them. That is safe even during the restart quarantine: the quarantine waits for
+// capacity that the previous incarnation lent, and base capacity that it delegated was not lent.
 
-// FormerQuotas is what the former life is known to have carved of a budget when it ended.
+// FormerQuotas describes the quotas of one budget that the previous incarnation had delegated to
+// proxies when it ended.
 type FormerQuotas struct {
-	Delegated allocator.Rate // at most
-	// Own is the part of it that was still being renewed and rested on no loan, at least.
-	// Carvers must not take over more.
+	Delegated allocator.Rate // an upper bound on their total
+	// Own is a lower bound on the part of Delegated that was still being renewed and did not depend
+	// on a loan. Proxies must not carry over more than this.
 	Own allocator.Rate
 }
 
-// resumedQuotas records the call of ReserveKnown.
+// resumedQuotas records the result of reserveKnown.
 type resumedQuotas struct {
-	former map[string]FormerQuotas // by budget, within the base
+	former map[string]FormerQuotas // by budget name; capped at the base
 	epoch  ledger.EpochID
 	inc    uint64
-	until  int64 // of the reserve
-	// measuredAt: until then the demand of Envoys that come back may not be measured yet.
+	until  int64 // when the reservation ends
+	// measuredAt is the time by which the demand of reconnecting Envoys will have been measured.
 	measuredAt int64
 }
 
-// reserveKnown reserves the former life's quotas for ttl, instead of the whole base.
-// It returns how much of each budget the Envoys may take over.
+// reserveKnown reserves the previous incarnation's quotas for ttl, instead of the entire base. It
+// returns the rate of each budget that the Envoys may carry over.
 func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl time.Duration) map[string]allocator.Rate {
 	own := map[string]allocator.Rate{}
 	if g.node.Pos < 0 {
@@ -52,10 +53,10 @@ func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl
 	return own
 }
 
-// Extend implements [share.Quotas] for a proved node in quarantine. While the reserve
-// lasts, the steps include all of it, because the limiter subtracts it again.
-// With takeover, the former life may have lent its hard part and assigned its soft part,
-// so nothing is added.
+// Extend implements [share.Quotas] for a restarted node that peers have confirmed but that is still
+// in quarantine. While the reservation lasts, the steps include all of it, because the limiter
+// subtracts it again. With takeover nothing is added, because the previous incarnation may have
+// lent the hard part of its base and delegated the soft part.
 func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []ledger.Step {
 	r := &g.resumed
 	f := r.former[b.Name]
@@ -78,7 +79,8 @@ func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []l
 	return steps
 }
 
-// keepDelegated lets Envoys renew their quotas, up to the node's share without loans.
+// keepDelegated lets Envoys renew their current quotas, up to the node's share without borrowed
+// capacity.
 func keepDelegated(now int64, b *share.Budget, plan []enforce.Step) {
 	delegated := make([]allocator.Rate, b.Classes())
 	b.Limiter.Carved(now, delegated)

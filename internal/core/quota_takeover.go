@@ -9,17 +9,18 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// With takeover, the soft part and portions are steps that end like loans, so no quota
-// outlasts them. This file covers the ways in which they could end sooner.
+// With takeover, the soft part of a node's base and the portions that it has taken over from other
+// nodes expire like loans, so no quota lasts beyond them. This file handles the cases in which that
+// capacity could end sooner.
 
-// hasVotes reports whether the node's own part of b depends on votes.
+// hasVotes reports whether the node's own part of the budget depends on takeover votes.
 func (g *quotaGuard) hasVotes(now int64, b *share.Budget) bool {
 	return g.node.Ledger.Parts(now, b.Index) != ledger.Parts{}
 }
 
-// awaitQuotas delays the ledger's two steps that take effect at once and lower the share:
-// the acknowledgement that follows a new roster, and the handover. The limiter stays
-// pinned until this pass has installed their result.
+// awaitQuotas delays, until the quotas have expired, the two ledger actions that lower the share
+// immediately: acknowledging a new roster, and handing over the base at shutdown. The limiter stays
+// pinned until this pass has installed the new schedule.
 func (g *quotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	led := g.node.Ledger
 	if led.AwaitsVotes() {
@@ -38,8 +39,8 @@ func (g *quotaGuard) handsOver(now int64, b *share.Budget) bool {
 	return b.Doc.TakeoverPPM != nil && g.node.Ledger.Tenure(now).Leaving
 }
 
-// floorWithVotes is Floor. A new loan lowers all steps, and a quota may reach into a late
-// one that has only the hard part.
+// floorWithVotes implements Floor for a budget with takeover. A new loan lowers every step of the
+// schedule, and a quota may last into a late step that has only the hard part of the base.
 func (g *quotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
 	steps, profile := g.allowed(now, b), b.Limiter.CarvedProfile(now)
 	ceiling, keep := g.node.Ledger.Own(now, b.Index)
@@ -50,7 +51,8 @@ func (g *quotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
 	return keep - spareAboveQuotas(now, steps[:last+1], profile) + roundingMargin(b, ceiling)
 }
 
-// frozenShare is what the node could enforce at the given time without loans and portions.
+// frozenShare returns the rate that the node could enforce at the given time without borrowed or
+// taken-over capacity.
 func (g *quotaGuard) frozenShare(now, at int64, b *share.Budget) allocator.Rate {
 	ceiling, unlent := g.node.Ledger.Own(now, b.Index)
 	p := g.node.Ledger.Parts(at, b.Index)
@@ -64,8 +66,9 @@ func (g *quotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
 	})
 }
 
-// delegableWithVotes is how much of a step may go to quotas, of at most most. Each step
-// leaves room for what the node should still lend, or long quotas would block that forever.
+// delegableWithVotes returns how much of a schedule step may be delegated as quotas, up to maxRate.
+// Each step excludes the capacity that the node still has to lend, because long quotas would
+// otherwise block that loan forever.
 func (g *quotaGuard) delegableWithVotes(now int64, b *share.Budget, st *enforce.Step, maxRate allocator.Rate) allocator.Rate {
 	switch {
 	case g.handsOver(now, b):

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/core/local"
 )
 
-// Receive takes one packet from a peer; the next Turn acts on it. An unusable packet
-// is counted and treated as lost, which is always safe.
+// Receive processes one packet from a peer; the next Turn acts on it. An unusable packet is counted
+// and treated as lost, which is always safe.
 func (c *Core) Receive(now int64, from string, packet []byte) {
 	c.endExpiredIncarnation(now)
 	m, ok := c.rows.Decode(now, from, packet)
@@ -37,7 +37,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	}
 }
 
-// ReceiveState takes the result of a peer's [Core.State].
+// ReceiveState processes the result of a peer's [Core.State].
 func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 	for p, err := range wire.Packets(blob) {
 		if err != nil {
@@ -48,7 +48,8 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 	}
 }
 
-// merge gives a row to the ledger and, if the ledger accepts it, to each part that reads rows.
+// merge passes a peer's row to the ledger and, if the ledger accepts it, to each component that
+// reads rows.
 func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 	if c.members.Ignores(row) || c.quotas.shouldDelay(now, row, packet, c.shares) {
 		return
@@ -75,13 +76,13 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 		c.adapting.merge(now, row)
 		c.clocks.observe(now, row)
 		if underWay && c.node.Ledger.HeldFrom(row.Node) < borrowed {
-			c.node.Urgent = true // the lender cannot acknowledge before it hears this
+			c.node.Urgent = true // the lender cannot acknowledge the epoch until it sees that the loan has shrunk
 		}
 		if underWay && c.node.Epoch.Auto && before != nil && before.Epoch != row.Epoch {
-			c.node.Urgent = true // the peer has dropped the rows that came before the epoch did
+			c.node.Urgent = true // the peer discarded the rows that arrived before it had the epoch
 		}
 		if back {
-			c.node.Urgent = true // a returning peer waits to learn that it was heard
+			c.node.Urgent = true // a returning peer is waiting for confirmation that its row arrived
 		}
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)
@@ -97,11 +98,11 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 func (c *Core) overtaken(now int64) {
 	if !c.Duplicate().Yielded {
 		c.identity.Overtaken(now)
-		c.shares.InstallAll(now) // the base is unusable from now on
+		c.shares.InstallAll(now) // this incarnation may not use its base any more
 	}
 }
 
-// clockMonitor watches the rates of the peers' clocks.
+// clockMonitor checks the peers' clocks for drift.
 type clockMonitor struct {
 	node  *local.Node
 	drift *drift.Detector
@@ -116,8 +117,8 @@ func (c clockMonitor) observe(now int64, row *ledger.Row) {
 	}
 }
 
-// check stops loans with peers whose clocks drift by more than
-// rule "drift-margin" allows, until the evidence is a minute old. They stay members.
+// check suspends loans with each peer whose clock drifts by more than rule "drift-margin" allows,
+// until the evidence is a minute old. Such peers remain members.
 func (c clockMonitor) check(now int64) {
 	for _, m := range c.node.Epoch.Roster {
 		bad := c.drift.Verdict(now, int(m.ID)) != drift.Within

@@ -6,23 +6,24 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Remedy is what can end the wait for the nodes that are not heard. All advice follows it.
+// Remedy is the action that ends a wait for unreachable nodes. All advice to operators is based on
+// it.
 type Remedy uint8
 
 // The remedies.
 const (
 	NobodySilent Remedy = iota
-	Removal             // the members remove them
-	Forgetting          // an operator can declare them dead
-	Return              // they are half of a roster or more, so nobody can remove them
+	Removal             // the members will remove the unreachable nodes automatically
+	Forgetting          // an operator can declare the unreachable nodes dead
+	Return              // at least half of a roster is unreachable and cannot be removed, so nodes must return
 )
 
-// Silent returns the nodes that the adopted epoch depends on and that are not live, and the remedy.
+// Silent returns the unreachable nodes that the adopted config epoch depends on, and the remedy.
 func (c *Core) Silent(now int64) (names []string, r Remedy) {
 	led, e := c.node.Ledger, c.node.Epoch
 	silent := slices.DeleteFunc(led.Concerned(), func(id ledger.NodeID) bool { return led.Live(now, id) })
 	roster := led.Concerned()
-	if led.Active() != e.ID { // a removal would replace the change
+	if led.Active() != e.ID { // a removal would replace the pending change, so the parent roster applies
 		roster = e.ParentRoster
 	}
 	lost := 0

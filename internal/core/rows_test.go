@@ -16,10 +16,9 @@ import (
 // The intervals of package rows, in ticks.
 const fullEvery, quietEvery = 12, 5
 
-// testNetwork carries packets between cores at the end of each tick, to those they are
-// meant for.
+// testNetwork delivers packets between cores at the end of each tick.
 type testNetwork struct {
-	lossy bool // what every outbox says of every peer
+	lossy bool // whether the outboxes report all peers as lossy
 	t     *testing.T
 	doc   func() *epoch.Document
 	alter []func(*Config)
@@ -29,7 +28,7 @@ type testNetwork struct {
 	lost  func(from, to int, kind wire.Kind) bool
 }
 
-// testNode is one core and its outbox.
+// testNode is one core with its fake outbox.
 type testNode struct {
 	p       *testNetwork
 	index   int
@@ -132,7 +131,7 @@ func (b *testNode) Save(ledger.Stored) error {
 	return nil
 }
 
-// ticks lets all publish and delivers, some times over.
+// ticks runs the given number of ticks. In each, all nodes publish and the packets are delivered.
 func (p *testNetwork) ticks(times int) {
 	for range times {
 		p.now += testTick.Nanoseconds()
@@ -159,7 +158,7 @@ func (p *testNetwork) deliver() {
 }
 
 func (p *testNetwork) demand(node, budget int, rate allocator.Rate) {
-	p.boxes[node].core.rows.Wake(p.now) // as its meters say
+	p.boxes[node].core.rows.Wake(p.now) // a change in the meters would do this
 	p.boxes[node].core.Ledger().SetDemand(budget, []allocator.Rate{rate * allocator.Unit, 0})
 }
 
@@ -281,8 +280,8 @@ func TestAnIdleNodeSendsEveryFifthRowAndEveryRowWhileItHasLoans(t *testing.T) {
 	}
 }
 
-// What it says a little differently each time reaches each peer within five ticks, and
-// the first of them at the next.
+// A node whose rows differ slightly each tick reaches every peer within five ticks, and the first
+// peers at the next tick.
 func TestANodeWithoutLoansSendsEachChangedRowToAFifthOfItsPeers(t *testing.T) {
 	t.Parallel()
 	const nodes = 6
@@ -290,7 +289,7 @@ func TestANodeWithoutLoansSendsEachChangedRowToAFifthOfItsPeers(t *testing.T) {
 	p.ticks(40)
 	p.clear()
 	for i := range fullEvery {
-		p.boxes[0].core.rows.Wake(p.now) // as if its meters said so
+		p.boxes[0].core.rows.Wake(p.now) // simulate a change in its meters
 		before := p.boxes[0].kinds[wire.KindRow]
 		p.ticks(1)
 		if p.boxes[0].kinds[wire.KindRow] == before {
@@ -311,7 +310,7 @@ func TestANodeWithoutPersistedStateIsConfirmedInALargeCluster(t *testing.T) {
 	}
 	reborn := p.boxes[9]
 	reborn.start(1<<40, false)
-	p.ticks(22) // its quarantine, and a few rows each way
+	p.ticks(22) // long enough for the quarantine and a few rows in each direction
 	if s := reborn.core.Ledger().Standing(); !s.Proved || s.Quarantine {
 		t.Errorf("standing %+v", s)
 	}
@@ -332,7 +331,7 @@ func TestALostDeltaIsRepairedByOneRequest(t *testing.T) {
 	}
 	cut := true
 	p.lost = func(from, to int, kind wire.Kind) bool { return cut && from == 1 && to == 2 && kind == wire.KindDelta }
-	for step := range 3 { // more than one delta has room for
+	for step := range 3 { // more changes than fit in one delta
 		spread(step)
 		p.ticks(1)
 	}
@@ -343,8 +342,8 @@ func TestALostDeltaIsRepairedByOneRequest(t *testing.T) {
 	if asker.drops["lost_base"] != 1 || asker.kinds[wire.KindRowWanted] != 1 {
 		t.Fatalf("drops %v, asked %d times: the test does not test", asker.drops, asker.kinds[wire.KindRowWanted])
 	}
-	p.deliver() // the question
-	p.deliver() // the answer
+	p.deliver() // the request
+	p.deliver() // the response
 	row, there := asker.core.Ledger().PeerRow(1), asked.core.rows.Last()
 	if row.Seq != there.Seq {
 		t.Fatalf("row %d after the repair, want %d", row.Seq, there.Seq)
@@ -361,7 +360,7 @@ func TestADeltaThatOvertakesItsBaseIsHeldBack(t *testing.T) {
 	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
 	var late [][]byte
-	take := func() []byte { // no time passes, so the row has no room to repeat older changes
+	take := func() []byte { // no time passes, so the row's byte budget has no space to repeat older changes
 		for k := range 60 {
 			p.demand(1, (len(late)*60+k)%300, 50)
 		}

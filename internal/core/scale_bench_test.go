@@ -13,12 +13,12 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// benchCluster is whole cores that exchange their rows at the end of each tick.
+// benchCluster is a set of cores that exchange their rows at the end of each tick.
 type benchCluster struct {
 	now   int64
 	cores []*Core
 	sent  [][2]any
-	sizes []int // of the packets of the last ticks
+	sizes []int // packet sizes in the last ticks
 }
 
 func newBenchCluster(b *testing.B, nodes, budgets int) *benchCluster {
@@ -54,14 +54,14 @@ func newBenchCluster(b *testing.B, nodes, budgets int) *benchCluster {
 		}
 		c.cores = append(c.cores, one)
 	}
-	c.now = (3200 * time.Millisecond).Nanoseconds() // the bootstrap has waited for a term
+	c.now = (3200 * time.Millisecond).Nanoseconds() // after the bootstrap's wait of one loan term
 	for range 6 {
 		c.tick(func(i, k int) int64 { return int64(1000 + (i*7+k*13)%9000) })
 	}
 	return c
 }
 
-// tick lets all publish, after the demand that rate gives for node and budget.
+// tick sets the demand of each node and budget from rate, and lets all nodes publish.
 func (c *benchCluster) tick(rate func(node, budget int) int64) {
 	c.now += testTick.Nanoseconds()
 	for i, one := range c.cores {
@@ -86,8 +86,8 @@ func (c *benchCluster) demand(node, budget int, rate int64) {
 	c.cores[node].Ledger().SetDemand(budget, []allocator.Rate{r, r})
 }
 
-// BenchmarkManyBudgets is what one row of a peer costs a node, by the share of the
-// 1,000 budgets that it changes: reading and merging it, and the pass after it.
+// BenchmarkManyBudgets measures the cost of one peer's row: decoding it, merging it, and the
+// following control pass. It varies the fraction of the 1,000 budgets that the row changes.
 func BenchmarkManyBudgets(b *testing.B) {
 	c := newBenchCluster(b, 22, 1000)
 	for _, changed := range []int{0, 10, 50} {
@@ -121,10 +121,10 @@ func BenchmarkManyBudgets(b *testing.B) {
 	})
 }
 
-// BenchmarkScaleBytes is what a row of 22 nodes with 1,000 budgets of two classes
-// takes, 60 bytes of frame, encryption and label included, when a share of the
-// budgets gets another demand with every tick, at one of the nodes each: loans and
-// releases in those budgets follow at all nodes. ns/op means nothing here.
+// BenchmarkScaleBytes measures the size of a row with 22 nodes and 1,000 budgets of two classes,
+// including 60 bytes of frame, encryption and label. Every tick, a fraction of the budgets gets a
+// new demand at one node each, which causes loans and releases at all nodes. ns/op is meaningless
+// here.
 func BenchmarkScaleBytes(b *testing.B) {
 	for _, share := range []int{1, 5} {
 		b.Run(fmt.Sprintf("changing=%d%%", share), func(b *testing.B) {

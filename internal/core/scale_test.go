@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// largeCluster is N nodes with K classes.
+// largeCluster returns a configuration with the given numbers of nodes and classes.
 func largeCluster(nodes, classes int) *epoch.Document {
 	d := &epoch.Document{Cluster: "wide"}
 	spec := allocator.Spec{Budget: allocator.Rate(classes) * 1000 * allocator.Unit}
@@ -72,7 +72,7 @@ func TestTwoHundredNodesWithFiftyClassesSeeAllDemandWithoutADrop(t *testing.T) {
 	for tick := range int64(4) {
 		now := tick * testTick.Nanoseconds()
 		for i, c := range cores {
-			// Every cell has a demand of its own.
+			// Each class at each node has a different demand.
 			for k := range classes {
 				c.Budgets()[0].Limiter.Decide(now, k, int64(1+(i+k)%7))
 			}

@@ -10,13 +10,13 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// sampleEvery is the time between two readings of the meters. A step in demand shows
-// after the first whole interval, which is one and a half intervals later on average.
+// sampleEvery is the interval between two readings of the demand meters. A sudden change in demand
+// shows after the first complete interval, which is on average one and a half intervals later.
 const sampleEvery = int64(20 * time.Millisecond)
 
-// After idleAfter without demand, the meters are read only every idleEvery (or half a
-// tick, if that is less), because wake-ups are an idle node's main cost. Its base serves
-// the first requests meanwhile.
+// After idleAfter without demand, the meters are read only every idleEvery (or every half tick, if
+// that is shorter), because wake-ups are the main cost of an idle node. The node's base share
+// serves the first requests in the meantime.
 const (
 	idleAfter = int64(time.Second)
 	idleEvery = int64(100 * time.Millisecond)
@@ -29,13 +29,13 @@ type timing struct {
 	rows   *rows.Exchange
 	gapMin time.Duration
 
-	stage    epochStage      // as of the last pass
-	standing ledger.Standing // likewise
+	stage    epochStage      // as of the last control pass
+	standing ledger.Standing // as of the last control pass
 
 	sampleDue, tickDue int64
-	busyAt             int64 // when there was last any demand
+	busyAt             int64 // when the node last had any demand
 	published          int64 // when the last row was built
-	listenEnd          int64 // see listening
+	listenEnd          int64 // deadline for delaying the first row; see listening
 	starvation         demand.StarvationDetector
 }
 
@@ -49,7 +49,7 @@ func (t *timing) takeTick(now int64) bool {
 }
 
 func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
-	if now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node wakes once for both
+	if now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node samples at the tick, to save a wake-up
 		jumped = t.sample(now, leaving)
 		t.sampleDue = now + t.sampleGap(now)
 	}
@@ -68,7 +68,7 @@ func (t *timing) sample(now int64, leaving bool) (jumped bool) {
 	return s.Jumped
 }
 
-// sampleGap is the time to the next reading of the meters.
+// sampleGap returns the time until the next reading of the meters.
 func (t *timing) sampleGap(now int64) int64 {
 	if now-t.busyAt < idleAfter {
 		return sampleEvery
@@ -76,7 +76,7 @@ func (t *timing) sampleGap(now int64) int64 {
 	return max(sampleEvery, min(idleEvery, t.node.Tick.Nanoseconds()/2))
 }
 
-// rowDue reports whether to send a row now, and when to ask again.
+// rowDue reports whether a gossip row should be sent, and when to check again.
 func (t *timing) rowDue(now int64, tick, steers bool) (due bool, wake int64) {
 	wake = now + t.node.Tick.Nanoseconds()
 	switch {
@@ -93,14 +93,15 @@ func (t *timing) rowDue(now int64, tick, steers bool) (due bool, wake int64) {
 	return true, wake
 }
 
-// listening reports whether a node that started from a state file still delays its
-// first row. It waits up to two ticks for a peer's row, which shows whether the file is
-// an old copy.
+// listening reports whether a node that started from a state file is still delaying its first row.
+// The node waits up to two ticks for a peer's row, which reveals whether the file is an outdated
+// copy.
 func (t *timing) listening(now int64) bool {
 	return t.published == 0 && now < t.listenEnd && t.node.Ledger.Unconfirmed()
 }
 
-// epochStage is how far the node is in a change of epoch. Peers wait for it.
+// epochStage is the node's progress in a change of config epoch. Peers wait for each stage, so a
+// change is published immediately.
 type epochStage struct {
 	epoch, active ledger.EpochID
 	acked         bool
@@ -110,7 +111,8 @@ func (t *timing) currentStage() epochStage {
 	return epochStage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID)}
 }
 
-// noteStanding reacts to changes in the ledger that affect all budgets.
+// noteStanding marks all budgets as stale if the node's epoch stage or its standing in the ledger
+// has changed.
 func (t *timing) noteStanding() {
 	if s := t.currentStage(); s != t.stage {
 		if s.active != t.stage.active {

@@ -19,22 +19,24 @@ import (
 // that sequence numbers stay small: 2024-01-01 UTC.
 const WallOrigin = 1_704_067_200_000
 
-// Usage connects tenants and allowances to the world. Every field may be zero.
+// Usage configures the recording and persistence of tenant usage and allowances. Every field is
+// optional.
 type Usage struct {
 	Record tenants.Recorder
-	// Calendar is told the calendar in force, at the start and when it changes.
+	// Calendar is called with the calendar in force, at startup and whenever it changes.
 	Calendar func(calendar.Calendar)
-	// Stored, Save and SetAside are as in [allowance.Config]. Stored may be of another lineage.
+	// Stored, Save and SetAside are as in [allowance.Config]. Stored may come from another lineage
+	// (another bootstrap of the cluster).
 	Stored   *allowance.Stored
 	Save     func(allowance.Stored) error
 	SetAside func() error
-	// Inherited are results of [Accounts.Counts], of any processes and lineages, in any order.
-	// Unless it is nil, the node does not count as one that has never run.
+	// Inherited holds results of [Accounts.Counts] from any processes and lineages, in any order.
+	// If it is not nil, the node is not treated as starting for the first time.
 	Inherited [][]byte
 }
 
-// Accounts is what a core counts beyond the present rates: tenants, credits and allowances.
-// It belongs to the core's goroutine.
+// Accounts holds a core's accounting beyond the current rates: tenants, credits and allowances.
+// Only the core's goroutine may use it.
 type Accounts struct {
 	node       *local.Node
 	shares     *share.Set
@@ -42,7 +44,7 @@ type Accounts struct {
 	tenants    *tenants.Tracker
 	allowances *allowance.Tracker
 
-	onCalendar func(calendar.Calendar) // or nil
+	onCalendar func(calendar.Calendar) // may be nil
 }
 
 func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunked.Transport) *Accounts {
@@ -76,7 +78,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 
 // replaceBudgets puts a document's drafted budgets in force, with their credits, tenants and allowances.
 func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Budget) {
-	a.tenants.Collect(now)         // a class may be about to go
+	a.tenants.Collect(now)         // collect first, because the new epoch may remove a class
 	days, _ := doc.Calendar.Load() // the epoch was validated
 	a.allowances.SetCalendar(days)
 	a.notifyCalendar()
@@ -129,8 +131,8 @@ func (a *Accounts) merge(now int64, row *ledger.Row) {
 	}
 }
 
-// Close records the last requests and saves the allowances exactly. Call it when no
-// request can come any more.
+// Close records the last requests and saves the exact use of the allowances. Call it when no more
+// requests can arrive.
 func (a *Accounts) Close(now int64) {
 	a.tenants.Collect(now)
 	a.allowances.Close()
@@ -139,37 +141,38 @@ func (a *Accounts) Close(now int64) {
 // Collect records the requests so far, without waiting for a tick.
 func (a *Accounts) Collect(now int64) { a.tenants.Collect(now) }
 
-// Tenants is [tenants.Tracker.Classes].
+// Tenants calls [tenants.Tracker.Classes].
 func (a *Accounts) Tenants() []tenants.Class { return a.tenants.Classes() }
 
-// TenantName is [tenants.Tracker.Name].
+// TenantName calls [tenants.Tracker.Name].
 func (a *Accounts) TenantName(id epoch.TenantID) string { return a.tenants.Name(id) }
 
-// Allowances is [allowance.Tracker.Status].
+// Allowances calls [allowance.Tracker.Status].
 func (a *Accounts) Allowances(now int64) []allowance.Status { return a.allowances.Status(now) }
 
-// Counts is [allowance.Tracker.Counts]. After [Core.Retire] it has exactly what this node spent.
+// Counts calls [allowance.Tracker.Counts]. After [Core.Retire], the result contains exactly the
+// units that this node spent.
 func (a *Accounts) Counts() []byte { return a.allowances.Counts() }
 
-// Facts is [allowance.Tracker.Facts].
+// Facts calls [allowance.Tracker.Facts].
 func (a *Accounts) Facts(now int64, wall time.Time) [][]byte { return a.allowances.Facts(now, wall) }
 
-// MergeFacts is [allowance.Tracker.MergeFacts].
+// MergeFacts calls [allowance.Tracker.MergeFacts].
 func (a *Accounts) MergeFacts(wall time.Time, chunk []byte) (unused []allowance.Status, err error) {
 	return a.allowances.MergeFacts(wall, chunk)
 }
 
-// HandedOver is [allowance.Tracker.HandedOver]. Ask it after [Core.Leave], and with
-// "nodes: auto" after the node was released.
+// HandedOver calls [allowance.Tracker.HandedOver]. Call it after [Core.Leave] and, with "nodes:
+// auto", after the members have released the node.
 func (a *Accounts) HandedOver() bool { return a.allowances.HandedOver() }
 
-// CopiedTo is [allowance.Tracker.CopiedTo].
+// CopiedTo calls [allowance.Tracker.CopiedTo].
 func (a *Accounts) CopiedTo(members int) bool { return a.allowances.CopiedTo(members) }
 
-// missing reports whether the node should not be ready, because it has yet to get its
-// first part of the allowances. If a member is silent, that may last. A node that has a budget
-// without an allowance then serves it. The same goes for a node that has spent its part of
-// every budget's allowance, while too few members confirm the next one.
+// missing reports whether the node is unready for lack of allowance: it has not yet obtained its
+// first part of the allowances, or it has spent its part for every budget while too few members
+// confirm the next part. If a member is unreachable, either state may last long. So a node that
+// also has a budget without an allowance is ready in those cases, and serves that budget.
 func (a *Accounts) missing(now int64) bool {
 	unlimited := func(b *Budget) bool { return b.Allowance() == nil && b.Doc.Tenant == nil }
 	if slices.ContainsFunc(a.shares.Budgets(), unlimited) {
@@ -193,12 +196,12 @@ func (a *Accounts) allPursesDry(now int64) (dry bool) {
 	return dry
 }
 
-// Correct is [allowance.Tracker.Correct].
+// Correct calls [allowance.Tracker.Correct].
 func (a *Accounts) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
 	return a.allowances.Correct(now, budget, per, used)
 }
 
-// Correcting is [allowance.Tracker.Correcting].
+// Correcting calls [allowance.Tracker.Correcting].
 func (a *Accounts) Correcting(budget string, per calendar.Period) bool {
 	return a.allowances.Correcting(budget, per)
 }

@@ -1,25 +1,64 @@
-// Package allowance conserves amounts per day and per month over all nodes.
+// Package allowance enforces totals per day or per month, such as 2M/month, across all nodes.
+// Package core drives it every tick and carries its messages. Requests spend from a purse
+// (enforce.Purse), a local counter that this package refills.
 //
-// A rate can be lent for a term, but a spent amount must be remembered when its node is
-// gone. So every node keeps, for each allowance and window, a table of all nodes' claims.
-// A claim is the most that one node may spend in the window, and only that node writes it.
+// # Model
 //
-//   - A node uses a higher claim only after a majority has saved exactly the same table,
-//     and that table adds up to at most the allowance. Two majorities share a node, whose
-//     table only gets newer, so the newest such table covers every claim in use.
-//   - A node empties its purse before it lowers its claim.
-//   - A node saves a mark before it spends up to it, and continues from it after a crash.
-//   - A node that may have forgotten a table, or whose roster changed, counts towards a
-//     majority only after it has had the table of each member.
-//   - While a change of the roster is pending, the members that stay confirm claims by a
-//     majority of the old roster.
-//   - An amount falls when an epoch is adopted, and rises when it is in force.
+// A lent rate expires by itself, but a spent amount must still be counted after its node is gone.
+// So every node keeps, for each allowance and calendar window, a table with the claims of all
+// nodes. A claim is the maximum that one node may spend in the window. Only that node writes it,
+// with a version number, so tables merge by keeping each node's newest claim. A node votes for a
+// table by gossiping the table's digest.
 //
-// table.go has these rules, and policy.go decides how much to claim. Tables travel in rows
-// (part.go) and in sheets (sheet.go), to new nodes and from leaving ones (handover.go), and
-// between lineages (counts.go). facts.go puts what was spent into snapshots. fold.go keeps the
-// tables small, correct.go lets an operator change them, and calendar.go moves them to other
-// windows. One goroutine owns a Book. The package is told the time.
+// # Invariants
+//
+//   - A node uses a higher claim only after a majority has saved exactly the same table, and that
+//     table adds up to at most the allowance. Any two majorities share a node, whose table only
+//     gets newer, so the newest such table covers every claim in use.
+//   - A node takes the units out of its purse before it lowers its claim.
+//   - A node saves a high-water mark before it spends up to that mark. After a crash it counts
+//     everything up to the mark as spent.
+//   - A node that may have lost a table, or whose roster has changed, counts towards a majority
+//     only after it has merged the table of every member.
+//   - While a change of the roster is pending, the members that stay confirm claims by a majority
+//     of the old roster.
+//   - A lower amount applies as soon as its config epoch is adopted, and a higher one only when the
+//     epoch is in force.
+//
+// # Example
+//
+// Nodes A, B and C share an allowance of 1000. Each has a confirmed claim of 100, so 700 units are
+// free.
+//
+//   - A gets busy, raises its claim to 300 and gossips it. B merges and saves the table {300, 100,
+//     100}, and gossips its digest. A and B are a majority and the sum is 500, so A may spend up to
+//     300.
+//   - A saves a mark of 150, spends 120 and crashes. It restarts with 150 counted as spent, so 30
+//     units are lost but none is spent twice. If A never returns, all 300 count as spent.
+//   - B and C each claim 400 more at the same time. Any majority includes a node that has seen B's
+//     claim or C's. Once the two claims meet in one table, its sum is 1300 and it confirms nothing.
+//     A node whose claim is still unconfirmed falls back to 100, and retries after a backoff that
+//     differs between nodes.
+//   - C is cut off by a partition. It can spend its confirmed claim, but cannot raise it.
+//
+// # Files
+//
+//	allowance.go  the Tracker and its Step
+//	table.go      the invariants: votes, confirmation and the purse
+//	claims.go     claims, and how they merge
+//	policy.go     how much to claim; safety does not depend on it
+//	peers.go      the roster and the state of peers
+//	part.go       tables in gossip rows
+//	sync.go       all tables in one message, for a peer that is new or behind
+//	handover.go   nodes that join and leave
+//	stored.go     the persisted state
+//	counts.go     moving counts to another lineage (another bootstrap of the cluster)
+//	facts.go      spent units in backup snapshots
+//	fold.go       compaction of the claims of departed nodes
+//	correct.go    corrections by an operator
+//	calendar.go   moving counts to the windows of another calendar
+//
+// One goroutine owns a [Tracker]. The caller supplies the time.
 package allowance
 
 import (
@@ -36,29 +75,30 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Config configures a book.
+// Config configures a Tracker.
 type Config struct {
 	Self string
-	Root uint64 // of the lineage
-	// Incarnation returns the node's present incarnation.
+	Root uint64 // identifies the cluster's lineage
+	// Incarnation returns the node's current incarnation.
 	Incarnation func() uint64
-	// Send carries a sheet to a peer's [Tracker.ReadSync], best effort.
+	// Send delivers a sync message to a peer's [Tracker.ReadSync], best effort.
 	Send func(peer string, syncMsg []byte)
-	// Stored is what Save was given last, or nil.
+	// Stored is the last value that was passed to Save, or nil.
 	Stored *Stored
 	// Save returns when the state is durable. It is nil for a node without a disk.
 	Save func(Stored) error
-	// SetAside, if not nil, is called after Save has failed. It returns nil once a restart
-	// will find no saved state, or one that is [Stored].Outdated, until the next Save.
+	// SetAside, if not nil, is called after Save has failed. It returns nil once it has ensured
+	// that, until the next Save, a restart finds either no saved state or one marked
+	// [Stored].Outdated.
 	SetAside func() error
-	// First says that this node has never run before, so it has forgotten nothing.
+	// First means that this node has never run before, so it cannot have lost any state.
 	First bool
 }
 
-// Roster is the members of the adopted epoch.
+// Roster lists the members of the adopted config epoch.
 type Roster struct {
 	Names []string // sorted
-	Auto  bool     // they come and go by themselves
+	Auto  bool     // membership is automatic
 }
 
 func (r Roster) hash() uint64 { return xxhash.Sum64String(strings.Join(r.Names, "\x00")) }
@@ -68,21 +108,21 @@ type Budget struct {
 	Name       string
 	Allowances []epoch.Allowance
 	Enforced   *enforce.Allowance
-	Cost       int64 // of a large request
-	MaxUnits   int64 // what the budget's rate admits within Lookahead
+	Cost       int64 // cost of a large request, in units
+	MaxUnits   int64 // units that the budget's rate limit admits within Lookahead
 }
 
-// Tracker is the allowances of one node.
+// Tracker maintains the allowances at one node.
 type Tracker struct {
 	cfg     Config
 	budgets []Budget
 	membership
 	calendars
 
-	tables map[uint64]*table // by key
-	open   []*table          // the present and the next window of each allowance
+	tables map[uint64]*table // by StoredTable.key
+	open   []*table          // two tables for each allowance: the current window and the next
 
-	day, dayEnd time.Time // for which open was made
+	day, dayEnd time.Time // the day for which open was built
 
 	unsaved bool
 	disk    Disk
@@ -93,11 +133,11 @@ type Tracker struct {
 	steps               uint64
 	part                []byte
 	summary             uint64 // the digest of all open tables
-	nextDue, nextRotate int    // positions in open
+	nextDue, nextRotate int    // round-robin positions in open
 	scratch             entry
 }
 
-// New returns a book without budgets.
+// New returns a Tracker without budgets.
 func New(cfg Config) *Tracker {
 	b := &Tracker{cfg: cfg, membership: membership{self: xxhash.Sum64String(cfg.Self)}, tables: map[uint64]*table{}}
 	b.peers.byNode = map[uint64]*peer{}
@@ -111,7 +151,8 @@ func New(cfg Config) *Tracker {
 func (b *Tracker) Configure(budgets []Budget, roster Roster) {
 	b.budgets, b.day, b.auto = budgets, time.Time{}, roster.Auto
 	b.open, b.part = nil, nil
-	// A change may wait long for a node that has crashed, and claims must rise meanwhile.
+	// A roster change may wait a long time for a crashed node, and claims must be able to rise
+	// meanwhile. So keep the old members until the change is in force.
 	stays := b.peers.members[b.self] && slices.Contains(roster.Names, b.cfg.Self)
 	if stays && b.sinceUnder == b.roster && roster.hash() != b.roster {
 		b.adopted, b.peers.staying = &roster, setOf(roster.Names)
@@ -124,7 +165,7 @@ func (b *Tracker) Configure(budgets []Budget, roster Roster) {
 	}
 }
 
-// enter makes the roster's nodes the members.
+// enter makes the roster's nodes the voting members, and discards all votes.
 func (b *Tracker) enter(roster Roster) {
 	b.roster, b.adopted = roster.hash(), nil
 	b.peers.members = setOf(roster.Names)
@@ -140,9 +181,9 @@ func (b *Tracker) clearVotes() {
 	}
 }
 
-// Step does one round: it confirms, raises and lowers claims, saves them, fills the purses,
-// prepares the row's part and sends sheets. active says that the epoch is in force. Step
-// reports whether peers are waiting for the part.
+// Step runs one round: it confirms, raises and lowers claims, saves them, refills the purses,
+// prepares the row's extension field and sends sync messages. active means that the adopted epoch
+// is in force. Step reports whether peers are waiting for this node's next row.
 func (b *Tracker) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	if b.adopted != nil && active {
 		b.enter(*b.adopted)
@@ -186,8 +227,8 @@ func (b *Tracker) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	return urgent
 }
 
-// followRoster distrusts all tables after a change of the roster, because a majority of
-// the new one need not overlap a majority of the old one.
+// followRoster marks all tables as incomplete after a change of the roster, because a majority of
+// the new roster need not overlap a majority of the old one.
 func (b *Tracker) followRoster(wall time.Time, active bool) {
 	if b.sinceUnder == b.roster {
 		return
@@ -221,27 +262,28 @@ func (b *Tracker) openWindows(wall time.Time) {
 	b.migrateWindows(wall)
 }
 
-// openTable opens the window that holds a time.
+// openTable returns the table of the window that contains the time at, and creates it if necessary.
 func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *table {
 	start, end := b.calendar.Window(a.Per, at)
 	former, _ := b.calendar.Window(a.Per, start.Add(-1))
 	s := StoredTable{Budget: budget.Name, Per: a.Per, Start: start}
 	t := b.tables[s.key()]
 	if t == nil {
-		s.Complete = b.since.Before(former) // it was not open before since
+		s.Complete = b.since.Before(former) // the window opened after since, so none of its claims can have been lost
 		t = newTable(s)
 		b.tables[t.id] = t
 	}
 	if before := b.tables[(&StoredTable{Budget: s.Budget, Per: s.Per, Start: former}).key()]; t.Amount == 0 && before != nil {
-		t.Amount = before.Amount // a change may be under way for longer than a window
+		t.Amount = before.Amount // keep the old amount, because a config change may be pending for longer than a window
 	}
 	t.setEnd(end)
 	t.budget, t.adoptedAmount = budget, a.Amount
 	return t
 }
 
-// followAmount keeps the smaller amount until the epoch is in force, because a change may
-// be abandoned, and what is spent stays spent (rule "amount-rises-last").
+// followAmount applies a changed allowance. It keeps the smaller amount until the new epoch is in
+// force, because the change may be abandoned and spent units cannot be taken back (rule
+// "amount-rises-last").
 func (b *Tracker) followAmount(t *table, active bool) {
 	if t.adoptedAmount < t.Amount {
 		t.lower(0) // the claim was confirmed against the higher amount
@@ -253,16 +295,17 @@ func (b *Tracker) followAmount(t *table, active bool) {
 	}
 }
 
-// pruneEnded drops the windows that ended before the last day on which a majority agreed
-// with this node. So a clock that jumps ahead erases nothing.
+// pruneEnded drops the windows that ended before the last day on which a majority agreed with this
+// node. So a clock that jumps ahead does not erase any count.
 func (b *Tracker) pruneEnded() {
 	if slices.ContainsFunc(b.open, func(t *table) bool { return t.synced }) {
 		maps.DeleteFunc(b.tables, func(_ uint64, t *table) bool { return t.end().Before(b.day) })
 	}
 }
 
-// pruneEndedOnce is for lives that never see a midnight, and would pass on every window
-// for ever. It takes a peer's word for the date, because a node alone agrees with any clock.
+// pruneEndedOnce prunes ended windows once per process. Otherwise, processes that never run across
+// midnight would pass old windows on forever. It waits until a peer agrees on an open window,
+// because a node cannot check its own clock.
 func (b *Tracker) pruneEndedOnce() {
 	if !b.pruned && slices.ContainsFunc(b.open, func(t *table) bool { return t.agreed.majority && t.agreed.others > 0 }) {
 		b.pruned = true
@@ -270,7 +313,7 @@ func (b *Tracker) pruneEndedOnce() {
 	}
 }
 
-// install tells the limiters when the windows end on the lease clock.
+// install gives the limiters their purses, and the end of each window on the lease clock.
 func (b *Tracker) install(now int64, wall time.Time) {
 	open := b.open
 	for _, budget := range b.budgets {

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// testCluster runs books under a schedule that delays and loses parts at will.
+// testCluster runs Trackers over a network that can delay and lose rows.
 type testCluster struct {
 	*rand.Rand
 	now           int64
@@ -20,7 +20,7 @@ type testCluster struct {
 	nodes         []*member
 	roster        []string
 	root          uint64
-	syncs         bool // are delivered, at once
+	syncs         bool // whether sync messages are delivered; they arrive immediately
 }
 
 type member struct {
@@ -29,7 +29,7 @@ type member struct {
 	inc      uint64
 	disk     *Stored
 	diskFull bool
-	pending  bool // its epoch is not in force
+	pending  bool // the member's epoch is not in force
 	calendar calendar.Calendar
 	inbox    map[string][]sentPart
 }
@@ -81,7 +81,7 @@ func (l *testCluster) step(m *member) {
 	}
 }
 
-// deliver loses up to skip parts and reads the next.
+// deliver drops up to skip queued rows, and delivers the next one.
 func (l *testCluster) deliver(from, to *member, skip int) {
 	if q := to.inbox[from.name]; len(q) > 0 {
 		q = q[min(skip, len(q)-1):]
@@ -96,7 +96,7 @@ func (l *testCluster) spend(m *member, cost int64) {
 	}
 }
 
-// rounds runs a group of nodes without loss. The first busy ones get requests.
+// rounds runs n steps of a group of nodes without loss. The first busy nodes receive requests.
 func (l *testCluster) rounds(n int, group []*member, busy int) {
 	for range n {
 		for i, m := range group {
@@ -294,7 +294,7 @@ func TestNodesThatClaimTheLastUnitsTogetherDoNotCollideForEver(t *testing.T) {
 				t.Fatalf("seed %d: only %d were spent", seed, l.spent)
 			}
 			l.now += int64(time.Second) // a slow tick
-			for _, m := range l.nodes { // all step before any hears the others
+			for _, m := range l.nodes { // all nodes step before any receives the others' rows
 				for range 50 {
 					l.spend(m, 1)
 				}

@@ -8,20 +8,20 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// Another calendar has other windows. So that the change gives nothing away, each node moves the
-// claims of the running windows into the new calendar's present one, before it votes on that
-// (rule "count-follows-calendar"). Any majority there then has every claim that a majority had
-// confirmed before. The claims travel as they do between lineages, so they count once, however
-// many nodes bring them.
+// A new calendar has different windows. So that a change of calendar does not reset the counts,
+// each node moves the claims of the running windows into the new calendar's current window before
+// it votes on that window (rule "count-follows-calendar"). Any majority there then has every claim
+// that was confirmed before. The claims are moved in the same way as between lineages (counts.go),
+// so each counts once, however many nodes move it.
 
-// calendars are the one in force and the one of the adopted epoch.
+// calendars holds the calendar in force and the calendar of the adopted epoch.
 type calendars struct {
 	calendar, adoptedCalendar calendar.Calendar
 	known                     bool
 }
 
-// SetCalendar gives the calendar of the adopted epoch. It counts once that is in force: until
-// then the change may be abandoned, and a member may be of a version without calendars.
+// SetCalendar sets the calendar of the adopted epoch. It takes effect only when that epoch is in
+// force. Until then the change may be abandoned, and a member may run a version without calendars.
 func (c *calendars) SetCalendar(adopted calendar.Calendar) {
 	if c.adoptedCalendar = adopted; !c.known {
 		c.calendar, c.known = adopted, true
@@ -48,21 +48,23 @@ func (s *StoredTable) end() time.Time {
 	return end
 }
 
-// setEnd leaves End empty for the windows that every version knows.
+// setEnd sets the end of the window. It leaves End zero for a UTC day or month, which all versions
+// understand.
 func (s *StoredTable) setEnd(end time.Time) {
 	if s.End = end; s.in(calendar.Calendar{}) {
 		s.End = time.Time{}
 	}
 }
 
-// in reports whether the table is a window of c.
+// in reports whether the table's window is one of the windows of calendar c.
 func (s *StoredTable) in(c calendar.Calendar) bool {
 	start, end := c.Window(s.Per, s.Start)
 	return start.Equal(s.Start) && end.Equal(s.end())
 }
 
-// migrateWindows empties the tables of other calendars that have not ended. They come from a change,
-// from another lineage, or from new rules for the same zone.
+// migrateWindows moves the claims of running windows that are not in the current calendar into its
+// current window. Such windows result from a change of calendar, from another lineage, or from new
+// rules for the same time zone.
 func (b *Tracker) migrateWindows(wall time.Time) {
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		from := b.tables[key]
@@ -71,13 +73,13 @@ func (b *Tracker) migrateWindows(wall time.Time) {
 		}
 		to := b.present(from.Budget, from.Per)
 		if to == nil {
-			continue // the allowance may come back
+			continue // keep the table, because the allowance may be configured again
 		}
 		delete(b.tables, key)
 		from.lower(0)
 		b.unsaved = true
-		// A node that has been away since before the new window began knows nothing of it. The
-		// others have carried its claims into the window of that time.
+		// Skip the table if this node has had no contact with peers since before the new window
+		// began. The peers have already moved its claims into an earlier window.
 		//mutant:count-follows-calendar set false
 		if from.Shared.IsZero() || !from.Shared.Before(to.Start) {
 			b.migrate(from, to)
@@ -98,11 +100,11 @@ func (b *Tracker) migrate(from, to *table) {
 	b.mergeClaims(to, claims)
 	to.Complete = to.Complete && from.Complete
 	for _, p := range b.peers.byNode {
-		p.due = true // only a sheet has room for such claims
+		p.due = true // only a sync message can carry foreign claims
 	}
 }
 
-// noteShared keeps [StoredTable].Shared. It is not worth a save of its own.
+// noteShared updates [StoredTable].Shared. The change does not trigger a save.
 func (m *membership) noteShared(t *table, wall time.Time) {
 	if t.voted || m.peers.others(m.self) == 0 {
 		t.Shared, t.voted = wall.UTC().Truncate(time.Second), false

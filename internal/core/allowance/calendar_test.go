@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// The lab's clock starts on 15 January 2027, at 08:00 UTC.
+// The test cluster's clock starts on 15 January 2027, at 08:00 UTC.
 var otherCalendars = []calendar.Spec{{Zone: "Pacific/Kiritimati"}, {Zone: "Pacific/Honolulu", FirstDay: 15}, {FirstDay: 15}, {FirstDay: 31}, {}}
 
 func (l *testCluster) useCalendar(t *testing.T, s calendar.Spec, group ...*member) {
@@ -54,7 +54,7 @@ func TestRuleCountFollowsCalendar_NoChangeGivesAnAllowanceTwice(t *testing.T) {
 			case x < 12:
 				l.syncs = l.IntN(4) > 0
 			case x < 40:
-				l.useCalendar(t, next, m) // each node in its own time
+				l.useCalendar(t, next, m) // each node switches at a different time
 			case x < 140:
 				l.spend(m, 1+l.Int64N(1<<(seed%8)))
 			case x < 340:
@@ -81,7 +81,7 @@ func TestRuleCalendarChangesLast_ItWaitsUntilItsEpochIsInForce(t *testing.T) {
 	l := newTestCluster(1, 3, 5000)
 	l.rounds(10, l.nodes, 1)
 	m := l.nodes[0]
-	m.pending = true // as when the other two are of a version that refuses the epoch
+	m.pending = true // as if the other two nodes ran a version that rejects the epoch
 	l.useCalendar(t, otherCalendars[0], m)
 	m.Close()
 	l.start(m)

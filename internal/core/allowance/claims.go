@@ -9,35 +9,35 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Claim is the most that one node spends in a window. Of two claims of a node, the one
-// with the higher version counts, and then the one with more units.
+// Claim is the maximum that one node may spend in a window. Of two claims by the same node, the
+// higher version wins, and then the higher number of units.
 //
-// Everything else that a table must remember is written as a claim too, under a number that
-// is no node's. So versions that know only claims keep it, pass it on and add it up.
+// All other replicated data of a table is also encoded as claims, under reserved node ids. So
+// versions that understand only claims still store that data, forward it and include it in the sum.
 type Claim struct {
-	Node    uint64 `json:"node"` // hash of the name
+	Node    uint64 `json:"node"` // hash of the node's name
 	Version uint64 `json:"version"`
 	Units   int64  `json:"units"`
-	// Lineage is the root of the lineage that a foreign claim was made in (counts.go). It is
-	// 0 if the claim came through a version that does not know this field.
+	// Lineage identifies the lineage in which a foreign claim was made (counts.go). It is 0 if the
+	// claim passed through a version without this field.
 	Lineage uint64 `json:"lineage,omitempty"`
 }
 
-// The claims that belong to no node. facts.go has one more, the origin.
+// Reserved node ids, for claims that belong to no node. facts.go has one more, originID.
 const (
-	floorID   = 1 + iota // no claim below its version is confirmed any more (fold.go)
-	foldID               // the sum of the claims below its version
-	addedID              // the units that operators have added, also in its version (correct.go)
-	removedID            // the units that they have removed, in its version only
+	floorID   = 1 + iota // claims with a lower version than this one are not confirmed (fold.go)
+	foldID               // holds the sum of the compacted claims, whose versions are below its own
+	addedID              // units added by operators, in both Units and Version (correct.go)
+	removedID            // units removed by operators, in Version only
 )
 
 const (
 	// foreignBit is set in the version of a claim that was made in another lineage.
 	foreignBit = 1 << 61
-	// claimsMax bounds the claims of one window. Beyond it tables cannot become equal,
-	// and no claim rises.
+	// claimsMax is the maximum number of claims in one window. Beyond it, the nodes' tables cannot
+	// converge, and no claim can rise.
 	claimsMax = 1 << 14
-	// unitsMax bounds a claim with its debts, and the sum of claims.
+	// unitsMax caps a single claim, including overspent units, and the sum of all claims.
 	unitsMax = 2 * epoch.MaxAllowance
 )
 
@@ -48,13 +48,13 @@ func (c Claim) correction() bool { return c.Node == addedID || c.Node == removed
 // ofNode reports whether a node of this lineage made the claim for itself.
 func (c Claim) ofNode() bool { return c.Node > removedID && !c.foreign() }
 
-// append writes the short form, which all versions read and hash.
+// append encodes the claim without its lineage. All versions read and hash this form.
 func (c Claim) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, c.Node)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, c.Version), uint64(c.Units))
 }
 
-// appendWithLineage adds the lineage of a foreign claim.
+// appendWithLineage encodes the claim, followed by its lineage if it is foreign.
 func (c Claim) appendWithLineage(dst []byte) []byte {
 	if dst = c.append(dst); c.foreign() {
 		dst = binary.BigEndian.AppendUint64(dst, c.Lineage)
@@ -62,7 +62,7 @@ func (c Claim) appendWithLineage(dst []byte) []byte {
 	return dst
 }
 
-// readClaims reads a number and that many claims into the room of claims.
+// readClaims decodes a count and that many claims. It reuses the memory of claims.
 func readClaims(r *decode.VarintReader, claims []Claim, withLineage bool) []Claim {
 	claims = claims[:0]
 	for n := r.Uint(claimsMax); n > 0 && !r.Failed; n-- {
@@ -111,14 +111,15 @@ func (t *table) merge(c Claim) bool {
 	return true
 }
 
-// totals is what is computed from all claims of a table. It is zero after a change.
+// totals caches values computed from all claims of a table. Any change of a claim resets it.
 type totals struct {
 	known                bool
 	claimed              int64
 	digest, digestRoster uint64
 }
 
-// free returns the units that no node claims. It is negative while claims conflict.
+// free returns the unclaimed units. The result is negative while concurrent claims exceed the
+// allowance.
 func (t *table) free() int64 {
 	if !t.totals.known {
 		t.totals.known = true

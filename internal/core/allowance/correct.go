@@ -6,9 +6,9 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// An operator's corrections are two sums that only grow: of the units added, and of those
-// removed. So the same correction at two nodes counts once. Older versions count what was
-// added and not what was removed, which keeps their bound.
+// Operators' corrections are stored as two sums that only grow: units added and units removed. So
+// the same correction made at two nodes counts once. Older versions count the added units and
+// ignore the removed ones, so they still never exceed the allowance.
 
 // Reasons for refusing a correction.
 var (
@@ -22,7 +22,7 @@ var (
 // corrected returns a sum of claims without the units that operators have removed.
 func (t *table) corrected(sum int64) int64 {
 	if sum >= unitsMax {
-		return sum // the true sum is unknown
+		return sum // the sum is saturated, so its true value is unknown
 	}
 	return max(sum-int64(min(t.claimOf(removedID).Version, unitsMax)), 0)
 }
@@ -36,7 +36,7 @@ func (b *Tracker) present(budget string, per calendar.Period) *table {
 	return nil
 }
 
-// Correct sets [Status].Used of an allowance's present window, and returns what it was.
+// Correct sets [Status].Used of an allowance's current window, and returns the previous value.
 func (b *Tracker) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
 	t := b.present(budget, per)
 	if t == nil {
@@ -54,7 +54,7 @@ func (b *Tracker) Correct(now int64, budget string, per calendar.Period, used in
 	case change < 0 && b.peers.mixed:
 		return before, ErrMixed
 	case change < 0 && !b.allReported(t):
-		t.correcting = true // so that they are asked
+		t.correcting = true // makes the next rows request the members' reports
 		return before, ErrUnreported
 	case change < 0:
 		removed.Version += uint64(-change)
@@ -75,8 +75,9 @@ func (b *Tracker) Correcting(budget string, per calendar.Period) bool {
 	return t == nil || t.correcting || b.disk == Blocking
 }
 
-// allReported reports whether the count is free of the members' reserves. To remove one
-// would give it away a second time.
+// allReported reports whether every member with a claim has reported its spent units. Otherwise the
+// count includes a member's unspent claim, and lowering the count would give those units out a
+// second time.
 func (m *membership) allReported(t *table) bool {
 	for node := range m.peers.members {
 		if _, ok := t.votes[node]; !ok && t.claimOf(node).Units > 0 {

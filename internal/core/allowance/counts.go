@@ -12,27 +12,29 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// Counts carry the tables from one lineage to another. A claim stays that of the lineage
-// in which it was made (rule "count-once"), so joining counts is merging claims: a shared
-// history counts once, and two nodes of one name in two lineages count both.
+// Counts transfer the tables from one lineage (one bootstrap of the cluster) to another. A claim
+// stays attributed to the lineage in which it was made (rule "count-once"), so combining counts is
+// just merging claims. A shared history counts once, and two nodes with the same name in different
+// lineages both count. The encoding is:
 //
-//	counts  format, root (8 bytes), tables, hash of all that (8)
+//	counts  format, root (8 bytes), tables, hash of all preceding bytes (8)
 //	table   0 for a day or 1 for a month, start in Unix seconds, length of the budget's
-//	        name, the name, number of claims, whole claims
+//	        name, the name, number of claims, claims with their lineages
 //
-// A window that is no day or month of UTC has 2 or 3, and its length in seconds after the start.
+// A window that is not a UTC day or month has 2 or 3 instead, and its length in seconds follows the
+// start.
 const (
 	countsFormat = 1
 	countsMax    = 64 << 20 // bytes
 	tablesMax    = 1 << 14
 	nameMax      = 1 << 10
-	secondsMax   = 33 * 24 * 60 * 60 // of a window
+	secondsMax   = 33 * 24 * 60 * 60 // maximum length of a window
 
 	kindMonth, kindWithEnd = 1, 2
 )
 
-// Counts returns all that was or may have been spent, or nil if that is nothing. Equal
-// tables give equal bytes.
+// Counts encodes all units that were or may have been spent. It returns nil if there are none.
+// Equal tables give equal bytes.
 func (b *Tracker) Counts() []byte {
 	p := beginCounts(b.cfg.Root)
 	head := len(p)
@@ -43,7 +45,7 @@ func (b *Tracker) Counts() []byte {
 		}
 		claims := slices.Clone(t.Claims)
 		if i, ok := t.find(b.self); ok {
-			claims[i].Units = max(claims[i].Units, t.spent()) // debts since the last step
+			claims[i].Units = max(claims[i].Units, t.spent()) // include units overspent since the last step
 		}
 		p = t.appendCounts(p, claims)
 	}
@@ -59,7 +61,7 @@ func beginCounts(root uint64) []byte {
 
 func sealCounts(p []byte) []byte { return binary.BigEndian.AppendUint64(p, xxhash.Sum64(p)) }
 
-// appendCounts writes the window with these claims.
+// appendCounts encodes the table's window and budget name, with the given claims.
 func (s *StoredTable) appendCounts(p []byte, claims []Claim) []byte {
 	p = binary.AppendUvarint(s.appendWindow(p), uint64(len(s.Budget)))
 	p = binary.AppendUvarint(append(p, s.Budget...), uint64(len(claims)))
@@ -91,8 +93,8 @@ func readWindow(r *decode.VarintReader) (t StoredTable, ok bool) {
 	return t, t.End.After(t.Start)
 }
 
-// Inherit joins the result of any book's Counts to the tables. It reports false, and
-// changes nothing, if the bytes are damaged.
+// Inherit merges the result of any Tracker's Counts into the tables. If the bytes are corrupt, it
+// returns false and changes nothing.
 func (b *Tracker) Inherit(counts []byte) bool {
 	s, ok := readCounts(counts)
 	if ok {
@@ -121,7 +123,8 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 	return s, format == countsFormat && !r.Failed
 }
 
-// join takes the claims of s and nothing else, so this node's own count as spent.
+// join merges only the claims of s, without marks, so this node's own claims in s count as fully
+// spent.
 func (b *Tracker) join(s *Stored) {
 	for _, from := range s.Tables {
 		t := b.tables[from.key()]
@@ -130,7 +133,7 @@ func (b *Tracker) join(s *Stored) {
 		}
 		if t == nil {
 			t = newTable(StoredTable{Budget: from.Budget, Per: from.Per, Start: from.Start, End: from.End})
-			b.day = time.Time{} // it may be of another calendar
+			b.day = time.Time{} // forces openWindows to run, since the window may belong to another calendar
 			b.tables[t.id] = t
 		}
 		claims := make([]Claim, 0, len(from.Claims))
@@ -143,8 +146,8 @@ func (b *Tracker) join(s *Stored) {
 	}
 }
 
-// moved returns what a claim in a table of one lineage is in a table of another.
-// Corrections belong to no lineage: one that was made on both sides of a split counts once.
+// moved converts a claim from a table of lineage from for use in a table of lineage to. Corrections
+// belong to no lineage, so a correction made on both sides of a split counts once.
 func (c Claim) moved(from, to uint64) Claim {
 	switch {
 	//mutant:count-once set true at 1
@@ -157,8 +160,9 @@ func (c Claim) moved(from, to uint64) Claim {
 	return c
 }
 
-// Retire empties the purses for good, and lowers the node's claims to what it has spent.
-// The claims stay if the disk still says that the node may spend them.
+// Retire permanently empties the purses, and lowers the node's claims to the units that it has
+// spent. If saving fails, the claims are not lowered, because the state on disk still allows the
+// node to spend them.
 func (b *Tracker) Retire() {
 	b.budgets, b.open, b.part = nil, nil, nil
 	for _, t := range b.tables {

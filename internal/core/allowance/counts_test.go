@@ -50,7 +50,7 @@ func TestANewNodeServesWithinTwoSecondsAfterThreeThousandNames(t *testing.T) {
 			t.Fatalf("name %d: stocked %v with %d claims", i, m.Initialized(), len(m.open[0].Claims))
 		}
 	}
-	l.rounds(10, l.nodes, 0) // for the last reports
+	l.rounds(10, l.nodes, 0) // let the last reports arrive
 	if used := l.nodes[2].Status(l.now)[0].Used; used != l.spent || used == 0 {
 		t.Errorf("%d count as used, of %d spent", used, l.spent)
 	}

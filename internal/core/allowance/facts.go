@@ -10,31 +10,33 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A snapshot has what was spent, as foreign claims in the format of counts.go. A foreign claim adds
-// to the count and entitles nobody to spend. It is named by its node and its lineage, so merging it
-// twice changes nothing, and a book skips the claims of its own lineage, which it has already.
+// A backup snapshot stores the spent units as foreign claims, in the format of counts.go. A foreign
+// claim adds to the count, but allows no node to spend. It is identified by its node and lineage,
+// so merging it twice changes nothing, and a Tracker skips the claims of its own lineage, which it
+// already has.
 //
-// That is not enough for listed nodes. Their lineage is derived from the configuration, so a cluster
-// that is founded again has the same one, although it counts from 0. Each of their tables therefore
-// has an origin: a claim of no units with a unique version, which is written before anything is
-// spent. In a snapshot, the origin takes the place of the lineage (rule "restore-by-origin").
+// That is not enough for a static list of nodes. Their lineage is derived from the configuration,
+// so a cluster that is bootstrapped again has the same lineage, although it counts from 0. Each of
+// their tables therefore has an origin: a claim of zero units with a unique version, written before
+// anything is spent. In a snapshot, the origin replaces the lineage (rule "restore-by-origin").
 //
-// If several nodes write an origin at once, the highest version wins, as with any claim. So does the
-// new origin when a machine of the lost cluster returns with its disk.
+// If several nodes write an origin concurrently, the highest version wins, as with any claim. The
+// new origin also wins if a machine of the lost cluster returns with its disk.
 
 const (
 	originID = 0
-	// originBit keeps the version of an origin above every fold, which would otherwise drop it.
+	// originBit keeps the version of an origin claim above that of any compaction (fold.go), which
+	// would otherwise drop it.
 	originBit = 1 << 60
 )
 
-// Reasons for refusing a snapshot's facts.
+// Errors of [Tracker.MergeFacts].
 var (
 	ErrNotFacts = errors.New("these counts of an allowance are damaged, or of a later version")
 	ErrUnsynced = errors.New("this node does not hear enough members to tell which counts of the allowances it has already; start them, and try again")
 )
 
-// writeOrigin gives a table its origin, once a majority agrees that it has none.
+// writeOrigin adds the origin claim to a table, once a majority agrees that the table has none.
 func (b *Tracker) writeOrigin(t *table, now int64, wall time.Time) {
 	if b.auto || !t.agreed.majority || t.Start.Sub(wall) >= claimAhead || t.claimOf(originID).Version != 0 {
 		return
@@ -45,10 +47,11 @@ func (b *Tracker) writeOrigin(t *table, now int64, wall time.Time) {
 	}
 }
 
-// isOrigin reports whether c is the origin of its lineage, which may be a foreign one.
+// isOrigin reports whether c is the origin claim of its lineage, which may be a foreign lineage.
 func (c Claim) isOrigin() bool { return c.Node == originID^c.Lineage && c.Version&originBit != 0 }
 
-// source returns the name that a snapshot has for one of the table's lineages, where 0 is the book's own.
+// source returns the id under which a snapshot stores one of the table's lineages. Lineage 0 means
+// the Tracker's own.
 func (b *Tracker) source(t *table, lineage uint64) uint64 {
 	//mutant:restore-by-origin set false
 	if origin := t.claimOf(originID ^ lineage); origin.isOrigin() {
@@ -62,13 +65,13 @@ func (b *Tracker) source(t *table, lineage uint64) uint64 {
 
 func scrambled(x uint64) uint64 { return xxhash.Sum64(binary.BigEndian.AppendUint64(nil, x)) }
 
-// withLineageID returns the claim as a foreign one of another lineage.
+// withLineageID returns the claim as a foreign claim of the given lineage.
 func (c Claim) withLineageID(lineage uint64) Claim {
 	return Claim{Node: c.Node ^ c.Lineage ^ lineage, Version: c.Version | foreignBit, Units: c.Units, Lineage: lineage}
 }
 
-// Facts returns what was spent in each window that has not ended, for [Tracker.MergeFacts]. A member that
-// does not report may have spent its whole claim, so that counts.
+// Facts encodes the units spent in each window that has not ended, for [Tracker.MergeFacts]. A
+// member that is not reporting may have spent its entire claim, so the entire claim is included.
 func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		t := b.tables[key]
@@ -94,16 +97,17 @@ func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 	return chunks
 }
 
-// MergeFacts adds what a chunk of any book's Facts has beyond this book's tables, and saves it. It
-// returns the windows that got counts although no allowance is configured for them. They are kept, and
-// count if the allowance is added.
+// MergeFacts merges a chunk of any Tracker's Facts, skipping the units that are already counted,
+// and saves the result. It returns the windows that received counts but have no configured
+// allowance. Those counts are kept, and apply if the allowance is added.
 func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err error) {
 	s, ok := readCounts(chunk)
 	grants := func(c Claim) bool { return !c.foreign() && !c.correction() }
 	if !ok || slices.ContainsFunc(s.Tables, func(t StoredTable) bool { return slices.ContainsFunc(t.Claims, grants) }) {
 		return nil, ErrNotFacts
 	}
-	// A node that has lost its disk would take its own cluster's counts for those of another.
+	// Until it has synchronized, a node that has lost its disk would mistake its own cluster's
+	// counts for another cluster's.
 	if len(b.budgets) > 0 && (len(b.open) == 0 || slices.ContainsFunc(b.open, func(t *table) bool { return !t.synced })) {
 		return nil, ErrUnsynced
 	}
@@ -116,20 +120,20 @@ func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err
 			unused = append(unused, Status{Budget: from.Budget, Per: from.Per, Ends: from.end()})
 		}
 		for _, p := range b.peers.byNode {
-			p.due = true // only a sheet has room for foreign claims
+			p.due = true // only a sync message can carry foreign claims
 		}
 	}
-	b.save() // a Step saves nothing while there are no budgets; a failure shows in [Tracker.Disk]
+	b.save() // Step does not save while there are no budgets; a failure shows in [Tracker.Disk]
 	return unused, nil
 }
 
-// newFacts returns the claims of a snapshot's table without those that this cluster has counted
-// itself, and under the lineage by which the book knows them.
+// newFacts returns the claims of a snapshot's table, except those that this cluster has counted
+// itself. It converts their lineages to the ids that this Tracker uses.
 func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 	const own = 0
 	known := map[uint64]uint64{b.cfg.Root: own}
 	if !b.auto {
-		known[b.cfg.Root] = scrambled(b.cfg.Root) // without an origin, it may be of an earlier founding
+		known[b.cfg.Root] = scrambled(b.cfg.Root) // without an origin, the claim may be from an earlier bootstrap
 	}
 	for _, t := range b.tables {
 		for _, c := range t.Claims {
@@ -138,7 +142,7 @@ func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 			}
 		}
 	}
-	if t := b.tables[from.key()]; t != nil { // the origins of other tables are from before a change of calendar
+	if t := b.tables[from.key()]; t != nil { // origins in other tables date from before a change of calendar
 		for _, c := range t.Claims {
 			if c.isOrigin() {
 				known[b.source(t, c.Lineage)] = c.Lineage

@@ -30,7 +30,8 @@ func (l *testCluster) restoreSnapshot(t *testing.T, chunks [][]byte) {
 	}
 }
 
-// foundAgain returns a cluster with the same names and the same lineage, but without any state.
+// foundAgain returns a newly bootstrapped cluster with the same names and lineage, but without any
+// state.
 func (l *testCluster) foundAgain() *testCluster {
 	next := newTestCluster(l.root>>32&0xffff, len(l.nodes), l.amount)
 	next.now, next.syncs = l.now+int64(time.Minute), true
@@ -58,7 +59,8 @@ func TestRuleRestoreByOrigin_AClusterThatIsFoundedAgainAddsTheSnapshotOnce(t *te
 	}
 	l.spent += lost.spent
 
-	// The snapshot of the second cluster has both, and the first one's adds nothing to it.
+	// The second cluster's snapshot includes the counts of both clusters, so the first cluster's
+	// snapshot adds nothing.
 	third := l.foundAgain()
 	third.rounds(10, third.nodes, 0)
 	third.restoreSnapshot(t, slices.Concat(l.snapshot(), late))
@@ -133,7 +135,8 @@ func TestASnapshotCountsTheEntireClaimOfAnUnreachableMember(t *testing.T) {
 func TestFactsAreRefusedUntilTheNodeKnowsItsClustersTables(t *testing.T) {
 	l := busyCluster(10_000)
 	chunk, m := l.snapshot()[1], l.nodes[0]
-	for _, bad := range [][]byte{chunk[:len(chunk)-1], m.Counts()} { // the latter has claims that entitle to spend
+	// Counts is rejected because its claims would allow nodes to spend.
+	for _, bad := range [][]byte{chunk[:len(chunk)-1], m.Counts()} {
 		if _, err := m.MergeFacts(l.wall(), bad); !errors.Is(err, ErrNotFacts) {
 			t.Errorf("got %v, want %v", err, ErrNotFacts)
 		}
@@ -155,7 +158,7 @@ func TestFactsWaitForAnAllowanceThatIsAddedLater(t *testing.T) {
 				t.Fatalf("got %+v, %v; want the budget b as unused", unused, err)
 			}
 		}
-		l.start(m) // from its disk, and with the allowance
+		l.start(m) // restart from disk, with the allowance configured
 	}
 	l.spent = lost.spent
 	if l.spendAll(t); l.spent != l.amount {

@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// The claims of departed nodes are folded into one sum, so that a table does not grow with
-// every name. It takes two rounds, and any member may begin either:
+// The claims of departed nodes are compacted (folded) into one sum, so that a table does not grow
+// with every node name. This takes two rounds, and any member may start either:
 //
-//  1. The floor is raised above all versions. No claim below it is confirmed any more, and
-//     every running node renews its claim above it.
-//  2. Once all members have the same table with that floor, it contains every claim below
+//   - First the version floor is raised above all versions. Claims below the floor are not
+//     confirmed, and every running node rewrites its claim with a version above it.
+//   - Once all members have the same table with that floor, the table contains every claim below
 //     the floor that was ever confirmed. Their sum replaces them (rule "fold-agreed").
 //
-// A node that returns and finds its claim folded counts on from 0. Older versions drop no
-// claim, so nothing is folded or dropped while one of them is a member.
+// A node that returns and finds its claim folded continues counting from 0. Older versions never
+// drop a claim, so nothing is folded or dropped while one of them is a member.
 
-// foldFrom is the number of departed nodes that is worth the two rounds.
+// foldFrom is the number of departed nodes at which their claims are compacted.
 const foldFrom = 8
 
 func (t *table) floor() uint64 { return max(t.claimOf(floorID).Version, t.claimOf(foldID).Version) }
 
-// folded reports whether the fold of c's lineage contains c.
+// folded reports whether c is already included in the compacted sum of its lineage.
 func (t *table) folded(c Claim) bool {
 	return c.Node > removedID && c.Version < t.claimOf(foldID^c.Lineage).Version
 }
 
-// fold does the next round if one is due.
+// fold runs the next round of compaction, if one is due.
 func (b *Tracker) fold(t *table, now int64, wall time.Time) {
 	//mutant:fold-agreed set false at 1
 	if !t.agreed.all || b.peers.mixed || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
@@ -45,7 +45,7 @@ func (b *Tracker) fold(t *table, now int64, wall time.Time) {
 		case gone:
 			departed++
 		case c.Version < floor:
-			return // its node has yet to renew it
+			return // a running node has not yet rewritten this claim above the floor
 		}
 	}
 	if fold.Version < floor {
@@ -65,7 +65,7 @@ func (b *Tracker) dropFolded(t *table) {
 		t.lower(0)
 		t.issued, t.counted = t.issued-t.spent(), 0
 		t.inherited, t.Granted, t.Mark = 0, 0, 0
-		t.synced = false // its next claim must not replace the old one where the fold is missing
+		t.synced = false // wait for a majority, or the next claim could replace the old one at a peer without the fold
 	}
 	t.Claims = slices.DeleteFunc(slices.Clone(t.Claims), t.folded)
 	t.totals, b.unsaved = totals{}, true

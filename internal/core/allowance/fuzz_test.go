@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// busyPair has spent something, and has foreign claims.
+// busyPair returns a two-node cluster that has spent some units and has foreign claims.
 func busyPair() *testCluster {
 	former, l := newTestCluster(2, 2, 1000), newTestCluster(1, 2, 1000)
 	former.rounds(5, former.nodes, 1)
@@ -18,7 +18,8 @@ func busyPair() *testCluster {
 	return l
 }
 
-// checkTables runs on, and requires tables that the node's own parser accepts.
+// checkTables runs a few more rounds, and checks that the node's own parser would accept its
+// tables.
 func (l *testCluster) checkTables(t *testing.T) {
 	l.rounds(3, l.nodes, 2)
 	for _, m := range l.nodes {
@@ -42,7 +43,7 @@ func FuzzCountsAreMergedAtomically(f *testing.F) {
 	f.Add(counts[:len(counts)-8])
 	f.Add(counts[:len(counts)-9])
 	f.Fuzz(func(t *testing.T, body []byte) {
-		counts := binary.BigEndian.AppendUint64(bytes.Clone(body), xxhash.Sum64(body)) // or the hash would refuse all
+		counts := binary.BigEndian.AppendUint64(bytes.Clone(body), xxhash.Sum64(body)) // add a valid checksum, or every input would be rejected
 		l := busyPair()
 		m := l.nodes[0]
 		before := m.Counts()

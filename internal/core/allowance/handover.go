@@ -1,21 +1,23 @@
 package allowance
 
-// Without disks, the tables live only as long as each node passes them on. So a new node is
-// not ready before it has them, and a node does not go before others have its own.
+// Without disks, the tables survive only if the nodes pass them on. So a new node is not ready
+// until it has received the tables, and a leaving node does not stop until other nodes have its
+// claims.
 
-// handover is how far a table is in both.
+// handover is a table's progress in being received by a new node, or passed on by a leaving one.
 type handover struct {
-	initialized bool // the node has had its first claim confirmed, or found nothing to claim
-	shared      bool // all members of this roster have had the table since the node withdrew
-	left        bool // most other members have had the node's present claim since it began to leave
+	initialized bool // the node's first claim is confirmed, or there was nothing to claim
+	shared      bool // all members of this roster have had the same table since the node withdrew
+	left        bool // a majority of the other members has received the leaving node's current claim
 	leftAs      Claim
 }
 
-// Initialized reports whether the node has had the tables, and its first claim of each. It stays
-// true, so that an allowance that is added later does not make all nodes unready at once.
+// Initialized reports whether the node has received the tables and has a first confirmed claim in
+// each. It stays true, so that adding an allowance later does not make all nodes unready at once.
 func (b *Tracker) Initialized() bool { return b.initialized || len(b.budgets) == 0 }
 
-// MemberUnreachable reports whether some member has sent nothing lately, so that waiting may not help.
+// MemberUnreachable reports whether some member has sent nothing recently, in which case waiting
+// for confirmation may not help.
 func (b *Tracker) MemberUnreachable(now int64) bool {
 	for node := range b.peers.members {
 		if node != b.self && !b.peers.byNode[node].live(now) && b.peers.since != 0 && now-b.peers.since >= peerTimeout {
@@ -25,22 +27,22 @@ func (b *Tracker) MemberUnreachable(now int64) bool {
 	return false
 }
 
-// Leave returns most of the unspent claims, from the next Step on. A member of a roster
-// that changes by itself keeps them, and serves, until it is removed.
+// Leave gives up most of the node's unspent claims, starting with the next Step. With automatic
+// membership, the node keeps its claims and serves requests until it is removed from the roster.
 func (b *Tracker) Leave() { b.leaving = true }
 
-// Withdraw says that the node wants to be removed from the roster.
+// Withdraw records that the node has requested its removal from the roster.
 func (b *Tracker) Withdraw() { b.leaving, b.withdrawing = true, true }
 
-// MayBeRemoved reports whether every member has all claims that this node may spend or has
-// to remember, so that any of them may be the one who stays (rule "tables-before-removal").
+// MayBeRemoved reports whether every member has received all claims that this node holds or stores,
+// so that no count is lost whichever member remains (rule "tables-before-removal").
 func (b *Tracker) MayBeRemoved() bool {
 	//mutant:tables-before-removal set true at 1
 	return !b.peers.members[b.self] || b.everyOpen(func(t *table) bool { return t.shared })
 }
 
-// HandedOver reports whether a leaving node may stop without the loss of a unit: most of
-// the others have its last claims.
+// HandedOver reports whether a leaving node can stop without losing any count, because a majority
+// of the other members has its final claims.
 func (b *Tracker) HandedOver() bool {
 	return b.peers.others(b.self) == 0 || b.everyOpen(func(t *table) bool {
 		own := t.claimOf(b.self)
@@ -48,14 +50,14 @@ func (b *Tracker) HandedOver() bool {
 	})
 }
 
-// CopiedTo reports whether so many other members have the node's last claims. It serves a node that
-// stops while most members are down.
+// CopiedTo reports whether at least the given number of other members has the node's final claims.
+// It is for a node that stops while most members are down.
 func (b *Tracker) CopiedTo(members int) bool {
 	return b.everyOpen(func(t *table) bool { return t.agreed.others >= members && t.claimOf(b.self).Units >= t.spent() })
 }
 
-// everyOpen reports whether done holds for all open tables that have claims. Between Configure
-// and Step none is open, and nothing is known.
+// everyOpen reports whether done is true for all open tables that have claims. Between Configure
+// and Step no table is open, and the result is false if there are budgets.
 func (b *Tracker) everyOpen(done func(*table) bool) bool {
 	for _, t := range b.open {
 		if len(t.Claims) > 0 && !done(t) {
@@ -69,7 +71,8 @@ func (m *membership) handingOver(t *table) bool {
 	return len(t.Claims) > 0 && (m.leaving && !t.left || m.withdrawing && m.peers.members[m.self] && !t.shared)
 }
 
-// noteHandover must follow the step's changes of the table.
+// noteHandover updates the table's handover progress. Call it after all changes that a step makes
+// to the table.
 func (m *membership) noteHandover(t *table) {
 	member, own := m.peers.members[m.self], t.claimOf(m.self)
 	t.initialized = t.initialized || member && t.Amount > 0 && !m.unconfirmed(t)

@@ -6,39 +6,40 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// A row's part is a list of tables:
+// The allowance extension field of a gossip row is a list of tables:
 //
 //	table  key (8 bytes), digest (8), flags, units spent, number of claims, claims
 //	claim  node (8 bytes), version, units
 //
-// Numbers without a size are varints. Tables that a node waits for take turns, and so do
-// the claims of a table that differs at some peer. What does not fit goes in sheets.
+// Numbers without a size are varints. Tables that some node is waiting for are sent in rotation, as
+// are the claims of a table that differs at some peer. Data that does not fit is sent in sync
+// messages (sync.go).
 //
-// The first table is a summary, which older versions skip and do not send. Its key is 0,
-// its digest covers all tables, and it has the number of the step in place of the units.
+// The first table is a summary, which older versions neither read nor send. Its key is 0, its
+// digest covers all tables, and it has the step number in place of the units spent.
 const (
 	flagComplete = 1 << iota
-	flagRequest  // answer with your digest
-	flagShort    // lower your claim to what you need
+	flagRequest  // requests the receiver's digest of this table
+	flagShort    // requests that the receiver lower its claim to its need
 
 	summaryKey = 0
-	partBytes  = 220 // no further table or claim is begun beyond this
-	claimsPer  = 8   // of other nodes, in one table of a row
+	partBytes  = 220 // no further table or claim is added beyond this size
+	claimsPer  = 8   // maximum claims of other nodes per table in a row
 )
 
-// entry is one table of a part or a sheet.
+// entry is one table as encoded in a row or a sync message.
 type entry struct {
 	key, digest, flags, spent uint64
 	claims                    []Claim
 }
 
-// appendHead writes all but the claims and their number.
+// appendHead encodes the entry up to, but not including, the number of claims.
 func (e entry) appendHead(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, e.key), e.digest)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, e.flags), e.spent)
 }
 
-// read replaces e by the next entry, and reports whether there was one.
+// read decodes the next entry into e, and reports whether there was one.
 func (e *entry) read(r *decode.VarintReader, withLineage bool) bool {
 	if len(r.Rest) == 0 {
 		return false
@@ -61,23 +62,25 @@ func (m *membership) entryOf(t *table) entry {
 	return e
 }
 
-// AppendPart appends the part that the last Step prepared. It names only saved tables.
+// AppendPart appends the row's extension field, as prepared by the last Step. It contains only
+// tables that have been saved.
 func (b *Tracker) AppendPart(_ int64, dst []byte) []byte {
 	b.nextRotate++
 	return append(dst, b.part...)
 }
 
-// awaitsPeers reports whether the node waits for its peers' digests of a table.
+// awaitsPeers reports whether this node is waiting for its peers' digests of a table.
 func (m *membership) awaitsPeers(t *table) bool {
 	if !m.peers.members[m.self] && !m.leaving {
-		return false // an observer could wait for ever, and learns from sheets
+		return false // a non-member could wait forever, and gets the tables from sync messages
 	}
 	return !t.Complete && m.peers.members[m.self] || m.unconfirmed(t) || t.correcting || m.handingOver(t)
 }
 
 func (m *membership) needsSending(t *table) bool { return t.due || t.short || m.awaitsPeers(t) }
 
-// writePart reports whether peers wait for the part, and for more than it holds.
+// writePart builds the row's extension field. It reports whether peers are waiting for it, and
+// whether some pending tables did not fit.
 func (b *Tracker) writePart() (urgent, full bool) {
 	b.summary = 0
 	for _, t := range b.open {
@@ -96,7 +99,7 @@ func (b *Tracker) writePart() (urgent, full bool) {
 		b.writeTable(b.open[at])
 		b.nextDue, urgent = at, true
 	}
-	if len(b.part) < partBytes { // repairs lost rows that no node waits for
+	if len(b.part) < partBytes { // use spare bytes to repair the loss of rows that no node is waiting for
 		b.writeTable(b.open[b.nextRotate%len(b.open)])
 	}
 	return urgent, false
@@ -111,7 +114,8 @@ func (b *Tracker) writeTable(t *table) {
 	}
 	for n := 0; t.differs && n < min(claimsPer, len(t.Claims)) && (n == 0 || len(p) < partBytes); n++ {
 		t.nextClaim = (t.nextClaim + 1) % len(t.Claims)
-		// A row has no room for a claim's lineage, so only older versions get foreign claims there.
+		// A row cannot carry a claim's lineage, so it includes foreign claims only if a member runs
+		// an older version.
 		if c := t.Claims[t.nextClaim]; c.Node != b.self && (!c.foreign() || b.peers.mixed) {
 			p = c.append(p)
 			p[count]++
@@ -120,9 +124,10 @@ func (b *Tracker) writeTable(t *table) {
 	b.part, t.due, t.differs = p, false, false
 }
 
-// Read takes the part of a row of life inc of a peer. Rows of one peer must come in order.
-// live says that the row was made after its publisher had heard this life; only then is
-// it a vote. Read reports whether the part was well-formed.
+// Read processes the extension field of a row from incarnation inc of a peer. Each peer's rows must
+// be passed in order. live means that the peer built the row after it had received a row of this
+// node's current incarnation; only then does the row count as a vote. Read reports whether the
+// field was well-formed.
 func (b *Tracker) Read(now int64, name string, inc uint64, live bool, part []byte) bool {
 	if len(part) == 0 {
 		return true
@@ -141,7 +146,8 @@ func (b *Tracker) Read(now int64, name string, inc uint64, live bool, part []byt
 	return !r.Failed
 }
 
-// mergeEntry learns the claims of a peer's entry, and counts it as a vote if it is one.
+// mergeEntry merges the claims of a peer's entry. If isVote is set, it also records the entry as
+// the peer's vote.
 func (b *Tracker) mergeEntry(now int64, node uint64, isVote bool, e *entry) {
 	t := b.tables[e.key]
 	if t == nil || t.budget == nil {

@@ -7,46 +7,47 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// goneAfter is how long a node outside the roster must be silent to count as departed.
+// goneAfter is how long a node outside the roster must send nothing before it counts as departed.
 const goneAfter = int64(5 * time.Second)
 
-// membership is this node's place among the members. Its methods judge one table by the members'
-// votes, and know nothing of budgets, other tables or the disk.
+// membership is this node's view of the roster. Its methods evaluate the members' votes on one
+// table, and do not depend on budgets, other tables or the disk.
 type membership struct {
 	self    uint64
 	peers   peers
 	roster  uint64  // hash of the members
-	adopted *Roster // which replaces the members once it is in force; nil for none
+	adopted *Roster // the pending roster, which replaces the members once it is in force; nil for none
 	auto    bool
 
-	// The node has forgotten nothing since this time, under the roster with this hash.
+	// The node has lost no state since the time since, under the roster whose hash is sinceUnder.
 	since      time.Time
 	sinceUnder uint64
 
 	leaving, withdrawing bool
 }
 
-// peers is the roster, and the other nodes that send parts. Nodes go by the hash of their name.
+// peers holds the roster and the other nodes that send tables. Nodes are keyed by the hash of their
+// name.
 type peers struct {
 	members map[uint64]bool
-	staying map[uint64]bool // the roster of the adopted epoch; a member that it lacks has no vote
+	staying map[uint64]bool // the roster of the adopted epoch; a member that is not in it has no vote
 	byNode  map[uint64]*peer
-	since   int64 // the first step
-	mixed   bool  // a member has an older version
+	since   int64 // time of the first step
+	mixed   bool  // some member runs an older version
 }
 
-// peer is what its rows say of a node, and what it is owed.
+// peer is the state of one other node, including the schedule of sync messages to it.
 type peer struct {
 	name       string
 	inc        uint64
-	step       uint64 // at which it made its newest row
+	step       uint64 // the peer's step number in its newest row
 	receivedAt int64
-	older      bool // its version knows neither sheets nor folds
+	older      bool // the peer's version supports neither sync messages nor compaction
 
-	due          bool  // a sheet
-	sentAt       int64 // the last sheet
-	backoffUntil int64 // no sheet before this
-	differsSince int64 // 0 unless its tables differ from this node's
+	due          bool  // the peer needs a sync message
+	sentAt       int64 // when the last sync message was sent
+	backoffUntil int64 // no sync message is sent before this time
+	differsSince int64 // since when the peer's tables have differed from this node's; 0 if they are equal
 }
 
 func setOf(names []string) map[uint64]bool {
@@ -57,7 +58,7 @@ func setOf(names []string) map[uint64]bool {
 	return set
 }
 
-// others returns the number of members besides a node.
+// others returns the number of members, excluding the given node.
 func (p *peers) others(node uint64) int {
 	if p.members[node] {
 		return len(p.members) - 1
@@ -71,7 +72,8 @@ func (p *peers) gone(now int64, node uint64) bool {
 
 func (p *peer) live(now int64) bool { return p != nil && now-p.receivedAt < peerTimeout }
 
-// recordPeer notes a row of a peer. A new life has none of the votes of the former one.
+// recordPeer records the arrival of a peer's row. If the peer has restarted, its earlier votes are
+// dropped.
 func (b *Tracker) recordPeer(now int64, name string, inc uint64) (node uint64, p *peer) {
 	node = xxhash.Sum64String(name)
 	if p = b.peers.byNode[node]; p == nil || p.inc != inc {
@@ -86,13 +88,13 @@ func (b *Tracker) recordPeer(now int64, name string, inc uint64) (node uint64, p
 func (b *Tracker) dropVotes(node uint64) {
 	for _, t := range b.tables {
 		delete(t.votes, node)
-		if b.peers.members[node] { // it may have passed a claim to a member that was matched before
+		if b.peers.members[node] { // the node may have passed a claim to a member that had already matched
 			clear(t.matched)
 		}
 	}
 }
 
-// followPeers forgets departed nodes, and notes whether an older version is a member.
+// followPeers drops departed nodes, and records whether some member runs an older version.
 func (b *Tracker) followPeers(now int64) {
 	p, mixed := &b.peers, false
 	if p.since == 0 {

@@ -2,51 +2,54 @@ package allowance
 
 import "time"
 
-// Nothing here affects the bound. Larger claims carry a node through a longer partition,
-// and strand more when it is lost.
+// This file decides how much a node claims. No choice here can exceed the allowance. A larger claim
+// lets a node serve through a longer partition, but wastes more units if the node is lost.
 
-// Lookahead is for how long a node provides at its present demand.
+// Lookahead is the duration of current demand that a node's claim should cover.
 const Lookahead = 2 * time.Second
 
 const (
-	// A node keeps 1/reserveParts of an equal part of the unclaimed units, and its mark is
-	// 1/markParts of an equal part of the allowance ahead. Both cover minRequests.
+	// A node keeps a reserve of unclaimed/(nodes*reserveParts) units. Its saved mark is
+	// allowance/(nodes*markParts) units ahead of its spending. Both cover at least minRequests
+	// requests.
 	reserveParts = 4
 	markParts    = 100
 	minRequests  = 16
-	// A node that may not return keeps only as much as that mark, and minRequests only
-	// as far as they are within 1/minParts of the allowance.
+	// A node that may not survive a crash keeps a reserve only as large as the lead of its mark.
+	// Its minimum of minRequests requests is capped at 1/minParts of the allowance.
 	minParts = 200
 
-	// claimAhead is how long before a window a node claims of it. A node that is lost earlier
-	// strands nothing of that window.
+	// claimAhead is how long before the start of a window a node makes its first claim in it. A
+	// node that is lost before then wastes none of that window.
 	claimAhead = time.Hour
 
-	// policyWindow is how long a request, a conflict or a peer's shortage affects the claims.
+	// policyWindow is how long a request, a conflict between claims, or a peer's shortage affects
+	// this node's claims.
 	policyWindow = int64(5 * time.Second)
-	// pauseSteps bounds the pause after a conflict. It counts steps, because a pause that is
-	// shorter than a step would let the same nodes collide for ever.
+	// pauseSteps is the maximum backoff after a conflict between claims. It is counted in steps,
+	// because with a backoff shorter than a step the same nodes could collide forever.
 	pauseSteps = 6
-	// peerTimeout is how long peers get to answer before a node reports that they do not.
+	// peerTimeout is how long a node waits for its peers before it reports them as unresponsive.
 	peerTimeout = int64(3 * time.Second)
 )
 
-// demandState is what a table's policy remembers. Instants are on the lease clock.
+// demandState is the state of the claim policy for one table. Timestamps are on the lease clock.
 type demandState struct {
-	counted, countedAt int64   // the units spent at the last step, and when that was
-	recent             float64 // units asked for, fading over Lookahead
-	cost               int64   // of the last refused request
+	counted, countedAt int64   // total units spent as of the last step, and the time of that step
+	recent             float64 // units requested, decaying over Lookahead
+	cost               int64   // cost of the last refused request
 
 	busyUntil, yieldUntil, carefulUntil int64
-	pauseUntil                          uint64 // a step
+	pauseUntil                          uint64 // step number at which the backoff ends
 
 	short                        bool  // the unclaimed units do not cover this node's need
-	emptySince, unconfirmedSince int64 // 0 unless that is so
-	shown, shownAt               int64 // the spent units that peers were last sent, and when
+	emptySince, unconfirmedSince int64 // since when the allowance has been exhausted, and the claim unconfirmed; 0 if not
+	shown, shownAt               int64 // the count of spent units last sent to peers, and when
 }
 
-// need returns the units that the node expects to be asked for within Lookahead.
-// A frugal node takes a single step for the start of a surge only if it refused a request.
+// need returns the number of units that requests are expected to use within Lookahead. If
+// minimizesClaims is set, the demand of a single step is treated as the start of a surge only if a
+// request was refused.
 func (t *table) need(now, spent int64, minimizesClaims bool) int64 {
 	denied, cost := t.purse.Denied()
 	asked := max(spent-t.counted, 0) + denied
@@ -58,21 +61,22 @@ func (t *table) need(now, spent int64, minimizesClaims bool) int64 {
 	if now >= t.busyUntil {
 		return 0
 	}
-	ahead := 8.0 // steps, for demand that has only just begun
+	ahead := 8.0 // extrapolate by this many steps, for demand that has just begun
 	if minimizesClaims && denied == 0 {
 		ahead = 1
 	}
 	return max(int64(min(max(t.recent, ahead*float64(asked)), float64(t.budget.MaxUnits))), t.cost)
 }
 
-// anticipate makes a window that is about to begin provide for the demand of the present one.
+// anticipate copies the demand of the current window to the next window shortly before that one
+// begins.
 func (t *table) anticipate(present *table, wall time.Time) {
 	if t.Start.Sub(wall) < time.Duration(policyWindow) {
 		t.recent, t.busyUntil = present.recent, present.busyUntil
 	}
 }
 
-// plan moves the node's claim and its mark.
+// plan updates the node's claim and its saved high-water mark.
 func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	spent := t.spent()
 	need := t.need(now, spent, b.minimizesClaims())
@@ -93,7 +97,8 @@ func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	}
 }
 
-// nextClaim returns the next claim, after it has lowered Granted to that if need be.
+// nextClaim returns the size of the node's next claim. If the claim shrinks, it first lowers
+// Granted to match.
 func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 	own, free := t.claimOf(b.self).Units, t.free()
 	reserve, stopping := b.reserve(t), b.leaving && !b.auto
@@ -101,11 +106,12 @@ func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 	case !b.peers.members[b.self] || stopping && !b.durable():
 		t.lower(0)
 	case stopping:
-		t.lower(stride) // for the first requests after a restart
+		t.lower(stride) // keep some units for the first requests after a restart
 	case t.withdraw:
 		t.withdraw = false
 	case b.unconfirmed(t) && free < 0:
-		// Several nodes claimed the same units. Each pauses for a different time.
+		// Several nodes claimed the same units concurrently. Each backs off for a different number
+		// of steps.
 		t.pauseUntil, t.carefulUntil = b.steps+1+(b.digest(t)^b.self)%pauseSteps, now+policyWindow
 	case b.unconfirmed(t):
 		return own
@@ -121,11 +127,12 @@ func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 	return t.Granted
 }
 
-// minimizesClaims reports whether a crash is likely to strand this node's claim. Older versions
-// take seconds to confirm claims, which needs the larger reserve.
+// minimizesClaims reports whether the node keeps its claim small, because a crash would probably
+// waste it. It is false while a member runs an older version: those take seconds to confirm claims,
+// which requires the larger reserve.
 func (b *Tracker) minimizesClaims() bool { return (!b.durable() || b.auto) && !b.peers.mixed }
 
-// reserve returns the unspent units that a node keeps without any demand.
+// reserve returns the unspent units that a node keeps claimed even without demand.
 func (b *Tracker) reserve(t *table) int64 {
 	nodes, cost := int64(len(b.peers.members)), t.budget.Cost
 	if b.minimizesClaims() {
@@ -134,7 +141,7 @@ func (b *Tracker) reserve(t *table) int64 {
 	return max(t.free()/reserveParts/nodes, minRequests*cost)
 }
 
-// claimIncrease returns how many of the free units a node adds to the unspent ones that it has.
+// claimIncrease returns how many of the unclaimed units the node should add to its claim.
 func (b *Tracker) claimIncrease(t *table, now, need int64) (more int64) {
 	has, free, nodes := t.claimOf(b.self).Units-t.spent(), t.free(), int64(len(b.peers.members))
 	if reserve := min(b.reserve(t), free/nodes); 2*has < reserve && now >= t.yieldUntil {
@@ -150,12 +157,12 @@ func (b *Tracker) claimIncrease(t *table, now, need int64) (more int64) {
 	return min(more, free)
 }
 
-// unconfirmed reports whether the node waits for a majority.
+// unconfirmed reports whether the node is waiting for a majority to confirm its table or its claim.
 func (m *membership) unconfirmed(t *table) bool {
 	return !t.synced || t.claimOf(m.self).Units > max(t.Granted, t.Mark)
 }
 
-// final reports whether the node can expect nothing more in this window.
+// final reports whether the node cannot expect to get any more units in this window.
 func (t *table) final(now int64) bool {
 	return t.emptySince != 0 && now-t.emptySince >= peerTimeout
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// spendAll lets all nodes spend what they can, and requires that the allowance holds and is
-// not wasted. chaos/mutants reads the objection.
+// spendAll lets all nodes spend as much as they can, and checks that the allowance is neither
+// exceeded nor wasted. chaos/mutants parses the failure message.
 func (l *testCluster) spendAll(t *testing.T) {
 	t.Helper()
 	l.rounds(200, l.nodes, len(l.nodes))
@@ -20,7 +20,7 @@ func (l *testCluster) spendAll(t *testing.T) {
 	}
 }
 
-// dropParts drops the parts that wait for delivery.
+// dropParts discards all rows that are queued for delivery.
 func (l *testCluster) dropParts() {
 	for _, m := range l.nodes {
 		clear(m.inbox)
@@ -110,8 +110,8 @@ func TestRuleSetAsideFirst_ANodeWithoutPeersStopsAtItsMark(t *testing.T) {
 	l.spendAll(t)
 }
 
-// leaveOne lets two of three nodes serve while the third is cut off, removes them as soon as
-// they may go, and lets the third spend the rest.
+// leaveOne lets two of three nodes serve while the third is partitioned, removes the two as soon as
+// they may leave, and lets the third spend the rest.
 func (l *testCluster) leaveOne(t *testing.T) {
 	t.Helper()
 	two := l.nodes[:2]
@@ -149,7 +149,7 @@ func TestACorrectionGivesNoReserveAwayASecondTime(t *testing.T) {
 	l := newTestCluster(1, 3, 10_000)
 	l.rounds(20, l.nodes, 1)
 	m := l.nodes[0]
-	l.start(m) // it no longer knows how much of its claim the third has spent
+	l.start(m) // the restart loses the report of how much the third node has spent
 	l.rounds(10, l.nodes[:2], 0)
 	if _, err := m.Correct(l.now, "b", calendar.Month, l.spent); !errors.Is(err, ErrUnreported) {
 		t.Errorf("got %v, want %v", err, ErrUnreported)

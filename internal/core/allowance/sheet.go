@@ -11,26 +11,29 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// A sheet is all open tables, for one peer:
+// A sync message carries all open tables to one peer:
 //
-//	sheet  format, the sender's life (8 bytes), the receiver's life (8), step, tables
+//	sync  format, sender's incarnation (8 bytes), receiver's incarnation (8), step, tables
 //
-// A table is as in a row, with all its claims unless the peer is known to have them. A peer
-// gets a sheet when it is new, when rows cannot hold what it waits for, and when rows have
-// not made its tables equal within differsFor.
+// Each table is encoded as in a row, with all its claims unless the peer is known to have them. A
+// peer gets a sync message when it is new, when the tables that it is waiting for do not fit in a
+// row, and when rows have not made its tables converge within differsFor.
 const (
 	syncFormat = 1
 	differsFor = int64(600 * time.Millisecond)
 
-	// Sheets cost a stream each. These bound them in a step, and their bytes for one peer.
+	// Each sync message uses a stream. These constants limit the messages per step, and the
+	// bandwidth per peer.
 	syncsPerStep   = 8
 	backoffPerByte = int64(time.Microsecond)
 
-	// lateSteps is by how much a sheet may be older than its sender's newest row, and still vote.
+	// lateSteps is how many steps a sync message may lag behind its sender's newest row and still
+	// count as a vote.
 	lateSteps = 10
 )
 
-// sendSyncs serves the peers that have waited longest. full says that the row's part is.
+// sendSyncs sends sync messages to the peers that have waited longest. full means that the pending
+// tables did not fit in the row.
 func (b *Tracker) sendSyncs(now int64, full bool) {
 	var due []*peer
 	missed := b.cfg.Send == nil
@@ -51,7 +54,7 @@ func (b *Tracker) sendSyncs(now int64, full bool) {
 		p.due, p.sentAt, p.backoffUntil = false, now, now+int64(len(syncMsg))*backoffPerByte
 		b.cfg.Send(p.name, syncMsg)
 	}
-	if full && !missed && len(due) <= syncsPerStep { // no row has to repeat this
+	if full && !missed && len(due) <= syncsPerStep { // every peer got a sync message, so rows need not repeat the tables
 		for _, t := range b.open {
 			t.due, t.differs = false, false
 		}
@@ -75,9 +78,9 @@ func (b *Tracker) syncFor(p *peer) []byte {
 	return s
 }
 
-// ReadSync takes what a peer gave to [Config].Send, and reports whether it was well-formed.
-// Sheets may come late and in any order. One is a vote only between the present lives of
-// the two nodes (rule "sheet-names-lives").
+// ReadSync processes a message that a peer passed to [Config].Send, and reports whether it was
+// well-formed. Messages may arrive late and in any order. A message counts as a vote only if it
+// names the current incarnations of both nodes (rule "sheet-names-lives").
 func (b *Tracker) ReadSync(now int64, name string, syncMsg []byte) bool {
 	r := decode.VarintReader{Rest: syncMsg}
 	if r.Fixed(1) != syncFormat {

@@ -8,21 +8,21 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// Status is the present window of one allowance, as this node sees it.
+// Status describes the current window of one allowance, as seen by this node.
 type Status struct {
 	Budget string
 	Per    calendar.Period
 	Ends   time.Time
 	Amount int64
-	// Used is what all nodes have spent. The whole claim counts for a node that has not
-	// reported.
+	// Used is the number of units that all nodes have spent. For a node that has not reported, its
+	// entire claim is counted.
 	Used int64
-	// Here is what this node can still spend without its peers.
+	// Here is the number of units that this node can still spend without contacting its peers.
 	Here int64
 
-	Spent   bool // this node can get nothing more
-	Waiting bool // too few peers confirm its claim
-	Unsaved bool // it cannot save
+	Spent   bool // this node cannot get any more units
+	Waiting bool // too few peers have confirmed this node's claim
+	Unsaved bool // this node cannot save its state
 }
 
 // Status lists the allowances.
@@ -39,7 +39,8 @@ func (b *Tracker) Status(now int64) (all []Status) {
 	return all
 }
 
-// reported returns the sum of what nodes say they have spent, and of the other claims.
+// reported returns the sum of the spent units that members have reported, plus all claims without
+// such a report.
 func (m *membership) reported(t *table) (sum int64) {
 	for _, c := range t.Claims {
 		if v, ok := t.votes[c.Node]; ok && m.peers.members[c.Node] {
@@ -50,10 +51,11 @@ func (m *membership) reported(t *table) (sum int64) {
 	return sum
 }
 
-// updatePurseTotals tells a purse what is left of its allowance at all nodes, so that clients can be told
-// that. Once every node has reported it all as spent, they need not wait for [table.final].
+// updatePurseTotals gives the purse the cluster-wide remainder of its allowance, for responses to
+// clients. Once all nodes have reported the entire allowance as spent, those responses need not
+// wait for [table.final].
 func (b *Tracker) updatePurseTotals(t *table) {
-	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued) // the purse counts as spent here
+	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued) // the purse's content is counted as spent here
 	t.purse.SetWhole(enforce.Whole{
 		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.adoptedAmount), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),
 		Sure: t.synced && t.Amount == t.adoptedAmount && b.settled() && b.allReported(t),

@@ -10,7 +10,7 @@ import (
 )
 
 func TestEveryNodeNamesTheEndOfTheWindowSoonAfterTheLastUnitIsSpent(t *testing.T) {
-	const maxRounds = 2 // one to report, and one to hear it
+	const maxRounds = 2 // one round to send the report, and one to receive it
 	for _, c := range []struct {
 		nodes, busy int
 		amount      int64

@@ -9,17 +9,19 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// Stored is a book's durable state.
+// Stored is the persisted state of a Tracker.
 type Stored struct {
-	// Root is the lineage. Files of older versions have none, and count as the book's.
+	// Root identifies the lineage. Files of older versions have none, and are assumed to belong to
+	// the Tracker's lineage.
 	Root   uint64        `json:"root,omitempty"`
 	Since  time.Time     `json:"since"`
 	Roster uint64        `json:"roster"`
 	Tables []StoredTable `json:"tables"`
-	// Calendar is the one that was in force.
+	// Calendar is the calendar that was in force.
 	Calendar calendar.Spec `json:"calendar,omitzero"`
-	// Outdated says that the node may have gone on after it saved this. Then the claims
-	// count, its own as spent, and the node has the standing of one without a disk.
+	// Outdated means that the node may have continued after it saved this state. The claims are
+	// then merged, the node's own claim counts as fully spent, and the node is treated like one
+	// without a disk.
 	Outdated bool `json:"-"`
 }
 
@@ -28,30 +30,32 @@ type StoredTable struct {
 	Budget string          `json:"budget"`
 	Per    calendar.Period `json:"per"`
 	Start  time.Time       `json:"start"`
-	Amount int64           `json:"amount"` // 0 until an epoch that has it is in force
+	Amount int64           `json:"amount"` // 0 until an epoch with this allowance is in force
 	Claims []Claim         `json:"claims"` // sorted by node
 	// End is zero for a day or a month of UTC.
 	End time.Time `json:"end,omitzero"`
-	// Shared is about when a peer last spoke of the window; zero if that is unknown.
+	// Shared is roughly when a peer last voted on this window; zero if unknown.
 	Shared time.Time `json:"shared,omitzero"`
-	// Complete says that the node has forgotten no claim, so it counts towards a majority.
+	// Complete means that the node has lost no claim of this table, so its vote counts towards a
+	// majority.
 	Complete bool `json:"complete"`
-	// Granted is the confirmed part of the node's own claim. It has spent at most Mark.
+	// Granted is the confirmed part of the node's own claim. Mark is an upper bound on the units
+	// that the node has spent.
 	Granted int64 `json:"granted"`
 	Mark    int64 `json:"mark"`
 }
 
-// Disk says what has become of the attempts to save.
+// Disk is the outcome of the attempts to save the state.
 type Disk uint8
 
 // The states of the disk.
 const (
-	Working  Disk = iota // or the node has none
+	Working  Disk = iota // saving works, or the node has no disk
 	Bypassed             // saving fails, and the node goes on like one without a disk
 	Blocking             // saving fails, and the node spends only up to its saved marks
 )
 
-// retryEvery is the time between two attempts to use a bypassed disk.
+// retryEvery is the interval between attempts to save to a bypassed disk.
 const retryEvery = int64(time.Second)
 
 func (b *Tracker) restore(s Stored) {
@@ -62,7 +66,7 @@ func (b *Tracker) restore(s Stored) {
 		return
 	}
 	b.since, b.sinceUnder = s.Since, s.Roster
-	if c, err := s.Calendar.Load(); err == nil { // otherwise the epoch's counts at once
+	if c, err := s.Calendar.Load(); err == nil { // on an error, the epoch's calendar applies immediately
 		b.SetCalendar(c)
 	}
 	for _, t := range s.Tables {
@@ -71,10 +75,10 @@ func (b *Tracker) restore(s Stored) {
 	}
 }
 
-// durable reports whether a restart would remember what the node has spent.
+// durable reports whether the node's count of spent units would survive a restart.
 func (b *Tracker) durable() bool { return b.cfg.Save != nil && b.disk != Bypassed }
 
-// saveIfDue is save, but spares a bypassed disk.
+// saveIfDue calls save, but retries a bypassed disk only every retryEvery.
 func (b *Tracker) saveIfDue(now int64) bool {
 	if b.disk == Bypassed && now < b.retryAt {
 		return true
@@ -83,9 +87,9 @@ func (b *Tracker) saveIfDue(now int64) bool {
 	return b.save()
 }
 
-// save reports whether the node may act on its state: it is durable, or no restart will
-// trust an older one (rule "set-aside-first"). A node without peers never goes on unsaved,
-// because nobody else would remember what it spends.
+// save persists the state, and reports whether the node may act on it: either the state is durable,
+// or no restart will trust an older state (rule "set-aside-first"). A node without peers never
+// continues unsaved, because no other node would have its count.
 func (b *Tracker) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
 		return true
@@ -114,7 +118,8 @@ func (b *Tracker) setAside() bool { return b.cfg.SetAside != nil && b.cfg.SetAsi
 // Disk returns the state of the disk.
 func (b *Tracker) Disk() Disk { return b.disk }
 
-// Close empties the purses and saves exactly what was spent, so that a restart loses nothing.
+// Close empties the purses and saves the exact number of spent units, so that a restart wastes
+// none.
 func (b *Tracker) Close() {
 	for _, t := range b.open {
 		t.issued -= t.purse.Trim(0)

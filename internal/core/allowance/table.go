@@ -9,45 +9,45 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// table is one window of one allowance.
+// table is the state of one calendar window of one allowance.
 type table struct {
 	StoredTable
 	id            uint64
 	budget        *Budget // nil unless the window is open
-	adoptedAmount int64   // the amount of the adopted epoch, which Amount follows
+	adoptedAmount int64   // the amount in the adopted epoch; see followAmount
 	totals        totals
 
 	purse     enforce.Purse
-	issued    int64 // spent, plus the content of the purse
-	inherited int64 // counted as spent by former lives
+	issued    int64 // units spent, plus the units in the purse
+	inherited int64 // units counted as spent by earlier incarnations
 
 	votes    map[uint64]vote // by node
-	matched  map[uint64]bool // the nodes whose table this one has equalled at some time
-	agreed   agreement       // at this step
-	synced   bool            // a majority has had this life's table, so it knows its own last claim
-	claimed  bool            // this life has written a claim
-	voted    bool            // a peer has spoken of it since the last step
-	withdraw bool            // the claim is to be lowered to Granted
+	matched  map[uint64]bool // the nodes whose table has at some time been equal to this one
+	agreed   agreement       // as of the current step
+	synced   bool            // a majority has matched this incarnation's table, so the table has the node's last claim
+	claimed  bool            // this incarnation has written a claim
+	voted    bool            // a peer has voted on this table since the last step
+	withdraw bool            // the claim must be lowered to Granted
 
 	demandState
 	handover
-	correcting   bool // no majority has the correction that was made here
-	due, differs bool // a peer waits for this node's digest; and for its claims
+	correcting   bool // a correction made at this node has not reached a majority
+	due, differs bool // a peer needs this node's digest (due), or its claims (differs)
 	nextClaim    int  // where the rotation of claims in rows continues
 }
 
-// vote is what a peer last said about a table.
+// vote is a peer's latest report on a table.
 type vote struct {
 	digest   uint64
 	complete bool
 	spent    int64 // for display
 }
 
-// agreement says who has the same table as this node.
+// agreement summarizes which members have the same table as this node.
 type agreement struct {
 	all      bool // all members of the roster in force
-	majority bool // all, or a majority that has forgotten nothing
-	others   int  // members besides this node
+	majority bool // all members, or a majority whose tables are complete
+	others   int  // number of agreeing members, excluding this node
 }
 
 func newTable(s StoredTable) *table {
@@ -92,11 +92,11 @@ func (m *membership) countVotes(t *table) (a agreement) {
 	return a
 }
 
-// settled reports whether the members are in force, and no other roster is adopted.
+// settled reports whether the roster is in force and no roster change is pending.
 func (m *membership) settled() bool { return m.sinceUnder == m.roster && m.adopted == nil }
 
-// hasAllTables reports whether the table contains what each member knew at some time under this
-// roster. They need not agree at one instant, which busy nodes may never do.
+// hasAllTables reports whether this table has matched each member's table at some time under this
+// roster. The members need not all agree at the same time, which busy nodes may never do.
 func (m *membership) hasAllTables(t *table) bool {
 	for node := range m.peers.members {
 		if !t.matched[node] {
@@ -120,21 +120,22 @@ func (b *Tracker) confirm(t *table) {
 	if own.Units <= t.Granted || t.free() < 0 || t.withdraw {
 		return
 	}
-	// A node that is about to be removed cannot know which members will stay.
+	// A node that is about to be removed cannot know which members will stay, so all members must
+	// confirm its claim.
 	//mutant:tables-before-removal/rises set true at 2
 	if own.Version >= t.floor() && (t.agreed.all || !b.withdrawing) {
 		t.Granted, b.unsaved = own.Units, true
 	}
 }
 
-// claim changes the node's own claim, or renews one that is below the floor. A life's first
-// version follows the wall clock, so that it also exceeds those that a forgotten life has
-// sent to only a few peers.
+// claim changes the node's own claim, or rewrites a claim whose version is below the floor. An
+// incarnation's first version is taken from the wall clock, so that it also exceeds versions that
+// an earlier incarnation sent to only a few peers before losing its state.
 func (b *Tracker) claim(t *table, units int64, wall time.Time) {
 	own := t.claimOf(b.self)
 	old := own.Version != 0 && own.Version < t.floor()
 	if old && !t.agreed.majority || !old && units == own.Units {
-		return // an old claim may be in a fold that has not arrived, and would count twice
+		return // the old claim may be in a compacted sum that has not arrived, and would count twice
 	}
 	version := max(own.Version+1, t.floor())
 	if !t.claimed {
@@ -144,7 +145,7 @@ func (b *Tracker) claim(t *table, units int64, wall time.Time) {
 	b.write(t, Claim{Node: b.self, Version: version, Units: units})
 }
 
-// write adds a claim that was made here.
+// write merges a claim that this node has made, and schedules it for saving and sending.
 func (b *Tracker) write(t *table, c Claim) {
 	if t.merge(c) {
 		t.agreed, t.due, b.unsaved = agreement{}, true, true
@@ -154,9 +155,9 @@ func (b *Tracker) write(t *table, c Claim) {
 
 func millis(wall time.Time) uint64 { return uint64(max(wall.UnixMilli(), 0)) }
 
-// mergeClaims adds claims that were made elsewhere, or by a former life.
+// mergeClaims merges claims that were made by other nodes or by an earlier incarnation.
 func (b *Tracker) mergeClaims(t *table, claims []Claim) {
-	var sums bool // more than the claims of nodes have changed
+	var sums bool // whether a foreign claim, correction or other special claim has changed
 	for _, c := range claims {
 		if !b.peers.mixed && t.folded(c) || !t.merge(c) {
 			continue
@@ -172,8 +173,9 @@ func (b *Tracker) mergeClaims(t *table, claims []Claim) {
 	}
 }
 
-// yieldIfOverdrawn gives up the unspent claim if units that it was not confirmed against
-// leave no room for it.
+// yieldIfOverdrawn gives up the unspent part of the node's claim if the table exceeds the
+// allowance. That happens when units are added that were not in the table when the claim was
+// confirmed.
 func (t *table) yieldIfOverdrawn() {
 	if t.free() < 0 && t.Granted > t.spent() {
 		t.lower(0)
@@ -181,7 +183,7 @@ func (t *table) yieldIfOverdrawn() {
 	}
 }
 
-// inherit counts the claim of a forgotten life as spent.
+// inherit counts the claim of an earlier incarnation, whose state was lost, as fully spent.
 func (t *table) inherit(units int64) {
 	t.lower(0)
 	t.issued += units - t.inherited
@@ -189,16 +191,16 @@ func (t *table) inherit(units int64) {
 	t.inherited, t.Granted, t.Mark = units, units, units
 }
 
-// lower gives up the granted units beyond those spent and keep more.
+// lower gives up the node's granted but unspent units, except for keep units.
 func (t *table) lower(keep int64) {
 	t.issued -= t.purse.Trim(keep)
 	t.Granted = min(t.Granted, max(t.issued, t.spent()+keep))
 	t.Mark = min(t.Mark, max(t.Granted, t.spent()))
 }
 
-// fund fills the purse as far as the saved state allows.
+// fund refills the purse, up to the confirmed claim and the saved mark.
 func (t *table) fund() {
-	t.purse.Trim(t.issued) // refunds for requests of the previous window
+	t.purse.Trim(t.issued) // discard refunds for requests of the previous window
 	if more := min(t.Granted, t.Mark) - t.issued; more > 0 {
 		t.issued += more
 		t.purse.Add(more)

@@ -9,18 +9,18 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Tracker takes one node from epoch to epoch.
+// Tracker moves one node from one config epoch to the next.
 type Tracker struct {
 	node    *local.Node
 	lineage *Lineage
 	disk    *local.Disk
 	peers   Peers
 	prepare Prepare
-	lag     map[ledger.NodeID]backoff // neighbours under an older epoch
-	edited  ledger.EpochID            // the newest epoch made here
+	lag     map[ledger.NodeID]backoff // for neighbours that are still on an older epoch
+	edited  ledger.EpochID            // the newest epoch that this node created
 	watch   trialWatch
 	stalled stalled
-	offered bool // an epoch has had the sizes of this node's file; see offerSizes
+	offered bool // an epoch has included the sizes from this node's file; see offerSizes
 }
 
 // Peers sends epochs, best effort.
@@ -40,14 +40,14 @@ func New(node *local.Node, lineage *Lineage, disk *local.Disk, peers Peers, prep
 	return c
 }
 
-// Record returns a known epoch, or nil.
+// Record returns the epoch with the given id, or nil if it is unknown.
 func (c *Tracker) Record(id ledger.EpochID) *epoch.Record { return c.lineage.known[id] }
 
-// Document returns the content of the adopted epoch. It must not be changed.
+// Document returns the configuration of the adopted epoch. The caller must not modify it.
 func (c *Tracker) Document() *epoch.Document { return c.lineage.cur.Doc }
 
-// ForJoiner returns the epoch for a node that knows none: the adopted one, or its
-// parent while this node is the canary.
+// ForJoiner returns the epoch to send to a node that has none: the adopted epoch, or its parent
+// while this node is the canary of a trial.
 func (c *Tracker) ForJoiner() *ledger.Epoch {
 	if r := c.onTrial(); r != nil && r == c.lineage.cur {
 		if parent := c.lineage.Epoch(r.Epoch.Parent); parent != nil {
@@ -65,7 +65,7 @@ func (c *Tracker) triedElsewhere(r *epoch.Record) bool {
 // OnTrial reports whether a canary is trying a change.
 func (c *Tracker) OnTrial() bool { return c.onTrial() != nil }
 
-// onTrial returns the epoch that a canary tries now, nil for none.
+// onTrial returns the epoch that a canary is trying, or nil.
 func (c *Tracker) onTrial() *epoch.Record {
 	if top := c.lineage.top; top.Canary != "" && c.node.Ledger.Active() != top.Epoch.ID {
 		return top
@@ -73,7 +73,7 @@ func (c *Tracker) onTrial() *epoch.Record {
 	return nil
 }
 
-// Receive checks an epoch from a peer, and adopts it if it is the greatest.
+// Receive validates an epoch from a peer, and adopts it if it is greater than all known epochs.
 func (c *Tracker) Receive(now int64, b *wire.EpochBody) {
 	if c.lineage.known[b.ID] != nil {
 		return
@@ -98,14 +98,14 @@ var (
 	errFarAhead     = errors.New("its version is too far ahead")
 )
 
-// versionsMax is how far an epoch may be ahead of the newest known one. It is more than
-// a cluster ever makes, but keeps a bug from using up all versions at once.
+// versionsMax is how far an epoch's version may be ahead of the newest known version. No cluster
+// makes that many changes, but the limit keeps a bug from using up all versions at once.
 const versionsMax = 1 << 32
 
-// refuseFor is how long a refused epoch is not asked for again, in ns.
+// refuseFor is how long a rejected epoch is not requested again, in nanoseconds.
 const refuseFor = int64(30e9)
 
-// refuse counts and remembers that an epoch cannot be used.
+// refuse records that an epoch is unusable, and counts the drop.
 func (c *Tracker) refuse(now int64, id ledger.EpochID, err error) {
 	reason := "epoch-refused"
 	if errors.Is(err, epoch.ErrNewer) {
@@ -115,8 +115,8 @@ func (c *Tracker) refuse(now int64, id ledger.EpochID, err error) {
 	c.lineage.refused = refusal{id, err, now + refuseFor}
 }
 
-// consider remembers a record, and adopts it if it is above the present one. The parent
-// need not be known: a node that missed epochs continues with the newest.
+// consider stores an epoch, and adopts it if it is greater than the current one. Its parent need
+// not be known: a node that missed epochs skips to the newest.
 func (c *Tracker) consider(now int64, r *epoch.Record) error {
 	if c.lineage.known[r.Epoch.ID] != nil {
 		return nil
@@ -138,15 +138,15 @@ func (c *Tracker) consider(now int64, r *epoch.Record) error {
 	return nil
 }
 
-// adopt moves the node to a learned epoch. While the disk fails, the ledger refuses
-// and Tick tries again.
+// adopt switches the node to a stored epoch. While the disk is failing, the ledger rejects the
+// switch and Tick retries it.
 func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 	c.disk.Probe(now)
 	if err := c.node.Ledger.Adopt(now, r.Epoch); err != nil {
 		c.node.CountDrop("epoch-put-off")
 		return
 	}
-	c.disk.Save() // before it is acknowledged (rule "save-first")
+	c.disk.Save() // save before acknowledging the epoch (rule "save-first")
 	c.lineage.cur = r
 	c.node.Epoch, c.node.Pos = r.Epoch, r.Epoch.Position(c.node.ID)
 	install()
@@ -156,8 +156,9 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 	}
 }
 
-// Tick retries a postponed adoption, ends a trial without a judge or a stalled proof,
-// adds missing sizes, and reminds peers that are behind.
+// Tick does the periodic work: it retries a postponed adoption, ends an orphaned canary trial,
+// unblocks a member that cannot get confirmed, adds missing sizes, and resends the epoch to peers
+// that are behind.
 func (c *Tracker) Tick(now int64) {
 	if top := c.lineage.top; top != c.lineage.cur && !c.triedElsewhere(top) {
 		if install, err := c.prepare(now, top); err == nil {

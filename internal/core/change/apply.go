@@ -9,11 +9,12 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Apply makes the epoch for a change, then adopts, saves and spreads it. With an error
-// it returns as much of the plan as it could make.
+// Apply creates the epoch for a configuration change, and then adopts, saves and distributes it. On
+// an error it also returns the part of the plan that it could compute.
 //
-// Concurrent changes at two nodes make two epochs. The greater one wins everywhere, and
-// [Tracker.SupersededBy] reports the loss. The same change at several nodes is one epoch.
+// Concurrent changes at two nodes create two epochs. The greater one wins at all nodes, and
+// [Tracker.SupersededBy] reports which one lost. The same change applied at several nodes results
+// in one epoch.
 func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	top := c.lineage.top
 	p := Plan{Parent: top.Epoch.ID, Canary: ch.Canary}
@@ -43,11 +44,11 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	p.Differences = epoch.Diff(c.sized(c.Document()), doc)
 	same := c.hasContent(c.lineage.cur, doc, content) || c.hasContent(top, doc, content)
-	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) { // other nodes may have other files
+	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) { // the other nodes' files may have different sizes
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
-		if !c.hasContent(top, doc, content) { // top is on trial elsewhere
+		if !c.hasContent(top, doc, content) { // the newest epoch is on trial at another node
 			p.Parent = c.node.Epoch.ID
 		}
 		p.Epoch = p.Parent
@@ -72,7 +73,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	return p, c.commit(now, r)
 }
 
-// SetNodes is Apply for an automatic change of the roster.
+// SetNodes is like Apply, for a roster change made by automatic membership.
 func (c *Tracker) SetNodes(now int64, nodes []epoch.Node) error {
 	r, err := c.derive(now, epoch.Edit{Document: c.Document().WithNodes(nodes)}, false)
 	if err != nil {
@@ -81,8 +82,8 @@ func (c *Tracker) SetNodes(now int64, nodes []epoch.Node) error {
 	return c.commit(now, r)
 }
 
-// declaredDead checks the nodes to be forgotten and returns the highest life of
-// each that the statement covers.
+// declaredDead validates the nodes that an operator declares dead, and returns for each the highest
+// incarnation that the declaration covers.
 func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]uint64, error) {
 	dead := make(map[string]uint64, len(names))
 	for name, inc := range names {
@@ -100,14 +101,14 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 		case inc != 0 && inc < high:
 			return nil, fmt.Errorf("%w: %s was seen in a later life (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)
 		}
-		// A node of which no life is known is declared dead up to life 1: should
-		// it live, its first row overrules the statement.
+		// If no incarnation of the node is known, it is declared dead up to incarnation 1. If the
+		// node is in fact running, its first row overrides the declaration.
 		dead[name] = max(inc, high, 1)
 	}
 	return dead, nil
 }
 
-// concerns reports whether id is a member, or one that a change may wait for.
+// concerns reports whether id is a member, or a node that a pending change may be waiting for.
 func (c *Tracker) concerns(id ledger.NodeID) bool {
 	top := c.lineage.top.Epoch
 	if top.Position(id) >= 0 || c.node.Ledger.Active() == top.ID {
@@ -116,9 +117,9 @@ func (c *Tracker) concerns(id ledger.NodeID) bool {
 	return slices.Contains(top.ParentRoster, id) || slices.Contains(c.node.Ledger.Concerned(), id)
 }
 
-// derive makes the record for an edit: a child of the epoch that this node activated
-// last (rule "active-parent"), above every known epoch. It replaces a change under way
-// only if mayReplace is set.
+// derive creates the epoch for an edit. It is a child of the epoch that this node activated last
+// (rule "active-parent"), with a version above every known epoch. It replaces a pending change only
+// if mayReplace is set.
 func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Record, error) {
 	cur, top, active := c.lineage.cur, c.lineage.top, c.node.Ledger.Active()
 	switch {
@@ -139,7 +140,7 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	switch {
 	case parent != nil:
 		r, err = parent.Child(e, c.node.Dir)
-	case cur.Epoch.Parent == active && !cur.IsRoot(): // after a restart
+	case cur.Epoch.Parent == active && !cur.IsRoot(): // after a restart, the active epoch's record is not cached
 		r, err = cur.Sibling(e, c.node.Dir)
 	default:
 		return nil, fmt.Errorf("%w: the change to epoch %v does not follow what is in force here", ErrNotReady, top.Epoch.ID)
@@ -150,8 +151,8 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	return r, err
 }
 
-// stillDead returns the nodes declared dead by an edit or by the changes that it
-// replaces. The latter do not count if the new content lists them again.
+// stillDead returns the nodes that are declared dead by an edit or by the pending changes that it
+// replaces. A node from a replaced change is excluded if the new configuration lists it again.
 func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
 	dead := map[string]uint64{}
 	for _, r := range []*epoch.Record{c.lineage.top, c.lineage.cur} {
@@ -162,7 +163,7 @@ func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
 	for _, n := range e.Document.Nodes {
 		delete(dead, n.Name)
 	}
-	if c.node.Epoch.Auto { // a node that is back must not count towards the half that can be forced out
+	if c.node.Epoch.Auto { // exclude restarted nodes, since fewer than half of the roster can be declared dead
 		maps.DeleteFunc(dead, func(name string, incarnation uint64) bool {
 			return c.node.Ledger.HighestOf(c.node.Dir.Intern(name)) > incarnation
 		})
@@ -171,7 +172,7 @@ func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
 	return dead
 }
 
-// complete fills in a plan from the record that it makes.
+// complete fills in the remaining fields of a plan from the new epoch r.
 func (c *Tracker) complete(p *Plan, r *epoch.Record) {
 	p.Epoch = r.Epoch.ID
 	if c.node.Ledger.Active() != p.Parent {
@@ -195,10 +196,11 @@ func (c *Tracker) complete(p *Plan, r *epoch.Record) {
 	}
 }
 
-// commit adopts, saves and spreads a record made here. After it succeeds, the change
-// survives a crash of this node. A trial elsewhere does so once its canary has it.
+// commit adopts, saves and distributes an epoch that this node created. Once it succeeds, the
+// change survives a crash of this node. A trial at another node survives only once its canary has
+// received it.
 func (c *Tracker) commit(now int64, r *epoch.Record) error {
-	if !c.disk.Save() { // before anything is changed
+	if !c.disk.Save() { // test the disk before changing anything
 		return ErrNotSaved
 	}
 	before := c.edited
@@ -214,8 +216,9 @@ func (c *Tracker) commit(now int64, r *epoch.Record) error {
 	return nil
 }
 
-// Promote ends a trial with an epoch that gives its content to all nodes. Any member
-// that has activated the trial's parent may call it; two that do make the same epoch.
+// Promote ends a canary trial with an epoch that applies the tried configuration to all nodes. Any
+// member that has activated the trial's parent may call it; two members that do so create the same
+// epoch.
 func (c *Tracker) Promote(now int64) (ledger.EpochID, error) {
 	r := c.onTrial()
 	if r == nil {
@@ -225,15 +228,15 @@ func (c *Tracker) Promote(now int64) (ledger.EpochID, error) {
 	return p.Epoch, err
 }
 
-// Abandon ends a trial with an epoch that restores its parent's content. The same
-// members may call it.
+// Abandon ends a canary trial with an epoch that restores the previous configuration. Any member
+// that has activated the trial's parent may call it.
 func (c *Tracker) Abandon(now int64) (Plan, error) {
 	r := c.onTrial()
 	if r == nil {
 		return Plan{}, ErrNoCanary
 	}
 	parent := c.lineage.known[r.Epoch.Parent]
-	if parent == nil && c.lineage.cur.Canary == "" { // it restarted under a change that the trial has overtaken
+	if parent == nil && c.lineage.cur.Canary == "" { // this node restarted under an epoch that is older than the trial's parent
 		parent = c.lineage.cur
 	}
 	if parent == nil {
@@ -244,7 +247,8 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 
 func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
 	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.sized(c.Document()), c.sized(doc))}
-	// From a node that is behind, the end would be the child of an older roster, which may have no majority.
+	// On a node that is behind, the new epoch would be the child of an older roster, which may have
+	// no majority.
 	if name := c.remoteEvaluator(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
 		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
 	}

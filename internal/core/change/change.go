@@ -1,14 +1,17 @@
-// Package change makes, adopts and spreads changes of configuration.
+// Package change creates, adopts and distributes configuration changes. Each version of the
+// configuration is an epoch (package epoch); package ledger decides when an epoch may become
+// active.
 //
-// [Tracker.Apply] turns an operator's change into an epoch (apply.go). Every node that
-// learns of it (spread.go) adopts it, and the greatest epoch wins (adopt.go). Adopting
-// lowers bases at once; they rise when the ledger activates the epoch
-// (rule "raise-last"). A node outside the roster follows the epochs and enforces 0.
+// [Tracker.Apply] turns an operator's change into an epoch (apply.go). Every node that receives it
+// (spread.go) adopts it, and the greatest epoch wins (adopt.go). Adoption lowers a node's base
+// shares immediately; they rise only when the ledger activates the epoch (rule "raise-last"). A
+// node outside the membership roster follows the epochs and admits nothing. progress.go reports how
+// far a change has come.
 //
-// An epoch on trial is known to all nodes but adopted only by its canary. Any member
-// can end the trial with another epoch ([Tracker.Promote], [Tracker.Abandon]), so a trial
-// does not depend on the node that began it. Until then the canary serves the lower of
-// its old and new base, and other changes are refused unless they replace the trial.
+// An epoch on trial (trial.go) is sent to all nodes but adopted only by its canary. Any member can
+// end the trial with another epoch ([Tracker.Promote], [Tracker.Abandon]), so a trial does not
+// depend on the node that started it. Until then the canary serves the lower of its old and new
+// base, and other changes are rejected unless they replace the trial.
 package change
 
 import (
@@ -20,82 +23,82 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Change is an operator's request.
+// Change is an operator's request to change the configuration.
 type Change struct {
-	// Document is the wanted content, in any order; nil keeps the present one. One without
-	// sizes keeps the present sizes.
+	// Document is the desired configuration, with its lists in any order; nil keeps the current
+	// one. A document without sizes keeps the current sizes.
 	Document *epoch.Document
-	// Forget declares nodes dead up to an incarnation (rule "force-one-life"); 0 means
-	// the highest known here. They lose their base and leave the roster. They must be
-	// fewer than half of it, and not recently heard.
+	// Forget declares nodes dead up to an incarnation (rule "force-one-life"); 0 means the highest
+	// incarnation known here. The nodes lose their base and are removed from the roster. They must
+	// be fewer than half of the roster, and must not have sent a row recently.
 	Forget map[string]uint64
 	// Canary names the node that tries the change first.
 	Canary string
-	// Revert allows content that was in force before, which is otherwise refused as an old file.
+	// Revert allows a configuration that was in force earlier. Without it, such a configuration is
+	// rejected as an outdated file.
 	Revert bool
-	// Replace lets this change replace one under way. Forget implies it, because that
+	// Replace lets this change replace a pending one. Forget implies Replace, because the pending
 	// change may be waiting for the dead nodes.
 	Replace bool
-	// Expect refuses the change unless this is the newest epoch here.
+	// Expect, if set, rejects the change unless it is the id of the newest epoch at this node.
 	Expect *ledger.EpochID
-	// DryRun only makes the plan.
+	// DryRun computes the plan without applying it.
 	DryRun bool
 }
 
-// Plan says what a change does.
+// Plan describes the effect of a Change.
 type Plan struct {
-	// Parent is the newest epoch before, Epoch the one that the change makes;
-	// both are the same when there is nothing to change. Under DryRun nothing is
-	// made, but the same change would get the same id.
+	// Parent is the newest epoch before the change, and Epoch is the one that the change creates.
+	// They are equal if there is nothing to change. With DryRun no epoch is created, but applying
+	// the same change would give the same id.
 	Parent, Epoch ledger.EpochID
-	// Replaces is the change under way that this one takes the place of; zero
-	// for none.
+	// Replaces is the pending change that this one replaces; zero for none.
 	Replaces ledger.EpochID
-	// Canary is the node that tries it first, if any.
+	// Canary is the node that tries the change first, if any.
 	Canary string
-	// Differences to the content that was in force or under way, in words, and
-	// the bases that differ.
+	// Differences describes, in words, how the change differs from the configuration that was in
+	// force or pending. Bases lists the base shares that change.
 	Differences []epoch.Difference
 	Bases       []epoch.BaseChange
 	// MustAck are the nodes that must acknowledge before any base rises, sorted.
 	MustAck []string
-	// Forgotten are the nodes declared dead. Their bases come
-	// back one term after a node has adopted the change.
+	// Forgotten lists the nodes that are declared dead. Their bases become available one loan term
+	// after a node has adopted the change.
 	Forgotten []string
 }
 
-// Reasons for refusing a change. Only after ErrNotSaved may anything have changed.
+// Reasons for rejecting a change. Except after ErrNotSaved, a rejected change has no effect.
 var (
-	// ErrNothingToChange: the content is the one in force or under way.
+	// ErrNothingToChange means that the configuration is already in force or pending.
 	ErrNothingToChange = errors.New("nothing to change")
-	// ErrOlder: the content was in force before and was replaced since.
+	// ErrOlder means that the configuration was in force earlier and has since been replaced.
 	ErrOlder = errors.New("this configuration is older than the one in force")
-	// ErrForeign: the content is of another cluster.
+	// ErrForeign means that the configuration names another cluster.
 	ErrForeign = errors.New("this configuration is for another cluster")
-	// ErrConflict: the epoch in force is not the one that was expected.
+	// ErrConflict means that the newest epoch is not the one in [Change].Expect.
 	ErrConflict = errors.New("the cluster has moved on")
-	// ErrNotMember: this node is not in the roster; edit at a member.
+	// ErrNotMember means that this node is not in the roster. Apply the change at a member.
 	ErrNotMember = errors.New("this node is not a member")
-	// ErrNotReady: this node does not know for sure what is in force.
+	// ErrNotReady means that this node cannot be sure which epoch is in force.
 	ErrNotReady = errors.New("this node has not confirmed which configuration is in force")
-	// ErrAlive: a node to be forgotten was heard lately.
+	// ErrAlive means that a node to be declared dead has recently sent a row.
 	ErrAlive = errors.New("a node to be forgotten is alive")
-	// ErrUnknownNode: a named node is not a member.
+	// ErrUnknownNode means that a node named in the change is not a member.
 	ErrUnknownNode = errors.New("no such member")
-	// ErrNoCanary: there is no canary under way.
+	// ErrNoCanary means that no canary trial is in progress.
 	ErrNoCanary = errors.New("no canary is under way")
-	// ErrNotSaved: the memory could not be made durable. The change may still
-	// come in force: ask for the progress.
+	// ErrNotSaved means that the state could not be persisted. The change may still take effect, so
+	// check [Tracker.Progress].
 	ErrNotSaved = errors.New("the change could not be saved")
 )
 
-// UnderWayError refuses a change because another is not in force yet.
+// UnderWayError rejects a change because an earlier change is not in force yet.
 type UnderWayError struct {
 	Epoch   ledger.EpochID
-	Waiting []string // nodes, each with what is missing
+	Waiting []string // the nodes that the change waits for, each with the reason
 }
 
-// Error says for whom the change under way waits.
+// Error names the pending change and the nodes that it waits for.
 func (e *UnderWayError) Error() string {
 	if len(e.Waiting) == 0 {
 		return fmt.Sprintf("the change to epoch %v is under way", e.Epoch)

@@ -5,16 +5,16 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// recordsMax is how many epochs are remembered: enough to read the rows of slow peers
-// and to describe a change that lost against another.
+// recordsMax is the number of epochs that are cached: enough to decode the rows of slow peers, and
+// to describe a change that lost against another.
 const recordsMax = 64
 
-// Lineage is the epochs that a node knows.
+// Lineage is a node's cache of the cluster's config epochs.
 type Lineage struct {
-	cur     *epoch.Record // adopted
-	top     *epoch.Record // the greatest known: cur, or one on trial at another node, or one that could not be saved yet
+	cur     *epoch.Record // the adopted epoch
+	top     *epoch.Record // the greatest known epoch: cur, one on trial at another node, or one that could not be saved yet
 	known   map[ledger.EpochID]*epoch.Record
-	order   []ledger.EpochID // of known, oldest first
+	order   []ledger.EpochID // the keys of known, oldest first
 	refused refusal
 }
 
@@ -22,7 +22,7 @@ type Lineage struct {
 type refusal struct {
 	id    ledger.EpochID
 	why   error
-	until int64 // lease clock
+	until int64 // the epoch is not requested again before this time, on the lease clock
 }
 
 // NewLineage returns a lineage that has adopted r.
@@ -41,12 +41,12 @@ func (l *Lineage) Epoch(id ledger.EpochID) *ledger.Epoch {
 	return nil
 }
 
-// Refuses reports whether the epoch was refused recently.
+// Refuses reports whether this node recently rejected the epoch.
 func (l *Lineage) Refuses(now int64, id ledger.EpochID) bool {
 	return l.refused.id == id && now < l.refused.until
 }
 
-// add remembers r. The oldest record that is neither in use nor keep makes room.
+// add stores r. If the cache is full, it evicts the oldest epochs that are neither in use nor keep.
 func (l *Lineage) add(r *epoch.Record, keep ledger.EpochID) {
 	id := r.Epoch.ID
 	l.known[id] = r
@@ -64,8 +64,7 @@ func (l *Lineage) add(r *epoch.Record, keep ledger.EpochID) {
 	}
 }
 
-// follows reports whether id is r or an ancestor of it, as far as the records
-// reach.
+// follows reports whether id is r or an ancestor of r, as far as the cached epochs show.
 func (l *Lineage) follows(r *epoch.Record, id ledger.EpochID) bool {
 	for r != nil && id.Version <= r.Epoch.ID.Version {
 		if r.Epoch.ID == id || r.Epoch.Parent == id {

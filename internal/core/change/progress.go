@@ -9,40 +9,41 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Progress says how far the newest change is. Its nodes are judged by the epoch
-// on trial, if there is one, else by the adopted one.
+// Progress describes how far the newest configuration change has come. Nodes refers to the epoch on
+// trial if there is one, and otherwise to the adopted epoch.
 type Progress struct {
-	// Epoch is the adopted one; Active the last whose bases are in force here.
+	// Epoch is the adopted epoch. Active is the newest epoch whose bases are in force at this node.
 	Epoch, Active ledger.EpochID
-	// Canary of the change on trial, and its epoch; empty and zero for none.
+	// Canary and Trial are the canary node and the epoch of a trial in progress; empty and zero for
+	// none.
 	Canary  string
 	Trial   ledger.EpochID
-	InForce bool // here: Active is Epoch, and this node may use its base
-	// Everywhere: every member is known to have it in force, and nothing is on
-	// trial.
+	InForce bool // at this node: Active equals Epoch, and the node may use its base
+	// Everywhere means that the epoch is known to be in force at every member, and no trial is in
+	// progress.
 	Everywhere bool
-	Nodes      []NodeProgress // by name
+	Nodes      []NodeProgress // sorted by name
 	// Refused says why the newest epoch from a peer cannot be used here;
 	// empty for none.
 	Refused string
 }
 
-// NodeProgress is one node's part in a change. Nodes that leave are listed until
-// the change is in force here.
+// NodeProgress is one node's progress in a configuration change. Nodes that the change removes are
+// listed until it is in force at this node.
 type NodeProgress struct {
 	Node     string
-	Member   bool // of the epoch
+	Member   bool // the node is in the epoch's roster
 	Self     bool
-	Adopted  bool          // it works under the epoch
-	Acked    bool          // and has acknowledged it
-	InForce  bool          // and its bases are those of the epoch
-	Heard    time.Duration // since its newest row; -1 for never
-	Deferred bool          // it acknowledges once the others have adopted the epoch
-	Forced   bool          // declared dead: nobody waits for it
-	Why      string        // not in force, in words; empty otherwise
+	Adopted  bool          // the node has adopted the epoch
+	Acked    bool          // the node has acknowledged the epoch
+	InForce  bool          // the node uses the epoch's bases
+	Heard    time.Duration // age of the node's newest row; -1 if there is none
+	Deferred bool          // the node will acknowledge once all others have adopted the epoch
+	Forced   bool          // the node is declared dead, so the change does not wait for it
+	Why      string        // why the epoch is not in force at the node; empty if it is
 }
 
-// Progress returns how far the newest change is.
+// Progress returns how far the newest configuration change has come.
 func (c *Tracker) Progress(now int64) Progress {
 	r := c.lineage.cur
 	p := Progress{Epoch: c.node.Epoch.ID, Active: c.node.Ledger.Active()}
@@ -64,7 +65,7 @@ func (c *Tracker) Progress(now int64) Progress {
 	return p
 }
 
-// participants are the nodes that have a part in r.
+// participants returns the nodes that are involved in the change to epoch r.
 func (c *Tracker) participants(r *epoch.Record) []ledger.NodeID {
 	var ids []ledger.NodeID
 	for _, m := range r.Epoch.Roster {
@@ -102,8 +103,8 @@ func (c *Tracker) nodeProgress(now int64, r *epoch.Record, id ledger.NodeID) Nod
 	return n
 }
 
-// hasBases reports whether a row under e says that its publisher's ceilings are
-// its bases. One that is not a member has none.
+// hasBases reports whether the ceilings in a row equal its publisher's bases under epoch e. It is
+// true for a non-member, which has no bases.
 func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 	at := e.Position(row.Node)
 	if at < 0 {
@@ -117,7 +118,7 @@ func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 	return true
 }
 
-// pendingReason explains what keeps r from being in force at a node.
+// pendingReason explains why epoch r is not yet in force at a node.
 func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n *NodeProgress) string {
 	silent := ""
 	if n.Heard > c.node.Live {
@@ -162,7 +163,8 @@ func (c *Tracker) awaitsAdoption(r *epoch.Record) bool {
 	})
 }
 
-// unconfirmed reports whether a node has no memory and is not proved yet.
+// unconfirmed reports whether a node started without persisted state and has not yet been confirmed
+// by its peers.
 func (c *Tracker) unconfirmed(id ledger.NodeID) bool {
 	if id == c.node.ID {
 		return c.node.Ledger.Standing().Recovering
@@ -171,7 +173,7 @@ func (c *Tracker) unconfirmed(id ledger.NodeID) bool {
 	return row != nil && row.Recovering
 }
 
-// waiting lists the nodes that the change under way waits for.
+// waiting lists the nodes that the pending change is waiting for.
 func (c *Tracker) waiting(now int64) []string {
 	r := c.lineage.top
 	if r == c.onTrial() {
@@ -190,20 +192,20 @@ func (c *Tracker) waiting(now int64) []string {
 // rounded formats nanoseconds for a message.
 func rounded(ns int64) string { return time.Duration(ns).Round(100 * time.Millisecond).String() }
 
-// Superseded tells an operator who waits for an epoch that another one won:
-// Winner is in force, under way or on trial here and does not follow it. Differs
-// says how the winner's content differs from what the operator wanted; it is
-// empty if both want the same.
+// Superseded describes an epoch that lost against a concurrent one, for an operator who is waiting
+// for it. Winner is in force, pending or on trial at this node, and does not descend from the
+// loser. Differs lists how the winner's configuration differs from the loser's; it is empty if they
+// are equal.
 type Superseded struct {
 	Winner  ledger.EpochID
 	Differs []epoch.Difference
-	// Undone: the winner has the content that the loser was to follow, as after
-	// a trial that failed.
+	// Undone means that the winner restores the configuration of the loser's parent, as after a
+	// failed trial.
 	Undone bool
 }
 
-// SupersededBy reports whether the epoch id, made at any node, lost against
-// another one, as far as it is remembered here.
+// SupersededBy reports whether the epoch id, created at any node, lost against another epoch, as
+// far as the cached epochs show.
 func (c *Tracker) SupersededBy(id ledger.EpochID) (Superseded, bool) {
 	r, top := c.lineage.known[id], c.lineage.top
 	if r == nil || !id.Less(top.Epoch.ID) || c.lineage.follows(top, id) {

@@ -7,21 +7,23 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// After a change of the roster, a member without memory also needs witnesses from the former
-// roster (rule "former-roster"). If too many of those have lost their memory, it never gets them.
-// The rule ends with the next epoch, so the members then make one with the same content.
+// After a roster change, a member without persisted state must also be confirmed by members of the
+// previous roster (rule "former-roster"). If too many of those have lost their state, that never
+// happens. The rule applies only until the next epoch, so the members then create an epoch with
+// unchanged configuration.
 
-// stalledTerms is how long a member may stay unproved first. A proof takes a round trip.
+// stalledTerms is how many loan terms a member may stay unconfirmed before the epoch is repeated.
+// Confirmation normally takes one round trip.
 const stalledTerms = 2
 
-// stalled is since when a member has been heard under an epoch, and has stayed unproved.
+// stalled records since when a reachable member has stayed unconfirmed under an epoch.
 type stalled struct {
 	epoch ledger.EpochID
 	since int64
 }
 
-// repeatIfStalled makes that epoch. All members that do so make the same one, and an error is
-// retried at the next tick.
+// repeatIfStalled creates an epoch with unchanged configuration if a member has stayed unconfirmed
+// for too long. All members that do so create the same epoch. An error is retried at the next tick.
 func (c *Tracker) repeatIfStalled(now int64) {
 	if id := c.node.Epoch.ID; c.stalled.epoch != id || !c.proofStalls(now) {
 		c.stalled = stalled{id, now}
@@ -34,7 +36,8 @@ func (c *Tracker) repeatIfStalled(now int64) {
 	}
 }
 
-// proofStalls reports whether a member has no memory, under an active change of the roster.
+// proofStalls reports whether the active epoch changed the roster, and some member is still
+// unconfirmed and without persisted state.
 func (c *Tracker) proofStalls(now int64) bool {
 	if heard, recovering := c.allLive(now); !heard || !recovering || c.lineage.cur.IsRoot() {
 		return false
@@ -44,8 +47,9 @@ func (c *Tracker) proofStalls(now int64) bool {
 		slices.ContainsFunc(e.Roster, func(m ledger.Member) bool { return !slices.Contains(e.ParentRoster, m.ID) })
 }
 
-// allLive reports whether no change is under way and all members are heard, so that another
-// epoch could be activated. If so, it also reports whether any of them has no memory.
+// allLive reports whether no change is pending and all members are reachable, so that another epoch
+// could be activated. If so, it also reports whether any peer is recovering without persisted
+// state.
 func (c *Tracker) allLive(now int64) (heard, recovering bool) {
 	e, led := c.node.Epoch, c.node.Ledger
 	if !led.MayEdit() || c.lineage.top != c.lineage.cur {

@@ -6,13 +6,14 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// The first epoch of a list has no sizes, and nor has one that a released node made. Each node
-// then uses those of its own file. A member whose file has the epoch's content ends that with an
-// epoch that adds them. It also raises costs that its own rules exceed, but only once: a cost
-// that the operator lowers later must stay low.
+// Sizes are the periods, costs and adapt settings of the budgets. The first epoch of a static node
+// list has no sizes, nor does an epoch created by an earlier release. Each node then uses the sizes
+// from its own file. A member whose file matches the epoch ends that state by creating an epoch
+// that adds its sizes. It also raises costs that its own rules exceed, but only once, so that a
+// cost which the operator lowers later stays low.
 
-// offerSizes makes that epoch. Members with the same file make the same one, and an error is
-// retried at the next tick.
+// offerSizes creates an epoch that adds the sizes from this node's file, if needed. Members with
+// the same file create the same epoch. An error is retried at the next tick.
 func (c *Tracker) offerSizes(now int64) {
 	present, file := c.Document(), c.node.File
 	if c.offered = c.offered && present.Sizes != nil; c.offered || file.Content != c.lineage.cur.Content || !c.maySize(now) {
@@ -27,7 +28,8 @@ func (c *Tracker) offerSizes(now int64) {
 	}
 }
 
-// maySize reports whether an epoch that only adds sizes is of use, and would be active at once.
+// maySize reports whether an epoch that only adds sizes would be useful and could be activated
+// immediately.
 func (c *Tracker) maySize(now int64) bool {
 	heard, recovering := c.allLive(now)
 	return heard && !recovering && len(c.node.Epoch.Roster) > 1
@@ -41,10 +43,11 @@ func (c *Tracker) sized(d *epoch.Document) *epoch.Document {
 	return d.WithSizes(c.node.File.Sizes.Raised(nil))
 }
 
-// hasContent reports whether an epoch has a document, whose hash is content, at this node.
+// hasContent reports whether epoch r has the configuration d, whose hash is content. Sizes that r
+// lacks are taken from this node's file.
 func (c *Tracker) hasContent(r *epoch.Record, d *epoch.Document, content uint64) bool {
 	return r.Content == content && (d.Sizes == nil || maps.Equal(d.Sizes, c.sized(r.Doc).Sizes))
 }
 
-// firstSizes is the difference that an epoch makes if it is the first with sizes.
+// firstSizes is the difference that is shown for the first epoch with sizes.
 var firstSizes = epoch.Difference{Subject: "budgets", What: "periods, costs and adapt", Before: "from each node's file", After: "the same at all nodes"}

@@ -8,22 +8,22 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// The node that makes an epoch sends it to every live peer. Each node that adopts it
-// forwards it to a few neighbours, so a lost packet costs a hop instead of a timeout.
-// A node that gets a row under an unknown epoch asks for it, and a neighbour that stays
-// behind is reminded with exponential backoff.
+// The node that creates an epoch sends it to every live peer. Each node that adopts the epoch
+// forwards it to a few neighbours, so a lost packet costs a hop instead of a timeout. A node that
+// receives a row under an unknown epoch requests that epoch. The epoch is resent, with exponential
+// backoff, to a neighbour that stays behind.
 
 const (
 	// lagTicks is for how many ticks a peer may publish under an older epoch
 	// before it is sent the newest again.
 	lagTicks = 3
-	// lagMax bounds the time between two such reminders of one peer, and
-	// maxResends their number in one tick.
+	// lagMax is the maximum interval between two resends to one peer, and maxResends is the maximum
+	// number of resends per tick.
 	lagMax     = 30 * time.Second
 	maxResends = 8
 )
 
-// backoff is the backoff for one peer.
+// backoff is the resend schedule for one peer.
 type backoff struct{ due, gap int64 }
 
 // forward sends a newly adopted epoch to this node's neighbours.
@@ -36,9 +36,9 @@ func (c *Tracker) forward(now int64, r *epoch.Record) {
 	}
 }
 
-// neighbours returns the nodes 1, 2, 4, 8 ... places after this one among all that r
-// concerns, so each is reached in a few hops and on several paths. For the node that
-// made r it returns all of them.
+// neighbours returns the nodes 1, 2, 4, 8 ... positions after this node among all nodes affected by
+// r, so that each node is reached in a few hops and on several paths. On the node that created r,
+// it returns all affected nodes.
 func (c *Tracker) neighbours(r *epoch.Record) []ledger.NodeID {
 	all := make([]ledger.NodeID, 0, len(r.Epoch.Roster)+1)
 	for _, m := range r.Epoch.Roster {
@@ -60,8 +60,8 @@ func (c *Tracker) neighbours(r *epoch.Record) []ledger.NodeID {
 	return some
 }
 
-// resend sends the newest epoch again to neighbours that go on under an older
-// one. An epoch on trial is for its canary only.
+// resend sends the newest epoch again to neighbours that still publish under an older one. An epoch
+// on trial is resent only to its canary.
 func (c *Tracker) resend(now int64) {
 	sent := 0
 	for _, id := range c.neighbours(c.lineage.top) {

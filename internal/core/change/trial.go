@@ -9,30 +9,33 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// The process that began a trial gives the verdict. If that process is gone, any member
-// abandons the trial. The epoch cannot carry a deadline, because older versions refuse
-// unknown fields. So during a trial each row says whether its node is the judge.
+// The process that started a canary trial is its evaluator: it promotes or abandons the change. If
+// that process is gone, any member abandons the trial. The epoch cannot carry a deadline, because
+// older versions reject unknown fields. So during a trial, each gossip row states whether its node
+// is the evaluator.
 
-// TrialMax is the longest trial.
+// TrialMax is the maximum duration of a canary trial.
 const TrialMax = time.Hour
 
 const (
-	// orphanTerms is for how many terms all members must say that they are not the judge.
+	// A trial is abandoned after all members have reported for orphanTerms loan terms that they are
+	// not its evaluator.
 	orphanTerms = 2
-	// trialDeadline ends a trial whose judge may be silent, or of a version that does not say.
+	// trialDeadline ends a trial whose evaluator may be unreachable, or may run a version that does
+	// not report its role.
 	trialDeadline = TrialMax + 5*time.Minute
 )
 
-// The part of a row during a trial.
+// The roles that a node publishes in its rows during a trial.
 const (
 	bystander = 1 + iota
 	evaluator
 )
 
-// trialWatch is what a member has seen of the trial under way.
+// trialWatch holds a member's timers for the trial in progress.
 type trialWatch struct {
 	trial                  ledger.EpochID
-	since, evaluatorSeenAt int64 // when it was first seen, and when it may last have had a judge
+	since, evaluatorSeenAt int64 // when the trial was first seen, and when it last may have had an evaluator
 }
 
 func (c *Tracker) appendRole(_ int64, dst []byte) []byte {
@@ -45,13 +48,14 @@ func (c *Tracker) appendRole(_ int64, dst []byte) []byte {
 	return append(dst, bystander)
 }
 
-// endOrphanedTrial ends a trial that nobody else will end. An error is retried at the next tick.
+// endOrphanedTrial ends a trial that has no evaluator or is past its deadline. An error is retried
+// at the next tick.
 func (c *Tracker) endOrphanedTrial(now int64) {
 	top := c.lineage.top
 	if top.Canary == "" {
 		return
 	}
-	if c.onTrial() == nil { // in force, since the canary is the only member; but no node joins under it
+	if c.onTrial() == nil { // the trial is in force because the canary is the only member, but it prevents nodes from joining
 		_, _ = c.endTrial(now, top.Doc)
 		return
 	}
@@ -79,8 +83,8 @@ func (c *Tracker) mayHaveEvaluator(now int64) bool {
 	return c.edited == trial.ID
 }
 
-// ErrTrialUncounted refuses a trial in which the canary would admit what no allowance
-// counts. Abandoning it could not take that back.
+// ErrTrialUncounted rejects a trial that removes an allowance. The canary would admit uncounted
+// requests, and abandoning the trial could not undo that.
 var ErrTrialUncounted = errors.New("a canary cannot try the removal of an allowance; apply that without a canary")
 
 func dropsAllowance(before, after *epoch.Document) bool {
@@ -95,7 +99,7 @@ func dropsAllowance(before, after *epoch.Document) bool {
 	return false
 }
 
-// remoteEvaluator returns the live peer that began the trial, or "".
+// remoteEvaluator returns the name of the live peer that started the trial, or "".
 func (c *Tracker) remoteEvaluator(now int64) string {
 	for _, id := range c.lineage.top.Epoch.ParentRoster {
 		if _, role := c.node.PeerPart(id, ledger.TagTrial); id != c.node.ID && c.node.Ledger.Live(now, id) && len(role) > 0 && role[0] == evaluator {

@@ -1,8 +1,11 @@
-// Package chunked carries values that are too large for a row to one peer.
+// Package chunked sends messages that are too large for a gossip row to a single peer, by splitting
+// them into chunks. Package core connects it to the network, and features such as allowances and
+// usage reports register handlers.
 //
-// A value arrives whole or not at all, and may be lost, late, repeated or overtaken. So a
-// sender repeats it until it sees the effect. The parts of equal values complete each other.
-// Versions that know no parcels skip them. One goroutine owns a Post.
+// A message arrives complete or not at all, and may be lost, delayed, duplicated or reordered. So a
+// sender resends a message until it sees the effect. Chunks from several transmissions of the same
+// message are combined. Versions without chunked messages ignore them. One goroutine owns a
+// [Transport].
 package chunked
 
 import (
@@ -16,10 +19,10 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// Tag says what a value is. The numbers are part of the format.
+// Tag identifies the type of a message. The values are part of the wire format.
 type Tag uint8
 
-// The kinds of value.
+// The message types.
 const (
 	Allowances Tag = 1 + iota
 	Usage
@@ -32,20 +35,21 @@ const (
 )
 
 const (
-	// Each long part takes one of the transport's few streams, so only burst of them are
-	// sent in each gap: 12 MB/s.
+	// Each large chunk uses one of the gossip transport's few streams, so at most burst of them are
+	// sent per gap, which is 12 MB/s.
 	burst = 4
 	gap   = int64(20 * time.Millisecond)
 
-	// Unfinished values are dropped after patience without a part, and take at most maxBuffered bytes.
+	// An incomplete message is dropped after reassemblyTimeout without a new chunk. All incomplete
+	// messages together use at most maxBuffered bytes.
 	reassemblyTimeout = int64(30 * time.Second)
 	maxBuffered       = 2 * wire.MaxParcel
 )
 
-// Handler takes a whole value, which it may keep. The bytes are not to be trusted.
+// Handler processes a complete message, and may retain it. The bytes are untrusted input.
 type Handler func(now int64, from string, value []byte)
 
-// Transport is the parcels of one node.
+// Transport sends and reassembles the chunked messages of one node.
 type Transport struct {
 	send     func(to string, part wire.Parcel)
 	handlers map[Tag]Handler
@@ -76,17 +80,17 @@ type incoming struct {
 	lastChunkAt int64
 }
 
-// New returns a post that gives its parts to send.
+// New returns a Transport that passes each outgoing chunk to send.
 func New(send func(to string, part wire.Parcel)) *Transport {
 	return &Transport{send: send, handlers: map[Tag]Handler{}, arriving: map[route]*incoming{}}
 }
 
-// Handle has h called for each value with the tag. Values of other tags are dropped.
+// Handle registers h for messages with the given tag. Messages without a handler are dropped.
 func (p *Transport) Handle(tag Tag, h Handler) { p.handlers[tag] = h }
 
-// Send queues a value of 1 to wire.MaxParcel bytes, and reports false for another size. It
-// replaces a value with that peer and tag whose sending has not begun. The caller must not
-// change the value afterwards.
+// Send queues a message of 1 to wire.MaxParcel bytes, and returns false for any other size. It
+// replaces a queued message with the same peer and tag if no chunk of that has been sent. The
+// caller must not modify value afterwards.
 func (p *Transport) Send(to string, tag Tag, value []byte) bool {
 	if len(value) == 0 || len(value) > wire.MaxParcel {
 		return false
@@ -100,12 +104,12 @@ func (p *Transport) Send(to string, tag Tag, value []byte) bool {
 	return true
 }
 
-// SendNow sends a value of 1 to wire.PartSize bytes, ahead of those that are queued.
+// SendNow immediately sends a message of 1 to wire.PartSize bytes, bypassing the queue.
 func (p *Transport) SendNow(to string, tag Tag, value []byte) {
 	p.send(to, wire.Parcel{Tag: uint8(tag), Digest: xxhash.Sum64(value), Total: len(value), Part: value})
 }
 
-// Flush sends the parts that are due, and returns when to call it again.
+// Flush sends the chunks that are due, and returns when to call it again.
 func (p *Transport) Flush(now int64) (next int64) {
 	if len(p.arriving) > 0 {
 		maps.DeleteFunc(p.arriving, func(_ route, in *incoming) bool {
@@ -140,7 +144,7 @@ func (p *Transport) sendPart() (size int) {
 	return len(part)
 }
 
-// Receive takes a decoded part, and calls the handler if it was the last one missing.
+// Receive processes a decoded chunk, and calls the handler if the chunk completes a message.
 func (p *Transport) Receive(now int64, from string, part *wire.Parcel) {
 	handle, value := p.handlers[Tag(part.Tag)], part.Part
 	if handle == nil {
@@ -154,7 +158,8 @@ func (p *Transport) Receive(now int64, from string, part *wire.Parcel) {
 	}
 }
 
-// reassemble returns the value once it is whole. Only one value of a route is joined at a time.
+// reassemble adds a chunk, and returns the message once it is complete. Only one message per peer
+// and tag is reassembled at a time.
 func (p *Transport) reassemble(now int64, r route, part *wire.Parcel) []byte {
 	in := p.arriving[r]
 	if in != nil && (in.digest != part.Digest || in.total != part.Total) {

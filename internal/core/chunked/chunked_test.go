@@ -83,8 +83,8 @@ func FuzzADamagedPartGivesNoOtherValue(f *testing.F) {
 	})
 }
 
-// Each three bytes of the script are a part: which value, where it claims to be, and how
-// long the receiver waits.
+// Every three bytes of the script describe one chunk: its message, its claimed offset, and the
+// delay before it arrives.
 func FuzzPartsInAnyOrderGiveOnlyValuesThatWereSent(f *testing.F) {
 	values := [][]byte{bytes.Repeat([]byte("ab"), wire.ParcelPart), bytes.Repeat([]byte("cde"), wire.ParcelPart-1)}
 	enc := wire.NewEncoder(1, ledger.NewDirectory(), wire.NewVectors())

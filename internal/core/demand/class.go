@@ -10,28 +10,29 @@ import (
 // class estimates the rates of one class.
 type class struct {
 	fresh             *gauge
-	repeat            *gauge // of repeats; nil while there are none
+	repeat            *gauge // measures repeats (early retries); nil while there are none
 	freshRate         allocator.Rate
-	rateBeforeStarved allocator.Rate // freshRate before the node was starved, as long as requests come
+	rateBeforeStarved allocator.Rate // freshRate before the process ran short of CPU, as long as requests keep arriving
 	repeatRate        allocator.Rate
-	debtRate          allocator.Rate // that would pay its booked debt in a second
-	queueRate         allocator.Rate // that would serve its waiting requests soon
-	repeats           int64          // the limiter's count at the last reading
+	debtRate          allocator.Rate // the rate that would repay the class's token debt in one second
+	queueRate         allocator.Rate // the rate that would serve the class's queued requests soon
+	repeats           int64          // the limiter's count of repeats at the last reading
 	readAt            int64
-	claiming          bool // the class claims the base after a refusal
-	cold              bool // its requests wait for the first share, and hide those behind them
-	refills           bool // its demand follows its bucket; see refill.go
-	full              bool // its bucket is
+	claiming          bool // the class demands its entire base because it refused a request
+	cold              bool // requests are waiting for the class's first share, which hides the demand behind them
+	refills           bool // the class's demand depends on its bucket level; see refill.go
+	full              bool // the class's bucket is full
 
-	// When each was seen last, lease clock; 0 for never.
+	// When the class last had a request, a repeat, a refusal, and a refusal by a tenant's limit.
+	// Lease clock; 0 for never.
 	offeredAt, repeatedAt, refusedAt, tenantAt int64
 }
 
-// repeatsWindow is for how many ticks, or intervals of a slow budget, repeats count
-// after the last one.
+// repeatsWindow is how long repeats (early retries) count as demand after the last one: in ticks
+// or, for a slow budget, in intervals.
 const repeatsWindow = 10
 
-// readClass feeds class k the difference between the last two readings.
+// readClass updates the estimates of class k from the difference between the last two readings.
 func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, is, was := m.classes[k], &m.counts[k], &m.before[k]
 	if c.fresh.pace != m.cfg.Pace {
@@ -67,7 +68,8 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		c.repeat, c.repeatRate = nil, 0
 		return jumped
 	}
-	// More than the limit buys nothing, so a flood's ups and downs are no news.
+	// Demand above the limit has no effect, so cap it. Otherwise the fluctuations of a flood would
+	// trigger urgent rows.
 	rate, jump := c.repeat.update(now, repeats)
 	rate = min(rate, m.cfg.Limit)
 	jumped = jumped || jump && rate != c.repeatRate
@@ -75,11 +77,12 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	return jumped
 }
 
-// queuesPerSecond makes a node ask for enough to serve its queue in a quarter of a second. That is
-// about how long a loan takes to come and to go again, so a short queue leaves little unused.
+// queuesPerSecond makes a node demand enough to serve its wait queue in a quarter of a second. That
+// is about the time to obtain and return a loan, so a short queue wastes little capacity.
 const queuesPerSecond = 4
 
-// readQueue reads what waits for class k, which is as good as refused. It reports whether that has doubled.
+// readQueue reads the queued requests of class k, which count like refused ones. It reports whether
+// the queue has more than doubled.
 func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, q := m.classes[k], l.Awaited(now, k)
 	was := c.queueRate
@@ -93,7 +96,7 @@ func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	return c.queueRate > 2*was
 }
 
-// hasQueue reports whether requests wait in some class.
+// hasQueue reports whether requests are queued in any class.
 func (m *Meter) hasQueue(now int64, l *enforce.Limiter) bool {
 	for k := range m.classes {
 		if q := l.Awaited(now, k); q.Units > 0 || q.ByTenant || q.Cold {
@@ -103,7 +106,7 @@ func (m *Meter) hasQueue(now int64, l *enforce.Limiter) bool {
 	return false
 }
 
-// within reports whether an event, 0 for none, is at most d old.
+// within reports whether the timestamp at is at most d before now. A timestamp of 0 means never.
 func within(now, at int64, d time.Duration) bool { return at != 0 && now-at <= int64(d) }
 
 // gauge turns counts into a rate. The fast estimate covers ten ticks, in which a slow
@@ -111,7 +114,7 @@ func within(now, at int64, d time.Duration) bool { return at != 0 && now-at <= i
 type gauge struct {
 	fast, slow *enforce.Estimator // slow is nil unless the budget is slow
 	pace       Pace
-	units      int64 // not yet given to slow
+	units      int64 // units not yet passed to the slow estimator
 	due        int64 // when slow is updated next, lease clock
 	slowRate   allocator.Rate
 }
@@ -130,7 +133,7 @@ func (g *gauge) setPace(p Pace) {
 	}
 }
 
-// update is [enforce.Estimator.Update].
+// update is like [enforce.Estimator.Update], but uses the slow estimate at low rates.
 func (g *gauge) update(now, units int64) (rate allocator.Rate, jumped bool) {
 	rate, jumped = g.fast.Update(now, units)
 	if g.slow == nil {

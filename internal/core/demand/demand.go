@@ -1,6 +1,11 @@
-// Package demand turns the counters of a limiter into the figures that a node
-// publishes: demand per class, and pressure (repeats, tenants that want more, recent
-// refusals). It knows nothing of loans. docs/reference/demand.md explains the model.
+// Package demand measures the demand of each class of a budget at one node. It turns a limiter's
+// counters into the figures that the node gossips: demand per class, and pressure (early retries,
+// tenants that need more, recent refusals). Package share calls it, and turns those figures into
+// targets and loans.
+//
+// demand.go has the [Meter], and class.go the estimates of one class. pace.go and refill.go handle
+// budgets with low rates. idle.go saves work for budgets without traffic. stall.go and starved.go
+// compensate for a process that is short of CPU. docs/reference/demand.md explains the model.
 package demand
 
 import (
@@ -22,15 +27,18 @@ type Config struct {
 	Tick    time.Duration
 }
 
-// Meter measures one budget at one node. Call Read, then Claim unless it is resting.
+// Meter measures one budget at one node. Call Read, and then Claim unless the meter is idle.
 type Meter struct {
 	Demand   []allocator.Rate // by class, as of the last Claim
-	Pressure ledger.Pressure  // likewise
-	// RepeatsHold is set by the caller: repeats somewhere hold capacity that would be headroom.
+	Pressure ledger.Pressure  // as of the last Claim
+	// RepeatsHold is set by the caller. It means that repeats (early retries) at some node are
+	// using capacity that would otherwise be headroom.
 	RepeatsHold bool
-	// Eased is set by the caller: a joint bucket has enough for its own calls, and peers are short.
+	// Eased is set by the caller. It means that this node's part of a shared bucket covers its own
+	// requests, while peers are short of tokens.
 	Eased bool
-	// Starved is set by the caller: see [StarvationDetector].
+	// Starved is set by the caller. It means that the process is short of CPU; see
+	// [StarvationDetector].
 	Starved bool
 
 	cfg            Config
@@ -39,7 +47,7 @@ type Meter struct {
 	recent         recent
 	idle           idleRun
 	stalls         stalls
-	first, second  []allocator.Rate // scratch of Claim
+	first, second  []allocator.Rate // scratch buffers for Claim
 }
 
 // New returns a meter that has seen no request.
@@ -57,8 +65,8 @@ func New(cfg Config, now int64) Meter {
 	return m
 }
 
-// Continue takes over the estimates of old. Class k was class from[k] there, or is
-// new if that is negative.
+// Continue copies the estimates from the meter old. from[k] is the index of class k in old, or
+// negative for a new class.
 func (m *Meter) Continue(old *Meter, from []int, sameLimiter bool) {
 	old.wake()
 	for k, was := range from {
@@ -83,16 +91,16 @@ func (m *Meter) Pace() Pace { return m.cfg.Pace }
 // Fresh returns the rate of new requests in class k.
 func (m *Meter) Fresh(k int) allocator.Rate { return m.classes[k].freshRate }
 
-// Decided returns the units that the first class was asked for and has admitted, as of the last
-// Read. What a tenant's own bound refused is left out.
+// Decided returns the total units requested and admitted in the first class, as of the last Read.
+// Units refused by a tenant's own limit are excluded.
 func (m *Meter) Decided() (requested, admitted int64) {
 	c := &m.counts[0]
 	return c.Admitted + c.Refused - c.Excess, c.Admitted
 }
 
-// Read updates the estimates from the limiter's counters. lending says that the node's
-// target is below its ceiling. Read reports whether peers should hear the result at
-// once, and whether there is any demand.
+// Read updates the estimates from the limiter's counters. lending means that the node's target is
+// below its ceiling. Read reports whether the result should be gossiped immediately, and whether
+// there is any demand.
 func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt, lending bool) (jumped, busy bool) {
 	if m.stalls.skip(now, m.cfg.Tick) && !m.Idle() {
 		return false, true
@@ -118,8 +126,8 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 	return jumped, busy
 }
 
-// Claim updates Demand and Pressure for the node at a roster position, and reports
-// whether they changed. A leaving node serves what still arrives but asks for nothing.
+// Claim updates Demand and Pressure for the node at roster position pos, and reports whether they
+// changed. A leaving node still serves arriving requests, but reports zero demand.
 func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bool) (changed bool) {
 	p := ledger.Pressure{Section: m.cfg.Section}
 	clear(m.first)
@@ -139,9 +147,10 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 	return true
 }
 
-// split fills m.first and m.second. New requests are first demand. So are
-// repeats as far as the node's own base goes, because a node must not lend what it
-// is refusing: the base of their class, then what other classes leave of theirs.
+// split divides the demand into m.first and the lower-priority m.second. New requests are first
+// demand. Repeats (early retries) are first demand too as far as the node's own base covers them,
+// because a node must not lend capacity while it refuses requests. They use the base of their own
+// class first, and then the unused base of other classes.
 func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 	var unused allocator.Rate
 	for k, c := range m.classes {
@@ -158,7 +167,7 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 			m.first[k] = max(m.first[k], min(c.freshRate+c.queueRate, m.cfg.Limit))
 		}
 		if c.cold && pos >= 0 {
-			m.first[k] = max(m.first[k], alloc.Base(k, pos)) // even if peers have taken it over
+			m.first[k] = max(m.first[k], alloc.Base(k, pos)) // even if peers have taken the base over
 		}
 		unused += base - m.first[k]
 	}
@@ -173,14 +182,15 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 	}
 }
 
-// claimTicks is how long a refusal claims the base back from repeats elsewhere: long
-// enough for the loans to return and the bucket to fill.
+// claimTicks is how long a class demands its base back after a refusal, while repeats at other
+// nodes are using it. It is long enough for the loans to return and the bucket to fill.
 const claimTicks = 2
 
-// claimSpan returns how long a class claims the node's base after it refused a request.
-// The estimate alone needs many requests to show a shortage, which is too slow where
-// requests are rare or repeats have taken the headroom. If repeats hold nothing, a claim
-// would only take from new requests elsewhere. One that has begun may itself be why they hold nothing.
+// claimSpan returns how long a class demands its entire base after it refused a request. The rate
+// estimate needs many requests to show a shortage, which is too slow if requests are rare or
+// repeats have taken the headroom. If repeats hold no capacity, such a claim would only take
+// capacity from new requests elsewhere. A claim that has already begun continues, because it may be
+// the reason why they hold none.
 func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration {
 	repeats := func(p ledger.PressureAt) bool { return p.Repeats != nil }
 	if !m.cfg.Pace.slow() && (m.RepeatsHold || begun && slices.ContainsFunc(cluster, repeats)) {
@@ -189,8 +199,8 @@ func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration
 	return m.cfg.Pace.claim
 }
 
-// tenantWindow is for how long a tenant counts as wanting more after its bucket
-// refused it. A tenant that has enough is refused nothing, so this must be long.
+// tenantWindow is how long a tenant counts as needing more capacity after its bucket refused a
+// request. It must be long, because the refusals stop as soon as the tenant has enough.
 const tenantWindow = time.Minute
 
 // pressureAt returns the node's pressure. Its Repeats share memory with m.second.
@@ -208,9 +218,9 @@ func (m *Meter) pressureAt(now int64) ledger.Pressure {
 	return p
 }
 
-// Deep reports whether the limiter may use deep buckets: this node has refused lately,
-// and some node still refuses. So a gap in one node's arrivals loses nothing, and a
-// pause at all nodes saves up no burst.
+// Deep reports whether the limiter may use larger (deep) buckets: this node has refused a request
+// recently, and some node is still refusing. So a gap in one node's traffic loses no tokens, and a
+// pause at all nodes does not build up a burst.
 func (m *Meter) Deep(now int64, cluster []ledger.PressureAt) bool {
 	return m.refillsAmong(cluster) || m.cfg.Pace.refusing > 0 && someRefuse(cluster) &&
 		slices.ContainsFunc(m.classes, func(c *class) bool { return within(now, c.refusedAt, slowWindow*m.cfg.Pace.interval) })

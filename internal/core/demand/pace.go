@@ -10,48 +10,52 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Pace is how a budget is metered and enforced, given the period that its limit was
-// written for: a minute, an hour, a day. See docs/reference/demand.md.
+// Pace holds the time scales on which a budget is measured and enforced. They depend on the period
+// in which its limit was written: a minute, an hour or a day. See docs/reference/demand.md.
 type Pace struct {
-	Burst  time.Duration // a bucket's size, as time at its rate
+	Burst  time.Duration // the bucket size, as a duration of the bucket's rate
 	Period time.Duration // 0 for a second
-	// Turn is the time in which the cluster earns a request, if the budget is so scarce that its
-	// nodes take turns; else 0. Pooled says that the node whose turn it is gets the whole rate.
+	// Turn is the time in which the cluster earns one request, if the limit is so low that the
+	// nodes take turns; otherwise 0. Pooled means that the node whose turn it is gets the entire
+	// rate.
 	Turn   time.Duration
 	Pooled bool
-	// Shared says that the buckets of all nodes act as one of a period; see package joint.
+	// Shared means that the buckets of all nodes act as one bucket that holds a period's worth of
+	// tokens; see package sharedbucket.
 	Shared bool
-	// The rest is 0 unless the budget is slow: a node earns few requests a second.
+	// The remaining fields are 0 unless the budget is slow, which means that a node earns only a
+	// few requests per second.
 	interval time.Duration  // between two readings of the slow estimate
-	busy     allocator.Rate // from here on the fast estimate has enough to go by
-	claim    time.Duration  // how long a node claims its base after a refusal
-	refusing time.Duration  // how long it reports a refusal; 0 if the burst is configured
-	recent   time.Duration  // the shortest time over which traffic is shown
+	busy     allocator.Rate // at or above this rate, the fast estimate has enough samples
+	claim    time.Duration  // how long a node demands its entire base after a refusal
+	refusing time.Duration  // how long a node reports a refusal; 0 if the burst is configured explicitly
+	recent   time.Duration  // the minimum time over which displayed traffic is averaged
 	refills  bool           // see refill.go
-	fair     bool           // it refills while some node refuses
-	enough   int64          // units at which a fair bucket counts as full: it can keep them at any rate
+	fair     bool           // demand depends on the bucket level while some node refuses requests
+	enough   int64          // units at which a fair class's bucket counts as full; it can keep that many at any rate
 }
 
 const (
-	slowBelow      = 5  // requests a second at an average node
-	slowWindow     = 30 // intervals
-	claimRequests  = 4  // claim is the time in which an average node earns these
-	recentRequests = 24 // recent is the time in which the cluster earns these
-	pauseRequests  = 16 // refusing is the time in which the cluster earns these
+	slowBelow      = 5  // a budget is slow below this many requests per second at an average node
+	slowWindow     = 30 // number of intervals that the slow estimate averages
+	claimRequests  = 4  // Pace.claim is the time in which an average node earns this many requests
+	recentRequests = 24 // Pace.recent is the time in which the cluster earns this many requests
+	pauseRequests  = 16 // Pace.refusing is the time in which the cluster earns this many requests
 )
 
-// A budget is scarce if the average node takes scarceEach to earn a request, and a turn is long
-// beside the rounds of gossip that begin it.
+// A budget is scarce, and its nodes take turns, if an average node needs at least scarceEach to
+// earn one request and a turn lasts at least turnMin. That is long compared with the gossip rounds
+// that start a turn.
 const (
 	scarceEach = 5 * time.Second
 	turnMin    = 2 * time.Second
 )
 
-// turnTicks is the fewest ticks in a turn.
+// turnTicks is the minimum length of a pooled turn, in ticks.
 const turnTicks = 25
 
-// WithTick returns the pace of a node with that tick. Handing a turn on takes about a tick, in
-// which the rate is lost.
+// WithTick adjusts the pace to a node's tick. Passing a turn to another node takes about one tick,
+// during which the rate is lost, so short turns are not pooled.
 func (p Pace) WithTick(tick time.Duration) Pace {
 	p.Pooled = p.Pooled && p.Turn >= turnTicks*tick
 	return p
@@ -91,8 +95,8 @@ func PaceOf(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 			p.enough = enforce.DeepRequests * largest
 		}
 		if spec := &doc.Spec; each >= scarceEach && earn(1) >= turnMin && len(spec.Classes) == 1 && spec.Floors == nil && spec.Caps == nil {
-			// A bucket without a rate keeps one request, so a longer burst would be lost. Fair
-			// classes follow their buckets instead.
+			// A bucket with no rate keeps only one request, so pooling would lose a longer burst.
+			// Fair classes use bucket levels (refill.go) instead of pooling.
 			p.Turn, p.Pooled = earn(1), p.Burst <= 2*each && !p.fair
 		}
 	}

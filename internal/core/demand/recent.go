@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// recent measures how fast counters have grown, for display only. The rate is taken
-// since the older of two readings; the newer one replaces it after a second, or after the
-// pace's longer span.
+// recent measures the growth rate of counters, for display only. The rate is measured from the
+// older of two readings. The newer reading replaces it after one second, or after Pace.recent if
+// that is longer.
 type recent struct{ older, newer reading }
 
 type reading struct {
@@ -32,19 +32,19 @@ func (r *recent) note(now int64, counts []enforce.Counts, p Pace) {
 	copy(r.newer.counts, counts)
 }
 
-// refused returns what class k refused per second.
+// refused returns the refused units per second of class k.
 func (r *recent) refused(now int64, k int, counts []enforce.Counts) allocator.Rate {
 	return r.rate(now, counts[k].Refused-r.older.counts[k].Refused)
 }
 
-// Refused returns what class k refused per second lately. counts is a present
-// reading of the limiter.
+// Refused returns the recent rate of refused units in class k. counts is a current reading of the
+// limiter.
 func (m *Meter) Refused(now int64, k int, counts []enforce.Counts) allocator.Rate {
 	return m.recent.refused(now, k, counts)
 }
 
-// Admitted returns what class k admitted per second lately. counts is a present
-// reading of the limiter.
+// Admitted returns the recent rate of admitted units in class k. counts is a current reading of the
+// limiter.
 func (m *Meter) Admitted(now int64, k int, counts []enforce.Counts) allocator.Rate {
 	return m.recent.rate(now, counts[k].Admitted-m.recent.older.counts[k].Admitted)
 }
@@ -57,7 +57,7 @@ func (m *Meter) Traffic(now int64, k int) Traffic {
 	return Traffic{m.Admitted(now, k, m.counts), m.Refused(now, k, m.counts)}
 }
 
-// rate turns what a counter has grown by since the older reading into a rate.
+// rate converts a counter's growth since the older reading into a rate.
 func (r *recent) rate(now, grown int64) allocator.Rate {
 	seconds := float64(max(now-r.older.at, int64(time.Second))) / float64(time.Second)
 	return allocator.Rate(float64(grown) / seconds * float64(allocator.Unit))

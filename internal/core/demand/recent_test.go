@@ -22,8 +22,8 @@ func TestTheTrafficOfASlowBudgetIsAveragedOverSeveralRequests(t *testing.T) {
 	}
 }
 
-// What a node refuses is counted, not guessed from demand and share: bursts and
-// tokens that other classes leave are admitted beyond the share.
+// Refusals are counted, and not derived from demand and share, because bursts and the unused tokens
+// of other classes admit more than the share.
 func TestRefusalsPerSecondAreThoseOfTheLastOneOrTwoSeconds(t *testing.T) {
 	const second = int64(time.Second)
 	start := 1000 * second
@@ -46,7 +46,7 @@ func TestRefusalsPerSecondAreThoseOfTheLastOneOrTwoSeconds(t *testing.T) {
 		r.note(now, counts, Pace{})
 	}
 	want(now, 50)
-	for range 20 { // all quiet
+	for range 20 { // no traffic
 		now += second / 10
 		r.note(now, counts, Pace{})
 	}

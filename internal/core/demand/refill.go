@@ -10,29 +10,31 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// Where calls are rare and large, their mean rate is a poor demand. A node that gets only
-// its mean makes every call wait, and one that gets more wastes it while its bucket is full.
-// So the demand of such a budget follows the bucket: at least the base until the bucket is
-// full, and next to nothing from then on.
+// If requests are rare and large, their mean rate is a poor measure of demand. A node that gets
+// only the mean makes every request wait, and a node that gets more wastes it while its bucket is
+// full. So the demand of such a budget depends on the bucket level: at least the node's base until
+// the bucket is full, and almost zero after that.
 //
-// A slow budget with a fair class does the same while some node refuses. Otherwise the node of
-// a small tenant would lend all but its mean to a greedy one, and refuse a third of its calls.
+// A slow budget with a fair class does the same while some node refuses requests. Otherwise the
+// node of a small tenant would lend everything above its mean to the node of a heavy tenant, and
+// refuse a third of its requests.
 
-// WithRefill returns the pace of a budget whose requests have charges. It differs only for a
-// slow budget with the default burst, whose bound already allows deep buckets.
+// WithRefill returns the pace for a budget whose requests have variable costs. It changes the pace
+// only for a slow budget with the default burst, whose bound already allows deep buckets.
 func (p Pace) WithRefill() Pace {
 	p.refills = p.refusing > 0
 	p.Pooled = p.Pooled && !p.refills
 	return p
 }
 
-// WithSharedBucket returns the pace of a joint budget. Its nodes take no turns, since they pass tokens on.
+// WithSharedBucket returns the pace for a budget with a shared bucket. Its nodes do not take turns,
+// because they transfer tokens instead.
 func (p Pace) WithSharedBucket() Pace {
 	p.Shared, p.refills, p.Turn, p.Pooled = true, true, 0, false
 	return p
 }
 
-// Saved returns how much time's worth of the limit all buckets together can store.
+// Saved returns the capacity of all nodes' buckets together, as a duration of the limit's rate.
 func (p Pace) Saved() time.Duration {
 	if p.Shared {
 		return sharedbucket.Depth(p.Period)
@@ -40,28 +42,29 @@ func (p Pace) Saved() time.Duration {
 	return p.Burst
 }
 
-// Refills reports whether the demand of some class follows its bucket.
+// Refills reports whether the demand of some class depends on its bucket level.
 func (m *Meter) Refills() bool {
 	return slices.ContainsFunc(m.classes, func(c *class) bool { return c.refills })
 }
 
-// trickle is the part of its base that a full bucket asks for. With no rate at all it would
-// lose its tokens.
+// A class with a full bucket demands 1/trickle of its base, because at a rate of zero the bucket
+// would lose its tokens.
 const trickle = 256
 
-// easedMargin is the part by which an eased node asks for more than its mean.
+// A node with Meter.Eased set demands 1/easedMargin more than its mean rate.
 const easedMargin = 8
 
-// refillWindow is for how many intervals after its last request a class of a fair budget
-// refills. Idle nodes would only keep their bases from the busy ones.
+// refillWindow is the number of intervals after its last request during which a class of a fair
+// budget demands enough to refill its bucket. After that, an idle node would only withhold its base
+// from busy nodes.
 const refillWindow = 4 * slowWindow
 
-// readBucket reports whether class k's bucket has become full or ceased to be.
+// readBucket reports whether the bucket of class k has changed between full and not full.
 func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) {
 	if !m.classes[k].refills {
 		return false
 	}
-	// Stop a little early, because the loan takes a moment to reach a peer.
+	// Count the bucket as full a little early, because lending the rate to a peer takes a moment.
 	c, q := m.classes[k], l.Quota(now, k)
 	full := q.Cap > 0 && q.Tokens >= q.Cap-q.Cap/32
 	if !m.cfg.Pace.refills && !c.claiming {
@@ -71,7 +74,7 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) 
 	return changed
 }
 
-// refill corrects the demand that split has computed.
+// refill adjusts the demand from split for the classes whose demand depends on the bucket level.
 func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 	if pos < 0 {
 		return
@@ -87,7 +90,7 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 			m.first[k], m.second[k] = min(base, minRate), 0
 		case m.Eased:
 			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, minRate))
-		case m.cfg.Pace.Shared && base == 0 && k == 0: // without a rate, the node could not keep a peer's tokens
+		case m.cfg.Pace.Shared && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
 			m.first[k] = max(m.first[k], minRate)
 		default:
 			m.first[k] = max(m.first[k], base)
@@ -95,8 +98,9 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 	}
 }
 
-// repay makes a debt demand. It came as a spike, which no estimate publishes, and a node that
-// lent its share meanwhile would refuse its next call however late that came.
+// repay adds a class's token debt to its demand. A debt arises as a spike that the rate estimate
+// does not show. If the node lent its share while in debt, it would refuse its next request,
+// however late that arrived.
 func (m *Meter) repay(alloc *allocator.Allocator, pos int) {
 	for k, c := range m.classes {
 		if c.debtRate > 0 && pos >= 0 {

@@ -2,20 +2,22 @@ package demand
 
 import "slices"
 
-// Most budgets of a node have no traffic most of the time. Their meters rest: they only compare
-// the counters, and tell the estimates of the silence when it ends.
+// Most budgets of a node have no traffic most of the time. An idle meter only compares the
+// limiter's counters. It replays the skipped readings to its estimators when traffic resumes.
 
-// idleRun is a run of readings without news. The zero value is none.
+// idleRun is a sequence of readings without any change. The zero value means that the meter is not
+// idle.
 type idleRun struct{ from, to, readings int64 }
 
-// replayed is how many of a rest's last readings an estimate gets one by one. It judges a jump
-// by that many.
+// replayed is the number of skipped readings that are replayed individually when an idle meter
+// wakes. An estimator uses that many readings to detect a jump.
 const replayed = 16
 
-// Idle reports whether the last Read found no news, so that Claim can be skipped.
+// Idle reports whether the last Read found no change, so that Claim can be skipped.
 func (m *Meter) Idle() bool { return m.idle != idleRun{} }
 
-// idleIfSettled begins a rest if time alone will change no figure. In a slow budget it can.
+// idleIfSettled makes the meter idle if none of its figures can change without new requests. Slow
+// budgets never go idle, because their figures can.
 func (m *Meter) idleIfSettled(now int64) {
 	unsettled := func(c *class) bool {
 		return c.freshRate != 0 || c.debtRate != 0 || c.repeat != nil || within(now, max(c.offeredAt, c.refusedAt, c.tenantAt), tenantWindow)
@@ -25,7 +27,7 @@ func (m *Meter) idleIfSettled(now int64) {
 	}
 }
 
-// wake ends a rest, if there is one.
+// wake ends the idle state, if any, and replays the skipped readings.
 func (m *Meter) wake() {
 	r := m.idle
 	m.idle = idleRun{}

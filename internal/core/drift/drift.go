@@ -1,35 +1,34 @@
-// Package drift proves from ordinary rows that a peer's lease clock drifts against this
-// node's by more than loans allow.
+// Package drift detects, from ordinary gossip rows, that a peer's lease clock runs too fast or too
+// slow for loans to be safe. Package core then stops trading capacity with that peer.
 //
 // # Model
 //
-// A row carries its publisher's clock reading C and says which of our rows it
-// had heard. That row left here at reading P of our clock, and the peer's row
-// arrived here at reading R. By causality the peer read C at an instant between
-// P and R, however long anything was delayed, relayed or lost. Two such
-// observations bound the rate of the peer's clock in terms of ours:
+// A row carries its publisher's clock reading C, and names the newest of our rows that the
+// publisher had received. That row left here at reading P of our clock, and the peer's row arrived
+// here at reading R. By causality the peer read C at a time between P and R, however long any
+// packet was delayed or relayed. Two such observations bound the rate of the peer's clock in terms
+// of ours:
 //
 //	(C2-C1) / (R2-P1)  <=  rate  <=  (C2-C1) / (P2-R1)
 //
-// Loans are safe while the rate is between 1/(1+eps) and 1+eps (rule "drift-margin"). A
-// lower bound above that range, or an upper bound below it, is proof, so no delay can
-// cause a false alarm. A proof takes about (round trip + the peer's wait for its next row)
-// / (deviation - eps). With 282 ms, a tick of 200 ms and an eps of 1 %, a drift of 2 % is
-// proven within 50 s.
+// Loans are safe while the rate is between 1/(1+eps) and 1+eps (rule "drift-margin"). A lower bound
+// above that range, or an upper bound below it, is proof, so no delay can cause a false alarm. A
+// proof takes about (round trip + the peer's wait for its next row) / (deviation - eps). With a
+// round trip of 282 ms, a tick of 200 ms and an eps of 1 %, a drift of 2 % is proven within 50 s.
 //
-// A clock that stopped for a while, as in a paused virtual machine, is detected with the
-// first row afterwards.
+// A clock that stopped for a while, as in a paused virtual machine, is detected with the first row
+// afterwards.
 //
 // # Units
 //
-// Own readings are nanoseconds of the lease clock. The peer's are milliseconds
-// modulo 2^32, as rows carry them. Deviations are parts per million: 10,000
-// means that the peer's clock gains 10 ms in each of our seconds.
+// This node's readings are nanoseconds of the lease clock. The peer's are milliseconds modulo 2^32,
+// as rows carry them. Deviations are parts per million: 10,000 means that the peer's clock gains 10
+// ms in each of our seconds.
 //
 // # Bounds and concurrency
 //
-// A peer costs half a kilobyte and a row of it 32 multiplications, whatever it
-// says. Decisions use integers only. A Detector is not safe for concurrent use.
+// The detector uses half a kilobyte per peer and 32 multiplications per row, whatever the row
+// contains. Decisions use integers only. A Detector is not safe for concurrent use.
 package drift
 
 import (
@@ -46,7 +45,7 @@ const (
 	// rounding (readings are rounded down, and zero is sent as one less), and 1 ms for each
 	// clock that notices a suspend late.
 	slack = 4_000_000
-	// alarmLinger is how long an alarm outlives the last proof, so that it does not
+	// alarmLinger is how long an alarm lasts after the last proof of drift, so that it does not
 	// flap.
 	alarmLinger = int64(time.Minute)
 	// clockMax limits differences of a peer's readings so that no product overflows. It is
@@ -55,14 +54,14 @@ const (
 	million  = 1_000_000
 )
 
-// Verdict says what is proven of a peer's clock.
+// Verdict states whether a peer's clock has been proven to drift.
 type Verdict uint8
 
 // The verdicts.
 const (
-	Within Verdict = iota // nothing is proven against it
-	Fast                  // it gains more than eps on our clock
-	Slow                  // it loses more than eps
+	Within Verdict = iota // no drift beyond eps has been proven
+	Fast                  // the peer's clock gains more than eps on ours
+	Slow                  // the peer's clock loses more than eps
 )
 
 // String returns a stable word for logs and metric labels.
@@ -77,28 +76,28 @@ func (v Verdict) String() string {
 	}
 }
 
-// Observation is a peer's row that carries a clock reading and had heard a row of this
-// node.
+// Observation holds the timing of a peer's row that carries a clock reading and acknowledges a row
+// of this node.
 type Observation struct {
-	Peer  int    // small number, as of the ledger's directory
+	Peer  int    // the peer's index in the ledger's directory
 	Inc   uint64 // the peer's incarnation: a new one may have another clock
 	Clock uint32 // as in the row: milliseconds modulo 2^32, 0 for absent
-	// Sent is our reading before we sent the row that the peer had heard. Merged is our
-	// reading after the peer's row arrived.
+	// Sent is our clock just before we sent the row that the peer acknowledges. Merged is our clock
+	// just after the peer's row arrived.
 	Sent, Merged int64
 }
 
-// Bounds is what is known of a peer's rate.
+// Bounds holds the proven bounds on the rate of a peer's clock.
 type Bounds struct {
 	// LowPPM and HighPPM bound how much the peer's clock gained on ours,
 	// on average. NoLow and NoHigh mean that nothing is known yet.
 	LowPPM, HighPPM int64
 	Verdict         Verdict
-	// Since is the own reading at the first proof of the present alarm.
+	// Since is our clock reading at the first proof of the current alarm.
 	Since int64
 }
 
-// Bounds that say nothing.
+// The values of LowPPM and HighPPM while no bound is known.
 const (
 	NoLow  = math.MinInt64
 	NoHigh = math.MaxInt64
@@ -116,16 +115,16 @@ func New(epsPPM int64) *Detector { return &Detector{epsPPM: min(max(epsPPM, 0), 
 
 type peer struct {
 	inc    uint64
-	last   uint32 // its newest reading as sent
+	last   uint32 // the peer's newest clock reading, as sent
 	clock  int64  // the same in nanoseconds, without the modulus
-	newest int64  // own reading when it arrived
-	final  slot   // the newest observation alone
+	newest int64  // our clock when that reading arrived
+	final  slot   // contains only the newest observation
 	slots  [slots]slot
 	used   int // slots in use, oldest first
 
 	verdict Verdict
-	since   int64 // first proof of the alarm
-	proven  int64 // last
+	since   int64 // time of the first proof for the current alarm
+	proven  int64 // time of the latest proof
 }
 
 // slot keeps the two observations of one period that give the tightest bounds at a rate
@@ -141,9 +140,9 @@ type point struct{ at, clock int64 }
 
 func (p point) lead() int64 { return p.clock - p.at }
 
-// Observe takes an observation and reports whether the verdict on the peer
-// changed. Observations of one peer come in the order of its rows; one that is
-// impossible or tells no clock is ignored.
+// Observe records an observation, and reports whether the verdict on the peer changed. Each peer's
+// observations must be passed in the order of its rows. An observation that is impossible or has no
+// clock reading is ignored.
 func (d *Detector) Observe(o Observation) (changed bool) {
 	if o.Clock == 0 || o.Peer < 0 || o.Sent > o.Merged || o.Merged-o.Sent > slots*slotSpan {
 		return false
@@ -165,7 +164,7 @@ func (d *Detector) Observe(o Observation) (changed bool) {
 	return p.verdictAt(o.Merged) != was
 }
 
-// check compares a new observation with the ones kept.
+// check compares a new observation with the stored ones, and updates the verdict.
 func (d *Detector) check(p *peer, now int64, after, before point) {
 	for i := range p.used {
 		s := &p.slots[i]
@@ -186,16 +185,17 @@ func (d *Detector) check(p *peer, now int64, after, before point) {
 	}
 }
 
-// minGain returns the least that the peer's clock gained on ours, over the
-// longest own time, between an instant at or after from and one at or before to.
+// minGain returns a lower bound on how much the peer's clock gained on ours, and the longest
+// possible interval on our clock. The peer took its readings at or after from.at, and at or before
+// to.at.
 func minGain(from, to point) (gained, span int64) {
 	span = to.at - from.at
 	return clamp(to.clock-from.clock-slack) - span, span
 }
 
-// maxGain returns the most that it gained, over the shortest own time, between an
-// instant at or before from and one at or after to. Without a positive span it
-// says nothing.
+// maxGain returns an upper bound on how much the peer's clock gained on ours, and the shortest
+// possible interval on our clock. The peer took its readings at or before from.at, and at or after
+// to.at. The bound is meaningless unless span is positive.
 func maxGain(from, to point) (gained, span int64) {
 	span = to.at - from.at
 	return clamp(to.clock-from.clock+slack) - span, span
@@ -239,9 +239,9 @@ func (d *Detector) Verdict(now int64, id int) Verdict {
 	return d.peers[id].verdictAt(now)
 }
 
-// Bounds returns the narrowest bounds known of the peer's rate over the last ten
-// minutes, and the verdict. A rate that changed meanwhile may make the low bound
-// exceed the high one: each is true of a different stretch.
+// Bounds returns the narrowest known bounds on the peer's clock rate over the last ten minutes, and
+// the verdict. If the rate changed in that time, the low bound may exceed the high one, since each
+// applies to a different interval.
 func (d *Detector) Bounds(now int64, id int) Bounds {
 	b := Bounds{LowPPM: NoLow, HighPPM: NoHigh}
 	if id < 0 || id >= len(d.peers) {

@@ -18,14 +18,14 @@ type pair struct {
 	ratePPM     func(at int64) int64
 	eps         int64
 	bootMillis  uint32 // the peer's clock at the start
-	heard       int64  // publish instant of the newest own row the peer has; -1 none
+	heard       int64  // send time of our newest row that the peer has received; -1 for none
 	inFlight    []arrival
 	d           *Detector
 	firstProven int64
 }
 
 type arrival struct {
-	at, sent int64 // own instants: when it arrives, when it left
+	at, sent int64 // arrival and send times, on our clock
 	clock    uint32
 	heard    int64
 	toPeer   bool
@@ -108,7 +108,7 @@ func TestNoAlarmWhateverTheDelaysWhileTheRateIsWithinEps(t *testing.T) {
 		low, high := slowLimit(p.eps), p.eps
 		stretch := int64(rapid.IntRange(1, 60).Draw(t, "stretch s")) * 1e9
 		rates := make([]int64, 64)
-		for i := range rates { // the limits themselves are the most likely draws
+		for i := range rates { // draw the boundary values most often
 			rates[i] = []int64{low, high, low + p.rng.Int64N(high-low+1)}[p.rng.IntN(3)]
 		}
 		p.ratePPM = func(at int64) int64 { return rates[at/stretch%64] }
@@ -195,7 +195,7 @@ func TestAClockThatMissedAPauseIsProvenByTheFirstRowAfterIt(t *testing.T) {
 	for s := range int64(20) {
 		d.Observe(Observation{Peer: 0, Inc: 1, Clock: uint32(1 + s*1000), Sent: s*1e9 - 2e8, Merged: s * 1e9})
 	}
-	// Five seconds of ours, none of the peer's.
+	// Five seconds pass on our clock, and none on the peer's.
 	changed := d.Observe(Observation{Peer: 0, Inc: 1, Clock: 1 + 20_000, Sent: 25e9 - 2e8, Merged: 25e9})
 	if !changed || d.Verdict(25e9, 0) != Slow || d.Bounds(25e9, 0).Since != 25e9 {
 		t.Errorf("changed %v, bounds %+v", changed, d.Bounds(25e9, 0))
@@ -230,7 +230,7 @@ func TestAnAlarmForAMissedPauseEndsWhenItLeavesTheHistory(t *testing.T) {
 	clock, ended := uint32(1000), int64(0)
 	for at := int64(1e9); at < int64(20*time.Minute); at += 1e9 {
 		if at != 30e9 {
-			clock += 1000 // and once it stands still
+			clock += 1000 // the peer's clock stops once
 		}
 		d.Observe(Observation{Peer: 0, Inc: 1, Clock: clock, Sent: at - 1e8, Merged: at})
 		if v := d.Verdict(at, 0); v == Slow {
@@ -239,7 +239,7 @@ func TestAnAlarmForAMissedPauseEndsWhenItLeavesTheHistory(t *testing.T) {
 			t.Fatalf("a second was lost at 30 s, verdict %v at %s", v, time.Duration(at))
 		}
 	}
-	// One second is 1 % of 100 s; a minute's alarmLinger after that.
+	// The missed second stays above 1 % for 100 s, and the alarm lingers for a minute after that.
 	if got := time.Duration(ended); got > 4*time.Minute {
 		t.Errorf("the alarm stood until %s", got)
 	}

@@ -6,14 +6,11 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// This part connects a process with the other lives of its node: it saves the state
-// for the next life ([Disk]) and reacts when peers know a later one ([Identity]).
-
-// Disk saves the ledger's state.
+// Disk persists the ledger's state for the node's next incarnation.
 //
-// A row must not be sent before the state behind it is saved (rule "save-first"), but
-// a full disk should not silence the node and leave its base idle. So the disk is probed
-// before the ledger takes on anything new, and while it fails the ledger does without.
+// A row must not be sent before the state behind it is saved (rule "save-first"). But a full disk
+// should not stop the node's gossip and leave its base unused. So the disk is tested before the
+// ledger makes any new commitment, and while the disk fails, the ledger makes none.
 type Disk struct {
 	node    *Node
 	write   func(ledger.Stored) error
@@ -30,7 +27,7 @@ func NewDisk(node *Node, write func(ledger.Stored) error) *Disk {
 	return &Disk{node: node, write: write}
 }
 
-// Save writes the state, and tells the ledger and the caller whether that worked.
+// Save writes the state, and reports to both the ledger and the caller whether that succeeded.
 func (d *Disk) Save() bool {
 	ok := d.write(d.node.Ledger.Stored()) == nil
 	if ok {
@@ -42,7 +39,7 @@ func (d *Disk) Save() bool {
 	return ok
 }
 
-// Probe saves, unless it has just done so.
+// Probe tests the disk by saving, unless it was probed within probeFor.
 func (d *Disk) Probe(now int64) {
 	if d.probed == 0 || now-d.probed >= probeFor {
 		d.probed = now

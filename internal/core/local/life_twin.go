@@ -6,14 +6,15 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Identity keeps the node's incarnation the highest of its name (rule "unique-life").
+// Identity ensures that this process has the highest incarnation of its node name (rule
+// "unique-life").
 //
-// Twins are two live processes with one name. If neither the lock on the data directory
-// nor the gossip port prevents that, each learns of the other through its peers. The
-// lower one stops and begins a new life above the other, without a base until it is
-// proved. To keep them from overtaking each other forever, a process that is overtaken
-// a second time yields: it enforces 0 until it is restarted. The older process is
-// overtaken first, so it yields and the other does not.
+// Duplicate nodes are two running processes with the same name. If neither the lock on the data
+// directory nor the gossip port prevents that, each detects the other through its peers. The
+// process with the lower incarnation starts a new incarnation above the other's, and has no base
+// until peers confirm it. To keep the two from overtaking each other forever, a process that is
+// overtaken a second time yields: it admits nothing until it is restarted. The older process is
+// overtaken first, so it is the one that yields.
 type Identity struct {
 	node            *Node
 	newIncarnation  func(floor uint64) (uint64, error)
@@ -21,41 +22,43 @@ type Identity struct {
 	stateOutdatedAt int64 // when the state file was found to be an old copy; 0 for never
 }
 
-// NewIdentity returns an identity that gets its incarnations from newIncarnation.
+// NewIdentity returns an Identity that gets its incarnations from newIncarnation.
 func NewIdentity(node *Node, newIncarnation func(floor uint64) (uint64, error)) *Identity {
 	return &Identity{node: node, newIncarnation: newIncarnation}
 }
 
-// duplicateWindow is how long a sighting counts, in ns.
+// duplicateWindow is how long the sighting of a duplicate node stays relevant, in nanoseconds.
 const duplicateWindow = int64(10 * time.Minute)
 
-// Duplicate is what is known of another process of this name.
+// Duplicate records the sightings of another process with this node's name.
 type Duplicate struct {
-	Seen    int    // sightings in all
-	Last    int64  // the newest, lease clock; 0 for never
-	Above   uint64 // the highest incarnation of the name seen then
-	Yielded bool   // this process gave way: it enforces nothing until it is restarted
+	Seen    int    // total number of sightings
+	Last    int64  // time of the latest sighting, on the lease clock; 0 for never
+	Above   uint64 // the highest incarnation of this name at that time
+	Yielded bool   // this process has given way, and admits nothing until it is restarted
 }
 
-// Recent reports whether the other was seen lately.
+// Recent reports whether the duplicate was seen within duplicateWindow.
 func (t Duplicate) Recent(now int64) bool { return t.Seen > 0 && now-t.Last < duplicateWindow }
 
-// Duplicate returns what is known of another process of this name.
+// Duplicate returns the sightings of another process with this node's name.
 func (i *Identity) Duplicate() Duplicate { return i.duplicate }
 
-// StateOutdated reports whether the state file was recently found to be an old copy.
+// StateOutdated reports whether the state file was recently found to be an outdated copy.
 func (i *Identity) StateOutdated(now int64) bool {
 	return i.stateOutdatedAt != 0 && now-i.stateOutdatedAt < duplicateWindow
 }
 
-// incarnationJump is how far a new life begins above the one that was seen: an hour's worth
-// of incarnations. A node without a state file whose clock was set back may meet several
-// of its former lives in turn, which must not look like a twin. One step passes most of
-// them, and only a life at least a step higher counts as a twin's answer.
+// incarnationJump is how far a new incarnation starts above the higher one that was seen: an hour's
+// worth of incarnation numbers. A node without a state file whose clock was set back may see
+// several of its earlier incarnations in turn, and must not mistake them for a duplicate node. One
+// jump passes most of them, and only an incarnation that is at least one jump higher counts as the
+// reaction of a duplicate.
 const incarnationJump = uint64(time.Hour/time.Millisecond) << ledger.IncarnationRandomBits
 
-// Overtaken begins a new life or yields, after a peer reported a later life of this
-// name. That was a twin, or a former process whose state file was replaced by an old copy.
+// Overtaken starts a new incarnation or yields, after a peer has reported a higher incarnation of
+// this node's name. The cause is either a duplicate node, or a state file that was replaced by an
+// outdated copy.
 func (i *Identity) Overtaken(now int64) {
 	if i.duplicate.Yielded {
 		return

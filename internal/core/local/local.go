@@ -1,4 +1,6 @@
-// Package local is what all parts of the core know about the node that they run in.
+// Package local holds the state of the local node that all components of package core share: its
+// name, ledger and config epoch ([Node]). It also persists the ledger's state (disk.go), and
+// handles another process with the same node name (identity.go).
 package local
 
 import (
@@ -10,8 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Node is shared by the parts of one core. Package change sets Epoch and Pos, the core
-// sets File, any part may set Urgent, and the other fields never change.
+// Node is shared by the components of one core. Package change sets Epoch and Pos, package
+// membership sets Until, the core sets File, Aside and WallMillis, and any component may set
+// Urgent. The other fields never change.
 type Node struct {
 	Name   string
 	ID     ledger.NodeID
@@ -21,30 +24,34 @@ type Node struct {
 	Tick, Term, Live time.Duration // as in core.Config
 	CountDrop        func(reason string)
 
-	Epoch *ledger.Epoch // the adopted one
-	Pos   int           // in its roster; -1 for an observer, which enforces 0
+	Epoch *ledger.Epoch // the adopted config epoch
+	Pos   int           // position in the epoch's roster; -1 for a non-member (observer), which admits nothing
 
-	File epoch.File // this node's own
+	File epoch.File // this node's own configuration file
 
-	Founds bool // this life is at the first start of its cluster
+	Founds bool // this process is bootstrapping its cluster for the first time
 
-	// Until is when this life ends unless package member extends it. No schedule lasts longer.
+	// Until is when this incarnation's membership lease expires, unless package membership extends
+	// it. No limiter schedule lasts longer.
 	Until int64
-	// KeepsBase exempts the schedules from that: the operator prefers service to the bound.
+	// KeepsBase lets limiter schedules continue after Until, for operators who prefer availability
+	// to a strict limit.
 	KeepsBase bool
-	// Aside ends the schedules at once, while another lineage serves.
+	// Aside ends all limiter schedules immediately, while another lineage of the cluster is
+	// serving.
 	Aside bool
 
-	// WallMillis is the wall clock at the last turn. It may order peers, and must protect no bound.
+	// WallMillis is the wall clock at the last turn. It may be used to order peers, but no safety
+	// guarantee may depend on it.
 	WallMillis uint64
 
 	Urgent bool // the next row should not wait for the tick
 
 	parts   []part
-	scratch []byte // of WriteParts
+	scratch []byte // buffer for WriteParts
 }
 
-// ScheduleEnd returns when all schedules must end.
+// ScheduleEnd returns the time at which all limiter schedules must end.
 func (n *Node) ScheduleEnd() int64 {
 	switch {
 	case n.Aside:
@@ -58,7 +65,8 @@ func (n *Node) ScheduleEnd() int64 {
 // Base returns the node's base in a budget. The node must be in the roster.
 func (n *Node) Base(budget int) allocator.Rate { return n.Epoch.Budgets[budget].Base[n.Pos] }
 
-// PartWriter appends a feature's part of the next row to dst, or nothing.
+// PartWriter appends a feature's extension field of the next gossip row to dst. It may append
+// nothing.
 type PartWriter func(now int64, dst []byte) []byte
 
 type part struct {
@@ -66,11 +74,11 @@ type part struct {
 	write PartWriter
 }
 
-// Attach has write called for every row of this node. Set Urgent when a part has news:
-// an idle node sends few rows.
+// Attach registers write to be called for every row of this node. An idle node sends few rows, so
+// set Urgent when the extension field has an update.
 func (n *Node) Attach(tag ledger.Tag, write PartWriter) { n.parts = append(n.parts, part{tag, write}) }
 
-// WriteParts adds the attached parts to a row that has not been sent yet.
+// WriteParts adds the registered extension fields to a row that has not been sent yet.
 func (n *Node) WriteParts(now int64, row *ledger.Row) {
 	for _, p := range n.parts {
 		n.scratch = p.write(now, n.scratch[:0])
@@ -78,8 +86,8 @@ func (n *Node) WriteParts(now int64, row *ledger.Row) {
 	}
 }
 
-// PeerPart returns a peer's newest row and its part with the tag. Either may be nil.
-// The row may be of another epoch, and the peer need not be live. Rows never change,
+// PeerPart returns a peer's newest row and the row's extension field with the given tag. Either may
+// be nil. The row may belong to another epoch, and the peer need not be live. Rows are immutable,
 // so a reader can skip a row whose pointer it has seen.
 func (n *Node) PeerPart(id ledger.NodeID, tag ledger.Tag) (*ledger.Row, []byte) {
 	row := n.Ledger.PeerRow(id)

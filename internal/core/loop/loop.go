@@ -1,8 +1,9 @@
-// Package loop is the way to the one goroutine of a node that owns the core.
+// Package loop lets any goroutine run a function on the control loop, the one goroutine of a node
+// that owns the core. Package node runs that loop.
 //
-// A function that takes a [Turn] runs on that goroutine, and so may use the core and
-// whatever else only such functions touch. Other goroutines get a turn through [Calls].
-// Requests never do.
+// A function that takes a [Turn] runs on the loop, and so may use the core and any other state that
+// only such functions access. Other goroutines submit functions through [Calls]. The request path
+// never does.
 package loop
 
 import (
@@ -13,39 +14,41 @@ import (
 	"github.com/subak-io/subak/internal/core"
 )
 
-// A Turn is what a part of the node may use while it runs on the loop. The loop can replace
-// the core between two turns, so nobody keeps one.
+// A Turn gives a function access to the core while it runs on the control loop. Do not retain it,
+// because the loop can replace the core between two turns.
 type Turn struct {
 	Now  int64 // lease clock
 	Core *core.Core
-	// Provisional says that the epoch in force is not known. The core then stands for the
-	// file alone, and admits nothing.
+	// Provisional means that the config epoch in force is unknown. The core then represents only
+	// the local configuration file, and admits nothing.
 	Provisional bool
 }
 
-// Automatic reports whether the members change the roster themselves.
+// Automatic reports whether the cluster uses automatic membership.
 func (t Turn) Automatic() bool { return !t.Provisional && t.Core.Document().Auto != nil }
 
-// Fenced reports whether this node has lost its lease, and has not been heard since.
+// Fenced reports whether this node's membership lease has expired and its peers have not confirmed
+// it since.
 func (t Turn) Fenced() bool { return t.Automatic() && t.Core.Membership(t.Now).Fenced }
 
-// Calls takes work to the loop. It has no buffer, so that work which was sent has begun.
+// Calls submits functions to the control loop. The channel is unbuffered, so a completed send means
+// that the function has started.
 type Calls chan func(Turn)
 
 const (
-	// callTimeout bounds how long a caller waits for the loop.
+	// callTimeout is how long a caller waits for the loop to accept a function.
 	callTimeout = 2 * time.Second
-	// PollEvery is how often a caller that waits for the roster asks the loop.
+	// PollEvery is the polling interval of a caller that waits for a roster change.
 	PollEvery = 50 * time.Millisecond
-	// HandoverPoll is the same for what takes only a round trip or two.
+	// HandoverPoll is the polling interval for operations that take only a round trip or two.
 	HandoverPoll = 10 * time.Millisecond
 )
 
-// ErrBusy says that the decision loop did not take a call in time. The call has no effect.
+// ErrBusy means that the control loop did not accept a call in time. The call has no effect.
 var ErrBusy = errors.New("the decision loop does not answer, and nothing was changed; try again, and look at /healthz")
 
-// Do runs f on the loop, and reports whether it did. It waits at most patience for the loop to
-// begin, and then until f has ended: what has begun takes effect, so false would be a lie.
+// Do runs f on the loop, and reports whether it ran. It waits at most callTimeout for f to start,
+// and then waits until f returns. So false always means that f had no effect.
 func (c Calls) Do(f func(Turn)) bool {
 	done := make(chan struct{})
 	limit := time.NewTimer(callTimeout)
@@ -59,13 +62,15 @@ func (c Calls) Do(f func(Turn)) bool {
 	return true
 }
 
-// Is returns the loop's answer to a question, or false if there is none.
+// Is evaluates predicate on the loop. It returns false if the loop does not accept the call in
+// time.
 func (c Calls) Is(predicate func(Turn) bool) bool {
 	yes, _ := Query(c, func(t Turn) (bool, error) { return predicate(t), nil })
 	return yes
 }
 
-// Send waits for a busy loop until ctx ends, but not for f to finish.
+// Send submits f to the loop, waiting until the loop accepts it or ctx ends. It does not wait for f
+// to finish.
 func (c Calls) Send(ctx context.Context, f func(Turn)) {
 	select {
 	case c <- f:
@@ -73,7 +78,7 @@ func (c Calls) Send(ctx context.Context, f func(Turn)) {
 	}
 }
 
-// Query runs f on the loop and returns what it returns, or ErrBusy.
+// Query runs f on the loop and returns its results, or ErrBusy.
 func Query[T any](c Calls, f func(Turn) (T, error)) (T, error) {
 	var v T
 	var err error
@@ -83,5 +88,5 @@ func Query[T any](c Calls, f func(Turn) (T, error)) (T, error) {
 	return v, err
 }
 
-// WallMillis is the wall clock as the core counts it.
+// WallMillis returns the wall clock in milliseconds since [core.WallOrigin].
 func WallMillis() uint64 { return uint64(max(time.Now().UnixMilli()-core.WallOrigin, 1)) }

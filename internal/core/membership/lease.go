@@ -8,22 +8,25 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// A life lasts until remove_after has passed since it sent the newest row that half of the
-// roster has heard, itself included. Every majority of other members shares a node with
-// that half. The limiters know the end, so it also comes while the control loop is stalled.
+// Each incarnation of a node holds a membership lease. The lease expires remove_after after the
+// node sent the newest row that half of the roster, including the node itself, has received. Every
+// majority of the other members shares a node with that half. The expiry is programmed into the
+// limiters, so it takes effect even if the control loop stalls.
 //
-// During a change this applies to every roster that may be in force somewhere. A member
-// that declares the life dead needs a majority of each of its own rosters. The two share
-// one: the newest epoch that either knows to be active, which both have acknowledged.
+// During a configuration change, this applies to every roster that may be in force at some node. A
+// member that declares the incarnation dead needs a majority in each of its own rosters. The two
+// nodes have one roster in common: that of the newest epoch that either knows to be active, which
+// both have acknowledged.
 
-// roster is the members of one epoch, and how long they may be silent (0: for ever).
+// roster holds the members of one epoch, and how long a member may be unreachable before it is
+// removed (0: forever).
 type roster struct {
 	epoch       ledger.EpochID
 	members     []ledger.NodeID
 	removeAfter time.Duration
 }
 
-// renewals is how often per remove_after the limiters get a new end.
+// renewals is how many times per remove_after the limiters get a new lease expiry.
 const renewals = 10
 
 // Adopted must be called when an epoch is adopted, before the limiters are updated.
@@ -54,9 +57,10 @@ func (m *Manager) Adopted(now int64) {
 	m.task = task{}
 }
 
-// turnOn begins the lease of an epoch that replaces a list, once every member has adopted it.
-// An older version cannot, and would renew no lease. Until then this node does not
-// acknowledge the epoch, so nobody can declare it dead.
+// turnOn starts the lease for an epoch that switches from a static node list to automatic
+// membership, once every member has adopted that epoch. An older version cannot adopt it, and would
+// not renew leases. Until then this node does not acknowledge the epoch, so no member can declare
+// it dead.
 func (m *Manager) turnOn(now int64) bool {
 	for _, x := range m.node.Epoch.Roster {
 		if row := m.node.Ledger.PeerRow(x.ID); x.ID != m.node.ID && (row == nil || row.Epoch != m.node.Epoch.ID) {
@@ -69,7 +73,7 @@ func (m *Manager) turnOn(now int64) bool {
 	return true
 }
 
-// deferAck delays the acknowledgement beyond the next tick.
+// deferAck delays the acknowledgement of the epoch until after the next tick.
 func (m *Manager) deferAck(now int64) { m.node.Ledger.DeferAck(now + 2*int64(m.node.Tick)) }
 
 func (m *Manager) knows(id ledger.EpochID) bool {
@@ -103,7 +107,8 @@ func (m *Manager) rebase(now int64, active ledger.EpochID) {
 	m.rosters = slices.DeleteFunc(m.rosters, func(r roster) bool { return r.epoch.Less(m.base) })
 }
 
-// Expired must be called when the ledger has begun a new life because the lease ran out.
+// Expired must be called when the ledger has started a new incarnation because the membership lease
+// expired.
 func (m *Manager) Expired(now int64) {
 	if !m.fenced && m.node.Pos >= 0 {
 		m.fenced = true
@@ -112,8 +117,8 @@ func (m *Manager) Expired(now int64) {
 	m.beginIncarnation(now)
 }
 
-// beginIncarnation grants the first lease. It needs no peer, because a life is declared dead no
-// sooner than remove_after from when it was first heard of.
+// beginIncarnation grants an incarnation its first lease. That needs no peer, because an
+// incarnation can be declared dead only remove_after after peers first saw it.
 func (m *Manager) beginIncarnation(now int64) {
 	m.incarnation = m.node.Ledger.Incarnation()
 	m.echoedAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
@@ -122,8 +127,9 @@ func (m *Manager) beginIncarnation(now int64) {
 	}
 }
 
-// renew extends the lease. The rosters that an unproved life knows may be outdated, so it
-// counts only proved peers under its own epoch.
+// renew extends the membership lease, and reports whether its expiry moved. Until peers have
+// confirmed this incarnation, its rosters may be outdated, so it counts only confirmed peers under
+// its own epoch.
 func (m *Manager) renew(now int64) (moved bool) {
 	led := m.node.Ledger
 	proved := led.Standing().Proved
@@ -155,15 +161,16 @@ func (m *Manager) grantedBy(id ledger.NodeID) int64 {
 	return math.MinInt64
 }
 
-// Outlives reports whether a life whose lease has run out goes on for now, because the node
-// keeps its base. It ends as soon as enough members are heard again, or a change is.
+// Outlives reports whether the incarnation continues although its lease has expired, because the
+// node is configured to keep its base. That ends as soon as the node reaches enough members again,
+// or adopts another epoch.
 func (m *Manager) Outlives(now int64) bool {
 	if !m.node.KeepsBase || m.node.Pos < 0 || !m.node.Ledger.Usable() {
 		return false
 	}
 	end := m.leaseEnd(m.grantedBy)
 	if !m.outliving() {
-		if end > now { // a renewal that was too small to tell the limiters
+		if end > now { // the lease was renewed, by too little to have updated the limiters
 			m.node.Until = end
 			return true
 		}
@@ -174,12 +181,13 @@ func (m *Manager) Outlives(now int64) bool {
 
 func (m *Manager) outliving() bool { return m.lapsedUnder != ledger.EpochID{} }
 
-// leaseFrom returns the end of a lease that all members granted at that instant.
+// leaseFrom returns the expiry of a lease that all members granted at the time at.
 func (m *Manager) leaseFrom(at int64) int64 {
 	return m.leaseEnd(func(ledger.NodeID) int64 { return at })
 }
 
-// leaseEnd is rule "life-lease", given when each member last granted the lease.
+// leaseEnd computes the expiry of the membership lease from the time at which each member last
+// granted it (rule "life-lease").
 func (m *Manager) leaseEnd(granted func(ledger.NodeID) int64) int64 {
 	end := int64(math.MaxInt64)
 	//mutant:every-roster/lease tail

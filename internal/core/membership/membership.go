@@ -1,12 +1,15 @@
-// Package membership lets the nodes of a cluster change its roster themselves.
+// Package membership implements automatic membership ("nodes: auto"): nodes join and leave the
+// cluster's roster, and crashed nodes are removed, without an operator. It creates config epochs
+// through package change.
 //
-// A node says in its rows that it wants to join or leave (note.go), and a member makes
-// the epoch that an operator would have made (roster.go).
+// A node announces in its gossip rows that it wants to join or leave (state.go), and a member
+// creates the epoch that an operator would otherwise create (roster.go).
 //
-// A crashed node is forced out. That is safe only if its life has really ended, and a
-// silent node may be alive behind a partition. So every life has a lease that half of the
-// roster must keep renewing, and it ends for ever when the lease runs out (lease.go). A
-// member declares a life dead only with proof that this has happened (silence.go).
+// Removing a crashed node is safe only if it has really stopped admitting requests, and an
+// unreachable node may be running behind a partition. So every incarnation of a node holds a lease
+// that half of the roster must keep renewing, and the incarnation ends permanently when that lease
+// expires (lease.go). A member declares an incarnation dead only with proof that its lease has
+// expired (silence.go).
 package membership
 
 import (
@@ -18,37 +21,38 @@ import (
 	"github.com/subak-io/subak/internal/core/local"
 )
 
-// Config is what a [Manager] needs of the core's configuration.
+// Config configures a [Manager].
 type Config struct {
-	Weight int64 // that this node asks for; 0 keeps the present one, or is 1
+	Weight int64 // the weight that this node requests; 0 keeps its current weight, or means 1 for a new node
 	EpsPPM int64
 	Guard  time.Duration
-	// MayLeave reports whether the others can do without what this node knows. Until then a
-	// node that has withdrawn does not say so.
+	// MayLeave reports whether the other members have copies of all state that this node must hand
+	// over. Until then, a node that has withdrawn does not announce that it is leaving.
 	MayLeave func() bool
 }
 
-// Manager is one node's part in automatic membership. With a listed roster it is idle.
+// Manager runs automatic membership at one node. With a static node list it does nothing.
 type Manager struct {
 	node    *local.Node
 	changes *change.Tracker
 	cfg     Config
 
-	// rosters are those of all adopted epochs from base on, which is the newest epoch
-	// known to have been activated anywhere.
+	// rosters holds the rosters of all adopted epochs starting at base, which is the newest epoch
+	// known to be active at any node.
 	rosters    []roster
 	base       ledger.EpochID
 	baseAt     int64
-	undeclared []string       // dead members that no member may declare dead
-	first      ledger.EpochID // this process knows nothing of the epochs adopted before it
+	undeclared []string       // dead members that no running member is allowed to declare dead
+	first      ledger.EpochID // the first epoch that this process adopted; earlier ones are unknown to it
 	turningOn  bool           // see turnOn
 
 	incarnation uint64
-	echoedAt    map[ledger.NodeID]int64 // when this life sent the newest row that a peer has heard
+	echoedAt    map[ledger.NodeID]int64 // by peer: when this incarnation sent the newest row that the peer has acknowledged
 	silent      map[ledger.NodeID]*silence
-	expired     int  // lives that have lost their lease
-	fenced      bool // the last one did, and this one is not proved yet
-	// lapsedUnder is the epoch under which this life lost its lease and went on; see Outlives.
+	expired     int  // number of incarnations whose lease expired
+	fenced      bool // the previous incarnation's lease expired, and this one is not confirmed yet
+	// lapsedUnder is the epoch under which this incarnation continued after its lease expired; see
+	// Outlives.
 	lapsedUnder ledger.EpochID
 
 	leaving  bool
@@ -58,7 +62,7 @@ type Manager struct {
 	taskFrom int64
 }
 
-// New returns the manager of a node whose life begins now.
+// New returns the manager of a node whose incarnation starts at now.
 func New(now int64, node *local.Node, changes *change.Tracker, cfg Config) *Manager {
 	m := &Manager{node: node, changes: changes, cfg: cfg, first: node.Epoch.ID}
 	node.Until = math.MaxInt64
@@ -69,8 +73,8 @@ func New(now int64, node *local.Node, changes *change.Tracker, cfg Config) *Mana
 	return m
 }
 
-// Tick renews the lease and makes an epoch if one is due. It reports whether the end of
-// the lease has moved, which the limiters must then be told.
+// Tick renews the lease, and creates an epoch if a roster change is due. It reports whether the
+// lease expiry has moved, in which case the caller must update the limiters.
 func (m *Manager) Tick(now int64) (moved bool) {
 	m.noteActive(now)
 	if !m.node.Epoch.Auto && m.node.Until == math.MaxInt64 {
@@ -87,16 +91,16 @@ func (m *Manager) Tick(now int64) (moved bool) {
 	return moved
 }
 
-// Status is what operators see of a manager.
+// Status is the state of automatic membership, for operators.
 type Status struct {
 	Joining, Leaving []string
-	Unready          []string // members that are heard and may not use their bases, so nobody is added
-	Removed          []string // have left the roster, and are still heard
-	Fenced           bool     // this node has lost its lease, and has not been heard again
-	Expired          int      // how often it has lost its lease
-	Majority         bool     // it hears enough members to remove the others
-	// NeedForget names dead members that only an operator can remove, because all the
-	// others have restarted during the present change.
+	Unready          []string // reachable members that may not use their bases yet, which blocks new members
+	Removed          []string // nodes that have left the roster but still send rows
+	Fenced           bool     // this node's lease has expired, and peers have not confirmed it since
+	Expired          int      // how many times this node's lease has expired
+	Majority         bool     // this node reaches enough members to remove the rest
+	// NeedForget lists dead members that only an operator can remove, because all other members
+	// have restarted during the pending change.
 	NeedForget []string
 }
 
@@ -119,12 +123,13 @@ func (m *Manager) Status(now int64) Status {
 	return s
 }
 
-// Majority reports whether the nodes that this one hears can keep the cluster going by
-// themselves: they are more than half of each roster, and have their memory.
+// Majority reports whether the reachable nodes can keep the cluster running on their own: those
+// that have their persisted state are more than half of each roster.
 func (m *Manager) Majority(now int64) bool {
 	led := m.node.Ledger
 	return m.undeclared == nil && m.majority(func(id ledger.NodeID) bool {
-		// A canary and the other nodes cannot prove each other.
+		// A canary and the other nodes are under different epochs, so they cannot confirm each
+		// other's start.
 		if row := led.PeerRow(id); id != m.node.ID && row != nil && row.Epoch != m.node.Epoch.ID && !led.Standing().Proved {
 			return false
 		}
@@ -132,7 +137,8 @@ func (m *Manager) Majority(now int64) bool {
 	})
 }
 
-// HasState reports whether a node has its memory or is proved, as far as this one has heard.
+// HasState reports whether a node kept its persisted state or has been confirmed by its peers,
+// according to its newest row.
 func (m *Manager) HasState(id ledger.NodeID) bool {
 	if id == m.node.ID {
 		return !m.node.Ledger.Standing().Recovering

@@ -6,16 +6,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// nodeState is what a row says about its node's membership. On the wire it is a byte of flags
-// and the weight as a varint. Further flags and bytes are left to later versions.
+// nodeState is the membership extension field of a gossip row. On the wire it is one byte of flags,
+// and the weight as a varint. Further flags and bytes are reserved for later versions.
 type nodeState struct {
 	flags  byte
 	weight int64
 }
 
 const (
-	activated = 1 << iota // the row's epoch
-	usable                // proved and out of quarantine
+	activated = 1 << iota // the node has activated the row's epoch
+	usable                // the node is confirmed by its peers and out of quarantine
 	mayForce
 	leaving
 	fenced
@@ -67,8 +67,8 @@ func (m *Manager) appendState(_ int64, dst []byte) []byte {
 	return m.ownState().append(dst)
 }
 
-// stateOf returns the note of a node that was recently heard. Under another epoch, only its
-// wishes count.
+// stateOf returns the membership state of a node that has recently sent a row. If that row belongs
+// to another epoch, all flags except leaving are cleared.
 func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	if id == m.node.ID {
 		return m.ownState(), true
@@ -84,7 +84,7 @@ func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	return n, ok
 }
 
-// someMember reports whether the note of any member has all the flags.
+// someMember reports whether any member's state has all the given flags.
 func (m *Manager) someMember(now int64, flags byte) bool {
 	for _, x := range m.node.Epoch.Roster {
 		if n, _ := m.stateOf(now, x.ID); n.has(flags) {

@@ -11,29 +11,30 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Any member may make the next epoch, and rival epochs are safe. To keep them rare, members
-// take turns by name: each waits turnTicks longer than the one before it.
+// Any member may create the next epoch, and competing epochs are safe. To keep them rare, members
+// take turns in name order: each waits turnTicks longer than the previous one.
 const (
-	gatherTicks = 2 // nodes that start or stop together get one epoch
+	gatherTicks = 2 // delay so that nodes which start or stop together share one epoch
 	turnTicks   = 5
 )
 
 // CrashTolerant is the size of the smallest roster that can remove a crashed member.
 const CrashTolerant = 3
 
-// task identifies a change that is due, so that its age can be measured.
+// task identifies a roster change that is due, so that the time it has been due can be measured.
 type task struct{ dead, nodes int }
 
-// changeRoster makes the next epoch if one is due and it is this node's turn. Dead nodes
-// come first, because no other change can complete without them.
+// changeRoster creates the next epoch if a roster change is due and it is this node's turn. Dead
+// nodes are removed first, because no other change can complete while it waits for them.
 func (m *Manager) changeRoster(now int64) {
 	if m.undeclared = nil; m.node.Pos < 0 {
 		return
 	}
 	dead := m.dead(now)
 	if m.changes.OnTrial() && m.missesMember(now) {
-		// The canary's rows are no evidence against a silent node, so the trial must end first.
-		_, _ = m.changes.Abandon(now) // another member may be able to, and this one tries again
+		// The canary's rows cannot prove that an unreachable node is dead, so the trial must end
+		// first.
+		_, _ = m.changes.Abandon(now) // on an error another member may succeed, and this node retries
 		return
 	}
 	var nodes []epoch.Node
@@ -49,7 +50,7 @@ func (m *Manager) changeRoster(now int64) {
 		return
 	}
 	if now-m.taskFrom < int64(m.node.Live) {
-		m.node.Urgent = true // the member whose turn it is waits to hear all others
+		m.node.Urgent = true // the member whose turn it is needs a recent row from every other member
 	}
 	turn := m.taskFrom + int64(m.node.Tick)*int64(turnTicks*m.rank(now))
 	if !m.mayDeclare() || now < turn+gatherTicks*int64(m.node.Tick) {
@@ -58,12 +59,13 @@ func (m *Manager) changeRoster(now int64) {
 	var err error
 	switch {
 	case m.changes.OnTrial():
-		// Joining nodes can wait for the verdict, but stopping ones cannot.
+		// Joining nodes can wait for the end of the trial, but stopping nodes cannot.
 		if len(nodes) < len(m.node.Epoch.Roster) {
 			_, err = m.changes.Abandon(now)
 		}
 	case len(dead) > 0:
-		// A member that is further ahead can follow the change instead of replacing it.
+		// Leave the removal to a member that has activated the pending change, which need not
+		// replace that change.
 		if m.node.Ledger.MayEdit() || !m.someMember(now, activated|mayForce) {
 			_, err = m.changes.Apply(now, change.Change{Forget: dead})
 		}
@@ -76,7 +78,7 @@ func (m *Manager) changeRoster(now int64) {
 	}
 }
 
-// rank is the number of members whose turn comes before this node's.
+// rank returns the number of members whose turn comes before this node's.
 func (m *Manager) rank(now int64) (before int) {
 	own := m.ownState().flags & (activated | mayForce)
 	for _, x := range m.node.Epoch.Roster[:m.node.Pos] {
@@ -87,9 +89,9 @@ func (m *Manager) rank(now int64) (before int) {
 	return before
 }
 
-// allPresent reports whether every member has activated the epoch and answered since this
-// node's turn began. Otherwise a smaller roster could depend on a node that has just crashed,
-// which is likely of one that missed its own turn.
+// allPresent reports whether every member has activated the epoch and has responded since this
+// node's turn began. Otherwise a smaller roster could depend on a node that has just crashed, which
+// is likely if that node missed its own turn.
 func (m *Manager) allPresent(now, turn int64) bool {
 	return !slices.ContainsFunc(m.node.Epoch.Roster, func(x ledger.Member) bool {
 		n, _ := m.stateOf(now, x.ID)
@@ -97,9 +99,9 @@ func (m *Manager) allPresent(now, turn int64) bool {
 	})
 }
 
-// nextRoster returns the next roster, or nil if the present one should stay. Stopping nodes
-// cannot wait long, so they leave before others join, unless too few would remain to
-// survive a crash. The last member stays.
+// nextRoster returns the next roster, or nil if the current one should stay. Stopping nodes cannot
+// wait long, so they are removed before others join, unless too few would remain to survive a
+// crash. The last member is never removed.
 func (m *Manager) nextRoster(now int64) []epoch.Node {
 	present := m.changes.Document().Nodes
 	if m.node.Ledger.Active() != m.node.Epoch.ID {
@@ -129,8 +131,8 @@ func (m *Manager) nextRoster(now int64) []epoch.Node {
 	return nodes
 }
 
-// joining returns the nodes that the next epoch may add. They are proved already, and fewer
-// than the members, who can therefore remove them again if they all crash.
+// joining returns the nodes that the next epoch may add. They are already confirmed by their peers.
+// They are also fewer than the members, so the members can remove them again if they all crash.
 func (m *Manager) joining(now int64) (nodes []epoch.Node) {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, _ := m.stateOf(now, id)
@@ -143,7 +145,7 @@ func (m *Manager) joining(now int64) (nodes []epoch.Node) {
 	return nodes[:min(len(nodes), max(members-1, 1), auto.JoinsPerSecond, max(auto.MaxNodes-members, 0))]
 }
 
-// Withdraw asks the members to remove this node, or not to add it.
+// Withdraw requests that the members remove this node from the roster, or not add it.
 func (m *Manager) Withdraw(now int64) {
 	if !m.leaving {
 		m.leaving, m.leaveAt, m.node.Urgent = true, now, true
@@ -155,9 +157,9 @@ type Departure uint8
 
 // The stages of a departure.
 const (
-	Needed   Departure = iota // the members would take a stop for a crash
-	Last                      // it is the only member, and no other node wants to join
-	Released                  // nobody waits for it any more
+	Needed   Departure = iota // the members would treat a stop as a crash
+	Last                      // the node is the only member, and no other node is joining
+	Released                  // no member depends on the node, so it may stop
 )
 
 // Departure returns how far the withdrawal has come.
@@ -175,7 +177,7 @@ func (m *Manager) Departure(now int64) Departure {
 		if !led.Live(now, x.ID) {
 			continue
 		}
-		// A member that has not heard of the withdrawal may be about to add this node.
+		// A member that has not yet seen the withdrawal may be about to add this node.
 		if row := led.PeerRow(x.ID); row.Epoch != e.ID || m.echoedAt[x.ID] < m.leaveAt || slices.Contains(row.Extra, m.node.ID) {
 			return Needed
 		}

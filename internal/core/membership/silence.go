@@ -6,29 +6,31 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Rows say what their node has heard, so nobody needs to vote. If a member's rows name the
-// same row of a silent node for longer than a lease lasts, all leases that it granted have
-// ended. If that is true of a majority at one instant, the silent life has ended, whatever
-// they hear of it afterwards.
+// Each gossip row lists the newest row that its publisher has received from every node, so removal
+// needs no separate vote. If a member's rows list the same row of a silent node for longer than a
+// lease lasts, all leases that this member granted have expired. If that holds for a majority at
+// the same time, the silent incarnation has ended, even if its rows arrive later.
 
-// silence is the evidence against one life of a node.
+// silence is the evidence that one incarnation of a node has lost its lease.
 type silence struct {
 	incarnation uint64
-	own         *ledger.Row // its newest row here
-	since       int64       // neither has changed since then
+	own         *ledger.Row // the silent node's newest row at this node
+	since       int64       // since when incarnation and own have been unchanged
 	reports     map[ledger.NodeID]report
 }
 
-// report is what one life of a member has heard of the silent node, and since when.
+// report records the newest row of the silent node that one incarnation of a member has received,
+// and since when that has been unchanged.
 type report struct {
 	incarnation uint64
 	heard       ledger.Heard
 	since       int64
 }
 
-// Ignores reports whether a row should count as lost, because its node is fenced and does
-// not hear this one. A node that only sends would otherwise never fall silent, and would
-// block every change. Unproved nodes ignore nothing, so that fenced nodes find each other.
+// Ignores reports whether a row should be treated as lost, because its sender's lease has expired
+// and the sender does not receive this node's rows. A node that can only send would otherwise never
+// be removed, and would block every change. Unconfirmed nodes ignore nothing, so that nodes with
+// expired leases can find each other.
 func (m *Manager) Ignores(row *ledger.Row) bool {
 	if !m.node.Epoch.Auto || row.Node == m.node.ID {
 		return false
@@ -40,10 +42,12 @@ func (m *Manager) Ignores(row *ledger.Row) bool {
 	return !hears && m.node.Ledger.Standing().Proved && !m.outliving()
 }
 
-// mayDeclare reports whether this node knows every roster that may be in force.
+// mayDeclare reports whether this node may declare others dead, which requires that it knows every
+// roster that may be in force.
 func (m *Manager) mayDeclare() bool { return m.node.Ledger.MayForce() && !m.base.Less(m.first) }
 
-// dead updates the evidence, and returns the lives that have ended and are still waited for.
+// dead updates the evidence, and returns by node name the incarnations that have provably ended but
+// are not yet declared dead.
 func (m *Manager) dead(now int64) map[string]uint64 {
 	led, before := m.node.Ledger, m.silent
 	m.silent = map[ledger.NodeID]*silence{}
@@ -53,7 +57,7 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 			continue
 		}
 		if led.Active() == m.node.Epoch.ID && m.node.Epoch.Position(id) < 0 {
-			continue // a peer that is behind still names it, but the next epoch cannot
+			continue // a peer that is behind still lists the node, but it has already left the roster
 		}
 		incarnation, s := max(led.HighestOf(id), 1), before[id]
 		if m.node.Epoch.Forced[id] >= incarnation {
@@ -70,8 +74,8 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 	return dead
 }
 
-// missesMember reports whether this node hears a majority, and has not heard some member for
-// as long as a lease lasts.
+// missesMember reports whether this node reaches a majority, but has received nothing from some
+// member for the duration of a lease.
 func (m *Manager) missesMember(now int64) bool {
 	limit := int64(m.changes.Document().Auto.RemoveAfter)
 	for _, s := range m.silent {
@@ -105,7 +109,7 @@ func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
 	}
 }
 
-// ended reports whether there was an instant at which the life had no lease
+// ended reports whether there was a time at which the silent incarnation provably had no lease
 // (rules "silence-proved" and "silence-majority").
 func (m *Manager) ended(now int64, s *silence) bool {
 	var longest time.Duration
@@ -118,14 +122,14 @@ func (m *Manager) ended(now int64, s *silence) bool {
 	//mutant:silence-proved/early set # / 2
 	wait := int64(longest+m.cfg.Guard) + (int64(longest)/1_000_000+1)*m.cfg.EpsPPM // rule "drift-margin"
 
-	// A report is true at least until this node sent the row that it acknowledges.
+	// A member's report was still true when this node sent the row that the member acknowledges.
 	instant, from := now, map[ledger.NodeID]int64{m.node.ID: s.since + wait}
 	if s.own == nil || s.own.Inc != s.incarnation || s.own.Epoch.Less(m.base) {
-		from[m.node.ID] = max(s.since, m.baseAt) + wait // it may have a lease from an earlier roster
+		from[m.node.ID] = max(s.since, m.baseAt) + wait // the silent node may hold a lease from an earlier roster
 	}
 	for id, r := range s.reports {
 		row := m.node.Ledger.WholeRow(id)
-		if row == nil || row.Epoch != m.node.Epoch.ID { // under another epoch it may omit the node
+		if row == nil || row.Epoch != m.node.Epoch.ID { // a row under another epoch may omit the silent node
 			continue
 		}
 		if sent, ok := m.node.Ledger.EchoOf(row); ok && sent >= r.since+wait {
@@ -140,7 +144,7 @@ func (m *Manager) ended(now int64, s *silence) bool {
 	return counts(m.node.ID) && m.majority(counts)
 }
 
-// majority reports whether more than half of each roster counts (rule "every-roster").
+// majority reports whether counts is true for more than half of each roster (rule "every-roster").
 func (m *Manager) majority(counts func(ledger.NodeID) bool) bool {
 	//mutant:every-roster set #[:1]
 	for _, r := range m.rosters {

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	maxRequested = 256                           // vectors asked for at a time
-	requestGap   = int64(time.Second)            // before the same one is asked for again
-	epochGap     = 3 * requestGap / 10           // likewise for an epoch, which many can answer for
-	responseGap  = 8 * int64(time.Millisecond)   // between two answers that cost many packets
-	repairGap    = 300 * int64(time.Millisecond) // before a peer is asked for its row again
-	repairRest   = 100 * int64(time.Millisecond) // between two repairs for one peer
+	maxRequested = 256                           // maximum number of tracked requests for vectors and epochs
+	requestGap   = int64(time.Second)            // minimum interval between requests for the same vector
+	epochGap     = 3 * requestGap / 10           // the same for an epoch, which many peers can supply
+	responseGap  = 8 * int64(time.Millisecond)   // minimum interval between responses that may take many packets
+	repairGap    = 300 * int64(time.Millisecond) // minimum interval between requests for one peer's row
+	repairRest   = 100 * int64(time.Millisecond) // minimum interval between row repairs sent to one peer
 )
 
-// Decode reads a packet. If it cannot, it counts a drop and asks the sender for the
-// missing piece.
+// Decode decodes a packet. If that fails, it counts a drop and requests any missing base row,
+// vector or epoch from the sender.
 func (x *Exchange) Decode(now int64, from string, packet []byte) (m wire.Message, ok bool) {
 	m, err := x.dec.Decode(packet)
 	if err != nil && wire.ReasonOf(err) != wire.ReasonStale {
@@ -37,7 +37,8 @@ func (x *Exchange) requestMissing(now int64, from string, packet []byte, err err
 	case errors.As(err, &lost):
 		x.awaitBase(now, packet, lost)
 	case errors.As(err, &vector):
-		// After a restart, rows can arrive before gossip knows where to send. The next one asks again.
+		// After a restart, rows can arrive before the sender's address is known. If sending fails,
+		// the next row triggers the request again.
 		if x.mayRequest(now, vector.Digest, requestGap) && !x.sendTo(from, x.enc.VectorWanted(vector.Digest)) {
 			delete(x.requestedAt, vector.Digest)
 		}
@@ -48,7 +49,7 @@ func (x *Exchange) requestMissing(now int64, from string, packet []byte, err err
 	}
 }
 
-// mayRequest limits how often the same question is asked.
+// mayRequest limits the rate of requests for the same item.
 func (x *Exchange) mayRequest(now int64, what uint64, gap int64) bool {
 	if at, ok := x.requestedAt[what]; ok && now-at < gap {
 		return false
@@ -60,7 +61,8 @@ func (x *Exchange) mayRequest(now int64, what uint64, gap int64) bool {
 	return true
 }
 
-// awaitBase keeps a delta in case its base is only late, and asks for the row.
+// awaitBase buffers a delta in case its base row is merely delayed, and requests the row from its
+// publisher.
 func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	if e.Node < 0 || e.Node == x.node.ID {
 		return
@@ -75,7 +77,7 @@ func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	x.sendTo(x.node.Dir.Name(e.Node), x.enc.RowWanted(e.Inc, e.Have))
 }
 
-// Unblocked returns the delta that waited for a row that was just merged, or nil.
+// Unblocked returns the buffered delta that was waiting for the row just merged, or nil.
 func (x *Exchange) Unblocked(row *ledger.Row) []byte {
 	h, ok := x.early[row.Node]
 	if !ok || row.Inc < h.inc || row.Inc == h.inc && row.Seq < h.base {
@@ -88,7 +90,8 @@ func (x *Exchange) Unblocked(row *ledger.Row) []byte {
 	return nil
 }
 
-// ServeRow updates a peer whose newest row of this node is number have of life inc.
+// ServeRow sends a repair to a peer whose newest row from this node has incarnation inc and
+// sequence number have.
 func (x *Exchange) ServeRow(now int64, from string, inc, have uint64) {
 	if at, ok := x.rowServedAt[from]; x.own == nil || ok && now-at < repairRest {
 		return
@@ -106,12 +109,12 @@ func (x *Exchange) ServeRow(now int64, from string, inc, have uint64) {
 	}
 }
 
-// ServeVector sends a peer the vector that it asked for.
+// ServeVector sends a peer the vector that it requested.
 func (x *Exchange) ServeVector(now int64, to string, digest uint64) {
 	x.respond(now, to, x.enc.Vector(digest))
 }
 
-// ServeEpoch sends a peer the epoch that it asked for, unless that is nil.
+// ServeEpoch sends a peer the epoch that it requested. It does nothing if e is nil.
 func (x *Exchange) ServeEpoch(now int64, to string, e *ledger.Epoch) {
 	if e == nil {
 		return
@@ -121,8 +124,8 @@ func (x *Exchange) ServeEpoch(now int64, to string, e *ledger.Epoch) {
 	}
 }
 
-// respond sends packets that a peer asked for, but not faster than responseGap, so
-// that forged questions cannot make a node flood its peers.
+// respond sends the packets that a peer requested, at most once per responseGap, so that forged
+// requests cannot make a node flood its peers.
 func (x *Exchange) respond(now int64, to string, packets [][]byte) {
 	if len(packets) == 0 || now-x.respondedAt < responseGap {
 		return

@@ -1,7 +1,9 @@
-// Package rows carries rows and epochs between a node and its peers. It encodes and
-// decodes them, chooses which peer gets which row (send.go), asks for missing pieces
-// (receive.go) and keeps the newest rows for push/pull (state.go). It never writes to
-// the ledger, and losing any packet is safe.
+// Package rows sends and receives a node's rows (its periodic gossip messages) and config epochs.
+// It sits between package core and the network, and uses package wire for the encoding.
+//
+// send.go chooses which peer gets which row, receive.go requests missing data, and state.go keeps
+// the newest rows for push/pull. The package never writes to the ledger, and losing any packet is
+// safe.
 package rows
 
 import (
@@ -13,8 +15,9 @@ import (
 // Network sends packets, best effort. Every call must return at once. A packet larger
 // than wire.MaxPacket goes by stream.
 type Network interface {
-	// Publish sends the node's row to every live peer and offers it for relay. changed
-	// says that it is worth sending twice under loss. Publish must not keep the packet.
+	// Publish sends the node's row to every live peer and offers it for relay. changed means that
+	// the row is important enough to send twice on a lossy path. Publish must not retain the
+	// packet.
 	Publish(packet []byte, changed bool)
 	// Spread sends a packet to every live peer. It may keep the packet.
 	Spread(packet []byte)
@@ -25,8 +28,8 @@ type Network interface {
 // EachNetwork is a [Network] that can send each peer a different packet. Without it,
 // every row goes to every peer.
 type EachNetwork interface {
-	// PublishEach is Publish without relay. It sends each live peer the result of
-	// packet, unless that is nil. lossy says that rows to this peer are often lost.
+	// PublishEach is like Publish, but without relay. It sends each live peer the result of packet,
+	// unless that is nil. lossy means that rows to this peer are often lost.
 	PublishEach(changed bool, packet func(name string, lossy bool) []byte)
 	// Lossy reports whether rows to any live peer are often lost.
 	Lossy() bool
@@ -36,11 +39,13 @@ type EachNetwork interface {
 type Epochs interface {
 	// Epoch returns nil for an unknown id.
 	Epoch(id ledger.EpochID) *ledger.Epoch
-	// Refuses reports whether asking for an epoch is pointless for now.
+	// Refuses reports whether the epoch was recently rejected, so that requesting it again is
+	// pointless.
 	Refuses(now int64, id ledger.EpochID) bool
 }
 
-// Exchange is one node's traffic. The directory bounds the maps by NodeID.
+// Exchange handles one node's gossip traffic. The size of its maps keyed by NodeID is bounded by
+// the directory of node names.
 type Exchange struct {
 	node   *local.Node
 	out    Network
@@ -49,17 +54,17 @@ type Exchange struct {
 	dec    *wire.Decoder
 
 	own            *ledger.Row // the last row sent
-	size           int         // bytes of its packet, or of its copies
-	at             int64       // when it was sent
-	toAll, relayed int64       // when a row last went to every peer, and by relay too
-	activeAt       int64       // when the node last had news or loans
+	size           int         // size of the last row's packet, or of its per-peer copies, in bytes
+	at             int64       // when the last row was sent
+	toAll, relayed int64       // when a row was last sent to every peer, and when one was last relayed
+	activeAt       int64       // when the node last had an update or a loan
 	incarnations   map[ledger.NodeID]incarnation
 
-	packets map[ledger.NodeID][]byte      // each node's newest whole row
+	packets map[ledger.NodeID][]byte      // each node's newest full row
 	rebuilt map[ledger.NodeID]*ledger.Row // newer rows that came as deltas, not yet encoded
 	early   map[ledger.NodeID]earlyDelta
 
-	// When questions were last asked and answered.
+	// When requests were last sent and served, for rate limiting.
 	requestedAt    map[uint64]int64 // for vectors and epochs; at most maxRequested
 	respondedAt    int64
 	rowRequestedAt map[ledger.NodeID]int64
@@ -72,7 +77,7 @@ type earlyDelta struct {
 	packet         []byte
 }
 
-// incarnation records when an incarnation of a peer was first heard.
+// incarnation records when an incarnation of a peer was first seen.
 type incarnation struct {
 	inc uint64
 	at  int64

@@ -7,30 +7,29 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// A row that fits in a datagram is sent whole, a larger one as a delta (package wire).
-// Who gets it depends on what the node is doing:
+// A row that fits in a datagram is sent in full, and a larger one as a delta (package wire). The
+// recipients depend on the node's activity:
 //
-//   - A node with loans or an urgent change sends it to every peer.
-//   - A quiet node has no loans. Each row goes to a fifth of the peers in turn and to
-//     those on lossy paths. Every fullEvery-th row goes to all and is relayed. In a live
+//   - A node with loans or an urgent change sends each row to every peer.
+//   - A quiet node has no loans. It sends each row to a fifth of the peers in rotation, and to the
+//     peers on lossy paths. Every fullEvery-th row goes to all peers and is relayed. In a liveness
 //     window of 15 ticks, each peer gets three rows directly and one more by relay.
-//   - An idle node has been quiet and without news for a live window. It makes a row
-//     every quietEvery ticks, for all peers, and every second one is relayed. Peers get
-//     as many rows with fewer wake-ups, which are half of an idle node's cost.
+//   - An idle node has had no loans and no updates for a liveness window. It sends a row to all
+//     peers every quietEvery ticks, and every second one is relayed. Peers get as many rows as
+//     before with fewer wake-ups, which are half of an idle node's cost.
 //
-// From copiesFrom members on, the vector of heard rows dominates a row's size, so each
-// peer gets a copy with only its own entry:
+// With copiesFrom or more members, the vector of acknowledged rows dominates a row's size. So each
+// peer gets a copy that has only its own entry of that vector:
 //
-//   - Every fullEvery-th row goes to all in full, as does every row during a change of
-//     epoch. Proof, activation and agreement need full rows.
-//   - Peers that started recently get full rows, for their proof.
+//   - Every fullEvery-th row goes to all peers in full, as does every row during a change of epoch.
+//     Confirming a restart, activating an epoch and checking agreement need full rows.
+//   - Peers that started recently get full rows, which confirm their start.
 //   - An urgent row goes to all peers, and every row goes to lenders and borrowers.
-//   - Other peers get every restEvery-th row, or 5 per live window by default. At 5 %
-//     loss, all five are lost once in 3 million windows.
+//   - Other peers get every restEvery-th row, or 5 per liveness window by default. At 5 % loss, all
+//     five are lost once in 3 million windows.
 //
-// With 330 members, 5 rows/s, full rows of 430 bytes and copies of 90, a node sends
-// 329 * 5/s * 8 * (11/12*(90+60)/3 + 1/12*(430+60)) = 1.1 Mbit/s instead of 6.4, plus
-// urgent rows.
+// With 330 members, 5 rows/s, full rows of 430 bytes and copies of 90, a node sends 329 * 5/s * 8 *
+// (11/12*(90+60)/3 + 1/12*(430+60)) = 1.1 Mbit/s instead of 6.4, plus urgent rows.
 const (
 	copiesFrom = 64
 	fullEvery  = 12
@@ -39,14 +38,14 @@ const (
 	relayEvery = 2 * quietEvery
 )
 
-// Overhead is the bytes around a packet: frame, encryption and label.
+// Overhead is the number of bytes that framing, encryption and the label add to a packet.
 const Overhead = 60
 
-// rowBudget is the bytes per peer and tick, while changes come in small steps.
+// rowBudget is the target bandwidth in bytes per peer and tick, as long as each change is small.
 const rowBudget = 850
 
-// Send sends the node's row. changed says that it is urgent, and quiet that the node
-// has no loans.
+// Send sends the node's row. changed means that the row is urgent, and quiet that the node has no
+// loans.
 func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	ep := x.epochs.Epoch(row.Epoch)
 	// The encoder fills unused bytes with earlier changes, for peers that lost them.
@@ -109,10 +108,11 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 // Last returns the last row sent, or nil.
 func (x *Exchange) Last() *ledger.Row { return x.own }
 
-// Wake records that the node has news, so that it does not count as idle.
+// Wake records that the node has an update to publish, so that it does not count as idle.
 func (x *Exchange) Wake(now int64) { x.activeAt = now }
 
-// MaySkip reports whether a tick needs no row: the node is idle and no peer is due one.
+// MaySkip reports whether this tick's row can be skipped, because the node is idle and no peer
+// needs a row yet.
 func (x *Exchange) MaySkip(now int64) bool {
 	each, ok := x.out.(EachNetwork)
 	if !ok || x.node.Urgent || len(x.node.Epoch.Roster) >= copiesFrom || !x.maySendLess() || !x.idle(now) ||
@@ -124,26 +124,27 @@ func (x *Exchange) MaySkip(now int64) bool {
 	})
 }
 
-// idle reports whether there was nothing new to say for a live window.
+// idle reports whether the node has had no update and no loan for a liveness window.
 func (x *Exchange) idle(now int64) bool { return now-x.activeAt >= x.node.Live.Nanoseconds() }
 
-// maySendLess reports whether the live window is long enough for a quiet node to send less.
+// maySendLess reports whether the liveness window is long enough for a node without loans to send
+// fewer rows.
 func (x *Exchange) maySendLess() bool { return x.node.Live >= 3*quietEvery*x.node.Tick }
 
-// ticksSince rounds to the nearest tick.
+// ticksSince returns the time since at, rounded to the nearest tick.
 func (x *Exchange) ticksSince(now, at int64) int64 {
 	tick := x.node.Tick.Nanoseconds()
 	return (now - at + tick/2) / tick
 }
 
-// Gap returns the time between rows that keeps them within rowBudget. It matters with
-// many budgets, where something is always urgent.
+// Gap returns the minimum interval between rows that keeps their bandwidth within rowBudget. It
+// matters with many budgets, where some change is always urgent.
 func (x *Exchange) Gap() int64 {
 	return (x.node.Tick.Nanoseconds() * int64(x.size+Overhead) / rowBudget)
 }
 
-// changing reports whether this node or a live peer is between epochs, or this life
-// is not proved yet.
+// changing reports whether this node or a live peer is switching epochs, or peers have not yet
+// confirmed this incarnation.
 func (x *Exchange) changing(now int64) bool {
 	s := x.node.Ledger.Standing()
 	if x.node.Ledger.Active() != x.node.Epoch.ID || !s.Acked || s.Recovering {
@@ -157,7 +158,7 @@ func (x *Exchange) changing(now int64) bool {
 	return false
 }
 
-// recentlyStarted reports whether a peer may still be waiting for proof.
+// recentlyStarted reports whether a peer may still be waiting for confirmation of its start.
 func (x *Exchange) recentlyStarted(now int64, id ledger.NodeID) bool {
 	l, ok := x.incarnations[id]
 	r := x.node.Ledger.PeerRow(id)
@@ -178,7 +179,7 @@ func (x *Exchange) SendEpoch(to ledger.NodeID, e *ledger.Epoch) {
 	}
 }
 
-// SendChunk sends a part of a value to one peer.
+// SendChunk sends one chunk of a large message to one peer.
 func (x *Exchange) SendChunk(to string, p wire.Parcel) { x.sendTo(to, x.enc.Parcel(p)) }
 
 func (x *Exchange) encodeEpoch(e *ledger.Epoch) [][]byte {

@@ -15,7 +15,7 @@ func (x *Exchange) Keep(now int64, row *ledger.Row, packet []byte) {
 		x.incarnations[row.Node] = incarnation{row.Inc, now}
 	}
 	if row.Only != nil {
-		return // a copy for this node is useless to others
+		return // a per-peer copy is useless to other nodes
 	}
 	if h, err := wire.Peek(packet); err == nil && h.Kind == wire.KindRow {
 		x.packets[row.Node] = slices.Clone(packet)
@@ -25,16 +25,16 @@ func (x *Exchange) Keep(now int64, row *ledger.Row, packet []byte) {
 	x.rebuilt[row.Node] = row
 }
 
-// DropLeavers drops the rows of nodes outside the roster. Call it when an epoch is
-// activated: until then peers need their acknowledgements.
+// DropLeavers drops the rows of nodes outside the roster. Call it only when an epoch is activated,
+// because until then peers need the acknowledgements in those rows.
 func (x *Exchange) DropLeavers() {
 	left := func(id ledger.NodeID) bool { return id != x.node.ID && x.node.Epoch.Position(id) < 0 }
 	maps.DeleteFunc(x.packets, func(id ledger.NodeID, _ []byte) bool { return left(id) })
 	maps.DeleteFunc(x.rebuilt, func(id ledger.NodeID, _ *ledger.Row) bool { return left(id) })
 }
 
-// State returns the newest full row of every node, for push/pull. Rows that do not fit
-// are left out. The list starts at this node, so every node leaves out different ones.
+// State returns the newest full row of every node, for push/pull. Rows that do not fit are omitted.
+// The list starts at this node, so each node omits different rows.
 func (x *Exchange) State() []byte {
 	for id, row := range x.rebuilt {
 		x.packets[id] = x.encodeFull(row)
