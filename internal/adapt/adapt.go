@@ -1,14 +1,45 @@
-// Package adapt finds the rate that an origin takes now, below a written limit.
+// Package adapt estimates the rate that an overloaded origin can currently serve, as a factor of
+// the configured limit. Frontends report the origin's responses to it, and package core applies the
+// factor to the node's share. The factor can only lower a limit, so the bound on admissions does
+// not depend on this package.
 //
-//	door -> Observer -> Report in the node's row -> every node's Follower -> Estimator -> factor
+//	frontend -> Origin -> Observer -> Report in the node's gossip row
+//	         -> every node's Follower -> Estimator -> factor
 //
-// An [Estimator] judges the [Sums] of one step and names a rate. Its whole memory travels in each
-// [Report], so any node can take the next step, and all adopt the newest: fifty nodes act as one.
-// An [Observer] leaves out what is about one caller, model or route: see [Refusals] and coverage.go.
-// The result only ever lowers a limit, so no bound depends on this package.
+// # Model
 //
-// Rates are millionths of a unit per second, fractions are millionths, and instants are
-// nanoseconds of the caller's clock. Only [Observer] and [throttleWatch] are safe for concurrent use.
+// Time is divided into steps of about a second, or longer at low rates. In each step, an
+// [Estimator] evaluates the [Sums] of all nodes' responses. Each rule may propose a rate, and the
+// lowest proposal wins. Without a proposal the rate grows, slowly at first and then faster.
+//
+//	throttle.go  the origin rejects requests (429, 503), or asks for a pause with Retry-After
+//	queue.go     latency rises because requests queue at the origin
+//	stated.go    rate limit headers (headers.go) or load reports show little capacity left
+//
+// The estimator's entire state travels in each [Report], so any node can compute the next step, and
+// all nodes adopt the newest result (follower.go). Fifty nodes therefore back off and probe like
+// one client. An [Observer] excludes limits that apply to only one caller, model or route
+// (refusals.go, coverage.go). A [Tracker] applies the queue rule to a single backend, for package
+// steering.
+//
+// # Example
+//
+// The limit is 1000/s, three nodes use all of it, and the origin starts to accept only 600/s.
+//
+//   - In the next step the reports add up to 1000 requests, of which 400 were throttled. The
+//     throttling rule proposes the accepted rate plus 0.5 %, which is 603/s. Every node multiplies
+//     its share by 0.603.
+//   - In the following steps about 3 of 603 requests are throttled. That shows that the origin's
+//     limit is still there, so the rate stays.
+//   - The origin recovers, and no rule proposes a rate. The rate grows by 0.5 % in the first step.
+//     The growth per step then rises by half in each step until it reaches 8 %, and doubles from
+//     there. The factor is back at 1 after about a dozen steps.
+//   - Had the origin rejected only one tenant's requests while it served the others, the factor
+//     would have stayed at 1.
+//
+// Rates are millionths of a unit per second, fractions are millionths, and timestamps are
+// nanoseconds of the caller's clock. [Observer] is safe for concurrent use, as are the methods of
+// [Origin] in origin.go. Other types are not.
 package adapt
 
 import (
@@ -18,34 +49,37 @@ import (
 )
 
 const (
-	// One is the factor that leaves a limit as it is written.
+	// One is the factor that leaves a limit unchanged.
 	One = 1_000_000
-	// DefaultMin is the lowest factor unless [Settings] name another.
+	// DefaultMin is the minimum factor, unless [Settings] specifies another.
 	DefaultMin = 5 * percent
-	// MaxPause is the longest that a Retry-After is obeyed. No other is for as long again.
+	// MaxPause is the longest pause for a Retry-After. After a pause, further Retry-After headers
+	// are ignored for as long as the pause lasted.
 	MaxPause = time.Minute
 
 	percent = One / 100
-	// maxValue bounds every figure, so that sums of a few cannot overflow.
+	// maxValue caps every value, so that the sum of a few cannot overflow.
 	maxValue = 1 << 58
 )
 
-// Settings say what is adapted. They may change from one call to the next.
+// Settings describes the limit that is adapted. It may change from one call to the next.
 type Settings struct {
-	// Limit is the rate at factor One. In a partition it is the part that this side holds.
+	// Limit is the rate at factor One. During a partition, it is the part of the limit that this
+	// side holds.
 	Limit int64
-	// Written is the whole limit. When it changes, or differs between nodes, a lowered rate is
-	// kept and not its factor. It may be left 0.
+	// Written is the entire configured limit. If it changes or differs between nodes, a lowered
+	// rate is preserved as an absolute rate, not as a factor. It may be 0.
 	Written int64
 	// Min is the lowest factor. 0 means DefaultMin.
 	Min int64
-	// Latency is the typical latency from which the origin counts as queueing. With 0 it is
-	// found from the latency without load.
+	// Latency is the typical latency above which the origin counts as queueing. If it is 0, the
+	// threshold is derived from the latency without load.
 	Latency time.Duration
 
-	// A Tracker sets the rest: the least delay that is a queue, the least time before a high
-	// latency is tried, how many requests each one in the sums stands for, and whether a queue
-	// seems to begin.
+	// Only a Tracker sets the remaining fields. slack is the minimum delay that counts as a queue.
+	// trialDelay is how long latency must be high before the rate is lowered as a trial. weight is
+	// the number of requests that each observed request represents. hurry means that a queue seems
+	// to be forming, so steps are shortened.
 	slack, trialDelay time.Duration
 	weight            int64
 	hurry             bool
@@ -65,11 +99,11 @@ type Reason uint8
 const (
 	Unlimited  Reason = iota // the factor is One
 	Throttling               // the origin refuses requests
-	Queueing                 // its answers wait in a queue
-	Stated                   // its headers say that little is left
-	Loaded                   // its load reports say that it is full
-	Paused                   // it refuses everything, with a Retry-After
-	Recovering               // it takes what it gets, and the factor rises
+	Queueing                 // requests wait in a queue at the origin
+	Stated                   // the origin's rate limit headers show little capacity left
+	Loaded                   // the origin's load reports show full load
+	Paused                   // the origin rejects all requests, with a Retry-After
+	Recovering               // the origin serves all requests, and the factor is rising
 	numReasons
 )
 
@@ -87,29 +121,30 @@ func (w Reason) Words() string {
 	}[w]
 }
 
-// State is what a node enforces, and why.
+// State is the factor that a node enforces, with the reason and the measurements behind it.
 type State struct {
-	// Factor is from Settings.Min to One, or 0 while Why is Paused.
+	// Factor is between Settings.Min and One, or 0 while Reason is Paused.
 	Factor int64
 	Reason Reason
-	// Since is when the factor fell below One, if it is.
+	// Since is when the factor fell below One, if it is below One.
 	Since int64
-	// Until is when the pause ends while Why is Paused, and else 0.
+	// Until is the end of the pause while Reason is Paused, and otherwise 0.
 	Until int64
 	// Throttled is the fraction of requests that the origin refused in the last step.
 	Throttled int64
-	// Latency is the typical latency of the last step, and Baseline that without a queue.
-	// They are 0 until there are answers, and Latency also after a step without any.
+	// Latency is the typical latency in the last step, and Baseline is the latency without a queue.
+	// Both are 0 before the first response. Latency is also 0 after a step without responses.
 	Latency, Baseline time.Duration
 }
 
 // Scale returns x times a fraction. Neither may be negative.
 func Scale(x, fraction int64) int64 { return mulDiv(x, fraction, One) }
 
-// mulDiv returns a*b/c, or most if c is 0. Negative arguments count as 0.
+// mulDiv returns a*b/c, capped at maxValue, which is also the result if c is 0. Negative arguments
+// count as 0.
 func mulDiv(a, b, c int64) int64 { return wide.MulDiv(max(a, 0), max(b, 0), max(c, 0), maxValue) }
 
-// ratio returns a/b as a fraction, or 0 if b is.
+// ratio returns a/b in millionths, or 0 if b is not positive.
 func ratio(a, b int64) int64 {
 	if b <= 0 {
 		return 0

@@ -1,16 +1,18 @@
 package adapt
 
-// callers tells whether throttling is about some tenants or models only, in a few numbers that
-// add up over nodes. Each bit of Who divides all callers in two. If throttling is about one of
-// them, some bit almost surely has a side that is served and never throttled.
+// callers detects throttling that affects only some tenants or models, using a few counters that
+// can be summed over nodes. Each bit of the hash from Who splits all callers into two sides. If
+// only one caller is throttled, some bit almost certainly has a side that is served and never
+// throttled.
 //
-// Entry 0 counts everybody, and entry b+1 those with bit b, in sixteenths of an answer.
+// Entry 0 counts all callers, and entry b+1 counts those with bit b set, in sixteenths of a
+// response.
 type callers [1 + callerBits]struct{ served, throttled int64 }
 
 const (
 	callerBits, callerUnit = 8, 16
-	// A side is spared if it got under a tenth of its part of the throttles, and its part is at
-	// least sparedThrottles.
+	// A side counts as spared if it got less than a tenth of its expected throttled responses, and
+	// at least sparedThrottles were expected.
 	sparedThrottles = 10
 )
 
@@ -43,8 +45,8 @@ func (c *callers) fade() {
 }
 
 // someSpared reports whether the origin serves some callers while it throttles others. With
-// unproven it is enough that a side has had no throttle although one was due. That is for steps
-// which would take the traffic away that could prove it.
+// unproven, it is enough that a side had no throttled response although one was expected. That is
+// for decisions which would remove the traffic that could supply stronger evidence.
 func (c *callers) someSpared(unproven bool) bool {
 	all := c[0]
 	spared := func(served, throttled int64) bool {

@@ -8,33 +8,35 @@ import (
 const (
 	// clockSlack is added to every interval, because an observer's clock moves only once a tick.
 	clockSlack = time.Second
-	// After a contradiction the headers are ignored for minIgnore. Each further one makes that
-	// four times as long, up to maxIgnore. So a quota that the origin has raised once costs little.
+	// After the rate limit headers have contradicted each other, they are ignored for minIgnore.
+	// Each further contradiction quadruples that time, up to maxIgnore. So a quota that the origin
+	// has raised once has little effect.
 	minIgnore, maxIgnore = 2 * time.Second, 5 * time.Minute
-	// An answer is the one that others are compared with for at most compareFor.
+	// compareFor is how long one response serves as the reference for later ones.
 	compareFor = 10 * time.Second
-	// In a window of up to shortWindow, a reset could explain nearly any remainder. Such a quota
-	// counts only once it has run out, for spentResponses in a row.
+	// In a window of up to shortWindow, a reset could explain nearly any remaining count. Such a
+	// quota is used only after spentResponses consecutive responses have shown it exhausted.
 	shortWindow, spentResponses = 2 * time.Second, 8
-	// unstatedWindow is the time in which a quota without a stated reset is taken to fill.
+	// unstatedWindow is the assumed refill time of a quota whose headers have no reset time.
 	unstatedWindow = 10 * time.Second
 )
 
-// Mark is the place of a request among the answers that an [Observer] has counted.
+// Mark records how many responses an [Observer] had counted when a request began.
 type Mark struct{ ended, served int64 }
 
-// coverage tells whether the quota in an origin's headers covers all of a budget's traffic.
+// coverage decides whether the quota in an origin's rate limit headers applies to all of a budget's
+// traffic.
 //
-// Headers do not say whose quota they state, and different callers may well share one, as the
-// teams behind one account do. But one quota behaves as one counter: each request that is served
-// lowers it, and it rises no faster than it refills. Quotas for each caller, model or route
-// contradict that within a few answers.
+// The headers do not say whose quota they describe, and different callers may share one, like teams
+// behind one account. But a single quota behaves like one counter: each served request lowers it,
+// and it rises no faster than it refills. Separate quotas per caller, model or route contradict
+// that within a few responses.
 type coverage struct {
 	reference reference
-	window    time.Duration // the longest reset that was stated with the reference's limit
-	// refilled is by how much the quota has risen beyond its rate, as of the reference.
+	window    time.Duration // the longest reset time seen together with the reference's limit
+	// refilled is how much the quota has risen beyond its refill rate, as of the reference.
 	refilled int64
-	spentRun int // answers in a row that stated it nearly empty
+	spentRun int // consecutive responses that showed the quota nearly empty
 	ranOut   bool
 
 	ignoredFor   time.Duration
@@ -43,32 +45,33 @@ type coverage struct {
 	refusedAt    int64
 }
 
-// reference is the statement that later ones are compared with.
+// reference is the reported quota that later ones are compared with.
 type reference struct {
 	Quota
 	sent, answered int64
-	// after counts the answers up to this one. Its served includes the requests then in flight,
-	// which the origin may have charged earlier.
+	// after counts the responses up to this one. after.served includes the requests that were in
+	// flight then, because the origin may have charged them earlier.
 	after Mark
 }
 
-// statement is a quota with the circumstances in which an answer has stated it.
+// statement is a quota as reported in one response, with the context of that response.
 type statement struct {
 	reference
 	began  Mark
 	served bool
-	// tokens says that the origin does not charge 1 for each request. alike says that the recent
-	// requests cannot be told apart.
+	// tokens means that the origin's charge varies between requests. alike means that the recent
+	// requests have identical attributes.
 	tokens, alike bool
 }
 
-// covers takes in a statement, and reports whether the quota is taken to cover all traffic.
+// covers records a reported quota, and returns whether that quota is assumed to apply to all
+// traffic.
 func (c *coverage) covers(s *statement) bool {
 	now := s.answered
 	switch old := &c.reference; {
 	case !old.Known:
 		c.restart(s)
-	case s.began.ended < old.after.ended: // the origin may have seen the two in either order
+	case s.began.ended < old.after.ended: // the requests overlapped, so the origin may have processed them in either order
 	case c.contradicts(s):
 		if time.Duration(now-c.ignoredUntil) > time.Minute {
 			c.ignoredFor = 0
@@ -90,7 +93,8 @@ func (c *coverage) covers(s *statement) bool {
 	return c.ranOut || !s.Fixed || max(c.window, s.Reset) > shortWindow
 }
 
-// refusedSome notes that the origin refuses some requests by their own quota.
+// refusedSome records that the origin rejected a request under a quota that applies to only some
+// requests.
 func (c *coverage) refusedSome(now int64) {
 	c.spentRun, c.ranOut, c.sawRefusal, c.refusedAt = 0, false, true, now
 }
@@ -102,13 +106,14 @@ func (c *coverage) restart(s *statement) {
 	c.reference, c.window, c.refilled, c.ranOut = s.reference, s.Reset, 0, false
 }
 
-// contradicts reports whether one counter cannot have given both the reference and s. It also
-// makes s the reference when that sharpens the next comparison.
+// contradicts reports whether the reference and s cannot both come from a single counter. It also
+// makes s the reference if that makes the next comparison more precise.
 func (c *coverage) contradicts(s *statement) bool {
 	old := &c.reference
 	elapsed := time.Duration(s.answered - old.sent)
 	stale := time.Duration(s.answered-old.answered) > compareFor
-	if s.Limit != old.Limit && (s.Fixed || s.Limit == 0 || old.Limit == 0) { // another policy is now the slowest
+	// The headers describe a different policy, which has become the tightest.
+	if s.Limit != old.Limit && (s.Fixed || s.Limit == 0 || old.Limit == 0) {
 		if stale {
 			c.restart(s)
 		}
@@ -125,7 +130,7 @@ func (c *coverage) contradicts(s *statement) bool {
 			return true
 		}
 	} else if rise > slack {
-		// It may have been reset in between, but only once in each window.
+		// The quota may have been reset in between, but only once per window.
 		c.advance(s, size)
 		c.refilled += rise - slack
 		return c.refilled > size+c.refill(size, clockSlack+time.Duration(s.answered-s.sent))
@@ -145,23 +150,24 @@ func (c *coverage) advance(s *statement, size int64) {
 	c.reference = s.reference
 }
 
-// refill returns the most that a quota of this size gains in some time, with a margin of a half.
+// refill returns the maximum that a quota of the given size gains in the time d, plus a margin of
+// 50 %.
 func (c *coverage) refill(size int64, d time.Duration) int64 {
 	return mulDiv(size, int64(d+d/2), int64(cmp.Or(c.window, unstatedWindow)))
 }
 
-// riseSince returns by how much the quota must have been refilled since an earlier statement, in
-// that one's units, and how much of that an inexact counter would explain.
+// riseSince returns how much the quota must have been refilled since the earlier report old, in
+// old's units, and how much of that an inexact counter could explain.
 func (s *statement) riseSince(old *reference) (rise, slack int64) {
-	if s.Limit != old.Limit { // of several buckets, the emptiest is stated
+	if s.Limit != old.Limit { // an origin with several buckets reports the emptiest
 		return mulDiv(s.Remaining, old.Limit, s.Limit) - old.Remaining, 2 + old.Limit/10
 	}
 	rise = s.Remaining - old.Remaining
 	switch {
-	case s.tokens: // estimates are refunded, and figures rounded
+	case s.tokens: // allow for refunds of estimated costs, and for rounding
 		return rise, 2 + max(old.Limit, old.Remaining)/10
 	case rise == 0 && s.alike && (s.Limit == 0 || s.Remaining <= s.Limit/2):
-		return 0, 0 // a low figure that never moves is the origin's way to ask for less
+		return 0, 0 // some origins report a constant low value to request less traffic
 	}
 	charged := max(0, s.began.served-old.after.served)
 	if s.served {

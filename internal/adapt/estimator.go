@@ -3,39 +3,40 @@ package adapt
 import "time"
 
 const (
-	// A step lasts from shortestStep to longestStep: until it has stepResponses, and while the
-	// origin queues, two latencies.
+	// A step lasts between shortestStep and longestStep. Within that range, it lasts until it has
+	// stepResponses responses and, while the origin is queueing, for two latencies.
 	shortestStep, longestStep = 950 * time.Millisecond, 20 * time.Second
 	stepResponses             = 20
-	// Each calm step raises the growth, from minGrowth to maxGrowth. From boldGrowth on, the
-	// origin has clearly changed.
+	// Each step without a sign of overload raises the growth per step, from minGrowth up to
+	// maxGrowth. At boldGrowth, the origin's capacity has clearly changed.
 	minGrowth, boldGrowth, maxGrowth = percent / 2, 8 * percent, One
-	// idleGrowth is the most that a rate grows in a second while less than half of it is used.
+	// idleGrowth is the maximum growth per second of a rate of which less than half is used.
 	idleGrowth = 5 * percent
 )
 
-// Estimator finds the rate that an origin takes. The zero value starts at the limit.
+// Estimator estimates the rate that an origin can serve. The zero value starts at the full limit.
 //
-// Each step, every rule may name a rate: throttle.go, queue.go and stated.go. The lowest wins.
-// If none does, the rate grows.
+// In each step, every rule may propose a rate: see throttle.go, queue.go and stated.go. The lowest
+// proposal wins. If there is none, the rate grows.
 //
-// All fields are numbers that are not negative, because they travel in reports. Times are in
+// All fields are non-negative integers, because they are sent in reports. Durations are in
 // microseconds.
 type Estimator struct {
-	cut     int64 // One less the factor
-	written int64 // the limit that cut is a part of
+	cut     int64 // One minus the factor
+	written int64 // the configured limit that cut refers to
 	reason  int64
 	held    int64 // for how long cut has been above 0
 	growth  int64
-	length  int64 // of the last step
-	cost    int64 // of a request, in millionths of a unit
+	length  int64 // duration of the last step
+	cost    int64 // average cost of a request, in millionths of a unit
 
 	throttleState
 	queueState
 	headerState
 }
 
-// fields cannot grow, because [Report.fields] has numbers after them.
+// fields appends pointers to the estimator's fields, in wire order. The list cannot be extended,
+// because [Report.fields] has more fields after it.
 func (e *Estimator) fields(dst []*int64) []*int64 {
 	return append(dst, &e.cut, &e.written, &e.reason, &e.held, &e.growth, &e.length, &e.cost,
 		&e.throttled, &e.pendingThrottles, &e.accepted, &e.background, &e.runAccepted, &e.runFalls, &e.runThrottled, &e.pause, &e.resume, &e.unpaused,
@@ -60,7 +61,8 @@ func (e *Estimator) factor(set Settings) int64 {
 	return clamp(factor, set.minFactor(), One)
 }
 
-// State returns what to enforce now, if the last step was taken at the instant stepped.
+// State returns the state to enforce at now, given that the last step was computed at the time
+// stepped.
 func (e *Estimator) State(now, stepped int64, set Settings) State {
 	s := State{Factor: e.factor(set), Throttled: e.throttled, Latency: duration(e.latency), Baseline: duration(e.baseline)}
 	reason := Reason(e.reason)
@@ -75,7 +77,8 @@ func (e *Estimator) State(now, stepped int64, set Settings) State {
 	return s
 }
 
-// Due reports whether the sums were enough for a step some time ago.
+// Due reports whether the sums already had enough data for a step at the duration ago before their
+// end.
 func (e *Estimator) Due(s *Sums, ago time.Duration) bool {
 	length := s.length - ago
 	switch {
@@ -87,36 +90,37 @@ func (e *Estimator) Due(s *Sums, ago time.Duration) bool {
 		return false
 	}
 	enough := int64(stepResponses)
-	if e.growth >= 4*percent { // several steps have agreed, so this one needs less
+	if e.growth >= 4*percent { // several steps in a row showed no overload, so fewer responses suffice
 		enough /= 4
 	}
 	return mulDiv(max(s.responses(), s.counts[begun]), int64(length), int64(s.length)) >= enough
 }
 
-// tooShort reports whether the answers cannot show yet what the last step did to a queue.
+// tooShort reports whether a step of this length is too short to show the effect of the previous
+// step on a queue.
 func (e *Estimator) tooShort(length time.Duration) bool {
 	return e.phase > trying && length < 2*duration(e.baseline)
 }
 
-// step is what the rules judge. Its rates are in the budget's units.
+// step is the input of the rules. Its rates are in the budget's units.
 type step struct {
 	*Sums
 	Settings
-	weight                 int64 // the units for each request that was seen, in millionths
-	rate                   int64 // in force
+	weight                 int64 // budget units per observed request, in millionths
+	rate                   int64 // the rate in force during the step
 	sent, served, accepted int64
 }
 
-// used reports whether the rate in force is what holds the traffic back, or close to it.
+// used reports whether traffic was at least half of the rate in force.
 func (s *step) used() bool { return s.sent >= s.rate/2 }
 
-// proposal is a rule's rate. The zero value leaves the rate to the other rules.
+// proposal is the rate that a rule proposes. The zero value means no proposal.
 type proposal struct {
 	rate   int64
 	reason Reason
 }
 
-// Step judges the sums and sets the next rate.
+// Step applies the rules to the sums, and sets the next rate.
 func (e *Estimator) Step(sums *Sums, set Settings) {
 	s := e.measure(sums, set)
 	var best proposal
@@ -128,7 +132,7 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 	if grown := e.grow(&s); best.reason == Unlimited {
 		best = grown
 	} else if best.rate > grown.rate && e.phase != calm && best.reason != Queueing {
-		best = grown // what the origin states says nothing about its queue
+		best = grown // headers and load reports do not show the origin's queue, so they must not speed up growth
 	} else {
 		e.growth = 0
 	}
@@ -136,7 +140,7 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 		e.held = min(e.held+s.length.Microseconds(), maxField)
 	}
 	factor := ratio(best.rate, s.Limit)
-	if e.growth >= trackGrowth { // rounding would take all the growth from a factor of a few millionths
+	if e.growth >= trackGrowth { // otherwise rounding would cancel the growth of a factor of a few millionths
 		factor = max(factor, e.factor(set)+1)
 	}
 	e.cut, e.reason = One-clamp(factor, set.minFactor(), One), int64(best.reason)
@@ -149,7 +153,7 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 }
 
 func (e *Estimator) measure(sums *Sums, set Settings) step {
-	// Few answers say little about the usual cost, so they move it less.
+	// Update the average cost. A step with few responses gets less weight.
 	if n := sums.counts[served]; n > 0 {
 		cost := min(ratio(sums.counts[servedCost], n), maxField)
 		if e.cost == 0 {
@@ -158,36 +162,39 @@ func (e *Estimator) measure(sums *Sums, set Settings) step {
 		e.cost = mulDiv(e.cost, stepResponses, n+stepResponses) + mulDiv(cost, n, n+stepResponses) + 1
 	}
 	cost := Scale(max(e.cost, One), max(set.weight, One))
-	// Each request that was seen stands for several if clearly more were admitted. The two counts
-	// are not taken at one instant, so a few requests' difference means nothing.
+	// If clearly more requests were admitted than observed, each observed request represents
+	// several. The two counts are not read atomically, so a difference of a few requests is
+	// ignored.
 	if n, seen := sums.counts[admitted], sums.counts[begun]; n > seen+seen/8+isqrt(n)+2 && sums.sent > 0 {
 		cost = mulDiv(cost, sums.admitted, sums.sent)
 	}
 	s := step{
 		Sums: sums, Settings: set, weight: cost, sent: Scale(sums.sent, cost), served: Scale(sums.served, cost),
-		// A refusal comes at once and an answer may take a minute, so this is known before served.
+		// A rejection arrives immediately, whereas a response may take a minute, so accepted is
+		// known sooner than served.
 		accepted: Scale(sums.sent-sums.throttled, cost),
 	}
 	s.rate = Scale(s.Limit, e.factor(set))
 	return s
 }
 
-// grow returns the rate after a step in which no rule objects.
+// grow returns the rate for a step in which no rule has proposed one.
 func (e *Estimator) grow(s *step) proposal {
 	e.growth = clamp(e.growth+e.gain(s), minGrowth, maxGrowth)
 	if Reason(e.reason) == Throttling && e.factor(s.Settings) <= Scale(s.Settings.minFactor(), One+2*overshoot) {
-		e.growth = maxGrowth // after an outage there is no known rate to be careful around
+		e.growth = maxGrowth // after an outage there is no known capacity to approach slowly
 	}
 	if s.slack > 0 {
 		e.growth = min(e.growth, trackGrowth)
 	}
-	if !s.used() { // nothing shows that the origin would take more
+	if !s.used() { // too little traffic to show that the origin could serve more
 		idle := min(mulDiv(idleGrowth, int64(s.length), int64(time.Second)), One)
 		e.growth = min(e.growth, idleGrowth)
 		return proposal{s.rate + Scale(s.rate, idle) + 1, Recovering}
 	}
 	reason := Reason(e.reason)
-	if s.rate < e.accepted && e.phase == calm && reason == Throttling { // back to what it is known to take, and no further
+	// Return to the rate that the origin is known to accept, and no further.
+	if s.rate < e.accepted && e.phase == calm && reason == Throttling {
 		e.growth = 0
 		return proposal{e.accepted + e.accepted/256 + 1, reason}
 	}
@@ -197,9 +204,10 @@ func (e *Estimator) grow(s *step) proposal {
 	return proposal{s.rate + Scale(s.rate, e.growth) + 1, reason}
 }
 
-// gain returns what a calm step adds to the growth. What a rate does to the origin shows up to
-// two seconds later: its bucket or queue must fill, and the rows must travel. Near the known rate,
-// the growth therefore doubles no faster than that, or each probe would go far too high.
+// gain returns how much a step without overload adds to the growth. The effect of a new rate shows
+// up to two seconds later, because the origin's bucket or queue must fill and the reports must
+// arrive. So near the known capacity, the growth doubles at most once in that time; otherwise each
+// probe would overshoot badly.
 func (e *Estimator) gain(s *step) int64 {
 	if e.growth >= boldGrowth || s.slack > 0 { // a tracker's growth is small anyway
 		return e.growth

@@ -22,7 +22,7 @@ func TestABackendFarBelowItsCeilingRecovers(t *testing.T) {
 }
 
 func TestAWindowOfRequestsCountsForABudgetInBytes(t *testing.T) {
-	const cost = 1_000_000 // and the limit is 100 requests of that size in a second
+	const cost = 1_000_000 // the limit is 100 requests of that size per second
 	for perMinute, want := range map[int64]int64{60_000: 100, 2400: 39} {
 		set := Settings{Limit: 100 * cost * One}
 		o := NewObserver(false)
@@ -51,7 +51,7 @@ func TestAmpleQuotaHeadersLowerNothingHoweverManyResponsesAStepHas(t *testing.T)
 		if !ok {
 			t.Fatal("the report is refused")
 		}
-		r.decision = decision{} // so that f takes the step
+		r.decision = decision{} // so that f computes the step
 		f.Receive(int64(now), 1, r)
 		wantFactor(t, "with 100,000 answers in a step", f.Tick(int64(now), set), 100, 100)
 		for range 100_000 {

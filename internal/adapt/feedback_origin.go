@@ -5,63 +5,67 @@ import (
 	"time"
 )
 
-// This part connects the doors of one budget, which see its origin's answers, with the core,
-// which sets the rate by them.
+// This file connects the frontends of one budget, which see the origin's responses, with the core,
+// which adapts the rate to them.
 //
-//	door -> Call -> adapt.Observer -> core/adapting -> share -> Origin.Enforce -> cause of a refusal
+//	frontend -> Call -> Observer -> core/adapt.go -> share -> Origin.Enforce -> cause of a refusal
 //
-// Doors use an [Origin] concurrently. The methods in owner.go belong to the core's goroutine.
+// Frontends use an [Origin] concurrently. The methods in origin_core.go are for the core's
+// goroutine.
 
-// Origin is what one node knows of the origin behind a budget. It outlasts the budget's limiters.
-// The zero value is that of a budget without adapt.
+// Origin is one node's state for the origin behind a budget. It is kept when the budget's limiter
+// is replaced. The zero value represents a budget without adapt.
 type Origin struct {
 	lowered     atomic.Bool
 	pausedUntil atomic.Int64
 
 	observer atomic.Pointer[Observer] // nil without adapt
-	alarm    throttleWatch            // counts only without adapt
+	alarm    throttleWatch            // used only without adapt
 
-	// calls and paid are the admitted requests that a door has followed, and their first charges.
+	// calls counts the admitted requests whose outcome a frontend reports, and paid is the sum of
+	// their initial charges.
 	calls, paid atomic.Int64
-	usualCost   atomic.Int64 // of a served request, in 1/costScale; 0 before the first
-	unobserved  atomic.Bool  // requests are admitted, and no door follows them
+	usualCost   atomic.Int64 // average cost of a served request, in 1/costScale units; 0 before the first
+	unobserved  atomic.Bool  // requests are admitted, but no frontend reports their outcomes
 
 	owner
 }
 
 const (
 	costScale = 256
-	// usualCost is the mean of about costWindow requests.
+	// usualCost is a moving average over about costWindow requests.
 	costWindow = 16
 	maxCost    = 1 << 40
 )
 
-// Adapts reports whether the budget wants to hear of every answer.
+// Adapts reports whether the budget has adapt, and so needs the outcome of every request.
 func (o *Origin) Adapts() bool { return o.observer.Load() != nil }
 
-// Lowered reports whether the share is below the limit's because of the origin.
+// Lowered reports whether the node's share is lowered because the origin is overloaded.
 func (o *Origin) Lowered() bool { return o.lowered.Load() }
 
-// Pause reports whether the node pauses, and how long that is to last after now.
+// Pause reports whether the node is pausing at the origin's request, and the remaining duration of
+// the pause.
 func (o *Origin) Pause(now int64) (left time.Duration, paused bool) {
 	until := o.pausedUntil.Load()
 	return time.Duration(max(until-now, 0)), until != 0
 }
 
-// Follow counts an admitted request whose attempts a door will report, and what it has paid.
+// Follow counts an admitted request whose attempts a frontend will report. paid is its initial
+// charge in units.
 func (o *Origin) Follow(paid int64) {
 	o.calls.Add(1)
 	o.paid.Add(paid)
 }
 
-// Call is one attempt at the origin. The zero value is none.
+// Call is one attempt to send a request to the origin. The zero value records nothing.
 type Call struct {
 	origin   *Origin
 	observer *Observer
 	began    Mark
 }
 
-// Begin counts an attempt, which must be ended once.
+// Begin counts the start of an attempt. The caller must call End on the result exactly once.
 func (o *Origin) Begin() Call {
 	c := Call{origin: o, observer: o.observer.Load()}
 	if c.observer != nil {
@@ -70,7 +74,7 @@ func (o *Origin) Begin() Call {
 	return c
 }
 
-// End counts how the attempt went.
+// End records the outcome of the attempt.
 func (c Call) End(out Outcome) {
 	switch {
 	case c.observer != nil:
@@ -83,11 +87,12 @@ func (c Call) End(out Outcome) {
 	}
 }
 
-// Throttled counts a throttled request of a budget without adapt, by what it had paid.
+// Throttled counts a throttled request of a budget without adapt. paid is its initial charge in
+// units.
 func (o *Origin) Throttled(paid int64) { o.alarm.Throttled(max(paid, 1)) }
 
-// NoteCost takes the true cost of a served request into [Origin.UsualCost]. Of two at the same
-// moment one may be lost, which a mean can bear.
+// NoteCost adds the actual cost of a served request to the average in [Origin.UsualCost]. One of
+// two concurrent updates may be lost, which is harmless for an average.
 func (o *Origin) NoteCost(cost int64) {
 	cost = min(max(cost, 1), maxCost) * costScale
 	if usual := o.usualCost.Load(); usual != 0 {
@@ -96,11 +101,11 @@ func (o *Origin) NoteCost(cost int64) {
 	o.usualCost.Store(cost)
 }
 
-// UsualCost returns what served requests have lately cost, or 0 before the first.
+// UsualCost returns the average cost of recently served requests, or 0 before the first.
 func (o *Origin) UsualCost() int64 { return (o.usualCost.Load() + costScale/2) / costScale }
 
-// Probed counts the answer to a probe, if it has to stand in for requests. Beside real answers it
-// would mislead, because a probe is much faster.
+// Probed records the response to a health probe, but only if no frontend sees real responses. Mixed
+// with real responses it would mislead, because a probe is much faster.
 func (o *Origin) Probed(out Outcome) {
 	if o.unobserved.Load() {
 		out.Cost = o.UsualCost()

@@ -4,33 +4,36 @@ import (
 	"time"
 )
 
-// unobservedWindow is how long it counts that requests were admitted, or that a door followed one.
+// unobservedWindow is the time over which admitted and observed requests are compared to set
+// Origin.unobserved.
 const unobservedWindow = int64(10 * time.Second)
 
-// owner is the part of an origin that only the core's goroutine uses.
+// owner holds the fields of an Origin that only the core's goroutine uses.
 type owner struct {
 	admitted func() int64
 
 	counted              struct{ admitted, calls, paid int64 } // at the last Tally
-	unseen               int64                                 // units that make no whole request yet
-	admittedAt, followed int64                                 // when that was last seen; 0 for never
+	unseen               int64                                 // unobserved admitted units that do not yet add up to one request
+	admittedAt, followed int64                                 // when a request was last admitted, and last observed; 0 for never
 }
 
-// CountBy names what returns the units that all doors have admitted, as they were first charged.
+// CountBy sets the function that returns the total units admitted by all frontends, at their
+// initial charges.
 func (o *Origin) CountBy(admitted func() int64) { o.admitted = admitted }
 
-// Observe has all later attempts counted by an observer, or by none.
+// Observe makes observer count all later attempts. nil turns counting off.
 func (o *Origin) Observe(observer *Observer) {
 	o.observer.Store(observer)
 	o.unobserved.Store(false)
 	o.counted.admitted, o.counted.calls, o.counted.paid = o.admitted(), o.calls.Load(), o.paid.Load()
 }
 
-// Tally tells the observer how many requests were admitted since the last call. Doors that see no
-// answers count only units, so that a decision costs them no more with adapt.
+// Tally reports to the observer how many requests were admitted since the last call. It estimates
+// that number from the admitted units for frontends that see no responses, so that adapt adds no
+// cost to their decisions.
 func (o *Origin) Tally(now int64) {
 	was, is := o.counted, &o.counted
-	is.admitted = o.admitted() // first, or a request in between would seem unseen
+	is.admitted = o.admitted() // read first, or a concurrent request would appear unobserved
 	is.calls, is.paid = o.calls.Load(), o.paid.Load()
 	o.unseen = max(0, o.unseen+(is.admitted-was.admitted)-(is.paid-was.paid))
 	cost := max(o.UsualCost(), 1)
@@ -47,11 +50,12 @@ func (o *Origin) Tally(now int64) {
 	o.unobserved.Store(lately(o.admittedAt) && !lately(o.followed))
 }
 
-// Alarm is [throttleWatch.Tick] for a budget without adapt.
+// Alarm returns, for a budget without adapt, the fraction of units that the origin has recently
+// throttled and since when. The fraction is 0 if it is too small for an alarm.
 func (o *Origin) Alarm(now int64) (fraction, since int64) { return o.alarm.Tick(now, o.admitted()) }
 
-// Enforce notes that the share is below the limit's because of the origin, and until when the
-// node pauses; 0 if it does not. The watchdog may call it too.
+// Enforce records whether the node's share is lowered because of the origin, and when the current
+// pause ends (0 for no pause). The watchdog may call it too.
 func (o *Origin) Enforce(lowered bool, pausedUntil int64) {
 	if o.lowered.Load() != lowered || o.pausedUntil.Load() != pausedUntil {
 		o.pausedUntil.Store(pausedUntil)

@@ -6,23 +6,24 @@ import (
 )
 
 const (
-	// A silent peer is taken to go on as before until lateAfter, and is forgotten after evictAfter.
+	// A peer that stops reporting is assumed to continue at its last rates until lateAfter, and is
+	// evicted after evictAfter.
 	lateAfter, evictAfter = 3 * time.Second, time.Minute
-	// A node leaves a step to the author of the last one for patience, so that steps are seldom
-	// taken twice.
+	// A node waits authorGrace for the author of the last step to compute the next one, so that two
+	// nodes rarely compute the same step.
 	authorGrace = 700 * time.Millisecond
-	// minLatencyWindow is how long a node's least latency stays in its report, at least.
+	// minLatencyWindow is the minimum time for which a node's lowest latency stays in its report.
 	minLatencyWindow = 400 * time.Millisecond
-	// stepMask makes the numbers of steps wrap, so that no number is the last.
+	// stepMask makes step numbers wrap around, so that every number has a successor.
 	stepMask = 1<<28 - 1
 )
 
-// Follower is one node's part in finding an origin's rate.
+// Follower runs the shared estimation of an origin's rate at one node.
 //
-// Every node adds up all reports since the last step. The first for which the next step is due
-// takes it, and the others adopt the result from its report, or from anybody who has. Nothing is
-// elected: if that node stops, another takes the step a moment later. The sides of a partition go
-// on by themselves, and the side with more steps is followed when they meet.
+// Every node adds up all reports since the last step. The first node at which the next step is due
+// computes it, and the others adopt the result from its report, or from any node that has adopted
+// it. There is no election: if that node stops, another computes the step a moment later. The sides
+// of a partition continue independently, and when they reconnect, the side with more steps wins.
 type Follower struct {
 	observer *Observer
 	started  int64
@@ -31,21 +32,23 @@ type Follower struct {
 
 	decision     decision
 	decided      int64 // when the decision was made
-	opened       int64 // when this node began to count for the next
+	opened       int64 // when this node began counting for the next step
 	minLatencies [2]time.Duration
-	turned       int64 // when leasts[0] began
+	turned       int64 // when the window of minLatencies[0] began
 }
 
-// source is one node's reports: the newest, and the one from which the open step counts.
+// source holds two reports of one node: the newest (to), and the one at the start of the current
+// step (from).
 type source struct {
 	from, to Report
-	// before is from of the step before. It stands in while nothing newer than from has arrived.
+	// before is the value of from in the previous step. It is used while no report newer than from
+	// has arrived.
 	before     Report
 	receivedAt int64
 }
 
-// NewFollower returns a follower at factor One. life must differ between nodes, and between the
-// runs of one node: a random number will do.
+// NewFollower returns a follower at factor One. incarnation must differ between nodes, and between
+// runs of one node; a random number will do.
 func NewFollower(now int64, incarnation uint64, o *Observer) *Follower {
 	f := &Follower{observer: o, started: now, decided: now, opened: now, turned: now, peers: map[uint64]*source{}}
 	f.self.to.incarnation = int64(incarnation%math.MaxInt32) + 1
@@ -54,7 +57,7 @@ func NewFollower(now int64, incarnation uint64, o *Observer) *Follower {
 	return f
 }
 
-// Receive takes in a peer's report. Repeated and overtaken reports do no harm.
+// Receive records a peer's report. Duplicate and reordered reports are harmless.
 func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	switch s := f.peers[peer]; {
 	case s == nil || s.to.incarnation != r.incarnation:
@@ -72,8 +75,8 @@ func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	}
 }
 
-// take takes the next step. The start of a drain counts as several, so that the steps which others
-// take before they hear of it do not undo it.
+// take computes the next step. The start of a queue drain advances the step number by several, so
+// that steps which other nodes compute before they receive it do not undo it.
 func (d *decision) take(sums *Sums, set Settings, author int64) {
 	e, steps := &d.estimator, int64(1)
 	wasCalm := e.phase == calm
@@ -95,15 +98,15 @@ func (d *decision) supersedes(old *decision) bool {
 	return d.author > old.author
 }
 
-// Tick reads the observer, takes a step if one is due, and returns what to enforce. Call it
-// several times a second, after Hear.
+// Tick reads the observer, computes a step if one is due, and returns the state to enforce. Call it
+// several times a second, after Receive.
 func (f *Follower) Tick(now int64, set Settings) State {
 	f.observe(now, set)
 	wait := time.Duration(0)
 	switch {
 	case f.decision.author == f.self.to.incarnation:
 	case f.decision.author == 0 && len(f.peers) == 0:
-		wait = 2 * authorGrace // a new node must not outvote peers that it has yet to hear
+		wait = 2 * authorGrace // a new node must not override peers whose reports have not arrived yet
 	default:
 		wait = authorGrace
 	}
@@ -119,16 +122,16 @@ func (f *Follower) Tick(now int64, set Settings) State {
 	return f.State(now, set)
 }
 
-// State returns what to enforce, without taking a step.
+// State returns the state to enforce, without computing a step.
 func (f *Follower) State(now int64, set Settings) State {
 	s := f.decision.estimator.State(now, f.decided, set)
-	if f.decision.responses == 0 { // the estimator remembers an older one
+	if f.decision.responses == 0 { // the estimator still holds the latency of an older step
 		s.Latency = 0
 	}
 	return s
 }
 
-// Report returns what to tell the peers, as of the last Tick.
+// Report returns the report to gossip to peers, as of the last Tick.
 func (f *Follower) Report() Report { return f.self.to }
 
 // Busy reports whether peers need this node's report every tick.
@@ -160,7 +163,7 @@ func (f *Follower) sums(now int64) Sums {
 		if s.to.clock > s.from.clock {
 			sums.add(&s.from, &s.to)
 		} else if time.Duration(now-s.receivedAt) < lateAfter {
-			counts := sums.counts // its rates go on, but its answers were judged already
+			counts := sums.counts // extrapolate the peer's rates, but do not count its responses a second time
 			sums.add(&s.before, &s.to)
 			sums.counts = counts
 		}
@@ -168,7 +171,7 @@ func (f *Follower) sums(now int64) Sums {
 	return sums
 }
 
-// open begins to count for the next step.
+// open starts counting for the next step.
 func (f *Follower) open(now int64) {
 	f.opened = now
 	f.observer.fade()

@@ -7,15 +7,15 @@ import (
 
 const testTick = 200 * time.Millisecond
 
-// fleet shares a limit of 100/s before an origin that takes accepts in each tick. Package
-// sim/adapting has the origins that queue, and rows that are late or lost.
+// fleet is a set of nodes that share a limit of 100/s in front of a simple origin. chaos/adapt
+// tests origins that queue, and reports that are late or lost.
 type fleet struct {
 	now       int64
 	followers []*Follower
 	states    []State
 	set       Settings
-	senders   int   // the first nodes, which have all the traffic
-	demand    int64 // the part of the limit that clients ask for
+	senders   int   // the number of nodes, from the first, that receive traffic
+	demand    int64 // client demand, as a fraction of the limit
 	owed      int64
 	respond   func(nth int) Outcome
 }
@@ -33,7 +33,7 @@ func (c *fleet) join() {
 	c.states = append(c.states, State{Factor: One})
 }
 
-// accepting lets the origin serve so many requests in each tick.
+// accepting makes the origin serve n requests per tick, and throttle the rest.
 func (c *fleet) accepting(n int, refusal Said) *fleet {
 	c.respond = func(nth int) Outcome {
 		if nth < n {
@@ -169,7 +169,7 @@ func TestLevelsKeepLatenciesWithinAFewPercent(t *testing.T) {
 	}
 }
 
-// A peer's bytes can do no more than an origin could.
+// No report from a peer may have an effect that an origin's responses could not have.
 func FuzzReport(f *testing.F) {
 	c := newFleet(1).accepting(8, Said{})
 	c.run(5 * time.Second)

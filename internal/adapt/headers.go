@@ -8,19 +8,20 @@ import (
 )
 
 const (
-	// Longer values, larger numbers and later resets are ignored.
+	// Header values, numbers and reset times above these limits are ignored.
 	maxHeaderBytes = 512
 	maxStated      = 1 << 40
 	maxReset       = 32 * 24 * time.Hour
-	// A reset above these is a Unix time, in seconds or in milliseconds.
+	// A reset value above these thresholds is a Unix time, in seconds or in milliseconds.
 	unixSeconds, unixMillis = 1e9, 1e12
 )
 
-// family names the headers of one quota, in the spelling of an http.Header.
+// family holds the header names of one quota, in the canonical form of http.Header.
 type family struct{ limit, remaining, reset string }
 
-// ReadHeaders returns what an answer's headers state. It ignores what it cannot read. Times of
-// day are compared with the answer's Date if that is far from wall, the time now.
+// ReadHeaders parses the rate limit headers of a response, and ignores malformed values. Absolute
+// times are relative to wall, the current time, or to the response's Date header if that differs
+// much from wall.
 func ReadHeaders(h map[string][]string, wall time.Time) (s Said) {
 	r := headers{h, wall}
 	s.RetryAfter = r.retryAfter()
@@ -74,7 +75,7 @@ func (r headers) retryAfter() time.Duration {
 	return 0
 }
 
-// tightest returns the quota of which the least part is left.
+// tightest returns the quota with the smallest remaining fraction.
 func (r headers) tightest(families ...family) (q Quota) {
 	for _, f := range families {
 		if next := r.quota(f); next.Known && (!q.Known || ratio(next.Remaining, next.Limit) < ratio(q.Remaining, q.Limit)) {
@@ -93,7 +94,7 @@ func (r headers) quota(f family) (q Quota) {
 	return q
 }
 
-// window reads the limits that start anew at a stated time: the IETF's drafts, and GitHub's.
+// window parses the headers for fixed-window limits: the IETF's drafts, and GitHub's.
 func (r headers) window() Quota {
 	q := r.structured()
 	for _, f := range [...]family{
@@ -189,7 +190,8 @@ func (r headers) reset(v string) time.Duration {
 	return d
 }
 
-// until prefers our clock, which has fractions of a second, unless the origin's differs.
+// until returns the time until at. It uses our clock, which has sub-second precision, unless the
+// origin's Date header differs from it by more than two seconds.
 func (r headers) until(at time.Time) time.Duration {
 	now := r.wall
 	if v := r.value("Date"); v != "" {
@@ -200,7 +202,7 @@ func (r headers) until(at time.Time) time.Duration {
 	return clamp(at.Sub(now), 0, maxValue)
 }
 
-// count refuses the -1 by which Azure says that it does not know.
+// count parses a non-negative integer. It rejects the -1 that Azure sends for an unknown value.
 func count(v string) (int64, bool) {
 	d, ok := decimal(strings.TrimSpace(v), 1)
 	if !ok || d > maxStated {
@@ -209,7 +211,7 @@ func count(v string) (int64, bool) {
 	return int64(d), true
 }
 
-// decimal reads digits with an optional fraction, as so many of unit.
+// decimal parses a decimal number with an optional fraction, and multiplies it by unit.
 func decimal(v string, unit time.Duration) (time.Duration, bool) {
 	whole, fraction, _ := strings.Cut(v, ".")
 	var n int64

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Latencies are averaged by their logarithms. That mean is close to the median, a few very slow
-// answers hardly move it, and unlike a median it adds up over nodes.
+// Latencies are averaged by their logarithms, called levels. That mean is close to the median and
+// robust against a few very slow responses, and unlike a median it can be summed over nodes.
 const (
 	levelBits = 5
 	// doubling is the difference between the levels of a latency and of twice that.
 	doubling = 1 << levelBits
-	// No latency counts as shorter than shortest or longer than longest.
+	// Latencies are clamped to the range from shortest to longest.
 	shortest, longest = 128 * time.Microsecond, time.Hour
 )
 

@@ -12,43 +12,45 @@ const (
 	throttled
 	servedCost
 	admitted
-	levels       // of the served requests' latencies; see level
+	levels       // sum of the logarithms of served requests' latencies; see level
 	levelSquares //
 	pauses       // throttled requests with a Retry-After
 	pauseMillis
-	gauged // answers that state what is left in a bucket
+	gauged // responses that report the remainder of a token bucket
 	left
 	size
-	paced   // answers that state what is left of a window
-	pace    // thousandths of a request per second: in bytes it would outgrow the counter
-	loads   // answers with a load report
-	load    // thousandths
-	untimed // answers that are counted as served, but have no latency
+	paced   // responses that report the remainder of a fixed window
+	pace    // in thousandths of a request per second; in bytes it would overflow the counter
+	loads   // responses with a load report
+	load    // sum of their utilizations, in thousandths
+	untimed // responses that count as served, but have no latency
 	counters
 )
 
-// counts wrap at countMask, which keeps a report short. A difference is right as long as less
-// than half of that was added: eight million answers of one node, if each states plenty.
+// counts holds an Observer's counters. They wrap at countMask, which keeps a report short. A
+// difference is correct as long as less than half of that range was added: eight million responses
+// at one node, even if each reports the maximum remainder.
 type counts [counters]uint64
 
 const countMask = 1<<56 - 1
 
-// Observer counts what one node sees of one origin.
+// Observer counts the requests and responses of one origin at one node.
 type Observer struct {
 	tokens bool
 
 	mu         sync.Mutex // guards the rest
 	counts     counts
 	inFlight   int64
-	minLatency time.Duration // since the last read; 0 without an answer
+	minLatency time.Duration // lowest latency since the last read; 0 if there was no response
 	callers    callers
 	// refusedCost is the usual cost of a throttled request.
 	refusedCost int64
-	// fullest and longest stand in for a limit and a window that the origin does not state.
+	// fullest and longest are estimates of the quota's limit and window, for origins that do not
+	// report them.
 	fullest int64
 	longest time.Duration
 
-	now       int64 // of the last tick
+	now       int64 // time of the last tick
 	responses Mark
 	coverage  coverage
 	refusals  Refusals
@@ -67,8 +69,9 @@ func (o *Observer) Begin() Mark {
 	return o.responses
 }
 
-// Admitted counts requests that the budget admitted, at any door. It is needed only where some
-// doors see no answers, or where probes do: the admitted requests are taken to fare like those seen.
+// Admitted counts requests that the budget admitted at any frontend. It is needed only if some
+// frontends see no responses, or only probes do. Unobserved requests are assumed to have the same
+// outcomes as observed ones.
 func (o *Observer) Admitted(requests int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -82,7 +85,7 @@ func (o *Observer) End(out Outcome) {
 		ours, other = other, ours
 	}
 	if out.Verdict == Throttled && ours.ample() && other.spent() {
-		out.Verdict = Nothing // the budget of the other kind will adapt
+		out.Verdict = Nothing // the other quota (requests or tokens) is exhausted, so the budget for that quota adapts
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -110,7 +113,7 @@ func (o *Observer) End(out Outcome) {
 func (q Quota) ample() bool { return q.Known && q.Limit > 0 && q.Remaining > q.Limit/4 }
 func (q Quota) spent() bool { return q.Known && q.Remaining <= q.Limit/10 }
 
-// covers reports whether a stated quota is one for all of the budget's traffic.
+// covers reports whether a quota from the response headers applies to all of the budget's traffic.
 func (o *Observer) covers(q Quota, out *Outcome) bool {
 	q.Limit, q.Remaining, q.Reset = clamp(q.Limit, 0, maxStated), clamp(q.Remaining, 0, maxStated), clamp(q.Reset, 0, maxReset)
 	after := Mark{o.responses.ended, o.responses.served + o.inFlight}
@@ -130,7 +133,8 @@ func (o *Observer) serve(out *Outcome, cost int64) {
 	if o.minLatency == 0 || out.Latency < o.minLatency {
 		o.minLatency = max(out.Latency, 1)
 	}
-	// Small requests slip through a limit on tokens that stops large ones, whoever sends them.
+	// Do not count small requests as evidence of spared callers: they slip through a token limit
+	// that stops large requests, whoever sends them.
 	if 2*cost >= o.refusedCost {
 		o.callers.add(out.Who, served)
 		o.refusals.Served(o.now, &out.Scope)
@@ -154,9 +158,10 @@ func (o *Observer) throttle(out *Outcome, cost int64) {
 	}
 }
 
-// state counts a quota, of which each unit is worth so many of the budget's.
+// state adds a quota from the response headers to the counters. One unit of the quota equals worth
+// units of the budget.
 func (o *Observer) state(q Quota, worth int64) {
-	// Far more than any step can use says no more than plenty does, and would wrap the sums.
+	// Cap the values at far more than any step can use, so that the sums do not wrap.
 	const plenty = 1 << 32
 	remaining := clamp(q.Remaining, 0, maxStated)
 	o.fullest = max(remaining+1, o.fullest-o.fullest>>12)
@@ -164,7 +169,7 @@ func (o *Observer) state(q Quota, worth int64) {
 	if limit <= 0 || limit < remaining {
 		limit = o.fullest
 	}
-	if !q.Fixed || o.tokens { // only requests are stated by window
+	if !q.Fixed || o.tokens { // only request quotas use fixed windows
 		o.counts[gauged]++
 		o.counts[left] += uint64(min(mulDiv(remaining, worth, 1), plenty))
 		o.counts[size] += uint64(min(mulDiv(limit, worth, 1), plenty))
@@ -179,18 +184,18 @@ func (o *Observer) state(q Quota, worth int64) {
 	o.counts[pace] += uint64(min(paceOf(limit, remaining, reset, window)/1000, plenty))
 }
 
-// paceOf returns the rate that makes a window's rest last until its reset. Close to the reset,
-// which is known only to a second, that tends to the window's even rate.
+// paceOf returns the rate at which a window's remaining quota lasts until its reset. The reset time
+// is known only to a second, so close to the reset the result tends to the window's average rate.
 func paceOf(limit, remaining int64, reset, window time.Duration) int64 {
 	const horizon = 5 * time.Second
-	if reset%time.Second == 0 { // it was rounded up
+	if reset%time.Second == 0 { // the origin probably rounded the reset time up
 		reset = max(0, reset-time.Second/2)
 	}
 	ahead := remaining - mulDiv(limit, int64(reset), int64(window))
 	return max(0, perSecond(limit, window)+perSecond(ahead, max(reset, horizon)))
 }
 
-// read copies the figures into a report, and returns the least latency since the last read.
+// read copies the counters into a report, and returns the lowest latency since the last read.
 func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -206,7 +211,7 @@ func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	return minLatency
 }
 
-// fade lets the past count less, once for each step.
+// fade decays the per-caller counters. It is called once per step.
 func (o *Observer) fade() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -2,20 +2,20 @@ package adapt
 
 import "time"
 
-// Verdict is what an answer says about the origin's capacity.
+// Verdict classifies a response by what it shows about the origin's capacity.
 type Verdict uint8
 
 // The verdicts.
 const (
-	// Nothing is the verdict on a client's mistake, a bug, a refused connection, or a request
-	// that its client gave up. Sending less would cure none of them.
+	// Nothing is the verdict for a client error, a server bug, a refused connection, or a request
+	// that its client cancelled. Sending less would fix none of these.
 	Nothing Verdict = iota
 	Served
 	// Throttled is also the verdict on a request that timed out.
 	Throttled
 )
 
-// VerdictOf judges an HTTP status.
+// VerdictOf classifies an HTTP status.
 func VerdictOf(status int) Verdict {
 	const badRequest, tooManyRequests, unavailable, gatewayTimeout, overloaded = 400, 429, 503, 504, 529
 	switch status {
@@ -28,7 +28,7 @@ func VerdictOf(status int) Verdict {
 	return Nothing
 }
 
-// VerdictOfGRPC judges a gRPC status code.
+// VerdictOfGRPC classifies a gRPC status code.
 func VerdictOfGRPC(code int) Verdict {
 	const ok, deadlineExceeded, resourceExhausted, unavailable = 0, 4, 8, 14
 	switch code {
@@ -40,25 +40,26 @@ func VerdictOfGRPC(code int) Verdict {
 	return Nothing
 }
 
-// Outcome is the end of one request.
+// Outcome describes how one request to the origin ended.
 type Outcome struct {
 	Verdict Verdict
-	// Latency is the time until the answer began.
+	// Latency is the time until the response began.
 	Latency time.Duration
-	// Cost is what the budget was charged in the end, in whole units; for a throttled request,
-	// what it was charged at first. 0 counts as 1.
+	// Cost is the final charge to the budget, in whole units. For a throttled request it is the
+	// initial charge. 0 counts as 1.
 	Cost int64
-	// Who is the result of [Who], or 0 if requests cannot be told apart.
+	// Who is the result of [Who], or 0 if the caller is unknown.
 	Who   uint64
 	Scope Scope
-	// OverQuota says that a throttled request got a 429 or RESOURCE_EXHAUSTED. Other refusals and
-	// time-outs are signs of overload, even if only one route has them.
+	// OverQuota means that a throttled request got a 429 or RESOURCE_EXHAUSTED. Other rejections
+	// and timeouts always count as overload, even if they affect only one route.
 	OverQuota bool
 	Began     Mark
 	Said      Said
 }
 
-// Who identifies a tenant and a model, either of which may be empty, alike on all nodes.
+// Who hashes a tenant and a model, either of which may be empty. The result is the same on all
+// nodes.
 func Who(tenant, model string) uint64 {
 	if tenant == "" && model == "" {
 		return 0
@@ -74,23 +75,26 @@ func Who(tenant, model string) uint64 {
 	return h ^ h>>32
 }
 
-// Said is what an origin states with an answer. The zero value states nothing.
+// Said holds the rate limit and load information in an origin's response. The zero value means that
+// there was none.
 type Said struct {
 	Requests, Tokens Quota
 	RetryAfter       time.Duration
-	// Utilization is that of an ORCA load report, with One for full load. [ReadHeaders] leaves
-	// it to the caller, who knows which figure of the report counts.
+	// Utilization comes from an ORCA load report, with One for full load. [ReadHeaders] does not
+	// set it, because only the caller knows which metric of the report to use.
 	Utilization int64
 }
 
 // Quota is one of the origin's own limits.
 type Quota struct {
-	// Known says that Remaining was stated. The other figures are 0 if they were not.
+	// Known means that the response included Remaining. Other fields are 0 if the response omitted
+	// them.
 	Known            bool
 	Limit, Remaining int64
-	// Reset is the time until all of Limit is back.
+	// Reset is the time until the quota is back at Limit.
 	Reset time.Duration
-	// Fixed says that nothing comes back before Reset. Window is then the time between resets.
+	// Fixed means that the quota is a fixed window, which does not refill before Reset. Window is
+	// then the time between resets.
 	Fixed  bool
 	Window time.Duration
 }

@@ -2,53 +2,60 @@ package adapt
 
 import "time"
 
-// Latency alone does not show a queue: a path gets longer, or the requests get harder. What shows
-// it is that sending less makes answers faster. So the baseline rises only by what is measured
-// while the origin has room, and cannot creep up under lasting overload.
+// High latency alone does not prove a queue: the network path may be longer, or the requests more
+// expensive. A queue shows in that sending less lowers the latency. So the baseline latency rises
+// only from measurements taken while the origin has spare capacity, and cannot creep up under
+// sustained overload.
 const (
 	calm     = iota // no queue is known
-	trying          // latency is high but steady: does it fall with less traffic?
+	trying          // latency is high but steady; the rate is lowered to test whether latency falls
 	draining        // less is sent than the origin can serve, until its queue is gone
 	holding         // the rate is kept where a queue begins
 	phases
 )
 
 const (
-	// A delay below slack is never a queue: scheduling and garbage collection cause as much.
+	// A delay below slack never counts as a queue, because scheduling and garbage collection cause
+	// that much.
 	slack = 20 * time.Millisecond
-	// A longer path or a pause looks like a growing queue for two steps.
+	// A queue must grow for risingSteps steps, because a longer network path or a pause looks like
+	// a growing queue for two.
 	risingSteps = 3
-	// A latency that is high for suspectSteps is tried. If it was no queue, none is tried for
-	// minTrust, or for thirty times as long as the trial took.
+	// If latency is high for suspectSteps steps, the rate is lowered as a trial. If that finds no
+	// queue, there is no further trial for minTrust, or for thirty times the trial's duration if
+	// that is longer.
 	suspectSteps, minTrust = 4, 3 * time.Minute
-	// trialRate and drainRate are fractions of what the origin served. A long queue is drained
-	// faster, down to minDrain.
+	// trialRate and drainRate are fractions of the rate that the origin served. A long queue is
+	// drained faster, with a fraction as low as minDrain.
 	trialRate, drainRate, minDrain = 85 * percent, 80 * percent, 20 * percent
-	// After drainSteps, a latency that stays is accepted even if no less is served.
+	// After drainSteps steps of draining, a latency that has not fallen is accepted as normal, even
+	// if throughput has not fallen.
 	drainSteps = 30
-	// holdRate is the fraction of its capacity that an origin gets after a queue.
+	// holdRate is the fraction of its estimated capacity that an origin gets after its queue has
+	// drained.
 	holdRate = 96 * percent
-	// The baseline is measured anew after holdSteps.
+	// After holdSteps steps of holding, the queue is drained again to remeasure the baseline
+	// latency.
 	holdSteps = 90
 )
 
 type queueState struct {
-	phase, steps          int64 // while calm or trying, steps is a time
+	phase, steps          int64 // steps counts the steps in this phase; while calm or trying, it is a duration instead
 	latency, baseline     int64
-	floor, lastMinLatency int64 // the least latency without a queue, and in the last step
-	firstMinLatency       int64 // in the first step of high latency
+	floor, lastMinLatency int64 // the lowest latency without a queue, and the lowest in the last step
+	firstMinLatency       int64 // the lowest latency in the first step with high latency
 	capacity              int64 // the rate served while there was a queue
 	rising                int64 // consecutive steps in which a queue seemed to grow
 	highSteps             int64 // consecutive steps of high latency
 	trusted               int64 // the time until the next trial
-	suspect               int64 // the latency that began a trial or a drain; 0 if a queue is proven
-	before                int64 // the factor when it became suspect
+	suspect               int64 // the latency that triggered a trial or a drain; 0 if a queue is proven
+	before                int64 // the factor when latency became high
 	lastServed            int64
 }
 
 func (e *Estimator) enter(phase int64) { e.phase, e.steps, e.rising, e.highSteps = phase, 0, 0, 0 }
 
-// tolerated returns the delay above the baseline from which latency is high.
+// tolerated returns the delay above the baseline at which latency counts as high.
 func (e *Estimator) tolerated(s *step) time.Duration {
 	baseline := duration(e.baseline)
 	if s.Latency > baseline+baseline/8 {
@@ -66,7 +73,7 @@ func (e *Estimator) queueRule(s *step) (p proposal) {
 	}
 	if e.baseline == 0 {
 		e.baseline, e.floor = s.latency().Microseconds(), s.fastestLatency().Microseconds()
-		if s.Latency > 0 && s.latency() > s.Latency { // the queue may be older than this estimator
+		if s.Latency > 0 && s.latency() > s.Latency { // the queue may have formed before this estimator started
 			e.baseline, e.floor = s.Latency.Microseconds()/2, 0
 		}
 	}
@@ -91,16 +98,16 @@ func (s *Sums) fastestLatency() time.Duration {
 	return latencyAt(s.minLatency)
 }
 
-// high reports whether latency is high beyond chance. A queue delays the fastest answers too,
-// which requests that are slow by nature do not.
+// high reports whether latency is significantly above the baseline. It also requires that the
+// fastest responses are delayed: a queue does that, but inherently slow requests do not.
 func (e *Estimator) high(s *step) bool {
 	floor, tolerated := duration(e.floor), e.tolerated(s)
 	atLeast, _ := s.bounds()
 	return atLeast > duration(e.baseline)+tolerated && s.fastestLatency() > floor+max(min(floor, tolerated), slack, s.slack)/2
 }
 
-// rose counts the consecutive steps in which a queue seems to grow: more goes in than comes out,
-// no more comes out than before, and even the fastest answers get slower.
+// rose counts the consecutive steps in which a queue seems to grow: more requests are accepted than
+// served, throughput has not risen, and even the fastest responses get slower.
 func (e *Estimator) rose(s *step) int64 {
 	short := One - min(ratio(s.served, s.accepted), One)
 	level := e.rising == 0 || s.served < e.lastServed+e.lastServed/8+2*s.chance()
@@ -111,7 +118,7 @@ func (e *Estimator) rose(s *step) int64 {
 	return e.rising
 }
 
-// chance returns by how much chance usually moves the rate served.
+// chance returns the typical random variation of the served rate.
 func (s *step) chance() int64 { return s.served / max(isqrt(s.counts[served]), 1) }
 
 func (e *Estimator) watch(s *step) proposal {
@@ -122,14 +129,15 @@ func (e *Estimator) watch(s *step) proposal {
 		return proposal{}
 	}
 	e.before, e.suspect, e.growth = e.factor(s.Settings), min(e.latency, s.latency().Microseconds()), 0
-	// When traffic falls, the slow answers of the past are left over.
+	// When traffic falls, the remaining responses are the slow ones from earlier steps, so they are
+	// no sign of a queue.
 	if e.highSteps, e.steps = e.highSteps+1, min(e.steps+s.length.Microseconds(), maxField); s.accepted < s.served-s.served/8-s.chance() {
 		e.highSteps, e.steps = 0, 0
 	}
 	if e.highSteps <= 1 {
 		e.firstMinLatency = s.fastestLatency().Microseconds()
 	}
-	// One hurried step is too short to show anything, so they are judged together.
+	// A single shortened step has too little data, so compare with the first step of high latency.
 	hurried := s.hurry && e.highSteps >= risingSteps && s.fastestLatency() > duration(e.firstMinLatency)+max(duration(e.steps)/25, slack)
 	switch rising := e.rose(s); {
 	case rising >= risingSteps && !s.hurry || hurried:
@@ -142,8 +150,8 @@ func (e *Estimator) watch(s *step) proposal {
 	return proposal{}
 }
 
-// updateBaseline moves the baseline down quickly. It moves up slowly, and only while the fastest answers
-// show that nothing waits.
+// updateBaseline lowers the baseline latency quickly. It raises the baseline slowly, and only while
+// the fastest responses show that there is no queue.
 func (e *Estimator) updateBaseline(s *step) {
 	latency, minLatency := s.latency().Microseconds(), s.fastestLatency().Microseconds()
 	switch {
@@ -156,7 +164,8 @@ func (e *Estimator) updateBaseline(s *step) {
 	}
 }
 
-// try sends less for two latencies and two steps. Only then can the answers show the effect.
+// try lowers the rate for two latencies and two steps, which is how long the responses need to show
+// the effect.
 func (e *Estimator) try(s *step) proposal {
 	suspect := duration(e.suspect)
 	e.steps = min(e.steps+s.length.Microseconds(), maxField)
@@ -170,7 +179,8 @@ func (e *Estimator) try(s *step) proposal {
 	return e.acceptLatency(s, 30*tried)
 }
 
-// acceptLatency accepts the latency as natural, and returns to the rate before it was doubted.
+// acceptLatency makes the current latency the new baseline, and restores the rate from before the
+// latency became high.
 func (e *Estimator) acceptLatency(s *step, trust time.Duration) proposal {
 	e.enter(calm)
 	e.baseline, e.floor, e.trusted = s.latency().Microseconds(), s.fastestLatency().Microseconds(), min(max(trust, minTrust).Microseconds(), maxField)
@@ -190,8 +200,8 @@ func (e *Estimator) drainage(s *step) proposal {
 	return proposal{clamp(e.capacity-e.excess(s)/2, Scale(e.capacity, minDrain), Scale(e.capacity, drainRate)), Queueing}
 }
 
-// excess returns the rate that would serve the waiting requests in one step. They are known from
-// those in flight, by Little's law, long before their latencies are.
+// excess returns the rate that would serve the queued requests in one step. Little's law gives
+// their number from the requests in flight, long before their latencies are known.
 func (e *Estimator) excess(s *step) int64 {
 	length := max(s.length, shortestStep)
 	all := Scale(perSecond(s.inFlight, length), s.weight)
@@ -203,13 +213,14 @@ func (e *Estimator) drain(s *step) proposal {
 	chance, last := s.chance(), duration(e.latency)
 	switch {
 	case e.high(s) && s.fastestLatency() > duration(e.lastMinLatency)+s.length/10:
-		// These answers waited longer than the last, so the origin was busy all the time.
+		// These responses waited longer than those of the last step, so the origin was saturated
+		// and its throughput is its capacity.
 		e.capacity = min((e.capacity+s.served)/2, s.served+chance, maxField)
-	case s.served > s.accepted+max(2*chance, s.served/8): // it works off its queue as fast as it can
+	case s.served > s.accepted+max(2*chance, s.served/8): // the origin is working off its queue at full speed
 		if s.served > e.capacity-2*chance && s.latency() > duration(e.baseline)+e.tolerated(s) {
 			e.capacity = min((e.capacity+s.served)/2, maxField)
 		}
-	case e.high(s) && s.served > e.capacity-e.capacity/10 && e.steps <= drainSteps: // nothing shows that it has room
+	case e.high(s) && s.served > e.capacity-e.capacity/10 && e.steps <= drainSteps: // no sign of spare capacity yet, so keep draining
 	case e.steps > 1 && s.latency() > last-min(max(last/8, slack/4), s.length/10) || s.latency() < duration(e.baseline)+e.tolerated(s)/8:
 		if suspect := duration(e.suspect); suspect > 0 && s.latency() > suspect-suspect/8 {
 			return e.acceptLatency(s, 0)
@@ -222,7 +233,7 @@ func (e *Estimator) drain(s *step) proposal {
 	return e.drainage(s)
 }
 
-// hold keeps the delay between a third and a half of what is tolerated.
+// hold keeps the queueing delay between a third and a half of the tolerated delay.
 func (e *Estimator) hold(s *step) proposal {
 	e.steps++
 	atLeast, _ := s.bounds()
@@ -241,7 +252,7 @@ func (e *Estimator) hold(s *step) proposal {
 		e.capacity = min((s.served+e.lastServed)/2, maxField)
 		return e.beginDrain(s)
 	case atLeast > duration(e.baseline)+tolerated/2:
-		// The origin is busy all the time, so it serves what it can.
+		// The origin is saturated, so its throughput is its capacity.
 		weight := ratio(int64(min(s.length, time.Second)), int64(3*time.Second))
 		e.capacity = min(Scale(e.capacity, One-weight)+Scale(s.served, weight), maxField)
 		return proposal{max(Scale(e.capacity, holdRate+2*percent)-e.excess(s)/3, e.capacity/2), Queueing}

@@ -3,27 +3,30 @@ package adapt
 import "time"
 
 const (
-	// After each refusal, the next sampled served requests are looked at. So a request counts as
-	// spared only if it was served while others were refused, and not after a window's reset.
+	// After each 429, the next sampled served requests are recorded. So a request counts as spared
+	// only if it was served while others were rejected, and not because a window was reset.
 	sampled = 4
-	// A value that was refused is remembered for refusedLasts, and at most maxValues of them.
+	// An attribute value that was rejected is tracked for refusedLasts. At most maxValues values
+	// are tracked per attribute.
 	refusedLasts, maxValues = 5 * time.Minute, 256
-	// fewValues refused values may be all that are refused. More need statistical evidence.
+	// With up to fewValues rejected values, other values are assumed to be unaffected. With more,
+	// that needs statistical evidence.
 	fewValues = 4
-	// Other values matter if the attribute changes in one of minorityOf requests.
+	// An attribute counts as varying if it changes in at least one of minorityOf requests.
 	minorityOf = 100
-	// requestUnit is one request in the counts that fade.
+	// requestUnit is the fixed-point value of one request in the decaying counters.
 	requestUnit = 256
 )
 
-// Refusals tells whether an origin's 429s come from the quotas of some callers, models or routes
-// only. It looks at each attribute of a [Scope] by itself, and asks whether requests with values
-// that were never refused go on being served. Under a quota for everybody they are refused as
-// often as the others.
+// Refusals detects whether an origin's 429s come from quotas that apply to only some callers,
+// models or routes. For each attribute of a [Scope], it checks whether requests with values that
+// were never rejected continue to be served. Under a quota for all traffic, they would be rejected
+// as often as the others.
 //
-// The zero value is ready. It is not safe for concurrent use.
+// The zero value is ready to use. It is not safe for concurrent use.
 type Refusals struct {
-	// requests counts all that were noted, and changes those that differed from the one before.
+	// previous is the last request's scope. requests is a decaying count of all requests, and
+	// changes counts, by attribute, those that differed from their predecessor.
 	previous Scope
 	requests int64
 	changes  [attributes]int64
@@ -32,18 +35,19 @@ type Refusals struct {
 	episode *episode // nil unless a request was refused within refusedLasts
 }
 
-// episode is what has happened since refusals began.
+// episode holds the statistics since the origin began to send 429s.
 type episode struct {
 	began, last, faded int64
 	toSample           int
 	attributes         [attributes]attribute
 }
 
-// attribute divides the values of one attribute into the refused and the spared ones.
+// attribute divides the values of one request attribute into those that were rejected and those
+// that were always served (spared).
 type attribute struct {
 	refusedAt map[uint32]int64
 	servedOf  map[uint32]int64 // each spared value's part of spared.served
-	// Each request counts by what was known of its value before its answer.
+	// A request is counted under the category that its value had before the response.
 	refused, spared struct{ served, throttled int64 }
 }
 
@@ -58,18 +62,19 @@ func (r *Refusals) Served(now int64, s *Scope) {
 	}
 }
 
-// Sampling reports whether the next served request is evidence. A caller that has to compute a
-// scope only for [Refusals.Served] may leave out the other requests.
+// Sampling reports whether the next served request will be used as evidence. A caller that computes
+// a scope only for [Refusals.Served] may skip that call while Sampling is false.
 func (r *Refusals) Sampling() bool { return r.episode != nil && r.episode.toSample > 0 }
 
-// Refused notes a 429, and reports whether it is about some requests only.
+// Refused records a 429, and reports whether the quota behind it applies to only some requests.
 func (r *Refusals) Refused(now int64, s *Scope) (partial bool) {
 	if r.note(now, s); r.episode == nil {
 		r.episode = &episode{began: now, faded: now}
 	}
 	e := r.episode
 	e.last, e.toSample = now, sampled
-	// Evidence fades only while there are refusals, so it still stands when the next window is spent.
+	// Evidence decays only while 429s arrive, so it is still available when the origin's next
+	// window is exhausted.
 	due := time.Duration(now-e.faded) >= time.Second
 	if due {
 		e.faded = now
@@ -85,8 +90,8 @@ func (r *Refusals) Refused(now int64, s *Scope) (partial bool) {
 	return partial
 }
 
-// Untried reports whether a request differs from all that were refused, in an attribute of which
-// few values were.
+// Untried reports whether a request differs from all rejected requests in some attribute that has
+// only a few rejected values.
 func (r *Refusals) Untried(s *Scope) bool {
 	for i := 0; r.episode != nil && i < attributes; i++ {
 		refused := r.episode.attributes[i].refusedAt
@@ -133,7 +138,7 @@ func (r *Refusals) varies(attribute int) bool {
 	return r.changes[attribute] > 0 && minorityOf*r.changes[attribute] >= r.requests
 }
 
-// alike reports whether the recent requests cannot be told apart.
+// alike reports whether the recent requests have (nearly) identical attributes.
 func (r *Refusals) alike() bool {
 	for i := range attributes {
 		if r.varies(i) {
@@ -164,14 +169,16 @@ func (a *attribute) refuse(now int64, value uint32) {
 		a.refused.throttled += requestUnit
 		return
 	}
-	// That this value was served before no longer shows that anybody is spared.
+	// This value has now been rejected, so its earlier served requests are not evidence that any
+	// value is spared.
 	a.spared.served, a.spared.throttled = max(0, a.spared.served-a.servedOf[value]), a.spared.throttled+requestUnit
 	if delete(a.servedOf, value); len(a.refusedAt) < maxValues {
 		a.refusedAt[value] = now
 	}
 }
 
-// sparesOthers reports whether the spared values have had far fewer refusals than would be their part.
+// sparesOthers reports whether the spared values have had far fewer 429s than a common quota would
+// cause.
 func (a *attribute) sparesOthers() bool {
 	due := Scale(a.spared.served+a.spared.throttled, ratio(a.refused.throttled, a.refused.served+a.refused.throttled))
 	return due >= 5*requestUnit+3*a.spared.throttled

@@ -7,33 +7,35 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// Report is what a node tells its peers about one origin. Its counts are totals since the node
-// started, so a lost report loses nothing.
+// Report is a node's gossiped state for one origin. Its counts are totals since the node started,
+// so the next report makes up for a lost one.
 type Report struct {
 	incarnation int64 // differs after a restart
-	clock       int64 // milliseconds since then
+	clock       int64 // milliseconds since the follower started
 
 	counts     counts
 	inFlight   int64
-	minLatency int64 // the level of the least recent latency, or 0
+	minLatency int64 // level (logarithm) of the lowest recent latency, or 0
 	callers    callers
-	// partial is 1 while the node knows that the stated quotas are not for all traffic. A node with
-	// few requests would take long to find that out by itself.
+	// partial is 1 while the node has evidence that the quotas in the origin's headers do not apply
+	// to all traffic. It is shared because a node with few requests would take long to detect that.
 	partial int64
 
 	decision decision
-	age      int64 // of the decision, in milliseconds
+	age      int64 // age of the decision, in milliseconds
 }
 
-// decision is the result of one step, whichever node took it.
+// decision is the result of one estimator step, computed by any node.
 type decision struct {
 	step int64
-	// Of two nodes that took the same step, the one that saw more answers is followed.
+	// If two nodes computed the same step, the one that saw more responses wins, and then the
+	// higher author.
 	responses, author int64
 	estimator         Estimator
 }
 
-// reportFields bounds the numbers in a report, with room for a later release to add some.
+// reportFields is the maximum number of fields in a report. It leaves space for a later release to
+// add some.
 const reportFields = 126
 
 // fields lists a report's numbers in their order on the wire. New ones go at the end.
@@ -49,15 +51,15 @@ func (r *Report) fields(counts *[counters]int64, dst []*int64) []*int64 {
 	return append(d.estimator.fields(dst), &r.partial)
 }
 
-// Append encodes the report: the count of its numbers, and then for each seven of them a byte
-// that marks those that are not 0, which follow it as varints.
+// Append encodes the report. The first byte is the number of fields. Each group of seven fields
+// then has a bitmap byte that marks the nonzero ones, followed by those fields as varints.
 func (r Report) Append(dst []byte) []byte {
 	var counts [counters]int64
 	for i, n := range r.counts {
 		counts[i] = int64(n)
 	}
 	if r.callers[0].throttled == 0 && r.decision.estimator.throttled == 0 {
-		r.callers = callers{} // nobody asks who is throttled
+		r.callers = callers{} // the per-caller counters matter only during throttling
 	}
 	fields := r.fields(&counts, make([]*int64, 0, reportFields))
 	dst = append(dst, byte(len(fields)))
@@ -77,7 +79,8 @@ func (r Report) Append(dst []byte) []byte {
 // maxField bounds the numbers of a report, so that those of a thousand nodes can be added.
 const maxField = 1 << 52
 
-// maxAt bounds the number at a place in fields. Counts may be larger, since their sums saturate.
+// maxAt returns the maximum value of field i. Counters may exceed maxField, since their sums
+// saturate.
 func maxAt(i int) int64 {
 	const firstCount = 8
 	if i >= firstCount && i < firstCount+counters {

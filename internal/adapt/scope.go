@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The attributes of a [Scope]. Headers and query parameters are spread over the places from
-// firstField on by their names, so that one which differs in every request hides few others.
+// The attributes of a [Scope]. Headers and query parameters are hashed by name into the slots from
+// firstField on, so that one which differs in every request masks few others.
 const (
 	byTenant = iota
 	byKey
@@ -24,26 +24,27 @@ const (
 // The zero value is that of a request about which nothing is known.
 type Scope [attributes]uint32
 
-// Request is what is known of a request. Any field may be empty.
+// Request holds the attributes of a request from which its [Scope] is computed. Any field may be
+// empty.
 type Request struct {
 	Tenant, Key, Model string
 	Client             netip.Addr
 	Method, Host       string
 	Path, Query        string
-	Header             map[string][]string // in the spelling of an http.Header
+	Header             map[string][]string // with the canonical keys of http.Header
 }
 
-// Scope hashes the request's attributes, alike on all nodes.
+// Scope hashes the request's attributes. The result is the same on all nodes.
 func (r *Request) Scope() (s Scope) {
 	address := r.Client.As16()
 	if r.Client.Is6() {
-		clear(address[8:]) // a site has all of these
+		clear(address[8:]) // one site owns an entire /64
 	}
 	s[byTenant], s[byKey], s[byModel] = hash(0, r.Tenant), hash(0, r.Key), hash(0, r.Model)
 	s[byClient], s[byPath] = hash(0, string(address[:])), hash(0, r.Path)
 	s[byRoute] = hash(hash(0, r.Method), r.Host)
 	for segment := range strings.SplitSeq(r.Path, "/") {
-		if !strings.ContainsAny(segment, "0123456789") { // or it probably names an object
+		if !strings.ContainsAny(segment, "0123456789") { // a segment with digits is probably an object id
 			s[byRoute] = hash(s[byRoute], segment)
 		}
 	}
@@ -60,7 +61,8 @@ func (r *Request) Scope() (s Scope) {
 	return s
 }
 
-// addField gives the same result in any order of the fields.
+// addField adds a header or query parameter to the scope. The result does not depend on the order
+// of the calls.
 func (s *Scope) addField(name, value string) {
 	h := hash(0, name)
 	place := firstField + h%(attributes-firstField)
@@ -77,7 +79,8 @@ func (s *Scope) addField(name, value string) {
 	s[place] += hash(h, value)
 }
 
-// namesNoCaller reports whether a header describes the message, the moment or the attempt.
+// namesNoCaller reports whether a header describes the message, the time or the attempt, and so
+// cannot identify a caller.
 func namesNoCaller(name string) bool {
 	for word := range strings.SplitSeq(name, "-") {
 		switch word {

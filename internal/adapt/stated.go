@@ -3,23 +3,24 @@ package adapt
 import "time"
 
 const (
-	// A bucket that is fullAbove full holds nothing back.
+	// An origin's bucket that is at least fullAbove full does not limit the rate.
 	fullAbove = 85 * percent
-	// A bucket is led to its reserve within statedSteps steps. The reserve is reserveSteps steps
-	// of traffic, and at most half of the bucket.
+	// The rate is chosen so that the origin's bucket reaches its reserve within statedSteps steps.
+	// The reserve is reserveSteps steps of traffic, and at most half of the bucket.
 	statedSteps, reserveSteps = 5, 3
-	// paceMargin is left unused of a window.
+	// paceMargin is the fraction of a fixed window's quota that is left unused.
 	paceMargin = percent
 	// fullLoad is the utilization that an origin with load reports is held at.
 	fullLoad = 95 * percent
 )
 
 type headerState struct {
-	left int64 // in the origin's bucket in the last step, plus 1; 0 if unknown
-	took int64 // the rate that was served then
+	left int64 // the remainder of the origin's bucket in the last step, plus 1; 0 if unknown
+	took int64 // the rate served in the last step
 }
 
-// headerRule follows rate limit headers, so that the origin need not refuse.
+// headerRule proposes a rate from the origin's rate limit headers, so that the origin need not
+// reject requests.
 func (e *Estimator) headerRule(s *step) proposal {
 	rate, ok := e.bucketRate(s)
 	if 2*s.counts[paced] > s.responses() && s.counts[paced] > 0 {
@@ -31,9 +32,10 @@ func (e *Estimator) headerRule(s *step) proposal {
 	return proposal{rate, Stated}
 }
 
-// bucketRate returns what flows into the origin's bucket for us, and a part of what it has above
-// its reserve. The inflow is what we took plus what the bucket gained. It is measured and not read
-// from the headers, because others may use the same key, and several keys may serve one budget.
+// bucketRate returns the refill rate of the origin's bucket that is available to this cluster, plus
+// a part of the tokens above its reserve. The refill rate is our consumption plus the bucket's
+// gain. It is measured rather than read from the headers, because other clients may use the same
+// API key, and several keys may serve one budget.
 func (e *Estimator) bucketRate(s *step) (rate int64, ok bool) {
 	before, took := e.left-1, e.took
 	e.headerState = headerState{}
@@ -46,13 +48,14 @@ func (e *Estimator) bucketRate(s *step) (rate int64, ok bool) {
 		return 0, false
 	}
 	inflow := max(0, (s.served+took)/2+perSecond(remaining-before, (s.length+e.lastLength())/2))
-	// The news is one latency old.
+	// The headers describe the bucket as it was one latency ago.
 	lag := s.length + s.latency()
 	reserve := min(mulDiv(inflow, reserveSteps*int64(lag), One*int64(time.Second)), limit/2)
 	return max(0, inflow+perSecond(remaining-reserve, statedSteps*lag)), true
 }
 
-// loadRule follows load reports half of the way, because they are averages over some time.
+// loadRule proposes a rate from the origin's load reports. It corrects only half of the error per
+// step, because the reports are moving averages.
 func loadRule(s *step) proposal {
 	u := mulDiv(s.mean(load, loads), 1000, 1)
 	if u < fullLoad-10*percent || u <= fullLoad && s.rate >= s.Limit {

@@ -2,20 +2,20 @@ package adapt
 
 import "time"
 
-// Sums are what all nodes saw of an origin in one step.
+// Sums holds the observations of all nodes for one origin during one step.
 type Sums struct {
 	length time.Duration
 	counts [counters]int64
-	// These rates add up each node's counts over its own clock, so a late row does not bend them.
-	// They are of requests, whatever their cost.
+	// These rates are sums of each node's counts divided by its own elapsed time, so a delayed
+	// report does not distort them. They count requests, regardless of cost.
 	sent, served, throttled, admitted int64
 	inFlight                          int64
-	minLatency                        int64 // a level, or 0
+	minLatency                        int64 // level (logarithm) of the lowest latency, or 0
 	callers                           callers
-	partial                           bool // of any node
+	partial                           bool // set if any node's report has it set
 }
 
-// add counts what a node saw between two of its reports.
+// add adds the difference between two reports of one node.
 func (s *Sums) add(from, to *Report) {
 	var d [counters]int64
 	for i := range d {
@@ -24,7 +24,8 @@ func (s *Sums) add(from, to *Report) {
 		}
 		s.counts[i] = min(s.counts[i]+d[i], maxValue)
 	}
-	// A node that has just joined has too short a past to have a rate.
+	// Use at least half of the step's length, because a node that has just joined has too little
+	// history for a rate.
 	length := max(millis(to.clock-from.clock), s.length/2)
 	grow := func(sum *int64, n int64) { *sum = min(*sum+n, maxValue) }
 	grow(&s.sent, perSecond(d[begun], length))
@@ -41,10 +42,10 @@ func (s *Sums) add(from, to *Report) {
 
 func (s *Sums) responses() int64 { return s.counts[served] + s.counts[throttled] }
 
-// mean returns the mean of one counter over another, or 0.
+// mean returns the counter sum divided by the counter count, or by 1 if that is 0.
 func (s *Sums) mean(sum, count int) int64 { return s.counts[sum] / max(s.counts[count], 1) }
 
-// latency returns the typical latency, or 0 without answers.
+// latency returns the typical latency, or 0 if no request was served.
 func (s *Sums) latency() time.Duration {
 	if s.counts[served] == 0 {
 		return 0
@@ -52,7 +53,8 @@ func (s *Sums) latency() time.Duration {
 	return latencyAt(s.mean(levels, served))
 }
 
-// bounds returns where the typical latency lies, unless chance is three standard errors off.
+// bounds returns a confidence interval for the typical latency, of three standard errors on each
+// side.
 func (s *Sums) bounds() (atLeast, atMost time.Duration) {
 	n := s.counts[served]
 	if n < 3 {

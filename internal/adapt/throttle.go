@@ -3,29 +3,35 @@ package adapt
 import "time"
 
 const (
-	// The first cut needs minThrottles that are above throttleAbove of all requests.
+	// The first reduction of the rate requires minThrottles throttled requests, which must be more
+	// than the fraction throttleAbove of all requests.
 	minThrottles, throttleAbove = 3, percent
-	// The rate stays overshoot above what the origin accepts. The few refusals that follow show
-	// that its limit is still there. Below that limit the origin would save up, and the next
-	// probe would go far too high before it was refused.
+	// The rate stays above the origin's accepted rate by the fraction overshoot. The few resulting
+	// rejections show that the origin's limit still exists. Below that limit the origin's bucket
+	// would fill, and the next probe would overshoot badly before it was rejected.
 	overshoot = percent / 2
-	// A rate that is not used falls by the part refused, and to unusedCut of that.
+	// If less than half of the rate is used, the rate is reduced by the throttled fraction, and
+	// then multiplied by unusedCut.
 	unusedCut = 80 * percent
-	// Refusals that sending less does not cure are ignored up to maxBackground of all requests.
+	// Rejections that persist at a lower rate are ignored as background, up to the fraction
+	// maxBackground of all requests.
 	maxBackground = 25 * percent
-	// A Retry-After is about everybody if pauseAbove of all requests are refused.
+	// A Retry-After pauses all traffic only if at least the fraction pauseAbove of all requests is
+	// throttled.
 	pauseAbove = 90 * percent
 )
 
 type throttleState struct {
-	throttled        int64 // the fraction in the last step
-	pendingThrottles int64 // refusals in consecutive steps that were too few to act on
-	accepted         int64 // the rate, averaged over the recent steps; 0 if unknown
-	// background is the fraction that is refused at any rate. To find it, a run of cuts keeps a rate
-	// that the origin has accepted, how often it refused well below that, and the mean fraction.
+	throttled        int64 // the throttled fraction in the last step
+	pendingThrottles int64 // throttled requests in consecutive steps that were too few to act on
+	accepted         int64 // the rate that the origin accepted, averaged over recent steps; 0 if unknown
+	// background is the fraction of requests that is rejected at any rate. To detect it during a
+	// run of reductions, runAccepted holds a rate that the origin has accepted, runFalls counts how
+	// often it still rejected requests well below that rate, and runThrottled is the mean throttled
+	// fraction.
 	background, runAccepted, runFalls, runThrottled int64
 
-	pause, resume int64 // the time left, and the factor after it
+	pause, resume int64 // the remaining pause, and the factor to resume with
 	unpaused      int64 // the time until the next pause may begin
 }
 
@@ -69,10 +75,11 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 	return proposal{Scale(min(e.accepted, s.rate), One+overshoot), Throttling}
 }
 
-// acceptedBefore returns the rate that the origin accepted in the last step, if that step may distort
-// this one, and otherwise 0. A step with many refusals may have spent the origin's window early, so that
-// the next gets far less than the origin takes. A low rate would need half a minute to recover from
-// that. At a high one recovery is faster, and waiting for a second step would cost many refusals.
+// acceptedBefore returns the rate that the origin accepted in the last step if that step may
+// distort this one, and otherwise 0. A step with many rejections may have used up the origin's
+// window early, so that the next step shows far less than the origin's capacity. A low rate would
+// need half a minute to recover from that. A high rate recovers faster, and waiting for a second
+// step would cause many rejections.
 func (e *Estimator) acceptedBefore(requests int64) int64 {
 	const lowRate = 100 // requests in a step
 	if e.throttled > maxBackground && requests < lowRate {
@@ -81,22 +88,25 @@ func (e *Estimator) acceptedBefore(requests int64) int64 {
 	return 0
 }
 
-// average takes in the rate that the origin accepted in a step with so many requests. Chance, a
-// pause of the machine and the edges of the origin's windows all move that rate, so it is followed
-// at once only if it has changed much and many were refused. For a fall, the rate before must be low too.
+// average updates e.accepted with the rate that the origin accepted in a step with the given number
+// of requests. That rate is noisy, because of chance, process pauses and the boundaries of the
+// origin's windows. So it replaces the average only after a large change. For a fall, many requests
+// must have been rejected, and the previous step's rate (before) must be low too.
 func (e *Estimator) average(accepted, requests, before int64) {
 	far := Scale(e.accepted, max(25*percent, 2*One/max(isqrt(requests), 1)))
 	if e.accepted == 0 || accepted > e.accepted+2*far || max(accepted, before) < e.accepted-min(far, e.accepted/2) && e.throttled > 25*percent {
 		e.accepted = accepted
 		return
 	}
-	// The origin takes no less than the refusals explain: the rest was not asked of it.
+	// Limit the fall to what the rejections explain. Any further fall only means that fewer
+	// requests were sent.
 	accepted = max(accepted, Scale(e.accepted, One-3*e.throttled-2*overshoot))
 	weight := clamp(ratio(requests, requests+200), One/8, One/3)
 	e.accepted = Scale(e.accepted, One-weight) + Scale(accepted, weight)
 }
 
-// beyondBackground returns how many of n refusals the background cannot explain.
+// beyondBackground returns how many of n throttled requests exceed the expected background
+// rejections.
 func (e *Estimator) beyondBackground(n, all int64) int64 {
 	if e.background == 0 {
 		return n
@@ -105,14 +115,14 @@ func (e *Estimator) beyondBackground(n, all int64) int64 {
 	switch {
 	case n == 0 || n < expected-2*isqrt(expected):
 		e.background = e.background * 15 / 16
-	case e.cut > 0: // a real limit must not hide behind it for ever
+	case e.cut > 0: // decay slowly, so that a real limit is not mistaken for background forever
 		e.background = e.background * 63 / 64
 	}
 	return n - (expected + 4*isqrt(expected) + 2)
 }
 
-// isBackground reports whether the origin has twice in a row gone on refusing, well below a rate that
-// it had accepted. To follow such refusals would lead down to the minimum.
+// isBackground reports whether the origin has, twice in a row, kept rejecting requests well below a
+// rate that it had accepted. Reacting to such rejections would lower the rate to the minimum.
 func (e *Estimator) isBackground(s *step) bool {
 	accepted := min(s.accepted, s.rate, maxField)
 	if e.runAccepted == 0 || e.throttled > maxBackground {
@@ -131,7 +141,7 @@ func (e *Estimator) isBackground(s *step) bool {
 	return false
 }
 
-// pauseRule stops all traffic while a Retry-After lasts.
+// pauseRule stops all traffic for the duration of a Retry-After.
 func (e *Estimator) pauseRule(s *step) (proposal, bool) {
 	if e.pause > 0 {
 		if e.pause = max(0, e.pause-s.length.Microseconds()); e.pause > 0 {

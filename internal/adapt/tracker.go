@@ -3,48 +3,55 @@ package adapt
 import "time"
 
 const (
-	// While a queue seems to begin, a tracker takes a step as soon as it has hurryResponses.
+	// While a queue seems to be forming, a tracker computes a step as soon as it has hurryResponses
+	// responses.
 	hurryResponses = 8
-	// trackTrialDelay lets traffic move away from a slow link before its latency is tried.
+	// trackTrialDelay gives steering time to move traffic away from a slow link before the rate is
+	// lowered as a trial.
 	trackTrialDelay = 10 * time.Second
-	// trackGrowth is the most that a step adds. Traffic follows a backend's rate only loosely.
+	// trackGrowth is a tracker's maximum growth per step. It is small because traffic follows a
+	// backend's estimated rate only loosely.
 	trackGrowth = 5 * percent
-	// A tracker reports for reportFor after the last sign of a queue.
+	// A tracker publishes reports for reportFor after the last sign of a queue.
 	reportFor = 2 * time.Second
 )
 
-// Tracker is a [Follower] for one of several backends. It is fed once a tick, and needs no report
-// while the backend is well: each node then takes its own steps, which nobody has to adopt.
+// Tracker is a [Follower] that estimates the capacity of one of several backends. It is updated
+// once per tick. While the backend is healthy, no reports are needed: each node computes its own
+// steps, which no other node has to adopt.
 //
-// It takes no refusal into account. Those of one backend should move traffic, and not lower what
-// all are allowed.
+// A Tracker ignores rejections, because those of one backend should move traffic to other backends,
+// not lower the total rate.
 type Tracker struct {
 	follower    *Follower
-	inFlight    int64 // millionths
-	reportUntil int64 // until when
-	// all and heard add up the loads of the open step.
+	inFlight    int64 // requests in flight, in millionths
+	reportUntil int64 // reports are published until this time
+	// all and reported are the sums of Tally.Load and Tally.Reported over the current step, which
+	// began at opened.
 	all, reported, opened int64
 }
 
-// NewTracker returns a tracker at factor One. life is as for [NewFollower].
+// NewTracker returns a tracker at factor One. incarnation is as for [NewFollower].
 func NewTracker(now int64, incarnation uint64) *Tracker {
 	return &Tracker{follower: NewFollower(now, incarnation, NewObserver(false)), reportUntil: now}
 }
 
-// Tally is what a node saw of a backend in one tick.
+// Tally holds one node's observations of a backend during one tick.
 type Tally struct {
 	Length time.Duration
-	// Timed counts the successful answers, and Least and Sum are of their latencies.
+	// Sent counts requests, Answered all responses, and Timed the successful responses. Least and
+	// Sum are the minimum and the sum of the latencies of the successful responses.
 	Sent, Answered, Timed int64
 	Least, Sum            time.Duration
-	// Load is the rate from all nodes, and Heard that from this one and those whose reports count.
+	// Load is the request rate from all nodes. Reported is the rate from this node and the peers
+	// whose reports are included in the sums.
 	Load, Reported int64
-	// Slack is the delay that the backend may have below its capacity.
+	// Slack is the queueing delay that is normal for the backend below its capacity.
 	Slack time.Duration
 }
 
-// Receive takes in a peer's report. It returns whether the peer's traffic is now in the sums, which
-// takes two reports in a row.
+// Receive records a peer's report. It returns whether the peer's traffic is included in the sums,
+// which requires two consecutive reports.
 func (t *Tracker) Receive(now int64, peer uint64, r Report) (counts bool) {
 	s := t.follower.peers[peer]
 	if counts = s != nil && time.Duration(now-s.receivedAt) < lateAfter; !counts {
@@ -54,7 +61,7 @@ func (t *Tracker) Receive(now int64, peer uint64, r Report) (counts bool) {
 	return counts
 }
 
-// Tick takes in a tick's traffic, and takes a step if one is due.
+// Tick records one tick's traffic, and computes a step if one is due.
 func (t *Tracker) Tick(now int64, y Tally, set Settings) {
 	f, e := t.follower, &t.follower.decision.estimator
 	t.count(y)
@@ -78,7 +85,8 @@ func (t *Tracker) count(y Tally) {
 	o := t.follower.observer
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	// Little's law gives the requests in flight, without a count that every abandoned one would spoil.
+	// Estimate the requests in flight by Little's law. An explicit count would drift with every
+	// abandoned request.
 	t.inFlight += (ratio(int64(y.Sum), int64(y.Length)) - t.inFlight) / 3
 	o.inFlight = t.inFlight / One
 	o.counts[begun] += uint64(y.Sent)
@@ -86,7 +94,7 @@ func (t *Tracker) count(y Tally) {
 	if y.Timed == 0 {
 		return
 	}
-	// The fastest of a few answers lies about two deviations below their mean.
+	// The fastest of a few responses lies about two standard deviations below their mean.
 	mean := level(y.Sum / time.Duration(y.Timed))
 	deviation := (mean - level(y.Least)) / 2
 	o.counts[served] += uint64(y.Timed)
@@ -98,11 +106,11 @@ func (t *Tracker) count(y Tally) {
 	}
 }
 
-// Factor returns the part of the limit that the backend should get at most.
+// Factor returns the maximum fraction of the limit that the backend should receive.
 func (t *Tracker) Factor(set Settings) int64 { return t.follower.decision.estimator.factor(set) }
 
 // Busy reports whether the peers need this node's report.
 func (t *Tracker) Busy(now int64) bool { return now < t.reportUntil }
 
-// Report returns what to tell the peers.
+// Report returns the report to gossip to peers.
 func (t *Tracker) Report() Report { return t.follower.Report() }

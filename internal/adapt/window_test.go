@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// lowestBeforeAWindow plays 50 requests a second of many users, under a limit of 100/s with a bucket for
-// a second. The origin takes 20 in each window of a second. start and phase shift the traffic and the windows.
+// lowestBeforeAWindow simulates 50 requests per second from many users, under a limit of 100/s with
+// a burst of one second, and returns the lowest factor. The origin accepts 20 requests in each
+// one-second window. start and phase shift the traffic and the windows.
 func lowestBeforeAWindow(start, phase time.Duration) (lowest int64) {
 	const gap, tick, perWindow = 20 * time.Millisecond, 200 * time.Millisecond, 20
 	o := NewObserver(false)

@@ -1,4 +1,5 @@
-// Package adapttest lets the tests of a door see what it has reported of an origin.
+// Package adapttest lets the tests of a frontend check the outcomes that it has reported to package
+// adapt.
 package adapttest
 
 import (
@@ -7,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Adapt gives an origin adapt, as the core does. judge returns the state after one step over all
-// that was reported since; call it once.
+// Adapt enables adaptation for an origin, as the core does. step returns the state after one
+// estimator step over all outcomes reported since; call it once.
 func Adapt(o *adapt.Origin) (step func() adapt.State) {
 	observer := adapt.NewObserver(false)
 	o.Observe(observer)
@@ -16,11 +17,12 @@ func Adapt(o *adapt.Origin) (step func() adapt.State) {
 	return func() adapt.State { return f.Tick(int64(time.Minute), adapt.Settings{Limit: adapt.One}) }
 }
 
-// Near reports whether a latency of a state is d, but for its rounding.
+// Near reports whether got is within 10 % of d, which allows for the rounding of latencies in an
+// [adapt.State].
 func Near(got, d time.Duration) bool { return (got - d).Abs() <= d/10 }
 
-// Follow gives an origin adapt, under a limit of so many requests a second. Each call of second
-// lets a second pass, and returns the state then.
+// Follow enables adaptation for an origin, with the given limit in requests per second. Each call
+// of second advances the time by one second, and returns the resulting state.
 func Follow(o *adapt.Origin, limit int64) (second func() adapt.State) {
 	observer := adapt.NewObserver(false)
 	o.Observe(observer)

@@ -1,24 +1,27 @@
-// Package lineage decides which lineage a process belongs to. A lineage is a first epoch and
-// its descendants. The ledger keeps the sum within one lineage; this package keeps it at one
-// lineage for a cluster, and replaces one that has lost its majority.
+// Package lineage decides which lineage a process belongs to. A lineage is a cluster's identity
+// since bootstrap: a first config epoch and its descendants. Package ledger enforces each limit
+// within one lineage, so two lineages could admit it twice. This package keeps a cluster at one
+// lineage, and replaces a lineage that has lost its majority.
 //
-//	founder.go     the first start of "nodes: auto"
-//	merge.go       two lineages meet, and one yields
-//	regroup.go     processes without a majority stop and found a lineage together
-//	witness.go     the record that makes this strict, and outlives all processes
-//	neighbours.go  how processes learn each other's state, whatever their lineages
+//	founder.go     bootstrapping a cluster with "nodes: auto"
+//	majority.go    tracking whether the lineage has a majority
+//	merge.go       when two lineages meet, one yields to the other
+//	regroup.go     processes without a majority stop and bootstrap a new lineage together
+//	witness.go     an external record (Kubernetes) that makes regrouping safe, and survives all processes
+//	neighbours.go  polling the state of peers, whatever their lineages
+//	snapshot.go    the configuration and counts that a lineage passes to its successor
 //
-// A process either runs a core or is stopped. A stopped one admits nothing, and asks its peers
-// for an epoch.
+// A process either runs a core (package core) or is stopped. A stopped process admits nothing, and
+// requests an epoch from its peers.
 //
 // # Driving an agent
 //
-// The shell calls [Agent.Turn] every [Agent.Interval], and passes on greetings
-// ([Agent.Receive]) and the witness's answers ([Agent.OnRead], [Agent.OnSwapped]). While the
-// process is stopped, it fetches an epoch from a running peer whose lineage the agent
-// [Agent.Accepts], and gives it to [Agent.Join]. The agent acts through [Process].
+// The I/O layer calls [Agent.Turn] every [Agent.Interval], and passes on peers' messages
+// ([Agent.Receive]) and the witness's responses ([Agent.OnRead], [Agent.OnSwapped]). While the
+// process is stopped, the I/O layer fetches an epoch from a running peer whose lineage the agent
+// [Agent.Accepts], and passes it to [Agent.Join]. The agent acts through [Process].
 //
-// One goroutine owns an Agent. It is told the time, in nanoseconds of the lease clock.
+// One goroutine owns an Agent. The caller supplies the time, in nanoseconds of the lease clock.
 package lineage
 
 import (
@@ -35,8 +38,8 @@ type Mode uint8
 // The modes.
 const (
 	Refuse  Mode = iota // wait for the missing nodes, or for an operator
-	Regroup             // take the missing nodes for dead
-	Witness             // ask the witness whether they are
+	Regroup             // assume that the missing nodes are dead
+	Witness             // check with the witness whether the missing nodes are dead
 )
 
 // Config configures an agent.
@@ -45,16 +48,16 @@ type Config struct {
 	Mode Mode
 	// Pod is the name under which the witness lists this process.
 	Pod string
-	// Term is that of loans. Wait is longer by the drift margin.
+	// Term is the duration of a loan. Wait is Term plus the margin for clock drift.
 	Term, Wait time.Duration
 	// RemoveAfter is how long a majority may be missing before the processes regroup.
 	RemoveAfter time.Duration
-	// Single says that the process is a cluster of its own, and never yields.
+	// Single means that the process is a cluster of its own, and never yields to another lineage.
 	Single bool
 	// File returns the document of this node's configuration. With automatic membership its
 	// roster is this node alone.
 	File func() *epoch.Document
-	// Random returns numbers that no other process draws.
+	// Random returns random numbers that are unique across processes.
 	Random func() uint64
 }
 
@@ -64,55 +67,56 @@ type Process interface {
 	Core() *core.Core
 	// Stop drops the core, which the agent has retired. It leaves the data directory as it is.
 	Stop(now int64)
-	// Begin makes the core of a new life.
+	// Begin creates the core for a new incarnation.
 	Begin(now int64, s Start) error
-	// Send sends a packet to a peer of any lineage. It may be lost.
+	// Send sends a packet to a peer of any lineage, best effort.
 	Send(peer string, packet []byte)
-	// ReadWitness reads the witness's record, and then its list of pods if asked to. Swap replaces the
-	// record if it still has that version. Exactly one answer must follow each, if only an error.
+	// ReadWitness reads the witness's record and then, if pods is set, its list of pods.
+	// SwapWitness replaces the record if it still has the given version. Each call must be followed
+	// by exactly one call of [Agent.OnRead] or [Agent.OnSwapped], even if it fails.
 	ReadWitness(pods bool)
 	SwapWitness(version string, record []byte)
 }
 
-// Start is what a life begins with.
+// Start holds the initial state of a new incarnation.
 type Start struct {
-	// Record is the epoch, with the names of Directory.
+	// Record is the config epoch. Its node ids refer to Directory.
 	Record    *epoch.Record
 	Directory *ledger.Directory
-	// Stored is this node's memory of that lineage, or nil.
+	// Stored is this node's persisted state in that lineage, or nil.
 	Stored *ledger.Stored
-	// Bootstrap says that this node has had no life in the lineage, which is new.
+	// Bootstrap means that the lineage is new, and this node has never run in it.
 	Bootstrap bool
-	// Above is the highest incarnation of the process's earlier lives.
+	// Above is the highest incarnation that this process has used so far.
 	Above uint64
-	// Inherited is for [core.Usage].
+	// Inherited holds allowance counts from earlier lineages, for [core.Usage].
 	Inherited [][]byte
 }
 
-// Peer is another process that gossip has met lately.
+// Peer is another process that the gossip layer has seen recently.
 type Peer struct {
 	Name, Addr string
-	Lineage    uint64 // as announced; 0 while it is stopped
+	Lineage    uint64 // as the peer announces it; 0 while the peer is stopped
 	HasAgent   bool   // false for a release that has no agent
 }
 
-// Environment is what the shell knows at a turn.
+// Environment is the input that the I/O layer supplies at each turn.
 type Environment struct {
-	WallMillis uint64 // only orders lineages by age
-	Addr       string // of this process
+	WallMillis uint64 // used only to order lineages by age
+	Addr       string // this process's gossip address
 	Peers      []Peer
-	// Services are the addresses of each seed that resolves to several. Such a name stands for
-	// the processes that are alive.
+	// Services holds the addresses of each seed name that resolves to several. Such a name is
+	// assumed to list the running processes.
 	Services [][]string
-	// Founder says that the operator has asked this process to found a cluster.
+	// Founder means that the operator has told this process to bootstrap a cluster.
 	Founder bool
-	// SawPacket says that a packet of some lineage has arrived since the process began.
+	// SawPacket means that a packet of some lineage has arrived since the process started.
 	SawPacket bool
-	// Leaving says that the process is about to end.
+	// Leaving means that the process is shutting down.
 	Leaving bool
 }
 
-// Agent makes the decisions of one process.
+// Agent makes the lineage decisions of one process.
 type Agent struct {
 	cfg        Config
 	process    Process
@@ -127,21 +131,22 @@ type Agent struct {
 	events     Events
 }
 
-// retained is what a stopped process remembers of its last life.
+// retained is the state that a stopped process keeps from its last incarnation.
 type retained struct {
 	state    *ledger.Stored
 	snapshot snapshot
 	document *epoch.Document
-	at       int64 // when it stopped
-	held     bool  // the memory is from disk, and the lineage may have been replaced since
+	at       int64 // when the process stopped
+	held     bool  // the state was loaded from disk, and its lineage may have been replaced since
 }
 
-// New returns the agent of a process that has just started, with the core from its disk or
-// with none.
+// New returns the agent of a process that has just started, either with a core restored from disk
+// or with none.
 func New(now int64, cfg Config, p Process) *Agent {
 	a := &Agent{cfg: cfg, process: p, neighbours: newNeighbours(cfg.Random()), majority: majority{lostAt: now}, founder: founder{since: now}}
-	// Rule "witness-disk". A list is replaced only with all its nodes present, so its disks
-	// are never left behind.
+	// With a witness, a node does not trust its disk until it has seen that lineage running (rule
+	// "witness-disk"). A static node list is exempt: its lineage is replaced only with all nodes
+	// present, so no disk is left with an old lineage.
 	//mutant:witness-disk set false
 	if c := p.Core(); c != nil && cfg.Mode == Witness && c.Document().Auto != nil {
 		a.stop(now)
@@ -153,7 +158,7 @@ func New(now int64, cfg Config, p Process) *Agent {
 // Interval is the time between two turns.
 func (a *Agent) Interval() time.Duration { return a.cfg.Term / 6 }
 
-// Turn asks the peers for their state, and acts on the answers so far.
+// Turn acts on the peers' responses so far, and polls the peers for their state.
 func (a *Agent) Turn(now int64, env Environment) {
 	a.env = env
 	a.neighbours.expire(now - int64(a.cfg.Term))
@@ -167,7 +172,7 @@ func (a *Agent) Turn(now int64, env Environment) {
 	a.pollPeers(now)
 }
 
-// lineage is that of the running core, or 0.
+// lineage returns the lineage of the running core, or 0 if the process is stopped.
 func (a *Agent) lineage() uint64 {
 	if c := a.process.Core(); c != nil {
 		return c.Epoch().Root
@@ -175,7 +180,7 @@ func (a *Agent) lineage() uint64 {
 	return 0
 }
 
-// stop ends the running life, and keeps what a later one may need.
+// stop ends the running incarnation, and retains the state that a later one may need.
 func (a *Agent) stop(now int64) {
 	c := a.process.Core()
 	if c == nil {
@@ -188,7 +193,8 @@ func (a *Agent) stop(now int64) {
 	a.process.Stop(now)
 }
 
-// begin starts a life, which counts all that the last one knew to be spent (rule "counts-follow").
+// begin starts an incarnation. It inherits all allowance counts of the previous incarnation (rule
+// "counts-follow").
 func (a *Agent) begin(now int64, s Start) error {
 	if a.retained.state != nil {
 		//mutant:counts-follow drop
@@ -202,7 +208,7 @@ func (a *Agent) begin(now int64, s Start) error {
 	return nil
 }
 
-// resume continues in the kept lineage, as after a restart with memory.
+// resume continues in the retained lineage, like a restart from persisted state.
 func (a *Agent) resume(now int64) error {
 	dir := ledger.NewDirectory()
 	r, err := epoch.Load(a.retained.state, dir)
@@ -222,7 +228,7 @@ func (a *Agent) Accepts(now int64, lineage uint64) bool {
 		return best.Lineage == lineage
 	}
 	switch {
-	case a.group.pledge != 0: // rule "stop-first": the peer may have stopped since it was heard
+	case a.group.pledge != 0: // rule "stop-first": the peer may have stopped since it last responded
 		return false
 	case a.rival.yielded != 0 && a.rival.yielded == lineage:
 		return true
@@ -230,7 +236,7 @@ func (a *Agent) Accepts(now int64, lineage uint64) bool {
 	return a.retained.state == nil || a.retained.snapshot.Lineage == lineage
 }
 
-// Join begins a life under the epoch of a running peer. It does nothing unless the agent
+// Join starts an incarnation under the epoch of a running peer. It does nothing unless the agent
 // accepts that lineage.
 func (a *Agent) Join(now int64, r *epoch.Record, dir *ledger.Directory) error {
 	root := r.Epoch.Root
@@ -242,7 +248,8 @@ func (a *Agent) Join(now int64, r *epoch.Record, dir *ledger.Directory) error {
 	}
 	pledge, yielded := a.group.pledge, a.rival.yielded
 	invited := a.neighbours.invites(root, pledge)
-	// The nodes of a list cannot confirm each other before most of them have a life.
+	// The nodes of a static list must each bootstrap, because they cannot confirm each other's
+	// start until most of them are running.
 	if err := a.begin(now, Start{Record: r, Directory: dir, Bootstrap: invited && r.IsRoot() && r.Doc.Auto == nil}); err != nil {
 		return err
 	}

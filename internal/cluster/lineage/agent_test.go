@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// The rules are tested on whole clusters, in chaos/mixed.
+// The protocol rules are tested on entire clusters, in chaos/mixed.
 
 // stopped is a process that never gets a core.
 type stopped struct{ begun []Start }
@@ -70,7 +70,7 @@ func TestARecordOfALaterFormatIsNeverReplaced(t *testing.T) {
 	}
 }
 
-// The witness outlives upgrades, so these bytes must not change with the code.
+// The witness's record survives upgrades, so this encoding must stay readable.
 func TestTheWitnessRecordOfAReleaseOpens(t *testing.T) {
 	const format1 = "\x01\x86" +
 		"\xa7lineage\xcf\x00\x00\x00\x00\x00\x00\x00\x03" + "\xa7version\xcf\x00\x00\x00\x00\x00\x00\x00\x04" +
@@ -85,7 +85,7 @@ func TestTheWitnessRecordOfAReleaseOpens(t *testing.T) {
 	}
 }
 
-// A leader survives any greeting and any snapshot, and founds only a valid epoch.
+// No message or snapshot may crash a leader, or make it bootstrap an invalid epoch.
 func FuzzMessage(f *testing.F) {
 	empty := (&snapshot{}).encode()
 	f.Add([]byte{0x80}, empty)

@@ -8,22 +8,22 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// minFounderWait is three times the longest interval at which peers call a seed that is missing.
+// minFounderWait is three times the longest interval at which peers retry an unreachable seed.
 const minFounderWait = 6 * time.Second
 
-// founder is what a process has seen of a cluster since it began.
+// founder records whether the process has seen an existing cluster since it started.
 type founder struct {
 	since int64
-	met   bool // some lineage
+	met   bool // the process has seen some lineage
 }
 
 func (f *founder) observe(env *Environment) {
 	f.met = f.met || env.SawPacket || slices.ContainsFunc(env.Peers, func(p Peer) bool { return p.Lineage != 0 })
 }
 
-// foundIfRequested starts a cluster at the operator's request. The request may be left over from
-// an earlier start, so the process first waits for that cluster's calls, and for as long as a
-// former life's loans can run (rule "founder-looks").
+// foundIfRequested bootstraps a cluster at the operator's request. The request may be left over
+// from an earlier start. So the process first waits long enough for an existing cluster to contact
+// it, and for the loans of a previous incarnation to expire (rule "founder-looks").
 func (a *Agent) foundIfRequested(now int64) {
 	if !a.env.Founder || a.env.Leaving || a.cfg.Mode == Witness || a.process.Core() != nil || a.retained.state != nil || a.group.pledge != 0 {
 		return

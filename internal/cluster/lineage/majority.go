@@ -1,15 +1,15 @@
 package lineage
 
-// majority follows whether the process's lineage has a majority.
+// majority tracks whether the process's lineage has a majority.
 type majority struct {
-	// since is the wall time from which the lineage has had a majority without a break, as
-	// the first of its processes saw it. It is 0 while this process sees none.
+	// since is the wall time from which the lineage has continuously had a majority, according to
+	// the earliest of its processes. It is 0 while this process sees no majority.
 	since uint64
-	// before is the last such value, which a short break does not end.
+	// before is the last nonzero value of since. It survives a short loss of the majority.
 	before uint64
 	lastAt uint64 // the wall time at which this process last saw a majority
-	lostAt int64  // from when it knows of none, in any lineage
-	seenAt int64  // when it last saw that of its own
+	lostAt int64  // since when this process has known of no majority in any lineage
+	seenAt int64  // when this process last saw a majority in its own lineage
 }
 
 func (a *Agent) followMajority(now int64) {
@@ -32,7 +32,7 @@ func (a *Agent) followMajority(now int64) {
 	m.before, m.lastAt, m.seenAt, m.lostAt = m.since, a.env.WallMillis, now, max(m.lostAt, now)
 }
 
-// without returns for how long the process has known of no majority.
+// without returns how long the process has known of no lineage with a majority.
 func (m *majority) without(now int64) int64 { return max(now-m.lostAt, 0) }
 
 // earliest returns the smaller time, where 0 means none.

@@ -1,9 +1,9 @@
 package lineage
 
-// When two lineages of one cluster meet, each process of the lower rank stops and joins the
-// other as a new node (rule "one-yields"). Stopping only lowers rates, so it is always safe.
-// The process keeps its memory until it has joined: if the winner has gone by then, or has
-// yielded too, it continues where it was.
+// When two lineages of one cluster meet, each process of the lower-ranked lineage stops and joins
+// the other as a new node (rule "one-yields"). Stopping only lowers rates, so it is always safe.
+// The process retains its state until it has joined: if the winner has disappeared or yielded by
+// then, the process resumes its old lineage.
 
 // rank orders lineages: the longer unbroken majority wins, and then the smaller nonce. All
 // processes compare the same two numbers, so clocks that differ cannot make both yield.
@@ -16,17 +16,18 @@ func (r rank) beats(o rank) bool {
 	return r.lineage < o.lineage
 }
 
-// rival follows a lineage that beats this process's.
+// rival tracks another lineage that outranks this process's.
 type rival struct {
 	lineage uint64
 	from    int64
-	yielded uint64 // the lineage that the process has stopped for
-	aside   bool   // it admits nothing, and keeps its lineage
-	// Until unsureUntil, a founder takes any other lineage for the cluster that it has missed.
+	yielded uint64 // the lineage that the process has stopped in order to join
+	aside   bool   // the process admits nothing, but stays in its lineage
+	// Until unsureUntil, a process that has just bootstrapped assumes that any other lineage is an
+	// existing cluster that it missed.
 	unsureUntil int64
 }
 
-// yieldTerms is how long a process that has yielded tries to join the winner.
+// yieldTerms is how many loan terms a process that has yielded tries to join the winning lineage.
 const yieldTerms = 4
 
 func (a *Agent) merge(now int64) {
@@ -59,7 +60,7 @@ func (a *Agent) winner(now int64) uint64 {
 	if best := a.neighbours.best(0); best != nil && best.Lineage != own.lineage && (rank{best.Since, best.Lineage}).beats(own) {
 		return best.Lineage
 	}
-	for _, p := range a.env.Peers { // a release without an agent can neither yield nor tell its rank
+	for _, p := range a.env.Peers { // a release without an agent can neither yield nor report its rank
 		if !p.HasAgent && p.Lineage != 0 && p.Lineage != own.lineage && now < a.rival.unsureUntil {
 			return p.Lineage
 		}
@@ -67,9 +68,9 @@ func (a *Agent) winner(now int64) uint64 {
 	return 0
 }
 
-// standAside is rule "one-yields" where neither lineage has a majority, so that nobody can join
-// the winner. The process keeps its lineage, which may yet regain its majority and win.
-// The nodes of a list keep their bases, as do those that regroup.
+// standAside applies rule "one-yields" when neither lineage has a majority, so that no node can
+// join the winner. The process admits nothing but stays in its lineage, which may yet regain its
+// majority and win. Nodes of a static list, and nodes in mode Regroup, keep using their bases.
 func (a *Agent) standAside(now int64) {
 	c := a.process.Core()
 	if c == nil {
@@ -78,7 +79,7 @@ func (a *Agent) standAside(now int64) {
 	own, aside := rank{lineage: a.lineage()}, false
 	lost := a.majority.since == 0 && a.majority.without(now) >= int64(a.cfg.RemoveAfter)
 	for _, n := range a.neighbours.byName {
-		if n.Serves && n.Lineage != own.lineage { // once aside, it waits for the other to stop
+		if n.Serves && n.Lineage != own.lineage { // once it stands aside, the process waits until the other lineage stops serving
 			aside = aside || a.rival.aside || lost && (rank{n.Since, n.Lineage}).beats(own)
 		}
 	}

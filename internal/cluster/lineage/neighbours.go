@@ -10,26 +10,26 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// A process asks all its peers for their state while it knows of another lineage, or may have
-// to regroup. When it gains a majority, it asks a few in turn how old that is. Otherwise it
-// sends no greetings. An answer repeats the question's time, so it shows a state that the peer
-// had after that time.
+// A process polls all its peers for their state while it knows of another lineage, or may have to
+// regroup. After it gains a majority, it polls a few peers in rotation for the age of that
+// majority. Otherwise it sends no requests. A response echoes the request's timestamp, so it shows
+// a state that the peer had after that time.
 
-// message is a question or an answer. Peers skip fields that they do not know.
+// message is a request for a peer's state, or the response. Peers ignore unknown fields.
 type message struct {
-	Requester   uint64        `msgpack:"a"` // names the asking process
-	RequestedAt int64         `msgpack:"t"` // on its clock
+	Requester   uint64        `msgpack:"a"` // random id of the requesting process
+	RequestedAt int64         `msgpack:"t"` // on the requester's clock
 	Want        *chunkRequest `msgpack:"w,omitempty"`
-	State       *peerState    `msgpack:"s,omitempty"` // nil in a question
+	State       *peerState    `msgpack:"s,omitempty"` // nil in a request
 }
 
-// chunkRequest asks for the snapshot behind a pledge, from an offset on.
+// chunkRequest requests the snapshot that belongs to a pledge (see regroup.go), starting at Offset.
 type chunkRequest struct {
 	Pledge uint64 `msgpack:"p"`
 	Offset int    `msgpack:"o"`
 }
 
-// peerState is the state of a process.
+// peerState is the state that a process reports in a response.
 type peerState struct {
 	Mode    Mode   `msgpack:"m"`
 	Pod     string `msgpack:"pod,omitempty"`
@@ -37,20 +37,22 @@ type peerState struct {
 	Lineage uint64 `msgpack:"l"`
 	Since   uint64 `msgpack:"s"` // see majority.since
 	Without int64  `msgpack:"w"` // see majority.without
-	// Welcome says that the lineage has a place for the asker.
+	// Welcome means that the requester could join this lineage.
 	Welcome bool `msgpack:"h,omitempty"`
-	Serves  bool `msgpack:"v,omitempty"` // it may use a part of some budget
+	Serves  bool `msgpack:"v,omitempty"` // the process has capacity in some budget
 
 	Leader  string `msgpack:"r,omitempty"`
 	Calling bool   `msgpack:"c,omitempty"`
 	Pledge  uint64 `msgpack:"p,omitempty"`
-	// Obstacle is what a leader waits for, so that its whole group can say so.
+	// Obstacle is what the leader of a regrouping is waiting for, so that every process in its
+	// group can report it.
 	Obstacle *Obstacle `msgpack:"y,omitempty"`
-	// Invites is the asker's pledge, if the answering process has just founded its lineage on it.
+	// Invites is the requester's pledge, if the responding process has just bootstrapped its
+	// lineage on the basis of that pledge.
 	Invites  uint64 `msgpack:"i,omitempty"`
-	FromFile bool   `msgpack:"f,omitempty"` // nobody had an epoch to found it from
+	FromFile bool   `msgpack:"f,omitempty"` // the lineage was bootstrapped from a file, because no process had an epoch
 
-	// Part is the bytes from Offset on of a snapshot that has Size bytes.
+	// Part is a chunk, starting at Offset, of a snapshot that has Size bytes.
 	Size   int    `msgpack:"z,omitempty"`
 	Offset int    `msgpack:"o,omitempty"`
 	Part   []byte `msgpack:"b,omitempty"`
@@ -62,19 +64,19 @@ const (
 	maxNamesSent  = 8
 )
 
-// neighbour is the newest answer of a peer.
+// neighbour is the newest response of a peer.
 type neighbour struct {
 	peerState
 	Name        string
 	RequestedAt int64
 }
 
-// neighbours holds the answers to the questions of the last term.
+// neighbours holds the peers' responses to the requests of the last loan term.
 type neighbours struct {
 	requester uint64
 	byName    map[string]*neighbour
 	pollUntil int64
-	next      int // the peer that was last asked in turn
+	next      int // round-robin position among the peers
 }
 
 func newNeighbours(requester uint64) neighbours {
@@ -100,8 +102,9 @@ func (ns *neighbours) since(lineage uint64) (since uint64) {
 	return since
 }
 
-// best returns a peer of the lineage to be in: the one that wins among those with a majority,
-// or else one that was founded on the given pledge. It returns nil if there is none.
+// best returns a peer of the lineage that this process should join: the highest-ranked lineage with
+// a majority, or else one that was bootstrapped on the given pledge. It returns nil if there is
+// none.
 func (ns *neighbours) best(pledge uint64) (best *neighbour) {
 	var inviting *neighbour
 	for _, n := range ns.sorted() {
@@ -118,7 +121,7 @@ func (ns *neighbours) best(pledge uint64) (best *neighbour) {
 	return best
 }
 
-// invites reports whether the lineage was just founded on the pledge.
+// invites reports whether the lineage has just been bootstrapped on the basis of the given pledge.
 func (ns *neighbours) invites(lineage, pledge uint64) bool {
 	best := ns.best(pledge)
 	return pledge != 0 && best != nil && best.Lineage == lineage && best.Invites == pledge
@@ -151,7 +154,7 @@ func (a *Agent) send(peer string, g *message) {
 	}
 }
 
-// Receive takes a greeting, and reports whether it was well-formed.
+// Receive processes a peer's request or response, and reports whether it was well-formed.
 func (a *Agent) Receive(now int64, from string, packet []byte) bool {
 	var g message
 	if decode.Msgpack(packet, &g) != nil {
@@ -187,8 +190,8 @@ func (a *Agent) stateFor(now int64, requester string, w *chunkRequest) *peerStat
 		}
 		return s
 	}
-	// A process that may be about to found a lineage is not there for another leader
-	// (rule "witness-swap").
+	// A process that may be about to bootstrap a lineage hides its pledge, so that another leader
+	// cannot count on it (rule "witness-swap").
 	if a.witness.founding == nil {
 		s.Pledge = a.group.pledge
 	}

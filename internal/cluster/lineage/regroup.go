@@ -9,28 +9,29 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Processes that hear each other and know of no majority are a group. Its leader is the one
-// with the first name.
+// Processes that can reach each other and know of no majority form a group. Its leader is the
+// process whose name sorts first. They regroup in three steps:
 //
-//  1. The leader calls once the majority has been missing long enough, and the group is
-//     large enough.
-//  2. Each process stops and pledges: it begins no life until it sees a lineage run. It sends
-//     the leader its snapshot.
-//  3. When the same pledges have stood for a term, the leader founds a lineage from the newest
-//     epoch and all counts (rule "stop-first"). The others join it.
+//   - The leader calls for a regrouping once the majority has been missing long enough, and the
+//     group is large enough.
+//   - Each process stops and makes a pledge: it will start no incarnation until it sees a running
+//     lineage. It sends the leader its snapshot.
+//   - When the set of pledges has been unchanged for a loan term, the leader bootstraps a lineage
+//     from the newest epoch and all allowance counts (rule "stop-first"). The other processes join
+//     it.
 
-// group is a process's part in regrouping.
+// group is a process's state in a regrouping.
 type group struct {
 	leader string // "" while the process is in no group
-	pledge uint64 // names its pledge; 0 for none
-	own    []byte // its encoded snapshot, while it has pledged
+	pledge uint64 // random id of this process's pledge; 0 for none
+	own    []byte // this process's encoded snapshot, while it has pledged
 
-	// The rest is the leader's.
+	// The remaining fields are used only by the leader.
 	calling  bool
 	obstacle Obstacle
 	pledged  map[string]*collected
 	attempt  *attempt
-	// invited are the pledges on which it has founded its lineage.
+	// invited holds, by peer name, the pledges on which the leader bootstrapped its lineage.
 	invited     map[string]uint64
 	inviteUntil int64
 }
@@ -44,14 +45,14 @@ type collected struct {
 
 func (c *collected) complete() bool { return c.size > 0 && len(c.bytes) == c.size }
 
-// attempt is a set of pledges that has stood since from.
+// attempt is a set of pledges that has been unchanged since the time from.
 type attempt struct {
 	pledges map[string]uint64
 	from    int64
 }
 
-// inviteTerms is how long the others have to join a new lineage, before it counts as one
-// without a majority.
+// inviteTerms is how many loan terms the group has to join a new lineage, before that counts as
+// having no majority.
 const inviteTerms = 4
 
 func (g *group) want(peer string) *chunkRequest {
@@ -104,8 +105,8 @@ func (a *Agent) regroup(now int64) {
 	}
 }
 
-// pledgeBroken reports whether a process that this one has invited runs another lineage: it has
-// restarted from its disk before it could join.
+// pledgeBroken reports whether a process that this leader invited is running another lineage,
+// because it restarted from its disk before it could join.
 func (a *Agent) pledgeBroken() bool {
 	for name := range a.group.invited {
 		if n := a.neighbours.byName[name]; n != nil && n.Lineage != 0 && n.Lineage != a.lineage() {
@@ -115,7 +116,8 @@ func (a *Agent) pledgeBroken() bool {
 	return false
 }
 
-// leaderOf returns the first name that is not leaving, or "".
+// leaderOf returns the first name, in sort order, among this process and the peers that are not
+// shutting down. It returns "" if there is none.
 func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 	if i := slices.IndexFunc(peers, func(n *neighbour) bool { return !n.Leaving }); i >= 0 {
 		leader = peers[i].Name
@@ -126,7 +128,7 @@ func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 	return leader
 }
 
-// obstacle returns why the leader cannot call its group now.
+// obstacle returns why the leader cannot yet call for a regrouping.
 func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 	longest, running := a.majority.without(now), a.process.Core() != nil
 	var incompatible []string
@@ -141,7 +143,8 @@ func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 			incompatible = append(incompatible, p.Name)
 		}
 	}
-	// Where nothing runs, the witness's word is enough, and waiting would protect nothing.
+	// If no process is running, the witness's confirmation is enough, and waiting would protect
+	// nothing.
 	patient := a.group.pledge == 0 && (running || a.cfg.Mode != Witness)
 	switch absent := a.absent(a.document(), peers); {
 	case incompatible != nil:
@@ -158,7 +161,7 @@ func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 	return Obstacle{}
 }
 
-// document is the newest that this process knows.
+// document returns the newest configuration that this process has.
 func (a *Agent) document() *epoch.Document {
 	if c := a.process.Core(); c != nil {
 		return c.Document()
@@ -166,8 +169,9 @@ func (a *Agent) document() *epoch.Document {
 	return cmp.Or(a.retained.document, a.cfg.File())
 }
 
-// absent returns the listed nodes that are not in the group. They may run anywhere, and keep
-// their bases for ever, so a list needs them all (rule "whole-list").
+// absent returns the nodes of a static list that are not in the group. Such nodes may be running
+// anywhere and keep their bases forever, so regrouping a static list needs all its nodes (rule
+// "whole-list").
 func (a *Agent) absent(d *epoch.Document, peers []*neighbour) (names []string) {
 	for _, x := range d.Nodes {
 		here := x.Name == a.cfg.Name || slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Name == x.Name })
@@ -179,8 +183,8 @@ func (a *Agent) absent(d *epoch.Document, peers []*neighbour) (names []string) {
 	return names
 }
 
-// outnumbered requires that the group has most addresses of each seed that stands for the
-// living processes. So only one side of a partition regroups.
+// outnumbered returns an obstacle unless the group has a majority of the addresses of each seed in
+// Environment.Services. So only one side of a partition can regroup.
 func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
 	here := map[string]bool{a.env.Addr: true}
 	for _, p := range a.env.Peers {
@@ -196,8 +200,8 @@ func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
 	return Obstacle{}
 }
 
-// pledgesStand reports whether all peers have pledged, have sent their snapshots, and have
-// still had the same pledges a term later.
+// pledgesStand reports whether all peers have pledged, have sent their snapshots, and still had the
+// same pledges one loan term later.
 func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
 	g, pledges, heard := &a.group, map[string]uint64{}, now
 	for _, n := range peers {
@@ -219,7 +223,7 @@ func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
 	return ok && heard >= from+int64(a.cfg.Wait)
 }
 
-// founding is a lineage that is about to begin.
+// founding is a lineage that is about to be bootstrapped.
 type founding struct {
 	start    Start
 	pledges  map[string]uint64
@@ -227,7 +231,8 @@ type founding struct {
 	served   uint64 // the wall time at which the group last saw a majority, or 0
 }
 
-// headStartMax bounds how much older than it is a regrouped lineage counts, in ms.
+// headStartMax is the maximum by which the age of a regrouped lineage is backdated, in
+// milliseconds.
 const headStartMax = 60_000
 
 func (a *Agent) found(now int64, peers []*neighbour) error {
@@ -252,7 +257,7 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	f := &founding{pledges: a.group.attempt.pledges, fromFile: former == nil}
 	doc := a.successor(former)
 	if a.absent(doc, peers) != nil {
-		a.retained.document = doc // so that the next turn names them
+		a.retained.document = doc // so that the next turn reports the absent nodes
 		return nil
 	}
 	if f.start, err = a.firstEpoch(doc, former); err != nil {
@@ -261,7 +266,7 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	for _, s := range all {
 		f.served = max(f.served, s.Served)
 	}
-	for _, s := range all[1:] { // begin adds this process's own
+	for _, s := range all[1:] { // begin adds this process's own counts
 		//mutant:counts-follow/group drop
 		f.start.Inherited = append(f.start.Inherited, s.Counts)
 	}
@@ -272,8 +277,9 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	return a.beginFounded(now, f)
 }
 
-// successor returns the document of the lineage that follows former, which may be nil. With
-// automatic membership the leader begins alone, and the others join as any node does.
+// successor returns the configuration for the lineage that replaces former, which may be nil. With
+// automatic membership the leader starts as the only member, and the other processes join like any
+// new node.
 func (a *Agent) successor(former *epoch.Record) *epoch.Document {
 	file := a.cfg.File()
 	switch {
@@ -292,8 +298,9 @@ func (a *Agent) beginFounded(now int64, f *founding) error {
 		return err
 	}
 	a.regrouped(now, f.fromFile)
-	// The survivors know the applied changes. So their lineage dates from the loss, and beats one
-	// that a replacement has meanwhile begun from the file.
+	// The surviving processes have the applied configuration changes. So their lineage is backdated
+	// to the loss of the majority, and outranks a lineage that a replacement node has meanwhile
+	// bootstrapped from its file.
 	if f.served != 0 {
 		a.majority.before, a.majority.seenAt = max(f.served, a.env.WallMillis-min(a.env.WallMillis, headStartMax)), now
 	}

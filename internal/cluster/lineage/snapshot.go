@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// snapshot is what a lineage passes to its successor: the configuration and the counts. The
-// zero value is that of a process that has had no life.
+// snapshot is the state that a lineage passes to its successor: the configuration and the allowance
+// counts. A process that has never run a core has the zero value.
 type snapshot struct {
 	Lineage uint64 `msgpack:"lineage"`
 	Version uint64 `msgpack:"version"`
@@ -48,11 +48,11 @@ func (s *snapshot) encode() []byte {
 	return append([]byte{snapshotFormat}, b...)
 }
 
-// decodeSnapshot reads untrusted bytes. None at all are the zero snapshot.
+// decodeSnapshot decodes untrusted bytes. Empty input gives the zero snapshot.
 func decodeSnapshot(b []byte) (s snapshot, err error) {
 	switch {
 	case len(b) == 0:
-	case b[0] > snapshotFormat && b[0] < ' ': // text that somebody has put there is no later format
+	case b[0] > snapshotFormat && b[0] < ' ': // a printable first byte is foreign text, not a later format
 		err = errNewer
 	case b[0] != snapshotFormat:
 		err = errors.New("it is not a record of subak")
@@ -66,8 +66,8 @@ func decodeSnapshot(b []byte) (s snapshot, err error) {
 
 func (s *snapshot) id() ledger.EpochID { return ledger.EpochID{Version: s.Version, Hash: s.Hash} }
 
-// newest returns the newest epoch of the lineage that served last, or nil if there is none.
-// recorded is the lineage that the witness names, which is the last by definition.
+// newest returns the newest epoch of the lineage that served most recently, or nil if there is
+// none. recorded is the lineage in the witness's record, which always counts as the most recent.
 func newest(all []snapshot, recorded uint64) (*epoch.Record, error) {
 	served := map[uint64]uint64{}
 	for _, s := range all {
@@ -82,7 +82,7 @@ func newest(all []snapshot, recorded uint64) (*epoch.Record, error) {
 		switch r, err := epoch.Decode(s.id(), s.Body, ledger.NewDirectory()); {
 		case errors.Is(err, epoch.ErrNewer):
 			return nil, err
-		case err != nil: // it has none, or a damaged one
+		case err != nil: // the snapshot has no epoch, or a corrupt one
 		case r.Canary == "":
 			return r, nil
 		case onTrial == nil:

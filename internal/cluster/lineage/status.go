@@ -2,51 +2,55 @@ package lineage
 
 import "time"
 
-// ObstacleKind is a reason why a group does not found a lineage yet.
+// ObstacleKind is a reason why a group of processes cannot yet bootstrap a new lineage.
 type ObstacleKind uint8
 
-// The obstacles, and what their names are.
+// The kinds of obstacle. The comments say what Obstacle.Names lists.
 const (
 	NoObstacle   ObstacleKind = iota
-	Waiting                   // the majority may come back
+	Waiting                   // no names: the majority may still come back
 	Incompatible              // nodes with another mode, or of a release without one
 	Absent                    // listed nodes that are not in the group
 	Outnumbered               // addresses of a seed that are not in the group
-	NoWitness                 // the witness has not answered
-	PodsRun                   // pods that may run, and are not in the group
+	NoWitness                 // no names: the witness has not responded
+	PodsRun                   // pods that may be running, and are not in the group
 )
 
-// Obstacle is what a group's leader waits for.
+// Obstacle is what the leader of a regrouping is waiting for.
 type Obstacle struct {
 	Kind  ObstacleKind `msgpack:"k"`
 	Names []string     `msgpack:"n"`
 }
 
-// Events is what has happened to a process.
+// Events counts the lineage changes and errors of a process.
 type Events struct {
-	Merges   int // it has yielded, and joined the winner
-	Regroups int // it has founded a lineage with a group
-	// RegroupedAt is the time of the last one. FromFile says that no epoch was known then.
+	Merges   int // times that the process yielded and joined the winning lineage
+	Regroups int // times that the process bootstrapped a lineage with a group
+	// RegroupedAt is the time of the last regrouping. FromFile means that no epoch was known then,
+	// so the configuration file was used.
 	RegroupedAt int64
 	FromFile    bool
-	RecordsLost int   // the witness's record was damaged
-	Err         error // why the last life could not begin
+	RecordsLost int   // times that the witness's record was found corrupt
+	Err         error // why the last incarnation could not start
 }
 
-// Status is what operators see of an agent.
+// Status is the state of an agent, for operators.
 type Status struct {
 	Events
-	// Leader is that of the process's group, and "" if it is in none. Obstacle is what it waits for.
+	// Leader is the leader of the process's regrouping, or "" if there is none. Obstacle is what
+	// the leader is waiting for.
 	Leader   string
 	Obstacle Obstacle
 	Pledged  bool
-	Yielded  bool // it has stopped for another lineage
-	Held     bool // it has not used its data directory, because the lineage may have been replaced
-	// MetCluster says that it has had a sign of a running cluster, so it founds none by request.
+	Yielded  bool // the process has stopped in order to join another lineage
+	Held     bool // the process has not used its data directory, because that lineage may have been replaced
+	// MetCluster means that the process has seen a running cluster, so it ignores a request to
+	// bootstrap one.
 	MetCluster bool
 	// Rivals are the peers of other lineages.
 	Rivals []string
-	// WitnessErr is why requests to the witness have failed for WitnessFor.
+	// WitnessErr is the error of the requests to the witness, which have been failing for
+	// WitnessFor.
 	WitnessErr error
 	WitnessFor time.Duration
 }
@@ -69,7 +73,7 @@ func (a *Agent) Status(now int64) Status {
 		if n := a.neighbours.byName[p.Name]; n != nil {
 			lineage = n.Lineage
 		} else if p.HasAgent {
-			continue // it does not answer, so it may have ended
+			continue // the peer does not respond, so it may have exited
 		}
 		if own != 0 && lineage != 0 && lineage != own {
 			s.Rivals = append(s.Rivals, p.Name)

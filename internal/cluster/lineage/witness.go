@@ -9,28 +9,29 @@ import (
 	"time"
 )
 
-// The witness has one record, which is changed by compare-and-swap, and knows which pods may
-// run a process. It makes regrouping strict:
+// The witness (the Kubernetes API) stores one record, which is updated by compare-and-swap, and
+// lists the pods that may be running a process. It makes regrouping safe:
 //
-//   - The leader looks after it has all pledges, and hears the same pledges again afterwards.
-//     If they cover all pods, no process ran at that time (rule "witness-all").
-//   - A process begins a life only if it has just seen the lineage run, or has swapped the
-//     record. Only one leader's swap can follow that look (rule "witness-swap").
+//   - The leader reads the witness after it has all pledges, and receives the same pledges again
+//     afterwards. If they cover all pods, no process was serving at the time of the read (rule
+//     "witness-all").
+//   - A process starts an incarnation only if it has just seen the lineage running, or has swapped
+//     the record. Only one leader's swap can succeed after that read (rule "witness-swap").
 //
-// A running lineage needs nothing of the witness. Its first member saves the epoch and the
-// counts there, for the case that all processes end.
+// A running lineage does not depend on the witness. Its first member saves the epoch and the
+// allowance counts there, in case all processes exit.
 
-// ErrChanged is the answer to a swap that another writer has preceded.
+// ErrChanged is the result of a compare-and-swap that lost against another writer.
 var ErrChanged = errors.New("the record has changed")
 
-// WitnessState is what a look at the witness shows.
+// WitnessState is the result of reading the witness.
 type WitnessState struct {
 	Version string
-	Record  []byte   // empty at first
-	Pods    []string // that may run a process
+	Record  []byte   // empty until the first save
+	Pods    []string // the pods that may be running a process
 }
 
-// observation is a Sight with the times between which it was true.
+// observation is a decoded WitnessState, with the interval in which it was read.
 type observation struct {
 	version                 string
 	record                  snapshot
@@ -38,27 +39,28 @@ type observation struct {
 	requestedAt, receivedAt int64
 }
 
-// witness is a process's exchange with the witness. One request is under way at a time.
+// witness is the state of a process's requests to the witness. At most one request is in flight.
 type witness struct {
 	busy        bool
-	requestedAt int64 // when the last look began
-	next        int64 // no look begins before then
-	withPods    bool  // it asked for them
+	requestedAt int64 // when the last read began
+	next        int64 // no read begins before this time
+	withPods    bool  // the last read requested the list of pods
 	observation *observation
-	recorded    uint64 // the lineage that the last look showed
-	err         error  // of the last request
-	// swapErr is that of the last swap. A look that works does not show that a swap would.
+	recorded    uint64 // the lineage in the record at the last read
+	err         error  // error of the last request
+	// swapErr is the error of the last swap. It is kept separately, because a successful read does
+	// not show that a swap would succeed.
 	swapErr error
 	// failingFrom is when requests began to fail.
 	failingFrom int64
 
-	founding *founding // waits for the swap under way
+	founding *founding // the lineage to bootstrap if the swap in flight succeeds
 	saving   []byte    // the record that is to be saved, or is being saved
 	saved    []byte
 	savedOf  uint64 // the hash of the epoch in saved
 }
 
-// readWitness asks the witness, unless that was done within two turns.
+// readWitness starts a read of the witness, unless one was started within the last two turns.
 func (a *Agent) readWitness(now int64) {
 	if w := &a.witness; !w.busy && now >= w.next {
 		w.busy, w.requestedAt, w.next = true, now, now+2*int64(a.Interval())
@@ -75,7 +77,7 @@ func (w *witness) finishRequest(now int64, err error) {
 	w.busy, w.err = false, cmp.Or(err, w.swapErr)
 }
 
-// OnRead takes the answer to [Process.ReadWitness].
+// OnRead processes the result of [Process.ReadWitness].
 func (a *Agent) OnRead(now int64, s WitnessState, err error) {
 	w := &a.witness
 	record, damage := decodeSnapshot(s.Record)
@@ -125,10 +127,12 @@ func (a *Agent) OnSwapped(now int64, err error) {
 	}
 }
 
-// unwitnessed returns the pods that may run outside the group.
+// unwitnessed returns an obstacle if the witness has not responded, or lists pods that are not in
+// the group.
 func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	w := &a.witness
-	// An attempt needs one look of its own. Otherwise the pods are followed as they change.
+	// Each attempt needs one read that began after the attempt did. Without an attempt, keep
+	// polling the list of pods.
 	if at := a.group.attempt; at == nil || w.observation == nil || w.observation.requestedAt < at.from {
 		a.readWitness(now)
 	}
@@ -148,8 +152,8 @@ func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	return Obstacle{}
 }
 
-// witnessed returns when the witness confirmed the pledges that have stood since from. The
-// turn has already checked its pods.
+// witnessed returns when the witness confirmed the pledges that have been unchanged since from. The
+// list of pods has already been checked in this turn.
 func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
 	if w := &a.witness; !w.busy && w.observation != nil && w.observation.requestedAt >= from {
 		return w.observation.receivedAt, true
@@ -158,7 +162,8 @@ func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
 	return 0, false
 }
 
-// swapFor makes the witness name a new lineage. The joined counts follow with its first save.
+// swapFor writes the new lineage to the witness's record. The merged allowance counts follow with
+// the lineage's first save.
 func (a *Agent) swapFor(f *founding, counts []byte) {
 	w, e := &a.witness, f.start.Record.Epoch
 	w.busy, w.founding, w.saved = true, f, nil
@@ -166,8 +171,8 @@ func (a *Agent) swapFor(f *founding, counts []byte) {
 	a.process.SwapWitness(w.observation.version, record.encode())
 }
 
-// saves reports whether this process keeps the record: it is the first live member of a
-// lineage with a majority.
+// saves reports whether this process is responsible for the witness's record: it is the first live
+// member of a lineage with a majority.
 func (a *Agent) saves(now int64) bool {
 	c := a.process.Core()
 	if a.cfg.Mode != Witness || c == nil || !c.Majority(now) {
@@ -184,7 +189,8 @@ func (a *Agent) saves(now int64) bool {
 const (
 	// saveTurns is the number of turns between two saves of counts. A new epoch is saved sooner.
 	saveTurns = 4
-	// saveAgain is when an unchanged record is saved again, in case it was deleted.
+	// saveAgain is the interval after which an unchanged record is saved again, in case it was
+	// deleted.
 	saveAgain = int64(30 * time.Second)
 )
 
@@ -192,7 +198,7 @@ func (a *Agent) keepRecord(now int64) {
 	w := &a.witness
 	if !a.saves(now) {
 		if w.saved = nil; a.majority.since != 0 {
-			w.err, w.swapErr = nil, nil // it is another process's to report
+			w.err, w.swapErr = nil, nil // another process is responsible for the record, and reports its errors
 		}
 		return
 	}
@@ -206,14 +212,15 @@ func (a *Agent) keepRecord(now int64) {
 	}
 }
 
-// Record returns what this process would save at the witness now, or nil if that is not its
-// job. The shell saves it once more after the last request, so that a stop loses no count.
+// Record returns the record that this process would save at the witness, or nil if it is not
+// responsible for that. The I/O layer saves it once more after the last request, so that a shutdown
+// loses no count.
 func (a *Agent) Record(now int64) []byte {
 	if !a.saves(now) {
 		return nil
 	}
 	s := a.snapshotOf(a.process.Core())
-	s.Served = 0 // it would make every record differ
+	s.Served = 0 // this timestamp would make every record differ
 	return s.encode()
 }
 

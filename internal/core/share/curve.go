@@ -8,15 +8,16 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// The allocator divides a class over nodes, so a tenant would gain by appearing at more of
-// them or by asking for more. An overloaded fair class is therefore divided again: each
-// node gets what its tenants get when all tenants of the cluster are cut at one level.
+// The allocator divides a class over nodes, so a tenant would gain by sending to more nodes or by
+// requesting more. An overloaded fair class is therefore divided again, by water-filling: all
+// tenants in the cluster are capped at one common level, and each node gets the sum for its
+// tenants.
 
-// Curve says how much the tenants of one class at one node use at any level. It lists
-// groups of tenants, those with the most demand for their weight last.
+// Curve describes how much the tenants of one class at one node would use at any per-tenant cap
+// (level). It lists groups of tenants in ascending order of demand per weight.
 type Curve []Group
 
-// Group is tenants with a similar demand for their weight.
+// Group aggregates tenants with a similar demand per weight.
 type Group struct {
 	Demand allocator.Rate
 	// Weight is in units of WholeTenant. A tenant's weight is split over its nodes.
@@ -26,25 +27,25 @@ type Group struct {
 // WholeTenant is the weight of an ordinary tenant that appears at one node.
 const WholeTenant = 1 << 20
 
-// Division is the state of one fair class.
+// Division is the state of dividing one fair class over the nodes, according to their tenants.
 type Division struct {
 	Curves []Curve // by roster position; nil where unknown
 	// Level is the rate of a busy tenant of weight 1, or 0 if the class is not overloaded.
 	Level allocator.Rate
-	// Moved is what the division added to each node's target.
+	// Moved is the rate that the division added to each node's target; it may be negative.
 	Moved []allocator.Rate
 
 	cells []cell
 }
 
-// cell bounds what the division gives one node.
+// cell holds the bounds on the rate that the division gives to one node.
 type cell struct {
 	floor, ceiling allocator.Rate
-	capped         bool // most is its cap
+	capped         bool // ceiling is the node's configured cap
 }
 
-// OverCap returns the parts of a node's tenants as a multiple of its cap, or 0 if its demand
-// is within the cap.
+// OverCap returns the total fair share of a node's tenants as a multiple of the node's cap, or 0 if
+// the node's demand is within the cap.
 func (d *Division) OverCap(position int) float64 {
 	if c := d.cells[position]; c.capped {
 		return float64(d.Curves[position].at(d.Level)) / float64(max(c.ceiling, 1))
@@ -52,7 +53,7 @@ func (d *Division) OverCap(position int) float64 {
 	return 0
 }
 
-// SetCurve replaces a node's curve in class k, and keeps c.
+// SetCurve replaces a node's demand curve in class k. It retains c.
 func (s *Set) SetCurve(b *Budget, k, position int, c Curve) {
 	if d := b.Divisions[k]; !slices.Equal(d.Curves[position], c) {
 		d.Curves[position], b.due = c, true
@@ -70,8 +71,8 @@ func newDivisions(fair []*enforce.FairConfig, nodes int) []*Division {
 	return divisions
 }
 
-// at returns the use at a level. The last group is not bounded by its demand: the node's
-// own figure bounds the sum, and follows a rise much sooner.
+// at returns the tenants' total use at the given level. The last group is not capped at its demand,
+// because the node's own demand figure caps the sum, and follows an increase much sooner.
 func (c Curve) at(level allocator.Rate) (sum allocator.Rate) {
 	if len(c) == 0 {
 		return level
@@ -89,8 +90,8 @@ func (c Curve) at(level allocator.Rate) (sum allocator.Rate) {
 	return sum
 }
 
-// divideByTenants corrects b.Target in the fair classes. The sum of each class, its
-// headroom and the floors and caps of its cells stay as they are.
+// divideByTenants adjusts b.Target in the fair classes. Each class's total and headroom, and its
+// floors and caps at each node, are preserved.
 func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 	if len(b.Divisions) == 0 {
 		return
@@ -104,18 +105,18 @@ func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 		for i := range d.cells {
 			c := cell{ceiling: min(demand[k*n+i], spec.Budget) + min(repeats[k*n+i], spec.Budget)}
 			if demand[k*n+i] > spec.Budget {
-				c.ceiling++ // a node that has the whole budget and wants more is overloaded too
+				c.ceiling++ // a node whose demand exceeds the entire budget counts as overloaded
 			}
 			if spec.Caps != nil && spec.Caps[k] != nil && spec.Caps[k][i] >= 0 {
 				c.ceiling, c.capped = min(c.ceiling, spec.Caps[k][i]), c.ceiling > spec.Caps[k][i]
 			}
 			if spec.Floors != nil && spec.Floors[k] != nil {
-				c.floor = min(spec.Floors[k][i], target[i]) // a node that is not live has none
+				c.floor = min(spec.Floors[k][i], target[i]) // a node that is not live has no floor
 			}
 			d.cells[i] = cell{c.floor, max(c.ceiling, c.floor), c.capped}
 		}
 		d.divide(target)
-		if b.shed.alloc != nil { // tenants then get the lower level
+		if b.shed.alloc != nil { // the level then comes from the lowered allocation
 			moved := slices.Clone(d.Moved)
 			d.divide(b.shed.target[k*n : k*n+n])
 			d.Moved = moved
@@ -127,7 +128,8 @@ func (d *Division) use(i int, level allocator.Rate) allocator.Rate {
 	return min(max(d.Curves[i].at(level), d.cells[i].floor), d.cells[i].ceiling)
 }
 
-// left returns what remains of a pool at a level; it is negative if the pool is too small.
+// left returns how much of pool remains if tenants are capped at level. The result is negative if
+// the pool is too small.
 func (d *Division) left(pool, level allocator.Rate) allocator.Rate {
 	for i := 0; i < len(d.cells) && pool >= 0; i++ {
 		pool -= d.use(i, level)

@@ -6,18 +6,19 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Explanation is the allocator's explanation with the round for repeats. Target and
-// Headroom are those after that round, and ForRepeats is one more part of Target.
+// Explanation extends the allocator's explanation with the second allocation round, for repeats
+// (early retries). Target and Headroom are the values after that round, and ForRepeats is an
+// additional component of Target.
 type Explanation struct {
 	allocator.Explanation
-	Repeats    allocator.Rate // the cell's second demand
-	ForRepeats allocator.Rate // what it got for that
-	ToRepeats  allocator.Rate // headroom that it lost to repeats elsewhere
-	ForTenants allocator.Rate // what the division by tenants added to Target; may be negative
+	Repeats    allocator.Rate // the demand of repeats in this class at this node
+	ForRepeats allocator.Rate // the rate allocated to those repeats
+	ToRepeats  allocator.Rate // headroom that went to repeats at other nodes or in other classes
+	ForTenants allocator.Rate // the rate that the division by tenants added to Target; may be negative
 
-	// Known for this node only.
+	// The following fields are set only for the local node.
 	Held  allocator.Rate // the part of Demand that is not new requests
-	Reach allocator.Rate // what its tenants' parts are taken of, if not the share
+	Reach allocator.Rate // the rate from which tenants' parts are computed, if that is not the share
 }
 
 // Explain refreshes the view and says how a class at a roster position got its target.
@@ -31,7 +32,7 @@ func (s *Set) Explain(now int64, b *Budget, class, position int, frozen bool) (E
 	if err != nil {
 		return Explanation{}, err
 	}
-	s.allocate(b) // cannot fail where Explain has not
+	s.allocate(b) // cannot fail, since Explain succeeded on the same input
 	cell := class*b.View.N + position
 	e := Explanation{Explanation: first, Repeats: s.secondDemand(b, 0)[cell]}
 	e.Target = b.Target[cell]
@@ -51,7 +52,7 @@ func (s *Set) Explain(now int64, b *Budget, class, position int, frozen bool) (E
 	return e, nil
 }
 
-// Words is [allocator.Explanation.Words] with what concerns repeats and tenants.
+// Words extends [allocator.Explanation.Words] with sentences about repeats and tenants.
 func (e Explanation) Words(perSecond func(allocator.Rate) string) []string {
 	first := e.Explanation.Words(perSecond)
 	lines := []string{first[0]}

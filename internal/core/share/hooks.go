@@ -10,27 +10,29 @@ import (
 type Source interface {
 	// View returns the view that targets are computed from.
 	View(b *Budget) *ledger.View
-	// Trade moves towards b.Total and returns how much that changes the node's row.
+	// Trade lends, recalls and releases capacity to move towards the targets in b.Total. It returns
+	// the size of the resulting change in the node's row.
 	Trade(now int64, b *Budget) allocator.Rate
 	// Allowed appends to dst[:0] the rates that the node may enforce from now on.
 	Allowed(now int64, b *Budget, dst []ledger.Step) []ledger.Step
 }
 
-// Quotas protects the part of a share that other processes enforce. Package quota
+// Quotas protects the part of a node's share that is delegated to proxies. quota.go in package core
 // implements it.
 type Quotas interface {
 	// Floor returns the lowest target that the node may trade towards. It pins the
 	// limiter, so no quota grows until the next schedule is installed.
 	Floor(now int64, b *Budget) allocator.Rate
-	// Extend adds the quotas taken over from a former life to the allowed steps.
+	// Extend adds the quotas carried over from a previous incarnation to the allowed steps.
 	Extend(now int64, b *Budget, steps []ledger.Step) []ledger.Step
 	// Entitle sets how much of each step may be handed out as quotas.
 	Entitle(now int64, b *Budget, plan []enforce.Step)
-	// Replace announces new budgets, before any limiter is lowered.
+	// Replace is called with the new budgets of an epoch, before any limiter is lowered.
 	Replace(now int64, old, budgets []*Budget)
 }
 
-// Loans is the protocol: a share is the base, less loans out, plus loans in.
+// Loans is the [Source] of the product: a node's share is its base, minus what it has lent, plus
+// what it has borrowed.
 type Loans struct{ Ledger *ledger.Ledger }
 
 // View implements [Source].

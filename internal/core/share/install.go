@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/enforce/wide"
 )
 
-// Install gives the limiters of the stale budgets their schedules, and clears the marks.
+// Install programs the limiter of each stale budget with its new schedule, and clears the stale
+// marks.
 func (s *Set) Install(now int64) {
 	for i, b := range s.budgets {
 		if s.aged || s.isStale(i) {
@@ -22,7 +23,7 @@ func (s *Set) Install(now int64) {
 	clear(s.stale)
 }
 
-// InstallAll gives every limiter its schedule, and keeps the marks.
+// InstallAll programs every limiter with its schedule, without clearing the stale marks.
 func (s *Set) InstallAll(now int64) {
 	for _, b := range s.budgets {
 		s.installOne(now, b)
@@ -83,9 +84,9 @@ func (s *Set) fallBack(now int64, b *Budget) {
 	b.Plane.fallBack(ceiling, b.static, from, s.node.ScheduleEnd())
 }
 
-// schedule computes b.plan: the steps that may be enforced from now on. A node
-// outside the roster enforces nothing: it has no base, gives back what it
-// borrowed, and has no place in the split over classes.
+// schedule computes b.plan, the rates that the node may enforce from now on. A node outside the
+// roster admits nothing: it has no base, returns all borrowed capacity, and has no targets by which
+// to split a share over classes.
 func (s *Set) schedule(now int64, b *Budget) {
 	b.plan = b.plan[:0]
 	if s.node.Pos < 0 {
@@ -93,13 +94,15 @@ func (s *Set) schedule(now int64, b *Budget) {
 		return
 	}
 	b.steps = s.quotas.Extend(now, b, s.source.Allowed(now, b, b.steps))
-	if b.firstTried && s.node.Ledger.Usable() { // a fenced canary may have been removed, and the limit divided
+	// A canary whose lease expired may have been removed, and the limit divided among the others.
+	if b.firstTried && s.node.Ledger.Usable() {
 		b.steps = append(b.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: b.Doc.Spec.Budget})
 	}
 	for _, step := range b.steps {
 		b.plan = appendStep(b.plan, step, b.Classes())
 		classes := b.plan[len(b.plan)-1].Classes
-		if b.Doc.Revocable && !b.Alloc.Repaid() { // or a class would keep the base that it repays from
+		// During repayment, a revocable split would let a class keep the base that it must give up.
+		if b.Doc.Revocable && !b.Alloc.Repaid() {
 			b.Alloc.SplitRevocable(classes, step.Rate, s.node.Pos, b.Target)
 		} else {
 			b.Alloc.Split(classes, step.Rate, s.node.Pos, b.Target)

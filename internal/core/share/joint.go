@@ -10,25 +10,26 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// sharedState connects a joint budget to its account.
+// sharedState connects a budget with a shared bucket to its account in package sharedbucket.
 type sharedState struct {
-	account     *sharedbucket.Account // nil unless the budget is or was joint; it outlasts epochs
-	maxRuleCost int64                 // units of the most expensive rule
-	fills       bool                  // the budget is new, and this node's room has yet to be filled
-	stowed      []int64               // by class: the most that it is filled with; nil for no bound
-	offered     int64                 // the limiter's count at the last step
+	account     *sharedbucket.Account // nil unless the budget has or had a shared bucket; kept across epochs
+	maxRuleCost int64                 // cost of the most expensive rule, in units
+	fills       bool                  // the budget is new, and this node's buckets still need their initial fill
+	stowed      []int64               // by class: the maximum initial fill; nil for no maximum
+	offered     int64                 // the limiter's count of offered units at the last step
 	counts      []enforce.Counts
 }
 
-// Stowed is the saved tokens that a life leaves to the next one when it stops.
+// Stowed holds the stored tokens that a stopping node passes to its next incarnation.
 type Stowed struct {
 	Incarnation uint64             `json:"life"`
 	Epoch       string             `json:"epoch"`
 	Tokens      map[string][]int64 `json:"tokens"` // micro-units, by budget and class
 }
 
-// Stow takes the saved tokens out of the joint budgets. It leaves those of a node that is about to
-// be removed from the roster, whose room goes to others.
+// Stow removes the stored tokens from the shared buckets and returns them. It does not do so on a
+// node that is about to be removed from the roster, because that node's bucket capacity goes to
+// other nodes.
 func (s *Set) Stow(now int64) Stowed {
 	e := s.node.Epoch
 	out := Stowed{Incarnation: s.node.Ledger.Incarnation(), Epoch: e.ID.String(), Tokens: map[string][]int64{}}
@@ -40,7 +41,8 @@ func (s *Set) Stow(now int64) Stowed {
 	return out
 }
 
-// Unstow lets the first budgets of a life, still drafts, begin with what the former life has left.
+// Unstow makes the first drafted budgets of an incarnation start with the tokens that the previous
+// incarnation stowed.
 func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 	for _, b := range budgets {
 		if tokens := left.Tokens[b.Name]; left.Epoch == s.node.Epoch.ID.String() && len(tokens) == b.Classes() {
@@ -49,13 +51,15 @@ func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 	}
 }
 
-// draftShared gives a drafted budget its account. After a restart, a budget is only new to the
-// node, whose former life may just have spent its tokens (rule "full-once").
+// draftShared sets up the shared bucket account of a drafted budget. A restart does not count as a
+// new budget and does not fill the bucket, because the previous incarnation may have just spent its
+// tokens (rule "full-once").
 func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 	j := &b.shared
 	if old != nil {
 		*j = old.shared
-		j.fills = j.fills && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights) // or a peer may have had the room
+		// If the weights changed, a peer may already have filled that capacity.
+		j.fills = j.fills && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights)
 		j.fills = j.fills && (j.stowed == nil || len(j.stowed) == b.Classes())
 	} else {
 		//mutant:full-once set true
@@ -67,8 +71,9 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 	j.maxRuleCost, j.counts = max(s.node.File.SizeOf(rec.Doc, b.Doc).Largest, 1), make([]enforce.Counts, b.Classes())
 }
 
-// sizeShared gives a budget's buckets their room. That follows the node's base, and not its loans
-// or what it has taken over: a paused node still has its tokens when those have moved on.
+// sizeShared sets the capacity of this node's part of a shared bucket. The capacity depends on the
+// node's base only, not on loans or takeover, because a paused node still holds its tokens after
+// those have moved to other nodes.
 func (s *Set) sizeShared(now int64, b *Budget) {
 	j, pos := &b.shared, s.node.Pos
 	if !b.Pace().Shared {
@@ -116,7 +121,8 @@ func (s *Set) sharedPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
 	return peers
 }
 
-// stepShared reports whether the budget's account should soon have another step.
+// stepShared runs one step of the budget's shared bucket, and reports whether another step is
+// needed soon.
 func (s *Set) stepShared(now int64, b *Budget) (busy bool) {
 	j := &b.shared
 	if j.account == nil {
@@ -129,13 +135,14 @@ func (s *Set) stepShared(now int64, b *Budget) (busy bool) {
 		j.offered += c.Offered
 	}
 	busy = j.account.Step(now, s.node.WallMillis, j.offered != before, s.sendMessage)
-	b.Eased = j.account.Yielding() && (b.Classes() > 1 || len(b.Divisions) > 0) // otherwise gifts divide as well as loans
+	// Otherwise token transfers divide the rate as well as loans would.
+	b.Eased = j.account.Yielding() && (b.Classes() > 1 || len(b.Divisions) > 0)
 	return busy
 }
 
 func (s *Set) sendMessage(to string, n sharedbucket.Message) { s.SendMessage(to, n.Append(nil)) }
 
-// ReceiveMessage takes a peer's note about a joint budget.
+// ReceiveMessage processes a peer's message about a shared bucket.
 func (s *Set) ReceiveMessage(now int64, from string, value []byte) {
 	n, ok := sharedbucket.Parse(value)
 	if !ok {

@@ -8,10 +8,10 @@ import (
 // LargestCost returns the cost that the budget's buckets are sized for.
 func (b *Budget) LargestCost() int64 { return b.shape.LargestCost }
 
-// Allowance returns what enforces the budget's long windows, or nil if it has none.
+// Allowance returns the enforcer of the budget's daily and monthly totals, or nil if it has none.
 func (b *Budget) Allowance() *enforce.Allowance { return b.shape.Allowance }
 
-// shapeLimits adds what allowances and tenants over all nodes need to a drafted budget.
+// shapeLimits adds the state for allowances and for cluster-wide tenants to a drafted budget.
 func (b *Budget) shapeLimits(old *Budget) {
 	b.Divisions = newDivisions(b.shape.Fair, len(b.Total))
 	if b.Doc.Tenant != nil {
@@ -25,9 +25,9 @@ func (b *Budget) shapeLimits(old *Budget) {
 	}
 }
 
-// triesFirstLimit reports whether this node is the canary of a limit on a tenant that had none.
-// A new budget has no capacity until it is active, which would shut the tenant out for the whole
-// trial. No other node limits the tenant meanwhile, so the canary allows it the whole limit.
+// triesFirstLimit reports whether this node is the canary for a limit on a tenant that had none. A
+// new budget has no capacity until its epoch is active, which would block the tenant for the entire
+// trial. No other node limits the tenant meanwhile, so the canary allows it the full limit.
 func (s *Set) triesFirstLimit(rec *epoch.Record, b, old *Budget) bool {
 	if rec.Canary != s.node.Name || b.Doc.Tenant == nil {
 		return false

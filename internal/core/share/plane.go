@@ -11,14 +11,14 @@ import (
 // Plane guards a limiter's schedule, which both the control loop and the watchdog set.
 type Plane struct {
 	mu sync.Mutex
-	// limiter's schedule is set with mu held only.
+	// The limiter's schedule may be set only while mu is held.
 	limiter *enforce.Limiter
-	// static is the share that needs no peer. It is safe from staticFrom, when
-	// every loan out has ended (rule "fallback-waits").
+	// static is the fallback share, which depends on no peer. It is safe to use from staticFrom,
+	// when every loan that this node granted has expired (rule "fallback-waits").
 	static      []allocator.Rate
 	staticTotal allocator.Rate
 	staticFrom  int64
-	leaseEnd    int64 // see cut
+	leaseEnd    int64 // schedules end at this time; see cut
 	byWatchdog  bool  // the static share is in force
 	retired     bool  // nothing is admitted any more
 }
@@ -63,9 +63,9 @@ func (p *Plane) overridden() bool {
 	return p.byWatchdog
 }
 
-// TakeOver puts the static share in force if that is safe and stalled, which is called
-// under the lock, returns true. When the loop resumes, it installs its own schedule
-// before it sends a row; a row built before the stall names only loans that have ended.
+// TakeOver lets the watchdog install the static fallback share, if that is safe and stalled returns
+// true. stalled is called with the lock held. When the control loop resumes, it installs its own
+// schedule before it sends a row; a row built before the stall contains only expired loans.
 func (p *Plane) TakeOver(now int64, stalled func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,12 +73,13 @@ func (p *Plane) TakeOver(now int64, stalled func() bool) {
 		return
 	}
 	p.limiter.SetLeeway(enforce.Leeway{})
-	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0) // nobody would end a pause
+	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0) // clear any pause, since the stalled loop could not end it
 	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.leaseEnd))
 	p.byWatchdog = true
 }
 
-// cut ends a schedule at until, unless that is 0. A limiter admits nothing after its last step.
+// cut truncates a schedule at the time until, unless that is 0. A limiter admits nothing after its
+// last step.
 func cut(plan []enforce.Step, until int64) []enforce.Step {
 	for i := range plan {
 		if until != 0 && plan[i].Until >= until {

@@ -67,8 +67,8 @@ func (s *Set) Retire(now int64) {
 	}
 }
 
-// Resized reports whether a draft of the present document would have other buckets, because the
-// node's file has changed.
+// Resized reports whether the budgets must be rebuilt because the node's configuration file gives
+// them different periods, costs or adapt settings.
 func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
 		size := s.node.File.SizeOf(present, b.Doc)
@@ -83,7 +83,8 @@ func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace
 	if size.Typical > 0 {
 		pace = pace.WithRefill()
 	}
-	// Tokens that move would pass the cap of a class at one node.
+	// A budget with per-node caps gets no shared bucket, because transferred tokens could exceed a
+	// class's cap at one node.
 	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
 		pace = pace.WithSharedBucket()
 	}
@@ -136,11 +137,12 @@ func tenants(file epoch.File, all *epoch.Document, doc *epoch.Budget, alloc *all
 	return out
 }
 
-// follow takes over the demand and the limiter of the budget's predecessor. If the
-// limiter no longer fits, a successor gets its tokens (rule "no-fresh-burst").
+// follow takes over the demand estimates and the limiter from the same budget in the previous
+// epoch. If the limiter's configuration has changed, its replacement inherits its tokens (rule
+// "no-fresh-burst").
 func (b *Budget) follow(old *Budget) {
 	b.Plane, b.Limiter, b.turn = old.Plane, old.Limiter, old.turn
-	b.turn.queue, b.turn.first.until = queue{}, 0 // positions belong to an epoch
+	b.turn.queue, b.turn.first.until = queue{}, 0 // roster positions are valid only within one epoch
 	fits := sameShape(&b.shape, &old.shape)
 	from := make([]int, b.Classes())
 	for k, class := range b.Doc.Spec.Classes {

@@ -1,11 +1,17 @@
-// Package share leads each budget from demand to the limit that the node enforces:
+// Package share computes the rate that a node enforces for each budget: its share. It connects
+// package demand (measurement), package allocator (targets), package ledger (loans between nodes)
+// and package enforce (limiters). Package core calls three steps in order:
 //
 //	Sample   limiter's counters -> demand -> ledger   (share.go)
 //	Settle   ledger's view -> targets -> loans        (target.go)
 //	Install  base and loans -> limiter's schedule     (install.go)
 //
-// A new epoch replaces the budgets (replace.go). There are two hooks: [Source] for
-// the comparison builds and [Quotas] for Envoy.
+// Other files adjust the targets: for tenants (curve.go), for overloaded origins (shed.go), for
+// nodes that return after a takeover (takeover.go), and for very low limits (turns.go,
+// shared_bucket.go). stale.go skips unchanged budgets, plane.go has the watchdog's fallback, and
+// replace.go rebuilds the budgets for a new config epoch.
+//
+// There are two hooks: [Source] for the comparison builds, and [Quotas] for Envoy.
 package share
 
 import (
@@ -17,26 +23,27 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Set is the budgets of one node.
+// Set holds the budgets of one node.
 type Set struct {
 	node    *local.Node
-	coarse  bool // the limiters' clock
+	coarse  bool // whether the limiters use the coarse clock
 	source  Source
 	quotas  Quotas
 	budgets []*Budget
-	// SendMessage carries a note of package joint to a peer. Set it before the first Sample.
+	// SendMessage sends a message of package sharedbucket to a peer. Set it before the first
+	// Sample.
 	SendMessage func(to string, note []byte)
 
 	allStale    bool
 	stale       []bool // by budget
-	aged        bool   // all schedules are due, though nothing is known to have changed
-	agedAt      int64  // when a tick last found them so
-	wasQuiet    bool   // at the last tick
-	live        []bool // by roster position, as of the last Settle; Explain renews views too
+	aged        bool   // all schedules are due for a periodic refresh
+	agedAt      int64  // when a tick last triggered a refresh of all budgets
+	wasQuiet    bool   // the node had no loans at the last tick
+	live        []bool // by roster position, as of the last Settle; kept apart from the views, which Explain also refreshes
 	viewChanges uint64
-	second      []allocator.Rate // scratch of secondDemand
-	before      []allocator.Rate // scratch of shareSpare
-	ceilings    []allocator.Rate // scratch of entitled
+	second      []allocator.Rate // buffer for secondDemand
+	before      []allocator.Rate // buffer for shareSpare
+	ceilings    []allocator.Rate // buffer for entitled
 }
 
 // Budget is one budget's working state. The goroutine that owns the core may read
@@ -51,36 +58,38 @@ type Budget struct {
 
 	demand.Meter
 
-	Divisions []*Division // by class, nil unless that is fair; empty if none is
+	Divisions []*Division // by class; nil for a class that is not fair, and empty if no class is
 
 	Alloc        *allocator.Allocator
 	View         ledger.View      // as of the last Settle or Explain
 	Target       []allocator.Rate // class-major, by roster position
 	Total        []allocator.Rate // node totals of Target
-	previousView ledger.View      // the view before
+	previousView ledger.View      // the previous value of View
 	due          bool             // View has changed since Target was computed
-	satisfied    bool             // no target is above its ceiling
+	satisfied    bool             // no node's target is above its ceiling, so no loan is needed
 	reach        []allocator.Rate // for Leeway; replaced, never modified
 	shed         shed
 	turn         turn
 	shared       sharedState
-	peerQueue    queue // scratch of takeTurns
+	peerQueue    queue // buffer for takeTurns
 
 	Credits []allocator.Rate // by class, as given to Alloc
 
-	// Returning are the roster positions with demand that lack their base and wait for votes.
+	// Returning lists the roster positions of nodes that have demand but are waiting for takeover
+	// votes to get their base back.
 	Returning []int
-	// InTurn is the roster position that Target gives the whole of a scarce budget, or -1.
+	// InTurn is the roster position of the node that gets the entire rate of a scarce budget
+	// (turns.go), or -1.
 	InTurn int
 
 	shape         enforce.LimiterConfig
 	written       enforce.Written
 	firstTried    bool  // see triesFirstLimit
-	oldClassIndex []int // each class's index in the old limiter, while that awaits its successor
+	oldClassIndex []int // each class's index in the old limiter, until that limiter is replaced
 	steps         []ledger.Step
 	plan, applied []enforce.Step
-	leeway        enforce.Leeway   // in force
-	static, zero  []allocator.Rate // the fallback share by class, and the empty demand that it is split for
+	leeway        enforce.Leeway   // as last passed to the limiter
+	static, zero  []allocator.Rate // the fallback share by class, and an all-zero allocation that is used to split it
 }
 
 // New returns a set without budgets. Draft and Replace fill it.
@@ -101,11 +110,11 @@ func Named(budgets []*Budget, name string) *Budget {
 	return nil
 }
 
-// Sampled is what the meters showed.
+// Sampled summarizes one reading of all meters.
 type Sampled struct {
 	Busy    bool // there is demand
 	Changed bool // the next row will differ
-	Jumped  bool // it will differ enough to be sent at once
+	Jumped  bool // the next row will differ enough to be sent immediately
 }
 
 // Sample reads the meters and gives the demand to the ledger.

@@ -8,24 +8,25 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// shed is a second allocation, of the lower rate that the origin can take. A node enforces the
-// smaller of its two results, so the bound does not depend on it. Loans go on as before, and the
-// full limit is back as soon as the origin is.
+// shed is a second allocation, for the lower rate that an overloaded origin can serve. A node
+// enforces the smaller of its two allocations, so the bound on admissions does not depend on this
+// one. Loans continue to follow the first allocation, so the full limit is available as soon as the
+// origin recovers.
 //
-// The lower rate is reserved from the highest class down: a class loses nothing of its
-// reservation while a lower one has some left. The usual rules then share it.
+// The lower rate is reserved from the highest class down: a class loses none of its reservation
+// while a lower class has some left. The usual allocation rules then apply.
 type shed struct {
-	steered     allocator.Rate // what steering's backends take, or 0
-	adapted     allocator.Rate // what adapt has found, or 0
-	pausedUntil int64          // as the origin has asked; 0 unless the node pauses
+	steered     allocator.Rate // the rate that the steered backends can serve, or 0
+	adapted     allocator.Rate // the rate that package adapt has estimated, or 0
+	pausedUntil int64          // end of a pause that the origin requested; 0 if there is none
 
-	alloc                    *allocator.Allocator // of the rate to; nil unless the budget is shed
+	alloc                    *allocator.Allocator // allocates the rate in the field to; nil unless the budget is lowered
 	to                       allocator.Rate
 	ceilings, demand, target []allocator.Rate
 }
 
-// Shed lowers what all nodes together admit of a budget to what steering's backends take. 0
-// restores the limit.
+// Shed lowers the cluster-wide rate of a budget to the rate that the steered backends can serve. A
+// rate of 0 restores the limit.
 func (s *Set) Shed(b *Budget, to allocator.Rate) {
 	if to >= b.Doc.Spec.Budget {
 		to = 0
@@ -36,8 +37,9 @@ func (s *Set) Shed(b *Budget, to allocator.Rate) {
 	}
 }
 
-// Adapt puts a factor on the shares of a budget, in parts per million, and admits nothing
-// unless pausedUntil is 0. If steering sheds the budget too, the lower rate counts. b may be a draft.
+// Adapt multiplies the shares of a budget by factor, in parts per million. If pausedUntil is not 0,
+// the budget admits nothing. If steering also lowers the budget, the lower rate applies. b may be a
+// draft.
 func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
 	var to allocator.Rate
 	if factor < allocator.Whole {
@@ -49,7 +51,7 @@ func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
 	}
 }
 
-// wanted returns the lower of the two rates, or 0 if there is none.
+// wanted returns the lower of the steered and adapted rates, or 0 if neither is set.
 func (sh *shed) wanted() allocator.Rate {
 	if sh.steered == 0 || sh.adapted == 0 {
 		return max(sh.steered, sh.adapted)
@@ -62,7 +64,7 @@ func scale(r, part, whole allocator.Rate) allocator.Rate {
 }
 
 // lowerSpec returns the specification of the second allocation. It needs no limits on lending and
-// borrowing, because no cell asks it for more than the first has given.
+// borrowing, because each demand is capped at the result of the first allocation.
 func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 	spec.Budget, spec.Classes, spec.Floors = to, slices.Clone(spec.Classes), slices.Clone(spec.Floors)
 	for k := range spec.Classes {
@@ -79,12 +81,12 @@ func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 	return spec
 }
 
-// allocateShed follows the first allocation.
+// allocateShed computes the second allocation. Call it after the first.
 func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.View) {
 	sh := &b.shed
 	if to := sh.wanted(); to != sh.to {
 		if sh.to, sh.alloc = to, nil; to > 0 {
-			sh.alloc, _ = allocator.New(lowerSpec(b.Doc.Spec, to)) // as valid as the budget's own
+			sh.alloc, _ = allocator.New(lowerSpec(b.Doc.Spec, to)) // cannot fail, since the budget's own specification is valid
 		}
 	}
 	if sh.alloc == nil {
@@ -98,7 +100,8 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 		sh.demand = append(sh.demand, min(demand, b.Target[cell]))
 	}
 	sh.target = slices.Grow(sh.target[:0], len(b.Target))[:len(b.Target)]
-	// The first allocation has accepted larger numbers of the same shape.
+	// These calls cannot fail, because the first allocation accepted larger values of the same
+	// shape.
 	_ = sh.alloc.SetCredits(b.Credits)
 	_ = sh.alloc.SetCeilings(sh.ceilings)
 	_ = sh.alloc.Allocate(sh.target, sh.demand)
@@ -123,7 +126,8 @@ func (b *Budget) scaledDown(r allocator.Rate) allocator.Rate {
 	return scale(r, b.shed.to, b.Doc.Spec.Budget)
 }
 
-// Lowered returns what is left of a rate of the budget, as the origin is at present.
+// Lowered scales a rate by the fraction of the limit that the origin can currently serve. It
+// returns 0 during a pause.
 func (b *Budget) Lowered(r allocator.Rate) allocator.Rate {
 	if b.Paused() {
 		return 0
@@ -131,7 +135,8 @@ func (b *Budget) Lowered(r allocator.Rate) allocator.Rate {
 	return b.scaledDown(r)
 }
 
-// ShedTo returns the rate that the budget is shed to, by steering or by adapt, or 0.
+// ShedTo returns the rate that steering or adapt has lowered the budget to, or 0 if it is not
+// lowered.
 func (b *Budget) ShedTo() allocator.Rate {
 	if b.shed.alloc == nil {
 		return 0
@@ -139,7 +144,7 @@ func (b *Budget) ShedTo() allocator.Rate {
 	return b.shed.to
 }
 
-// Paused reports whether the node admits nothing because the origin has asked for that.
+// Paused reports whether the node admits nothing because the origin has requested a pause.
 func (b *Budget) Paused() bool { return b.shed.pausedUntil != 0 }
 
 // ShedTargets returns the second allocation, or Target if the budget is not shed.
@@ -179,11 +184,12 @@ func (s *Set) lowerPlan(now int64, b *Budget) {
 	if sh.alloc == nil && !b.Paused() {
 		return
 	}
-	// Quotas cannot be taken back. They are renewed within the lower target.
+	// Quotas that are delegated to proxies cannot be revoked. They shrink to the lower target when
+	// they are renewed.
 	maxRate, carved := b.ShedTarget(pos), b.Limiter.Pin(now)
 	for i := range b.plan {
 		step := &b.plan[i]
-		if b.Total[pos] == 0 { // a frozen node has a share without a target
+		if b.Total[pos] == 0 { // with the kill switch on, a node has a share but no target
 			maxRate = b.Lowered(step.Total)
 		}
 		step.Total = min(step.Total, max(maxRate, carved))
@@ -195,7 +201,7 @@ func (s *Set) lowerPlan(now int64, b *Budget) {
 	}
 }
 
-// sharesTokens reports whether every class can use the tokens that any other leaves.
+// sharesTokens reports whether every class may use the unused tokens of every other class.
 func (b *Budget) sharesTokens() bool {
 	return b.Doc.Revocable && !slices.Contains(b.shape.Lends, false) && !slices.Contains(b.shape.Borrows, false)
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Between ticks, Settle and Install work only on budgets that are marked stale, so a
-// peer's row costs little however many budgets there are. A renewed loan is no reason
-// for a mark: it need not reach the limiter before the next tick.
+// Between ticks, Settle and Install process only the budgets that are marked stale, so a peer's row
+// is cheap however many budgets there are. The renewal of a loan does not mark its budget, because
+// it need not reach the limiter before the next tick.
 
-// idleSettleInterval is how often a node without loans renews all schedules.
+// idleSettleInterval is how often a node without loans refreshes all limiter schedules.
 const idleSettleInterval = int64(time.Second)
 
-// Tick marks all budgets while there are loans, because those expire by time alone.
+// Tick marks all budgets as stale while the node has loans, because loans expire without any event.
 func (s *Set) Tick(now int64) {
 	quiet := s.node.Ledger.Quiet()
 	if !quiet || !s.wasQuiet {
@@ -25,8 +25,8 @@ func (s *Set) Tick(now int64) {
 	s.wasQuiet = quiet
 }
 
-// atRest reports whether time alone has given Settle nothing to do for a budget without loans: no
-// node wants more than it has, and the own ceiling is as it was.
+// atRest reports whether the periodic refresh can skip Settle for a budget without loans: no node's
+// target exceeds its ceiling, and this node's ceiling is unchanged.
 func (s *Set) atRest(now int64, b *Budget) bool {
 	v := &b.View
 	return b.satisfied && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == s.node.Ledger.Ceiling(now, b.Index)
@@ -45,8 +45,9 @@ func (s *Set) Mark(b int) {
 
 func (s *Set) isStale(b int) bool { return s.allStale || b < len(s.stale) && s.stale[b] }
 
-// MarkRow marks the budgets in which a row differs from its predecessor. A section
-// with releases always counts: their validity depends on what the row has heard.
+// MarkRow marks as stale the budgets in which a peer's row differs from its previous row. A budget
+// with releases is always marked, because their validity depends on which rows the peer had
+// received.
 func (s *Set) MarkRow(before, row *ledger.Row) {
 	if before == nil || before.Inc != row.Inc || before.Epoch != row.Epoch || row.Epoch != s.node.Epoch.ID || len(before.Sections) != len(row.Sections) {
 		s.allStale = true

@@ -7,9 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// entitled returns the ceilings that the allocator protects. They are the view's, except
-// that capacity taken over counts first for nodes that have demand and lack their own base.
-// Otherwise a node that has just returned could not borrow its base from busy peers.
+// entitled returns the per-node ceilings that the allocator protects. They equal the view's
+// ceilings, except that taken-over capacity is first attributed to nodes that have demand but lack
+// their own base. Otherwise a node that has just returned could not borrow its base back from busy
+// peers.
 func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	if b.Doc.TakeoverPPM == nil {
 		return view.Ceilings
@@ -33,9 +34,10 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	return c
 }
 
-// advanceToReturning moves to the returning nodes what they lack, from the nodes that have their
-// bases, and at most half of a ceiling. Portions end a round trip and a tick before a
-// returning node has its base. These amounts stay the same then, so no loan is recalled.
+// advanceToReturning shifts ceilings to the returning nodes, up to their bases, from the nodes that
+// have their full bases. No node gives more than half of its ceiling. Taken-over portions end a
+// round trip and a tick before a returning node gets its base back. The shifted amounts stay
+// constant during that gap, so no loan is recalled.
 func advanceToReturning(c, base []allocator.Rate, returning []int) {
 	lenders, borrowers := make([]int64, len(c)), make([]int64, len(c))
 	var lacking, given allocator.Rate
@@ -47,7 +49,7 @@ func advanceToReturning(c, base []allocator.Rate, returning []int) {
 			lacking += base[i] - c[i]
 		}
 	}
-	parts, _ := allocator.LargestRemainder(lacking, lenders) // none without a lender
+	parts, _ := allocator.LargestRemainder(lacking, lenders) // empty if there is no lender
 	for i, x := range parts {
 		x = min(x, c[i]/2)
 		c[i] -= x
@@ -74,11 +76,12 @@ func (s *Set) findReturning(b *Budget) {
 	b.Returning = found
 }
 
-// awaitsVote reports whether a live node has yet to vote on the one at a roster position.
+// awaitsVote reports whether some live node has not yet cast its takeover vote on the node at a
+// roster position.
 func (s *Set) awaitsVote(view *ledger.View, position int) bool {
 	roster := s.node.Epoch.Roster
 	if s.node.Ledger.Distrusted(roster[position].ID) {
-		return false // it gets neither votes nor loans
+		return false // a node with a drifting clock gets neither votes nor loans
 	}
 	for i, voter := range roster {
 		if i != position && view.Live[i] && s.node.Ledger.VoteOf(voter.ID, roster[position].ID) == ledger.NoVote {

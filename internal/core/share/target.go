@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Settle computes the targets of the stale budgets and lets the ledger release,
-// recall and lend towards them.
+// Settle computes the targets of the stale budgets, and has the ledger lend, recall and release
+// capacity to move towards them.
 func (s *Set) Settle(now int64) {
 	for i, b := range s.budgets {
 		// The first budget is always settled: its view shows whether the live nodes changed.
@@ -47,7 +47,8 @@ func (s *Set) refreshView(now int64, b *Budget) {
 	s.findReturning(b)
 }
 
-// ViewChanges counts the changes of all views, for callers that cache a result.
+// ViewChanges returns a counter that increases whenever a budget's view changes, for callers that
+// cache a result.
 func (s *Set) ViewChanges() uint64 { return s.viewChanges }
 
 func sameView(a, b *ledger.View) bool {
@@ -56,7 +57,8 @@ func sameView(a, b *ledger.View) bool {
 		slices.EqualFunc(a.Pressures, b.Pressures, func(p, q ledger.PressureAt) bool { return p.Position == q.Position && p.Equal(q.Pressure) })
 }
 
-// allocate computes the targets of a budget from its view.
+// allocate computes the target of each class at each node from the budget's view of demand. This is
+// where a class borrows unused capacity from other classes.
 func (s *Set) allocate(b *Budget) bool {
 	view := s.source.View(b)
 	ceilings, demand := s.entitled(b, view), view.Demand
@@ -65,8 +67,8 @@ func (s *Set) allocate(b *Budget) bool {
 		err = b.Alloc.Allocate(b.Target, demand)
 	}
 	if err != nil {
-		// Only an overflow of a sum gets here: the rows themselves are
-		// validated. The last good targets stay in force.
+		// The only possible error is an overflowing sum, because each row is validated. The
+		// previous targets stay in force.
 		s.node.CountDrop("demand-overflow")
 		return false
 	}
@@ -91,9 +93,9 @@ func (s *Set) allocate(b *Budget) bool {
 	return true
 }
 
-// shareSpare gives headroom to repeats, and computes how much a class could get here
-// if its tenants want more. No capacity moves for those tenants yet: their admitted
-// requests count as demand, and the share follows that.
+// shareSpare gives unused capacity to repeats (early retries). It also computes how much each class
+// could get at this node if its tenants need more. No capacity moves for those tenants yet: their
+// admitted requests count as demand, and the share then follows.
 func (s *Set) shareSpare(b *Budget, demand []allocator.Rate) {
 	if b.Pressure.Tenants != 0 && s.node.Pos >= 0 {
 		could := slices.Clone(b.Target)
@@ -108,8 +110,8 @@ func (s *Set) shareSpare(b *Budget, demand []allocator.Rate) {
 	b.RepeatsHold = !slices.Equal(s.before, b.Target)
 }
 
-// secondDemand returns the repeats of all cells, in scratch memory. A cell whose
-// tenants want more asks for at least forTenants.
+// secondDemand returns the demand of repeats for each class at each node, in a reused buffer. Where
+// tenants need more, the demand is at least forTenants.
 func (s *Set) secondDemand(b *Budget, forTenants allocator.Rate) []allocator.Rate {
 	s.second = append(s.second[:0], b.zero...)
 	for _, p := range b.View.Pressures {
@@ -138,9 +140,9 @@ func (s *Set) trade(now int64, b *Budget) allocator.Rate {
 	return moved
 }
 
-// negligible is the largest change that can wait for the tick: 1 % of the base, and
-// at least one unit per tick. Without that minimum, every row about a small budget
-// would be answered by a row from every peer.
+// negligible returns the largest change in loans that can wait for the next tick: 1 % of the base,
+// and at least one unit per tick. Without that minimum, every row about a small budget would
+// trigger an urgent row from every peer.
 func (s *Set) negligible(b *Budget) allocator.Rate {
 	if s.node.Pos < 0 {
 		return 0
@@ -148,7 +150,7 @@ func (s *Set) negligible(b *Budget) allocator.Rate {
 	return max(s.node.Base(b.Index)/100, allocator.Unit*allocator.Rate(time.Second)/allocator.Rate(s.node.Tick))
 }
 
-// SetCredits is [allocator.Allocator.SetCredits] for a budget. It keeps credits, which must
+// SetCredits calls [allocator.Allocator.SetCredits] for a budget. It retains credits, which must
 // have a rate for each class.
 func (s *Set) SetCredits(b *Budget, credits []allocator.Rate) {
 	if !slices.Equal(b.Credits, credits) && b.Alloc.SetCredits(credits) == nil {

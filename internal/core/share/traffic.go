@@ -9,19 +9,21 @@ import (
 	"github.com/subak-io/subak/internal/core/demand"
 )
 
-// Operators see a peer's traffic as an estimate from its demand. That fails where demand
-// follows the bucket, so rows carry the traffic of those budgets. Nothing is decided by it.
+// The traffic that operators see for a peer is estimated from the peer's demand. That fails for
+// budgets whose demand depends on the bucket level, so rows carry the measured traffic of those
+// budgets, for display only.
 //
-// A row's part is three varints for each class: its place, and the admitted and refused rates.
+// The row's extension field has three varints per class: an index for the budget and class, the
+// admitted rate, and the refused rate.
 
-// trafficMax is the size in bytes from which a part lists no further class.
+// trafficMax is the size of the extension field, in bytes, at which no further class is added.
 const trafficMax = 128
 
 func trafficPlace(b *Budget, class int) uint64 {
 	return uint64(b.Index*allocator.MaxClasses + class)
 }
 
-// AppendTraffic appends this node's traffic to a row's part.
+// AppendTraffic appends this node's traffic to a row's extension field.
 func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
 	for _, b := range s.budgets {

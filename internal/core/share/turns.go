@@ -12,45 +12,49 @@ import (
 )
 
 // A limit of 1/min, divided over three nodes, would admit nothing for three minutes and then three
-// requests at once. So the nodes of a scarce budget take turns. A node that was asked, and cannot
-// pay for another request, draws a ticket. The lowest ticket is the target of the whole rate,
-// until its bucket has a request. Tickets only move targets, so wrong ones never cost the bound.
+// requests at once. So the nodes of such a scarce budget take turns. A node that has received a
+// request, and has no tokens for another, draws a ticket. The node with the lowest ticket gets the
+// entire rate as its target, until its bucket holds one request. Tickets only shift targets, so a
+// wrong ticket cannot cause the limit to be exceeded.
 //
-// A new budget also starts with one request, at the first node of the roster. That node hands it
-// to the first other one whose turn comes (rule "one-first-request").
+// A new budget also starts with tokens for one request, at the first node of the roster. That node
+// hands them to the first other node whose turn comes (rule "one-first-request").
 //
-// A row's part is four varints for each budget with a ticket or a handover: its index, the
-// ticket, and the roster position and incarnation of the life that gets the first request.
+// The row's extension field has four varints for each budget with a ticket or a handover: the
+// budget's index, the ticket, and the roster position and incarnation of the node that gets the
+// first request.
 
 const (
-	// turnSteps is how far a ticket lies behind the last one of a node that has the whole base.
-	// Lighter nodes step further, so turns follow the weights.
+	// turnSteps is the increment between two tickets of a node whose base is the entire limit.
+	// Nodes with smaller bases use larger increments, so turns are proportional to the weights.
 	turnSteps = 16
 	ticketMax = 1 << 48
-	// ticketsMax bounds the budgets that a node waits in, and so the row's part.
+	// ticketsMax limits the number of budgets in which a node holds a ticket, and thus the size of
+	// its row.
 	ticketsMax = 16
-	// keepAlive is the rate of a node whose turn it is not. At 0 it would lose its tokens. It is
-	// left out where it would add up to more than 1/keepAliveWithin of the limit.
+	// keepAlive is the rate of a node while it is not its turn. At a rate of 0 its bucket would
+	// lose its tokens. It is omitted if it would add up to more than 1/keepAliveWithin of the
+	// limit.
 	keepAlive       = allocator.Rate(1)
 	keepAliveWithin = 32
 )
 
 // turn is one node's state in the queue of a budget.
 type turn struct {
-	ticket, last        uint64 // 0 for none; last is the one before
+	ticket, last        uint64 // the current ticket and the previous one; 0 for none
 	requested, admitted int64  // the limiter's counts at the last sample
-	wants               bool   // it was asked since its bucket last had a request
-	since               int64  // when its turn began; 0 if it is another's
+	wants               bool   // the node has received a request since its bucket last held enough for one
+	since               int64  // when this node's turn began; 0 if it is not its turn
 
 	queue queue
 	first firstRequest
 }
 
-// queue is the tickets of the live nodes.
+// queue summarizes the tickets of the live nodes.
 type queue struct {
-	length, ahead int // ahead of this node
+	length, ahead int // number of tickets in total, and ahead of this node's
 	head          incarnation
-	ticket        uint64 // of head
+	ticket        uint64 // the ticket of head
 }
 
 type incarnation struct {
@@ -64,24 +68,24 @@ func (q *queue) add(l incarnation, ticket uint64) {
 	}
 }
 
-// firstRequest is what this node has to do with the request that a budget starts with.
+// firstRequest tracks the tokens for the one request that a new scarce budget starts with.
 type firstRequest struct {
-	had   bool        // it was here, and cannot come again
-	due   bool        // it is here, and not in the bucket yet
-	mine  bool        // it began here, and is not spent
-	to    incarnation // who it was handed to
-	until int64       // rows say so until then
+	had   bool        // this node has received the tokens, and cannot receive them again
+	due   bool        // this node has the tokens, but has not yet put them into its bucket
+	mine  bool        // the tokens started at this node, and are unspent
+	to    incarnation // the node that the tokens were handed to
+	until int64       // rows announce the handover until this time
 }
 
-// beginsHere reports whether this node has the first request of a budget that it did not know.
-// After a restart, the budget is only new to the node.
+// beginsHere reports whether this node gets the initial tokens of a budget that it did not have
+// before. A restart does not count, because the budget is then new only to this process.
 func (s *Set) beginsHere(rec *epoch.Record) bool {
 	//mutant:one-first-request set true
 	isNew := s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
 	return isNew && rec.Epoch.Position(s.node.ID) == 0
 }
 
-// takeTurns brings the queues up to date, and reports whether peers should hear of it at once.
+// takeTurns updates the ticket queues, and reports whether a change should be gossiped immediately.
 func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	tickets, peersRead := 0, false
 	for _, b := range s.budgets {
@@ -115,7 +119,8 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	return changed
 }
 
-// readPeerTickets reads the live peers' tickets into Budget.heard, and takes a first request.
+// readPeerTickets reads the live peers' tickets into Budget.peerQueue, and accepts initial tokens
+// that are handed to this node.
 func (s *Set) readPeerTickets(now int64) {
 	for _, b := range s.budgets {
 		b.peerQueue = queue{}
@@ -150,8 +155,9 @@ func (s *Set) ownIncarnation() incarnation {
 	return incarnation{s.node.Pos, s.node.Ledger.Incarnation()}
 }
 
-// passFirstRequest puts the first request into the bucket, or hands it to a peer that waits. It
-// is out of the bucket before a row says so, and only the life that the row names takes it.
+// passFirstRequest puts a new budget's initial tokens into the bucket, or hands them to a waiting
+// peer. They leave the bucket before a row announces the handover, and only the incarnation named
+// in the row accepts them.
 func (s *Set) passFirstRequest(now int64, b *Budget) {
 	t, cost := &b.turn, b.LargestCost()
 	first := &t.first
@@ -172,7 +178,7 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	t := &b.turn
 	requested, admitted := b.Decided()
-	// A turn also ends by time: the bucket never fills while proxies have its rate.
+	// A turn also times out, because the bucket never fills while its rate is delegated to proxies.
 	done := b.Limiter.Quota(now, 0).Tokens >= b.LargestCost() || t.since != 0 && now-t.since > 2*b.Pace().Turn.Nanoseconds()
 	t.wants = may && !done && (t.wants || requested != t.requested)
 	if t.ticket != 0 && (!t.wants || admitted != t.admitted) {
@@ -181,7 +187,7 @@ func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	t.requested, t.admitted = requested, admitted
 	if t.wants && t.ticket == 0 {
 		step := turnSteps * uint64(b.Doc.Spec.Budget) / uint64(max(s.node.Base(b.Index), 1))
-		// Behind the head, so that no turn is cut short, and at most one round behind it.
+		// Queue behind the head, so that no turn is cut short, but at most one round behind it.
 		t.ticket = min(max(t.last+step, t.queue.ticket+1), t.queue.ticket+step, ticketMax)
 	}
 	if t.ticket != 0 {
@@ -195,12 +201,12 @@ func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	}
 }
 
-// poolForTurn aims the rate of a scarce budget at the node whose turn it is.
+// poolForTurn moves the targets of a scarce budget to the node whose turn it is.
 func (b *Budget) poolForTurn() {
 	if b.InTurn = -1; !b.Pace().Pooled {
 		return
 	}
-	to := slices.Index(b.Target, slices.Max(b.Target)) // without a queue, it only keeps the others alive
+	to := slices.Index(b.Target, slices.Max(b.Target)) // with an empty queue, this node only supplies the others' keepAlive rates
 	if q := &b.turn.queue; q.length > 0 && b.View.Live[q.head.pos] {
 		to, b.InTurn = q.head.pos, q.head.pos
 	}
@@ -217,7 +223,8 @@ func (b *Budget) poolForTurn() {
 	}
 }
 
-// waitForTurn returns by when the node can expect its next request, or 0 if its rate says that.
+// waitForTurn returns the expected wait until the node can admit its next request, or 0 if that
+// follows from its rate.
 func (b *Budget) waitForTurn() time.Duration {
 	if !b.Pace().Pooled {
 		return 0
@@ -225,7 +232,7 @@ func (b *Budget) waitForTurn() time.Duration {
 	return b.Pace().Turn * time.Duration(1+b.turn.queue.ahead)
 }
 
-// AppendTurns appends this node's tickets and handovers to a row's part.
+// AppendTurns appends this node's tickets and handovers to a row's extension field.
 func (s *Set) AppendTurns(now int64, dst []byte) []byte {
 	handovers := 0
 	for _, b := range s.budgets {

@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// writtenOf returns how the limit of a budget of an epoch was written, by a node's file.
+// writtenOf returns a budget's limit in the form in which the configuration states it, including
+// its period and unit.
 func writtenOf(file epoch.File, all *epoch.Document, doc *epoch.Budget) enforce.Written {
 	w := enforce.Written{
 		Limit: doc.Spec.Budget, Period: file.SizeOf(all, doc).Period, Unit: nounOf(doc.Unit), ForTenant: file.WrittenForTenant(all, doc),
@@ -37,7 +38,8 @@ func nounOf(unit string) string {
 	return cmp.Or(strings.TrimSpace(strings.TrimSuffix(unit, "/s")), "requests")
 }
 
-// rewritten reports whether a node's file now says otherwise how the budget's limits were written.
+// rewritten reports whether the node's file states the budget's tenant limits differently from when
+// the budget was built.
 func (b *Budget) rewritten(file epoch.File, all *epoch.Document, pos int) bool {
 	return file.WrittenForTenant(all, b.Doc) != b.written.ForTenant || !slices.Equal(tenants(file, all, b.Doc, b.Alloc, pos), b.shape.Tenants)
 }

@@ -14,28 +14,34 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// Package adapt finds what a backend takes. While one seems to queue, rows have a part with four
-// bytes for the listener, three for the backend, and the node's [adapt.Report].
+// Package adapt estimates each backend's capacity. While a backend appears to be queueing, rows
+// carry an extension field with four bytes for the listener, three for the backend, and the node's
+// [adapt.Report].
 
 const (
-	// A queue counts from longQueue times the delay at half load.
+	// A backend counts as queueing once its delay reaches longQueue times its delay at half load.
 	longQueue = 20
-	// Without a configured capacity, a backend's ceiling is defaultCeilingFactor times the budget's limit,
-	// so that its price is low until it queues. Without such a budget it is unlimited.
+	// Without a configured capacity, a backend's ceiling is defaultCeilingFactor times the budget's
+	// limit, so that its price is low until it queues. Without a budget, the ceiling is the rate
+	// unlimited.
 	defaultCeilingFactor, unlimited = 4, 1e6
-	// No estimate is below minRate, or below minFraction of a ceiling that is small itself.
+	// A capacity estimate is at least minRate per second, or minFraction of the ceiling if that is
+	// less.
 	minRate, minFraction = 1, 0.02
-	// minCapacity is the lowest fraction that the one byte of a peer's opinion is taken for.
+	// minCapacity is the lower bound on a peer's capacity estimate, which is sent as a one-byte
+	// fraction of the ceiling.
 	minCapacity = 0.25
-	// maxAdaptRate keeps rates within the integers of package adapt.
+	// maxAdaptRate keeps rates within the integer range of package adapt.
 	maxAdaptRate = 1e9
-	// From trackedMax bytes on, a row takes no further report, and the backends take turns.
+	// Once the extension field has trackedMax bytes, no further report is added, and the backends
+	// rotate.
 	trackedMax = 512
-	// A peer's traffic is in a tracker's sums for countsFor after its report.
+	// A peer's traffic counts as included in a tracker's sums for countsFor after the peer's
+	// report.
 	countsFor = time.Second
 )
 
-// ceiling returns the most that a backend's capacity can be.
+// ceiling returns the upper bound on the capacity of backend j.
 func (p *pool) ceiling(j int) float64 {
 	switch {
 	case p.Backends[j].Capacity > 0:
@@ -50,13 +56,14 @@ func (p *pool) newTracker(now int64, j int) *adapt.Tracker {
 	return adapt.NewTracker(now, xxhash.Sum64String(fmt.Sprint(p.node.Name, p.node.Ledger.Incarnation(), now, j)))
 }
 
-// settings are about the rate that nodes admit, which is a little below the capacity.
+// settings returns the estimator's settings for backend j. They refer to the rate that nodes admit,
+// which is a little below the capacity.
 func (p *pool) settings(j int) adapt.Settings {
 	maxAdmitted := steer.MaxUtilization * p.ceiling(j)
 	return adapt.Settings{Limit: millionths(p.part * maxAdmitted), Written: millionths(maxAdmitted), Min: max(1, millionths(min(minRate/maxAdmitted, minFraction)))}
 }
 
-// estimatedFraction returns the part of its ceiling that a backend takes.
+// estimatedFraction returns the estimated capacity of backend j, as a fraction of its ceiling.
 func (p *pool) estimatedFraction(j int) float64 {
 	return float64(p.meters[j].capacity.Factor(p.settings(j))) / adapt.One
 }
@@ -96,7 +103,7 @@ func (s *Set) appendTracked(now int64, dst []byte) []byte {
 	return dst
 }
 
-// readTracked takes in a peer's reports about this listener's backends.
+// readTracked processes a peer's capacity reports about this listener's backends.
 func (p *pool) readTracked(now int64, x *peer, part []byte) {
 	for len(part) > 0 {
 		r := decode.VarintReader{Rest: part}

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// meter is what a node has measured of its route to one backend.
+// meter holds a node's measurements of its route to one backend.
 type meter struct {
 	route.Health
 	responses, probes latencyWindow
@@ -26,7 +26,8 @@ type meter struct {
 	queue    queueFit
 	errors   errorRate
 
-	// utilization is that of the last load report, and gap how far reports lie above the model.
+	// utilization is from the last load report. gap is how far reported utilization is above the
+	// modelled one, on average.
 	utilization, gap   float64
 	reported           timedFlag
 	badReport          timedFlag
@@ -34,23 +35,25 @@ type meter struct {
 	unreported         int // successful responses since the last report
 	noReport, strained timedFlag
 	looped, erring     timedFlag
-	overloaded         float64 // for how many seconds
+	overloaded         float64 // for how many seconds the backend has been overloaded
 }
 
-// timedFlag is a fact that expires.
+// timedFlag is a flag that clears itself at a deadline.
 type timedFlag struct{ until int64 }
 
 func (n *timedFlag) raise(now int64, d time.Duration) { n.until = now + int64(d) }
 func (n timedFlag) active(now int64) bool             { return now < n.until }
 
 const (
-	// stuckAfter requests without any response make their waiting time count as latency.
+	// After stuckAfter requests without any response, the time spent waiting counts as the route's
+	// latency.
 	stuckAfter = 8
-	// reportLasts is how long a load report is believed.
+	// reportLasts is how long a load report stays valid.
 	reportLasts = 10 * time.Second
-	// unreportedMax responses without a report show that a backend sends none.
+	// After unreportedMax responses without a load report, a backend is assumed to send none.
 	unreportedMax = 10
-	// reportSmoothing exceeds the second over which servers usually average their utilization.
+	// reportSmoothing is the averaging time for load reports. It is longer than the one second over
+	// which servers usually average their utilization.
 	reportSmoothing = 2 * time.Second
 	// problemLasts is how long a problem shows after it was last seen.
 	problemLasts = 30 * time.Second
@@ -79,8 +82,8 @@ func (m *meter) observe(now int64, elapsed float64, s *route.Sample) {
 	}
 }
 
-// latency returns the route's latency without load. service stands in for the backend's own
-// time while only probes have measured the route.
+// latency returns the route's latency without load. If only probes have measured the route, service
+// is added as an estimate of the backend's processing time.
 func (m *meter) latency(now int64, service float64) float64 {
 	minimum := m.responses.minimum()
 	if m.responses.count == 0 {
@@ -115,15 +118,16 @@ func (m *meter) readReport(now int64, metric orca.Metric, s *route.Sample, model
 // fade returns the weight of a new value in an exponential average over the given time.
 func fade(elapsed float64, over time.Duration) float64 { return elapsed / (elapsed + over.Seconds()) }
 
-// latencyWindow keeps a route's last latencies. Every route has equally many, because the least of
-// all responses would favor the route that is in use.
+// latencyWindow keeps a route's most recent latency samples. Every route keeps the same number,
+// because a minimum over all responses would favor the route that is in use.
 type latencyWindow struct {
 	values [16]float64
 	count  int
 	paused timedFlag
 }
 
-// sampleGap spreads the values over about five seconds, which outlasts a passing queue.
+// sampleGap spreads the samples over about five seconds, which is longer than a transient queue
+// lasts.
 const sampleGap = 300 * time.Millisecond
 
 func (r *latencyWindow) add(now int64, latency time.Duration) {

@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	// A route with fewer than warmAfter latencies gets its part of warmUp of the requests.
+	// Routes with fewer than warmAfter latency samples get extra requests: the fraction warmUp,
+	// divided by the number of usable backends.
 	warmAfter, warmUp = 4, 0.1
-	// Weights follow the split's average over weightSmoothing, once it has moved by weightStep.
-	// They follow a jump of weightJump at once.
+	// The weights are updated to the traffic split's average over weightSmoothing once that has
+	// moved by weightStep. They follow a change of weightJump immediately.
 	weightSmoothing, weightStep, weightJump = 3 * time.Second, 0.02, 0.2
 	driftSmoothing                          = time.Second
 )
@@ -29,22 +30,22 @@ const (
 type pool struct {
 	Listener
 	node   *local.Node
-	budget *share.Budget // nil if it is not in force
+	budget *share.Budget // nil if the listener's budget is not in force
 	layout layout
 	shares []float64 // see route.Shares
 
-	measured int64 // when
+	measured int64 // time of the last measurement
 	meters   []meter
 	own      report
-	admitted int64 // by the budget until then; -1 if unknown
+	admitted int64 // the budget's count of admitted units at that time; -1 if unknown
 	refused  uint64
 	refusing timedFlag
 
 	epoch *ledger.Epoch
-	peers []peer // by source
+	peers []peer // indexed like view.Sources
 	view  steer.View
 	part  float64   // see reachablePart
-	load  []float64 // from all sources
+	load  []float64 // total from all nodes
 
 	solver           steer.Node
 	plan             *steer.Plan // nil before the first tick
@@ -62,7 +63,8 @@ type pool struct {
 
 func newPool(now int64, node *local.Node, l Listener) *pool {
 	if l.Sticky || l.Exported {
-		// Steps by price expect the load to follow within a tick. With weights it would oscillate.
+		// The other method moves load in steps by price, and expects it to follow within a tick.
+		// With weights, which change slowly, it would oscillate.
 		l.Method = steer.Market
 	}
 	n := len(l.Backends)
@@ -107,7 +109,7 @@ func (p *pool) tick(now int64) {
 	p.plan = p.solver.Step(p.view)
 	p.moveWeights(elapsed)
 	p.install(now)
-	p.expectLoads() // peers learn of the new plan a tick before it could be measured
+	p.expectLoads() // publish the new plan's loads a tick before they could be measured
 }
 
 // measureTraffic updates the node's rate and its loads under the last plan.
@@ -134,7 +136,8 @@ func (p *pool) measureTraffic(now int64, elapsed float64) {
 	p.expectLoads()
 }
 
-// newlyAdmitted counts the requests of the proxy that the weights are exported to.
+// newlyAdmitted returns the requests admitted since the last tick for the external proxy that the
+// weights are exported to.
 func (p *pool) newlyAdmitted(elapsed float64) float64 {
 	if !p.Exported || p.budget == nil {
 		return 0
@@ -166,8 +169,8 @@ func (p *pool) divide(rate float64, into []float64) {
 	}
 }
 
-// expectLoads derives the loads from rate and plan. The counts of a single tick are too noisy
-// to be priced, so they enter only through the drift.
+// expectLoads computes each backend's load from the node's rate and plan. The counts of a single
+// tick are too noisy to set prices, so they enter only through meter.drift.
 func (p *pool) expectLoads() {
 	p.divide(p.own.rate, p.own.load)
 	for j, planned := range p.own.load {
@@ -177,7 +180,7 @@ func (p *pool) expectLoads() {
 	}
 }
 
-// measureBackends judges the responses by the view in which their requests were sent.
+// measureBackends evaluates the responses against the view under which their requests were sent.
 func (p *pool) measureBackends(now int64, elapsed float64) {
 	for j, b := range p.view.Backends {
 		m, s := &p.meters[j], &p.samples[j]
@@ -197,7 +200,7 @@ func (p *pool) measureBackends(now int64, elapsed float64) {
 	}
 }
 
-// describeRoutes puts the node's latencies and opinions into its report.
+// describeRoutes writes the node's latencies and its estimates for each backend into its report.
 func (p *pool) describeRoutes(now int64) {
 	service := 0.0
 	for j := range p.meters {
@@ -216,7 +219,8 @@ func (p *pool) describeRoutes(now int64) {
 	}
 }
 
-// moveWeights ignores small changes, because each one moves sticky keys or reloads a proxy.
+// moveWeights updates the weights from the plan. It ignores small changes, because each change
+// moves sticky keys or reloads a proxy.
 func (p *pool) moveWeights(elapsed float64) {
 	split := p.plan.Split
 	if p.weights == nil {
@@ -265,7 +269,7 @@ func (p *pool) admissible() (total float64) {
 			}
 		}
 		free := steer.MaxUtilization*b.Capacity - p.view.Other[j]
-		if avoiding > using { // idle nodes have not noticed that it fails
+		if avoiding > using { // most traffic avoids the backend; idle nodes have not noticed that it is failing
 			free = min(free, using)
 		}
 		total += free

@@ -7,8 +7,9 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 )
 
-// queueFit finds a backend's queueing delay at half load. That is the slope of its mean latency
-// over u/(1-u), where u is its utilization. The fit is a ridge regression with fading memory.
+// queueFit estimates a backend's queueing delay at half load. That is the slope of its mean latency
+// over u/(1-u), where u is its utilization. The fit is a ridge regression with exponentially
+// decaying weights.
 type queueFit struct{ weight, x, y, xx, xy float64 }
 
 const (
@@ -30,7 +31,8 @@ func (f *queueFit) observe(elapsed float64, s *route.Sample, u float64) {
 	f.xx, f.xy = f.xx+w*(x*x-f.xx), f.xy+w*(x*y-f.xy)
 }
 
-// delay never goes below the default, which keeps some room for bursts at a fast backend.
+// delay returns the fitted delay in seconds. It is never below the default, which leaves headroom
+// for bursts at a fast backend.
 func (f *queueFit) delay(capacity float64) float64 {
 	usual := max(steer.DefaultQueue, 1/capacity)
 	if f.weight == 0 {
@@ -45,10 +47,10 @@ func (f *queueFit) delay(capacity float64) float64 {
 type errorRate float64
 
 const (
-	// The rate is an average over errorResponses responses. It also fades with time, so that an
-	// avoided backend gets another chance.
+	// The error rate is an average over errorResponses responses. It also decays over errorWindow,
+	// so that an avoided backend is tried again.
 	errorResponses, errorWindow = 50, 20 * time.Second
-	// Each failure beyond manyErrors counts as errorCost seconds.
+	// Each failure beyond the fraction manyErrors counts as errorCost seconds of latency.
 	manyErrors, errorCost = 0.1, 2
 )
 

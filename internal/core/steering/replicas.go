@@ -7,22 +7,24 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 )
 
-// A sticky key must reach the same backend through every node. Measured latencies never agree
-// between nodes, so they must not decide among replicas: the healthy backends that are about
-// equally near. Those share their keys by their configured capacities, which all nodes know.
+// A sticky key must reach the same backend through every node. Measured latencies differ between
+// nodes, so they must not decide among replicas, which are the healthy backends at about the same
+// distance. Replicas divide their keys by configured capacity, which is the same at all nodes.
 
 const (
 	// sameRegion is how much further than the nearest backend a replica may be. Zones of a region
 	// are a few milliseconds apart.
 	sameRegion = 20 * time.Millisecond
-	// A backend is strained from this reported utilization on, or if it has answered nothing for
-	// strainedSilence and ten times its usual latency.
+	// A backend is strained if its reported utilization is at least strainedUtilization, or if it
+	// has not responded for strainedSilence plus ten times its usual latency.
 	strainedUtilization, strainedSilence = 0.9, 2 * time.Second
-	// strainLasts keeps keys from moving back as soon as their leaving has helped.
+	// strainLasts is how long a backend stays strained, so that keys do not move back as soon as
+	// its load drops.
 	strainLasts = 10 * time.Second
 )
 
-// findReplicas judges distance by probes, because the time of an answer depends on the request.
+// findReplicas returns the healthy backends that are about as near as the nearest one. It measures
+// distance by probes, because the latency of a real response depends on the request.
 func (p *pool) findReplicas(now int64) (replicas route.Set) {
 	if !p.Sticky {
 		return 0
@@ -53,8 +55,8 @@ func (m *meter) isStrained(now int64) bool {
 		silence > strainedSilence.Seconds()+10*m.responses.minimum()
 }
 
-// levelLatencies gives all replicas the least of their latencies, so that the market plans, and
-// allots, what their keys will bring.
+// levelLatencies assigns all replicas their minimum latency, so that the solver plans and allots
+// the load that their sticky keys will actually cause.
 func (p *pool) levelLatencies() {
 	minLatency := math.Inf(1)
 	for j, latency := range p.own.latency {
@@ -69,7 +71,8 @@ func (p *pool) levelLatencies() {
 	}
 }
 
-// levelled returns the weights in force: the replicas' part is divided by their capacities.
+// levelled returns the weights in force, in which the replicas' total weight is divided in
+// proportion to their capacities.
 func (p *pool) levelled() []float64 {
 	weights := p.weights
 	if weights == nil && p.Sticky && !p.Exported {

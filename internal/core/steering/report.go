@@ -35,12 +35,13 @@ const (
 	maxRate      = 1e12
 )
 
-// report is what one node says about one listener, in the reader's order of backends.
+// report is one node's gossiped state for one listener. Its slices use the reader's order of
+// backends.
 type report struct {
 	rate, limit      float64
 	leaving, differs bool
 	load, latency    []float64
-	// These are the node's opinions of each backend, NaN where it has none.
+	// These are the node's estimates for each backend; NaN where it has none.
 	queue, capacity, gap []float64
 }
 
@@ -85,7 +86,8 @@ func (l *layout) append(dst []byte, r *report) []byte {
 	return dst
 }
 
-// read finds the listener's report in a part. It leaves r unchanged if there is none.
+// read decodes this listener's report from a row's extension field. It leaves r unchanged if there
+// is none.
 func (l *layout) read(part []byte, r *report) bool {
 	for len(part) >= headBytes {
 		size := headBytes + backendBytes*int(part[6]&^leavingBit)

@@ -18,7 +18,8 @@ const (
 	millis                    = 1000
 )
 
-// Status describes the listeners. withNodes adds the routes of all nodes.
+// Status describes the steered listeners. withNodes adds each node's load and latency to each
+// backend.
 func (s *Set) Status(now int64, withNodes bool) (all []api.SteeredListener) {
 	for _, p := range s.pools {
 		if p.plan == nil {

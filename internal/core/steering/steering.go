@@ -1,14 +1,15 @@
-// Package steering decides where a node's listeners send their requests. Each tick, for each
-// steered listener, it does the following:
+// Package steering decides how a node's listeners spread their requests over backends. It runs in
+// the control loop of package core, uses the solver of package steer, and writes the result to the
+// routing tables of package route. Each tick, for each steered listener:
 //
 //	measure  requests and probes -> rate, latencies, capacities    (measure.go, capacity.go, price.go)
-//	view     these and the peers' reports -> one view               (view.go, report.go)
-//	step     package steer: view -> split and allotments            (pool.go)
-//	level    sticky keys -> replicas, by their capacities           (replicas.go)
-//	shed     less healthy capacity than the limit -> lower shares   (pool.go)
+//	view     these and the peers' reports -> one view              (view.go, report.go)
+//	step     package steer: view -> split and allotments           (pool.go)
+//	level    sticky keys -> replicas, by their capacities          (replicas.go)
+//	shed     less healthy capacity than the limit -> lower shares  (pool.go)
 //
-// Rates are requests per second and latencies are seconds, in floating point. Steering can
-// only lower a share, so the budget does not depend on any of it.
+// Rates are requests per second and latencies are seconds, in floating point. Steering can only
+// lower a node's share, so it cannot cause a budget to be exceeded.
 package steering
 
 import (
@@ -32,29 +33,30 @@ type Listener struct {
 	Metric   orca.Metric
 	// Budget is the budget that the listener charges first, or empty.
 	Budget string
-	// Sheds says that each unit of Budget is one request to these backends, so that the
-	// budget can refuse what they cannot serve.
+	// Sheds means that each unit of Budget is one request to these backends, so the budget can
+	// refuse the requests that they cannot serve.
 	Sheds bool
-	// Sticky says that requests follow the plan's weights.
+	// Sticky means that requests are routed by key, according to the plan's weights.
 	Sticky bool
-	// Exported says that another proxy sends what Budget admits, by the plan's weights.
+	// Exported means that an external proxy routes the requests that Budget admits, using the
+	// plan's weights.
 	Exported bool
 }
 
 // Backend is a backend as configured.
 type Backend struct {
 	Name     string
-	Capacity float64       // a ceiling; 0 if there is none
+	Capacity float64       // upper bound in requests per second; 0 if there is none
 	Penalty  time.Duration // added to the latency
 }
 
-// Set is the steered listeners of a node.
+// Set holds the steered listeners of a node.
 type Set struct {
 	node     *local.Node
 	shares   *share.Set
 	pools    []*pool
 	attached bool
-	turn     int // see appendTracked
+	turn     int // round-robin position in appendTracked
 }
 
 // New returns a set without listeners, which does nothing.
@@ -92,7 +94,7 @@ func (s *Set) appendReports(_ int64, dst []byte) []byte {
 	return dst
 }
 
-// Tick makes the next plans.
+// Tick updates the routing plan of each listener.
 func (s *Set) Tick(now int64, leaving bool) {
 	for _, p := range s.pools {
 		p.budget, p.own.leaving = share.Named(s.shares.Budgets(), p.Budget), leaving

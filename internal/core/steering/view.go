@@ -10,13 +10,13 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// standing says how a node counts in the view.
+// standing is a node's status in the steering view.
 type standing uint8
 
 const (
-	absent    standing = iota // it may be sending behind a partition
-	left                      // it announced that it stops
-	unsteered                 // it is live and sends no report, like an older release
+	absent    standing = iota // unreachable; it may still be sending requests behind a partition
+	left                      // announced that it is stopping
+	unsteered                 // live but sends no steering report, like an older release
 	reporting
 )
 
@@ -25,20 +25,20 @@ type peer struct {
 	report
 	id       ledger.NodeID
 	standing standing
-	row      *ledger.Row // the last one read
-	fresh    timedFlag   // the report is
-	counts   []timedFlag // by backend: its traffic is in the tracker's sums
+	row      *ledger.Row // the last row read
+	fresh    timedFlag   // set while the report is recent
+	counts   []timedFlag // by backend: the peer's traffic is included in the tracker's sums
 }
 
 const (
-	// silentTicks without a row freeze a busy peer's allotments.
+	// After silentTicks without a row from a busy peer, the peer's allotments are frozen.
 	silentTicks = 6
-	// transitTicks is how long a row is taken to be under way.
+	// transitTicks is the assumed network delay of a row, in ticks.
 	transitTicks = 0.5
 	// A node that sends this fraction of a backend's load is among the first to see it fail.
 	mainUser = 0.1
-	// maxOtherLoad leaves a trickle for a backend that reports full load, so that its reports
-	// keep coming.
+	// maxOtherLoad caps the fraction of a backend's capacity that is attributed to outside traffic.
+	// So a backend that reports full load still gets a few requests, and its reports keep arriving.
 	maxOtherLoad = 0.85
 )
 
@@ -95,9 +95,9 @@ func (p *pool) readSources(now int64) {
 	}
 }
 
-// readPeer updates a peer and returns the age of its row in ticks.
+// readPeer updates a peer's state from its newest row, and returns the age of that row in ticks.
 func (p *pool) readPeer(now int64, x *peer) (age float64) {
-	if x.id == p.node.ID { // rounded as the peers see it, so that all solve the same problem
+	if x.id == p.node.ID { // round our own report as peers see it, so that all nodes solve the same problem
 		p.encoded = p.layout.append(p.encoded[:0], &p.own)
 		p.layout.read(p.encoded, &x.report)
 		x.standing = reporting
@@ -124,8 +124,9 @@ func (p *pool) readPeer(now int64, x *peer) (age float64) {
 	return float64(p.node.Ledger.Age(now, x.id)) / float64(p.node.Tick)
 }
 
-// followEjections keeps this node from moving to a backend that one of its main users has just
-// ejected, and whose price is therefore falling. A probe will show whether it works from here.
+// followEjections ejects a backend at this node too if one of its main users has just ejected it.
+// Otherwise its falling price would attract this node's traffic. A probe will show whether it works
+// from here.
 func (p *pool) followEjections(x *peer, before []float64) {
 	for j, load := range before {
 		lost := math.IsInf(x.latency[j], 1) && load > mainUser*p.load[j]
@@ -174,7 +175,7 @@ func (p *pool) reachablePart() float64 {
 	return part
 }
 
-// agreeOnBackends fills the view's backends from the opinions of all nodes.
+// agreeOnBackends fills in the view's backends by combining the estimates of all nodes.
 func (p *pool) agreeOnBackends() {
 	p.part = p.reachablePart()
 	for j, configured := range p.Backends {
@@ -189,7 +190,8 @@ func (p *pool) agreeOnBackends() {
 		if !ok {
 			continue // no node reaches it
 		}
-		// The opinions are what earlier releases go by, and theirs count unless we know better.
+		// Earlier releases use only the median of the reported estimates. It applies here too,
+		// unless package adapt has lowered the backend's capacity.
 		if found := p.estimatedFraction(j); found < 1 {
 			fraction = found
 		}
@@ -201,9 +203,9 @@ func (p *pool) agreeOnBackends() {
 	}
 }
 
-// applyLoadReport gives a backend the price of the utilization that it reports. If that is above the
-// model's, it returns the difference as load from elsewhere. If it is below, the price curve
-// gets flatter, and the capacity stays the limit.
+// applyLoadReport makes a backend's price match the utilization that it reports. If that is above
+// the modelled utilization, it returns the difference as outside load. If it is below, the price
+// curve is flattened, and the capacity remains the limit.
 func applyLoadReport(b *steer.Backend, load, gap float64) (other float64) {
 	if gap < 0 && load > 0 {
 		b.Queue *= max(b.Price(load+gap*b.Capacity)/b.Price(load), 1.0/fitRange)
@@ -213,8 +215,8 @@ func applyLoadReport(b *steer.Backend, load, gap float64) (other float64) {
 
 type vote struct{ value, weight float64 }
 
-// median weights the opinions of a backend by the load that each node sends there. One node
-// with a bad link or too little CPU therefore does not mislead the others.
+// median returns the median of the nodes' estimates for backend j, weighted by the load that each
+// node sends to it. So one node with a bad link or too little CPU does not mislead the others.
 func (p *pool) median(j int, opinion func(*report) float64) (value float64, ok bool) {
 	p.votes = p.votes[:0]
 	half := 0.0

@@ -9,22 +9,23 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Every node compares what a tenant got at all nodes with its part, from the rates in the
-// rows. The difference changes the tenant's weight in two cases: the class has credits, or
-// the tenant moves, which leaves shares a step behind it.
+// Using the rates in the gossip rows, every node compares a tenant's cluster-wide service with its
+// fair share. The difference changes the tenant's weight in two cases: the class has credits, or
+// the tenant moves between nodes, so that the nodes' shares lag behind it.
 //
-// Nodes need not agree. Each applies its figure to its own piece of the weight, and publishes
-// the result in its curve, so all still compute the same targets.
+// Nodes need not agree on the difference. Each applies its own figure to its own part of the
+// tenant's weight and publishes the result in its demand curve, so all nodes still compute the same
+// targets.
 
-// balance is how a tenant has fared over all nodes. Service is in units for each unit of
-// weight, counted by dominant resource.
+// balance compares a tenant's cluster-wide service with its fair share. Service is measured in
+// units per unit of weight, counted by dominant resource.
 type balance struct {
-	credit float64 // service; negative if it got more than its part
+	credit float64 // service due to the tenant; negative if it got more than its fair share
 	served float64 // the rate of service at the last update
-	left   float64 // its demand at the nodes that it has left since then
-	wasted float64 // the rate of service that its moves leave unused
-	moving float64 // for how many more seconds
-	boost  float64 // its weight counts 1+boost times
+	left   float64 // the tenant's demand at the nodes that it has left since the last update
+	wasted float64 // the rate of service that goes unused because the tenant moves
+	moving float64 // remaining seconds for which the tenant counts as moving
+	boost  float64 // the tenant's weight is multiplied by 1+boost
 }
 
 func (c *class) updateBalances(now int64, tick time.Duration) {
@@ -52,7 +53,8 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 	for _, r := range x.reports {
 		served, refused = served+r.counted(r.used)/x.weight, refused+r.counted(r.refused)/x.weight
 	}
-	// The last term undoes the averaging, whose delay would make the weight overshoot.
+	// The second term compensates for the lag of the moving average, which would make the weight
+	// overshoot.
 	got := served*elapsed + (served-x.served)*c.window
 	x.served = served
 	full, due := ramp*c.window*level, max(level-x.wasted, 0)
@@ -74,15 +76,15 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 	}
 }
 
-// credits is what a class with credits remembers beyond the balances of its known tenants.
+// credits is the state of a class with credits, apart from the balances of its active tenants.
 type credits struct {
 	span      float64 // seconds; 0 without credits
-	total     float64 // the service of a tenant that was always busy
-	maxCredit float64 // the part of that within about the last span
+	total     float64 // cumulative service of a hypothetical tenant that was always busy
+	maxCredit float64 // the part of total from roughly the last span
 	absent    map[epoch.TenantID]absence
 }
 
-// absence is a tenant's balance and credits.total when the tenant was last known.
+// absence holds a tenant's balance, and credits.total, from when the tenant was last active.
 type absence struct{ credit, total float64 }
 
 func (c *credits) configure(span time.Duration) {
@@ -106,7 +108,7 @@ func (c *credits) save(id epoch.TenantID, credit float64) {
 	}
 }
 
-// restore returns what a tenant is owed after its absence. A new one has lent nothing.
+// restore returns a tenant's credit after its absence. A new tenant has none.
 func (c *credits) restore(id epoch.TenantID) float64 {
 	a, ok := c.absent[id]
 	if !ok {
@@ -116,7 +118,8 @@ func (c *credits) restore(id epoch.TenantID) float64 {
 	return min(a.credit+c.total-a.total, c.maxCredit)
 }
 
-// trim forgets the unnamed tenants that have been absent longest, once there are too many.
+// trim evicts the tenants that have been absent longest, once there are too many. Tenants named in
+// the configuration are kept.
 func (c *credits) trim(named map[epoch.TenantID]float64) {
 	if len(c.absent) <= maxKnown {
 		return

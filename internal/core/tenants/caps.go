@@ -6,11 +6,12 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// A node's cap may be too low for the parts of its tenants. Those that also call other nodes
-// can be served there, so their weight shifts away until the rest fits.
+// A node's cap may be too low for the fair shares of its tenants. Tenants that also use other nodes
+// can be served there, so their weight is shifted away from the capped node until the remaining
+// tenants fit.
 
-// crowding is by how much demand at a node counts less in the split of a weight, as a natural
-// logarithm. Only nodes at their cap have an entry.
+// crowding is, by node, the natural logarithm of the factor by which demand at that node is
+// discounted when a tenant's weight is split. Only nodes at their cap have an entry.
 type crowding map[ledger.NodeID]float64
 
 func (c crowding) discount(node ledger.NodeID) float64 {

@@ -13,30 +13,30 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A class remembers the heaviest maxLocal tenants of this node, and at most maxKnown with those
-// of its peers.
+// A class tracks the maxLocal heaviest tenants of this node, and at most maxKnown tenants including
+// those reported by peers.
 const (
 	maxLocal = 4096
 	maxKnown = 4 * maxLocal
 )
 
-// class is one fair class.
+// class is the state of one fair class.
 type class struct {
 	name     string
 	budget   *share.Budget
 	index    int
 	fair     *enforce.Fair
-	limits   map[string]*share.Budget // by tenant
+	limits   map[string]*share.Budget // the budgets that limit named tenants, by tenant name
 	rules    map[string]enforce.TenantRule
-	window   float64                    // seconds
-	weights  map[epoch.TenantID]float64 // of the named tenants
+	window   float64                    // averaging time of the rates, in seconds
+	weights  map[epoch.TenantID]float64 // weights of the tenants named in the configuration
 	credits  credits
 	self     ledger.NodeID
 	crowding crowding
 
 	known              map[epoch.TenantID]*tenant
-	local              []*tenant // those with requests at this node, heaviest first
-	rest               tenant    // all that the limiter did not tell apart
+	local              []*tenant // tenants with requests at this node, heaviest first
+	rest               tenant    // aggregate of the tenants that the limiter did not track individually
 	readAt, balancedAt int64
 	curves             map[ledger.NodeID]reportedCurve
 }
@@ -49,26 +49,27 @@ type reportedCurve struct {
 // rates are in units per second.
 type rates struct{ requested, used, refused float64 }
 
-// detail is what few tenants have at a node.
+// detail holds the per-node attributes that are zero for most tenants.
 type detail struct {
 	surcharge float64 // a unit counts as 1+surcharge units by dominant resource
-	silent    bool    // its requests have stopped
+	silent    bool    // the tenant has stopped sending to the node
 }
 
-// counted converts a rate to what it counts as in the tenant's part.
+// counted scales a rate by the surcharge, which gives the amount that counts against the tenant's
+// fair share.
 func (d detail) counted(rate float64) float64 { return rate * (1 + d.surcharge) }
 
 type tenant struct {
 	id   epoch.TenantID
-	name string // known once the tenant has been at this node
+	name string // empty until the tenant has sent a request to this node
 	rates
 	detail
 	presence
 	balance
-	blocked  float64 // the part of refused that only other budgets refused
+	blocked  float64 // the part of refused that was refused only by other budgets
 	dominant float64 // used, counted by dominant resource
 	weight   float64 // as configured
-	requests float64 // recent ones, fading like the rates; 0 unless the tenant is in here
+	requests float64 // count of recent requests, decaying like the rates; 0 unless the tenant is in class.local
 	sentAt   int64
 	reports  []report
 }
@@ -188,7 +189,7 @@ func (c *class) tenant(id epoch.TenantID) *tenant {
 	return x
 }
 
-// expire sorts the tenants and forgets what is too old or too light.
+// expire sorts the local tenants by traffic, and evicts those that are inactive or beyond maxLocal.
 func (c *class) expire(now int64) {
 	slices.SortFunc(c.local, func(a, b *tenant) int {
 		return cmp.Or(cmp.Compare(b.used+b.refused, a.used+a.refused), cmp.Compare(a.id, b.id))

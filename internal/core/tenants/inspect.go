@@ -8,7 +8,7 @@ import (
 // Class is a fair class as this node sees it. Rates are in units per second.
 type Class struct {
 	Budget, Name, Unit string
-	Level              float64 // the part of a tenant of weight 1; 0 unless the class is overloaded
+	Level              float64 // the fair share of a tenant of weight 1; 0 unless the class is overloaded
 	Tenants            map[epoch.TenantID]Tenant
 }
 
@@ -17,19 +17,19 @@ type Tenant struct {
 	Name      string  // empty unless this node knows it
 	Weight    float64 // as configured
 	Limit     float64 // over all nodes; 0 for none
-	LimitName string  // of the budget that is the limit
+	LimitName string  // name of the budget that implements Limit
 	Blocked   bool
-	Refusal   enforce.TenantRefusal // its last one at this node, if any
+	Refusal   enforce.TenantRefusal // the tenant's last refusal at this node, if any
 	Nodes     []NodeRates
 	Credits   float64 // units
-	Boost     float64 // its weight counts 1+Boost times, because of credits or moves
+	Boost     float64 // the weight is multiplied by 1+Boost, because of credits or moves between nodes
 }
 
-// NodeRates is a tenant's rates at one node.
+// NodeRates holds a tenant's rates at one node.
 type NodeRates struct {
 	Node          string
 	Used, Refused float64
-	Counted       float64 // Used by dominant resource
+	Counted       float64 // Used, counted by dominant resource
 }
 
 // Classes returns a copy of the present figures.
@@ -72,8 +72,8 @@ func (t *Tracker) Name(id epoch.TenantID) string {
 	return ""
 }
 
-// shownLevel leaves out a level beyond the budget. That arises where other budgets keep the
-// tenants from using this one.
+// shownLevel returns the level for display, or 0 if it exceeds the budget. That happens when other
+// budgets keep the tenants from using this one.
 func (c *class) shownLevel() float64 {
 	if c.level() > 1.01*units(c.budget.Doc.Spec.Budget) {
 		return 0

@@ -1,10 +1,10 @@
 package tenants
 
-// Averages fade too slowly for a tenant that changes nodes: its weight would stay where it
-// no longer sends. So a node reports when a tenant's requests have stopped, and that demand
-// then counts at the nodes where they go on.
+// Moving averages decay too slowly for a tenant that switches nodes: its weight would stay at a
+// node that it has stopped using. So a node reports when a tenant's requests have stopped, and that
+// demand is then attributed to the nodes that the tenant still uses.
 
-// presence tells a tenant that has left this node from one that sends in batches.
+// presence distinguishes a tenant that has left this node from one that sends in batches.
 type presence struct {
 	silence float64 // seconds since the last reading with requests
 	missed  float64 // requests that were expected in that time
@@ -16,8 +16,8 @@ func (p *presence) wait(seconds, perSecond float64) {
 	p.missed += seconds * perSecond
 }
 
-// resume notes requests. A pause of about a burst is no move, because the bucket saves the
-// tenant's part meanwhile.
+// resume records that requests have arrived. A pause of about the burst duration is not a move,
+// because the bucket stores the tenant's share in the meantime.
 func (p *presence) resume(burst float64, wasSilent bool) {
 	if wasSilent {
 		if p.pause = p.silence; p.pause > pauseBursts*burst {
@@ -31,8 +31,8 @@ func (x *tenant) stopped() bool {
 	return (x.missed >= silentRequests || x.moving > 0 && x.missed >= silentRequests/2) && x.silence > pauseMargin*x.pause
 }
 
-// move is a tenant's demand at the nodes that it has left, as a multiple of that at the
-// others. It is 0 if the tenant has left none, or all.
+// move is a tenant's demand at the nodes that it has left, divided by its demand at the other
+// nodes. It is 0 if the tenant has left no node, or all nodes.
 type move float64
 
 func (x *tenant) move() move {
@@ -54,7 +54,8 @@ func (x *tenant) move() move {
 	return move(left / staying)
 }
 
-// demand returns the demand that counts at one node.
+// demand returns the tenant's effective demand at one node, after the demand at nodes that it has
+// left is redistributed.
 func (m move) demand(requested float64, silent bool) float64 {
 	if silent && m > 0 {
 		return 0

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A row's part is a list of classes:
+// The tenants extension field of a gossip row is a list of classes:
 //
 //	class   its index among the epoch's fair classes, rounds, number of groups, groups,
 //	        number of tenants (plus withDetails), tenants
@@ -21,24 +21,24 @@ import (
 //	tenant  id (8 bytes), demand, used, refused (2 bytes each), detail if withDetails
 //	detail  2*surcharge + silent (2 bytes)
 //
-// Numbers without a size are varints. The heaviest tenants are in every row. Further
-// tenants and classes take turns, and come again within the given rounds (ticks).
+// Numbers without a size are varints. The heaviest tenants are in every row. Other tenants and
+// classes are sent in rotation, and recur within the given number of rounds (ticks).
 const (
 	classesPerRow = 4
 	tenantsPerRow = 24
 	roundsMax     = 1 << 10
 	withDetails   = 32
 
-	// A surcharge is sent in steps of 1/surchargeSteps, and then shortens to 15 bits.
+	// A surcharge is sent in multiples of 1/surchargeSteps, and fits in 15 bits after shorten.
 	surchargeSteps = 1 << 10
 	surchargeMax   = 1 << 16
 
-	// A tenant is left out if it would ask for less than 1/negligible of its part even
-	// with the same demand at every node.
+	// A tenant is omitted from rows if its demand would be below 1/negligible of its fair share
+	// even with the same demand at every node.
 	negligible = 32
 )
 
-// shorten rounds a number to 10 significant bits and a shift.
+// shorten encodes a number as a 16-bit float: 10 significant bits and a shift.
 func shorten(x float64) uint16 {
 	v := uint64(min(max(x, 0), 1<<61))
 	shift := max(bits.Len64(v)-10, 0)
@@ -49,7 +49,7 @@ func expand(code uint16) int64 { return int64(code&(1<<10-1)) << min(code>>10, 5
 
 func shortRate(perSecond float64) uint16 { return shorten(perSecond * float64(allocator.Unit)) }
 
-// AppendPart appends the part that the last Tick prepared.
+// AppendPart appends the row's extension field, as prepared by the last Tick.
 func (t *Tracker) AppendPart(_ int64, dst []byte) []byte { return append(dst, t.part...) }
 
 func (t *Tracker) writePart(now int64) {
@@ -106,12 +106,14 @@ func detailOf(code uint16) detail {
 	return detail{float64(expand(code>>1)) / surchargeSteps, code&1 != 0}
 }
 
-// validUntil lets a figure outlast the loss of two of its turns.
+// validUntil returns when a reported figure expires. It survives the loss of two consecutive
+// updates.
 func (t *Tracker) validUntil(now int64, rounds int) int64 {
 	return now + int64(t.node.Live) + 3*int64(rounds-1)*int64(t.node.Tick)
 }
 
-// choose returns the tenants for one row, and the number of rows that all take.
+// choose returns the tenants to include in one row, and the number of rows needed to send all
+// tenants.
 func (c *class) choose(now int64, limit, nodes int) (chosen []*tenant, rounds int) {
 	level := c.level()
 	for i, x := range c.local {
@@ -131,9 +133,9 @@ func (c *class) choose(now int64, limit, nodes int) (chosen []*tenant, rounds in
 	return chosen[:limit], (len(others)-1)/(limit-always) + 1
 }
 
-// Merged reads the part of a peer's row. Its curves apply at once, because capacity goes
-// unused while nodes differ in their targets. Weights follow at the next Tick, or at once
-// for a tenant that has moved here.
+// Merged reads the tenant reports in a peer's row. The peer's demand curves apply immediately,
+// because capacity goes unused while nodes compute different targets. Weights are updated at the
+// next Tick, or immediately if a tenant has moved to this node.
 func (t *Tracker) Merged(now int64, row *ledger.Row) {
 	if len(t.classes) == 0 || row.Epoch != t.node.Epoch.ID {
 		return
@@ -156,7 +158,8 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 	}
 }
 
-// read reports whether a tenant of this node has just left the peer.
+// read decodes one class of a peer's row, and reports whether a tenant that is active here has just
+// left that peer.
 func (c *class) read(r *decode.VarintReader, from ledger.NodeID, until int64) (movedHere bool) {
 	number := func() int64 { return expand(uint16(r.Fixed(2))) }
 	rate := func() float64 { return units(allocator.Rate(number())) }

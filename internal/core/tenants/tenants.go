@@ -1,15 +1,16 @@
-// Package tenants makes the tenants of fair classes share by weight over all nodes.
+// Package tenants divides each fair class among its tenants by weight, across all nodes. The
+// limiter of package enforce does that within one node; this package supplies the weights for it.
 //
-// Each node measures its tenants (class.go) and tells its peers the rates of those that
-// matter (part.go). A tenant's weight is then split over the nodes at which it appears
-// (weights.go). The split weights go to the local limiter and, summed up as a curve, to
-// all nodes, which divide the class by those curves (package share). Parts count by
-// dominant resource. A weight follows a tenant that moves (moving.go), and is raised while
-// the tenant is owed service (balance.go). The constants and their reasons are in tuning.go.
+// Each node measures its tenants (class.go) and gossips the rates of the significant ones
+// (part.go). A tenant's weight is then split over the nodes that it uses (weights.go). The split
+// weights go to the local limiter. They are also summarized as a demand curve for all nodes, which
+// divide the class by those curves (package share). Use is counted by dominant resource. A weight
+// follows a tenant that moves between nodes (moving.go), and is raised while the tenant has
+// received less than its fair share (balance.go). tuning.go has the constants and their reasons.
 //
-// All of this only advises the allocation: a lost or wrong figure costs fairness, never
-// the bound. The limit of a named tenant is a budget of the ledger, which this package
-// only connects to the tenant's classes. Rows carry ids, never names.
+// All of this only shifts targets: a lost or wrong figure is unfair, but cannot cause a limit to be
+// exceeded. The limit of a named tenant is a separate budget in the ledger, which this package only
+// connects to the tenant's classes. Rows carry tenant ids, never names.
 package tenants
 
 import (
@@ -21,10 +22,10 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Recorder is given what each tenant did at this node since the last tick.
+// Recorder is called with each tenant's usage at this node since the last tick.
 type Recorder func(budget, class string, id epoch.TenantID, use enforce.TenantUse)
 
-// Tracker is the fair classes of one node.
+// Tracker manages the fair classes of one node.
 type Tracker struct {
 	node         *local.Node
 	shares       *share.Set
@@ -32,7 +33,7 @@ type Tracker struct {
 	classes      []*class // in the epoch's order
 	next         int      // the class whose turn in the rows is next
 	part         []byte
-	updatedEarly bool // there has been an update since the last tick
+	updatedEarly bool // a tenant's move has already triggered an update since the last tick
 }
 
 // New returns a tracker without classes.
@@ -40,7 +41,7 @@ func New(node *local.Node, shares *share.Set, record Recorder) *Tracker {
 	return &Tracker{node: node, shares: shares, record: record}
 }
 
-// Replace follows a replacement of the budgets. Call it before doors use the new limiters.
+// Replace switches to the budgets of a new epoch. Call it before frontends use the new limiters.
 func (t *Tracker) Replace(now int64) {
 	old := t.classes
 	t.classes, t.part = nil, nil
@@ -68,7 +69,8 @@ func (t *Tracker) Collect(now int64) {
 	}
 }
 
-// Tick measures the tenants, prepares the row's part and updates weights and curves.
+// Tick measures the tenants, prepares the row's extension field, and updates the weights and demand
+// curves.
 func (t *Tracker) Tick(now int64) {
 	t.Collect(now)
 	for _, c := range t.classes {

@@ -10,14 +10,14 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// effectiveWeight returns the weight that a tenant has over all nodes now.
+// effectiveWeight returns the tenant's current cluster-wide weight, including its boost.
 func (x *tenant) effectiveWeight() float64 {
 	return min(x.weight*(1+x.boost), float64(enforce.MaxWeight/enforce.UnitWeight))
 }
 
-// localWeight returns the weight that leaves a tenant, at this node, its part less what it
-// gets at the others. No node counts for more than the tenant's part, so the split of its
-// weight does not follow a flood's ups and downs.
+// localWeight returns the tenant's weight at this node, chosen so that it gets its fair share minus
+// its use at other nodes. The demand at each node is capped at the fair share, so the split does
+// not follow the fluctuations of a flood.
 func (c *class) localWeight(x *tenant, m move) float64 {
 	part, elsewhere := x.effectiveWeight()*c.level(), 0.0
 	for _, r := range x.reports {
@@ -53,8 +53,9 @@ func (c *class) setRules() error {
 	return c.fair.SetRules(rules)
 }
 
-// usable returns about the most that other budgets let a tenant use here. It rises as more of
-// the refusals are this budget's own, and allows for the error of counting few requests.
+// usable estimates the maximum rate that other budgets let a tenant use at this node. The estimate
+// rises as more of the refusals come from this budget, and allows for the error of counting few
+// requests.
 func (c *class) usable(x *tenant) float64 {
 	if x.blocked <= x.refused/2 {
 		return math.Inf(1)
@@ -62,9 +63,8 @@ func (c *class) usable(x *tenant) float64 {
 	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.window, x.used/usableErrorParts)
 }
 
-// curve groups the tenants by their demand for their weight. One edge between groups is
-// the present level, where the curve is then exact. A level that is far off comes closer
-// with each row.
+// curve groups the tenants by demand per weight. One group boundary is the current level, so the
+// curve is exact there. A level that is far from correct converges with each row.
 func (c *class) curve() (curve share.Curve) {
 	level := c.level()
 	around := level
@@ -98,7 +98,7 @@ func (c *class) curve() (curve share.Curve) {
 		}
 	}
 	if len(curve) == 0 {
-		return share.Curve{{Weight: 1}} // no curve at all would count as one tenant
+		return share.Curve{{Weight: 1}} // an empty curve would count as one full tenant
 	}
 	return curve
 }
