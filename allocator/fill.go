@@ -140,7 +140,7 @@ func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (ke
 	return kept, taken, weight
 }
 
-// levels sets level[j] to the fraction of the level times the weight of a cell,
+// levels sets level[j] to cell j's weight times the fractional part of the water-filling level,
 // rounded down. Pass the results to correct.
 func (p *rounding) levels(level []Rate, list []fillCell) (given, overflow uint64) {
 	level, rem := level[:len(list)], p.s.rem[:len(list)]

@@ -2,7 +2,8 @@ package allocator
 
 // This file is pass 2 of the allocation, which distributes each class's quota over its cells.
 
-// place writes class k's targets and returns the excess over its caps.
+// place writes the targets of class k's cells, and returns the capacity that does not fit under
+// their caps.
 func (a *Allocator) place(k int, out, demand []Rate) (parked Rate) {
 	c := &a.classes[a.classIndex[k]]
 	got := c.quota - c.met

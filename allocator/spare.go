@@ -6,9 +6,9 @@ import "math"
 // lower priority. It moves only capacity that the first round gave to cells beyond their demand,
 // floor and insurance.
 
-// A location keeps a margin of its headroom, so that an unexpected request finds a token.
-// The margin is demand/marginOfDemand + base/marginOfBase of each cell without a second
-// demand.
+// A location keeps a margin of its headroom out of the second round, so that an unexpected request
+// finds a token. The margin is demand/marginOfDemand + base/marginOfBase for each cell without a
+// second demand.
 const (
 	marginOfDemand = 16
 	marginOfBase   = 64

@@ -100,7 +100,7 @@ func (g *Gossip) open(b []byte, limit int) (frame, bool) {
 		if f.kind != kindRelay && f.from != g.cfg.Name {
 			g.refuse(f.from, nil, f.fingerprint, reasonFingerprint)
 		}
-	case !related.carries(f.kind): // expected: peers piggyback relayed rows to every member
+	case !related.carries(f.kind): // expected, because peers also relay rows to members that have no fingerprint yet
 		g.metrics.dropped.WithLabelValues(reasonProvisional).Inc()
 		return frame{}, false
 	case len(f.packet) > limit:

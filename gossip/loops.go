@@ -92,8 +92,8 @@ func (k *joiner) rejoinSeed() {
 	}
 }
 
-// contactSeed is like contact, but a node without peers waits only seedTimeout: a
-// machine that is gone does not refuse connections, and would cost a whole TCP timeout.
+// contactSeed is like contact, but a node without peers waits only seedTimeout. A machine that is
+// gone does not refuse connections, and would cost a full TCP timeout.
 func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	if len(*k.peers.reach.Load()) > 0 {
 		return k.contact(seed, addrs)

@@ -69,7 +69,7 @@ type Member struct {
 type peer struct {
 	node        *memberlist.Node // an immutable copy of memberlist's entry, replaced as a whole
 	successor   *memberlist.Node // a node with the same name at a new address, which has replaced node; usually nil
-	state       State            // never Suspect here
+	state       State            // Alive, Dead or Left; Suspect is computed only for Member
 	since       time.Time
 	fingerprint uint64 // as announced when it became a member
 	refused     string

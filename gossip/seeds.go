@@ -73,8 +73,8 @@ func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
 	}
 }
 
-// SeedAddrs returns for each seed the addresses that it had when it last resolved, this node's
-// included. Addresses of the other IP version are left out.
+// SeedAddrs returns, for each seed, the addresses to which it last resolved, including this node's
+// own. It omits addresses of the other IP version.
 func (g *Gossip) SeedAddrs() (all [][]string) {
 	self, _ := netip.ParseAddrPort(g.Addr())
 	g.joiner.seeds.mu.Lock()

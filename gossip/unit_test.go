@@ -169,7 +169,7 @@ func TestLossThresholdHasHysteresis(t *testing.T) {
 	}
 	var none pingLoss
 	tests := []struct {
-		lost int // of 128
+		lost int // rows lost out of 128
 		was  bool
 		want bool
 	}{

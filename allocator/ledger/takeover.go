@@ -17,16 +17,18 @@ const (
 // String names the vote for logs and metrics.
 func (v Vote) String() string { return [...]string{"none", "alive", "gone", "left"}[v&3] }
 
-// VoteOf returns the vote in the voter's newest row, however old. The voter may be this node.
+// VoteOf returns voter's takeover vote on node about, from voter's newest row regardless of its
+// age. voter may be this node.
 func (l *Ledger) VoteOf(voter, about NodeID) Vote {
 	return Vote(l.voter.VoteOf(int(voter), int(about)))
 }
 
-// Verdict returns Gone or Left while this node has a majority of such votes on k, and
-// NoVote otherwise. It counts the votes merged before the last Control.
+// Verdict returns Gone or Left while this node has received a majority of such takeover votes on k,
+// and NoVote otherwise. It counts the votes merged before the last Control.
 func (l *Ledger) Verdict(now int64, k NodeID) Vote { return Vote(l.tenure.Verdict(now, int(k))) }
 
-// VotesDue reports whether peers are waiting for the votes of the next row. Publish soon.
+// VotesDue reports whether peers are waiting for the takeover votes in this node's next row. If so,
+// publish soon.
 func (l *Ledger) VotesDue(now int64) bool { return l.voter.Due(now) }
 
 // RenewOften asks peers to renew their votes for this node at every tick during the next term, as
@@ -74,7 +76,7 @@ type Tenure struct {
 	Leaving, HandedOver bool
 }
 
-// Tenure returns this node's tenure at now.
+// Tenure returns the state of the takeover votes on this node at now.
 func (l *Ledger) Tenure(now int64) Tenure {
 	t := l.tenure
 	if !t.InForce() {
@@ -96,8 +98,8 @@ type Parts struct {
 	Taken      allocator.Rate // taken over from the bases of absent nodes
 }
 
-// Parts returns this node's parts of budget b. They are zero without takeover, and while
-// the base is not usable.
+// Parts returns the effect of takeover on this node's ceiling of budget b. It is zero without
+// takeover, and while the base is not usable.
 func (l *Ledger) Parts(now int64, b int) Parts {
 	bk := l.book(b)
 	if !bk.HasTakeover() || !l.incarnation.Usable() {

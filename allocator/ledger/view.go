@@ -24,7 +24,8 @@ type View struct {
 	Demand []allocator.Rate
 	// Weights by roster position.
 	Weights []int64
-	// Pressures of the live nodes that report any, in roster order.
+	// Pressures lists the additional load information of the live nodes that report any, in roster
+	// order.
 	Pressures []PressureAt
 }
 

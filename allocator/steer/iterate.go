@@ -6,8 +6,8 @@ import (
 	"gonum.org/v1/gonum/floats"
 )
 
-// Iterate takes one step of the paper's iteration in place: each source moves the given part
-// of the way to its best response to the prices. Without Link the best response is a single
+// Iterate takes one step of the paper's iteration in place: each source moves the fraction step of
+// the way to its best response to the prices. Without Problem.Link the best response is a single
 // route and the iteration cycles, which is why nodes use [Price] instead.
 func (p *Problem) Iterate(flow [][]float64, prices []float64, step float64) {
 	best := make([]float64, len(p.Backends))
@@ -80,7 +80,8 @@ func (p *Problem) respond(i int, prices, best []float64) {
 	})
 }
 
-// Bound returns the value of the dual at any prices. No flow has a lower Total.
+// Bound returns the value of the dual problem at the given prices, which is a lower bound on the
+// Total of every flow.
 func (p *Problem) Bound(prices []float64) (bound float64) {
 	best := make([]float64, len(p.Backends))
 	for i := range p.Rate {

@@ -28,7 +28,8 @@ type market struct {
 	// excess and curvature are the dual's gradient and negated Hessian at the last evaluation.
 	excess, curvature []float64
 	choice            []float64
-	// shed scales the rates down to what the allotments will let through.
+	// shed is the factor that scales the sources' rates down to the total that the allotments can
+	// carry.
 	shed float64
 	// softness is the smoothing parameter of the last solution, see maxSoftness.
 	softness float64

@@ -54,7 +54,7 @@ type Plan struct {
 	// Spread is the highest cost of a used route minus the lowest cost of any route. It is 0 at the
 	// optimum.
 	Spread float64
-	// Method made this plan.
+	// Method is the method that produced this plan.
 	Method Method
 }
 

@@ -15,7 +15,8 @@ type Solution struct {
 // Gap returns an upper bound on the solution's distance from the optimum, relative to its total.
 func (s Solution) Gap() float64 { return max(0, ratio(s.Total-s.Bound, s.Total)) }
 
-// Optimum aims for the first gap, and accepts the second where rounding prevents that.
+// Optimum aims for a relative gap of wantedGap, and accepts acceptedGap where rounding prevents
+// that.
 const wantedGap, acceptedGap = 1e-10, 1e-6
 
 // Optimum returns the flow of least total delay, by Newton's method with a logarithmic barrier.

@@ -54,7 +54,7 @@ func (p *Problem) open(i, j int) bool {
 	return p.Backends[j].up() && finite(p.Delay[i][j]) && (p.Link == nil || sanitize(p.Link[i][j]) > 0)
 }
 
-// route is Backend.curve for an open route.
+// route returns the same values as Backend.curve, for the usable route from source i to backend j.
 func (p *Problem) route(i, j int, rate float64) (total, price, slope float64) {
 	if p.Link != nil {
 		total, price, slope = MM1(p.Link[i][j]).curve(rate)

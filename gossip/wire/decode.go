@@ -46,7 +46,7 @@ type Decoder struct {
 	learned int                              // names added to the directory, at most MaxLearned
 	cache   map[ledger.NodeID]cachedSections // by publisher: the sections of the newest row decoded, at most MaxPacket each
 
-	// Scratch of one row.
+	// Scratch space for decoding one row.
 	ids    []ledger.NodeID // by ref
 	width  int             // length of the directory after the row's new names are added
 	extras [][]byte        // slices of the packet
@@ -141,7 +141,7 @@ func (r *reader) rest(n int) error {
 	return r.err()
 }
 
-// part reads the last three fields of a vector or epoch packet.
+// part reads the last three fields of a packet that carries part of a vector or an epoch.
 func (r *reader) part(limit int) (total, offset int, part []byte) {
 	total = int(r.uint(uint64(limit), "total"))
 	offset = int(r.uint(uint64(limit), "offset"))

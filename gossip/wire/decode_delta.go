@@ -26,7 +26,7 @@ func (r *reader) copyFrame() copyFrame {
 	return copyFrame{of: int(r.uint(MaxRefs-1, "of")), inc: r.uint(1<<64-1, "life"), code: r.uint(1<<64-1, "heard")}
 }
 
-// only fills row.Only.
+// only fills row.Only, the acknowledgement that a per-peer copy carries.
 func (d *Decoder) only(row *ledger.Row, f *copyFrame) error {
 	if f.of >= len(d.ids) {
 		return malformed(ReasonMismatch, "of")

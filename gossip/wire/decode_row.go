@@ -137,7 +137,8 @@ func (d *Decoder) frame(r *reader, h Header, fields int) (f rowFrame) {
 	return f
 }
 
-// vector reads either form of the vector field.
+// vector reads the incarnation vector field, which holds either the vector's digest or the vector
+// itself.
 func (r *reader) vector() (digest uint64, incs []byte) {
 	c := r.code("vector")
 	if !isBin(c) {
@@ -286,8 +287,8 @@ func (d *Decoder) amount(r *reader, field string) allocator.Rate {
 	return allocator.Rate(v << shift)
 }
 
-// cachedSections are the sections of a row without loans or caps. Those do not depend on
-// refs or on the row's seq, so equal bytes mean equal sections.
+// cachedSections are the decoded sections of a row without loans or caps (releases). Such sections
+// do not depend on the row's names or sequence number, so equal bytes mean equal sections.
 type cachedSections struct {
 	bytes    []byte
 	sections []ledger.Section

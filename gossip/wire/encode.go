@@ -23,7 +23,7 @@ type Encoder struct {
 	buf bytes.Buffer
 	out *msgpack.Encoder // into buf
 
-	// Scratch of one row.
+	// Scratch space for encoding one row.
 	extras   []ledger.NodeID // sorted by name; refs after the epoch's names
 	incs     []byte
 	heard    []byte

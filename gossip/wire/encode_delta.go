@@ -130,8 +130,8 @@ func (e *Encoder) tryFullRow(r *ledger.Row, n *refTable, self int, digest uint64
 	return alone || e.buf.Len() <= MaxPacket, nil
 }
 
-// oldestBase writes the changes since the oldest base for which write returns a size
-// within the limit. A newer base never gives a larger packet, so it uses binary search.
+// oldestBase encodes a delta from the oldest base row for which write returns a size within the
+// limit. A newer base never gives a larger packet, so it uses binary search.
 func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() int) error {
 	low, high := 0, len(e.history.seqs)-1 // falls back to the newest base if none fits
 	for {

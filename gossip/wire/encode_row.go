@@ -57,7 +57,8 @@ func (e *Encoder) Row(r *ledger.Row, ep *ledger.Epoch) (packet []byte, extra [][
 	return limited(packet, extra)
 }
 
-// limited applies the size limits of Row.
+// limited returns the result of [Encoder.Row] for a packet, with a TooLargeError if it exceeds
+// MaxPacket or MaxLong.
 func limited(packet []byte, extra [][]byte) ([]byte, [][]byte, error) {
 	switch size := len(packet); {
 	case size > MaxLong:

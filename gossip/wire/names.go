@@ -16,7 +16,7 @@ type refTable struct {
 	refs  []int32         // by NodeID; -1 for a node that is not listed
 }
 
-// ref returns the ref of id, or -1.
+// ref returns the index by which rows refer to node id, or -1 if the epoch does not list it.
 func (n *refTable) ref(id ledger.NodeID) int {
 	if id < 0 || int(id) >= len(n.refs) {
 		return -1

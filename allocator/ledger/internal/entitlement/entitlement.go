@@ -204,7 +204,7 @@ func (t *Tenure) Horizon() int64 { return t.horizon }
 // TalliedAt returns the time of the last Tally.
 func (t *Tenure) TalliedAt() int64 { return t.now }
 
-// Verdict returns Gone or Left while there is a majority of such votes on k.
+// Verdict returns Gone or Left while a majority casts that vote on k, and NoVote otherwise.
 func (t *Tenure) Verdict(now int64, k int) ballot.Vote {
 	switch {
 	case !t.counting() || k >= len(t.nodes) || now >= t.nodes[k].goneUntil:

@@ -46,7 +46,7 @@ func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bo
 	return hard, hasTakeover
 }
 
-// DeferPortions keeps this node from using other nodes' bases until the given time.
+// DeferPortions keeps this node from taking over absent nodes' bases until the given time.
 func (t *Tenure) DeferPortions(until int64) { t.portionsFrom = max(t.portionsFrom, until) }
 
 // portion returns how much of absent nodes' bases this node may use at the given time: the minimum

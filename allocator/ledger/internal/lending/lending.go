@@ -99,8 +99,8 @@ func (d *Manager) mayLend() bool {
 	return d.incarnation.Usable() && !d.books.Frozen() && d.chain.Position() >= 0
 }
 
-// mayBorrow reports whether k may get or keep a loan in a row published at now: only
-// recently heard members do.
+// mayBorrow reports whether k may get or keep a loan in a row published at now. Only trusted
+// members from which a row has recently arrived may.
 func (d *Manager) mayBorrow(now int64, k int) bool {
 	return k != d.cfg.Self && d.chain.Epoch().Members.Has(k) && d.peers.Fresh(now, k) && !d.peers.Distrusted(k) &&
 		now < d.peers.MergedAt(k)+d.cfg.LeaseWait(d.cfg.Term)

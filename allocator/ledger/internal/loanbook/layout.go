@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// layoutsMax is how many epochs' layouts are kept beside those that the newest
-// rows of peers need.
+// layoutsMax is how many epochs' layouts are cached, in addition to those that the peers' newest
+// rows need.
 const layoutsMax = 64
 
 // Layout maps the sections of a gossip row to loan books. A row lists its sections in the order of

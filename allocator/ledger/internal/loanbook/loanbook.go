@@ -136,8 +136,8 @@ func (b *Book) OwnAt(at int64) allocator.Rate {
 	return b.ceiling
 }
 
-// Steps appends to dst[:0] the unlent base, if that is usable, plus each borrowed loan
-// until it ends (rule "self-expiry").
+// Steps appends to dst[:0] the schedule of rates to enforce: the unlent base if usable is set, plus
+// each borrowed loan until it ends (rule "self-expiry").
 func (b *Book) Steps(now int64, usable bool, dst []Step) []Step {
 	dst = dst[:0]
 	for i := range b.in {

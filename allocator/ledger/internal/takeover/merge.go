@@ -78,7 +78,8 @@ func (v *Voter) VoteOf(voter, about int) ballot.Vote {
 	return ballot.NoVote
 }
 
-// HandingOver reports whether a live member has yet to confirm this node's handover.
+// HandingOver reports whether a live member has yet to confirm that this stopping node has handed
+// over its base.
 func (v *Voter) HandingOver(now int64) bool {
 	return v.tenure.HandsOverSoon(now) && slices.ContainsFunc(v.chain.Epoch().Roster, func(k int) bool {
 		return k != v.cfg.Self && v.peers.Live(now, k) && v.VoteOf(k, v.cfg.Self) == ballot.Alive &&

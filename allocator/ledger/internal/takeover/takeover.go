@@ -155,7 +155,8 @@ func (v *Voter) Saved() {
 	}
 }
 
-// Voting reports whether rows carry votes: the adopted epoch or the active one may need them.
+// Voting reports whether this node's rows carry takeover votes, because the adopted or the active
+// epoch may need them.
 func (v *Voter) Voting() bool {
 	return v.begun() && (!v.chain.IsActive() || v.tenure.InForce() || v.chain.Epoch().Takeover)
 }
