@@ -164,7 +164,7 @@ func (l *Ledger) resume(now int64, s *Stored) {
 
 // ErrHeld means that an epoch was not adopted because the state cannot be saved. Rows published
 // under the epoch can still be read.
-var ErrHeld = errors.New("the memory cannot be saved")
+var ErrHeld = errors.New("the node's state cannot be saved")
 
 // Hold sets whether saving the state currently fails. While it is on, Merge rejects rows of new
 // incarnations with [Unsaved], Adopt returns [ErrHeld], loans go only to borrowers that are already

@@ -137,7 +137,7 @@ func (e *LostBaseError) Reason() Reason { return ReasonLostBase }
 // cause it, so it is normal.
 type StaleError struct{}
 
-func (StaleError) Error() string { return "wire: row is not news" }
+func (StaleError) Error() string { return "wire: row is not newer than the merged one" }
 
 // Reason returns ReasonStale.
 func (StaleError) Reason() Reason { return ReasonStale }
