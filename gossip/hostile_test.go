@@ -73,7 +73,7 @@ func FuzzMessage(f *testing.F) {
 		g := offlineGossip(t)
 		d := delegate{g}
 		g.peers.joined(&memberlist.Node{Name: "peer"}, 42, time.Now())
-		for own := range uint64(3) { // the receiver's fingerprint: none, the peer's, or a different one
+		for own := range uint64(3) { // the receiver's fingerprint: a different one, none, then the peer's
 			g.peers.setOwn([]uint64{43, 0, 42}[own])
 			d.NotifyMsg(b)
 			d.MergeRemoteState(b, true)

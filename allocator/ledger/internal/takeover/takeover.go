@@ -54,11 +54,11 @@ type votes struct {
 type candidate struct {
 	cast      ballot.Vote // the vote in this node's newest row
 	echo      int64       // send time of this node's newest row that the peer has acknowledged
-	goneFrom  int64       // earliest time for a Gone vote, and below for an Alive vote (rule "vote-gap")
-	aliveFrom int64
-	gone      bool // the last vote was Gone or Left (stored)
-	unsaved   bool // the field gone may differ from its saved value
-	left      bool // the peer's newest incarnation has handed over under the current epoch (stored)
+	goneFrom  int64       // earliest time for a Gone vote (rule "vote-gap")
+	aliveFrom int64       // earliest time for an Alive vote
+	gone      bool        // the last vote was Gone or Left (stored)
+	unsaved   bool        // the field gone may differ from its saved value
+	left      bool        // the peer's newest incarnation has handed over under the current epoch (stored)
 }
 
 // Persisted is the state that a Voter keeps across a restart (rule "votes-remembered").
