@@ -33,7 +33,7 @@
 //     limit is still there, so the rate stays.
 //   - The origin recovers, and no rule proposes a rate. The rate grows by 0.5 % in the first step.
 //     The growth per step then rises by half in each step until it reaches 8 %, and doubles from
-//     there. The factor is back at 1 after about a dozen steps.
+//     there. The factor is back at 1 after about ten steps.
 //   - Had the origin rejected only one tenant's requests while it served the others, the factor
 //     would have stayed at 1.
 //

@@ -53,7 +53,7 @@ func TestAmpleQuotaHeadersLowerNothingHoweverManyResponsesAStepHas(t *testing.T)
 		}
 		r.decision = decision{} // so that f computes the step
 		f.Receive(int64(now), 1, r)
-		wantFactor(t, "with 100,000 answers in a step", f.Tick(int64(now), set), 100, 100)
+		wantFactor(t, "with 100,000 responses in a step", f.Tick(int64(now), set), 100, 100)
 		for range 100_000 {
 			o.Begin()
 			o.End(Outcome{Verdict: Served, Latency: time.Millisecond, Said: Said{Requests: plenty}})

@@ -133,7 +133,7 @@ func TestAStepWithoutResponsesShowsNoLatency(t *testing.T) {
 	before := c.run(5 * time.Second)[0]
 	c.respond = func(int) Outcome { return Outcome{} }
 	if after := c.run(3 * time.Second)[0]; before.Latency == 0 || after.Latency != 0 {
-		t.Errorf("with answers %+v, and without %+v", before, after)
+		t.Errorf("with responses %+v, and without %+v", before, after)
 	}
 }
 

@@ -52,7 +52,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 	a.tenants = tenants.New(a.node, a.shares, u.Record)
 	a.allowances = allowance.New(allowance.Config{
 		Self: cfg.Self, Root: a.node.Epoch.Root, Incarnation: a.node.Ledger.Incarnation,
-		Send:   func(peer string, sheet []byte) { chunks.Send(peer, chunked.Allowances, sheet) },
+		Send:   func(peer string, msg []byte) { chunks.Send(peer, chunked.Allowances, msg) },
 		Stored: u.Stored, Save: u.Save, SetAside: u.SetAside,
 		First: cfg.Bootstrap && cfg.Stored == nil && u.Save != nil && u.Inherited == nil,
 	})
@@ -62,8 +62,8 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 		}
 	}
 	cfg.Usage.Inherited = nil
-	chunks.Handle(chunked.Allowances, func(now int64, from string, sheet []byte) {
-		if !a.allowances.ReadSync(now, from, sheet) {
+	chunks.Handle(chunked.Allowances, func(now int64, from string, msg []byte) {
+		if !a.allowances.ReadSync(now, from, msg) {
 			a.node.CountDrop("allowances-malformed")
 		}
 	})

@@ -10,16 +10,15 @@
 // row: its demand and its loans. [Core.Turn] in order.go runs the steps below. Start there; it
 // gives the reason for the position of each step.
 //
-//	step                                    where
-//	measure each class's demand             package demand, called by share.Set.Sample (share/share.go)
-//	merge the rows of peers                 receive.go, into package ledger
-//	compute a target for each class, node   share/target.go, with package allocator
-//	lend, recall and release                share.Set.Settle (share/target.go) calls ledger.Ledger.Settle
-//	program the limiters                    share/install.go, into package enforce
-//	save the state                          local/disk.go
-//	send the row                            publish in order.go, then rows/send.go
+//	measure each class's demand    package demand, called by Sample in share/share.go
+//	turn demand into targets       allocate in share/target.go, with package allocator
+//	turn targets into loans        trade in share/target.go, which calls Ledger.Settle
+//	program the limiters           share/install.go, into package enforce
+//	save the state                 local/disk.go
+//	send the row                   publish in order.go, then rows/send.go
 //
-// timing.go decides when the meters are read and when a row is due.
+// The rows of peers arrive between turns, and receive.go merges them into the ledger (package
+// ledger). timing.go decides when the meters are read and when a row is due.
 //
 // # Where a class borrows
 //
@@ -108,7 +107,7 @@ type Outbox interface {
 
 // Config configures a core.
 type Config struct {
-	Self string // a node outside the roster is an observer and enforces 0
+	Self string // the node's name; a node outside the roster admits nothing
 	Inc  uint64 // the incarnation (run) of this process; above Stored.Incarnation
 	// Weight is the weight that the node requests under automatic membership; 0 for the default.
 	Weight int64

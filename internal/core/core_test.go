@@ -54,10 +54,10 @@ func TestANodeWithoutLoansSettlesOnlyBudgetsThatNeedALoan(t *testing.T) {
 		return view.Weights[0] != -1
 	}
 	if looksAgain() {
-		t.Error("it settles a budget that nobody asks for")
+		t.Error("the node settles a budget without demand")
 	}
 	if p.demand(1, 1, 2000); !looksAgain() || !b.core.Ledger().Quiet() {
-		t.Error("it has forgotten a peer that wants a loan")
+		t.Error("the node skips a budget in which a peer needs a loan")
 	}
 }
 

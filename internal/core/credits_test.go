@@ -8,15 +8,15 @@ import (
 
 func FuzzCreditsAreDecodedAtomically(f *testing.F) {
 	first := []time.Duration{24 * time.Hour, -24 * time.Hour, -creditGrain}
-	book := func() *classCredits {
+	newCredits := func() *classCredits {
 		return &classCredits{initialized: true, accounts: []creditAccount{{balances: slices.Clone(first)}}}
 	}
-	f.Add(book().appendPart(0, nil))
+	f.Add(newCredits().appendPart(0, nil))
 	f.Add([]byte{1, 2, 3})
 	f.Add([]byte{1, 2})
 	f.Add([]byte("\x01\x02\xff\xff\xff\xff\xff\x7f"))
 	f.Fuzz(func(t *testing.T, part []byte) {
-		b, peer := book(), book()
+		b, peer := newCredits(), newCredits()
 		if !b.read(part) && !slices.Equal(b.accounts[0].balances, first) {
 			t.Fatalf("a damaged part left %v", b.accounts)
 		}

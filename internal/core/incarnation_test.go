@@ -14,12 +14,12 @@ func TestEarlierIncarnationsAreNotMistakenForADuplicateNode(t *testing.T) {
 	t.Parallel()
 	const step = time.Hour // how far a new incarnation starts above the one that was seen
 	for _, c := range []struct {
-		name  string
-		above []time.Duration // how far each earlier incarnation is above the node's first one
-		lives int
+		name     string
+		above    []time.Duration // how far each earlier incarnation is above the node's first one
+		restarts int
 	}{
-		{"below the next life", []time.Duration{time.Minute, 20 * time.Minute}, 1},
-		{"a little above the next life", []time.Duration{time.Minute, time.Minute + step + 5*time.Minute}, 2},
+		{"below the next incarnation", []time.Duration{time.Minute, 20 * time.Minute}, 1},
+		{"a little above the next incarnation", []time.Duration{time.Minute, time.Minute + step + 5*time.Minute}, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newTestNetwork(t, documentWith(5, 1))
@@ -35,10 +35,10 @@ func TestEarlierIncarnationsAreNotMistakenForADuplicateNode(t *testing.T) {
 				}
 			}
 			if h.core.Duplicate().Yielded {
-				t.Error("gave way to lives that are over")
+				t.Error("yielded to incarnations that have ended")
 			}
-			if got := h.drops["own-name-higher"]; got != c.lives {
-				t.Errorf("began a new life %d times, want %d", got, c.lives)
+			if got := h.drops["own-name-higher"]; got != c.restarts {
+				t.Errorf("started a new incarnation %d times, want %d", got, c.restarts)
 			}
 		})
 	}

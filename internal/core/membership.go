@@ -69,7 +69,7 @@ func (c *Core) Retire(now int64) {
 // Majority calls [membership.Manager.Majority].
 func (c *Core) Majority(now int64) bool { return c.members.Majority(now) }
 
-// HasState is [membership.Manager.HasState].
+// HasState calls [membership.Manager.HasState].
 func (c *Core) HasState(id ledger.NodeID) bool { return c.members.HasState(id) }
 
 // EpochForJoiner calls [change.Tracker.ForJoiner].

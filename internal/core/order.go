@@ -1,6 +1,6 @@
 package core
 
-// This file is the order of a node's steps. Each comment gives the reason for a step's
+// This file defines the order of the control loop. Each comment gives the reason for a step's
 // position, and order_test.go checks the order from outside.
 
 // Turn does the work that is due, and returns the time by which it must be called again. hasInput

@@ -236,7 +236,7 @@ func TestAnIdleNodeSendsEveryFifthRowAndEveryRowWhileItHasLoans(t *testing.T) {
 	p := newTestNetwork(t, documentWith(nodes, 1))
 	p.ticks(40)
 	if got, maxRate := rows(p, 0), (nodes-1)*(1+fullEvery/quietEvery); got < maxRate-(nodes-1) || got > maxRate {
-		t.Errorf("a still node sends %d rows in %d ticks, want one to each peer every %d", got, fullEvery, quietEvery)
+		t.Errorf("an idle node sends %d rows in %d ticks, want one to each peer every %d", got, fullEvery, quietEvery)
 	}
 	for i := range nodes {
 		for j := range nodes {
@@ -306,7 +306,7 @@ func TestANodeWithoutPersistedStateIsConfirmedInALargeCluster(t *testing.T) {
 	p := newTestNetwork(t, documentWith(65, 1))
 	p.ticks(40)
 	if p.boxes[0].kinds[wire.KindCopy] == 0 {
-		t.Fatal("no copies: the test does not test")
+		t.Fatal("no copies: the test setup is ineffective")
 	}
 	reborn := p.boxes[9]
 	reborn.start(1<<40, false)
@@ -340,7 +340,7 @@ func TestALostDeltaIsRepairedByOneRequest(t *testing.T) {
 	p.ticks(1)
 	asker, asked := p.boxes[2], p.boxes[1]
 	if asker.drops["lost_base"] != 1 || asker.kinds[wire.KindRowWanted] != 1 {
-		t.Fatalf("drops %v, asked %d times: the test does not test", asker.drops, asker.kinds[wire.KindRowWanted])
+		t.Fatalf("drops %v, asked %d times: the test setup is ineffective", asker.drops, asker.kinds[wire.KindRowWanted])
 	}
 	p.deliver() // the request
 	p.deliver() // the response
@@ -375,7 +375,7 @@ func TestADeltaThatOvertakesItsBaseIsHeldBack(t *testing.T) {
 	to := p.boxes[2].core
 	to.Receive(p.now, "n001", late[1])
 	if p.boxes[2].drops["lost_base"] != 1 {
-		t.Fatal("nothing is held back: the test does not test")
+		t.Fatal("nothing is held back: the test setup is ineffective")
 	}
 	to.Receive(p.now, "n001", late[0])
 	if got, want := to.Ledger().PeerRow(1).Seq, p.boxes[1].core.rows.Last().Seq; got != want {
@@ -421,7 +421,7 @@ func TestChangesOfManyBudgetsDoNotSaveTheStateEachTick(t *testing.T) {
 		after += b.saves
 	}
 	if listed == 0 {
-		t.Fatal("nothing is lent: the test does not test")
+		t.Fatal("nothing is lent: the test setup is ineffective")
 	}
 	if n := after - before; n > 3*len(p.boxes) {
 		t.Errorf("%d writes in 20 ticks of %d nodes, want at most one for each name that is lent to", n, len(p.boxes))

@@ -93,7 +93,7 @@ func TestTwoHundredNodesWithFiftyClassesSeeAllDemandWithoutADrop(t *testing.T) {
 		t.Errorf("the largest packet has %d bytes, want at most %d", largest, wire.MaxPacket)
 	}
 	if cores[7].Budgets()[0].Demand[3] == 0 {
-		t.Fatal("nobody demands anything: the test does not test")
+		t.Fatal("nobody demands anything: the test setup is ineffective")
 	}
 	for i, c := range cores {
 		if len(boxes[i].drops) > 0 {

@@ -66,7 +66,7 @@ func TestARecordOfALaterFormatIsNeverReplaced(t *testing.T) {
 	a, _ := regrouping()
 	a.witness.withPods = true
 	if a.OnRead(0, WitnessState{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil); a.witness.observation != nil || a.Status(0).WitnessErr == nil {
-		t.Error("the look counts")
+		t.Error("a record of a later format was accepted")
 	}
 }
 

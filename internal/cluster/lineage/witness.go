@@ -106,7 +106,7 @@ func (a *Agent) OnRead(now int64, s WitnessState, err error) {
 	a.process.SwapWitness(s.Version, w.saving)
 }
 
-// OnSwapped takes the answer to [Process.SwapWitness].
+// OnSwapped processes the result of [Process.SwapWitness].
 func (a *Agent) OnSwapped(now int64, err error) {
 	w := &a.witness
 	if w.swapErr = err; errors.Is(err, ErrChanged) {

@@ -35,10 +35,10 @@
 //     300.
 //   - A saves a mark of 150, spends 120 and crashes. It restarts with 150 counted as spent, so 30
 //     units are lost but none is spent twice. If A never returns, all 300 count as spent.
-//   - B and C each claim 400 more at the same time. Any majority includes a node that has seen B's
-//     claim or C's. Once the two claims meet in one table, its sum is 1300 and it confirms nothing.
-//     A node whose claim is still unconfirmed falls back to 100, and retries after a backoff that
-//     differs between nodes.
+//   - B and C each claim 400 more at the same time. Whichever claim A merges first can be
+//     confirmed, because that table adds up to 900. A table with both claims adds up to 1300 and
+//     confirms nothing. A node whose claim is still unconfirmed then falls back to 100, and retries
+//     after a backoff that differs between nodes.
 //   - C is cut off by a partition. It can spend its confirmed claim, but cannot raise it.
 //
 // # Files

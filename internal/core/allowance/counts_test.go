@@ -47,7 +47,7 @@ func TestANewNodeServesWithinTwoSecondsAfterThreeThousandNames(t *testing.T) {
 		l.replace(fmt.Sprint("pod", i))
 		l.rounds(10, l.nodes, 1)
 		if m := l.nodes[2]; !m.Initialized() || m.open[0].purse.Left() == 0 || len(m.open[0].Claims) > 50 {
-			t.Fatalf("name %d: stocked %v with %d claims", i, m.Initialized(), len(m.open[0].Claims))
+			t.Fatalf("name %d: initialized %v with %d claims", i, m.Initialized(), len(m.open[0].Claims))
 		}
 	}
 	l.rounds(10, l.nodes, 0) // let the last reports arrive

@@ -99,7 +99,7 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 		case age >= 0 && age <= c.node.Live.Nanoseconds():
 			return nil, fmt.Errorf("%w: %s was heard %s ago", ErrAlive, name, rounded(age))
 		case inc != 0 && inc < high:
-			return nil, fmt.Errorf("%w: %s was seen in a later life (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)
+			return nil, fmt.Errorf("%w: %s was seen in a later incarnation (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)
 		}
 		// If no incarnation of the node is known, it is declared dead up to incarnation 1. If the
 		// node is in fact running, its first row overrides the declaration.

@@ -39,7 +39,7 @@ func TestSkippingIdleReadingsChangesNoEstimate(t *testing.T) {
 					m.Claim(now, alloc, 0, false)
 				}
 				if jump != wantJump || busy != wantBusy || !slices.Equal(m.Demand, awake.Demand) || !m.Pressure.Equal(awake.Pressure) {
-					t.Fatalf("seed %d at %v: demand %v and jump %v, without rests %v and %v", seed, time.Duration(now), m.Demand, jump, awake.Demand, wantJump)
+					t.Fatalf("seed %d at %v: demand %v and jump %v, without idling %v and %v", seed, time.Duration(now), m.Demand, jump, awake.Demand, wantJump)
 				}
 			}
 		}
@@ -53,7 +53,7 @@ func TestSkippingIdleReadingsChangesNoEstimate(t *testing.T) {
 			run(1+random.IntN(50), 1<<random.IntN(7))
 		}
 		if rested == 0 {
-			t.Errorf("seed %d: the meter never rested", seed)
+			t.Errorf("seed %d: the meter never went idle", seed)
 		}
 	}
 }

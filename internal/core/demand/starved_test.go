@@ -51,7 +51,7 @@ func TestAStarvedNodeKeepsItsDemandUpToItsBaseWhileRequestsCome(t *testing.T) {
 	} {
 		now, l := int64(time.Hour), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, 0)
 		m := New(Config{Classes: 1, Limit: limit, Tick: 200 * time.Millisecond}, now)
-		play := func(rate int64) {
+		run := func(rate int64) {
 			for range 250 {
 				now += int64(20 * time.Millisecond)
 				for range rate / 50 {
@@ -61,9 +61,9 @@ func TestAStarvedNodeKeepsItsDemandUpToItsBaseWhileRequestsCome(t *testing.T) {
 				m.Claim(now, alloc, 0, false)
 			}
 		}
-		play(c.before)
+		run(c.before)
 		m.Starved = c.starved
-		play(c.seen)
+		run(c.seen)
 		if got := int64(m.Demand[0] / allocator.Unit); got < c.want*95/100 || got > c.want*105/100 {
 			t.Errorf("%s: a demand of %d/s, want %d", name, got, c.want)
 		}

@@ -218,7 +218,7 @@ func TestAnAlarmEndsAMinuteAfterTheLastProofOrWithANewIncarnation(t *testing.T) 
 		t.Errorf("after it: %v", got)
 	}
 	if !d.Observe(row(2, 9, 3e9)) || d.Verdict(3e9, 2) != Within {
-		t.Errorf("a new life inherits the alarm: %+v", d.Bounds(3e9, 2))
+		t.Errorf("a new incarnation inherits the alarm: %+v", d.Bounds(3e9, 2))
 	}
 	if b := d.Bounds(3e9, 2); b.Since != 0 || b.Verdict != Within {
 		t.Errorf("got %+v", b)

@@ -26,7 +26,7 @@ func TestACallIsRefusedOnlyIfItHasNoEffect(t *testing.T) {
 			time.Sleep(10 * callTimeout)
 			synctest.Wait()
 			if close(calls); took == errors.Is(err, ErrBusy) || took != (c.busy < callTimeout) {
-				t.Errorf("%s: took effect %v, with the answer %v", name, took, err)
+				t.Errorf("%s: took effect %v, with the error %v", name, took, err)
 			}
 		})
 	}

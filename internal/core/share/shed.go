@@ -186,13 +186,13 @@ func (s *Set) lowerPlan(now int64, b *Budget) {
 	}
 	// Quotas that are delegated to proxies cannot be revoked. They shrink to the lower target when
 	// they are renewed.
-	maxRate, carved := b.ShedTarget(pos), b.Limiter.Pin(now)
+	maxRate, delegated := b.ShedTarget(pos), b.Limiter.Pin(now)
 	for i := range b.plan {
 		step := &b.plan[i]
 		if b.Total[pos] == 0 { // with the kill switch on, a node has a share but no target
 			maxRate = b.Lowered(step.Total)
 		}
-		step.Total = min(step.Total, max(maxRate, carved))
+		step.Total = min(step.Total, max(maxRate, delegated))
 		if b.sharesTokens() && !b.shedAlloc().Repaid() {
 			b.shedAlloc().SplitRevocable(step.Classes, step.Total, pos, b.ShedTargets())
 		} else {

@@ -16,7 +16,7 @@ const (
 	fitWindow = time.Minute
 	// fitPrior is the variance of x at which data and default count equally.
 	fitPrior = 0.5
-	// Above fitBelow, a small error in the load is a large one in x.
+	// Utilizations above fitBelow are skipped, because a small error in them is a large one in x.
 	fitBelow = 0.85
 	fitRange = 20
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// A row's steering part has one report for each listener. All numbers are big-endian.
+// The steering extension field of a row has one report for each listener. All numbers are big-endian.
 //
 //	4  hash of the listener's name
 //	2  digest of its backends' names and capacities
