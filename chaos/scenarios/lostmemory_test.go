@@ -53,7 +53,7 @@ func TestLostWitnessIsNamedAndTheForgottenNodesReturnEndsTheWait(t *testing.T) {
 	if _, err := editor.Apply(w.Now, 1, core.Change{Document: w.hosts[0].edit(limited(7777, 60, 40)), DryRun: true}); !errors.As(err, &underWay) {
 		t.Fatalf("another change: %v, want it refused", err)
 	}
-	if got := strings.Join(underWay.Waiting, ", "); !strings.HasPrefix(got, "n2 (has lost its memory") {
+	if got := strings.Join(underWay.Waiting, ", "); !strings.HasPrefix(got, "n2 (has lost its saved state") {
 		t.Errorf("the change waits for %q", got)
 	}
 	w.hosts[1].restartWithoutMemory()

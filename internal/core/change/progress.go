@@ -140,7 +140,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case !n.Acked:
 		return "recalls what it lent above its new base, or is starting" + silent
 	case len(r.Epoch.Forced) > 0 && c.node.Ledger.LostWitness(id):
-		return "has lost its memory; unless more than half of the nodes still have theirs, " +
+		return "has lost its saved state; unless more than half of the nodes still have theirs, " +
 			"start the forgotten nodes once more, on any machine" + silent
 	case c.unconfirmed(id):
 		return "started without saved state, and waits until more than half of the nodes confirm it; other new nodes cannot" + silent

@@ -53,11 +53,13 @@ func (s *Set) installOne(now int64, b *Budget) {
 	s.sizeShared(now, b)
 }
 
-// longestWait returns the longest wait for tokens that clients are told, or 0 if the present rate decides.
+// longestWait returns the maximum wait for tokens that is reported to clients, or 0 if the wait
+// follows from the current rate.
 //
-// A schedule never rises, so it does not show that lent capacity returns when it is needed. A node that
-// has lent most of its base can run into a debt that would take minutes to repay at the remaining rate.
-// It tells the wait of a node without any share instead, and the time in which its base earns a request.
+// A schedule never rises, so it does not show that lent capacity returns when it is needed. A node
+// that has lent most of its base can run into a token debt that would take minutes to repay at the
+// remaining rate. Such a node instead reports the wait of a node without any share, plus the time
+// in which its base earns one request.
 func (s *Set) longestWait(b *Budget) time.Duration {
 	if wait := b.waitForTurn(); wait > 0 || s.node.Pos < 0 || len(b.steps) == 0 {
 		return wait
