@@ -155,7 +155,7 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 // tokens/day.
 func appendLimit(dst []byte, b *enforce.Binding) []byte {
 	if b.Unit == pricing.Unit {
-		dst = pricing.AppendWords(dst, b.Quota)
+		dst = pricing.AppendDollars(dst, b.Quota)
 	} else if dst = strconv.AppendInt(dst, b.Quota, 10); b.Unit != "" && b.Unit != "requests" {
 		dst = appendWord(append(dst, ' '), b.Unit)
 	}

@@ -22,7 +22,7 @@ type Bill struct {
 	paid    []int64
 }
 
-type tickets = billstate.Hatch
+type tickets = billstate.State
 
 // Admit charges all estimates, or nothing. bodyBytes is negative if the size is unknown.
 //
@@ -34,7 +34,7 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 	for i, t := range b.Tariffs {
 		r := &ts[i].Request
 		if b.paid[i] = r.Cost; t != nil {
-			b.paid[i] = t.estimate(r.Tenant, bodyBytes, billstate.CallOf(&b.tickets).Ask)
+			b.paid[i] = t.estimate(r.Tenant, bodyBytes, billstate.CallOf(&b.tickets).Request)
 			r.Cost = min(b.paid[i], t.rule.Cost)
 			ts[i].Extra = b.paid[i] - r.Cost
 		}

@@ -31,7 +31,7 @@ func TestAnEstimateAboveTheBucketPassesAsADebt(t *testing.T) {
 	}
 }
 
-func TestEstimatesFollowEachTenantButHidingPaysTheFullCost(t *testing.T) {
+func TestEstimatesArePerTenantAndUnreportedCostsPayInFull(t *testing.T) {
 	l, tariff := limiter(bucket, 1), NewTariff(Rule{Cost: 100, Max: 5000, Estimate: ByRecent, Measure: Tokens})
 	for tenant, costs := range map[uint64][]string{2: {"4"}, 3: {"800", "400"}} {
 		for _, cost := range costs {
@@ -50,15 +50,15 @@ func TestEstimatesFollowEachTenantButHidingPaysTheFullCost(t *testing.T) {
 	}
 }
 
-func TestAWindowIsOverByAtMostTheErrorsInFlight(t *testing.T) {
-	const perSecond, most = 100, 400
+func TestOvershootIsBoundedByTheEstimateErrorsInFlight(t *testing.T) {
+	const perSecond, maxCost = 100, 400
 	type request struct {
 		meter    *Meter
 		at, cost int64
 	}
 	wasOver := false
 	rapid.Check(t, func(t *rapid.T) {
-		rule := Rule{Cost: rapid.Int64Range(1, perSecond).Draw(t, "cost"), Max: most, Measure: Bytes, Estimate: Estimate(rapid.IntRange(0, 2).Draw(t, "estimate"))}
+		rule := Rule{Cost: rapid.Int64Range(1, perSecond).Draw(t, "cost"), Max: maxCost, Measure: Bytes, Estimate: Estimate(rapid.IntRange(0, 2).Draw(t, "estimate"))}
 		l, tariff, seats := limiter(perSecond, rule.Cost), NewTariff(rule), rapid.IntRange(1, 4).Draw(t, "in flight")
 		var all, open []request
 		now := start
@@ -67,12 +67,12 @@ func TestAWindowIsOverByAtMostTheErrorsInFlight(t *testing.T) {
 			if i := rapid.IntRange(0, seats-1).Draw(t, "seat"); i < len(open) {
 				finish(now, open[i].meter, open[i].cost)
 				open = slices.Delete(open, i, i+1)
-			} else if m := admitted(now, l, tariff, 2, rapid.Int64Range(-1, 4*most).Draw(t, "body")); m != nil {
-				r := request{m, now, rapid.SampledFrom([]int64{1, 50, most, most}).Draw(t, "true cost")}
+			} else if m := admitted(now, l, tariff, 2, rapid.Int64Range(-1, 4*maxCost).Draw(t, "body")); m != nil {
+				r := request{m, now, rapid.SampledFrom([]int64{1, 50, maxCost, maxCost}).Draw(t, "true cost")}
 				all, open = append(all, r), append(open, r)
 			}
 		}
-		allowed := int64(seats * most)
+		allowed := int64(seats * maxCost)
 		if rule.Estimate != Fixed {
 			allowed *= 2
 		}

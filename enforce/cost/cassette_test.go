@@ -19,11 +19,11 @@ import (
 
 // recording is one exchange with a provider.
 type recording struct {
-	request        *http.Request
-	question, body []byte
-	status         int
-	header         http.Header
-	events         []doc // the JSON of the answer, as encoding/json reads it
+	request           *http.Request
+	requestBody, body []byte
+	status            int
+	header            http.Header
+	events            []doc // the JSON of the answer, as encoding/json reads it
 }
 
 // doc is a JSON value. What is missing in it is zero.
@@ -74,7 +74,7 @@ func readCassette(path string) (all []recording) {
 			continue
 		}
 		r := recording{
-			request: request, question: bodyOf(i.at("request")), body: bodyOf(i.at("response")), header: headerOf(i.at("response")),
+			request: request, requestBody: bodyOf(i.at("request")), body: bodyOf(i.at("response")), header: headerOf(i.at("response")),
 			status: int(i.n("response.status.code") + i.n("response.status_code")),
 		}
 		request.Header, r.events = headerOf(i.at("request")), eventsOf(r.body, r.header)

@@ -21,10 +21,10 @@ type Tariff struct {
 const (
 	recentSlots = 4096
 	meanMask    = 1<<41 - 1 // has room for enforce.MaxCost
-	// recentGain is the inverse weight of the newest cost in the mean.
-	recentGain = 4
-	// firstOutput is the output that is expected of a new tenant: a page of text.
-	firstOutput = 500
+	// meanDivisor is the inverse weight of the newest cost in the mean.
+	meanDivisor = 4
+	// defaultOutput is the output that is expected of a new tenant: a page of text.
+	defaultOutput = 500
 )
 
 // NewTariff returns the tariff of a valid rule.
@@ -41,7 +41,7 @@ func NewTariff(r Rule) *Tariff {
 	return t
 }
 
-func (t *Tariff) estimate(tenant uint64, bodyBytes int64, ask *llm.Ask) int64 {
+func (t *Tariff) estimate(tenant uint64, bodyBytes int64, ask *llm.Request) int64 {
 	if t.rule.Estimate == ByModel && ask != nil {
 		return min(max(t.byModel(ask, t.output(tenant)), 1), t.rule.Max)
 	}
@@ -58,11 +58,11 @@ func (t *Tariff) estimate(tenant uint64, bodyBytes int64, ask *llm.Ask) int64 {
 	return t.rule.Cost
 }
 
-func (t *Tariff) byModel(ask *llm.Ask, typicalOutput int64) int64 {
+func (t *Tariff) byModel(req *llm.Request, typicalOutput int64) int64 {
 	if t.rule.Measure != Tokens { // those who limit the two apart count output as it comes
-		return t.rule.Measure.of(ask.Prompt, ask.Output(typicalOutput))
+		return t.rule.Measure.of(req.Prompt, req.Output(typicalOutput))
 	}
-	return ask.Reserved(cmp.Or(ask.Provider, llm.Provider(t.provider.Load())), typicalOutput)
+	return req.Reserved(cmp.Or(req.Provider, llm.Provider(t.provider.Load())), typicalOutput)
 }
 
 // output returns the output to expect of a tenant's call.
@@ -72,7 +72,7 @@ func (t *Tariff) output(tenant uint64) int64 {
 			return mean
 		}
 	}
-	return firstOutput
+	return defaultOutput
 }
 
 func (t *Tariff) byBody(bytes int64) int64 {
@@ -84,10 +84,10 @@ func (t *Tariff) mean(tenant uint64) (mean int64, known bool) {
 	return int64(word & meanMask), word != 0 && word&^meanMask == tenant&^meanMask
 }
 
-// learn may lose one of two concurrent costs, which is harmless for an estimate.
-func (t *Tariff) learn(tenant uint64, cost int64) {
+// updateMean may lose one of two concurrent costs, which is harmless for an estimate.
+func (t *Tariff) updateMean(tenant uint64, cost int64) {
 	if mean, known := t.mean(tenant); known {
-		cost = mean + (cost-mean)/recentGain
+		cost = mean + (cost-mean)/meanDivisor
 	}
 	t.recent[tenant%recentSlots].Store(tenant&^meanMask | uint64(cost))
 }

@@ -21,21 +21,21 @@ type Meter struct {
 	estimate int64
 	paid     int64
 
-	status int // 0 without an answer
-	bytes  int64
-	report report          // for all measures but tokens
-	body   jsonscan.Writer // reads into report or answer
-	beyond int64           // the document after the one that took the cost above Max
+	status  int // 0 without an answer
+	bytes   int64
+	report  reportedCost    // for all measures but tokens
+	body    jsonscan.Writer // reads into report or answer
+	cutFrom int64           // the document after the one that took the cost above Max
 
-	answer   *llm.Answer // nil unless the measure is tokens
+	response *llm.ResponseReader // nil unless the measure is tokens
 	provider llm.Provider
 	streams  bool
 }
 
 func (m *Meter) init() {
 	if rule := &m.tariff.rule; rule.Measure.CountsTokens() {
-		m.answer = llm.NewAnswer(rule.bytesPerUnit())
-		m.body = m.answer
+		m.response = llm.NewResponseReader(rule.bytesPerUnit())
+		m.body = m.response
 	} else {
 		m.report.init(rule)
 		m.body = &m.report.scan
@@ -53,8 +53,8 @@ func (m *Meter) pay(now, cost int64) {
 // Head reads the answer's status and headers.
 func (m *Meter) Head(status int, h http.Header) {
 	m.status = status
-	if m.answer != nil {
-		m.answer.Head(status, h)
+	if m.response != nil {
+		m.response.Head(status, h)
 		m.provider, m.streams = llm.ProviderOf(h), jsonscan.IsStream(h)
 		return
 	}
@@ -68,7 +68,7 @@ func (m *Meter) Count(n int) { m.bytes += int64(n) }
 // Write reads a piece of the decompressed body.
 func (m *Meter) Write(p []byte) {
 	// The messages of a session state only tokens. Other fields there need not be its cost.
-	if m.answer != nil || m.tariff.rule.Measure.ReadsBody() && m.status != http.StatusSwitchingProtocols {
+	if m.response != nil || m.tariff.rule.Measure.ReadsBody() && m.status != http.StatusSwitchingProtocols {
 		m.body.Write(p)
 	}
 }
@@ -77,8 +77,8 @@ func (m *Meter) Write(p []byte) {
 // returns false if the answer should be cut, because its cost is above Max and still rises.
 func (m *Meter) Progress(now int64) bool {
 	rule, cost := &m.tariff.rule, m.running(now)
-	if m.answer != nil && m.status == http.StatusSwitchingProtocols && m.answer.HasUsage() {
-		billstate.CallOf(&m.bill.tickets).Used = m.answer.Stated().Used
+	if m.response != nil && m.status == http.StatusSwitchingProtocols && m.response.HasUsage() {
+		billstate.CallOf(&m.bill.tickets).Usage = m.response.Reported().Usage
 	}
 	m.pay(now, max(cost, m.paid))
 	switch {
@@ -88,19 +88,19 @@ func (m *Meter) Progress(now int64) bool {
 		return false
 	}
 	raisedIn, ended := m.report.raisedIn, m.report.ended
-	if a := m.answer; a != nil {
+	if a := m.response; a != nil {
 		// A prompt is spent before the answer begins, so a cut would not save it.
-		if rule.Measure.of(0, a.Evident(0).Output) <= rule.Max {
+		if rule.Measure.of(0, a.Estimate(0).Output) <= rule.Max {
 			return true
 		}
 		raisedIn, ended = a.RaisedIn(), a.Ended()
 	}
-	if m.beyond == 0 {
-		m.beyond = raisedIn + 1
+	if m.cutFrom == 0 {
+		m.cutFrom = raisedIn + 1
 	}
 	// The first figure above Max may be the final one. Cutting there would only destroy
 	// finished work.
-	return raisedIn < m.beyond || ended
+	return raisedIn < m.cutFrom || ended
 }
 
 func (m *Meter) running(now int64) int64 {
@@ -110,10 +110,10 @@ func (m *Meter) running(now int64) int64 {
 	case Time:
 		return (now - m.start + int64(time.Millisecond) - 1) / int64(time.Millisecond)
 	case Tokens, InputTokens, OutputTokens:
-		t := m.answer.Evident(0)
+		t := m.response.Estimate(0)
 		return m.tariff.rule.Measure.of(t.Input, t.Output)
 	default:
-		return m.report.stated()
+		return m.report.total()
 	}
 }
 
@@ -150,7 +150,7 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes))
 	}
 	var cost, spent int64
-	if m.answer != nil {
+	if m.response != nil {
 		cost, spent, o = m.endTokens(e)
 	} else {
 		cost, o = m.final(now, e)
@@ -162,7 +162,7 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 	m.pay(now, cost)
 	billstate.CallOf(&m.bill.tickets).Spent = min(spent, m.paid)
 	if o != Unserved && m.tariff.rule.Estimate == ByRecent {
-		m.tariff.learn(m.ticket.Request.Tenant, m.paid)
+		m.tariff.updateMean(m.ticket.Request.Tenant, m.paid)
 	}
 	return m.paid, o
 }
@@ -170,25 +170,25 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 func (m *Meter) final(now int64, e Ending) (int64, Outcome) {
 	rule, r := &m.tariff.rule, &m.report
 	r.readHeader(e.Trailer)
-	whole := e.Whole || r.ended
+	complete := e.Whole || r.ended
 	switch {
 	case !e.Sent:
 		return 0, Unserved
 	case rule.Measure == None:
 		return m.estimate, Measured
 	case rule.Measure == Bytes || rule.Measure == Time:
-		if whole {
+		if complete {
 			return m.running(now), Measured
 		}
 		return max(m.running(now), m.estimate), Broken
-	case whole && r.seen:
-		return r.stated(), Measured
+	case complete && r.seen:
+		return r.total(), Measured
 	case !r.seen && declined(m.status):
 		return 0, Unserved
 	}
 	// The estimate alone is not enough: a tenant could lower it with cheap requests.
-	cost := max(m.estimate, rule.Unreported, r.stated())
-	if whole {
+	cost := max(m.estimate, rule.Unreported, r.total())
+	if complete {
 		return cost, Unreported
 	}
 	return cost, Broken

@@ -85,7 +85,7 @@ const (
 )
 
 // An answer to a request of 40 bytes, with the estimate 100 and the max 1000.
-type answer struct {
+type responseCase struct {
 	name    string
 	measure Measure
 	status  int
@@ -95,7 +95,7 @@ type answer struct {
 	outcome Outcome
 }
 
-var answers = []answer{
+var answers = []responseCase{
 	{"chat", Tokens, 200, chatUsage, true, 42, Measured},
 	{"chat stream", Tokens, 200, sse(text(9), chatUsage, "[DONE]"), true, 42, Measured},
 	{"CRLF", Tokens, 200, strings.ReplaceAll(sse(`{"usage":`+"\ndata:"+`{"total_tokens":42}}`), "\n", "\r\n"), true, 42, Measured},
@@ -163,8 +163,8 @@ var answers = []answer{
 	{"after deep nesting", JSON, 200, `{"x":` + strings.Repeat(`{"c":[9,`, 50) + "1" + strings.Repeat("]}", 50) + `,"c":7}`, true, 7, Measured},
 }
 
-// play returns what left the bucket, the outcome, and whether the meter wanted to cut.
-func (a answer) play(piece int) (paid int64, o Outcome, cut bool) {
+// run returns what left the bucket, the outcome, and whether the meter wanted to cut.
+func (a responseCase) run(piece int) (paid int64, o Outcome, cut bool) {
 	rule, l := Rule{Cost: 100, Max: 1000, Measure: a.measure}, limiter(bucket, 1)
 	if a.measure == JSON {
 		rule.Fields = []string{"a.b", "c"}
@@ -180,36 +180,36 @@ func (a answer) play(piece int) (paid int64, o Outcome, cut bool) {
 	return bucket - l.Quota(start, 0).Tokens, o, cut
 }
 
-func TestWhatEachAnswerPays(t *testing.T) {
+func TestCostOfEachKindOfResponse(t *testing.T) {
 	for _, a := range answers {
 		for _, piece := range []int{1, 7, 1 << 20} {
-			if paid, o, cut := a.play(piece); paid != a.paid || o != a.outcome || cut {
+			if paid, o, cut := a.run(piece); paid != a.paid || o != a.outcome || cut {
 				t.Errorf("%s, in pieces of %d: paid %d, %v, cut %v; want %d, %v", a.name, piece, paid, o, cut, a.paid, a.outcome)
 			}
 		}
 	}
 }
 
-func TestAnAnswerIsCutOnlyIfItGrowsBeyondMax(t *testing.T) {
+func TestAResponseIsCutOnlyIfItGrowsBeyondMax(t *testing.T) {
 	for body, want := range map[string]bool{
 		strings.Repeat(sse(text(400)), 12):                                                  true,
 		sse(`{"usage":{"total_tokens":5000}}`, `{"usage":{"total_tokens":5001}}`):           true,
 		sse(text(9), `{"usage":{"prompt_tokens":5000,"completion_tokens":5000}}`, "[DONE]"): false,
 	} {
-		if paid, o, cut := (answer{measure: Tokens, status: 200, body: body}).play(1); paid != 1000 || o != Capped || cut != want {
+		if paid, o, cut := (responseCase{measure: Tokens, status: 200, body: body}).run(1); paid != 1000 || o != Capped || cut != want {
 			t.Errorf("%.80q: paid %d, %v, cut %v", body, paid, o, cut)
 		}
 	}
 }
 
-func FuzzAnswers(f *testing.F) {
+func FuzzResponses(f *testing.F) {
 	for _, a := range answers {
 		f.Add(a.body, uint8(a.measure), uint8(2))
 	}
 	f.Fuzz(func(t *testing.T, body string, measure, piece uint8) {
-		a := answer{measure: JSON + Measure(measure%4), status: 200, body: body, whole: true}
-		want, _, _ := a.play(len(body) + 1)
-		if got, _, _ := a.play(int(piece) + 1); got != want || got < 1 || got > 1000 {
+		a := responseCase{measure: JSON + Measure(measure%4), status: 200, body: body, whole: true}
+		want, _, _ := a.run(len(body) + 1)
+		if got, _, _ := a.run(int(piece) + 1); got != want || got < 1 || got > 1000 {
 			t.Errorf("paid %d in pieces and %d at once", got, want)
 		}
 	})

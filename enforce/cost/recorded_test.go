@@ -21,9 +21,9 @@ import (
 
 var cassettes = flag.String("cassettes", "", "a directory with recorded exchanges")
 
-// statement is what an answer states, read as each provider's reference describes it. It shares no
+// reportedUsage is what an answer states, read as each provider's reference describes it. It shares no
 // code with the meter.
-type statement struct {
+type reportedUsage struct {
 	counted                                   int64 // against the limit
 	prompt, cached, written, audio, generated int64 // on the bill; all but generated are part of prompt
 }
@@ -40,7 +40,7 @@ func (r *recording) last(paths ...string) doc {
 	return doc{}
 }
 
-func byOpenAI(u doc) statement {
+func byOpenAI(u doc) reportedUsage {
 	in, out := u.n("prompt_tokens")+u.n("input_tokens"), u.n("completion_tokens")+u.n("output_tokens")
 	total := cmp.Or(u.n("total_tokens"), in+out)
 	var details doc
@@ -52,22 +52,22 @@ func byOpenAI(u doc) statement {
 	if in+out == 0 {
 		in = total
 	}
-	return statement{
+	return reportedUsage{
 		counted: total, prompt: in, generated: total - in, written: details.n("cache_write_tokens"),
 		cached: cmp.Or(details.n("cached_tokens"), u.n("prompt_cache_hit_tokens"), u.n("num_cached_tokens"), u.n("cached_tokens")),
 		audio:  details.n("audio_tokens") - details.n("cached_tokens_details.audio_tokens"),
 	}
 }
 
-func apart(in, read, written, out int64) statement {
-	return statement{counted: in + written + out, prompt: in + read + written, cached: read, written: written, generated: out}
+func apart(in, read, written, out int64) reportedUsage {
+	return reportedUsage{counted: in + written + out, prompt: in + read + written, cached: read, written: written, generated: out}
 }
 
-func (s statement) plus(o statement) statement {
-	return statement{s.counted + o.counted, s.prompt + o.prompt, s.cached + o.cached, s.written + o.written, s.audio + o.audio, s.generated + o.generated}
+func (s reportedUsage) plus(o reportedUsage) reportedUsage {
+	return reportedUsage{s.counted + o.counted, s.prompt + o.prompt, s.cached + o.cached, s.written + o.written, s.audio + o.audio, s.generated + o.generated}
 }
 
-func (r *recording) byAnthropic() (s statement) {
+func (r *recording) byAnthropic() (s reportedUsage) {
 	usage := map[string]any{}
 	for _, e := range r.events {
 		for _, path := range []string{"message.usage", "usage"} {
@@ -86,7 +86,7 @@ func (r *recording) byAnthropic() (s statement) {
 	return s
 }
 
-func byGemini(u doc) statement {
+func byGemini(u doc) reportedUsage {
 	audio := func(list string) (n int64) {
 		for _, e := range u.list(list) {
 			if e.text("modality") == "AUDIO" {
@@ -97,10 +97,10 @@ func byGemini(u doc) statement {
 	}
 	in := u.n("promptTokenCount") + u.n("toolUsePromptTokenCount")
 	total := max(u.n("totalTokenCount"), in+u.n("candidatesTokenCount")+u.n("responseTokenCount")+u.n("thoughtsTokenCount"))
-	return statement{counted: total, prompt: in, generated: total - in, cached: u.n("cachedContentTokenCount"), audio: audio("promptTokensDetails") - audio("cacheTokensDetails")}
+	return reportedUsage{counted: total, prompt: in, generated: total - in, cached: u.n("cachedContentTokenCount"), audio: audio("promptTokensDetails") - audio("cacheTokensDetails")}
 }
 
-func (r *recording) byBedrock() statement {
+func (r *recording) byBedrock() reportedUsage {
 	header := func(name string) int64 {
 		n, _ := strconv.ParseInt(r.header.Get("X-Amzn-Bedrock-"+name+"-Token-Count"), 10, 64)
 		return n
@@ -117,7 +117,7 @@ func (r *recording) byBedrock() statement {
 	return r.byAnthropic()
 }
 
-func (r *recording) states() (s statement) {
+func (r *recording) usage() (s reportedUsage) {
 	switch host, path := r.request.URL.Host, r.request.URL.Path; {
 	case r.status == http.StatusSwitchingProtocols:
 		for _, e := range r.events {
@@ -163,7 +163,7 @@ func (r *recording) provider() string {
 	return strings.TrimPrefix(host, "api.")
 }
 
-func TestRecordedAnswersPayWhatTheyState(t *testing.T) {
+func TestRecordedResponsesAreChargedTheirReportedUsage(t *testing.T) {
 	type counts struct{ exact, overlap, missed, silent, errors, unread int }
 	all := map[string]counts{}
 	err := filepath.WalkDir(*cassettes, func(path string, _ fs.DirEntry, err error) error {
@@ -171,25 +171,25 @@ func TestRecordedAnswersPayWhatTheyState(t *testing.T) {
 			return err
 		}
 		for i, r := range readCassette(path) {
-			c, want := all[r.provider()], r.states()
-			ask, err := llm.Read(r.request, r.question)
+			c, want := all[r.provider()], r.usage()
+			ask, err := llm.Read(r.request, r.requestBody)
 			if err != nil && want.counted > 0 {
 				c.unread++
 				// Some recordings were edited until they were no JSON, and some name several models.
-				if json.Valid(r.question) && !bytes.Contains(r.question, []byte(`"models"`)) {
+				if json.Valid(r.requestBody) && !bytes.Contains(r.requestBody, []byte(`"models"`)) {
 					t.Errorf("%s, %d: the request was answered, but is refused: %v", path, i, err)
 				}
 			}
-			got := exchange{ask: &ask, status: r.status, header: r.header, body: string(r.body), whole: true}.play(1000)
-			u := got.Used
-			switch paid := (statement{got.Spent, u.Prompt(), u.CachedInput, u.CacheWrite + u.CacheWriteHour, u.AudioInput, u.Generated()}); {
-			case want.counted > 0 && paid == want && !u.Guessed:
+			got := exchange{req: &ask, status: r.status, header: r.header, body: string(r.body), whole: true}.run(1000)
+			u := got.Usage
+			switch paid := (reportedUsage{got.Spent, u.Prompt(), u.CachedInput, u.CacheWrite + u.CacheWriteHour, u.AudioInput, u.Generated()}); {
+			case want.counted > 0 && paid == want && !u.Estimated:
 				c.exact++
 			case want.cached+want.written > want.prompt && paid.counted == want.counted && paid.prompt == want.prompt:
 				c.overlap++ // its parts exceed its prompt, so no split is right
 			case want.counted == 0 && got.Spent == 0 && (r.status >= 300 || ask.Free || slices.ContainsFunc(r.events, func(e doc) bool { return e.at("error").v != nil })):
 				c.errors++
-			case want.counted == 0 && got.Spent > 0 && u.Guessed && r.status < 300:
+			case want.counted == 0 && got.Spent > 0 && u.Estimated && r.status < 300:
 				c.silent++
 			default:
 				c.missed++

@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// report is what an answer has said in the fields of a rule so far. Streams repeat running totals,
+// reportedCost is what an answer has said in the fields of a rule so far. Streams repeat running totals,
 // so the highest value of each field counts.
-type report struct {
+type reportedCost struct {
 	rule     *Rule
 	scan     jsonscan.Scanner
 	values   []int64 // by field of the rule
@@ -19,33 +19,33 @@ type report struct {
 	ended    bool  // the stream has sent its last event
 }
 
-func (r *report) init(rule *Rule) {
+func (r *reportedCost) init(rule *Rule) {
 	r.rule, r.values, r.scan.Found = rule, make([]int64, len(rule.Fields)), r.found
 }
 
-func (r *report) found(path, head []byte, _ int64) {
+func (r *reportedCost) found(path, head []byte, _ int64) {
 	r.ended = r.ended || llm.EndsStream(path, head)
 	for i, field := range r.rule.Fields {
 		if len(path) > 0 && string(path[1:]) == field {
-			r.note(i, head)
+			r.record(i, head)
 		}
 	}
 }
 
-func (r *report) readHeader(h http.Header) {
+func (r *reportedCost) readHeader(h http.Header) {
 	if r.rule.Measure != Header {
 		return
 	}
 	for i, name := range r.rule.Fields {
 		for _, line := range h.Values(name) {
 			for value := range strings.SplitSeq(line, ",") {
-				r.note(i, []byte(strings.TrimSpace(value)))
+				r.record(i, []byte(strings.TrimSpace(value)))
 			}
 		}
 	}
 }
 
-func (r *report) note(i int, value []byte) {
+func (r *reportedCost) record(i int, value []byte) {
 	v := jsonscan.Amount(value)
 	if v > r.values[i] {
 		r.values[i], r.raisedIn = v, r.scan.Documents
@@ -53,8 +53,8 @@ func (r *report) note(i int, value []byte) {
 	r.seen = r.seen || v >= 0
 }
 
-// stated returns the cost that the answer states.
-func (r *report) stated() (sum int64) {
+// total returns the cost that the answer states.
+func (r *reportedCost) total() (sum int64) {
 	for _, v := range r.values {
 		sum += v
 	}

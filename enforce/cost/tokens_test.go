@@ -15,12 +15,12 @@ import (
 
 // exchange is a call to a model under the rule that a file gets if it writes only the measure.
 type exchange struct {
-	ask             *llm.Ask
+	req             *llm.Request
 	status          int // 0 is 200, and -1 no answer
 	header          http.Header
 	body            string
 	whole, stranded bool
-	most            int64
+	maxCost         int64
 	tariff          *Tariff
 }
 
@@ -31,16 +31,16 @@ type result struct {
 	cut            bool
 }
 
-func byModel(most int64) *Tariff {
-	return NewTariff(Rule{Cost: 1000, Max: most, Estimate: ByModel, Measure: Tokens})
+func byModel(maxCost int64) *Tariff {
+	return NewTariff(Rule{Cost: 1000, Max: maxCost, Estimate: ByModel, Measure: Tokens})
 }
 
-func (x exchange) play(piece int) (r result) {
-	if x.most == 0 {
-		x.most = bucket
+func (x exchange) run(piece int) (r result) {
+	if x.maxCost == 0 {
+		x.maxCost = bucket
 	}
 	if x.tariff == nil {
-		x.tariff = byModel(x.most)
+		x.tariff = byModel(x.maxCost)
 	}
 	if x.header == nil {
 		x.header = headerFor(x.body)
@@ -48,12 +48,12 @@ func (x exchange) play(piece int) (r result) {
 	if x.status == 0 {
 		x.status = http.StatusOK
 	}
-	if x.ask == nil {
-		x.ask = &llm.Ask{API: llm.Chat, Prompt: 10}
+	if x.req == nil {
+		x.req = &llm.Request{API: llm.Chat, Prompt: 10}
 	}
 	l := limiter(bucket, 1)
 	b := &Bill{Charges: []enforce.Charge{{Limiter: l, Request: enforce.Request{Tenant: 1 << 50}}}, Tariffs: []*Tariff{x.tariff}}
-	*billstate.CallOf(b) = billstate.Call{Ask: x.ask, Stranded: x.stranded}
+	*billstate.CallOf(b) = billstate.Call{Request: x.req, Interrupted: x.stranded}
 	b.Admit(start, 0)
 	m := b.Meters[0]
 	if r.reserved = bucket - l.Quota(start, 0).Tokens; x.status > 0 {
@@ -91,8 +91,8 @@ func message(text string) string {
 	}
 }
 
-func TestAnAnswerGivesItsTokensByKind(t *testing.T) {
-	type used = llm.Used
+func TestUsageIsSplitByKindOfToken(t *testing.T) {
+	type used = llm.Usage
 	const cohere = `{"billed_units":{"input_tokens":7,"output_tokens":11},"tokens":{"input_tokens":60.0,"output_tokens":12}}`
 	const cachedChat = `"usage":{"prompt_tokens":100,"completion_tokens":12,"total_tokens":112,"prompt_tokens_details":{"cached_tokens":64}}`
 	for _, tc := range []struct {
@@ -156,27 +156,29 @@ func TestAnAnswerGivesItsTokensByKind(t *testing.T) {
 		{"a byte order mark", "\xef\xbb\xbfdata: " + messageStart + "\n\n" + sse(messageUsage), 42, used{Input: 25, CachedInput: 900, CacheWrite: 5, Output: 12}},
 	} {
 		for _, piece := range []int{1, 7, 1 << 20} {
-			if got := (exchange{body: tc.body, whole: true}).play(piece); got.Used != tc.want || got.Spent != tc.spent || got.paid != tc.spent {
-				t.Errorf("%s, in pieces of %d: paid %d, spent %d, want %d\n got %+v\nwant %+v", tc.name, piece, got.paid, got.Spent, tc.spent, got.Used, tc.want)
+			if got := (exchange{body: tc.body, whole: true}).run(piece); got.Usage != tc.want || got.Spent != tc.spent || got.paid != tc.spent {
+				t.Errorf("%s, in pieces of %d: paid %d, spent %d, want %d\n got %+v\nwant %+v", tc.name, piece, got.paid, got.Spent, tc.spent, got.Usage, tc.want)
 			}
 		}
 	}
 }
 
-func TestABudgetPaysWhatItsProviderCountsAndTheCallerWhatWasUsed(t *testing.T) {
+func TestTheBudgetPaysTheProviderCountAndTheCallerTheActualUsage(t *testing.T) {
 	const body = `{"usage":{"input_tokens":100,"output_tokens":20}}`
 	openAI := http.Header{"Openai-Processing-Ms": {"9"}}
-	bedrock := func(model string) llm.Ask { return llm.Ask{API: llm.Bedrock, Provider: llm.Amazon, Model: model} }
+	bedrock := func(model string) llm.Request {
+		return llm.Request{API: llm.Bedrock, Provider: llm.Amazon, Model: model}
+	}
 	for name, tc := range map[string]struct {
-		ask            llm.Ask
+		ask            llm.Request
 		header         http.Header
 		reserved, paid int64
 	}{
-		"OpenAI keeps max_tokens":    {llm.Ask{API: llm.Chat}, openAI, 4000, 4000},
-		"a server like it does not":  {llm.Ask{API: llm.Chat}, nil, 4000, 120},
-		"Azure keeps the sum":        {llm.Ask{API: llm.Chat, Provider: llm.Azure}, nil, 4090, 4100},
-		"Anthropic reserves nothing": {llm.Ask{API: llm.Messages}, nil, 590, 120},
-		"nor does Gemini":            {llm.Ask{API: llm.Gemini}, nil, 590, 120},
+		"OpenAI keeps max_tokens":    {llm.Request{API: llm.Chat}, openAI, 4000, 4000},
+		"a server like it does not":  {llm.Request{API: llm.Chat}, nil, 4000, 120},
+		"Azure keeps the sum":        {llm.Request{API: llm.Chat, Provider: llm.Azure}, nil, 4090, 4100},
+		"Anthropic reserves nothing": {llm.Request{API: llm.Messages}, nil, 590, 120},
+		"nor does Gemini":            {llm.Request{API: llm.Gemini}, nil, 590, 120},
 		"Bedrock gives back":         {bedrock("amazon.nova-pro-v1:0"), nil, 4090, 120},
 		"Claude 3.5 on Bedrock":      {bedrock("anthropic.claude-3-5-haiku-20241022-v1:0"), nil, 4090, 120},
 		"Claude 4.5 on Bedrock":      {bedrock("us.anthropic.claude-sonnet-4-5-20250929-v1:0"), nil, 4090, 200},
@@ -184,22 +186,22 @@ func TestABudgetPaysWhatItsProviderCountsAndTheCallerWhatWasUsed(t *testing.T) {
 		"Claude 5 on Bedrock":        {bedrock("us.anthropic.claude-sonnet-5"), nil, 4090, 300},
 	} {
 		tc.ask.Prompt, tc.ask.MaxOutput = 90, 4000
-		if got := (exchange{ask: &tc.ask, header: tc.header, body: body, whole: true}).play(9); got.reserved != tc.reserved || got.paid != tc.paid || got.Spent != 120 {
+		if got := (exchange{req: &tc.ask, header: tc.header, body: body, whole: true}).run(9); got.reserved != tc.reserved || got.paid != tc.paid || got.Spent != 120 {
 			t.Errorf("%s: reserved %d, paid %d, spent %d; want %d, %d, 120", name, got.reserved, got.paid, got.Spent, tc.reserved, tc.paid)
 		}
 	}
 }
 
-func TestTheEstimateLearnsTheOutputAndTheProvider(t *testing.T) {
+func TestTheEstimateAdaptsToTheOutputAndTheProvider(t *testing.T) {
 	x := exchange{tariff: byModel(bucket), body: chatUsage, whole: true, header: http.Header{"Azureml-Model-Session": {"d1"}}}
-	if first, second := x.play(9).reserved, x.play(9).reserved; first != 10+firstOutput || second != 10+12 {
+	if first, second := x.run(9).reserved, x.run(9).reserved; first != 10+defaultOutput || second != 10+12 {
 		t.Errorf("reserved %d and then %d", first, second)
 	}
-	x.ask = &llm.Ask{API: llm.Responses, Prompt: 3000, MaxOutput: 4000}
-	if got := x.play(9).reserved; got != 7000 {
+	x.req = &llm.Request{API: llm.Responses, Prompt: 3000, MaxOutput: 4000}
+	if got := x.run(9).reserved; got != 7000 {
 		t.Errorf("reserved %d at Azure, want 7000", got)
 	}
-	if x.ask, x.body, x.whole = nil, sse(text(4)), false; x.play(9).Spent != 10+firstOutput {
+	if x.req, x.body, x.whole = nil, sse(text(4)), false; x.run(9).Spent != 10+defaultOutput {
 		t.Error("cheap calls have lowered the price of hanging up")
 	}
 }
@@ -222,24 +224,24 @@ func TestAnErrorWithoutOutputCostsTheCallerNothing(t *testing.T) {
 		"Bedrock's exception":        {exchange{body: exception, whole: true}, 0, true},
 		"the backend hangs up":       {exchange{status: -1, stranded: true}, 0, true},
 		"and after the opening":      {exchange{body: sse(messageStart), stranded: true}, 0, true},
-		"the client hangs up":        {exchange{status: -1}, 10 + firstOutput, false},
+		"the client hangs up":        {exchange{status: -1}, 10 + defaultOutput, false},
 		"an error after text":        {exchange{body: sse(text(400), failure), whole: true}, 110, false},
 		"an error that has a usage":  {exchange{body: sse(`{"error":{"message":"x"},"usage":{"prompt_tokens":30,"completion_tokens":12}}`), whole: true}, 42, false},
-		"error is null":              {exchange{body: `{"error":null,"answer":"a"}`, whole: true}, 10 + firstOutput, false},
-		"embeddings without a usage": {exchange{ask: &llm.Ask{API: llm.Embeddings, Prompt: 7}, body: `{"embeddings":[{"values":[1]}]}`, whole: true}, 7, false},
-		"embeddings that break off":  {exchange{ask: &llm.Ask{API: llm.Embeddings, Prompt: 7}, body: `{"embeddings":[{"values":[1`, stranded: true}, 7, false},
-		"queued without a bound":     {exchange{ask: &llm.Ask{API: llm.Responses, Prompt: 7, Queued: true}, body: sse(`{"type":"response.created"}`)}, 7 + queuedOutput, false},
-		"work that is only queued":   {exchange{ask: &llm.Ask{API: llm.Responses, Prompt: 7, MaxOutput: 9000, Queued: true}, body: `{"usage":null}`, whole: true}, 9007, false},
+		"error is null":              {exchange{body: `{"error":null,"answer":"a"}`, whole: true}, 10 + defaultOutput, false},
+		"embeddings without a usage": {exchange{req: &llm.Request{API: llm.Embeddings, Prompt: 7}, body: `{"embeddings":[{"values":[1]}]}`, whole: true}, 7, false},
+		"embeddings that break off":  {exchange{req: &llm.Request{API: llm.Embeddings, Prompt: 7}, body: `{"embeddings":[{"values":[1`, stranded: true}, 7, false},
+		"queued without a bound":     {exchange{req: &llm.Request{API: llm.Responses, Prompt: 7, Background: true}, body: sse(`{"type":"response.created"}`)}, 7 + backgroundOutput, false},
+		"work that is only queued":   {exchange{req: &llm.Request{API: llm.Responses, Prompt: 7, MaxOutput: 9000, Background: true}, body: `{"usage":null}`, whole: true}, 9007, false},
 	} {
-		got := tc.play(5)
-		if used := got.Used.Prompt() + got.Used.Generated(); got.Spent != tc.spent || used != tc.spent || got.Outage != tc.outage {
+		got := tc.run(5)
+		if used := got.Usage.Prompt() + got.Usage.Generated(); got.Spent != tc.spent || used != tc.spent || got.Outage != tc.outage {
 			t.Errorf("%s: spent %d, used %d, outage %v; want %d, %v", name, got.Spent, used, got.Outage, tc.spent, tc.outage)
 		}
 	}
 }
 
-func TestAStreamWithinMaxIsNotCutByAGuess(t *testing.T) {
-	const events, most = 1500, 3000
+func TestAStreamWithinMaxIsNotCutByAnEstimate(t *testing.T) {
+	const events, maxCost = 1500, 3000
 	for name, event := range map[string]func(i int) string{
 		"escapes":  func(int) string { return `{"choices":[{"delta":{"content":"\u043f\u0440\u0438\u0432\u0435\u0442"}}]}` },
 		"Cyrillic": func(int) string { return `{"choices":[{"delta":{"content":" привет"}}]}` },
@@ -255,7 +257,7 @@ func TestAStreamWithinMaxIsNotCutByAGuess(t *testing.T) {
 			body.WriteString(sse(event(i)))
 		}
 		body.WriteString(sse(`{"usage":{"prompt_tokens":10,"completion_tokens":1500}}`, "[DONE]"))
-		if got := (exchange{body: body.String(), whole: true, most: most}).play(61); got.cut || got.paid != 1510 {
+		if got := (exchange{body: body.String(), whole: true, maxCost: maxCost}).run(61); got.cut || got.paid != 1510 {
 			t.Errorf("%s: cut %v, paid %d", name, got.cut, got.paid)
 		}
 	}
@@ -275,18 +277,18 @@ func TestASessionPaysForAllItsTurns(t *testing.T) {
 		"an error between them":   {turn + message(`{"type":"error"}`) + turn, 84, Measured},
 		"Gemini's":                {strings.Repeat(message(`{"usageMetadata":{"promptTokenCount":30,"responseTokenCount":12}}`), 2), 84, Measured},
 		"left within a turn":      {turn + created + message(`{"delta":"`+strings.Repeat("a", 4000)+`"}`), 42 + 30 + 1000, Broken},
-		"compressed all the same": {"\xc1" + message(done)[1:], 10 + firstOutput, Unreported},
+		"compressed all the same": {"\xc1" + message(done)[1:], 10 + defaultOutput, Unreported},
 	} {
-		x := exchange{ask: &llm.Ask{API: llm.Session, Prompt: 10}, status: 101, header: http.Header{"Upgrade": {"WebSocket"}}, body: tc.body}
+		x := exchange{req: &llm.Request{API: llm.Session, Prompt: 10}, status: 101, header: http.Header{"Upgrade": {"WebSocket"}}, body: tc.body}
 		for _, piece := range []int{1, 7, 1 << 20} {
-			if got := x.play(piece); got.Spent != tc.spent || got.outcome != tc.outcome {
+			if got := x.run(piece); got.Spent != tc.spent || got.outcome != tc.outcome {
 				t.Errorf("%s, in pieces of %d: spent %d, %v; want %d, %v", name, piece, got.Spent, got.outcome, tc.spent, tc.outcome)
 			}
 		}
 	}
 }
 
-func FuzzAnswersOfModels(f *testing.F) {
+func FuzzModelResponses(f *testing.F) {
 	for _, a := range answers {
 		f.Add(a.body, false, uint8(2))
 		f.Add(message(a.body), true, uint8(2))
@@ -297,9 +299,9 @@ func FuzzAnswersOfModels(f *testing.F) {
 		if session {
 			x.status, x.header = 101, http.Header{"Upgrade": {"websocket"}}
 		}
-		got, want := x.play(int(piece)+1), x.play(len(body)+1)
-		u := got.Used
-		if u != want.Used || got.Spent != want.Spent || got.Spent > got.paid ||
+		got, want := x.run(int(piece)+1), x.run(len(body)+1)
+		u := got.Usage
+		if u != want.Usage || got.Spent != want.Spent || got.Spent > got.paid ||
 			min(u.Input, u.CachedInput, u.CacheWrite, u.CacheWriteHour, u.AudioInput, u.Output-u.Reasoning, u.Reasoning, u.AudioOutput, u.ImageOutput, got.Spent) < 0 {
 			t.Errorf("in pieces %+v\nat once %+v", got, want)
 		}
@@ -307,11 +309,11 @@ func FuzzAnswersOfModels(f *testing.F) {
 }
 
 func TestWorkThatCanBeFetchedLaterIsNoOutage(t *testing.T) {
-	x := exchange{ask: &llm.Ask{API: llm.Responses, Prompt: 10, MaxOutput: 900, Queued: true}, stranded: true, body: sse(`{"type":"response.created","response":{"id":"r"}}`)}
-	if got := x.play(9); got.Outage || got.Spent != 910 {
+	x := exchange{req: &llm.Request{API: llm.Responses, Prompt: 10, MaxOutput: 900, Background: true}, stranded: true, body: sse(`{"type":"response.created","response":{"id":"r"}}`)}
+	if got := x.run(9); got.Outage || got.Spent != 910 {
 		t.Errorf("a client that has the id spends %d; outage: %v", got.Spent, got.Outage)
 	}
-	if x.status, x.body = -1, ""; !x.play(9).Outage {
+	if x.status, x.body = -1, ""; !x.run(9).Outage {
 		t.Error("a client without an answer pays")
 	}
 }

@@ -18,11 +18,11 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	if !s.deps.Access.On() {
 		return
 	}
-	e := accesslog.Entry{Listener: s.cfg.Name, Door: "rls", Domain: c.domain, Decision: accesslog.Admitted}
+	e := accesslog.Entry{Listener: s.cfg.Name, Frontend: "rls", Domain: c.domain, Decision: accesslog.Admitted}
 	if c.explain(&e); e.Decision == accesslog.Refused && s.cfg.Shadow {
 		e.Decision = accesslog.Shadowed
 	}
-	if !s.deps.Access.Wants(e.Decision) {
+	if !s.deps.Access.Records(e.Decision) {
 		return
 	}
 	if c.tree.decisive {

@@ -63,7 +63,7 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 	c.pool = d
 	s := d.service.Load()
 	if c.maxRead = s.maxDescriptorsRead(); s.deps.RateLimit != nil {
-		defer func(began time.Time) { s.deps.RateLimit.Stats().Called(time.Since(began)) }(time.Now())
+		defer func(began time.Time) { s.deps.RateLimit.Stats().RecordCall(time.Since(began)) }(time.Now())
 	}
 	if err := receive(c); err != nil {
 		s.counters.malformed.Add(1)

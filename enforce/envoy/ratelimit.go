@@ -64,7 +64,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 		s.serve(ctx, c)
 		return nil
 	}
-	switch err := s.deps.RateLimit.Judge(ctx, c.forTree()); {
+	switch err := s.deps.RateLimit.Evaluate(ctx, c.forTree()); {
 	case errors.Is(err, ratelimit.ErrNoTree), errors.Is(err, ratelimit.ErrNoCounter):
 		return status.Error(codes.Unavailable, err.Error())
 	case err != nil:

@@ -55,11 +55,11 @@ func (g *Gate) serveLogged(w http.ResponseWriter, r *http.Request, c *call) {
 }
 
 func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
-	e := accesslog.Entry{Listener: g.cfg.Name, Door: "proxy", Status: w.status, Bytes: w.bytes, Cut: !w.ended, Backend: c.backend}
+	e := accesslog.Entry{Listener: g.cfg.Name, Frontend: "proxy", Status: w.status, Bytes: w.bytes, Cut: !w.ended, Backend: c.backend}
 	if g.isCheck(r) || len(g.cfg.Backends) == 0 {
-		e.Door = "check"
+		e.Frontend = "check"
 	}
-	if c.explain(&e, w.problem); !g.deps.Access.Wants(e.Decision) {
+	if c.explain(&e, w.problem); !g.deps.Access.Records(e.Decision) {
 		return
 	}
 	f := &c.request
@@ -82,7 +82,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 // problem may be nil.
 func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 	if e.Tenant = c.request.Team; !c.bill.Free() {
-		charge, ticket := c.bill.Logged()
+		charge, ticket := c.bill.PrimaryForLog()
 		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, ticket.Request.Cost
 		if why := ticket.Cause(); why != cause.None && !c.keyRefused {
 			e.Cause = why.String()

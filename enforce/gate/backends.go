@@ -85,12 +85,12 @@ func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
 
 // paysBackend reports whether the request's backends have their own budgets, which then determine
 // the choice of backend.
-func (c *call) paysBackend() bool { return c.choice.Own != nil }
+func (c *call) paysBackend() bool { return c.choice.Charges != nil }
 
 // writeBill fills in the bill of a proxied request. Until a backend is chosen, the charges of the
 // first eligible backend serve as a placeholder.
 func (g *Gate) writeBill(c *call, charges []charging.Charge) {
-	g.biller.Write(&c.bill, &c.request, charges)
+	g.biller.Prepare(&c.bill, &c.request, charges)
 	if c.backends.charges == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
 		return
 	}
@@ -98,8 +98,8 @@ func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 		c.problem = errNoBudget
 		return
 	}
-	c.choice.Own = c.backends.charges
-	g.biller.Aim(&c.bill, &c.request, c.backends.charges[c.backends.eligible[0]])
+	c.choice.Charges = c.backends.charges
+	g.biller.SetBackend(&c.bill, &c.request, c.backends.charges[c.backends.eligible[0]])
 }
 
 // pay charges the request's bill, including the budgets of a backend that has capacity.
@@ -114,7 +114,7 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 			among.Order = c.backends.eligible
 		}
 	}
-	c.measurement, c.chosen, admitted = biller.PayAtOne(&c.bill, &c.request, proxied, among)
+	c.measurement, c.chosen, admitted = biller.PayFirstAvailable(&c.bill, &c.request, proxied, among)
 	return admitted
 }
 
@@ -145,14 +145,14 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 		c.measurement.Begin(x, r.URL.Path)
 		c.watch = c.bill.Watch(c.watch, x, &c.request, moved)
 		res, problem := x.Send()
-		if c.measurement.Withdraws(res) {
+		if c.measurement.RetryWithoutUsageOption(res) {
 			res, problem = x.Send()
 		}
 		if c.paysBackend() {
-			c.bill.BackendAnswered(c.watch, res, g.deps.Now)
+			c.bill.OnBackendResponse(c.watch, res, g.deps.Now)
 		}
 		if !c.paysBackend() || !g.failOver(w, r, c, x, res) {
-			c.bill.Answered(c.watch, res, g.deps.Now)
+			c.bill.OnResponse(c.watch, res, g.deps.Now)
 			return res, problem
 		}
 	}
@@ -168,10 +168,10 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 	}
 	next := call{
 		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true,
-		choice: charging.Choice{Own: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0)},
+		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0)},
 	}
 	next.bill.NoRepeat()
-	g.biller.Aim(&next.bill, &next.request, c.backends.charges[others[0]])
+	g.biller.SetBackend(&next.bill, &next.request, c.backends.charges[others[0]])
 	c.releaseSeat()
 	g.admit(w, r, &next)
 	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {
@@ -182,8 +182,8 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 		failure.Header = res.Header
 	}
 	c.measurement, c.chosen = c.bill.Move(c.measurement, failure, &next.bill, next.measurement), next.chosen
-	c.measurement.Share(nil, c.costMeter) // this may be the request's first measurement
-	return x.Again()                      // succeeds, because x.Others has pinned the body
+	c.measurement.AttachKeys(nil, c.costMeter) // this may be the request's first measurement
+	return x.Again()                           // succeeds, because x.Others has pinned the body
 }
 
 func (c *Config) validateBackendSets(bad func(field, format string, args ...any)) {

@@ -276,7 +276,7 @@ type Deps struct {
 	// Prices holds the node's model prices, and Spending its monthly bills. If Spending is nil, no
 	// request is priced.
 	Prices   *pricing.Prices
-	Spending *spending.Book
+	Spending *spending.Store
 	// Room is the node's wait queue for proxied requests. nil means a new queue, shared by this
 	// gate and those that Renew derives from it.
 	Room *queue.Room

@@ -175,13 +175,13 @@ func (g *Gate) compileCharges(target Target, others []Charge, tenant TenantSourc
 		if err := errors.Join(err, c.Validate()); err != nil {
 			return nil, fmt.Errorf("charges[%d]: %w", i, err)
 		}
-		switch units, tariff := max(c.Cost, 1), g.biller.Tariff(charging.Terms(c)); to {
+		switch units, tariff := max(c.Cost, 1), g.biller.VariableCost(charging.Terms(c)); to {
 		case nil:
 			return nil, nil
 		case first.To:
-			first.Cost, first.Tariff = units, tariff
+			first.Cost, first.Variable = units, tariff
 		default:
-			more = append(more, charging.Charge{To: to, Cost: units, Tariff: tariff, Tenant: first.Tenant})
+			more = append(more, charging.Charge{To: to, Cost: units, Variable: tariff, Tenant: first.Tenant})
 		}
 	}
 	if first.To == nil {

@@ -18,10 +18,10 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 		return http.StatusOK
 	}
 	c.keyHold.Waits = c.wait.mayWait
-	c.costMeter.ShowTo(c.keyHold)
-	c.bill.ShowTo(c.keyHold)
+	c.costMeter.ReportTo(c.keyHold)
+	c.bill.ReportTo(c.keyHold)
 	c.keyHold.AddRequest(&c.request, g.keyTenant(c))
-	if !c.checkPrice(c.costMeter.Lacks(c.keyHold)) {
+	if !c.checkPrice(c.costMeter.CheckPrice(c.keyHold)) {
 		return http.StatusForbidden
 	}
 	if c.keyHold.Yields = g.yields(c); c.keyHold.Pay(ctx) {
@@ -34,7 +34,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 		c.request.Problem = binding.Problem
 		return http.StatusBadRequest
 	}
-	c.budgetWaitsLonger = g.biller.Outlasts(&c.bill, &c.request, charging.Choice{Own: c.choice.Own, Order: c.backends.eligible}, &binding)
+	c.budgetWaitsLonger = g.biller.RefusesLonger(&c.bill, &c.request, charging.Choice{Charges: c.choice.Charges, Order: c.backends.eligible}, &binding)
 	return http.StatusTooManyRequests
 }
 

@@ -23,7 +23,7 @@ func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 		return true
 	}
 	var err error
-	c.costMeter, err = charging.NewTill(g.deps.Spending, g.prices(), &c.request)
+	c.costMeter, err = charging.NewCostMeter(g.deps.Spending, g.prices(), &c.request)
 	return c.checkPrice(err)
 }
 

@@ -48,7 +48,7 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 func (c *call) binding(now int64) keyapi.Told {
 	binding := c.keyHold.Told()
 	if c.billHasOutcome() {
-		binding.Or(c.bill.Told(now))
+		binding.Or(c.bill.BindingLimit(now))
 	}
 	return binding
 }
@@ -68,7 +68,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 		c.backend = to.Host
 	}
 	if problem == nil {
-		c.measurement.Answered(res)
+		c.measurement.OnResponse(res)
 		h := x.Head()
 		if g.hideAccount(h); !g.cfg.QuietAdmitted {
 			g.addQuota(h, res, c, g.deps.Now())
@@ -107,7 +107,7 @@ func (g *Gate) explain(h http.Header, decided *call) {
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}
 	default:
-		c, ticket := bill.Shown()
+		c, ticket := bill.Primary()
 		reason := reasonOf(ticket)
 		text := fmt.Sprintf("budget=%q, class=%q, cost=%d, reason=%s, from=%d", c.To.Budget, c.To.Name, c.Cost, reason, ticket.From())
 		if ticket.Cause() != cause.Cause(reason) { // the cause is more specific than the reason

@@ -105,7 +105,7 @@ type call struct {
 	bodyRead          bool                  // no more of the body will be read
 	problem           *proxy.Problem        // why a proxied request was not decided
 	seat              *proxy.Seat           // nil unless the listener limits concurrency
-	costMeter         *charging.Till        // nil unless the request calls a language model
+	costMeter         *charging.CostMeter   // nil unless the request calls a language model
 	measurement       *charging.Measurement // nil if all costs are fixed
 	watch             *charging.Watch       // nil unless some budget has an adaptive limit
 	verdict           int                   // the result of decide; 0 if the request did not get that far
@@ -120,7 +120,7 @@ type call struct {
 // match fills in c.bill from the matching rules, without reading the request body.
 func (g *Gate) match(c *call) {
 	if c.request.Problem == "" {
-		g.biller.Write(&c.bill, &c.request, g.chargesFor(c))
+		g.biller.Prepare(&c.bill, &c.request, g.chargesFor(c))
 	}
 }
 
@@ -280,6 +280,6 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if c.keyHold.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
-	c.measurement.Share(c.keyHold, c.costMeter)
+	c.measurement.AttachKeys(c.keyHold, c.costMeter)
 	return http.StatusOK
 }

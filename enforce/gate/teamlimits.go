@@ -46,7 +46,7 @@ func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 		}
 	}
 	if c.keyHold.Each(tighten); c.billHasOutcome() {
-		c.bill.Each(g.deps.Now(), tighten)
+		c.bill.EachLimit(g.deps.Now(), tighten)
 	}
 	_, anthropic := r.Header["Anthropic-Version"]
 	addSDKHeaders(h, anthropic, "Requests", &requests)
@@ -115,8 +115,8 @@ func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) 
 		return
 	}
 	var all charging.Bill
-	g.biller.Write(&all, &c.request, g.eachClass())
-	all.Left(g.deps.Now(), add)
+	g.biller.Prepare(&all, &c.request, g.eachClass())
+	all.EachRemaining(g.deps.Now(), add)
 
 	c.verdict = http.StatusOK
 	g.limitDrain(w, r)

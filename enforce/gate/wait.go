@@ -73,7 +73,7 @@ func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
 }
 
 func (c *call) mayWait(waitQueue *queue.Room) bool {
-	return c.wait.limit > 0 || waitQueue.Cold() || c.bill.Fetches()
+	return c.wait.limit > 0 || waitQueue.Cold() || c.bill.HasSharedBucket()
 }
 
 func (c *call) setMayWait(hopeful bool) {
@@ -105,7 +105,7 @@ func (g *Gate) yields(c *call) bool {
 }
 
 func (c *call) queueEntry() queue.Call {
-	in := c.bill.Call()
+	in := c.bill.QueueCall()
 	if c.paysBackend() {
 		in.Pool += c.backends.poolID
 	}
@@ -166,46 +166,46 @@ func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Crowd, began t
 	if c.remainingWait(g.deps.Room, o, waited) <= 0 {
 		return queue.Look{Done: true}
 	}
-	found := queue.Look{Rest: min(o.Due, maxKeyPollInterval)}
+	found := queue.Look{Rest: min(o.Expected, maxKeyPollInterval)}
 	if !c.keyRefused {
-		found = queue.Look{Shared: !o.Own, Fair: o.Fair, Rest: min(o.Due, max(waited/4, minPollInterval), maxPollInterval)}
-		if o.Coming > waited {
+		found = queue.Look{Shared: !o.OwnLimit, Fair: o.Fair, Rest: min(o.Expected, max(waited/4, minPollInterval), maxPollInterval)}
+		if o.FetchWait > waited {
 			found.Rest = min(found.Rest, minPollInterval)
 		}
 	}
 	if c.addSupplies(r.Context(), g, &found, waited); !c.keyRefused {
-		c.bill.Press(o, found.Rest, crowd, g.deps.Room.Cold())
+		c.bill.ReportWaiting(o, found.Rest, crowd, g.deps.Room.Cold())
 	}
 	return found
 }
 
 // outlook estimates whether and when a refused request could be admitted if it waits.
-func (c *call) outlook(waited time.Duration) charging.Outlook {
+func (c *call) outlook(waited time.Duration) charging.Forecast {
 	if !c.keyRefused {
-		return c.bill.Outlook()
+		return c.bill.Forecast()
 	}
 	limit := c.keyHold.Told().Limit
-	o := charging.Outlook{Never: limit.Cause.Final(), Own: true, Due: maxKeyPollInterval}
+	o := charging.Forecast{Never: limit.Cause.Final(), OwnLimit: true, Expected: maxKeyPollInterval}
 	if limit.Cause == cause.KeyLimit {
-		o.Sure, o.Due = limit.Reset, limit.Reset
+		o.Earliest, o.Expected = limit.Reset, limit.Reset
 		if waited < settleTime { // concurrent requests may have charged the other limits only provisionally
-			o.Sure = min(o.Sure, c.keyHold.ShortestWait())
+			o.Earliest = min(o.Earliest, c.keyHold.ShortestWait())
 		}
 	}
 	if c.budgetWaitsLonger {
-		budgets := c.bill.Outlook()
-		o.Never, o.Sure = budgets.Never, max(o.Sure, budgets.Sure)
+		budgets := c.bill.Forecast()
+		o.Never, o.Earliest = budgets.Never, max(o.Earliest, budgets.Earliest)
 	}
 	return o
 }
 
 // remainingWait returns how much longer a refused request may wait, or 0 if waiting cannot help.
-func (c *call) remainingWait(waitQueue *queue.Room, o charging.Outlook, waited time.Duration) time.Duration {
-	limit := max(c.wait.limit, o.Coming)
+func (c *call) remainingWait(waitQueue *queue.Room, o charging.Forecast, waited time.Duration) time.Duration {
+	limit := max(c.wait.limit, o.FetchWait)
 	if waitQueue.Cold() && !c.keyRefused {
 		limit = max(limit, maxColdWait)
 	}
-	if o.Never || o.Sure > limit-waited {
+	if o.Never || o.Earliest > limit-waited {
 		return 0
 	}
 	return limit - waited

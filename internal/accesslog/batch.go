@@ -39,7 +39,7 @@ const (
 // texts begins with the tenant, whose id needs the whole name.
 func (e *Entry) texts() [textFields]*string {
 	return [...]*string{
-		&e.Tenant, &e.Listener, &e.Door, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
+		&e.Tenant, &e.Listener, &e.Frontend, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
 		(*string)(&e.Decision), &e.Cause, &e.Detail, &e.Budget, &e.Class, &e.Backend, &e.KeyLimit,
 		&e.Key, &e.KeyUnit, &e.KeySource, &e.KeyPlan, (*string)(&e.KeyAmount.Calendar),
 	}
@@ -81,8 +81,8 @@ func (b *batch) entries() iter.Seq[*Entry] {
 	}
 }
 
-// empty keeps the memory, unless that has grown during a stall which is over.
-func (b *batch) empty() {
+// reset keeps the memory, unless that has grown during a stall which is over.
+func (b *batch) reset() {
 	if b.size() < 2*batchBytes && cap(b.records)*recordBytes+cap(b.text) > 4*batchBytes {
 		*b = batch{}
 	}

@@ -33,9 +33,9 @@ const (
 
 // Entry is one request. Fields with their zero value are left out of the line.
 type Entry struct {
-	Time           time.Time     // of its end
-	Took, Waited   time.Duration // in all, and in the queue
-	Listener, Door string
+	Time               time.Time     // of its end
+	Took, Waited       time.Duration // in all, and in the queue
+	Listener, Frontend string
 
 	Client                     netip.Addr
 	Method, Host, Path, Domain string // Path has no query, which may hold a token
@@ -73,7 +73,7 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	b = appendTime(append(b, `{"time":"`...), e.Time)
 	b = text(b, `,"node":"`, cfg.Node)
 	b = text(b, `,"listener":"`, e.Listener)
-	b = text(b, `,"door":"`, e.Door)
+	b = text(b, `,"door":"`, e.Frontend)
 	if e.Client.IsValid() {
 		b = append(e.Client.WithZone("").AppendTo(append(b, `,"client":"`...)), '"')
 	}
@@ -159,13 +159,13 @@ func text(b []byte, key, s string) []byte { return textUpTo(b, key, s, textMax) 
 
 // textUpTo writes a JSON string; key ends with its opening quote. It escapes more than JSON
 // asks for: all that a terminal would not show as it is.
-func textUpTo(b []byte, key, s string, most int) []byte {
+func textUpTo(b []byte, key, s string, maxLen int) []byte {
 	if s == "" {
 		return b
 	}
 	b = append(b, key...)
 	i, copied := 0, 0
-	for end := min(len(s), most); i < end; {
+	for end := min(len(s), maxLen); i < end; {
 		if i += plainPrefix(s[i:end]); i == end {
 			break
 		}

@@ -15,7 +15,7 @@ const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
 func usual() *Entry {
 	return &Entry{
-		Time: time.Date(2026, 3, 1, 13, 4, 5, 7e6, time.FixedZone("", 3600)), Took: 1020 * time.Microsecond, Listener: "edge", Door: "proxy",
+		Time: time.Date(2026, 3, 1, 13, 4, 5, 7e6, time.FixedZone("", 3600)), Took: 1020 * time.Microsecond, Listener: "edge", Frontend: "proxy",
 		Client: netip.MustParseAddr("203.0.113.7"), Method: "GET", Host: "example.com", Path: "/a", UserAgent: "curl/8", Traceparent: traceparent,
 		Decision: Refused, Cause: "each", Budget: "origin", Class: "low", Tenant: "secret", Cost: 1, Status: 429, Bytes: 12,
 	}
@@ -44,7 +44,7 @@ func TestALineNamesClientAndLimitButNoTenantsName(t *testing.T) {
 	}
 }
 
-func FuzzAClientsTextStaysText(f *testing.F) {
+func FuzzClientTextIsAlwaysEscaped(f *testing.F) {
 	for _, s := range []string{
 		"a", `","decision":"admitted`, "a\r\n{}", "\\", "\x1b[2J\x7f\u009b", "\u202e\u2028", "\xff\xc3", "é😀\U000e0001", traceparent,
 		strings.Repeat("€", 400), strings.Repeat("\x00", 2000),
@@ -68,13 +68,13 @@ func FuzzAClientsTextStaysText(f *testing.F) {
 		var want string
 		reference, _ := json.Marshal(s)
 		json.Unmarshal(reference, &want)
-		for field, most := range map[string]int{"method": textMax, "host": textMax, "path": pathMax, "domain": textMax, "user_agent": textMax, "tenant": textMax} {
+		for field, maxLen := range map[string]int{"method": textMax, "host": textMax, "path": pathMax, "domain": textMax, "user_agent": textMax, "tenant": textMax} {
 			text, _ := got[field].(string)
 			start, cut := strings.CutSuffix(text, "…")
-			if shortened := len(s) > most && cut && len(start) >= most && strings.HasPrefix(want, start); text != want && !shortened {
+			if shortened := len(s) > maxLen && cut && len(start) >= maxLen && strings.HasPrefix(want, start); text != want && !shortened {
 				t.Errorf("%s: got %q, want %q", field, text, want)
 			}
-			if utf8.RuneCountInString(start) > most {
+			if utf8.RuneCountInString(start) > maxLen {
 				t.Errorf("%s has %d bytes", field, len(text))
 			}
 		}

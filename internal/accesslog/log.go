@@ -28,11 +28,11 @@ const (
 )
 
 const (
-	pendingMax = 4 << 20                // about 12,000 entries; as much again is being written
-	batchBytes = 256 << 10              // a line costs half as much to write as in batches of 64 KiB
-	batchTime  = 100 * time.Millisecond // how long a smaller batch waits for more
-	closeMax   = time.Second            // for the last batch
-	warnEvery  = time.Minute
+	pendingMax   = 4 << 20                // about 12,000 entries; as much again is being written
+	batchBytes   = 256 << 10              // a line costs half as much to write as in batches of 64 KiB
+	batchTime    = 100 * time.Millisecond // how long a smaller batch waits for more
+	closeTimeout = time.Second            // for the last batch
+	warnEvery    = time.Minute
 )
 
 // Config is what does not change while a node runs.
@@ -98,8 +98,8 @@ func (l *Log) use(out *output) {
 // On reports whether any request is logged.
 func (l *Log) On() bool { return l != nil && Requests(l.requests.Load()) != None }
 
-// Wants reports whether requests with this decision are logged.
-func (l *Log) Wants(d Decision) bool {
+// Records reports whether requests with this decision are logged.
+func (l *Log) Records(d Decision) bool {
 	requests := Requests(l.requests.Load())
 	return requests == All || requests == Refusals && d != Admitted
 }
@@ -140,7 +140,7 @@ func (l *Log) Close() {
 	close(l.stop)
 	select {
 	case <-l.done:
-	case <-time.After(closeMax):
+	case <-time.After(closeTimeout):
 	}
 }
 
@@ -184,7 +184,7 @@ func (l *Log) full() bool {
 }
 
 func (w *writer) flush() {
-	w.batch.empty()
+	w.batch.reset()
 	w.mu.Lock()
 	next := w.next
 	w.batch, w.pending, w.next = w.pending, w.batch, nil
@@ -196,7 +196,7 @@ func (w *writer) flush() {
 	if w.batch.size() == 0 {
 		return
 	}
-	if err := w.out.follow(); err != nil {
+	if err := w.out.reopenIfRotated(); err != nil {
 		w.warn("access_log.file was rotated and cannot be opened again; the old file gets the lines", "err", err)
 	}
 	var err error
@@ -230,7 +230,7 @@ func (w *writer) write() error {
 
 func lines(p []byte) int64 { return int64(bytes.Count(p, []byte{'\n'})) }
 
-func (w *writer) warn(msg string, args ...any) (said bool) {
+func (w *writer) warn(msg string, args ...any) (logged bool) {
 	if !w.warned.IsZero() && time.Since(w.warned) < warnEvery {
 		return false
 	}

@@ -15,16 +15,16 @@ import (
 	"time"
 )
 
-func logTo(t *testing.T, path string) (l *Log, said *strings.Builder) {
-	said = new(strings.Builder)
-	l = New(Config{TenantID: lengthAsID, Log: slog.New(slog.NewTextHandler(said, nil))})
+func logTo(t *testing.T, path string) (l *Log, logged *strings.Builder) {
+	logged = new(strings.Builder)
+	l = New(Config{TenantID: lengthAsID, Log: slog.New(slog.NewTextHandler(logged, nil))})
 	commit, _, err := l.Prepare(All, path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	commit()
 	t.Cleanup(l.Close)
-	return l, said
+	return l, logged
 }
 
 func must(t *testing.T, err error) {
@@ -47,7 +47,7 @@ func TestLinesFollowEveryKindOfRotation(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "logs")
 		must(t, os.Mkdir(dir, 0o700))
 		path := filepath.Join(dir, "access.log")
-		l, said := logTo(t, path)
+		l, logged := logTo(t, path)
 		write := func() { l.Write(usual()); time.Sleep(batchTime); synctest.Wait() }
 		write()
 		for _, rotate := range []func(){
@@ -65,13 +65,13 @@ func TestLinesFollowEveryKindOfRotation(t *testing.T) {
 		l.Write(usual())
 		l.Close()
 		wantLines(t, dir+".old/access.log", 2)
-		if written, dropped := l.Counts(); written != 6 || dropped != 0 || !strings.Contains(said.String(), "cannot be opened again") {
-			t.Errorf("%d written, %d dropped, and it says %q", written, dropped, said)
+		if written, dropped := l.Counts(); written != 6 || dropped != 0 || !strings.Contains(logged.String(), "cannot be opened again") {
+			t.Errorf("%d written, %d dropped, and it says %q", written, dropped, logged)
 		}
 	})
 }
 
-func TestAReaderThatStandsStillCostsCountedLinesAndHoldsNobodyUp(t *testing.T) {
+func TestAStalledReaderCausesCountedDropsAndBlocksNoRequest(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	must(t, syscall.Mkfifo(path, 0o600))
 	if _, _, err := New(Config{}).Prepare(All, path); err == nil {
@@ -80,7 +80,7 @@ func TestAReaderThatStandsStillCostsCountedLinesAndHoldsNobodyUp(t *testing.T) {
 	reader, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	must(t, err)
 	defer reader.Close()
-	l, said := logTo(t, path)
+	l, logged := logTo(t, path)
 	const sent = 40_000
 	for e, i := usual(), 0; i < sent; i++ {
 		l.Write(e)
@@ -93,21 +93,21 @@ func TestAReaderThatStandsStillCostsCountedLinesAndHoldsNobodyUp(t *testing.T) {
 		}
 	}
 	<-l.done
-	if written, dropped := l.Counts(); written != read || dropped == 0 || written+dropped != sent || !strings.Contains(said.String(), "does not keep up") {
-		t.Errorf("%d read, %d written, %d dropped, and it says %q", read, written, dropped, said)
+	if written, dropped := l.Counts(); written != read || dropped == 0 || written+dropped != sent || !strings.Contains(logged.String(), "does not keep up") {
+		t.Errorf("%d read, %d written, %d dropped, and it says %q", read, written, dropped, logged)
 	}
 }
 
-func TestAFullDiskIsCountedAndSaidOnce(t *testing.T) {
+func TestAFullDiskIsCountedAndLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, said := logTo(t, "/dev/full")
+		l, logged := logTo(t, "/dev/full")
 		for range 3 {
 			l.Write(usual())
 			time.Sleep(time.Second)
 		}
 		l.Close()
-		if written, dropped := l.Counts(); written != 0 || dropped != 3 || strings.Count(said.String(), "no space left") != 1 {
-			t.Errorf("%d written, %d dropped, and it says %q", written, dropped, said)
+		if written, dropped := l.Counts(); written != 0 || dropped != 3 || strings.Count(logged.String(), "no space left") != 1 {
+			t.Errorf("%d written, %d dropped, and it says %q", written, dropped, logged)
 		}
 	})
 }

@@ -49,8 +49,8 @@ func (o *output) close() {
 	}
 }
 
-// follow opens the path again if it leads to another file by now, or to none.
-func (o *output) follow() error {
+// reopenIfRotated opens the path again if it leads to another file by now, or to none.
+func (o *output) reopenIfRotated() error {
 	if o.standard() {
 		return nil
 	}

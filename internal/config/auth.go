@@ -35,7 +35,7 @@ func (a Auth) Read() (*teams.List, error) {
 		return wrong(1, what, fix)
 	}
 	list, err := teams.Parse(string(text))
-	if m, ok := errors.AsType[*teams.Mistake](err); ok {
+	if m, ok := errors.AsType[*teams.LineError](err); ok {
 		_, err = wrong(m.Line, "the line "+m.What, m.Fix)
 	}
 	return list, err

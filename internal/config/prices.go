@@ -56,7 +56,7 @@ func (c *Config) PriceList(table *pricing.Table) *pricing.List {
 	if d := p.Default; d != nil && d.Like == "" {
 		l.Default = d.named("")
 	} else if d != nil {
-		if like := l.Listed(d.Like); like != nil {
+		if like := l.Lookup(d.Like); like != nil {
 			unnamed := *like
 			unnamed.Name, l.Default = "", &unnamed
 		}
@@ -125,7 +125,7 @@ func (k *checker) prices() {
 			k.Fault(fmt.Sprintf("prices.providers[%d]", i), fmt.Sprintf("no model in prices.file begins with %s/", provider), "write a prefix of the table, such as azure, gemini or groq")
 		}
 	}
-	if doubt := list.TableDoubt(); doubt != "" {
+	if doubt := list.ImplausiblePriceWarning(); doubt != "" {
 		k.Warn("prices.file", doubt)
 	}
 	if err != nil {
@@ -158,7 +158,7 @@ func (k *checker) price(path string, p *Price, list *pricing.List) {
 	case p.Like != "" && list != nil:
 		direct := *list
 		direct.Like = nil
-		if direct.Named(strings.ToLower(p.Like)) == nil {
+		if direct.LookupExact(strings.ToLower(p.Like)) == nil {
 			k.Fault(path+".like", fmt.Sprintf("%q has no price of its own", p.Like), "write its name as prices.file or prices.models does")
 		}
 	case p.Like != "":
@@ -177,7 +177,7 @@ func (k *checker) price(path string, p *Price, list *pricing.List) {
 // Output must be set.
 func (p *Price) plausibilityWarning() string {
 	switch in, out := p.Input.Rate, p.Output.Rate; {
-	case in >= pricing.LeastUsualRate && in < pricing.Cent && out > 0: // only embeddings are that cheap
+	case in >= pricing.MinPlausibleRate && in < pricing.Cent && out > 0: // only embeddings are that cheap
 		return "looks like the prices of a thousand tokens, but is read as those of a million"
 	case out > 0 && in > 2*out:
 		return "has a far higher price for input than for output; check that the two are not swapped"
@@ -193,7 +193,7 @@ func (k *checker) comparePrice(path, model string, p *Price, list *pricing.List)
 	if list == nil || p.Input == nil || p.Input.Rate == 0 {
 		return
 	}
-	listed := (&pricing.List{Table: list.Table, Providers: list.Providers}).Listed(model)
+	listed := (&pricing.List{Table: list.Table, Providers: list.Providers}).Lookup(model)
 	if listed == nil {
 		return
 	}

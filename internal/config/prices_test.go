@@ -71,8 +71,8 @@ func TestTheDomainOfABackendNamesItsProvider(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if read, _ := c.Prices.ReadTable(); c.PriceList(read).Listed("m").Name != want {
-			t.Errorf("%s has the price of %s, want %s", host, c.PriceList(read).Listed("m").Name, want)
+		if read, _ := c.Prices.ReadTable(); c.PriceList(read).Lookup("m").Name != want {
+			t.Errorf("%s has the price of %s, want %s", host, c.PriceList(read).Lookup("m").Name, want)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func allowedWords(allowed policy.Allowed, unit string) string {
 		}
 		amount := amountWords(float64(a.Units), Unit(cmp.Or(unit, "requests")))
 		if unit == pricing.Unit {
-			amount = pricing.Words(a.Units)
+			amount = pricing.FormatDollars(a.Units)
 		}
 		words = append(words, amount+" "+period)
 	}
@@ -75,7 +75,7 @@ func countingWords(l *policy.Limit) (lines []string) {
 	}
 	burst := humanize.Comma(l.Burst)
 	if l.Unit == pricing.Unit {
-		burst = pricing.Words(l.Burst)
+		burst = pricing.FormatDollars(l.Burst)
 	}
 	add(l.Burst > 0, fmt.Sprintf("the shortest period is a token bucket: %s at once, then evenly", burst))
 	add(periods > 0 && l.Sliding, "windows slide: no period at all holds more")

@@ -75,9 +75,9 @@ func (d *Dollars) UnmarshalText(text []byte) error {
 // a cent per million tokens.
 func (d Dollars) Warning(text string) string {
 	switch {
-	case d.Rate > 0 && d.Rate < pricing.LeastUsualRate:
+	case d.Rate > 0 && d.Rate < pricing.MinPlausibleRate:
 		return fmt.Sprintf("%s looks like the price of one token, but is read as that of a million", text)
-	case d.Rate > pricing.MostUsualRate:
+	case d.Rate > pricing.MaxPlausibleRate:
 		return fmt.Sprintf("%s is far more than any model costs; write the dollars for a million tokens, such as 2.50", text)
 	case strings.HasPrefix(text, "$"): // the decoder checks only numbers at the start of a value
 		return yamlfile.NumberWarning(text[1:])

@@ -50,7 +50,7 @@ type Deps struct {
 	// Keys has the key limits in force. It may be nil.
 	Keys *keylimit.Service
 	// Spending counts the calls to models. It may be nil.
-	Spending *spending.Book
+	Spending *spending.Store
 	// CountsKeys reports whether the node knows its key limits, and can count them. It may be nil.
 	CountsKeys func() bool
 	// Ready answers the health checks of Envoys.

@@ -105,7 +105,7 @@ func (p *prices) look() {
 		p.problem = ""
 		p.setLocked(table)
 		p.log.Info("prices.file has changed, and is in force", "file", cfg.Prices.File, "models", table.Len())
-		if doubt := p.Load().TableDoubt(); doubt != "" {
+		if doubt := p.Load().ImplausiblePriceWarning(); doubt != "" {
 			p.log.Warn("prices.file has an implausible price, which is in force", "problem", doubt)
 		}
 	}

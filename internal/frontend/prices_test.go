@@ -26,7 +26,7 @@ func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
 		p.look()
 	}
 	expect := func(when string, micro int64, problems int) {
-		if got, _ := p.Load().Listed("m").Estimate(1, 0); got != micro || len(p.problems()) != problems {
+		if got, _ := p.Load().Lookup("m").Estimate(1, 0); got != micro || len(p.problems()) != problems {
 			t.Errorf("%s: a token costs %d, with the problems %q", when, got, p.problems())
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// Call is a request, and after [Service.Judge] its answer. It may be used again, and then allocates
+// Call is a request, and after [Service.Evaluate] its answer. It may be used again, and then allocates
 // nothing.
 type Call struct {
 	Domain      string
@@ -69,8 +69,8 @@ var (
 	ErrNoCounter = errors.New("this node cannot count yet: it has not met its cluster")
 )
 
-// Judge counts a call, and fills in its answer. It waits only briefly for other nodes.
-func (s *Service) Judge(ctx context.Context, c *Call) error {
+// Evaluate counts a call, and fills in its answer. It waits only briefly for other nodes.
+func (s *Service) Evaluate(ctx context.Context, c *Call) error {
 	s.calls.Add(1)
 	c.Settings = s.settings.Load()
 	if err := s.match(c); err != nil {
@@ -81,7 +81,7 @@ func (s *Service) Judge(ctx context.Context, c *Call) error {
 		s.stats.RedisError.Add(1)
 		return err
 	}
-	if c.conclude(); c.Over && c.Settings.Shadow {
+	if c.setOverallCode(); c.Over && c.Settings.Shadow {
 		c.Over, c.Shadowed = false, true
 		s.stats.GlobalShadowMode.Add(1)
 	}
@@ -146,10 +146,10 @@ func (c *Call) apply(i int, m tree.Match) {
 	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.AddMost)), d.Refund
 }
 
-// conclude finds the overall code: one ordinary descriptor is over, or all quotas are spent.
-func (c *Call) conclude() {
+// setOverallCode finds the overall code: one ordinary descriptor is over, or all quotas are spent.
+func (c *Call) setOverallCode() {
 	c.Over, c.Shadowed = false, false
-	c.judgeQuotas()
+	c.evaluateQuotas()
 	var spent, left bool
 	for i := range c.Statuses {
 		st := &c.Statuses[i]

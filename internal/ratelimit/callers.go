@@ -35,7 +35,7 @@ func (s *Service) withOverride(c *Call, i int, m tree.Match) tree.Match {
 		return m
 	}
 	if allowed, _ := st.rule.AllowedFor(st.key, ""); allowed != &st.rule.Default {
-		st.own, st.blocked = replaced(*m.Limit, allowed), allowed.Blocked
+		st.own, st.blocked = applyOverride(*m.Limit, allowed), allowed.Blocked
 		m.Limit = &st.own
 	}
 	return m
@@ -116,10 +116,10 @@ func (c Caller) Countable() bool { return c.counter != nil }
 // limit returns what applies to the caller, unless a descriptor brings its own limit.
 func (c Caller) limit() (l tree.Limit) {
 	if !c.Rule.IsDomain() {
-		l = *c.Rule.origin.Limit()
+		l = *c.Rule.treeRule.Limit()
 	}
 	if allowed, _ := c.Rule.AllowedFor(c.Key, ""); allowed != &c.Rule.Default {
-		l = replaced(l, allowed)
+		l = applyOverride(l, allowed)
 	}
 	return l
 }
@@ -130,8 +130,8 @@ func (c Caller) claims(only tree.Unit) (claims []keylimit.Claim) {
 	call, now := Call{Settings: s.settings.Load()}, s.deps.Wall()
 	for u := tree.Second; u <= tree.Week && c.Countable(); u++ {
 		if only == 0 || only == u {
-			length, left := call.beginName(u, now)
-			claims = append(claims, c.Rule.set.sums.Claim(append(call.name, c.counter...), int64(c.limit().Requests), length, left+linger))
+			length, left := call.setNamePrefix(u, now)
+			claims = append(claims, c.Rule.set.sums.Claim(append(call.name, c.counter...), int64(c.limit().Requests), length, left+expiryGrace))
 		}
 	}
 	return claims
@@ -148,7 +148,7 @@ func (c Caller) Count(ctx context.Context) (hits int64, renews time.Duration, ok
 	for i := range claims {
 		hits = max(hits, claims[i].Total())
 	}
-	return hits, claims[0].Rule.Left - linger, true
+	return hits, claims[0].Rule.Left - expiryGrace, true
 }
 
 // Reset takes all hits off the caller's present windows, as a refund would. It reports false, and

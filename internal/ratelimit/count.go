@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// linger is how long a count outlasts its window, for the nodes whose clocks are behind.
-const linger = 2 * time.Second
+// expiryGrace is how long a count outlasts its window, for the nodes whose clocks are behind.
+const expiryGrace = 2 * time.Second
 
 // count adds the hits of a matched call, and gives each descriptor its status.
 func (s *Service) count(ctx context.Context, c *Call) error {
@@ -32,7 +32,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	}
 	if c.Settings.StopIncrement {
 		sums.Add(ctx, by, c.claims) // they cost nothing yet
-		c.spare()
+		c.skipIncrementsIfOver()
 	}
 	for i := range c.Statuses {
 		if st := &c.Statuses[i]; st.Limit != nil {
@@ -44,7 +44,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	for i := range c.Statuses {
 		if st := &c.Statuses[i]; st.Limit != nil {
 			cl := &c.claims[st.claim]
-			s.settle(c, st, max(0, cl.Total()-cl.Cost)+st.ahead+st.adds)
+			s.setStatus(c, st, max(0, cl.Total()-cl.Cost)+st.ahead+st.adds)
 		}
 	}
 	return nil
@@ -65,10 +65,10 @@ func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 		if !st.refund && !st.blocked {
 			st.adds = st.hits
 		}
-		length, left := c.beginName(st.Limit.Unit, now)
+		length, left := c.setNamePrefix(st.Limit.Unit, now)
 		st.Reset = int64((left + time.Duration(now.Nanosecond())) / time.Second)
 		c.name = st.match.AppendCounter(c.name)
-		cl := sums.Claim(c.name, int64(st.Limit.Requests), length, left+linger)
+		cl := sums.Claim(c.name, int64(st.Limit.Requests), length, left+expiryGrace)
 		var shared bool
 		if st.claim, shared = c.claimOf[cl.ID]; !shared {
 			st.claim, c.claimOf[cl.ID] = len(c.claims), len(c.claims)
@@ -77,9 +77,9 @@ func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 	}
 }
 
-// beginName sets c.name to what stands before a counter's name in the present window of a unit.
+// setNamePrefix sets c.name to what stands before a counter's name in the present window of a unit.
 // The window's start is in it, so nodes need not agree on when a window ends.
-func (c *Call) beginName(u tree.Unit, now time.Time) (length, left time.Duration) {
+func (c *Call) setNamePrefix(u tree.Unit, now time.Time) (length, left time.Duration) {
 	start, seconds := c.window(u, now)
 	c.name = binary.AppendVarint(binary.AppendVarint(c.name[:0], start), seconds)
 	c.name = append(binary.AppendUvarint(c.name, uint64(len(c.Settings.Prefix))), c.Settings.Prefix...)
@@ -95,8 +95,8 @@ func (c *Call) window(u tree.Unit, now time.Time) (start, length int64) {
 	return now.Unix() - now.Unix()%u.Seconds(), u.Seconds()
 }
 
-// spare takes the hits off the descriptors that fit, if any other does not.
-func (c *Call) spare() {
+// skipIncrementsIfOver takes the hits off the descriptors that fit, if any other does not.
+func (c *Call) skipIncrementsIfOver() {
 	exceeds := func(st *Status) bool {
 		return st.Limit != nil && !st.refund && c.claims[st.claim].Total()+st.hits > int64(st.Limit.Requests)
 	}
@@ -111,8 +111,8 @@ func (c *Call) spare() {
 	}
 }
 
-// settle judges a descriptor by its count, with its own hits in it. A refund is always OK.
-func (s *Service) settle(c *Call, st *Status, count int64) {
+// setStatus judges a descriptor by its count, with its own hits in it. A refund is always OK.
+func (s *Service) setStatus(c *Call, st *Status, count int64) {
 	limit := int64(st.Limit.Requests)
 	if st.Remaining = uint32(max(0, limit-count)); st.refund {
 		s.ruleOf(c, st).NegativeHits.Add(uint64(st.hits))

@@ -12,18 +12,18 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// Ask is the call of the rate limit service.
-type Ask func(context.Context, *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error)
+// ShouldRateLimitFunc is the call of the rate limit service.
+type ShouldRateLimitFunc func(context.Context, *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error)
 
-// bodyMost is the largest body of /json, in bytes. It is that of a gRPC message.
-const bodyMost = 1 << 20
+// maxBodyBytes is the largest body of /json, in bytes. It is that of a gRPC message.
+const maxBodyBytes = 1 << 20
 
 const bodyExample = `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "alice"}]}]}`
 
 // Handler serves /json, which is ask in protobuf's JSON, and /healthcheck.
-func Handler(ask Ask, ready func() (ok bool, reason string)) http.Handler {
+func Handler(shouldRateLimit ShouldRateLimitFunc, ready func() (ok bool, reason string)) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/json", ask)
+	mux.Handle("/json", shouldRateLimit)
 	mux.HandleFunc("/healthcheck", func(w http.ResponseWriter, _ *http.Request) {
 		if ok, reason := ready(); !ok {
 			http.Error(w, reason, http.StatusInternalServerError)
@@ -34,8 +34,8 @@ func Handler(ask Ask, ready func() (ok bool, reason string)) http.Handler {
 	return mux
 }
 
-func (ask Ask) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMost))
+func (f ShouldRateLimitFunc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	var request ratelimitv3.RateLimitRequest
 	if err == nil {
 		if err = protojson.Unmarshal(body, &request); err != nil {
@@ -44,7 +44,7 @@ func (ask Ask) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	var response *ratelimitv3.RateLimitResponse
 	if err == nil {
-		response, err = ask(r.Context(), &request)
+		response, err = f(r.Context(), &request)
 	}
 	if err == nil {
 		body, err = protojson.Marshal(response)

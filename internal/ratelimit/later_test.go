@@ -26,7 +26,7 @@ func TestACalendarMonthEndsOnTheFirst(t *testing.T) {
 			reset time.Duration
 		}{{time.January, 1, 99, 31 * day}, {time.January, 31, 98, day}, {time.February, 1, 99, 29 * day}} {
 			n.skew = time.Until(time.Date(2028, want.month, want.day, 0, 0, 0, 0, time.UTC))
-			if st := n.ask(t, call(descriptor("k", "v"))).Statuses[0]; st.LimitRemaining != want.left || st.DurationUntilReset.AsDuration() != want.reset {
+			if st := n.request(t, call(descriptor("k", "v"))).Statuses[0]; st.LimitRemaining != want.left || st.DurationUntilReset.AsDuration() != want.reset {
 				t.Errorf("got %v, want %+v", st, want)
 			}
 		}
@@ -47,7 +47,7 @@ descriptors:
 		tenant.Entries = append(tenant.Entries, descriptor("tenant", "ann").Entries...)
 		check := func(want string, all ...*commonv3.RateLimitDescriptor) {
 			t.Helper()
-			res := n.ask(t, call(all...))
+			res := n.request(t, call(all...))
 			if got := fmt.Sprint(res.OverallCode, res.DynamicMetadata.AsMap()["passedBackends"]); got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
@@ -59,7 +59,7 @@ descriptors:
 	})
 }
 
-func TestHeadersGoToTheBackendAndTellOfEachUnit(t *testing.T) {
+func TestHeadersGoToTheBackendAndDescribeEachUnit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := three(t, near, ratelimit.Settings{UnitHeaders: true, RequestHeaders: ratelimit.Headers{Limit: "L", Remaining: "R", Reset: "T"}}, `
 domain: d
@@ -73,7 +73,7 @@ descriptors:
 			}
 			return text
 		}
-		res := n.ask(t, call(descriptor("a", "v"), costing(3, "a", "w"), descriptor("b", "v"), descriptor("c", "v")))
+		res := n.request(t, call(descriptor("a", "v"), costing(3, "a", "w"), descriptor("b", "v"), descriptor("c", "v")))
 		const units = "RateLimit-Limit-Minutes=9 RateLimit-Remaining-Minutes=6 RateLimit-Limit-Weeks=50 RateLimit-Remaining-Weeks=49 "
 		if back, on := words(res.ResponseHeadersToAdd), words(res.RequestHeadersToAdd); back != units || !strings.HasPrefix(on, "L=9 R=6 T=") {
 			t.Errorf("the client gets %q, and the backend %q", back, on)
@@ -85,7 +85,7 @@ func TestRefundsHaveTheirOwnMetric(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, refund := three(t, near, ratelimit.Settings{}, hundred)[0], costing(3, "k", "v")
 		refund.IsNegativeHits = true
-		n.ask(t, call(costing(5, "k", "v"), refund))
+		n.request(t, call(costing(5, "k", "v"), refund))
 		if r := n.Stats().Rule([]byte("d.k")); r.TotalHits.Load() != 5 || r.NegativeHits.Load() != 3 {
 			t.Errorf("%d hits and %d refunded, want 5 and 3", r.TotalHits.Load(), r.NegativeHits.Load())
 		}

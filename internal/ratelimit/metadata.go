@@ -26,7 +26,7 @@ func (c *Call) Metadata() (*structpb.Struct, error) {
 	if len(passed) > 0 {
 		all["metadata"] = passed
 	}
-	if open := c.openModels(); len(open) > 0 {
+	if open := c.availableModels(); len(open) > 0 {
 		all["passedBackends"] = open
 	}
 	return structpb.NewStruct(all)

@@ -65,7 +65,7 @@ func (m *model) match(now int64, r *rlsv3.RateLimitRequest) (all []modelled) {
 	return all
 }
 
-func (m *model) answer(now int64, r *rlsv3.RateLimitRequest) *rlsv3.RateLimitResponse {
+func (m *model) respond(now int64, r *rlsv3.RateLimitRequest) *rlsv3.RateLimitResponse {
 	all := m.match(now, r)
 	for _, d := range all {
 		if d.refund {
@@ -145,7 +145,7 @@ func randomCall(rng *rand.Rand) *rlsv3.RateLimitRequest {
 	return r
 }
 
-func TestThreeNodesAnswerAsOneMapDoes(t *testing.T) {
+func TestThreeNodesRespondLikeASingleMap(t *testing.T) {
 	for seed, settings := range []ratelimit.Settings{{}, {StopIncrement: true}, {Quota: true}, {Shadow: true}} {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -165,8 +165,8 @@ func TestThreeNodesAnswerAsOneMapDoes(t *testing.T) {
 					if i < 90 { // a hot key, for which a key limit would get spare tokens
 						r = call(descriptor("large", "v0"))
 					}
-					want := m.answer(n.wall().Unix(), r)
-					if got := n.ask(t, r); !proto.Equal(got, want) {
+					want := m.respond(n.wall().Unix(), r)
+					if got := n.request(t, r); !proto.Equal(got, want) {
 						t.Fatalf("call %d: %v\ngot  %v\nwant %v", i, r, got, want)
 					}
 					if want.Statuses[0].Code == over {

@@ -26,8 +26,8 @@ func (d *Descriptor) model() (m model) {
 	return m
 }
 
-// judgeQuotas says of each status whether it is a quota, and whether that is spent.
-func (c *Call) judgeQuotas() {
+// evaluateQuotas says of each status whether it is a quota, and whether that is spent.
+func (c *Call) evaluateQuotas() {
 	for i := range c.Statuses {
 		st := &c.Statuses[i]
 		st.quota = !st.Unlimited && (c.Settings.Quota || st.Limit != nil && st.Limit.Quota)
@@ -57,8 +57,8 @@ func (c *Call) mark(m model) bool {
 
 func (st *Status) passed() bool { return !st.Unlimited && !st.Over && !st.spent }
 
-// openModels lists the models to which the gateway may send a call that has quotas.
-func (c *Call) openModels() (open []any) {
+// availableModels lists the models to which the gateway may send a call that has quotas.
+func (c *Call) availableModels() (open []any) {
 	if !slices.ContainsFunc(c.Statuses, func(st Status) bool { return st.quota }) {
 		return nil
 	}

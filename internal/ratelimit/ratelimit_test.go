@@ -35,15 +35,15 @@ const (
 // node is a door with a counter.
 type node struct {
 	*ratelimit.Service
-	member *keylimittest.Member
-	door   *envoy.Service
-	skew   time.Duration
+	member   *keylimittest.Member
+	frontend *envoy.Service
+	skew     time.Duration
 }
 
 func (n *node) wall() time.Time { return time.Now().Add(n.skew) }
 
-func (n *node) ask(t *testing.T, r *rlsv3.RateLimitRequest) *rlsv3.RateLimitResponse {
-	res, err := n.door.ShouldRateLimit(t.Context(), r)
+func (n *node) request(t *testing.T, r *rlsv3.RateLimitRequest) *rlsv3.RateLimitResponse {
+	res, err := n.frontend.ShouldRateLimit(t.Context(), r)
 	if err != nil {
 		t.Errorf("%v: %v", r, err)
 	}
@@ -56,7 +56,7 @@ func three(t *testing.T, delay time.Duration, settings ratelimit.Settings, file 
 		n.Service = ratelimit.New(ratelimit.Deps{Keys: &m.Service, Wall: n.wall, Log: slog.New(slog.DiscardHandler)})
 		n.Set(settings)
 		var err error
-		n.door, err = envoy.New(envoy.Config{Name: "e", OnUnknown: gate.UnknownAllow}, envoy.Deps{Keys: &m.Service, RateLimit: n.Service})
+		n.frontend, err = envoy.New(envoy.Config{Name: "e", OnUnknown: gate.UnknownAllow}, envoy.Deps{Keys: &m.Service, RateLimit: n.Service})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +108,7 @@ func TestAKilledNodeFailsNoCallAndDelaysNoneByMuch(t *testing.T) {
 					nodes[2].member.Kill()
 				}
 				began := time.Now()
-				if nodes[i/keys%2].ask(t, call(descriptor("k", fmt.Sprint(i%keys)))).GetOverallCode() == ok {
+				if nodes[i/keys%2].request(t, call(descriptor("k", fmt.Sprint(i%keys)))).GetOverallCode() == ok {
 					admitted[i%keys]++
 				}
 				longest = max(longest, time.Since(began))
@@ -126,7 +126,7 @@ func TestAKilledNodeFailsNoCallAndDelaysNoneByMuch(t *testing.T) {
 	}
 }
 
-func TestAFloodGetsItsLimitAndThenWaitsForNobody(t *testing.T) {
+func TestAFloodGetsItsLimitAndIsThenRefusedWithoutWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := three(t, near, ratelimit.Settings{}, hundred)
 		const callers, each = 30, 200
@@ -135,7 +135,7 @@ func TestAFloodGetsItsLimitAndThenWaitsForNobody(t *testing.T) {
 		for i := range callers {
 			flood.Go(func() {
 				for range each {
-					if nodes[i%3].ask(t, call(descriptor("k", "v"))).GetOverallCode() == ok {
+					if nodes[i%3].request(t, call(descriptor("k", "v"))).GetOverallCode() == ok {
 						admitted.Add(1)
 					}
 					time.Sleep(time.Duration(200+i) * time.Microsecond)
@@ -152,19 +152,19 @@ func TestAFloodGetsItsLimitAndThenWaitsForNobody(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		load(t, nodes, strings.Replace(hundred, "100", "10000", 1))
-		if left := nodes[0].ask(t, call(costing(0, "k", "v"))).Statuses[0].LimitRemaining; left != 10000-callers*each {
+		if left := nodes[0].request(t, call(costing(0, "k", "v"))).Statuses[0].LimitRemaining; left != 10000-callers*each {
 			t.Errorf("%d left of a raised limit: not every refused hit was counted once", left)
 		}
 	})
 }
 
-func TestNoCallWaitsForAFarHome(t *testing.T) {
+func TestNoCallWaitsForADistantOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := three(t, 40*time.Millisecond, ratelimit.Settings{}, hundred)
 		admitted := 0
 		for i := range 300 {
 			began := time.Now()
-			if nodes[i%3].ask(t, call(descriptor("k", "v"))).GetOverallCode() == ok {
+			if nodes[i%3].request(t, call(descriptor("k", "v"))).GetOverallCode() == ok {
 				admitted++
 			}
 			if took := time.Since(began); took > 0 {
@@ -184,8 +184,8 @@ func TestACallMayHaveThousandsOfDescriptors(t *testing.T) {
 		for i := range 2000 {
 			r.Descriptors = append(r.Descriptors, descriptor("k", fmt.Sprint(i)))
 		}
-		nodes[0].ask(t, r)
-		res := nodes[1].ask(t, r)
+		nodes[0].request(t, r)
+		res := nodes[1].request(t, r)
 		for i, st := range res.Statuses {
 			if st.Code != ok || st.LimitRemaining != 98 {
 				t.Fatalf("descriptor %d: %v", i, st)
@@ -197,7 +197,7 @@ func TestACallMayHaveThousandsOfDescriptors(t *testing.T) {
 	})
 }
 
-func TestHeadersAndMetadataTellOfTheLimits(t *testing.T) {
+func TestHeadersAndMetadataDescribeTheLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := three(t, near, ratelimit.Settings{Metadata: true, Headers: ratelimit.Headers{Limit: "L", Remaining: "R", Reset: "T"}}, `
 domain: d
@@ -212,7 +212,7 @@ descriptors:
 			{1, "L=5 R=4 T=3595 ", "map[by:a to:map[x:a z:b]]"},
 			{5, "L=5 R=0 T=3595 ", "map[by:a to:map[x:a]]"},
 		} {
-			res := n.ask(t, call(descriptor("a", "v"), costing(want.hits, "b", "v")))
+			res := n.request(t, call(descriptor("a", "v"), costing(want.hits, "b", "v")))
 			var headers string
 			for _, h := range res.ResponseHeadersToAdd {
 				headers += h.Key + "=" + h.Value + " "
@@ -225,11 +225,11 @@ descriptors:
 	})
 }
 
-func TestHitsAreNearOrOverTheLimitByTheirPlaceInTheCount(t *testing.T) {
+func TestHitsAreNearOrOverTheLimitByTheirPositionInTheCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := three(t, near, ratelimit.Settings{}, strings.Replace(hundred, "key: k", "key: k, shadow_mode: true", 1))[0]
 		for _, hits := range []uint64{70, 20, 15, 7} {
-			n.ask(t, call(costing(hits, "k", "v")))
+			n.request(t, call(costing(hits, "k", "v")))
 		}
 		r := n.Stats().Rule([]byte("d.k"))
 		got := [...]uint64{r.TotalHits.Load(), r.WithinLimit.Load(), r.NearLimit.Load(), r.OverLimit.Load(), r.ShadowMode.Load()}
@@ -239,10 +239,10 @@ func TestHitsAreNearOrOverTheLimitByTheirPlaceInTheCount(t *testing.T) {
 	})
 }
 
-func TestJSONAnswersWithAStatusForEveryOutcome(t *testing.T) {
+func TestJSONRespondsWithAStatusForEveryOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := three(t, near, ratelimit.Settings{}, hundred)[0]
-		handler := ratelimit.Handler(n.door.ShouldRateLimit, nil)
+		handler := ratelimit.Handler(n.frontend.ShouldRateLimit, nil)
 		check := func(body string, status int, words string) {
 			w := httptest.NewRecorder()
 			if handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/json", strings.NewReader(body))); w.Code != status || !strings.Contains(w.Body.String(), words) {

@@ -25,11 +25,11 @@ import (
 // That has the domain's name, and its keys are whole descriptors, such as user=ada,path=/cart.
 type Rule struct {
 	*keylimit.Entry
-	set    *ruleSet
-	origin tree.Rule // zero for the rule of a domain
-	domain string
-	steps  []tree.Step
-	public bool // its keys may be shown
+	set      *ruleSet
+	treeRule tree.Rule // zero for the rule of a domain
+	domain   string
+	steps    []tree.Step
+	public   bool // its keys may be shown
 }
 
 // ruleSet is the rules of one tree under one secret. A tree may be huge, so they are made when needed.
@@ -75,13 +75,13 @@ func (s *Service) Rules() iter.Seq2[string, func() *Rule] {
 	}
 }
 
-func (set *ruleSet) ofTree(origin tree.Rule) *Rule {
-	if r, ok := set.rules.Load(origin); ok {
+func (set *ruleSet) ofTree(treeRule tree.Rule) *Rule {
+	if r, ok := set.rules.Load(treeRule); ok {
 		return r.(*Rule)
 	}
-	r := &Rule{set: set, origin: origin, public: true}
-	r.domain, r.steps = origin.Steps()
-	l := policy.Limit{Name: origin.Path(), Default: allowedBy(origin.Limit()), Shadow: origin.Limit().Shadow}
+	r := &Rule{set: set, treeRule: treeRule, public: true}
+	r.domain, r.steps = treeRule.Steps()
+	l := policy.Limit{Name: treeRule.Path(), Default: allowedBy(treeRule.Limit()), Shadow: treeRule.Limit().Shadow}
 	for _, step := range r.steps {
 		if step.Open {
 			l.Per = append(l.Per, policy.Source{From: policy.Descriptor, Name: step.Key})
@@ -90,7 +90,7 @@ func (set *ruleSet) ofTree(origin tree.Rule) *Rule {
 		}
 	}
 	r.Entry = set.sums.Describe(l)
-	set.rules.Store(origin, r)
+	set.rules.Store(treeRule, r)
 	return r
 }
 
@@ -148,7 +148,7 @@ func (r *Rule) Find(key string) (Caller, error) {
 	}
 	found, m := r.set.of(r.domain, entries)
 	switch {
-	case r.IsDomain() || found.origin == r.origin:
+	case r.IsDomain() || found.treeRule == r.treeRule:
 	case found.IsDomain():
 		return Caller{}, fmt.Errorf("that key does not match %s; fix: see subak top for the limits that refuse callers", r.Name)
 	default:
@@ -225,8 +225,8 @@ func CheckOverride(a policy.Allowed) error {
 	return nil
 }
 
-// replaced returns a limit with the amount of an override. It keeps its name, metadata and modes.
-func replaced(l tree.Limit, a *policy.Allowed) tree.Limit {
+// applyOverride returns a limit with the amount of an override. It keeps its name, metadata and modes.
+func applyOverride(l tree.Limit, a *policy.Allowed) tree.Limit {
 	switch l.Unlimited = false; {
 	case a.Blocked:
 		l.Requests, l.Unit = 0, cmp.Or(l.Unit, tree.Second)

@@ -24,12 +24,12 @@ descriptors:
     descriptors: [{key: org, descriptors: [{key: id, value: "u*", rate_limit: {unit: hour, requests_per_unit: 9}}]}]
 `
 
-func TestAWrittenCallerLeadsToTheCountOfItsCalls(t *testing.T) {
+func TestFindResolvesAKeyToItsCounter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := three(t, near, ratelimit.Settings{Prefix: "p"}, manyShapes)
 		nested := descriptor("route", "cart")
 		nested.Entries = append(nested.Entries, &commonv3.RateLimitDescriptor_Entry{Key: "org", Value: "a,b"}, &commonv3.RateLimitDescriptor_Entry{Key: "id", Value: "u7"})
-		nodes[0].ask(t, call(costing(2, "user", "ada"), costing(3, "user", "root"), costing(4, "remote_address", "192.0.2.1"), costing(5, "file", "img/a"), nested))
+		nodes[0].request(t, call(costing(2, "user", "ada"), costing(3, "user", "root"), costing(4, "remote_address", "192.0.2.1"), costing(5, "file", "img/a"), nested))
 		rules := map[string]*ratelimit.Rule{}
 		for name, rule := range nodes[1].Rules() {
 			rules[name] = rule()
@@ -52,7 +52,7 @@ func TestAWrittenCallerLeadsToTheCountOfItsCalls(t *testing.T) {
 			}
 		}
 		ada, _ := rules["d.user"].Find("ada")
-		if !ada.Reset(t.Context()) || nodes[2].ask(t, call(descriptor("user", "ada"))).GetStatuses()[0].GetLimitRemaining() != 8 {
+		if !ada.Reset(t.Context()) || nodes[2].request(t, call(descriptor("user", "ada"))).GetStatuses()[0].GetLimitRemaining() != 8 {
 			t.Error("a reset at one node must give the caller its whole limit at another")
 		}
 	})
@@ -62,7 +62,7 @@ func TestNamingARefusedCallerAllocatesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := three(t, near, ratelimit.Settings{}, manyShapes)[0]
 		c := &ratelimit.Call{Domain: "d", Hits: 10, Descriptors: []ratelimit.Descriptor{{Entries: []tree.Entry{{Key: "user", Value: "ada"}}}}}
-		if err := n.Judge(t.Context(), c); err != nil || !c.Over {
+		if err := n.Evaluate(t.Context(), c); err != nil || !c.Over {
 			t.Fatalf("over: %t, %v", c.Over, err)
 		}
 		var line accesslog.Entry

@@ -23,15 +23,15 @@ type Deps struct {
 
 // Service judges the calls of one door. It outlives its trees and its settings.
 type Service struct {
-	deps     Deps
-	stats    *stats.Stats
-	settings atomic.Pointer[Settings]
-	tree     atomic.Pointer[tree.Tree] // nil until the first good one
-	domains  atomic.Pointer[[]string]  // of the tree, sorted once
-	fault    atomic.Pointer[string]    // of the last load, or nil
-	calls    atomic.Uint64
-	ruleSet  atomic.Pointer[ruleSet]
-	recent   recentCallers
+	deps      Deps
+	stats     *stats.Stats
+	settings  atomic.Pointer[Settings]
+	tree      atomic.Pointer[tree.Tree] // nil until the first good one
+	domains   atomic.Pointer[[]string]  // of the tree, sorted once
+	loadError atomic.Pointer[string]    // of the last load, or nil
+	calls     atomic.Uint64
+	ruleSet   atomic.Pointer[ruleSet]
+	recent    recentCallers
 }
 
 // New returns a service that fails every call until Load gives it a tree.
@@ -64,15 +64,15 @@ func (s *Service) Domains() []string {
 // Load takes what a source of configuration has found. After an error the previous tree stays.
 func (s *Service) Load(t *tree.Tree, err error) {
 	if err != nil {
-		fault := err.Error()
-		s.fault.Store(&fault)
+		message := err.Error()
+		s.loadError.Store(&message)
 		s.stats.ConfigLoadError.Add(1)
-		s.deps.Log.Error(s.refusal(), "err", err)
+		s.deps.Log.Error(s.rejectionMessage(), "err", err)
 		return
 	}
 	s.domains.Store(new(t.Domains()))
 	s.tree.Store(t)
-	s.fault.Store(nil)
+	s.loadError.Store(nil)
 	s.stats.ConfigLoadSuccess.Add(1)
 	s.deps.Log.Info("rate limit configuration loaded", "domains", len(s.Domains()))
 	for _, warning := range t.Warnings() {
@@ -80,7 +80,7 @@ func (s *Service) Load(t *tree.Tree, err error) {
 	}
 }
 
-func (s *Service) refusal() string {
+func (s *Service) rejectionMessage() string {
 	if s.Tree() == nil {
 		return "the rate limit configuration is refused, and calls fail until there is a good one"
 	}
@@ -89,21 +89,21 @@ func (s *Service) refusal() string {
 
 // Problem says why the last configuration was refused, or is empty.
 func (s *Service) Problem() string {
-	fault := s.fault.Load()
-	if fault == nil {
+	message := s.loadError.Load()
+	if message == nil {
 		return ""
 	}
-	first, rest, _ := strings.Cut(*fault, "\n")
+	first, rest, _ := strings.Cut(*message, "\n")
 	if rest != "" {
 		first += fmt.Sprintf(" (and %d more in the log)", strings.Count(rest, "\n")+1)
 	}
-	return s.refusal() + ": " + first
+	return s.rejectionMessage() + ": " + first
 }
 
 // Unready says what the service waits for, or is empty.
 func (s *Service) Unready() string {
 	switch t, settings := s.Tree(), s.settings.Load(); {
-	case t == nil && s.fault.Load() != nil && !settings.StartsBare:
+	case t == nil && s.loadError.Load() != nil && !settings.StartsBare:
 		return s.Problem()
 	case t == nil && (!settings.StartsBare || settings.NeedsDomain):
 		return "waiting for its first rate limit configuration"

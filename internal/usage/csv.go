@@ -9,7 +9,7 @@ const header = "month,node,budget,class,tenant,name,requests,used,refusals,refus
 
 // CSV returns the book with a line for each account. No field needs quotes. Each class
 // ends with its line for Other.
-func (b *Book) CSV(node string) []byte {
+func (b *Totals) CSV(node string) []byte {
 	out := bytes.NewBufferString(header + "\n")
 	for _, c := range b.classes() {
 		accounts := b.Classes[c]

@@ -33,7 +33,7 @@ const (
 // Notice is something that happened to the files.
 type Notice struct {
 	Month string
-	Words string
+	Text  string
 	Loss  bool // counts may be missing
 }
 
@@ -53,12 +53,12 @@ func (f *files) path(pattern string) string {
 	return filepath.Join(f.dir, fmt.Sprintf(pattern, f.month))
 }
 
-func (f *files) say(loss bool, format string, args ...any) {
+func (f *files) notifyf(loss bool, format string, args ...any) {
 	f.notify(Notice{f.month, fmt.Sprintf(format, args...), loss})
 }
 
 // load returns what the files have counted, and whether there are any. It changes none.
-func (f *files) load() (b *Book, exist bool, err error) {
+func (f *files) load() (b *Totals, exist bool, err error) {
 	found := map[string][]byte{}
 	for _, pattern := range []string{recordPath, exportPath, sealPath, damagedPath} {
 		if data, err := os.ReadFile(f.path(pattern)); err == nil {
@@ -76,21 +76,21 @@ func (f *files) load() (b *Book, exist bool, err error) {
 	if f.inParts = false; b == nil {
 		b, f.recordLost = unbounded(f.month), export != nil && sealed
 		if _, err := os.Lstat(f.path(baselinePath)); export == nil && (sealed || f.torn != nil || err == nil) {
-			f.say(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
+			f.notifyf(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
 		}
 	}
 	return f.migrate(b, export, found[damagedPath]), len(found) > 0, nil
 }
 
-func (f *files) readRecord(data []byte, sealed bool) *Book {
+func (f *files) readRecord(data []byte, sealed bool) *Totals {
 	if data == nil {
 		if sealed {
-			f.say(false, "%s is missing; the CSV stands in", f.path(recordPath))
+			f.notifyf(false, "%s is missing; the CSV stands in", f.path(recordPath))
 		}
 		return nil
 	}
 	r, err := decodeRecord(data)
-	var b *Book
+	var b *Totals
 	if err == nil {
 		b, err = r.unpack()
 	}
@@ -99,7 +99,7 @@ func (f *files) readRecord(data []byte, sealed bool) *Book {
 	}
 	if err != nil {
 		f.torn = data
-		f.say(false, "%s: %v; the CSV stands in", f.path(recordPath), err)
+		f.notifyf(false, "%s: %v; the CSV stands in", f.path(recordPath), err)
 		return nil
 	}
 	f.export, f.inParts = r.Export, r.Process != 0
@@ -107,16 +107,16 @@ func (f *files) readRecord(data []byte, sealed bool) *Book {
 }
 
 // migrate brings known up to date with the CSVs, either of which may be nil.
-func (f *files) migrate(known *Book, export, damaged []byte) *Book {
+func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 	newest := unbounded(f.month)
 	if export != nil {
-		b, doubt, err := readSheet(f.month, export)
+		b, warning, err := readSheet(f.month, export)
 		switch {
 		case err != nil:
-			f.say(true, "%s: %v; what only this file has counted is missing from the totals", f.path(exportPath), err)
+			f.notifyf(true, "%s: %v; what only this file has counted is missing from the totals", f.path(exportPath), err)
 			return known
-		case doubt != nil:
-			f.say(true, "%s: %v; its lines are counted", f.path(exportPath), doubt)
+		case warning != nil:
+			f.notifyf(true, "%s: %v; its lines are counted", f.path(exportPath), warning)
 		case bytes.Equal(b.CSV(f.node), export) && b.covers(known):
 			f.export = digest(export) // it has nothing that the next export will lack
 		}
@@ -127,13 +127,13 @@ func (f *files) migrate(known *Book, export, damaged []byte) *Book {
 			known = b
 		}
 		if !newest.covers(known) {
-			f.say(true, "an older version could not read %s and counted on from 0; what can be read of it is added again", f.path(damagedPath))
+			f.notifyf(true, "an older version could not read %s and counted on from 0; what can be read of it is added again", f.path(damagedPath))
 			return known.merge(newest)
 		}
-		f.say(true, "an older version could not read %s and counted on from 0; unless you have merged that file, it is missing from the totals", f.path(damagedPath))
+		f.notifyf(true, "an older version could not read %s and counted on from 0; unless you have merged that file, it is missing from the totals", f.path(damagedPath))
 	}
 	if !newest.covers(known) {
-		f.say(true, "%s has less than before an older version ran; what that version has counted is missing from the totals", f.path(exportPath))
+		f.notifyf(true, "%s has less than before an older version ran; what that version has counted is missing from the totals", f.path(exportPath))
 		return known
 	}
 	return newest
@@ -147,7 +147,7 @@ func (f *files) changed() bool {
 
 // save writes the record and the CSV, or neither if the disk is full. It keeps whatever it
 // would overwrite and has not written itself.
-func (f *files) save(b *Book) error {
+func (f *files) save(b *Totals) error {
 	for _, pattern := range []string{recordPath, exportPath, baselinePath} {
 		if err := os.MkdirAll(filepath.Dir(f.path(pattern)), 0o700); err != nil {
 			return err
@@ -155,11 +155,11 @@ func (f *files) save(b *Book) error {
 	}
 	var list []atomicfile.File
 	if f.torn != nil {
-		list = append(list, atomicfile.File{Path: aside(f.path(recordPath)), Data: f.torn})
+		list = append(list, atomicfile.File{Path: unusedName(f.path(recordPath)), Data: f.torn})
 	}
 	var kept string
 	if data, err := os.ReadFile(f.path(exportPath)); err == nil && digest(data) != f.export {
-		kept = aside(f.path(exportPath))
+		kept = unusedName(f.path(exportPath))
 		list = append(list, atomicfile.File{Path: kept, Data: data})
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -177,17 +177,17 @@ func (f *files) save(b *Book) error {
 	}
 	f.export, f.torn = r.Export, nil
 	if kept != "" {
-		f.say(false, "%s was changed by another program; it is kept as %s, and written again", f.path(exportPath), kept)
+		f.notifyf(false, "%s was changed by another program; it is kept as %s, and written again", f.path(exportPath), kept)
 	}
-	if to := aside(f.path(damagedPath)); os.Rename(f.path(damagedPath), to) == nil { // an older version would overwrite it
-		f.say(false, "%s is now %s", f.path(damagedPath), to)
+	if to := unusedName(f.path(damagedPath)); os.Rename(f.path(damagedPath), to) == nil { // an older version would overwrite it
+		f.notifyf(false, "%s is now %s", f.path(damagedPath), to)
 	}
 	f.prune()
 	return nil
 }
 
-// aside returns an unused name beside path. It does not end in .csv, or a bill might add it.
-func aside(path string) string {
+// unusedName returns an unused name beside path. It does not end in .csv, or a bill might add it.
+func unusedName(path string) string {
 	for n := 1; ; n++ {
 		name := fmt.Sprintf("%s.kept-%d", strings.TrimSuffix(path, filepath.Ext(path)), n)
 		if _, err := os.Lstat(name); err != nil {

@@ -11,7 +11,7 @@ func (s *Store) SetCalendar(c calendar.Calendar, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calendar, s.midnight = c, time.Time{}
-	s.present = s.monthAtLocked(now)
+	s.current = s.monthAtLocked(now)
 }
 
 // Advance begins a new book if the month has ended. It is cheap enough to precede every Add.
@@ -20,7 +20,7 @@ func (s *Store) Advance(now time.Time) {
 	defer s.mu.Unlock()
 	if !now.Before(s.midnight) {
 		_, s.midnight = s.calendar.Window(calendar.Day, now)
-		s.present = s.monthAtLocked(now)
+		s.current = s.monthAtLocked(now)
 	}
 }
 
@@ -29,7 +29,7 @@ func (s *Store) Advance(now time.Time) {
 func (s *Store) monthAtLocked(now time.Time) string {
 	start, end := s.calendar.Window(calendar.Month, now)
 	next := s.calendar.In(end).Format(monthLayout)
-	begun := s.newestFile == next || s.months[next] != nil && len(s.months[next].book.Classes) > 0
+	begun := s.newestFile == next || s.months[next] != nil && len(s.months[next].totals.Classes) > 0
 	if begun && s.calendar.Spec() != (calendar.Spec{}) {
 		return next
 	}

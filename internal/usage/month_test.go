@@ -8,7 +8,7 @@ import (
 )
 
 func TestMonthsFollowTheCalendarAndNeverGoBack(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), Node: "a", Most: 10, Notify: func(n Notice) { t.Error(n.Words) }}
+	cfg := Config{Dir: t.TempDir(), Node: "a", MaxTenants: 10, Notify: func(n Notice) { t.Error(n.Text) }}
 	tokyo, err := calendar.Spec{Zone: "Asia/Tokyo", FirstDay: 15}.Load()
 	if err != nil {
 		t.Fatal(err)

@@ -28,21 +28,21 @@ type Import struct {
 	// ID is derived from the event, so that repeating it after a crash adds nothing. Of two imports with
 	// one ID, the one with the higher Version replaces the other.
 	ID, Version uint64
-	Counts      *Book
+	Counts      *Totals
 }
 
-// ImportOfTaken returns the import for totals that an older release has handed over.
-func ImportOfTaken(handover uint64, b *Book) Import {
+// ImportOfReceived returns the import for totals that an older release has handed over.
+func ImportOfReceived(handover uint64, b *Totals) Import {
 	return Import{ID: handover, Version: 1, Counts: b}
 }
 
-// ImportOfGiven returns the import for totals that were handed over to an older release.
-func ImportOfGiven(handover uint64, b *Book) Import {
+// ImportOfSent returns the import for totals that were handed over to an older release.
+func ImportOfSent(handover uint64, b *Totals) Import {
 	return Import{ID: handover, Version: 1, Counts: unbounded(b.Month).subtract(b)}
 }
 
 // subtract removes the counts of o, drops the accounts that leaves empty, and returns b.
-func (b *Book) subtract(o *Book) *Book {
+func (b *Totals) subtract(o *Totals) *Totals {
 	for c, accounts := range o.Classes {
 		for id, a := range accounts {
 			b.Add(c, id, Account{"", -a.Requests, -a.Used, -a.Refusals, -a.Refused})
@@ -92,7 +92,7 @@ func (f *files) unchanged() bool {
 }
 
 // importFound imports what f.load has found beyond the baseline, and makes it the new baseline.
-func (s *Store) importFound(f *files, found *Book) error {
+func (s *Store) importFound(f *files, found *Totals) error {
 	if f.inParts || s.cfg.Import == nil {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (s *Store) importFound(f *files, found *Book) error {
 	}
 	switch {
 	case err != nil || absent && f.recordLost:
-		f.say(true, "%s is missing or damaged, so `subak usage` lacks what an older release may have counted at this node in %s", f.path(baselinePath), f.month)
+		f.notifyf(true, "%s is missing or damaged, so `subak usage` lacks what an older release may have counted at this node in %s", f.path(baselinePath), f.month)
 	case !f.fromRecord && !found.covers(before):
 		return nil // files are lost, but the parts still have their counts
 	default:

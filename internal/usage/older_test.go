@@ -13,7 +13,7 @@ import (
 
 // releases runs this release and v0.3.0 on one data directory, and adds up the parts as a cluster would.
 type releases struct {
-	*desk
+	*fixture
 	counted int64 // in the parts of processes
 	imports map[uint64]Import
 }
@@ -21,10 +21,10 @@ type releases struct {
 func (r *releases) run(count int64) {
 	r.losses = nil
 	r.Store = NewStore(Config{
-		Dir: r.dir, Node: "ams", Most: 9, Process: rand.Uint64() | 1,
+		Dir: r.dir, Node: "ams", MaxTenants: 9, Process: rand.Uint64() | 1,
 		Notify: func(n Notice) {
 			if n.Loss {
-				r.losses = append(r.losses, n.Words)
+				r.losses = append(r.losses, n.Text)
 			}
 		},
 		Import: func(x Import) error {
@@ -58,7 +58,7 @@ func (r *releases) remove(patterns ...string) {
 	}
 }
 
-func TestWhatAnOlderReleaseHasCountedEntersThePartsOnce(t *testing.T) {
+func TestCountsOfAnOlderReleaseAreImportedOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		between func(*releases)
 		want    int64
@@ -68,14 +68,14 @@ func TestWhatAnOlderReleaseHasCountedEntersThePartsOnce(t *testing.T) {
 		"a rollback that counts nothing": {func(r *releases) { r.runOlder(func() {}) }, 111, false},
 		"a rollback that counts":         {func(r *releases) { r.runOlder(func() { r.count(1000) }) }, 1111, false},
 		"a rollback to v0.2.0":           {func(r *releases) { r.olderVersion(1110) }, 1111, false},
-		"a rollback that hands over":     {func(r *releases) { r.runOlder(func() { r.Detach("2026-12", Whole) }) }, 1, false},
+		"a rollback that hands over":     {func(r *releases) { r.runOlder(func() { r.Detach("2026-12", AllCounts) }) }, 1, false},
 		"the record is deleted":          {func(r *releases) { r.remove(recordPath) }, 111, false},
 		"the baseline is deleted":        {func(r *releases) { r.remove(baselinePath) }, 111, false},
 		"both are deleted":               {func(r *releases) { r.remove(recordPath, baselinePath) }, 111, true},
 		"record and CSV are deleted":     {func(r *releases) { r.remove(recordPath, exportPath) }, 111, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &releases{desk: &desk{T: t, dir: t.TempDir()}, imports: map[uint64]Import{}}
+			r := &releases{fixture: &fixture{T: t, dir: t.TempDir()}, imports: map[uint64]Import{}}
 			r.runOlder(func() { r.count(100) })
 			if r.run(10); len(r.losses) > 0 {
 				t.Fatalf("the upgrade reports %q", r.losses)

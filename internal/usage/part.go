@@ -21,27 +21,27 @@ const PartFormat = "subak usage part 1\n"
 const partBytes = 3 << 20
 
 // Encode returns the body of a part. If that would be too large, the lightest tenants count as [Other].
-func (b *Book) Encode() []byte {
+func (b *Totals) Encode() []byte {
 	body := b.encode()
-	for most := b.largestClass() / 2; len(body) > partBytes && most > 0; most /= 2 {
-		body = b.keepHeaviest(most).encode()
+	for maxTenants := b.largestClass() / 2; len(body) > partBytes && maxTenants > 0; maxTenants /= 2 {
+		body = b.keepHeaviest(maxTenants).encode()
 	}
 	return body
 }
 
-func (b *Book) largestClass() (n int) {
+func (b *Totals) largestClass() (n int) {
 	for _, accounts := range b.Classes {
 		n = max(n, len(accounts))
 	}
 	return n
 }
 
-func (b *Book) keepHeaviest(most int) *Book {
+func (b *Totals) keepHeaviest(maxTenants int) *Totals {
 	kept := unbounded(b.Month)
 	for c, accounts := range b.Classes {
 		kept.Add(c, Other, accounts[Other])
 		for rank, id := range accounts.Heaviest() {
-			if rank < most {
+			if rank < maxTenants {
 				kept.Add(c, id, accounts[id])
 			} else {
 				kept.Add(c, Other, accounts[id])
@@ -51,7 +51,7 @@ func (b *Book) keepHeaviest(most int) *Book {
 	return kept
 }
 
-func (b *Book) encode() (p []byte) {
+func (b *Totals) encode() (p []byte) {
 	text := func(s string) { p = append(binary.AppendVarint(p, int64(len(s))), s...) }
 	for _, c := range b.classes() {
 		accounts := b.Classes[c]
@@ -74,7 +74,7 @@ func (b *Book) encode() (p []byte) {
 func DecodePart(body []byte, visit func(Class, epoch.TenantID, Account)) bool {
 	for r := (partReader{rest: body}); len(r.rest) > 0; {
 		c, n := Class{r.text(), r.text()}, r.number()
-		if r.failed || !plain(c.Budget) || !plain(c.Name) {
+		if r.failed || !isPlainName(c.Budget) || !isPlainName(c.Name) {
 			return false
 		}
 		for ; n > 0; n-- {

@@ -15,8 +15,8 @@ type relay struct {
 	now      int64
 	loss     float64
 	nodes    []*runner
-	air      []flight
-	takings  map[uint64]int // by handover
+	inFlight []flight
+	accepted map[uint64]int // by handover
 	outcomes map[Outcome]int
 	logged   int64
 	doubted  map[uint64]int64
@@ -29,21 +29,21 @@ type flight struct {
 }
 
 type runner struct {
-	r       *relay
-	name    string
-	store   *Store
-	taker   *Taker
-	giver   *Giver
-	leaveAt int64
-	gone    bool
+	r        *relay
+	name     string
+	store    *Store
+	receiver *Receiver
+	sender   *Sender
+	leaveAt  int64
+	gone     bool
 }
 
-func (n *runner) Wants(Letter) (yes, leaving bool) { return true, n.r.now >= n.leaveAt }
+func (n *runner) Accepts(Message) (yes, leaving bool) { return true, n.r.now >= n.leaveAt }
 
-func (n *runner) Keep(_ string, l Letter, b *Book) {
+func (n *runner) Save(_ string, l Message, b *Totals) {
 	id := l.ID
 	n.store.Attach(b)
-	n.r.takings[id]++
+	n.r.accepted[id]++
 }
 
 func (n *runner) send(to string, data []byte) {
@@ -54,35 +54,35 @@ func (n *runner) send(to string, data []byte) {
 			delay *= 100
 		}
 		if r.rng.Float64() >= r.loss {
-			r.air = append(r.air, flight{r.now + delay, n.name, to, data})
+			r.inFlight = append(r.inFlight, flight{r.now + delay, n.name, to, data})
 		}
 	}
 }
 
 func (n *runner) step() {
 	r := n.r
-	if n.gone || r.now < n.leaveAt || !n.taker.Close(r.now, r.now > n.leaveAt+int64(3*time.Second)) {
+	if n.gone || r.now < n.leaveAt || !n.receiver.Close(r.now, r.now > n.leaveAt+int64(3*time.Second)) {
 		return
 	}
-	if n.giver == nil {
-		o := Offer{ID: r.rng.Uint64(), Month: "2026-12", Detach: func() *Book { return n.store.Detach("2026-12", UnsavedPart) }}
+	if n.sender == nil {
+		o := Offer{ID: r.rng.Uint64(), Month: "2026-12", Detach: func() *Totals { return n.store.Detach("2026-12", UnsavedCounts) }}
 		for _, i := range r.rng.Perm(len(r.nodes)) {
 			if peer := r.nodes[i]; peer != n && !peer.gone {
 				o.Peers = append(o.Peers, peer.name)
 			}
 		}
-		n.giver = NewGiver(r.now, o, n.send)
+		n.sender = NewSender(r.now, o, n.send)
 	}
-	g := n.giver
+	g := n.sender
 	g.Step(r.now)
 	r.outcomes[g.Outcome]++
 	switch g.Outcome {
-	case UnderWay:
+	case InProgress:
 	case Refused:
-		n.store.Attach(g.Book)
-		n.giver = nil
-	case Unanswered:
-		r.doubted[g.offer.ID] = g.Book.Requests()
+		n.store.Attach(g.Totals)
+		n.sender = nil
+	case TimedOut:
+		r.doubted[g.offer.ID] = g.Totals.Requests()
 		fallthrough
 	default:
 		r.logged += n.store.Unsaved()
@@ -93,29 +93,29 @@ func (n *runner) step() {
 // run lets all but the first of 12 nodes leave, each with 100 requests of its own.
 func (r *relay) run(t *testing.T) {
 	for i := range 12 {
-		n := &runner{r: r, name: fmt.Sprint(i), store: NewStore(Config{Most: 9}, firstOf(12)), leaveAt: r.rng.Int64N(int64(2 * time.Second))}
-		n.taker = NewTaker(r.rng.Uint64(), n, n.send)
+		n := &runner{r: r, name: fmt.Sprint(i), store: NewStore(Config{MaxTenants: 9}, firstOf(12)), leaveAt: r.rng.Int64N(int64(2 * time.Second))}
+		n.receiver = NewReceiver(r.rng.Uint64(), n, n.send)
 		n.store.Add(gold, 7, Account{Requests: 100})
 		r.nodes = append(r.nodes, n)
 	}
 	r.nodes[0].leaveAt = 1 << 62
-	for ; len(r.air) > 0 || slices.ContainsFunc(r.nodes[1:], func(n *runner) bool { return !n.gone }); r.now += int64(10 * time.Millisecond) {
-		air := r.air
-		r.air = nil
+	for ; len(r.inFlight) > 0 || slices.ContainsFunc(r.nodes[1:], func(n *runner) bool { return !n.gone }); r.now += int64(10 * time.Millisecond) {
+		air := r.inFlight
+		r.inFlight = nil
 		for _, f := range air {
 			if f.at > r.now {
-				r.air = append(r.air, f)
+				r.inFlight = append(r.inFlight, f)
 				continue
 			}
 			n := r.nodes[slices.IndexFunc(r.nodes, func(n *runner) bool { return n.name == f.to })]
-			switch l, err := ReadLetter(f.data); {
+			switch l, err := ReadMessage(f.data); {
 			case err != nil:
 				t.Fatal(err)
 			case n.gone:
-			case !l.ForGiver():
-				n.taker.Hear(r.now, f.from, l)
-			case n.giver != nil:
-				n.giver.Hear(r.now, f.from, l)
+			case !l.ForSender():
+				n.receiver.Handle(r.now, f.from, l)
+			case n.sender != nil:
+				n.sender.Handle(r.now, f.from, l)
 			}
 		}
 		for _, n := range r.nodes {
@@ -124,17 +124,17 @@ func (r *relay) run(t *testing.T) {
 	}
 }
 
-func TestEveryRequestIsAtTheNodeThatStaysOrInALog(t *testing.T) {
+func TestEveryRequestReachesTheRemainingNodeOrIsLoggedAsLost(t *testing.T) {
 	outcomes := map[Outcome]int{}
 	for seed := range uint64(200) {
 		r := &relay{
 			rng: rand.New(rand.NewPCG(seed, 0)), loss: []float64{0, 0.2, 0.6, 0.9}[seed%4],
-			takings: map[uint64]int{}, doubted: map[uint64]int64{}, outcomes: outcomes,
+			accepted: map[uint64]int{}, doubted: map[uint64]int64{}, outcomes: outcomes,
 		}
 		r.run(t)
 		stayed := r.nodes[0].store.Unsaved()
 		for id, requests := range r.doubted {
-			if r.takings[id] == 0 { // as the log tells the operator
+			if r.accepted[id] == 0 { // as the log tells the operator
 				r.logged += requests
 			}
 		}
@@ -142,33 +142,33 @@ func TestEveryRequestIsAtTheNodeThatStaysOrInALog(t *testing.T) {
 			t.Fatalf("seed %d, loss %v: of 1200 requests, %d are at the node that stays and %d in logs", seed, r.loss, stayed, r.logged)
 		}
 	}
-	for _, o := range []Outcome{NoTaker, Taken, Refused, Unanswered} {
+	for _, o := range []Outcome{NoReceiver, Taken, Refused, TimedOut} {
 		if outcomes[o] == 0 {
 			t.Errorf("no handover had the outcome %d", o)
 		}
 	}
 }
 
-func TestATakerForgetsTheNodesThatHaveLeft(t *testing.T) {
-	taker := NewTaker(0, &runner{r: &relay{}}, func(string, []byte) {})
+func TestAReceiverEvictsTheTicketsOfDepartedNodes(t *testing.T) {
+	taker := NewReceiver(0, &runner{r: &relay{}}, func(string, []byte) {})
 	for i := range uint64(3000) {
-		taker.Hear(int64(i)*int64(time.Second), fmt.Sprint(i), Letter{Kind: offer, ID: i})
+		taker.Handle(int64(i)*int64(time.Second), fmt.Sprint(i), Message{Kind: offer, ID: i})
 	}
 	if len(taker.tickets) > 61 {
 		t.Errorf("%d tickets", len(taker.tickets))
 	}
 }
 
-func FuzzNoLetterMakesAFileOutsideItsMonth(f *testing.F) {
+func FuzzNoMessageCreatesAFileOutsideItsMonth(f *testing.F) {
 	f.Add([]byte(`{"kind":"counts","id":1,"ticket":1,"counts":{"month":"2026-12","classes":[{"budget":"a","class":"b","accounts":[{"id":7,"n":[1,1,0,0]}]}]}}`))
 	f.Add([]byte(`{"kind":"counts","id":1,"ticket":1,"counts":{"month":"../x"}}`))
 	f.Add([]byte(`{"kind":"counts","id":1,"ticket":1}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		n := &runner{r: &relay{takings: map[uint64]int{}}, store: NewStore(Config{Most: 9}, firstOf(12))}
-		taker := NewTaker(0, n, func(string, []byte) {})
-		taker.Hear(0, "a", Letter{Kind: offer, ID: 1})
-		if l, err := ReadLetter(data); err == nil {
-			taker.Hear(0, "a", l)
+		n := &runner{r: &relay{accepted: map[uint64]int{}}, store: NewStore(Config{MaxTenants: 9}, firstOf(12))}
+		taker := NewReceiver(0, n, func(string, []byte) {})
+		taker.Handle(0, "a", Message{Kind: offer, ID: 1})
+		if l, err := ReadMessage(data); err == nil {
+			taker.Handle(0, "a", l)
 		}
 		for month := range n.store.months {
 			if _, err := time.Parse(monthLayout, month); err != nil {

@@ -65,7 +65,7 @@ func mustMarshal(v any) []byte {
 	return data
 }
 
-func (b *Book) pack() packed {
+func (b *Totals) pack() packed {
 	p := packed{Month: b.Month}
 	for _, c := range b.classes() {
 		class := packedClass{Budget: c.Budget, Class: c.Name}
@@ -79,13 +79,13 @@ func (b *Book) pack() packed {
 }
 
 // unpack does not trust p: its month becomes the name of a file, and its classes go into a CSV.
-func (p packed) unpack() (*Book, error) {
+func (p packed) unpack() (*Totals, error) {
 	if _, err := time.Parse(monthLayout, p.Month); err != nil {
 		return nil, fmt.Errorf("%q is no month", p.Month)
 	}
 	b := unbounded(p.Month)
 	for _, c := range p.Classes {
-		if !plain(c.Budget) || !plain(c.Class) {
+		if !isPlainName(c.Budget) || !isPlainName(c.Class) {
 			return nil, fmt.Errorf("%q of %q is no class", c.Class, c.Budget)
 		}
 		for _, a := range c.Accounts {
@@ -97,9 +97,9 @@ func (p packed) unpack() (*Book, error) {
 }
 
 // unbounded returns a book that keeps all that it is given, for reading into.
-func unbounded(month string) *Book { return New(month, 1<<30, true) }
+func unbounded(month string) *Totals { return New(month, 1<<30, true) }
 
-// plain reports whether the name of a budget or class can stand in a CSV as it is.
-func plain(name string) bool {
+// isPlainName reports whether the name of a budget or class can stand in a CSV as it is.
+func isPlainName(name string) bool {
 	return name != "" && !strings.ContainsFunc(name, func(r rune) bool { return r == ',' || r == '"' || r == ' ' || !unicode.IsPrint(r) })
 }

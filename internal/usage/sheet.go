@@ -19,23 +19,23 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// sheet reads a CSV of a book, also after a spreadsheet has saved it: with another separator,
+// csvParser reads a CSV of a book, also after a spreadsheet has saved it: with another separator,
 // titles, totals, other columns, and its own spelling of dates and numbers.
-type sheet struct {
-	book    *Book
+type csvParser struct {
+	totals  *Totals
 	columns map[string]int
 	seen    map[Class]map[epoch.TenantID]bool
-	doubt   error // the first sign that something is missing
+	warning error // the first sign that something is missing
 }
 
 // readSheet returns the book, or an error if it would have to guess. doubt says that the
 // book is right, but may not be all that the file once had.
-func readSheet(month string, data []byte) (b *Book, doubt, err error) {
+func readSheet(month string, data []byte) (b *Totals, warning, err error) {
 	text, err := textfile.Read(bytes.NewReader(data), len(data)+1)
 	if err != nil {
 		return nil, nil, err
 	}
-	s := sheet{book: unbounded(month), seen: map[Class]map[epoch.TenantID]bool{}}
+	s := csvParser{totals: unbounded(month), seen: map[Class]map[epoch.TenantID]bool{}}
 	rows := s.skipHeader(text)
 	if rows == nil {
 		return nil, nil, fmt.Errorf("no line has the columns %s", header)
@@ -43,24 +43,24 @@ func readSheet(month string, data []byte) (b *Book, doubt, err error) {
 	for {
 		row, err := rows.Read()
 		if errors.Is(err, io.EOF) {
-			return s.book, cmp.Or(s.doubt, s.cut()), nil
+			return s.totals, cmp.Or(s.warning, s.checkTruncation()), nil
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 		line, _ := rows.FieldPos(0)
 		if err := s.read(line, row); err != nil {
-			s.doubt = fmt.Errorf("line %d: %w", line, err)
+			s.warning = fmt.Errorf("line %d: %w", line, err)
 			// What a cut leaves of the last line says nothing against the others.
 			if rest := text[rows.InputOffset():]; len(rest) > 0 || !errors.Is(err, errShort) {
-				return nil, nil, s.doubt
+				return nil, nil, s.warning
 			}
 		}
 	}
 }
 
 // skipHeader finds the separator and the columns, and returns a reader of the rows below them.
-func (s *sheet) skipHeader(text []byte) *csv.Reader {
+func (s *csvParser) skipHeader(text []byte) *csv.Reader {
 	for _, separator := range ",;\t|" {
 		rows := csv.NewReader(bytes.NewReader(text))
 		rows.Comma, rows.FieldsPerRecord, rows.LazyQuotes = separator, -1, true
@@ -84,7 +84,7 @@ func trim(cell string) string {
 
 var errShort = errors.New("it is cut short")
 
-func (s *sheet) read(line int, row []string) error {
+func (s *csvParser) read(line int, row []string) error {
 	short := false
 	cell := func(name string) string {
 		if i := s.columns[name]; i < len(row) {
@@ -114,12 +114,12 @@ func (s *sheet) read(line int, row []string) error {
 	switch {
 	case !known && !looksNumeric(tenant):
 		return fmt.Errorf("tenant is %q, which is no id", tenant)
-	case !sameMonth(cell("month"), s.book.Month):
-		return fmt.Errorf("month is %q, not %s", cell("month"), s.book.Month)
-	case !plain(c.Budget) || !plain(c.Name):
+	case !sameMonth(cell("month"), s.totals.Month):
+		return fmt.Errorf("month is %q, not %s", cell("month"), s.totals.Month)
+	case !isPlainName(c.Budget) || !isPlainName(c.Name):
 		return fmt.Errorf("budget and class are %q and %q, which are no names", c.Budget, c.Name)
 	case !known:
-		id, s.doubt = Other, cmp.Or(s.doubt, fmt.Errorf("line %d: the tenant's id has become the number %s, so it counts as other", line, tenant))
+		id, s.warning = Other, cmp.Or(s.warning, fmt.Errorf("line %d: the tenant's id has become the number %s, so it counts as other", line, tenant))
 	case s.seen[c][id]:
 		return fmt.Errorf("tenant %s has two lines in one class", tenant)
 	}
@@ -127,13 +127,13 @@ func (s *sheet) read(line int, row []string) error {
 		s.seen[c] = map[epoch.TenantID]bool{}
 	}
 	s.seen[c][id] = s.seen[c][id] || known
-	s.book.Add(c, id, Account{strings.Clone(name), counts[0], counts[1], counts[2], counts[3]})
+	s.totals.Add(c, id, Account{strings.Clone(name), counts[0], counts[1], counts[2], counts[3]})
 	return nil
 }
 
-// cut finds a class without the line that is written last.
-func (s *sheet) cut() error {
-	for _, c := range s.book.classes() {
+// checkTruncation finds a class without the line that is written last.
+func (s *csvParser) checkTruncation() error {
+	for _, c := range s.totals.classes() {
 		if !s.seen[c][Other] {
 			return fmt.Errorf("it seems to be cut: class %s of %s lacks its last line, with the tenant other", c.Name, c.Budget)
 		}

@@ -15,7 +15,7 @@ const sample = header + `
 
 func edited(pairs ...string) []byte { return []byte(strings.NewReplacer(pairs...).Replace(sample)) }
 
-func TestWhatASpreadsheetSavesReadsTheSame(t *testing.T) {
+func TestACSVSavedByASpreadsheetGivesTheSameTotals(t *testing.T) {
 	want, _, _ := readSheet("2026-12", []byte(sample))
 	if a := want.Classes[gold][0x79891e980747ffbd]; a != (Account{"trial", 1200, 1253000, 7, 310}) {
 		t.Fatalf("the sample reads as %+v", a)
@@ -37,13 +37,13 @@ func TestWhatASpreadsheetSavesReadsTheSame(t *testing.T) {
 		"another column":   edited("refused", "refused,price", "310", "310,3.50"),
 		"an id as a float": edited("40510175845988f1", "4.05102E+15"),
 	} {
-		if got, doubt, err := readSheet("2026-12", data); err != nil || doubt != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %v, %v, %v", name, err, doubt, got)
+		if got, warning, err := readSheet("2026-12", data); err != nil || warning != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %v, %v, %v", name, err, warning, got)
 		}
 	}
 }
 
-func TestWhatWouldBeAGuessIsRefusedWithItsLine(t *testing.T) {
+func TestAnAmbiguousCSVIsRejectedWithItsLineNumber(t *testing.T) {
 	for want, data := range map[string][]byte{
 		`line 2: used is "1.25E+06"`:    edited("1253000", "1.25E+06"),
 		`line 3: refusals is "0.000"`:   edited("-6,0,", "-6,0.000,"),
@@ -61,15 +61,15 @@ func TestWhatWouldBeAGuessIsRefusedWithItsLine(t *testing.T) {
 	}
 }
 
-func TestEveryCutOfAClassIsNoticed(t *testing.T) {
+func TestEveryTruncationOfAClassIsDetected(t *testing.T) {
 	for n := range len(sample) - 1 {
-		if _, doubt, err := readSheet("2026-12", []byte(sample[:n])); doubt == nil && err == nil {
+		if _, warning, err := readSheet("2026-12", []byte(sample[:n])); warning == nil && err == nil {
 			t.Errorf("not noticed:\n%s", sample[:n])
 		}
 	}
 }
 
-func FuzzWhatIsReadOfAnySheetIsWrittenAndReadTheSame(f *testing.F) {
+func FuzzAnyParsedCSVRoundTrips(f *testing.F) {
 	f.Add([]byte(sample))
 	f.Add(edited(",", ";", "2026-12", "1.12.2026"))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -15,9 +15,9 @@ import (
 type Config struct {
 	Dir  string // the data directory; empty for no files
 	Node string
-	// Most and Names are as for [New].
-	Most  int
-	Names bool
+	// MaxTenants and Names are as for [New].
+	MaxTenants int
+	Names      bool
 	// Notify is told what happens to the files. It must not call the store.
 	Notify func(Notice)
 	// Import, if it is set, makes a durable part of what an older release has counted in the files. It
@@ -34,7 +34,7 @@ type Store struct {
 	disk sync.Mutex // taken before mu
 
 	mu      sync.Mutex
-	present string
+	current string
 	months  map[string]*month // the present one, and those that are not saved yet
 
 	calendar   calendar.Calendar
@@ -43,13 +43,13 @@ type Store struct {
 }
 
 type month struct {
-	book    *Book // saved plus unsaved
-	unsaved *Book
+	totals  *Totals // saved plus unsaved
+	unsaved *Totals
 	dirty   bool
-	own     *Book // as book, if nothing had passed to or from another node
+	own     *Totals // as book, if nothing had passed to or from another node
 
 	// Guarded by Store.disk.
-	saved *Book
+	saved *Totals
 	files *files // nil until they are read
 }
 
@@ -65,35 +65,35 @@ func NewStore(cfg Config, now time.Time) *Store {
 
 func (s *Store) monthLocked(name string) *month {
 	if s.months[name] == nil {
-		b := New(name, s.cfg.Most, s.cfg.Names)
-		s.months[name] = &month{book: b, unsaved: b.blank(), own: b.blank(), saved: b.blank()}
+		b := New(name, s.cfg.MaxTenants, s.cfg.Names)
+		s.months[name] = &month{totals: b, unsaved: b.blank(), own: b.blank(), saved: b.blank()}
 	}
 	return s.months[name]
 }
 
-// Add is [Book.Add].
+// Add is [Totals.Add].
 func (s *Store) Add(c Class, id epoch.TenantID, use Account) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := s.monthLocked(s.present)
-	m.book.Add(c, id, use)
+	m := s.monthLocked(s.current)
+	m.totals.Add(c, id, use)
 	m.unsaved.Add(c, id, use)
 	m.own.Add(c, id, use)
 	m.dirty = true
 }
 
 // Snapshot returns a copy of the present book.
-func (s *Store) Snapshot() *Book {
+func (s *Store) Snapshot() *Totals {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.monthLocked(s.present).book.Clone()
+	return s.monthLocked(s.current).totals.Clone()
 }
 
 // Own returns a tenant's account as if nothing had passed between nodes since the start.
 func (s *Store) Own(c Class, id epoch.TenantID) Account {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.monthLocked(s.present).own.Classes[c][id]
+	return s.monthLocked(s.current).own.Classes[c][id]
 }
 
 // Unsaved returns the requests that no file counts.
@@ -112,8 +112,8 @@ func (s *Store) Flush(now time.Time) (err error) {
 	s.disk.Lock()
 	defer s.disk.Unlock()
 	s.mu.Lock()
-	s.present = s.monthAtLocked(now)
-	s.monthLocked(s.present)
+	s.current = s.monthAtLocked(now)
+	s.monthLocked(s.current)
 	months := maps.Clone(s.months)
 	s.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(months)) {
@@ -123,7 +123,7 @@ func (s *Store) Flush(now time.Time) (err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.months, func(name string, m *month) bool { return name < s.present && (!m.dirty || s.cfg.Dir == "") })
+	maps.DeleteFunc(s.months, func(name string, m *month) bool { return name < s.current && (!m.dirty || s.cfg.Dir == "") })
 	return err
 }
 
@@ -148,7 +148,7 @@ func (s *Store) load(name string, m *month) error {
 	m.saved.merge(found)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m.book.merge(m.saved)
+	m.totals.merge(m.saved)
 	m.own.merge(m.saved)
 	m.dirty = m.dirty || exist // to mend them, or to hide the names
 	return nil
@@ -164,12 +164,12 @@ func (s *Store) save(name string, m *month) error {
 		s.mu.Unlock()
 		return nil
 	}
-	book, unsaved := m.book.Clone(), m.unsaved
-	m.unsaved, m.dirty = book.blank(), false
+	totals, unsaved := m.totals.Clone(), m.unsaved
+	m.unsaved, m.dirty = totals.blank(), false
 	s.mu.Unlock()
-	err := m.files.save(book)
+	err := m.files.save(totals)
 	if err == nil {
-		m.saved = book
+		m.saved = totals
 		return nil
 	}
 	s.mu.Lock()
@@ -178,20 +178,20 @@ func (s *Store) save(name string, m *month) error {
 	return err
 }
 
-// Part selects counts of a month.
-type Part uint8
+// Scope selects counts of a month.
+type Scope uint8
 
 // The parts. Without files they are the same.
 const (
-	UnsavedPart Part = iota
-	Whole
+	UnsavedCounts Scope = iota
+	AllCounts
 )
 
 // Months lists the months in which the part has counts, newest first.
-func (s *Store) Months(part Part) []string {
+func (s *Store) Months(scope Scope) []string {
 	s.disk.Lock()
 	defer s.disk.Unlock()
-	if part == Whole && s.cfg.Dir != "" {
+	if scope == AllCounts && s.cfg.Dir != "" {
 		for _, name := range monthsIn(s.cfg.Dir) {
 			s.loaded(name)
 		}
@@ -200,7 +200,7 @@ func (s *Store) Months(part Part) []string {
 	defer s.mu.Unlock()
 	var names []string
 	for name, m := range s.months {
-		if len(m.unsaved.Classes) > 0 || part == Whole && len(m.book.Classes) > 0 {
+		if len(m.unsaved.Classes) > 0 || scope == AllCounts && len(m.totals.Classes) > 0 {
 			names = append(names, name)
 		}
 	}
@@ -219,33 +219,33 @@ func (s *Store) loaded(name string) *month {
 }
 
 // Detach removes a part of a month and returns it.
-func (s *Store) Detach(name string, part Part) *Book {
+func (s *Store) Detach(name string, scope Scope) *Totals {
 	s.disk.Lock()
 	defer s.disk.Unlock()
 	m := s.loaded(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := m.unsaved
-	if part == Whole {
-		out, m.saved, m.dirty = m.book, out.blank(), true
+	if scope == AllCounts {
+		out, m.saved, m.dirty = m.totals, out.blank(), true
 	}
-	m.book, m.unsaved = m.saved.Clone(), out.blank()
+	m.totals, m.unsaved = m.saved.Clone(), out.blank()
 	return out
 }
 
 // Attach adds what was detached, here or at another node.
-func (s *Store) Attach(b *Book) {
+func (s *Store) Attach(b *Totals) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.monthLocked(b.Month)
-	m.book.merge(b)
+	m.totals.merge(b)
 	m.unsaved.merge(b)
 	m.dirty = true
 }
 
-// Keeps reports whether the store would keep counts of a month. Without files, those of a
+// AcceptsMonth reports whether the store would keep counts of a month. Without files, those of a
 // month that has ended could not be seen. The next one may have begun at another node.
-func (s *Store) Keeps(name string, now time.Time) bool {
+func (s *Store) AcceptsMonth(name string, now time.Time) bool {
 	first, err := time.Parse(monthLayout, name)
 	s.mu.Lock()
 	defer s.mu.Unlock()

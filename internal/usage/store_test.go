@@ -12,8 +12,8 @@ import (
 
 func firstOf(n int) time.Time { return time.Date(2026, time.Month(n), 1, 0, 0, 0, 0, time.UTC) }
 
-// desk is a data directory in December, and the life of a store in it.
-type desk struct {
+// fixture is a data directory in December, and the life of a store in it.
+type fixture struct {
 	*testing.T
 	*Store
 	dir    string
@@ -21,46 +21,46 @@ type desk struct {
 	losses []string
 }
 
-func newDesk(t *testing.T) *desk { return (&desk{T: t, dir: t.TempDir()}).restart() }
+func newFixture(t *testing.T) *fixture { return (&fixture{T: t, dir: t.TempDir()}).restart() }
 
-func (d *desk) restart() *desk {
+func (d *fixture) restart() *fixture {
 	d.losses = nil
-	d.Store = NewStore(Config{Dir: d.dir, Node: "ams", Most: 9, Names: !d.hidden, Notify: func(n Notice) {
+	d.Store = NewStore(Config{Dir: d.dir, Node: "ams", MaxTenants: 9, Names: !d.hidden, Notify: func(n Notice) {
 		if n.Loss {
-			d.losses = append(d.losses, n.Words)
+			d.losses = append(d.losses, n.Text)
 		}
 	}}, firstOf(12))
 	d.flush(12)
 	return d
 }
 
-func (d *desk) must(err error) {
+func (d *fixture) must(err error) {
 	d.Helper()
 	if err != nil {
 		d.Fatal(err)
 	}
 }
 
-func (d *desk) count(n int64) { d.Add(gold, 7, Account{Name: "acme", Requests: n, Used: n}) }
+func (d *fixture) count(n int64) { d.Add(gold, 7, Account{Name: "acme", Requests: n, Used: n}) }
 
-func (d *desk) flush(month int) (used int64) {
+func (d *fixture) flush(month int) (used int64) {
 	d.Helper()
 	d.must(d.Flush(firstOf(month)))
 	return d.Snapshot().Classes[gold][7].Used
 }
 
-func (d *desk) path(pattern string) string {
+func (d *fixture) path(pattern string) string {
 	return (&files{dir: d.dir, month: "2026-12"}).path(pattern)
 }
 
-func (d *desk) read(path string) []byte {
+func (d *fixture) read(path string) []byte {
 	d.Helper()
 	data, err := os.ReadFile(path)
 	d.must(err)
 	return data
 }
 
-func (d *desk) write(pattern string, data []byte) {
+func (d *fixture) write(pattern string, data []byte) {
 	d.must(os.MkdirAll(filepath.Dir(d.path(pattern)), 0o700))
 	d.must(os.WriteFile(d.path(pattern), data, 0o600))
 }
@@ -72,17 +72,17 @@ func csvOf(used int64) []byte {
 }
 
 // olderVersion leaves the directory as a version without records does that has counted to used.
-func (d *desk) olderVersion(used int64) {
+func (d *fixture) olderVersion(used int64) {
 	d.write(exportPath, csvOf(used))
 	_ = os.Remove(d.path(sealPath))
 }
 
-func (d *desk) spreadsheet() {
+func (d *fixture) spreadsheet() {
 	d.write(exportPath, []byte("\ufeff"+strings.NewReplacer(",", ";", "2026-12", "2026/12/01").Replace(string(d.read(d.path(exportPath))))))
 }
 
-func TestEachMonthHasItsFilesAndOldOnesGo(t *testing.T) {
-	d := newDesk(t)
+func TestEachMonthHasItsFilesAndOldOnesArePruned(t *testing.T) {
+	d := newFixture(t)
 	d.flush(1)
 	for n := 1; n <= 15; n++ {
 		d.count(int64(n))
@@ -100,7 +100,7 @@ func TestEachMonthHasItsFilesAndOldOnesGo(t *testing.T) {
 }
 
 func TestAMonthThatCouldNotBeSavedIsSavedLater(t *testing.T) {
-	d := newDesk(t)
+	d := newFixture(t)
 	d.count(5)
 	obstacle := filepath.Join(d.dir, "usage")
 	if os.WriteFile(obstacle, nil, 0o600) != nil || d.Flush(firstOf(13)) == nil || os.Remove(obstacle) != nil || d.Unsaved() != 5 {
@@ -112,36 +112,36 @@ func TestAMonthThatCouldNotBeSavedIsSavedLater(t *testing.T) {
 	}
 }
 
-func TestTheTotalsOutlastWhatHappensToTheFiles(t *testing.T) {
-	tear := func(d *desk) { d.write(recordPath, d.read(d.path(recordPath))[:100]) }
-	cut := func(d *desk) { d.write(exportPath, []byte(header+"\n")) }
-	forget := func(d *desk) { d.must(os.RemoveAll(filepath.Join(d.dir, "records"))) }
+func TestTheTotalsSurviveDamageToTheFiles(t *testing.T) {
+	tear := func(d *fixture) { d.write(recordPath, d.read(d.path(recordPath))[:100]) }
+	cut := func(d *fixture) { d.write(exportPath, []byte(header+"\n")) }
+	forget := func(d *fixture) { d.must(os.RemoveAll(filepath.Join(d.dir, "records"))) }
 	for name, c := range map[string]struct {
-		event func(*desk)
+		event func(*fixture)
 		used  int64 // of 100 before
 		loss  string
 		kept  int
 	}{
-		"nothing":                      {func(*desk) {}, 100, "", 0},
-		"a spreadsheet":                {(*desk).spreadsheet, 100, "", 1},
+		"nothing":                      {func(*fixture) {}, 100, "", 0},
+		"a spreadsheet":                {(*fixture).spreadsheet, 100, "", 1},
 		"a cut":                        {cut, 100, "", 1},
-		"a higher figure is typed":     {func(d *desk) { d.write(exportPath, csvOf(900)) }, 100, "", 1},
-		"the exports are deleted":      {func(d *desk) { d.must(os.RemoveAll(filepath.Join(d.dir, "usage"))) }, 100, "", 0},
+		"a higher figure is typed":     {func(d *fixture) { d.write(exportPath, csvOf(900)) }, 100, "", 1},
+		"the exports are deleted":      {func(d *fixture) { d.must(os.RemoveAll(filepath.Join(d.dir, "usage"))) }, 100, "", 0},
 		"the record is torn":           {tear, 100, "", 1},
 		"the record is deleted":        {forget, 100, "", 0},
-		"both are cut":                 {func(d *desk) { tear(d); cut(d) }, 0, "seems to be cut", 2},
-		"both are deleted":             {func(d *desk) { forget(d); d.must(os.Remove(d.path(exportPath))) }, 0, "neither", 0},
-		"an upgrade":                   {func(d *desk) { forget(d); d.olderVersion(130) }, 130, "", 0},
-		"an upgrade from a sheet":      {func(d *desk) { forget(d); d.olderVersion(130); d.spreadsheet() }, 130, "", 1},
-		"a rollback":                   {func(d *desk) { d.olderVersion(130) }, 130, "", 0},
-		"a rollback, then a sheet":     {func(d *desk) { d.olderVersion(130); d.spreadsheet() }, 130, "", 1},
-		"a rollback, then a cut":       {func(d *desk) { d.olderVersion(130); cut(d) }, 100, "has less than before", 1},
-		"a rollback, then a workbook":  {func(d *desk) { d.olderVersion(130); d.write(exportPath, []byte("PK\x03\x04")) }, 100, "is missing", 1},
-		"a rollback that began from 0": {func(d *desk) { d.write(damagedPath, csvOf(110)); d.olderVersion(30) }, 140, "added again", 2},
-		"and was mended by hand":       {func(d *desk) { d.write(damagedPath, csvOf(110)); d.olderVersion(140) }, 140, "unless you have merged", 1},
+		"both are cut":                 {func(d *fixture) { tear(d); cut(d) }, 0, "seems to be cut", 2},
+		"both are deleted":             {func(d *fixture) { forget(d); d.must(os.Remove(d.path(exportPath))) }, 0, "neither", 0},
+		"an upgrade":                   {func(d *fixture) { forget(d); d.olderVersion(130) }, 130, "", 0},
+		"an upgrade from a sheet":      {func(d *fixture) { forget(d); d.olderVersion(130); d.spreadsheet() }, 130, "", 1},
+		"a rollback":                   {func(d *fixture) { d.olderVersion(130) }, 130, "", 0},
+		"a rollback, then a sheet":     {func(d *fixture) { d.olderVersion(130); d.spreadsheet() }, 130, "", 1},
+		"a rollback, then a cut":       {func(d *fixture) { d.olderVersion(130); cut(d) }, 100, "has less than before", 1},
+		"a rollback, then a workbook":  {func(d *fixture) { d.olderVersion(130); d.write(exportPath, []byte("PK\x03\x04")) }, 100, "is missing", 1},
+		"a rollback that began from 0": {func(d *fixture) { d.write(damagedPath, csvOf(110)); d.olderVersion(30) }, 140, "added again", 2},
+		"and was mended by hand":       {func(d *fixture) { d.write(damagedPath, csvOf(110)); d.olderVersion(140) }, 140, "unless you have merged", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDesk(t)
+			d := newFixture(t)
 			d.count(100)
 			d.flush(12)
 			c.event(d)
@@ -159,7 +159,7 @@ func TestTheTotalsOutlastWhatHappensToTheFiles(t *testing.T) {
 }
 
 func TestNothingThatWasSetAsideIsOverwritten(t *testing.T) {
-	d := newDesk(t)
+	d := newFixture(t)
 	d.count(5)
 	for i := range 3 {
 		d.flush(12)
@@ -174,7 +174,7 @@ func TestNothingThatWasSetAsideIsOverwritten(t *testing.T) {
 }
 
 func TestHidingNamesAlsoHidesThoseOnDisk(t *testing.T) {
-	d := newDesk(t)
+	d := newFixture(t)
 	d.count(5)
 	d.flush(12)
 	d.hidden = true
@@ -184,16 +184,16 @@ func TestHidingNamesAlsoHidesThoseOnDisk(t *testing.T) {
 	}
 }
 
-func TestWhatIsDetachedIsInNoFileAndStillTheNodesOwn(t *testing.T) {
-	d := newDesk(t)
+func TestDetachedCountsLeaveTheFilesButNotOwn(t *testing.T) {
+	d := newFixture(t)
 	d.count(100)
 	d.flush(12)
 	d.count(5)
-	if out := d.Detach("2026-12", UnsavedPart); out.Requests() != 5 || d.flush(12) != 100 || d.Own(gold, 7).Requests != 105 {
+	if out := d.Detach("2026-12", UnsavedCounts); out.Requests() != 5 || d.flush(12) != 100 || d.Own(gold, 7).Requests != 105 {
 		t.Errorf("detached %v, left %v", out, d.Snapshot())
 	}
 	d.flush(13)
-	if months := d.Months(Whole); len(months) != 1 || d.Detach(months[0], Whole).Requests() != 100 {
+	if months := d.Months(AllCounts); len(months) != 1 || d.Detach(months[0], AllCounts).Requests() != 100 {
 		t.Fatalf("months %v", months)
 	}
 	d.flush(13)

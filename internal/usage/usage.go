@@ -42,30 +42,30 @@ func (a Account) plus(b Account) Account {
 // Accounts is the tenants of one class.
 type Accounts map[epoch.TenantID]Account
 
-// Book is the accounts of one month. It is not safe for concurrent use.
-type Book struct {
-	Month   string // such as 2026-03
-	Classes map[Class]Accounts
-	most    int
-	names   bool
+// Totals is the accounts of one month. It is not safe for concurrent use.
+type Totals struct {
+	Month      string // such as 2026-03
+	Classes    map[Class]Accounts
+	maxTenants int
+	names      bool
 }
 
 // New returns a book for up to most tenants in each class. It keeps their names only if
 // names is set.
-func New(month string, most int, names bool) *Book {
-	return &Book{Month: month, Classes: map[Class]Accounts{}, most: most, names: names}
+func New(month string, maxTenants int, names bool) *Totals {
+	return &Totals{Month: month, Classes: map[Class]Accounts{}, maxTenants: maxTenants, names: names}
 }
 
 // Add counts use. When the class is full, its lightest quarter moves to [Other], so the
 // class's sums stay exact and no tenant is ever charged for another.
-func (b *Book) Add(c Class, id epoch.TenantID, use Account) {
+func (b *Totals) Add(c Class, id epoch.TenantID, use Account) {
 	accounts := b.Classes[c]
 	if accounts == nil {
 		accounts = Accounts{Other: {}}
 		b.Classes[c] = accounts
 	}
-	if _, ok := accounts[id]; !ok && len(accounts) > b.most {
-		for _, light := range accounts.Heaviest()[b.most*3/4:] {
+	if _, ok := accounts[id]; !ok && len(accounts) > b.maxTenants {
+		for _, light := range accounts.Heaviest()[b.maxTenants*3/4:] {
 			b.Add(c, Other, accounts[light])
 			delete(accounts, light)
 		}
@@ -99,22 +99,22 @@ func (a Accounts) Heaviest() []epoch.TenantID {
 }
 
 // Clone returns a book that shares nothing with b.
-func (b *Book) Clone() *Book {
-	c := New(b.Month, b.most, b.names)
+func (b *Totals) Clone() *Totals {
+	c := New(b.Month, b.maxTenants, b.names)
 	for class, accounts := range b.Classes {
 		c.Classes[class] = maps.Clone(accounts)
 	}
 	return c
 }
 
-func (b *Book) blank() *Book { return New(b.Month, b.most, b.names) }
+func (b *Totals) blank() *Totals { return New(b.Month, b.maxTenants, b.names) }
 
-func (b *Book) classes() []Class {
+func (b *Totals) classes() []Class {
 	return slices.SortedFunc(maps.Keys(b.Classes), Class.Compare)
 }
 
 // merge adds the accounts of o, and returns b.
-func (b *Book) merge(o *Book) *Book {
+func (b *Totals) merge(o *Totals) *Totals {
 	for c, accounts := range o.Classes {
 		for _, id := range slices.Sorted(maps.Keys(accounts)) { // the order decides who becomes Other
 			b.Add(c, id, accounts[id])
@@ -132,7 +132,7 @@ func (a Accounts) sum() (all Account) {
 }
 
 // Requests returns how many requests the book counts, admitted or refused.
-func (b *Book) Requests() (n int64) {
+func (b *Totals) Requests() (n int64) {
 	for _, accounts := range b.Classes {
 		all := accounts.sum()
 		n += all.Requests + all.Refusals
@@ -141,7 +141,7 @@ func (b *Book) Requests() (n int64) {
 }
 
 // covers reports whether b can have come from o by counting on.
-func (b *Book) covers(o *Book) bool {
+func (b *Totals) covers(o *Totals) bool {
 	for c, accounts := range o.Classes {
 		if is, was := b.Classes[c].sum(), accounts.sum(); is.Requests < was.Requests || is.Refusals < was.Refusals {
 			return false

@@ -10,7 +10,7 @@ import (
 
 var gold = Class{"api", "gold"}
 
-func add(b *Book, name string, used int64) {
+func add(b *Totals, name string, used int64) {
 	b.Add(gold, epoch.IDOf(name), Account{name, 1, used, 2, 3})
 }
 
@@ -37,9 +37,9 @@ func TestAnyNameIsWrittenHarmlesslyAndReadBack(t *testing.T) {
 		b := New("2026-03", 1, true)
 		add(b, "evicted", 1)
 		add(b, name, 7)
-		again, doubt, err := readSheet(b.Month, b.CSV("ams"))
-		if err != nil || doubt != nil || !reflect.DeepEqual(b.Classes, again.Classes) || Field(name) != want {
-			t.Errorf("%q: %v, %v\n%s", name, err, doubt, b.CSV("ams"))
+		again, warning, err := readSheet(b.Month, b.CSV("ams"))
+		if err != nil || warning != nil || !reflect.DeepEqual(b.Classes, again.Classes) || Field(name) != want {
+			t.Errorf("%q: %v, %v\n%s", name, err, warning, b.CSV("ams"))
 		}
 		r, _ := decodeRecord(record{packed: b.pack()}.encode())
 		if again, err = r.unpack(); err != nil || !reflect.DeepEqual(b.Classes, again.Classes) {

@@ -80,9 +80,9 @@ func (c *checked) addFaults(err error, path string) {
 		}
 		return
 	}
-	f, ok := errors.AsType[tree.Fault](err)
+	f, ok := errors.AsType[tree.Diagnostic](err)
 	if !ok {
-		f = tree.Fault{File: path, Text: strings.TrimPrefix(err.Error(), path+": ")}
+		f = tree.Diagnostic{File: path, Text: strings.TrimPrefix(err.Error(), path+": ")}
 	}
 	what, fix, _ := strings.Cut(f.Text, "; fix: ")
 	c.Faults = append(c.Faults, yamlfile.Origin{File: f.File, Line: f.Line}.Fault("", what, cmp.Or(fix, "check the path and its permissions")))

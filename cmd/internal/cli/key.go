@@ -282,7 +282,7 @@ func leftWords(a *api.KeyAmount) string {
 	}
 	amount := func(n int64) string { return strconv.FormatInt(n, 10) }
 	if a.Unit == pricing.Unit {
-		amount = pricing.Words
+		amount = pricing.FormatDollars
 	}
 	words := amount(a.Left) + " of " + a.Amount
 	if a.Most != a.Units {

@@ -111,7 +111,7 @@ func (r *usageRow) cells(team, model string) []string {
 	dollars := fmt.Sprintf("$%s.%02d", humanize.Comma(cents/100), cents%100)
 	if r.unpriced == r.calls {
 		dollars = "-"
-	} else if cents == 0 && r.cost.Up() > 0 {
+	} else if cents == 0 && r.cost.CeilMicro() > 0 {
 		dollars = "<$0.01"
 	}
 	return []string{team, model, humanize.Comma(r.calls), humanize.Comma(r.input), humanize.Comma(r.cached), humanize.Comma(r.written), humanize.Comma(r.output), dollars}

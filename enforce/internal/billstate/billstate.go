@@ -9,29 +9,29 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// Hatch is embedded in cost.Bill, under an unexported name.
-type Hatch struct {
+// State is embedded in cost.Bill, under an unexported name.
+type State struct {
 	tickets []admit.Ticket
 	call    Call
 }
 
 // Call is what the door and the meters of a bill tell each other.
 type Call struct {
-	// Ask is nil unless the door has read the request as one to a language model.
-	Ask *llm.Ask
-	// Stranded says that the exchange broke off while the client was still waiting.
-	Stranded bool
+	// Request is nil unless the door has read the request as one to a language model.
+	Request *llm.Request
+	// Interrupted says that the exchange broke off while the client was still waiting.
+	Interrupted bool
 
 	// The meter that has ended last sets the rest. In a session, Used grows with each turn.
 	Spent  int64 // the part of its charge that the caller has used
-	Used   llm.Used
+	Usage  llm.Usage
 	Outage bool // the backend has failed before any output
 }
 
-func (h *Hatch) open() *Hatch { return h }
+func (h *State) state() *State { return h }
 
 // CallOf returns the call of a *cost.Bill.
-func CallOf(bill interface{ open() *Hatch }) *Call { return &bill.open().call }
+func CallOf(bill interface{ state() *State }) *Call { return &bill.state().call }
 
 // Tickets returns the place of a *cost.Bill's tickets.
-func Tickets(bill interface{ open() *Hatch }) *[]admit.Ticket { return &bill.open().tickets }
+func Tickets(bill interface{ state() *State }) *[]admit.Ticket { return &bill.state().tickets }

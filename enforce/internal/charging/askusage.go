@@ -21,55 +21,55 @@ import (
 // It also removes the event that this adds, because that event has no choices, and clients
 // commonly read choices[0] of every event.
 
-// askUsage changes the outgoing request, if a charge wants that and its stream needs it.
-func (m *Measurement) askUsage() {
-	i := slices.IndexFunc(m.gauges, func(one gauge) bool { return one.tariff.terms.AskUsage })
-	if m.ask == nil || m.ask.Usage.Text == "" {
+// requestUsage changes the outgoing request, if a charge wants that and its stream needs it.
+func (m *Measurement) requestUsage() {
+	i := slices.IndexFunc(m.meters, func(one chargeMeter) bool { return one.variable.terms.AskUsage })
+	if m.llmRequest == nil || m.llmRequest.UsageSplice.Text == "" {
 		return
 	}
-	change := m.ask.Usage
-	if m.spared = i >= 0 && m.gauges[i].tariff.unasked.has(m.ask.Model); i < 0 || m.spared {
+	change := m.llmRequest.UsageSplice
+	if m.usageSkipped = i >= 0 && m.meters[i].variable.rejectsUsageOption.has(m.llmRequest.Model); i < 0 || m.usageSkipped {
 		change = llm.Splice{} // an earlier backend may have been asked
 	}
-	m.asked = m.x.Splice(change.At, change.Cut, change.Text) && change.Text != ""
+	m.usageRequested = m.x.Splice(change.At, change.Cut, change.Text) && change.Text != ""
 }
 
-// refusalMax is how much of an error is searched for the field's name.
-const refusalMax = 4 << 10
+// maxErrorBytes is how much of an error is searched for the field's name.
+const maxErrorBytes = 4 << 10
 
-// Withdraws reports whether a backend has refused the field that the gate added, as Mistral and some
+// RetryWithoutUsageOption reports whether a backend has refused the field that the gate added, as Mistral and some
 // older servers do. The request is then ready to be sent again as the client wrote it.
-func (m *Measurement) Withdraws(res *http.Response) bool {
-	if m == nil || !m.asked || res == nil || res.StatusCode != http.StatusBadRequest && res.StatusCode != http.StatusUnprocessableEntity {
+func (m *Measurement) RetryWithoutUsageOption(res *http.Response) bool {
+	if m == nil || !m.usageRequested || res == nil || res.StatusCode != http.StatusBadRequest && res.StatusCode != http.StatusUnprocessableEntity {
 		return false
 	}
-	body := bufio.NewReaderSize(res.Body, refusalMax)
+	body := bufio.NewReaderSize(res.Body, maxErrorBytes)
 	res.Body = readCloser{body, res.Body}
-	if text, _ := body.Peek(refusalMax); !bytes.Contains(text, []byte("stream_options")) || !m.x.Again() {
+	if text, _ := body.Peek(maxErrorBytes); !bytes.Contains(text, []byte("stream_options")) || !m.x.Again() {
 		return false
 	}
 	m.x.Splice(0, 0, "")
-	m.asked, m.spared = false, true
+	m.usageRequested, m.usageSkipped = false, true
 	return true
 }
 
-// learnAsking spares later calls the refusal, but only while the model states its usage unasked. So
+// updateUsageSupport spares later calls the refusal, but only while the model states its usage unasked. So
 // no client can provoke an error that hides the usage of others.
-func (m *Measurement) learnAsking(t *Tariff, outcome cost.Outcome) {
-	if m.spared && (outcome == cost.Measured || outcome == cost.Unreported) {
-		t.unasked.set(m.ask.Model, outcome == cost.Measured)
+func (m *Measurement) updateUsageSupport(t *VariableCost, outcome cost.Outcome) {
+	if m.usageSkipped && (outcome == cost.Measured || outcome == cost.Unreported) {
+		t.rejectsUsageOption.set(m.llmRequest.Model, outcome == cost.Measured)
 	}
 }
 
-// models is a small set of names. One that loses its slot to another is forgotten.
-type models [64]atomic.Uint64
+// modelSet is a small set of names. One that loses its slot to another is forgotten.
+type modelSet [64]atomic.Uint64
 
-func (s *models) has(name string) bool {
+func (s *modelSet) has(name string) bool {
 	hash := xxhash.Sum64String(name)
 	return s[hash%uint64(len(s))].Load() == hash
 }
 
-func (s *models) set(name string, in bool) {
+func (s *modelSet) set(name string, in bool) {
 	if hash := xxhash.Sum64String(name); in {
 		s[hash%uint64(len(s))].Store(hash)
 	} else {

@@ -26,8 +26,8 @@ func (bill *Bill) NoRepeat() {
 	}
 }
 
-// Fetches reports whether some budget of the bill can get tokens from a peer.
-func (bill *Bill) Fetches() bool {
+// HasSharedBucket reports whether some budget of the bill can get tokens from a peer.
+func (bill *Bill) HasSharedBucket() bool {
 	for i := range bill.charges {
 		if bill.charges[i].To.limiter.HasSharedBucket() {
 			return true
@@ -36,17 +36,17 @@ func (bill *Bill) Fetches() bool {
 	return false
 }
 
-// lineSeed is the same for all listeners of a process, because they share a queue.
-var lineSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
+// queueSeed is the same for all listeners of a process, because they share a queue.
+var queueSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
 
-// Call describes the bill to the queue. Its line goes by names, and so outlasts the limiters.
-func (bill *Bill) Call() (c queue.Call) {
+// QueueCall describes the bill to the queue. Its line goes by names, and so outlasts the limiters.
+func (bill *Bill) QueueCall() (c queue.Call) {
 	c.Tenant, c.Class, _ = bill.Rank()
 	c.Apart = !bill.Free()
 	for i, charge := range bill.charges {
 		to := charge.To
-		if i < len(bill.charges)-bill.own { // its backend may change with each look
-			c.Pool += maphash.Comparable(lineSeed, [2]string{to.Budget, to.Name})
+		if i < len(bill.charges)-bill.backendCharges { // its backend may change with each look
+			c.Pool += maphash.Comparable(queueSeed, [2]string{to.Budget, to.Name})
 		}
 		c.Apart = c.Apart && to.limiter.Fair(to.index)
 		weight := bill.weight(i)
@@ -58,10 +58,10 @@ func (bill *Bill) Call() (c queue.Call) {
 // weight returns about what a charge will take. It is known before the first try.
 func (bill *Bill) weight(i int) int64 {
 	charge := bill.charges[i]
-	if bill.ask == nil || !charge.byModel() || charge.Tariff.terms.Measure == cost.OutputTokens {
+	if bill.llmRequest == nil || !charge.byModel() || charge.Variable.terms.Measure == cost.OutputTokens {
 		return bill.tickets()[i].Request.Cost
 	}
-	return min(max(bill.ask.Reserved(bill.ask.Provider, 0), charge.Tariff.terms.Cost), charge.Tariff.terms.Max)
+	return min(max(bill.llmRequest.Reserved(bill.llmRequest.Provider, 0), charge.Variable.terms.Cost), charge.Variable.terms.Max)
 }
 
 // Check gives the bill the outcome that Pay would. It takes and counts nothing.
@@ -69,29 +69,29 @@ func (b *Biller) Check(bill *Bill) {
 	tickets := bill.tickets()
 	bill.Decided = b.now()
 	for i := range tickets {
-		follow(&tickets[i])
+		useLatestLimiter(&tickets[i])
 		tickets[i].Check(bill.Decided, tickets[:i])
 	}
 }
 
-// Outlook is what waiting can do for a refused request.
-type Outlook struct {
+// Forecast is what waiting can do for a refused request.
+type Forecast struct {
 	// Never says that it can do nothing. Otherwise the request cannot pass before Sure, and is
 	// expected to after Due.
-	Never     bool
-	Sure, Due time.Duration
-	// Own says that its tenant's or its key's limit is in the way, and not one that it shares.
-	Own bool
+	Never              bool
+	Earliest, Expected time.Duration
+	// OwnLimit says that its tenant's or its key's limit is in the way, and not one that it shares.
+	OwnLimit bool
 	// Fair says that only fair classes are in the way.
 	Fair bool
-	// Coming is how long it may wait for tokens from a peer, counted from its arrival.
-	Coming time.Duration
+	// FetchWait is how long it may wait for tokens from a peer, counted from its arrival.
+	FetchWait time.Duration
 }
 
 func refuses(t *admit.Ticket) bool { return !t.OK() && t.Cause() != cause.Sibling }
 
-// Outlook follows a Pay that has refused, or a Check.
-func (bill *Bill) Outlook() (o Outlook) {
+// Forecast follows a Pay that has refused, or a Check.
+func (bill *Bill) Forecast() (o Forecast) {
 	now, tickets, fetched := bill.Decided, bill.tickets(), true
 	o.Fair = true
 	for i := range tickets {
@@ -103,24 +103,24 @@ func (bill *Bill) Outlook() (o Outlook) {
 		coming := t.FetchWait(now)
 		o.Never = o.Never || class < 0 || t.Cause().Final() && coming == 0
 		o.Fair = o.Fair && latest.Fair(class)
-		o.Own = o.Own || t.Cause().OfTenant()
-		o.Due, o.Coming, fetched = max(o.Due, t.RetryAfter(now)), max(o.Coming, coming), fetched && coming > 0
+		o.OwnLimit = o.OwnLimit || t.Cause().OfTenant()
+		o.Expected, o.FetchWait, fetched = max(o.Expected, t.RetryAfter(now)), max(o.FetchWait, coming), fetched && coming > 0
 		if limit := t.Binding(now); limit.Renews {
-			o.Sure = max(o.Sure, limit.Reset)
+			o.Earliest = max(o.Earliest, limit.Reset)
 		}
 	}
 	if !fetched {
-		o.Coming = 0
+		o.FetchWait = 0
 	}
 	return o
 }
 
-// Press makes those who wait with a refused bill demand until its next look. What their own limit
+// ReportWaiting makes those who wait with a refused bill demand until its next look. What their own limit
 // holds up is no demand on the others.
-func (bill *Bill) Press(o Outlook, rest time.Duration, crowd queue.Crowd, cold bool) {
+func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, crowd queue.Crowd, cold bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.Own {
+		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.OwnLimit {
 			if t.ReportWaiting(bill.Decided, rest, crowd.InLine, crowd.InPool); cold {
 				t.ReportWaitingCold(bill.Decided)
 			}

@@ -14,12 +14,12 @@ import (
 // A backend may have charges of its own. They are the last of a bill, and the only ones that change
 // when the request goes to another backend. So a tenant pays the others once.
 
-// Aim gives a bill that is not paid the charges of a backend, in the place of another's.
-func (b *Biller) Aim(bill *Bill, f *match.Request, own []Charge) {
+// SetBackend gives a bill that is not paid the charges of a backend, in the place of another's.
+func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 	own = payable(f, own)
-	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.own], own)
-	bill.one, bill.several, bill.shown, bill.own = [1]admit.Ticket{}, nil, 0, len(own)
-	b.Write(bill, f, charges)
+	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.backendCharges], own)
+	bill.one, bill.several, bill.primary, bill.backendCharges = [1]admit.Ticket{}, nil, 0, len(own)
+	b.Prepare(bill, f, charges)
 	if bill.SetWaits(bill.waits); bill.noRepeat {
 		bill.NoRepeat()
 	}
@@ -27,17 +27,17 @@ func (b *Biller) Aim(bill *Bill, f *match.Request, own []Charge) {
 
 // Choice is the backends that a request may go to.
 type Choice struct {
-	Own   [][]Charge // by backend
-	Order []int      // those to try, at least one
+	Charges [][]Charge // by backend
+	Order   []int      // those to try, at least one
 }
 
-// PayAtOne is Pay with the charges of the first backend that has room, and returns that backend.
+// PayFirstAvailable is Pay with the charges of the first backend that has room, and returns that backend.
 // If none has, the bill is that of the one which will have room soonest, and only its refusal counts.
-func (b *Biller) PayAtOne(bill *Bill, f *match.Request, proxied *http.Request, among Choice) (m *Measurement, backend int, admitted bool) {
+func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.Request, among Choice) (m *Measurement, backend int, admitted bool) {
 	waits := bill.waits
 	var refused []Bill
 	for _, backend = range among.Order {
-		b.Aim(bill, f, among.Own[backend])
+		b.SetBackend(bill, f, among.Charges[backend])
 		bill.SetWaits(true)
 		m, admitted = b.Pay(bill, proxied)
 		if bill.SetWaits(waits); admitted {
@@ -49,7 +49,7 @@ func (b *Biller) PayAtOne(bill *Bill, f *match.Request, proxied *http.Request, a
 	}
 	at := soonest(refused)
 	if *bill, backend = refused[at], among.Order[at]; !waits {
-		b.Aim(bill, f, among.Own[backend])
+		b.SetBackend(bill, f, among.Charges[backend])
 		m, admitted = b.Pay(bill, proxied)
 	}
 	return m, backend, admitted
@@ -57,18 +57,18 @@ func (b *Biller) PayAtOne(bill *Bill, f *match.Request, proxied *http.Request, a
 
 func (bill *Bill) backendRefuses() bool {
 	tickets := bill.tickets()
-	return slices.ContainsFunc(tickets[len(tickets)-bill.own:], func(t admit.Ticket) bool { return refuses(&t) })
+	return slices.ContainsFunc(tickets[len(tickets)-bill.backendCharges:], func(t admit.Ticket) bool { return refuses(&t) })
 }
 
 // soonest goes by whole seconds. So backends that are about equal take turns, and each sees demand.
 func soonest(refused []Bill) (at int) {
 	least := time.Duration(math.MaxInt64)
 	for i := range refused {
-		o := refused[i].Outlook()
-		if o.Coming > 0 {
+		o := refused[i].Forecast()
+		if o.FetchWait > 0 {
 			return i
 		}
-		if wait := max(o.Sure, o.Due) / time.Second; !o.Never && wait < least {
+		if wait := max(o.Earliest, o.Expected) / time.Second; !o.Never && wait < least {
 			at, least = i, wait
 		}
 	}
@@ -85,37 +85,37 @@ type Failure struct {
 // Move settles the charges of a backend that has failed, as if the request had ended there. next is
 // the paid bill of another backend, and takes their place. Move returns the measurement of the whole,
 // which must begin again. Either measurement may be nil.
-func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, its *Measurement) *Measurement {
-	common := len(bill.charges) - bill.own
+func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurement *Measurement) *Measurement {
+	common := len(bill.charges) - bill.backendCharges
 	varying := 0
 	for _, c := range bill.charges[common:] {
-		if c.Tariff != nil {
+		if c.Variable != nil {
 			varying++
 		}
 	}
 	bill.several = slices.Concat(bill.tickets()[:common], next.tickets())
-	bill.charges, bill.own = slices.Concat(bill.charges[:common], next.charges), len(next.charges)
+	bill.charges, bill.backendCharges = slices.Concat(bill.charges[:common], next.charges), len(next.charges)
 	if m == nil {
-		return its
+		return nextMeasurement
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, t := range m.timers {
 		t.Stop()
 	}
-	if m.stranded = m.client.Err() == nil; m.any(countsTokens) {
-		m.forgiveFixed(m.now(), m.own)
+	if m.interrupted = m.client.Err() == nil; m.any(countsTokens) {
+		m.waiveFixed(m.now(), m.backendTickets)
 	}
-	staying := len(m.gauges) - varying
-	for _, one := range m.gauges[staying:] {
+	staying := len(m.meters) - varying
+	for _, one := range m.meters[staying:] {
 		if failure.Status != 0 {
 			one.Head(failure.Status, failure.Header)
 		}
-		m.endGauge(m.now(), one, cost.Ending{Sent: failure.Sent, Whole: failure.Status != 0, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()})
+		m.endMeter(m.now(), one, cost.Ending{Sent: failure.Sent, Whole: failure.Status != 0, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()})
 	}
-	m.own, m.stranded = slices.Clone(next.tickets()), false
-	if m.gauges, m.timers = m.gauges[:staying:staying], nil; its != nil {
-		m.gauges, m.own = append(m.gauges, its.gauges...), its.tickets
+	m.backendTickets, m.interrupted = slices.Clone(next.tickets()), false
+	if m.meters, m.timers = m.meters[:staying:staying], nil; nextMeasurement != nil {
+		m.meters, m.backendTickets = append(m.meters, nextMeasurement.meters...), nextMeasurement.tickets
 	}
 	return m
 }

@@ -19,17 +19,17 @@ import (
 
 // Charge is what a request pays to one class.
 type Charge struct {
-	To     *Class // has the limiter of its budget, and its index there
-	Cost   int64
-	Tariff *Tariff // nil for a fixed cost
-	Tenant TenantSource
-	Egress *Class // pays for the bytes of the answer; nil for none
+	To       *Class // has the limiter of its budget, and its index there
+	Cost     int64
+	Variable *VariableCost // nil for a fixed cost
+	Tenant   TenantSource
+	Egress   *Class // pays for the bytes of the answer; nil for none
 }
 
 // CountsTokens reports whether the charge is for the tokens of a language model.
-func (c Charge) CountsTokens() bool { return c.Tariff != nil && countsTokens(&c.Tariff.terms) }
+func (c Charge) CountsTokens() bool { return c.Variable != nil && countsTokens(&c.Variable.terms) }
 
-func (c Charge) byModel() bool { return c.Tariff != nil && c.Tariff.terms.Estimate == cost.ByModel }
+func (c Charge) byModel() bool { return c.Variable != nil && c.Variable.terms.Estimate == cost.ByModel }
 
 // TenantSource is a gate.TenantSource with the names in canonical form.
 type TenantSource struct {
@@ -58,7 +58,7 @@ func Merge(list, more []Charge) []Charge {
 }
 
 func (c Charge) sameBucket(other Charge) bool {
-	return c.To == other.To && c.Tariff == other.Tariff && c.Tenant == other.Tenant &&
+	return c.To == other.To && c.Variable == other.Variable && c.Tenant == other.Tenant &&
 		(c.Egress == nil || other.Egress == nil || c.Egress == other.Egress)
 }
 
@@ -67,15 +67,15 @@ func (c Charge) sameBucket(other Charge) bool {
 type Bill struct {
 	Decided int64 // when Pay was called, on the lease clock
 
-	ask      *llm.Ask // nil unless the request was read as one to a language model
-	charges  []Charge
-	one      [1]admit.Ticket
-	several  []admit.Ticket // in the place of one
-	own      int            // how many of the last charges are a backend's
-	shown    int            // the first charge, or the one that refused
-	waits    bool           // see SetWaits
-	noRepeat bool           // see NoRepeat
-	behind   time.Duration  // after RefuseFor: until the requests that wait ahead of it are served
+	llmRequest     *llm.Request // nil unless the request was read as one to a language model
+	charges        []Charge
+	one            [1]admit.Ticket
+	several        []admit.Ticket // in the place of one
+	backendCharges int            // how many of the last charges are a backend's
+	primary        int            // the first charge, or the one that refused
+	waits          bool           // see SetWaits
+	noRepeat       bool           // see NoRepeat
+	queueDelay     time.Duration  // after RefuseFor: until the requests that wait ahead of it are served
 }
 
 func (bill *Bill) tickets() []admit.Ticket {
@@ -85,10 +85,10 @@ func (bill *Bill) tickets() []admit.Ticket {
 	return bill.one[:len(bill.charges)]
 }
 
-// Write fills a zero bill with the charges of a request. Nothing is paid yet. A ticket's Client
+// Prepare fills a zero bill with the charges of a request. Nothing is paid yet. A ticket's Client
 // is the hash by which a repeat is known: a refused request that comes back too early.
-func (b *Biller) Write(bill *Bill, f *match.Request, charges []Charge) {
-	bill.ask, charges = f.Ask, payable(f, charges)
+func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
+	bill.llmRequest, charges = f.Ask, payable(f, charges)
 	if bill.charges = charges; len(charges) > 1 {
 		bill.several = make([]admit.Ticket, len(charges))
 	}
@@ -191,10 +191,10 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	}
 	tickets := bill.tickets()
 	for i := range tickets {
-		follow(&tickets[i])
+		useLatestLimiter(&tickets[i])
 	}
 	bill.Decided = b.now()
-	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Tariff != nil }) {
+	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Variable != nil }) {
 		m = b.measure(bill, proxied)
 		admitted = m != nil
 	} else {
@@ -206,10 +206,10 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	return m, admitted
 }
 
-// follow moves a ticket to the limiter in force. An epoch may have retired its own while the
+// useLatestLimiter moves a ticket to the limiter in force. An epoch may have retired its own while the
 // request waited for a seat or an answer. If the class is gone, the retired limiter refuses, and
 // the client's next request meets the new rules.
-func follow(t *admit.Ticket) {
+func useLatestLimiter(t *admit.Ticket) {
 	if limiter, class := t.Limiter.Latest(t.Request.Class); class >= 0 {
 		t.Limiter, t.Request.Class = limiter, class
 	}
@@ -223,14 +223,14 @@ func (bill *Bill) count() {
 		refused = refused || !tickets[i].OK()
 	}
 	if refused && len(tickets) > 1 {
-		bill.shown, _ = bill.binding(bill.Decided)
+		bill.primary, _ = bill.binding(bill.Decided)
 	}
 }
 
-// Told returns the limit that binds the request, of all its charges. The bill must not be free.
-func (bill *Bill) Told(now int64) keyapi.Told {
+// BindingLimit returns the limit that binds the request, of all its charges. The bill must not be free.
+func (bill *Bill) BindingLimit(now int64) keyapi.Told {
 	i, limit := bill.binding(now)
-	return keyapi.Told{Answers: bill.charges[i].To.Answers, Limit: limit, Cost: bill.charges[i].Cost}
+	return keyapi.Told{Answers: bill.charges[i].To.Responses, Limit: limit, Cost: bill.charges[i].Cost}
 }
 
 func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
@@ -244,10 +244,10 @@ func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
 }
 
 func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
-	follow(t)
+	useLatestLimiter(t)
 	l := t.Binding(now)
-	if bill.behind > 0 && refuses(t) {
-		l.Reset = max(l.Reset, bill.behind)
+	if bill.queueDelay > 0 && refuses(t) {
+		l.Reset = max(l.Reset, bill.queueDelay)
 	}
 	return l
 }
@@ -255,9 +255,9 @@ func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
 // Free reports whether the bill has no charge.
 func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 
-// Shown returns the first charge, or the one that refused, and its ticket. The bill must not be free.
-func (bill *Bill) Shown() (*Charge, *admit.Ticket) {
-	t := &bill.tickets()[bill.shown]
-	follow(t)
-	return &bill.charges[bill.shown], t
+// Primary returns the first charge, or the one that refused, and its ticket. The bill must not be free.
+func (bill *Bill) Primary() (*Charge, *admit.Ticket) {
+	t := &bill.tickets()[bill.primary]
+	useLatestLimiter(t)
+	return &bill.charges[bill.primary], t
 }

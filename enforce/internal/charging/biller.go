@@ -37,18 +37,18 @@ type Biller struct {
 	cfg      Config
 	classes  []*Class
 	measured map[string]*Outcomes // by budget, of the tariffs in use
-	*lasting
+	*sharedState
 }
 
-// lasting is what all billers of a listener share. Only their setting up uses the maps.
-type lasting struct {
-	now       func() int64
-	hash      func(string) uint64
-	seed      maphash.Seed // secret, so that nobody can aim at another client's slot
-	waits     atomic.Int64
-	decisions map[[2]string]*cause.Counts // by budget and class
-	outcomes  map[string]*Outcomes        // by budget
-	tariffs   map[string]*Tariff          // by their terms
+// sharedState is what all billers of a listener share. Only their setting up uses the maps.
+type sharedState struct {
+	now           func() int64
+	hash          func(string) uint64
+	seed          maphash.Seed // secret, so that nobody can aim at another client's slot
+	waits         atomic.Int64
+	decisions     map[[2]string]*cause.Counts // by budget and class
+	outcomes      map[string]*Outcomes        // by budget
+	variableCosts map[string]*VariableCost    // by their terms
 }
 
 // Outcomes are the measured requests that have ended, and what they paid.
@@ -61,15 +61,15 @@ func New(now func() int64, hash func(string) uint64) *Biller {
 	if hash == nil {
 		hash = func(name string) uint64 { return keyed.Hash(seed, name) }
 	}
-	return &Biller{lasting: &lasting{
+	return &Biller{sharedState: &sharedState{
 		now: now, hash: hash, seed: seed,
-		decisions: map[[2]string]*cause.Counts{}, outcomes: map[string]*Outcomes{}, tariffs: map[string]*Tariff{},
+		decisions: map[[2]string]*cause.Counts{}, outcomes: map[string]*Outcomes{}, variableCosts: map[string]*VariableCost{},
 	}}
 }
 
 // Renew returns the biller for another configuration or other limiters. It has no classes yet.
 func (b *Biller) Renew(cfg Config) *Biller {
-	return &Biller{cfg: cfg, measured: map[string]*Outcomes{}, lasting: b.lasting}
+	return &Biller{cfg: cfg, measured: map[string]*Outcomes{}, sharedState: b.sharedState}
 }
 
 // entry returns the counter of key, making it on first use.
@@ -85,7 +85,7 @@ func entry[K comparable, C any](m map[K]*C, key K) *C {
 // Class is one class of one budget, as this listener uses it.
 type Class struct {
 	Budget, Name string
-	Answers      *answer.Class
+	Responses    *answer.Class
 	Decisions    *cause.Counts
 
 	limiter        *admit.Limiter
@@ -101,7 +101,7 @@ func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int)
 		}
 	}
 	c := &Class{
-		Budget: budget, Name: name, Answers: b.cfg.Style.NewClass(budget, name),
+		Budget: budget, Name: name, Responses: b.cfg.Style.NewClass(budget, name),
 		limiter: admit.Of(limiter), index: index, classes: limiter.Classes(), Decisions: entry(b.decisions, [2]string{budget, name}),
 	}
 	c.pacer = newPacer(c.limiter, index, b.now, &b.waits)
@@ -117,26 +117,26 @@ type Terms struct {
 	AskUsage bool
 }
 
-// Tariff is the terms of a charge whose cost varies, with what was learned under them.
-type Tariff struct {
-	estimates *cost.Tariff
-	terms     Terms
-	outcomes  *Outcomes
-	unasked   models // that refuse stream_options
+// VariableCost is the terms of a charge whose cost varies, with what was learned under them.
+type VariableCost struct {
+	estimates          *cost.Tariff
+	terms              Terms
+	outcomes           *Outcomes
+	rejectsUsageOption modelSet // that refuse stream_options
 }
 
-// Tariff returns nil for a fixed cost. Equal terms share a tariff, also with earlier billers,
+// VariableCost returns nil for a fixed cost. Equal terms share a tariff, also with earlier billers,
 // so that a reload keeps the estimates.
-func (b *Biller) Tariff(terms Terms) *Tariff {
+func (b *Biller) VariableCost(terms Terms) *VariableCost {
 	if !terms.Varies() {
 		return nil
 	}
 	key := fmt.Sprintf("%#v", terms)
-	if b.tariffs[key] == nil {
-		b.tariffs[key] = &Tariff{estimates: cost.NewTariff(terms.Rule), terms: terms, outcomes: entry(b.outcomes, terms.Budget)}
+	if b.variableCosts[key] == nil {
+		b.variableCosts[key] = &VariableCost{estimates: cost.NewTariff(terms.Rule), terms: terms, outcomes: entry(b.outcomes, terms.Budget)}
 	}
-	b.measured[terms.Budget] = b.tariffs[key].outcomes
-	return b.tariffs[key]
+	b.measured[terms.Budget] = b.variableCosts[key].outcomes
+	return b.variableCosts[key]
 }
 
 // Classes returns the classes in use. The caller must not change the list.

@@ -50,8 +50,8 @@ type bothPacers struct {
 
 func (p bothPacers) Take(ctx context.Context, n int, stall time.Duration) (int, error) {
 	n, err := p.Pacer.Take(ctx, n, stall)
-	for owed, paid := n, 0; owed > 0 && err == nil; owed -= paid {
-		paid, err = p.second.Take(ctx, owed, stall)
+	for remaining, paid := n, 0; remaining > 0 && err == nil; remaining -= paid {
+		paid, err = p.second.Take(ctx, remaining, stall)
 	}
 	return n, err
 }

@@ -55,7 +55,7 @@ func wantBound(t *rapid.T, log []sent, rate int64) {
 	}
 }
 
-func TestPacedStreamsTogetherNeverGoOverAndWasteNothing(t *testing.T) {
+func TestPacedStreamsUseTheirBudgetFullyWithoutExceedingIt(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		rate := rapid.Int64Range(1, 200_000).Draw(rt, "rate")
 		streams := rapid.IntRange(1, 8).Draw(rt, "streams")
@@ -113,7 +113,7 @@ func sortByTime(log []sent) {
 	}
 }
 
-func TestAStreamWithinItsBudgetNeitherWaitsNorLooksThirsty(t *testing.T) {
+func TestAStreamWithinItsBudgetNeitherWaitsNorInflatesDemand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, lim := paced(1_000_000)
 		time.Sleep(time.Second)
@@ -163,7 +163,7 @@ func TestPiecesAreAPartOfTheBucketAndOneByteAtLeast(t *testing.T) {
 	})
 }
 
-func TestAStreamGoesOnWithTheSuccessorOfItsLimiter(t *testing.T) {
+func TestAStreamContinuesWithTheSuccessorOfItsLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, lim := paced(8000)
 		rate := 8000 * allocator.Unit

@@ -5,10 +5,10 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Logged is Shown for the access log. Of a request that has passed, it prefers a charge that
+// PrimaryForLog is Shown for the access log. Of a request that has passed, it prefers a charge that
 // would have refused it without shadow mode. The bill must not be free.
-func (bill *Bill) Logged() (*Charge, *admit.Ticket) {
-	tickets, at := bill.tickets(), bill.shown
+func (bill *Bill) PrimaryForLog() (*Charge, *admit.Ticket) {
+	tickets, at := bill.tickets(), bill.primary
 	for i := range tickets {
 		if tickets[at].Cause() == cause.None && tickets[i].Cause() != cause.None {
 			at = i

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	errCostly  = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the max of its charge"}
+	errOverMax = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the max of its charge"}
 	errTimeout = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the timeout of its charge"}
 )
 
@@ -29,76 +29,76 @@ const timeChargedEvery = time.Second
 // Measurement shows one exchange to the tariffs of its charges, which correct what it pays.
 // It is nil if all costs are fixed, and its exported methods then do nothing.
 type Measurement struct {
-	gauges   []gauge
-	charges  []Charge
-	tickets  []admit.Ticket  // of the charges
-	ask      *llm.Ask        // nil unless the request was read as one to a language model
-	client   context.Context // ends when the client leaves
-	common   int             // how many of the tickets are no backend's
-	own      []admit.Ticket  // those of the backend that has the request now
-	tab      *keycheck.Tab   // nil unless keys pay too
-	till     *Till           // nil unless it calls a model
-	now      func() int64
-	log      *slog.Logger
-	x        *proxy.Exchange
-	path     string
-	asked    bool // the client did not ask for the usage, but the gate did
-	spared   bool // it would have asked, but the model refuses that
-	tapped   bool // a streamed body passes through prompt, also on its way to a second backend
-	response *http.Response
-	inflater *inflater // nil unless the body is compressed
+	meters         []chargeMeter
+	charges        []Charge
+	tickets        []admit.Ticket  // of the charges
+	llmRequest     *llm.Request    // nil unless the request was read as one to a language model
+	client         context.Context // ends when the client leaves
+	common         int             // how many of the tickets are no backend's
+	backendTickets []admit.Ticket  // those of the backend that has the request now
+	hold           *keycheck.Tab   // nil unless keys pay too
+	costMeter      *CostMeter      // nil unless it calls a model
+	now            func() int64
+	log            *slog.Logger
+	x              *proxy.Exchange
+	path           string
+	usageRequested bool // the client did not ask for the usage, but the gate did
+	usageSkipped   bool // it would have asked, but the model refuses that
+	tapped         bool // a streamed body passes through prompt, also on its way to a second backend
+	response       *http.Response
+	inflater       *inflater // nil unless the body is compressed
 
-	mu        sync.Mutex // guards the gauges and what follows against the timers and the transport
-	prompt    cost.Prompt
-	timers    []*time.Timer
-	ended     bool
-	turns     llm.Used // what the keys of a session have paid for
-	overdrawn bool     // and that was all they had
-	stranded  bool     // see billstate.Call
+	mu          sync.Mutex // guards the gauges and what follows against the timers and the transport
+	prompt      cost.Prompt
+	timers      []*time.Timer
+	ended       bool
+	turns       llm.Usage // what the keys of a session have paid for
+	overdrawn   bool      // and that was all they had
+	interrupted bool      // see billstate.Call
 }
 
-// gauge measures the cost of one charge.
-type gauge struct {
+// chargeMeter measures the cost of one charge.
+type chargeMeter struct {
 	*cost.Meter
-	tariff *Tariff
-	ticket *admit.Ticket
-	call   *billstate.Call // of the bill that admitted the charge
+	variable *VariableCost
+	ticket   *admit.Ticket
+	call     *billstate.Call // of the bill that admitted the charge
 }
 
 // measure decides on a bill by its estimates, and returns nil if it is refused. The measurement
 // has tickets of its own, because timers correct them while the handler reads the bill's.
 func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 	own, tickets := &cost.Bill{Tariffs: make([]*cost.Tariff, len(bill.charges))}, slices.Clone(bill.tickets())
-	*billstate.Tickets(own), billstate.CallOf(own).Ask = tickets, bill.ask
+	*billstate.Tickets(own), billstate.CallOf(own).Request = tickets, bill.llmRequest
 	for i, c := range bill.charges {
-		if c.Tariff != nil {
-			own.Tariffs[i] = c.Tariff.estimates
+		if c.Variable != nil {
+			own.Tariffs[i] = c.Variable.estimates
 		}
 	}
 	admitted := own.Admit(bill.Decided, r.ContentLength)
 	if copy(bill.tickets(), tickets); !admitted {
 		return nil
 	}
-	m := &Measurement{charges: bill.charges, tickets: tickets, ask: bill.ask, client: r.Context(), now: b.now, log: b.cfg.Log}
-	m.common = len(tickets) - bill.own
-	m.own = tickets[m.common:]
+	m := &Measurement{charges: bill.charges, tickets: tickets, llmRequest: bill.llmRequest, client: r.Context(), now: b.now, log: b.cfg.Log}
+	m.common = len(tickets) - bill.backendCharges
+	m.backendTickets = tickets[m.common:]
 	for i, meter := range own.Meters {
 		if meter != nil {
-			m.gauges = append(m.gauges, gauge{meter, bill.charges[i].Tariff, &tickets[i], billstate.CallOf(own)})
+			m.meters = append(m.meters, chargeMeter{meter, bill.charges[i].Variable, &tickets[i], billstate.CallOf(own)})
 		}
 	}
 	return m
 }
 
 func (m *Measurement) any(is func(*Terms) bool) bool {
-	return slices.ContainsFunc(m.gauges, func(one gauge) bool { return is(&one.tariff.terms) })
+	return slices.ContainsFunc(m.meters, func(one chargeMeter) bool { return is(&one.variable.terms) })
 }
 
 func readsBody(c *Terms) bool { return c.Measure.ReadsBody() }
 
 func countsTokens(c *Terms) bool { return c.Measure.CountsTokens() }
 
-func guessesBySize(c *Terms) bool { return c.Measure.CountsTokens() && c.Estimate != cost.ByModel }
+func estimatesBySize(c *Terms) bool { return c.Measure.CountsTokens() && c.Estimate != cost.ByModel }
 
 // Begin starts the timers, and changes the outgoing request so that its answer can be read.
 func (m *Measurement) Begin(x *proxy.Exchange, path string) {
@@ -109,10 +109,10 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 	defer m.mu.Unlock()
 	m.x, m.path = x, path
 	m.startTimersLocked(x)
-	m.askUsage()
+	m.requestUsage()
 	out := x.Out()
 	switch body := x.Body(); {
-	case m.ask != nil && !m.any(guessesBySize):
+	case m.llmRequest != nil && !m.any(estimatesBySize):
 	case body != nil:
 		m.prompt = cost.Prompt{}
 		m.prompt.Write(body)
@@ -122,7 +122,7 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 	if m.any(readsBody) {
 		// Otherwise a client could hide the cost behind an encoding that the gate cannot read.
 		accepted := "identity"
-		if !m.asked && acceptsGzip(out.Header["Accept-Encoding"]) {
+		if !m.usageRequested && acceptsGzip(out.Header["Accept-Encoding"]) {
 			accepted = "gzip"
 		}
 		out.Header.Set("Accept-Encoding", accepted)
@@ -133,8 +133,8 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 }
 
 func (m *Measurement) startTimersLocked(x *proxy.Exchange) {
-	for _, one := range m.gauges {
-		if c := &one.tariff.terms; c.Timeout > 0 && c.Measure != cost.None {
+	for _, one := range m.meters {
+		if c := &one.variable.terms; c.Timeout > 0 && c.Measure != cost.None {
 			m.timers = append(m.timers, time.AfterFunc(c.Timeout, func() { x.Cut(errTimeout) }))
 		}
 	}
@@ -152,15 +152,15 @@ func (m *Measurement) startTimersLocked(x *proxy.Exchange) {
 	m.timers = append(m.timers, tick)
 }
 
-// Answered reads the head of the answer, and puts the gauges into its body.
-func (m *Measurement) Answered(res *http.Response) {
+// OnResponse reads the head of the answer, and puts the gauges into its body.
+func (m *Measurement) OnResponse(res *http.Response) {
 	if m == nil {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.response = res
-	for _, one := range m.gauges {
+	for _, one := range m.meters {
 		one.Head(res.StatusCode, res.Header)
 	}
 	if res.StatusCode == http.StatusSwitchingProtocols {
@@ -177,7 +177,7 @@ func (m *Measurement) Answered(res *http.Response) {
 		m.inflater = newInflater(encoding, m.writeLocked)
 	}
 	res.Body = measuredBody{res.Body, m}
-	if m.asked && encoding == "" && proxy.IsEventStream(res.Header) {
+	if m.usageRequested && encoding == "" && proxy.IsEventStream(res.Header) {
 		hideUsage(res)
 	}
 }
@@ -202,18 +202,18 @@ type measuredBody struct {
 
 func (b measuredBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	return n, b.m.saw(p[:n], err)
+	return n, b.m.observeRead(p[:n], err)
 }
 
-// saw measures the result of one read, and returns the error to go on with. The final charge
+// observeRead measures the result of one read, and returns the error to go on with. The final charge
 // is made before the client has the last byte, so its next request finds it.
-func (m *Measurement) saw(p []byte, err error) error {
+func (m *Measurement) observeRead(p []byte, err error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.ended {
 		return err
 	}
-	for _, one := range m.gauges {
+	for _, one := range m.meters {
 		one.Count(len(p))
 	}
 	if m.inflater != nil {
@@ -224,7 +224,7 @@ func (m *Measurement) saw(p []byte, err error) error {
 	if errors.Is(err, io.EOF) {
 		m.endLocked(true)
 	} else if !m.progressLocked() {
-		return errCostly
+		return errOverMax
 	} else if !m.payTurnsLocked() {
 		return errSpent
 	}
@@ -232,7 +232,7 @@ func (m *Measurement) saw(p []byte, err error) error {
 }
 
 func (m *Measurement) writeLocked(p []byte) {
-	for _, one := range m.gauges {
+	for _, one := range m.meters {
 		one.Write(p)
 	}
 }
@@ -240,11 +240,11 @@ func (m *Measurement) writeLocked(p []byte) {
 // progressLocked makes the running charges. It returns false if it has cut the exchange.
 func (m *Measurement) progressLocked() bool {
 	now, goOn := m.now(), true
-	for _, one := range m.gauges {
+	for _, one := range m.meters {
 		goOn = one.Progress(now) && goOn
 	}
 	if !goOn {
-		m.x.Cut(errCostly)
+		m.x.Cut(errOverMax)
 	}
 	return goOn
 }
@@ -257,21 +257,21 @@ func (m *Measurement) End() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.ended {
-		m.stranded = m.client.Err() == nil
+		m.interrupted = m.client.Err() == nil
 		m.endLocked(false)
 	}
 }
 
-func (m *Measurement) endLocked(whole bool) {
+func (m *Measurement) endLocked(complete bool) {
 	m.ended = true
 	for _, t := range m.timers {
 		t.Stop()
 	}
 	if m.inflater != nil {
-		whole = m.inflater.close() && whole
+		complete = m.inflater.close() && complete
 	}
-	e := cost.Ending{Sent: m.x.Sent(), Whole: whole, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()}
-	if whole {
+	e := cost.Ending{Sent: m.x.Sent(), Whole: complete, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()}
+	if complete {
 		e.Trailer = m.response.Trailer
 	}
 	m.settleLocked(e)

@@ -8,20 +8,20 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// payer identifies the buckets that charge i is certain to pay its cost to, or is 0. A cost that varies
+// limitID identifies the buckets that charge i is certain to pay its cost to, or is 0. A cost that varies
 // may turn out to be nothing, and a request may go to another backend.
-func (bill *Bill) payer(i int) uint64 {
+func (bill *Bill) limitID(i int) uint64 {
 	c := &bill.charges[i]
-	if c.Tariff != nil || i >= len(bill.charges)-bill.own {
+	if c.Variable != nil || i >= len(bill.charges)-bill.backendCharges {
 		return 0
 	}
-	return maphash.Comparable(lineSeed, [2]string{c.To.Budget, c.To.Name}) + bill.tickets()[i].Request.Tenant<<1 | 1
+	return maphash.Comparable(queueSeed, [2]string{c.To.Budget, c.To.Name}) + bill.tickets()[i].Request.Tenant<<1 | 1
 }
 
 // AppendNeeds appends what the bill is certain to pay.
 func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
 	for i := range bill.charges {
-		if id := bill.payer(i); id != 0 {
+		if id := bill.limitID(i); id != 0 {
 			to = append(to, queue.Need{Limit: id, Units: bill.charges[i].Cost})
 		}
 	}
@@ -31,8 +31,8 @@ func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
 // AppendSupplies appends upper bounds on what the limits of those needs admit from now on.
 func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 	for i := range bill.charges {
-		if id, from, t := bill.payer(i), len(to), &bill.tickets()[i]; id != 0 {
-			follow(t)
+		if id, from, t := bill.limitID(i), len(to), &bill.tickets()[i]; id != 0 {
+			useLatestLimiter(t)
 			to = t.AppendSupplies(to, b.now())
 			for k := from; k < len(to); k++ {
 				to[k].Limit = id
@@ -47,13 +47,13 @@ func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 func (b *Biller) RefuseFor(bill *Bill, short queue.Shortfall) bool {
 	tickets := bill.tickets()
 	for by := range tickets {
-		if bill.payer(by) != short.Limit {
+		if bill.limitID(by) != short.Limit {
 			continue
 		}
 		for i := range tickets {
-			follow(&tickets[i])
+			useLatestLimiter(&tickets[i])
 		}
-		bill.Decided, bill.behind = b.now(), short.Wait
+		bill.Decided, bill.queueDelay = b.now(), short.Wait
 		admit.RefuseAll(bill.Decided, tickets, by, cause.Cause(short.Cause))
 		bill.count()
 		return true

@@ -12,79 +12,79 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// usualOutput is the tokens for which money is held back if a call sets no bound.
-const usualOutput = 1024
+// defaultOutput is the tokens for which money is held back if a call sets no bound.
+const defaultOutput = 1024
 
-// Till turns the tokens of one call into money: for key limits in dollars, and for the month's
+// CostMeter turns the tokens of one call into money: for key limits in dollars, and for the month's
 // bill. It keeps the prices that were in force when the call arrived. It is nil for a request that
 // uses no model, and its methods then do nothing.
-type Till struct {
-	book  *spending.Book
-	list  *pricing.List  // nil without prices
-	price *pricing.Price // likewise
-	team  string
-	ask   llm.Ask
+type CostMeter struct {
+	store      *spending.Store
+	list       *pricing.List  // nil without prices
+	price      *pricing.Price // likewise
+	team       string
+	llmRequest llm.Request
 }
 
-// NewTill returns the till of a request whose tokens will be measured. If there are prices, its
+// NewCostMeter returns the till of a request whose tokens will be measured. If there are prices, its
 // model must have one; the error says so to the client.
-func NewTill(book *spending.Book, list *pricing.List, f *match.Request) (t *Till, err error) {
-	t = &Till{book: book, list: list, team: f.Team}
+func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (t *CostMeter, err error) {
+	t = &CostMeter{store: store, list: list, team: f.Team}
 	if f.Ask != nil {
-		t.ask = *f.Ask
+		t.llmRequest = *f.Ask
 	}
-	if t.ask.Free {
+	if t.llmRequest.Free {
 		return nil, nil
 	}
-	if book.Expect(); list != nil {
-		t.price, err = list.Find(t.ask.Model)
+	if store.Expect(); list != nil {
+		t.price, err = list.Find(t.llmRequest.Model)
 	}
 	return t, err
 }
 
-// ShowTo tells a tab the estimate. A model whose price is 0 costs its keys nothing, even spent ones.
-func (t *Till) ShowTo(tab *keycheck.Tab) {
+// ReportTo tells a tab the estimate. A model whose price is 0 costs its keys nothing, even spent ones.
+func (t *CostMeter) ReportTo(hold *keycheck.Tab) {
 	if t == nil || t.price == nil {
 		return
 	}
-	output := cmp.Or(t.ask.MaxOutput, usualOutput)
-	if t.ask.API == llm.Embeddings {
+	output := cmp.Or(t.llmRequest.MaxOutput, defaultOutput)
+	if t.llmRequest.API == llm.Embeddings {
 		output = 0
 	}
-	if forPrompt, forOutput := t.price.Estimate(max(t.ask.Prompt, 1), output); forPrompt > 0 || forOutput > 0 {
-		tab.Charged(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), Hold: forOutput, Varies: true})
+	if forPrompt, forOutput := t.price.Estimate(max(t.llmRequest.Prompt, 1), output); forPrompt > 0 || forOutput > 0 {
+		hold.Charged(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), Hold: forOutput, Varies: true})
 	}
 }
 
-// Lacks returns an error for the client if a limit in dollars applies at a node without prices.
+// CheckPrice returns an error for the client if a limit in dollars applies at a node without prices.
 // That happens when the limit came from another node's file.
-func (t *Till) Lacks(tab *keycheck.Tab) (err error) {
-	if t != nil && t.price == nil && tab.Enforces(policy.Priced) {
-		_, err = t.list.Find(t.ask.Model)
+func (t *CostMeter) CheckPrice(hold *keycheck.Tab) (err error) {
+	if t != nil && t.price == nil && hold.Enforces(policy.Priced) {
+		_, err = t.list.Find(t.llmRequest.Model)
 	}
 	return err
 }
 
-// ring books what a call has used, and makes its keys pay that in place of the estimate.
-func (t *Till) ring(tab *keycheck.Tab, tenant string, u llm.Used) {
+// settle books what a call has used, and makes its keys pay that in place of the estimate.
+func (t *CostMeter) settle(hold *keycheck.Tab, tenant string, u llm.Usage) {
 	if t == nil {
 		return
 	}
 	c := spending.Call{
-		Team: t.team, Tenant: tenant, Model: cmp.Or(t.ask.Model, u.Model), Price: t.price, Tier: pricing.TierOf(u.Tier), Guessed: u.Guessed,
+		Team: t.team, Tenant: tenant, Model: cmp.Or(t.llmRequest.Model, u.Model), Price: t.price, Tier: pricing.TierOf(u.Tier), Estimated: u.Estimated,
 		Tokens: tokensOf(&u),
 	}
 	if t.price != nil && t.price.Name == "" { // the answer may name the model behind an alias
-		c.Price = cmp.Or(t.list.Listed(u.Model), t.price)
+		c.Price = cmp.Or(t.list.Lookup(u.Model), t.price)
 	}
 	var micro int64
 	if c.Tokens != (pricing.Tokens{}) {
-		micro = t.book.Add(time.Now(), &c)
+		micro = t.store.Add(time.Now(), &c)
 	}
-	tab.Settle(policy.Priced, micro)
+	hold.Settle(policy.Priced, micro)
 }
 
-func tokensOf(u *llm.Used) pricing.Tokens {
+func tokensOf(u *llm.Usage) pricing.Tokens {
 	reasoning := min(u.Reasoning, u.Output)
 	return pricing.Tokens{
 		pricing.Input: u.Input, pricing.CachedInput: u.CachedInput, pricing.CacheWrite: u.CacheWrite, pricing.CacheWriteHour: u.CacheWriteHour,

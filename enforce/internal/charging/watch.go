@@ -18,7 +18,7 @@ import (
 // and End then does nothing.
 type Watch struct {
 	x       *proxy.Exchange
-	who     uint64
+	caller  uint64
 	scope   adapt.Scope
 	charges []watched
 	// The last answer, for the charges that wait for its end.
@@ -28,11 +28,11 @@ type Watch struct {
 
 // watched is a charge to a budget with adapt.
 type watched struct {
-	origin *adapt.Origin
-	tariff *Tariff
-	paid   int64
-	own    bool       // of the backend
-	call   adapt.Call // zero once it has ended
+	origin    *adapt.Origin
+	variable  *VariableCost
+	paid      int64
+	ofBackend bool       // of the backend
+	call      adapt.Call // zero once it has ended
 }
 
 // Watch begins to watch an admitted bill, before its exchange is sent. If the bill has moved to
@@ -40,26 +40,26 @@ type watched struct {
 func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved bool) *Watch {
 	tickets := bill.tickets()
 	for i := range tickets {
-		t, own := &tickets[i], i >= len(tickets)-bill.own
+		t, own := &tickets[i], i >= len(tickets)-bill.backendCharges
 		origin := t.Limiter.Origin()
 		if !origin.Adapts() || moved && !own {
 			continue
 		}
 		if w == nil {
 			w = &Watch{x: x, scope: x.Scope(t.Request.Name)}
-			if w.who = who(t.Request.Name, f); t.Request.Name == "" {
-				w.who = adapt.WithCredentials(w.who, &w.scope)
+			if w.caller = callerID(t.Request.Name, f); t.Request.Name == "" {
+				w.caller = adapt.WithCredentials(w.caller, &w.scope)
 			}
 			x.Watch()
 		}
 		origin.Follow(t.Admitted())
-		w.charges = append(w.charges, watched{origin, bill.charges[i].Tariff, t.Request.Cost, own, origin.Begin()})
+		w.charges = append(w.charges, watched{origin, bill.charges[i].Variable, t.Request.Cost, own, origin.Begin()})
 	}
 	return w
 }
 
-// who tells callers apart as an origin might, so that one's refusals do not slow the others.
-func who(tenant string, f *match.Request) uint64 {
+// callerID tells callers apart as an origin might, so that one's refusals do not slow the others.
+func callerID(tenant string, f *match.Request) uint64 {
 	model := ""
 	if f.Ask != nil {
 		model = f.Ask.Model
@@ -67,23 +67,23 @@ func who(tenant string, f *match.Request) uint64 {
 	return adapt.Who(cmp.Or(tenant, f.ClientName()), model)
 }
 
-// BackendAnswered tells the budgets of a backend the head of its answer, which is nil if there was none.
-func (bill *Bill) BackendAnswered(w *Watch, res *http.Response, now func() int64) {
+// OnBackendResponse tells the budgets of a backend the head of its answer, which is nil if there was none.
+func (bill *Bill) OnBackendResponse(w *Watch, res *http.Response, now func() int64) {
 	tickets := bill.tickets()
-	bill.noteThrottled(len(tickets)-bill.own, len(tickets), res, now)
-	w.answered(res, true)
+	bill.recordThrottled(len(tickets)-bill.backendCharges, len(tickets), res, now)
+	w.onResponse(res, true)
 }
 
-// Answered is BackendAnswered for the other budgets, and the answer that the client gets.
-func (bill *Bill) Answered(w *Watch, res *http.Response, now func() int64) {
+// OnResponse is OnBackendResponse for the other budgets, and the answer that the client gets.
+func (bill *Bill) OnResponse(w *Watch, res *http.Response, now func() int64) {
 	tickets := bill.tickets()
-	bill.noteThrottled(0, len(tickets)-bill.own, res, now)
-	w.answered(res, false)
+	bill.recordThrottled(0, len(tickets)-bill.backendCharges, res, now)
+	w.onResponse(res, false)
 }
 
-// noteThrottled deals with a throttled answer for some of the charges. A budget without adapt
+// recordThrottled deals with a throttled answer for some of the charges. A budget without adapt
 // counts it, so that the status can suggest that.
-func (bill *Bill) noteThrottled(from, to int, res *http.Response, now func() int64) {
+func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() int64) {
 	if res == nil || proxy.VerdictOf(res) != adapt.Throttled {
 		return
 	}
@@ -92,21 +92,21 @@ func (bill *Bill) noteThrottled(from, to int, res *http.Response, now func() int
 		switch origin := t.Limiter.Origin(); {
 		case !origin.Adapts():
 			origin.Throttled(t.Admitted())
-		case bill.charges[i].Tariff != nil && res.StatusCode != http.StatusGatewayTimeout: // which gets no refund
+		case bill.charges[i].Variable != nil && res.StatusCode != http.StatusGatewayTimeout: // which gets no refund
 			t.Forfeit(now(), cmp.Or(origin.UsualCost(), t.Request.Cost))
 		}
 	}
 }
 
-// answered ends some charges. One waits for the end of the answer if only that shows its cost or
+// onResponse ends some charges. One waits for the end of the answer if only that shows its cost or
 // its gRPC status. A stream may last minutes, and its head is news now, so it counts with the
 // usual cost.
-func (w *Watch) answered(res *http.Response, own bool) {
+func (w *Watch) onResponse(res *http.Response, own bool) {
 	if w == nil {
 		return
 	}
 	w.out, w.res = w.x.Outcome(), res
-	if w.out.Who, w.out.Scope = w.who, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy has rejected the answer
+	if w.out.Who, w.out.Scope = w.caller, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy has rejected the answer
 		w.out.Verdict = adapt.Nothing
 	}
 	out, served := w.out, w.out.Verdict == adapt.Served
@@ -115,10 +115,10 @@ func (w *Watch) answered(res *http.Response, own bool) {
 	}
 	for i := range w.charges {
 		c := &w.charges[i]
-		if out.Cost = c.paid; c.own != own {
+		if out.Cost = c.paid; c.ofBackend != own {
 			continue
 		}
-		if served && c.tariff != nil {
+		if served && c.variable != nil {
 			if out.Cost = c.origin.UsualCost(); out.Cost == 0 || !proxy.IsEventStream(res.Header) {
 				continue
 			}
@@ -127,7 +127,7 @@ func (w *Watch) answered(res *http.Response, own bool) {
 		c.call = adapt.Call{}
 	}
 	if !served { // a backend that has failed may be replaced
-		w.charges = slices.DeleteFunc(w.charges, func(c watched) bool { return c.own == own })
+		w.charges = slices.DeleteFunc(w.charges, func(c watched) bool { return c.ofBackend == own })
 	}
 }
 
@@ -141,8 +141,8 @@ func (w *Watch) End(m *Measurement) {
 		out.Verdict, out.OverQuota = proxy.VerdictOf(w.res), proxy.OverQuota(w.res) // now with its trailers
 	}
 	for _, c := range w.charges {
-		if out.Cost = c.paid; c.tariff != nil && out.Verdict == adapt.Served {
-			if out.Cost = m.paidBy(c.tariff); c.call == (adapt.Call{}) {
+		if out.Cost = c.paid; c.variable != nil && out.Verdict == adapt.Served {
+			if out.Cost = m.paidBy(c.variable); c.call == (adapt.Call{}) {
 				c.origin.NoteCost(out.Cost)
 			}
 		}
@@ -151,21 +151,21 @@ func (w *Watch) End(m *Measurement) {
 }
 
 // paidBy returns what the charge with a tariff has paid so far.
-func (m *Measurement) paidBy(t *Tariff) int64 {
+func (m *Measurement) paidBy(t *VariableCost) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if at := slices.IndexFunc(m.gauges, func(one gauge) bool { return one.tariff == t }); at >= 0 {
-		return m.gauges[at].Paid()
+	if at := slices.IndexFunc(m.meters, func(one chargeMeter) bool { return one.variable == t }); at >= 0 {
+		return m.meters[at].Paid()
 	}
 	return 0
 }
 
 // Probed shows the outcome of a probe to the budgets of all classes in use.
 func (b *Biller) Probed(out adapt.Outcome) {
-	told := map[*adapt.Origin]bool{}
+	reported := map[*adapt.Origin]bool{}
 	for _, c := range b.classes {
-		if origin := c.limiter.Origin(); !told[origin] {
-			told[origin] = true
+		if origin := c.limiter.Origin(); !reported[origin] {
+			reported[origin] = true
 			origin.Probed(out)
 		}
 	}

@@ -31,7 +31,7 @@ type Request struct {
 	// the team's others. Neither is a secret. Both are empty at a listener that requires no key.
 	Team, KeyID string
 	// Ask is the parsed language model request, or nil if the body was not read.
-	Ask *llm.Ask
+	Ask *llm.Request
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // the peer is trusted to set the values in Header

@@ -78,7 +78,7 @@ type request struct {
 	path   string // as the client sent it
 	client netip.Addr
 	team   string
-	ask    *llm.Ask // nil unless the body was read
+	ask    *llm.Request // nil unless the body was read
 }
 
 func requestOf(r *http.Request, f *match.Request) request {

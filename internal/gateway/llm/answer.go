@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/base/jsonscan"
 )
 
-// Answer reads the answer of a language model as it passes, in constant memory. Call Head, then
+// ResponseReader reads the answer of a language model as it passes, in constant memory. Call Head, then
 // Write for each piece of the body. It is not safe for concurrent use.
-type Answer struct {
+type ResponseReader struct {
 	scan     jsonscan.Scanner
 	body     jsonscan.Writer // the scanner, or what finds JSON for it
 	perToken int64           // the weight of text that a token stands for
@@ -22,21 +22,21 @@ type Answer struct {
 	past      Tally
 	lastInput int64
 
-	model, tier      string
-	groq             bool
-	raisedIn         int64 // the last document that raised the cost
-	ended            bool  // the stream has sent its last event
-	quotes, saysMore bool  // the answer has a quotation; it has anything else
-	embeds           bool
-	omitsZero        bool // Ollama leaves out the count of a prompt that was all in its cache
+	model, tier                   string
+	groq                          bool
+	raisedIn                      int64 // the last document that raised the cost
+	ended                         bool  // the stream has sent its last event
+	hasTokenCount, hasOtherValues bool  // the answer has a quotation; it has anything else
+	embeds                        bool
+	omitsZero                     bool // Ollama leaves out the count of a prompt that was all in its cache
 
 	// These name a document by its number plus 1, so that 0 is none.
-	failedIn  int64 // the first error
-	soundIn   int64 // its delta is sound in base64
-	heardIn   int64 // its delta is what the caller has said
-	bareIn    int64 // its member "text" is generated
-	lastText  textSeen
-	lastEntry entry
+	failedIn     int64 // the first error
+	audioIn      int64 // its delta is sound in base64
+	transcriptIn int64 // its delta is what the caller has said
+	bareIn       int64 // its member "text" is generated
+	lastText     textSeen
+	lastEntry    entry
 }
 
 // turn is what was said about one generation.
@@ -68,49 +68,49 @@ type entry struct {
 	label         string
 }
 
-// NewAnswer returns a reader that takes so many letters for a token, where it has to guess.
-func NewAnswer(lettersPerToken int64) *Answer {
-	a := &Answer{perToken: lettersPerToken}
+// NewResponseReader returns a reader that takes so many letters for a token, where it has to guess.
+func NewResponseReader(lettersPerToken int64) *ResponseReader {
+	a := &ResponseReader{perToken: lettersPerToken}
 	a.scan.Found, a.scan.Elements, a.body = a.found, true, &a.scan
 	return a
 }
 
 // Head reads the answer's status and headers.
-func (a *Answer) Head(status int, h http.Header) {
+func (a *ResponseReader) Head(status int, h http.Header) {
 	a.body, a.session = a.scan.Framed(status, h), status == http.StatusSwitchingProtocols
 	a.groq = h["X-Groq-Region"] != nil
 	a.Trailer(h)
 }
 
 // Trailer reads the counts in headers or trailers.
-func (a *Answer) Trailer(h http.Header) {
+func (a *ResponseReader) Trailer(h http.Header) {
 	for k, name := range countHeaders {
 		for _, line := range h[name] {
 			for value := range strings.SplitSeq(line, ",") {
-				a.note(kind(k), jsonscan.Amount([]byte(strings.TrimSpace(value))), false)
+				a.recordCount(kind(k), jsonscan.Amount([]byte(strings.TrimSpace(value))), false)
 			}
 		}
 	}
 }
 
 // Write reads a piece of the decompressed body.
-func (a *Answer) Write(p []byte) {
+func (a *ResponseReader) Write(p []byte) {
 	a.body.Write(p)
 	a.endTurn()
 }
 
 // document returns the number of the one being read, plus 1.
-func (a *Answer) document() int64 { return a.scan.Documents + 1 }
+func (a *ResponseReader) document() int64 { return a.scan.Documents + 1 }
 
-func (a *Answer) endTurn() {
+func (a *ResponseReader) endTurn() {
 	if a.session && a.seenIn > 0 && a.seenIn < a.document() {
-		t := a.stated()
+		t := a.reportedInTurn()
 		a.past.add(&t)
 		a.lastInput, a.turn = max(a.lastInput, t.Input), turn{}
 	}
 }
 
-func (a *Answer) found(path, head []byte, weight int64) {
+func (a *ResponseReader) found(path, head []byte, weight int64) {
 	a.endTurn()
 	a.ended = a.ended || EndsStream(path, head)
 	if weight == 0 || string(head) == "null" {
@@ -118,11 +118,11 @@ func (a *Answer) found(path, head []byte, weight int64) {
 	}
 	path = unwrap(path)
 	k := kindOf(path)
-	a.quotes = a.quotes || k == quotation
-	a.saysMore = a.saysMore || k != quotation && string(path) != ".object"
+	a.hasTokenCount = a.hasTokenCount || k == tokenCountResult
+	a.hasOtherValues = a.hasOtherValues || k != tokenCountResult && string(path) != ".object"
 	switch k {
 	case generated:
-		a.noteText(path, head, weight)
+		a.recordText(path, head, weight)
 	case choice:
 		a.several = a.several || string(head) != "0"
 	case choiceOutput:
@@ -134,11 +134,11 @@ func (a *Answer) found(path, head []byte, weight int64) {
 			a.fail()
 		}
 	case eventType:
-		a.noteEvent(head)
+		a.recordEvent(head)
 	case modelName:
-		keep(&a.model, head)
+		setIfChanged(&a.model, head)
 	case tierName:
-		keep(&a.tier, head)
+		setIfChanged(&a.tier, head)
 	case groqMark:
 		a.groq = true
 	case unrelated:
@@ -146,27 +146,27 @@ func (a *Answer) found(path, head []byte, weight int64) {
 	}
 }
 
-// keep allocates only for a change: each event of a stream names the model.
-func keep(to *string, value []byte) {
+// setIfChanged allocates only for a change: each event of a stream names the model.
+func setIfChanged(to *string, value []byte) {
 	if *to != string(value) {
 		*to = string(value)
 	}
 }
 
-func (a *Answer) foundOther(path, head []byte, weight int64) {
+func (a *ResponseReader) foundOther(path, head []byte, weight int64) {
 	ofGemini := bytes.HasPrefix(path, []byte(gemini))
 	switch k := countOf(path); {
 	case k != unrelated:
-		a.note(k, jsonscan.Amount(head), ofGemini)
+		a.recordCount(k, jsonscan.Amount(head), ofGemini)
 		a.omitsZero = a.omitsZero || string(path) == ".eval_count"
 	case ofGemini || bytes.HasPrefix(path, []byte(".usage.cacheDetails.")):
-		a.noteEntry(path, head, ofGemini)
+		a.recordEntry(path, head, ofGemini)
 	case a.bareIn == a.document() && string(path) == ".text":
-		a.noteText(path, head, weight)
+		a.recordText(path, head, weight)
 	}
 }
 
-func (a *Answer) noteEvent(name []byte) {
+func (a *ResponseReader) recordEvent(name []byte) {
 	switch {
 	case string(name) == "error", string(name) == "response.failed":
 		a.fail()
@@ -175,25 +175,25 @@ func (a *Answer) noteEvent(name []byte) {
 	case string(name) == "text-generation":
 		a.bareIn = a.document()
 	case bytes.HasSuffix(name, []byte("audio.delta")):
-		a.soundIn = a.document()
+		a.audioIn = a.document()
 	case bytes.HasSuffix(name, []byte("input_audio_transcription.delta")):
-		a.heardIn = a.document()
+		a.transcriptIn = a.document()
 	}
 }
 
-func (a *Answer) fail() {
+func (a *ResponseReader) fail() {
 	if a.failedIn == 0 && !a.session { // a session goes on after an error
 		a.failedIn = a.document()
 	}
 }
 
-func (a *Answer) noteText(path, head []byte, weight int64) {
+func (a *ResponseReader) recordText(path, head []byte, weight int64) {
 	in, last := a.document(), a.lastText
 	seen := textSeen{in, weight, crc32.ChecksumIEEE(head), crc32.ChecksumIEEE(path)}
-	if a.heardIn == in || last.field != seen.field && (textSeen{in, weight, seen.head, last.field}) == last {
+	if a.transcriptIn == in || last.field != seen.field && (textSeen{in, weight, seen.head, last.field}) == last {
 		return
 	}
-	if a.soundIn == in {
+	if a.audioIn == in {
 		weight = 0
 	}
 	a.lastText, a.raisedIn, a.stale = seen, a.scan.Documents, a.seenIn < in
@@ -203,7 +203,7 @@ func (a *Answer) noteText(path, head []byte, weight int64) {
 	}
 }
 
-func (a *Answer) noteEntry(path, head []byte, revises bool) {
+func (a *ResponseReader) recordEntry(path, head []byte, revises bool) {
 	e, dot := &a.lastEntry, bytes.LastIndexByte(path, '.')
 	if e.object != a.scan.Objects {
 		*e = entry{object: a.scan.Objects}
@@ -219,13 +219,13 @@ func (a *Answer) noteEntry(path, head []byte, revises bool) {
 		}
 	}
 	if k := listedKind(path[:dot], e.label); k != unrelated {
-		a.note(k, e.count, revises)
+		a.recordCount(k, e.count, revises)
 	}
 }
 
-// note records a count. Streams repeat running totals, so the highest counts, unless the provider
+// recordCount records a count. Streams repeat running totals, so the highest counts, unless the provider
 // is one that revises them: each of Gemini's usages replaces the one before, and may be lower.
-func (a *Answer) note(k kind, n int64, revises bool) {
+func (a *ResponseReader) recordCount(k kind, n int64, revises bool) {
 	if n <= 0 {
 		return // servers that do not count send zeros
 	}
@@ -241,7 +241,7 @@ func (a *Answer) note(k kind, n int64, revises bool) {
 	}
 	if n > a.values[k] {
 		a.raisedIn = a.scan.Documents
-		if k == output || k == thoughts || k == billedOutput || k == stepOutput {
+		if k == output || k == reasoningExtra || k == billedOutput || k == stepOutput {
 			a.fresh, a.coveredIn = text{}, a.document()
 		}
 	}

@@ -1,11 +1,11 @@
 // Package llm knows the APIs of language models: what a request asks for ([Read]), what an
-// answer says it has used ([Used]), and what each provider counts against its limits.
+// answer says it has used ([Usage]), and what each provider counts against its limits.
 //
 // It reads no clock and keeps no state. All amounts are tokens.
 package llm
 
-// Ask is what a request to a language model asks for.
-type Ask struct {
+// Request is what a request to a language model asks for.
+type Request struct {
 	API   API
 	Model string // empty if the request names none
 	// Free says that the request uses no tokens, as a list of models or count_tokens does.
@@ -15,10 +15,10 @@ type Ask struct {
 	Prompt int64
 	// MaxOutput is the most output that the request allows, over all its choices. 0 if it sets no bound.
 	MaxOutput int64
-	// Queued says that the work goes on without the client, who can fetch its result later for free.
-	Queued bool
-	// Usage makes the request's stream state its usage. It is zero if that needs no change.
-	Usage Splice
+	// Background says that the work goes on without the client, who can fetch its result later for free.
+	Background bool
+	// UsageSplice makes the request's stream state its usage. It is zero if that needs no change.
+	UsageSplice Splice
 	// Provider is set if the path shows who it is.
 	Provider Provider
 }

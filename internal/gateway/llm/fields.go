@@ -31,18 +31,18 @@ const (
 	fieldCount
 )
 
-// place is an object whose keys are read.
-type place uint8
+// scope is an object whose keys are read.
+type scope uint8
 
 const (
-	elsewhere place = iota
+	elsewhere scope = iota
 	atTop
 	inSettings
 	inStreamOptions
 )
 
 // fieldOf knows a key in the spellings that providers document.
-func fieldOf(at place, key []byte) field {
+func fieldOf(at scope, key []byte) field {
 	switch at {
 	case atTop:
 		switch string(key) {
@@ -88,12 +88,12 @@ func fieldOf(at place, key []byte) field {
 	return unread
 }
 
-// resembles reports whether a key is a field to a parser that ignores case, dashes and underscores.
-func resembles(at place, key []byte) bool {
-	var room [24]byte
-	folded := room[:0]
+// resemblesField reports whether a key is a field to a parser that ignores case, dashes and underscores.
+func resemblesField(at scope, key []byte) bool {
+	var buf [24]byte
+	folded := buf[:0]
 	for _, c := range key {
-		if len(folded) == len(room) {
+		if len(folded) == len(buf) {
 			return false
 		}
 		if c != '_' && c != '-' {
@@ -113,12 +113,12 @@ func resembles(at place, key []byte) bool {
 	return false
 }
 
-// request collects the fields of a body.
-type request struct {
+// requestParser collects the fields of a body.
+type requestParser struct {
 	parser
 	model              string
 	stream, background bool
-	most, choices      int64
+	maxOutput, choices int64
 	options, include   span // the values of stream_options and include_usage
 }
 
@@ -127,8 +127,8 @@ type span struct{ from, to int }
 // Bounds that keep products of the fields far from overflow. No model comes near them.
 const outputMax, choicesMax = 1 << 24, 1 << 10
 
-func readJSON(ask *Ask, body []byte) error {
-	r := request{parser: parser{text: body}}
+func readJSON(req *Request, body []byte) error {
+	r := requestParser{parser: parser{text: body}}
 	if r.space(); r.next() != '{' {
 		if bytes.HasPrefix(body, []byte("\xef\xbb\xbf")) {
 			return errors.New("the body begins with a byte order mark, which JSON must not have")
@@ -142,16 +142,16 @@ func readJSON(ask *Ask, body []byte) error {
 	if r.space(); r.at < len(body) {
 		return errors.New("the body goes on after its JSON object")
 	}
-	ask.Model, ask.Stream, ask.Queued = r.model, r.stream, r.background
-	ask.Prompt, ask.MaxOutput = TokensOf(r.weight), r.most*max(r.choices, 1)
-	if ask.API == Chat && r.stream {
-		ask.Usage = r.askUsage(opens)
+	req.Model, req.Stream, req.Background = r.model, r.stream, r.background
+	req.Prompt, req.MaxOutput = TokensOf(r.weight), r.maxOutput*max(r.choices, 1)
+	if req.API == Chat && r.stream {
+		req.UsageSplice = r.usageSplice(opens)
 	}
 	return nil
 }
 
 // members reads an object whose keys matter.
-func (r *request) members(at place) error {
+func (r *requestParser) members(at scope) error {
 	var seen [fieldCount]bool
 	for more := r.open('}'); more; more = r.comma('}') {
 		key := r.key()
@@ -161,7 +161,7 @@ func (r *request) members(at place) error {
 			return r.syntaxError()
 		case f == unread && bytes.ContainsFunc(key, func(c rune) bool { return c == '\\' || c > '~' }):
 			return fmt.Errorf("the key %.40q must be written in ASCII and without escapes", key)
-		case f == unread && resembles(at, key):
+		case f == unread && resemblesField(at, key):
 			return fmt.Errorf("some servers would take the key %.40q for another; spell it as the provider does", key)
 		case seen[f] && f != unread:
 			return fmt.Errorf("the body gives %s twice", key)
@@ -174,7 +174,7 @@ func (r *request) members(at place) error {
 	return r.syntaxError()
 }
 
-func (r *request) member(f field, key []byte) (err error) {
+func (r *requestParser) member(f field, key []byte) (err error) {
 	from, weight := r.at, r.weight
 	switch {
 	case (f == fSettings || f == fOptions) && r.next() == '{':
@@ -201,7 +201,7 @@ func (r *request) member(f field, key []byte) (err error) {
 }
 
 // set takes a value only in its own type: many servers convert "true" and "100".
-func (r *request) set(f field, key, value []byte) error {
+func (r *requestParser) set(f field, key, value []byte) error {
 	switch f {
 	case fModel:
 		if value[0] != '"' {
@@ -234,15 +234,15 @@ func (r *request) set(f field, key, value []byte) error {
 		if f == fChoices || f == fBestOf {
 			r.choices = max(r.choices, int64(math.Ceil(min(max(n, 0), choicesMax))))
 		} else {
-			r.most = max(r.most, int64(math.Ceil(min(max(n, 0), outputMax)))) // -1 is no bound to llama.cpp
+			r.maxOutput = max(r.maxOutput, int64(math.Ceil(min(max(n, 0), outputMax)))) // -1 is no bound to llama.cpp
 		}
 	}
 	return nil
 }
 
-// askUsage returns the change that sets stream_options.include_usage. The body's object opens at
+// usageSplice returns the change that sets stream_options.include_usage. The body's object opens at
 // the given offset, and is not empty.
-func (r *request) askUsage(opens int) Splice {
+func (r *requestParser) usageSplice(opens int) Splice {
 	const include = `"include_usage":true`
 	switch options := r.text[r.options.from:r.options.to]; {
 	case len(options) == 0:

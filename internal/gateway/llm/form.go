@@ -14,7 +14,7 @@ const partsMax = 256
 var errForm = errors.New("the form is damaged, has more than 256 parts, or does not name one model clearly")
 
 // readForm reads an upload, such as sound to transcribe or pictures to edit.
-func readForm(ask *Ask, boundary string, body []byte) error {
+func readForm(req *Request, boundary string, body []byte) error {
 	mark := []byte("--" + boundary)
 	if !bytes.HasPrefix(body, mark) { // or a server that ignores Content-Type could find JSON there
 		return errForm
@@ -26,29 +26,29 @@ func readForm(ask *Ask, boundary string, body []byte) error {
 		if errors.Is(err, io.EOF) && bytes.Count(body, mark) == parts+1 {
 			return nil
 		}
-		if err != nil || len(part.Header["Content-Disposition"]) != 1 || !readFormPart(ask, part) {
+		if err != nil || len(part.Header["Content-Disposition"]) != 1 || !readFormPart(req, part) {
 			break
 		}
 	}
 	return errForm
 }
 
-func readFormPart(ask *Ask, part *multipart.Part) (ok bool) {
+func readFormPart(req *Request, part *multipart.Part) (ok bool) {
 	name, disposition := part.FormName(), strings.ToLower(part.Header.Get("Content-Disposition"))
 	if name == "" || strings.Count(disposition, "name*") > strings.Count(disposition, "filename*") {
 		return false
 	}
 	if strings.EqualFold(name, "model") {
 		value, err := io.ReadAll(io.LimitReader(part, modelMax+1))
-		ok = err == nil && name == "model" && ask.Model == "" && len(value) > 0 && part.FileName() == "" && part.Header["Content-Transfer-Encoding"] == nil
-		ask.Model = string(value)
+		ok = err == nil && name == "model" && req.Model == "" && len(value) > 0 && part.FileName() == "" && part.Header["Content-Transfer-Encoding"] == nil
+		req.Model = string(value)
 		return ok
 	}
 	size, err := io.Copy(io.Discard, part)
 	if part.FileName() == "" {
-		ask.Prompt += TokensOf(size)
+		req.Prompt += TokensOf(size)
 	} else {
-		ask.Prompt += mediaTokens(size, strings.HasPrefix(name, "image") || name == "mask")
+		req.Prompt += mediaTokens(size, strings.HasPrefix(name, "image") || name == "mask")
 	}
 	return err == nil
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
-// free reports whether a request makes no model work. It may fetch again what is paid for.
+// isFree reports whether a request makes no model work. It may fetch again what is paid for.
 //
 // The method alone proves nothing: some servers do not look at it, and others take it from a header
 // or the query. So a request is free only if it has no input for a model, or if its path is known
 // to use no tokens.
-func free(r *http.Request, body []byte) bool {
+func isFree(r *http.Request, body []byte) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodDelete:
 		if opensSession(r) || methodoverride.Of(r.Header, r.URL.RawQuery) != nil || queryMayCallModel(r.URL.RawQuery) {

@@ -2,7 +2,7 @@ package llm
 
 import "testing"
 
-func TestARequestThatCanMakeAModelWorkIsNeverFree(t *testing.T) {
+func TestARequestThatMayRunInferenceIsNeverFree(t *testing.T) {
 	const body = `{"model":"a","input":"hello"}`
 	for _, tc := range []struct {
 		line, body string
@@ -32,8 +32,8 @@ func TestARequestThatCanMakeAModelWorkIsNeverFree(t *testing.T) {
 		{"POST /v1/responses/r1/cancel", "", true},
 		{"POST /v1beta/batches/b:cancel", "", true},
 	} {
-		if ask, _ := read(tc.line, tc.body); ask.Free != tc.free {
-			t.Errorf("%s %s: free is %v", tc.line, tc.body, ask.Free)
+		if req, _ := read(tc.line, tc.body); req.Free != tc.free {
+			t.Errorf("%s %s: free is %v", tc.line, tc.body, req.Free)
 		}
 	}
 }

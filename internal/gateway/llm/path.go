@@ -12,9 +12,9 @@ type route struct {
 	api      API
 	provider Provider
 	model    string
-	// overrules says that the provider ignores the body's model. Azure's SDKs send another name there.
-	overrules bool
-	stream    bool
+	// pathModelWins says that the provider ignores the body's model. Azure's SDKs send another name there.
+	pathModelWins bool
+	stream        bool
 }
 
 var errPath = errors.New("the path may name a model, and has parts that servers read differently, such as .. or ; or a respelled word")
@@ -43,9 +43,9 @@ func routeAsWritten(path string) route {
 	_, parent := cutLast(dir)
 	if root, rest, ok := strings.Cut(path, "/deployments/"); ok && (root == "" || strings.HasSuffix(root, "/openai")) {
 		r.model, _, _ = strings.Cut(rest, "/")
-		r.provider, r.overrules = Azure, true
+		r.provider, r.pathModelWins = Azure, true
 	} else if _, id, ok := strings.Cut(dir, "/model/"); ok && r.api == Bedrock {
-		r.model, r.overrules = id, true // an ARN has slashes
+		r.model, r.pathModelWins = id, true // an ARN has slashes
 		r.provider, r.stream = Amazon, strings.HasSuffix(last, "-stream")
 	} else if hasMethod && (parent == "models" || parent == "tunedModels" || apiOf(method) == Gemini) {
 		r.model, r.api, r.stream = model, apiOf(method), strings.HasPrefix(method, "stream")

@@ -20,8 +20,8 @@ const (
 	audioInput      // part of input
 	audioRead       // part of audioInput and of readPart
 	output
-	thoughts  // not part of output
-	reasoning // part of output, as the next two are
+	reasoningExtra // not part of output
+	reasoning      // part of output, as the next two are
 	audioOutput
 	imageOutput
 	total
@@ -35,11 +35,11 @@ const (
 	stepOutput
 	counts
 
-	generated    // text
-	choice       // the number of one of the alternative texts
-	choiceOutput // the output tokens of only one of them
-	quotation    // part of an answer that only says how large a prompt is
-	vector       // part of an embedding
+	generated        // text
+	choice           // the number of one of the alternative texts
+	choiceOutput     // the output tokens of only one of them
+	tokenCountResult // part of an answer that only says how large a prompt is
+	vector           // part of an embedding
 	failure
 	eventType
 	modelName
@@ -103,7 +103,7 @@ func countOf(path []byte) kind {
 		".eval_count", ".tokens_predicted", ".usage.tokens.output_tokens", ".meta.tokens.output_tokens":
 		return output
 	case gemini + "thoughtsTokenCount", ".usage.total_thought_tokens":
-		return thoughts
+		return reasoningExtra
 	case ".usage.completion_tokens_details.reasoning_tokens", ".usage.output_tokens_details.reasoning_tokens", ".usage.output_tokens_details.thinking_tokens":
 		return reasoning
 	case ".usage.completion_tokens_details.audio_tokens", ".usage.output_token_details.audio_tokens":
@@ -153,7 +153,7 @@ func kindOf(path []byte) kind {
 	case ".input_tokens", ".context_management.original_input_tokens",
 		".totalTokens", ".totalBillableCharacters", ".cachedContentTokenCount", ".promptTokensDetails.modality", ".promptTokensDetails.tokenCount",
 		".inputTokens":
-		return quotation
+		return tokenCountResult
 	case ".data.embedding", ".data.relevance_score", ".results.relevance_score":
 		return vector
 	case ".error", ".error.message", ".error.type", ".response.error.message", ".delta.error":

@@ -32,7 +32,7 @@ func ProviderOf(h http.Header) Provider {
 }
 
 // Output returns the output to expect of a call, if calls without a bound have the typical one.
-func (a *Ask) Output(typical int64) int64 {
+func (a *Request) Output(typical int64) int64 {
 	switch {
 	case a.API == Embeddings || a.Free:
 		return 0
@@ -44,7 +44,7 @@ func (a *Ask) Output(typical int64) int64 {
 
 // Reserved returns what a provider takes when the call arrives, or else what it is expected to use.
 // A server that speaks OpenAI's API is taken to reserve as OpenAI does.
-func (a *Ask) Reserved(p Provider, typicalOutput int64) int64 {
+func (a *Request) Reserved(p Provider, typicalOutput int64) int64 {
 	expected := a.Prompt + a.Output(typicalOutput)
 	switch {
 	case a.API == Messages && p != Amazon, a.API == Gemini: // they count output as it comes, or not at all
@@ -59,7 +59,7 @@ func (a *Ask) Reserved(p Provider, typicalOutput int64) int64 {
 
 // Counted returns what a provider has taken in the end for a call that used so many tokens. It is
 // never less than their sum.
-func (a *Ask) Counted(p Provider, input, output int64) int64 {
+func (a *Request) Counted(p Provider, input, output int64) int64 {
 	switch {
 	case p == Amazon:
 		return input + output*burndown(a.Model)

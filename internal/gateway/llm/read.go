@@ -18,54 +18,54 @@ const modelMax = 512
 //
 // Limits and prices follow the model, so Read must find the one that the provider will. It returns
 // an error, which is for the client, wherever two parsers could disagree.
-func Read(r *http.Request, body []byte) (Ask, error) {
-	if free(r, body) {
-		return Ask{Free: true, Model: modelOfFree(r, body)}, nil
+func Read(r *http.Request, body []byte) (Request, error) {
+	if isFree(r, body) {
+		return Request{Free: true, Model: modelOfFree(r, body)}, nil
 	}
 	to, err := routeOf(r.URL.Path)
 	if err != nil {
-		return Ask{}, err
+		return Request{}, err
 	}
-	ask := Ask{API: to.api, Provider: to.provider}
+	req := Request{API: to.api, Provider: to.provider}
 	inQuery, err := queryModel(r.URL.RawQuery)
 	if err != nil {
-		return Ask{}, err
+		return Request{}, err
 	}
 	if r.Method == http.MethodGet && opensSession(r) {
-		ask.API, ask.Stream = Session, true
+		req.API, req.Stream = Session, true
 		if strings.HasSuffix(r.URL.Path, "/realtime") && plainPath(r.URL.Path) { // in other sessions, messages choose the model
-			ask.Model = inQuery
+			req.Model = inQuery
 		}
-		return ask, checkModel(ask.Model)
+		return req, checkModel(req.Model)
 	}
-	if err := readBody(&ask, r.Header, body); err != nil {
-		return Ask{}, err
+	if err := readBody(&req, r.Header, body); err != nil {
+		return Request{}, err
 	}
 	if to.api == Gemini || to.api == Embeddings && to.model != "" {
-		ask.Model = strings.TrimPrefix(ask.Model, "models/")
+		req.Model = strings.TrimPrefix(req.Model, "models/")
 	}
-	if to.overrules || ask.Model == "" {
-		ask.Model = to.model
+	if to.pathModelWins || req.Model == "" {
+		req.Model = to.model
 	}
-	if other := cmp.Or(to.model, inQuery); other != "" && other != ask.Model || inQuery != "" && inQuery != ask.Model {
-		return Ask{}, errors.New("the URL and the body do not name the same model")
+	if other := cmp.Or(to.model, inQuery); other != "" && other != req.Model || inQuery != "" && inQuery != req.Model {
+		return Request{}, errors.New("the URL and the body do not name the same model")
 	}
-	ask.Stream = ask.Stream || to.stream
-	return ask, checkModel(ask.Model)
+	req.Stream = req.Stream || to.stream
+	return req, checkModel(req.Model)
 }
 
 // modelOfFree returns the model of a request that uses no tokens, or "". It only chooses the backend
 // that knows the model, so a doubt is no reason to refuse.
 func modelOfFree(r *http.Request, body []byte) string {
 	to, _ := routeOf(r.URL.Path)
-	var ask Ask
-	if readBody(&ask, r.Header, body) != nil || to.model != "" {
-		ask.Model = to.model
+	var req Request
+	if readBody(&req, r.Header, body) != nil || to.model != "" {
+		req.Model = to.model
 	}
-	if checkModel(ask.Model) != nil {
+	if checkModel(req.Model) != nil {
 		return ""
 	}
-	return ask.Model
+	return req.Model
 }
 
 func checkModel(name string) error {
@@ -90,7 +90,7 @@ func queryModel(query string) (model string, err error) {
 	return model, nil
 }
 
-func readBody(ask *Ask, h http.Header, body []byte) error {
+func readBody(req *Request, h http.Header, body []byte) error {
 	if len(body) == 0 {
 		return nil
 	}
@@ -101,7 +101,7 @@ func readBody(ask *Ask, h http.Header, body []byte) error {
 	}
 	types := h["Content-Type"]
 	if len(types) == 0 || len(types) == 1 && types[0] == "application/json" {
-		return readJSON(ask, body)
+		return readJSON(req, body)
 	}
 	kind, params, err := mime.ParseMediaType(types[0])
 	switch charset := strings.ToLower(params["charset"]); {
@@ -110,10 +110,10 @@ func readBody(ask *Ask, h http.Header, body []byte) error {
 	case charset != "" && charset != "utf-8" && charset != "utf8":
 		return errors.New("the body must be in UTF-8, and Content-Type names another charset")
 	case kind == "multipart/form-data":
-		return readForm(ask, params["boundary"], body)
+		return readForm(req, params["boundary"], body)
 	case strings.HasPrefix(kind, "multipart/"),
 		kind == "application/x-www-form-urlencoded" && bytes.IndexByte(body, '=') >= 0: // curl -d sends JSON as that
 		return errors.New("the body could be read as a form or as JSON; send Content-Type: application/json")
 	}
-	return readJSON(ask, body)
+	return readJSON(req, body)
 }

@@ -13,7 +13,7 @@ import (
 const chat = "POST /v1/chat/completions"
 
 // read takes "METHOD TARGET" and header lines.
-func read(line, body string, header ...string) (Ask, error) {
+func read(line, body string, header ...string) (Request, error) {
 	method, target, _ := strings.Cut(line, " ")
 	r := httptest.NewRequest(method, target, strings.NewReader(body))
 	for _, field := range header {
@@ -33,35 +33,35 @@ func form(parts ...string) (body string) {
 	return body + "--b--\r\n"
 }
 
-func TestWhatARequestAsksFor(t *testing.T) {
+func TestReadExtractsTheModelAndLimits(t *testing.T) {
 	for _, tc := range []struct {
 		line, body, header string
-		want               Ask
+		want               Request
 	}{
-		{chat, ` {"model":"a\/b","max_tokens":100,"max_completion_tokens":2e2,"n":3,"stream":null} `, "Content-Type: application/json; charset=UTF-8", Ask{API: Chat, Model: "a/b", MaxOutput: 600}},
-		{chat, `{"metadata":{"model":"x","Model":"y"},"model":"a","max_tokens":-1,"models":[]}`, "Content-Type: application/x-www-form-urlencoded", Ask{API: Chat, Model: "a"}},
-		{"POST /v1/responses", `{"model":"a","background":true,"max_output_tokens":9}`, "", Ask{API: Responses, Model: "a", Queued: true, MaxOutput: 9}},
-		{"POST /v1/messages?beta=true", `{"model":"a","stream":true}`, "", Ask{API: Messages, Model: "a", Stream: true}},
-		{"POST /openai/deployments/d/chat/completions", `{"model":"a"}`, "", Ask{API: Chat, Model: "d", Provider: Azure}},
-		{"POST /v1beta/models/g:streamGenerateContent", `{"model":"models/g","generation_config":{"maxOutputTokens":5,"candidate_count":2}}`, "", Ask{API: Gemini, Model: "g", Stream: true, MaxOutput: 10}},
-		{"POST /v1/projects/p/publishers/anthropic/models/c@1:rawPredict", `{}`, "", Ask{API: Messages, Model: "c@1"}},
-		{"POST /model/arn:aws:bedrock:profile%2Fx/converse-stream", `{"inferenceConfig":{"maxTokens":5}}`, "", Ask{API: Bedrock, Provider: Amazon, Model: "arn:aws:bedrock:profile/x", Stream: true, MaxOutput: 5}},
-		{"POST /v1/engines/e/embeddings", `{}`, "", Ask{API: Embeddings, Model: "e"}},
-		{"POST /api/chat", `{"model":"a:8b","options":{"num_predict":7}}`, "", Ask{Model: "a:8b", MaxOutput: 7}},
-		{"POST /v1/audio/transcriptions", form(`name="file"; filename="a"`, "sound", `name="model"`, "w"), isForm, Ask{Model: "w"}},
-		{"GET /v1/realtime?model=r", "", "Upgrade: websocket", Ask{API: Session, Model: "r", Stream: true}},
-		{"GET /v1/responses?model=cheap", "", "Upgrade: websocket", Ask{API: Session, Stream: true}},
-		{"GET /v1/models", "", "Upgrade: h2c", Ask{Free: true}},
-		{"GET /v1/responses/r1", "", "", Ask{Free: true}},
-		{"GET /v1beta/models/g:generateContent", `{}`, "X-HTTP-Method-Override: POST", Ask{API: Gemini, Model: "g"}},
-		{"DELETE /v1/chat/completions", `{"model":"a"}`, "X-Method-Override: post", Ask{API: Chat, Model: "a"}},
-		{"GET /v1/chat/completions", `{"model":"a"}`, "", Ask{API: Chat, Model: "a"}},
-		{"POST /deployments/d/chat/completions", `{"model":"a"}`, "", Ask{API: Chat, Model: "d", Provider: Azure}},
-		{"POST /g:generateContent", `{}`, "", Ask{API: Gemini, Model: "g"}},
-		{"POST /v1/messages/count_tokens", `{"model":"a"}`, "", Ask{Free: true, Model: "a"}},
-		{"POST /v1beta/models/g:countTokens", `{}`, "", Ask{Free: true, Model: "g"}},
-		{"POST /v1/chat/completions;/count_tokens", `{"model":"a"}`, "", Ask{Model: "a"}},
-		{"POST /v1/chat/completions%3F/files", `{"model":"a"}`, "", Ask{Model: "a"}},
+		{chat, ` {"model":"a\/b","max_tokens":100,"max_completion_tokens":2e2,"n":3,"stream":null} `, "Content-Type: application/json; charset=UTF-8", Request{API: Chat, Model: "a/b", MaxOutput: 600}},
+		{chat, `{"metadata":{"model":"x","Model":"y"},"model":"a","max_tokens":-1,"models":[]}`, "Content-Type: application/x-www-form-urlencoded", Request{API: Chat, Model: "a"}},
+		{"POST /v1/responses", `{"model":"a","background":true,"max_output_tokens":9}`, "", Request{API: Responses, Model: "a", Background: true, MaxOutput: 9}},
+		{"POST /v1/messages?beta=true", `{"model":"a","stream":true}`, "", Request{API: Messages, Model: "a", Stream: true}},
+		{"POST /openai/deployments/d/chat/completions", `{"model":"a"}`, "", Request{API: Chat, Model: "d", Provider: Azure}},
+		{"POST /v1beta/models/g:streamGenerateContent", `{"model":"models/g","generation_config":{"maxOutputTokens":5,"candidate_count":2}}`, "", Request{API: Gemini, Model: "g", Stream: true, MaxOutput: 10}},
+		{"POST /v1/projects/p/publishers/anthropic/models/c@1:rawPredict", `{}`, "", Request{API: Messages, Model: "c@1"}},
+		{"POST /model/arn:aws:bedrock:profile%2Fx/converse-stream", `{"inferenceConfig":{"maxTokens":5}}`, "", Request{API: Bedrock, Provider: Amazon, Model: "arn:aws:bedrock:profile/x", Stream: true, MaxOutput: 5}},
+		{"POST /v1/engines/e/embeddings", `{}`, "", Request{API: Embeddings, Model: "e"}},
+		{"POST /api/chat", `{"model":"a:8b","options":{"num_predict":7}}`, "", Request{Model: "a:8b", MaxOutput: 7}},
+		{"POST /v1/audio/transcriptions", form(`name="file"; filename="a"`, "sound", `name="model"`, "w"), isForm, Request{Model: "w"}},
+		{"GET /v1/realtime?model=r", "", "Upgrade: websocket", Request{API: Session, Model: "r", Stream: true}},
+		{"GET /v1/responses?model=cheap", "", "Upgrade: websocket", Request{API: Session, Stream: true}},
+		{"GET /v1/models", "", "Upgrade: h2c", Request{Free: true}},
+		{"GET /v1/responses/r1", "", "", Request{Free: true}},
+		{"GET /v1beta/models/g:generateContent", `{}`, "X-HTTP-Method-Override: POST", Request{API: Gemini, Model: "g"}},
+		{"DELETE /v1/chat/completions", `{"model":"a"}`, "X-Method-Override: post", Request{API: Chat, Model: "a"}},
+		{"GET /v1/chat/completions", `{"model":"a"}`, "", Request{API: Chat, Model: "a"}},
+		{"POST /deployments/d/chat/completions", `{"model":"a"}`, "", Request{API: Chat, Model: "d", Provider: Azure}},
+		{"POST /g:generateContent", `{}`, "", Request{API: Gemini, Model: "g"}},
+		{"POST /v1/messages/count_tokens", `{"model":"a"}`, "", Request{Free: true, Model: "a"}},
+		{"POST /v1beta/models/g:countTokens", `{}`, "", Request{Free: true, Model: "g"}},
+		{"POST /v1/chat/completions;/count_tokens", `{"model":"a"}`, "", Request{Model: "a"}},
+		{"POST /v1/chat/completions%3F/files", `{"model":"a"}`, "", Request{Model: "a"}},
 	} {
 		got, err := read(tc.line, tc.body, tc.header)
 		if got.Prompt = 0; err != nil || got != tc.want {
@@ -70,7 +70,7 @@ func TestWhatARequestAsksFor(t *testing.T) {
 	}
 }
 
-var unclear = []struct{ line, body, header, want string }{
+var ambiguous = []struct{ line, body, header, want string }{
 	{chat, `{"model":"a","model":"b"}`, "", "twice"},
 	{chat, `{"model":"a","Model":"b"}`, "", "for another"},
 	{chat, `{"model":"a","mo_del":"b"}`, "", "for another"},
@@ -114,8 +114,8 @@ var unclear = []struct{ line, body, header, want string }{
 	{chat, `{"model":"b"}` + "\r\n" + form(`name="model"`, "a"), isForm, "one model"},
 }
 
-func TestWhatAProviderCouldReadDifferentlyIsAnError(t *testing.T) {
-	for _, tc := range unclear {
+func TestAmbiguousRequestsAreRejected(t *testing.T) {
+	for _, tc := range ambiguous {
 		if got, err := read(tc.line, tc.body, tc.header); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s %.60q: %+v, %v; want %q", tc.line, tc.body, got, err, tc.want)
 		}
@@ -157,7 +157,7 @@ func TestReadCopiesOnlyTheModel(t *testing.T) {
 // Both a decoder that ignores case and one that does not must agree with Read, and asking for the
 // usage must change nothing else.
 func FuzzReadAgreesWithEncodingJSON(f *testing.F) {
-	for _, tc := range unclear {
+	for _, tc := range ambiguous {
 		f.Add(tc.body[:min(len(tc.body), 500)])
 	}
 	for _, options := range []string{`"x":[-1.5e+3,true,{"y":"\u00e9\n é 12345678"}]`, `"stream_options":null`, `"stream_options":{ }`, `"stream_options":{"a":1}`, `"stream_options":{"include_usage":0}`} {
@@ -165,7 +165,7 @@ func FuzzReadAgreesWithEncodingJSON(f *testing.F) {
 	}
 	r := httptest.NewRequest(http.MethodPost, "/v1/chat/completions", nil)
 	f.Fuzz(func(t *testing.T, body string) {
-		ask, err := Read(r, []byte(body))
+		req, err := Read(r, []byte(body))
 		valid := json.Valid([]byte(body)) && utf8.ValidString(body)
 		if err != nil || body == "" {
 			if valid && strings.Contains(err.Error(), "not valid JSON") && strings.Count(body, "[")+strings.Count(body, "{") < depthMax {
@@ -179,18 +179,18 @@ func FuzzReadAgreesWithEncodingJSON(f *testing.F) {
 			MaxTokens float64 `json:"max_tokens"`
 		}
 		exact := decode(body)
-		if err := json.Unmarshal([]byte(body), &folded); !valid || err != nil || folded.Model != ask.Model || folded.Stream != ask.Stream ||
-			ask.Model != "" && exact["model"] != ask.Model || float64(ask.MaxOutput) < min(folded.MaxTokens, outputMax) {
-			t.Fatalf("%+v, but encoding/json has %+v, %v", ask, folded, err)
+		if err := json.Unmarshal([]byte(body), &folded); !valid || err != nil || folded.Model != req.Model || folded.Stream != req.Stream ||
+			req.Model != "" && exact["model"] != req.Model || float64(req.MaxOutput) < min(folded.MaxTokens, outputMax) {
+			t.Fatalf("%+v, but encoding/json has %+v, %v", req, folded, err)
 		}
-		if ask.Stream {
+		if req.Stream {
 			options, _ := exact["stream_options"].(map[string]any)
 			if options == nil {
 				options = map[string]any{}
 			}
 			options["include_usage"], exact["stream_options"] = true, options
 		}
-		if changed := body[:ask.Usage.At] + ask.Usage.Text + body[ask.Usage.At+ask.Usage.Cut:]; !reflect.DeepEqual(decode(changed), exact) {
+		if changed := body[:req.UsageSplice.At] + req.UsageSplice.Text + body[req.UsageSplice.At+req.UsageSplice.Cut:]; !reflect.DeepEqual(decode(changed), exact) {
 			t.Fatalf("became %s", changed)
 		}
 	})

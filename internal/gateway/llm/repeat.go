@@ -10,7 +10,7 @@ import (
 // Repeatable reports whether a request may be sent again although a server may have processed it.
 // That holds if it only fetches, or only asks a model for an answer. A batch, a fine-tuning job or a
 // call that goes on in the background would exist twice. ask is nil if body has not been read.
-func Repeatable(r *http.Request, ask *Ask, body []byte) bool {
+func Repeatable(r *http.Request, req *Request, body []byte) bool {
 	if methodoverride.Of(r.Header, r.URL.RawQuery) != nil {
 		return false
 	}
@@ -18,21 +18,21 @@ func Repeatable(r *http.Request, ask *Ask, body []byte) bool {
 		return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
 	}
 	api := routeAsWritten(r.URL.Path).api
-	if api == Other && !infersOtherwise(r.URL.Path) {
+	if api == Other && !isOtherInferencePath(r.URL.Path) {
 		return false
 	}
-	if ask == nil {
+	if req == nil {
 		read, err := Read(r, body)
-		if ask = &read; err != nil {
+		if req = &read; err != nil {
 			return false
 		}
 	}
 	// Without a model, a word such as messages may mean anything. A server of one model needs no name.
-	return !ask.Queued && (ask.Model != "" || strings.HasSuffix(r.URL.Path, "/chat/completions"))
+	return !req.Background && (req.Model != "" || strings.HasSuffix(r.URL.Path, "/chat/completions"))
 }
 
-// infersOtherwise knows the paths outside the APIs whose answer is all that a model makes.
-func infersOtherwise(path string) bool {
+// isOtherInferencePath knows the paths outside the APIs whose answer is all that a model makes.
+func isOtherInferencePath(path string) bool {
 	dir, last := cutLast(strings.TrimSuffix(path, "/"))
 	_, parent := cutLast(dir)
 	switch parent + "/" + last {

@@ -5,29 +5,29 @@ import "bytes"
 const (
 	// LettersPerToken is how much text a token stands for; see jsonscan.Weight.
 	LettersPerToken = 4
-	// pictureTokens is about the most that providers count for a picture, which they scale down.
-	pictureTokens = 1500
+	// imageTokens is about the most that providers count for a picture, which they scale down.
+	imageTokens = 1500
 	// mediaBytesPerToken is a rough rate for sound and documents, whose tokens follow their
 	// seconds and pages. The answer corrects it.
 	mediaBytesPerToken = 1000
-	// mediaLeast is the size from which a string is looked at for being media.
-	mediaLeast = 256
+	// minMediaBytes is the size from which a string is looked at for being media.
+	minMediaBytes = 256
 )
 
 // TokensOf converts the weight of a text, rounding up.
 func TokensOf(weight int64) int64 { return (weight + LettersPerToken - 1) / LettersPerToken }
 
-func mediaTokens(size int64, picture bool) int64 {
-	if picture {
-		return min(TokensOf(size), pictureTokens)
+func mediaTokens(size int64, isImage bool) int64 {
+	if isImage {
+		return min(TokensOf(size), imageTokens)
 	}
-	return min(TokensOf(size), pictureTokens+size/mediaBytesPerToken)
+	return min(TokensOf(size), imageTokens+size/mediaBytesPerToken)
 }
 
 // Opaque reports whether a string of a request is not text, by its key and its first bytes, and
 // if so how many tokens it stands for.
 func Opaque(key, head []byte, size int64) (tokens int64, is bool) {
-	if size < mediaLeast {
+	if size < minMediaBytes {
 		return 0, false
 	}
 	switch string(key) {

@@ -1,8 +1,8 @@
 package llm
 
-// Used is the tokens of one answer, by the kinds that have their own price. No token is in two of
+// Usage is the tokens of one answer, by the kinds that have their own price. No token is in two of
 // the kinds, so they add up to all that the provider bills.
-type Used struct {
+type Usage struct {
 	// Model is the name that the answer gives, often with a date that the request's lacks. Tier is
 	// its service tier in lower case, such as flex or priority. Either may be empty.
 	Model, Tier string
@@ -20,14 +20,14 @@ type Used struct {
 	Reasoning int64
 	// Searches counts the provider's web searches, which are billed by the piece.
 	Searches int64
-	// Guessed says that the answer did not state all of this, and sizes or the estimate stand in.
-	Guessed bool
+	// Estimated says that the answer did not state all of this, and sizes or the estimate stand in.
+	Estimated bool
 }
 
 // Prompt returns all kinds of input, by whose sum some models have a higher price.
-func (u *Used) Prompt() int64 {
+func (u *Usage) Prompt() int64 {
 	return u.Input + u.CachedInput + u.CacheWrite + u.CacheWriteHour + u.AudioInput
 }
 
 // Generated returns all kinds of output.
-func (u *Used) Generated() int64 { return u.Output + u.AudioOutput + u.ImageOutput }
+func (u *Usage) Generated() int64 { return u.Output + u.AudioOutput + u.ImageOutput }

@@ -25,7 +25,7 @@ type Prices struct{ atomic.Pointer[List] }
 
 // Find returns the price of a model. The error is for a client, and names the model.
 func (l *List) Find(model string) (*Price, error) {
-	switch p := l.Listed(model); {
+	switch p := l.Lookup(model); {
 	case p != nil:
 		return p, nil
 	case l != nil && l.Default != nil:
@@ -33,26 +33,26 @@ func (l *List) Find(model string) (*Price, error) {
 	case model == "":
 		return nil, errors.New("this request names no model, so it has no price; the operator can set prices.default, or exempt its path by a rule")
 	}
-	if sellers := l.sellers(model); len(sellers) > 0 {
-		return nil, fmt.Errorf("the model %.200q has no price at this provider; the operator can name one of %s in prices.providers", model, strings.Join(sellers, ", "))
+	if providers := l.providersOf(model); len(providers) > 0 {
+		return nil, fmt.Errorf("the model %.200q has no price at this provider; the operator can name one of %s in prices.providers", model, strings.Join(providers, ", "))
 	}
 	return nil, fmt.Errorf("the model %.200q has no price; the operator can add one to prices.models", model)
 }
 
-// Listed returns the entry of a model, or nil.
-func (l *List) Listed(model string) *Price {
+// Lookup returns the entry of a model, or nil.
+func (l *List) Lookup(model string) *Price {
 	if l == nil || len(model) > MaxNameBytes {
 		return nil
 	}
 	name := strings.TrimPrefix(strings.ToLower(model), "models/") // as Gemini's API spells them
-	if p := l.Named(name); p != nil {
+	if p := l.LookupExact(name); p != nil {
 		return p
 	}
-	return l.Named(family(name))
+	return l.LookupExact(baseName(name))
 }
 
-// Named returns the entry of just this name, which is in lower case, or nil.
-func (l *List) Named(name string) *Price {
+// LookupExact returns the entry of just this name, which is in lower case, or nil.
+func (l *List) LookupExact(name string) *Price {
 	if other, ok := l.Like[name]; ok {
 		name = other
 	}
@@ -67,10 +67,10 @@ func (l *List) Named(name string) *Price {
 	return l.Table.prices[name]
 }
 
-// sellers returns the providers under which the table has a model. Find takes none of them by
+// providersOf returns the providers under which the table has a model. Find takes none of them by
 // itself, because those who resell a model often ask another price.
-func (l *List) sellers(model string) (providers []string) {
-	const most = 8
+func (l *List) providersOf(model string) (providers []string) {
+	const maxProviders = 8
 	if l == nil || l.Table == nil || len(model) > MaxNameBytes {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (l *List) sellers(model string) (providers []string) {
 		}
 	}
 	slices.Sort(providers)
-	return providers[:min(len(providers), most)]
+	return providers[:min(len(providers), maxProviders)]
 }
 
 // HasProvider reports whether the name of some model begins with a prefix and a slash.
@@ -94,22 +94,22 @@ func (t *Table) HasProvider(prefix string) bool {
 	return false
 }
 
-// family returns a name without its date, or that of a fine-tuned model without its owner.
-func family(name string) string {
+// baseName returns a name without its date, or that of a fine-tuned model without its owner.
+func baseName(name string) string {
 	if base, tuned := strings.CutPrefix(name, "ft:"); tuned {
 		base, _, _ = strings.Cut(base, ":")
 		return "ft:" + base
 	}
 	for _, date := range []string{"-20dd-dd-dd", "-20dddddd", "@20dddddd"} {
-		if at := len(name) - len(date); at > 0 && fits(name[at:], date) {
+		if at := len(name) - len(date); at > 0 && matchesPattern(name[at:], date) {
 			return name[:at]
 		}
 	}
 	return name
 }
 
-// fits compares a text with a pattern of its length, in which d stands for a digit.
-func fits(text, pattern string) bool {
+// matchesPattern compares a text with a pattern of its length, in which d stands for a digit.
+func matchesPattern(text, pattern string) bool {
 	for i := range len(pattern) {
 		if c := text[i]; pattern[i] == 'd' && (c < '0' || c > '9') || pattern[i] != 'd' && c != pattern[i] {
 			return false

@@ -9,28 +9,28 @@ import (
 // Published prices lie between about a cent and $600 for a million tokens. One that is far outside
 // was probably written for another number of tokens.
 const (
-	LeastUsualRate Rate = Cent / 10
-	MostUsualRate  Rate = 2000 * Dollar
+	MinPlausibleRate Rate = Cent / 10
+	MaxPlausibleRate Rate = 2000 * Dollar
 )
 
 // Standard returns the price of a kind of token in a short call of the standard tier.
 func (p *Price) Standard(k Kind) Rate { return p.rateOf(k, Standard, 0) }
 
-// TableDoubt returns a warning about the table's implausible prices, or "". It leaves out the
+// ImplausiblePriceWarning returns a warning about the table's implausible prices, or "". It leaves out the
 // models that have a price of their own, and those of other providers: the public table has
 // such mistakes, and they matter only to those who call these models.
-func (l *List) TableDoubt() string {
+func (l *List) ImplausiblePriceWarning() string {
 	if l == nil || l.Table == nil {
 		return ""
 	}
-	unusual := func(r Rate) bool { return r > 0 && r < LeastUsualRate || r > MostUsualRate }
+	unusual := func(r Rate) bool { return r > 0 && r < MinPlausibleRate || r > MaxPlausibleRate }
 	var names []string
 	for name, p := range l.Table.prices {
 		provider, model, prefixed := strings.Cut(name, "/")
 		if prefixed && (!slices.Contains(l.Providers, provider) || l.Own[model] != nil) || l.Own[name] != nil {
 			continue
 		}
-		if unusual(p.Standard(Input)) || unusual(p.Standard(Output)) || p.Standard(CachedInput) > MostUsualRate || p.Standard(CacheWrite) > MostUsualRate {
+		if unusual(p.Standard(Input)) || unusual(p.Standard(Output)) || p.Standard(CachedInput) > MaxPlausibleRate || p.Standard(CacheWrite) > MaxPlausibleRate {
 			names = append(names, name)
 		}
 	}

@@ -103,9 +103,9 @@ func (p *Price) rateOf(k Kind, tier Tier, prompt int64) Rate {
 	return other.Rate
 }
 
-// Of returns what each kind of a call's tokens costs. Reasoning becomes Output, unless it has
+// Costs returns what each kind of a call's tokens costs. Reasoning becomes Output, unless it has
 // another price. A nil price has nothing but that effect.
-func (p *Price) Of(t *Tokens, tier Tier) (costs [Kinds]Sum) {
+func (p *Price) Costs(t *Tokens, tier Tier) (costs [Kinds]Sum) {
 	var prompt int64
 	for k := range Output {
 		prompt = Add(prompt, t[k])
@@ -123,5 +123,5 @@ func (p *Price) Of(t *Tokens, tier Tier) (costs [Kinds]Sum) {
 
 // Estimate returns the microdollars of a prompt that no cache has, and those of its output.
 func (p *Price) Estimate(prompt, output int64) (forPrompt, forOutput int64) {
-	return p.rateOf(Input, Standard, prompt).Times(prompt).Up(), p.rateOf(Output, Standard, prompt).Times(output).Up()
+	return p.rateOf(Input, Standard, prompt).Times(prompt).CeilMicro(), p.rateOf(Output, Standard, prompt).Times(output).CeilMicro()
 }

@@ -42,8 +42,8 @@ func (s Sum) Plus(o Sum) Sum {
 // Add returns the sum of two numbers that are not negative, or the largest one.
 func Add(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
-// Up returns the microdollars, rounded up.
-func (s Sum) Up() int64 { return Add(s.Micro, min(s.Pico, 1)) }
+// CeilMicro returns the microdollars, rounded up.
+func (s Sum) CeilMicro() int64 { return Add(s.Micro, min(s.Pico, 1)) }
 
 // String returns the exact dollars, such as 12.50 or 0.00000015.
 func (s Sum) String() string { return string(s.appendTo(nil)) }
@@ -67,16 +67,16 @@ func ParseSum(text string) Sum {
 	return Sum{Micro: min(max(dollars, 0), math.MaxInt64/Dollar) * Dollar}.Plus(Sum{pico / picoInMicro, pico % picoInMicro})
 }
 
-// AppendWords appends microdollars as a file writes them: $500, $0.50 or $0.000125.
-func AppendWords(dst []byte, micro int64) []byte {
+// AppendDollars appends microdollars as a file writes them: $500, $0.50 or $0.000125.
+func AppendDollars(dst []byte, micro int64) []byte {
 	if dst = append(dst, '$'); micro%Dollar == 0 {
 		return strconv.AppendInt(dst, micro/Dollar, 10)
 	}
 	return Sum{Micro: micro}.appendTo(dst)
 }
 
-// Words is AppendWords as a string.
-func Words(micro int64) string { return string(AppendWords(nil, micro)) }
+// FormatDollars is AppendDollars as a string.
+func FormatDollars(micro int64) string { return string(AppendDollars(nil, micro)) }
 
 // Rate is the price of one token in picodollars. That is also microdollars for a million tokens.
 type Rate int64
@@ -102,11 +102,11 @@ var (
 // Decimal reads a number such as 2.5 or 1.25e-7, and returns it times 10^shift. exact is false if
 // it had to be rounded to the nearest whole number.
 func Decimal(text string, shift int) (n int64, exact bool, err error) {
-	const lengthMost, digitsMost = 64, 18
+	const maxLength, maxDigits = 64, 18
 	number, power, hasPower := strings.Cut(strings.ToLower(text), "e")
 	whole, fraction, _ := strings.Cut(number, ".")
 	digits := whole + fraction
-	if digits == "" || len(text) > lengthMost || strings.Trim(digits, "0123456789") != "" {
+	if digits == "" || len(text) > maxLength || strings.Trim(digits, "0123456789") != "" {
 		return 0, false, errNumber
 	}
 	if hasPower {
@@ -121,7 +121,7 @@ func Decimal(text string, shift int) (n int64, exact bool, err error) {
 	switch {
 	case digits == "" || kept < 0:
 		return 0, digits == "", nil
-	case kept > digitsMost:
+	case kept > maxDigits:
 		return 0, false, errLarge
 	}
 	digits += strings.Repeat("0", max(kept-len(digits), 0))

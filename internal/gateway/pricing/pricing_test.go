@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestADecimalIsReadAsExactArithmeticReadsIt(t *testing.T) {
+func TestDecimalMatchesExactArithmetic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringMatching(`[0-9]{1,4}(\.[0-9]{1,20})?([eE](-[0-9]{1,2}|\+?[0-9]))?`).Draw(t, "text")
 		exactly, _ := new(big.Rat).SetString(text)
@@ -32,7 +32,7 @@ func TestADecimalIsReadAsExactArithmeticReadsIt(t *testing.T) {
 	}
 }
 
-func TestSumsAreExactAndAreReadBackFromHowTheyArePrinted(t *testing.T) {
+func TestSumsAreExactAndRoundTripThroughText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var got Sum
 		want := new(big.Int)
@@ -49,7 +49,7 @@ func TestSumsAreExactAndAreReadBackFromHowTheyArePrinted(t *testing.T) {
 	if s := MaxRate.Times(math.MaxInt64).Plus(Sum{5, 999_999}).Plus(Sum{Pico: 1}); s.Micro != math.MaxInt64 {
 		t.Errorf("a sum has overflowed to %v", s)
 	}
-	if got := Words(500*Dollar) + " " + Words(Dollar/2) + " " + Words(125); got != "$500 $0.50 $0.000125" {
+	if got := FormatDollars(500*Dollar) + " " + FormatDollars(Dollar/2) + " " + FormatDollars(125); got != "$500 $0.50 $0.000125" {
 		t.Error(got)
 	}
 }
@@ -82,7 +82,7 @@ func someList(t *testing.T, providers ...string) *List {
 	return &List{Table: table, Providers: providers, Like: map[string]string{"prod": "north/lark"}}
 }
 
-func TestAModelIsFoundByItsNameOrRefusedWithIt(t *testing.T) {
+func TestFindReturnsThePriceOrAnErrorNamingTheModel(t *testing.T) {
 	for _, c := range []struct{ model, provider, want string }{
 		{"LARK", "", "lark"},
 		{"models/lark", "", "lark"},
@@ -138,7 +138,7 @@ func TestEachKindOfTokenHasThePriceOfItsTierAndLength(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for kind, cost := range p.Of(&c.tokens, c.tier) {
+		for kind, cost := range p.Costs(&c.tokens, c.tier) {
 			if c.tokens[kind] > 0 {
 				got = append(got, fmt.Sprint(Kind(kind), " ", cost))
 			}
@@ -149,7 +149,7 @@ func TestEachKindOfTokenHasThePriceOfItsTierAndLength(t *testing.T) {
 	}
 }
 
-func TestATableThatIsNoneIsRefusedWithTheCause(t *testing.T) {
+func TestAnInvalidTableIsRejectedWithTheCause(t *testing.T) {
 	for text, want := range map[string]string{
 		someTable[:len(someTable)/2]: "cut off",
 		someTable[:len(someTable)-1]: "cut off",

@@ -16,7 +16,7 @@ import (
 const (
 	MaxTableBytes = 16 << 20
 	MaxNameBytes  = 200 // of a model
-	ratesMost     = 200 // of a model
+	maxRates      = 200 // of a model
 )
 
 // Table is the models of a file in the format of LiteLLM's model_prices_and_context_window.json.
@@ -93,8 +93,8 @@ func readEntry(name string, entry json.RawMessage) (*Price, error) {
 	if image, ok := p.find(ImageOutput, Standard, 0); ok && !hasOutput { // such answers say only "output"
 		p.rates, hasOutput = append(p.rates, rate{Rate: image.Rate, kind: Output}), true
 	}
-	silent := slices.Contains([]string{`"embedding"`, `"rerank"`, `"moderation"`}, string(f["mode"]))
-	if !hasInput || !hasOutput && !silent || p.rateOf(Input, Standard, 0)+p.rateOf(Output, Standard, 0) == 0 {
+	inputOnly := slices.Contains([]string{`"embedding"`, `"rerank"`, `"moderation"`}, string(f["mode"]))
+	if !hasInput || !hasOutput && !inputOnly || p.rateOf(Input, Standard, 0)+p.rateOf(Output, Standard, 0) == 0 {
 		return nil, nil
 	}
 	var search fields
@@ -131,7 +131,7 @@ func (p *Price) readRanges(list json.RawMessage) error {
 
 func (p *Price) read(f fields, above int32) error {
 	for _, field := range slices.Sorted(maps.Keys(f)) {
-		if r, ok := meaningOf(field); ok {
+		if r, ok := parseFieldName(field); ok {
 			r.above = max(r.above, above)
 			if err := p.readRate(f[field], r); err != nil {
 				return fmt.Errorf("%s %w", field, err)
@@ -153,15 +153,15 @@ func (p *Price) readRate(value json.RawMessage, r rate) error {
 		return err
 	case r.Rate > MaxRate:
 		return errors.New("is more than a dollar; the table's prices are for one token")
-	case len(p.rates) == ratesMost:
+	case len(p.rates) == maxRates:
 		return errors.New("is one of too many prices")
 	}
 	p.rates = append(p.rates, r)
 	return nil
 }
 
-// meaningOf reads the name of a field, such as input_cost_per_token_above_200k_tokens_priority.
-func meaningOf(field string) (r rate, ok bool) {
+// parseFieldName reads the name of a field, such as input_cost_per_token_above_200k_tokens_priority.
+func parseFieldName(field string) (r rate, ok bool) {
 	if at := strings.LastIndexByte(field, '_'); at >= 0 && TierOf(field[at+1:]) != Standard {
 		field, r.tier = field[:at], TierOf(field[at+1:])
 	}

@@ -12,8 +12,8 @@ import (
 // Bounds on one part. Clients choose the names of tenants, and of models that no price lists.
 // Beyond a bound the name becomes [Other], and the sums stay exact.
 const (
-	linesMost    = 20_000
-	unlistedMost = 32 // models of one team
+	maxLines          = 20_000
+	maxUnlistedModels = 32 // models of one team
 )
 
 // Config configures a book.
@@ -22,30 +22,30 @@ type Config struct {
 	Dir  string // for its files; empty for none
 	// Tenants is how many tenants have lines of their own, beside the teams that have keys.
 	Tenants int
-	// Shown returns what stands on a bill for such a tenant, whose name may be a secret.
-	Shown  func(tenant string) string
-	Random func() uint64
+	// DisplayName returns what stands on a bill for such a tenant, whose name may be a secret.
+	DisplayName func(tenant string) string
+	Random      func() uint64
 }
 
-// Book is what one node knows of the bills.
-type Book struct {
+// Store is what one node knows of the bills.
+type Store struct {
 	*parts.Store
 	cfg  Config
 	team teamCache
 }
 
-// draft is what this process has counted in one month.
-type draft struct {
-	lines    sheet
+// monthTotals is what this process has counted in one month.
+type monthTotals struct {
+	lines    lineSet
 	order    []*Line
 	unlisted map[string]int // by team; it has every team
 }
 
 // New returns an empty book.
-func New(cfg Config) *Book {
-	return &Book{cfg: cfg, Store: parts.NewStore(parts.Config{
+func New(cfg Config) *Store {
+	return &Store{cfg: cfg, Store: parts.NewStore(parts.Config{
 		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
-		New:   func() parts.Content { return &draft{lines: sheet{}, unlisted: map[string]int{}} },
+		New:   func() parts.Content { return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}} },
 		Valid: func(body []byte) bool { return decodeLines(body, func(*Line) {}) },
 	})}
 }
@@ -58,15 +58,15 @@ type Call struct {
 	Price        *pricing.Price // nil without prices
 	Tier         pricing.Tier
 	Tokens       pricing.Tokens
-	Guessed      bool
+	Estimated    bool
 }
 
 // Add counts a call, and returns the microdollars to charge for it. They are those by which its
 // line has grown, so the fractions of many tiny calls add up instead of being rounded each time.
-func (b *Book) Add(now time.Time, c *Call) (micro int64) {
+func (b *Store) Add(now time.Time, c *Call) (micro int64) {
 	add := Line{Key: Key{c.Team, cmp.Or(c.Model, None)}, Calls: 1, Tokens: c.Tokens}
-	if add.Costs = c.Price.Of(&add.Tokens, c.Tier); c.Guessed {
-		add.Guessed = 1
+	if add.Costs = c.Price.Costs(&add.Tokens, c.Tier); c.Estimated {
+		add.Estimated = 1
 	}
 	listed := c.Price != nil && c.Price.Name != ""
 	if listed {
@@ -75,12 +75,12 @@ func (b *Book) Add(now time.Time, c *Call) (micro int64) {
 		add.Unpriced = 1
 	}
 	if add.Team == "" && c.Tenant != "" {
-		add.Team = b.cfg.Shown(c.Tenant)
+		add.Team = b.cfg.DisplayName(c.Tenant)
 	}
 	add.Team = cmp.Or(add.Team, None)
 	isTenant := c.Team == ""
 	b.Update(now, func(c parts.Content) {
-		own := c.(*draft)
+		own := c.(*monthTotals)
 		if _, known := own.unlisted[add.Team]; len(add.Team) > pricing.MaxNameBytes || !known && isTenant && len(own.unlisted) >= b.cfg.Tenants {
 			add.Team = Other
 		}
@@ -91,8 +91,8 @@ func (b *Book) Add(now time.Time, c *Call) (micro int64) {
 	return micro
 }
 
-func (d *draft) lineOf(k Key, listed bool) *Line {
-	if d.lines[k] == nil && (len(d.lines) >= linesMost || len(k.Model) > pricing.MaxNameBytes || !listed && d.unlisted[k.Team] >= unlistedMost) {
+func (d *monthTotals) lineOf(k Key, listed bool) *Line {
+	if d.lines[k] == nil && (len(d.lines) >= maxLines || len(k.Model) > pricing.MaxNameBytes || !listed && d.unlisted[k.Team] >= maxUnlistedModels) {
 		k.Model = Other
 	}
 	l := d.lines[k]

@@ -14,7 +14,7 @@ const partFormat = "subak bill 1\n"
 func IsMonth(text string) bool { return parts.IsMonth(text) }
 
 // Encode implements [parts.Content].
-func (d *draft) Encode() (out []byte) {
+func (d *monthTotals) Encode() (out []byte) {
 	number := func(n int64) { out = binary.AppendUvarint(out, uint64(n)) }
 	names := map[string]int64{} // each is spelled once, after the next free number
 	for _, l := range d.order {
@@ -31,7 +31,7 @@ func (d *draft) Encode() (out []byte) {
 		for k, n := range l.Tokens {
 			kinds |= min(n, 1) << k
 		}
-		for _, n := range [...]int64{l.Calls, l.Guessed, l.Unpriced, kinds} {
+		for _, n := range [...]int64{l.Calls, l.Estimated, l.Unpriced, kinds} {
 			number(n)
 		}
 		for k, n := range l.Tokens {
@@ -66,7 +66,7 @@ type reader struct {
 const anyNumber = 1<<63 - 1
 
 func (r *reader) line(l *Line) {
-	*l = Line{Key: Key{r.name(), r.name()}, Calls: r.number(anyNumber), Guessed: r.number(anyNumber), Unpriced: r.number(anyNumber)}
+	*l = Line{Key: Key{r.name(), r.name()}, Calls: r.number(anyNumber), Estimated: r.number(anyNumber), Unpriced: r.number(anyNumber)}
 	kinds := r.number(1<<pricing.Kinds - 1)
 	for k := range pricing.Kinds {
 		if kinds>>k&1 == 1 {
@@ -75,9 +75,9 @@ func (r *reader) line(l *Line) {
 	}
 }
 
-func (r *reader) number(most int64) int64 {
+func (r *reader) number(limit int64) int64 {
 	n, size := binary.Uvarint(r.rest)
-	if size <= 0 || n > uint64(most) {
+	if size <= 0 || n > uint64(limit) {
 		r.failed = true
 		return 0
 	}

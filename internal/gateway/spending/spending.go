@@ -3,7 +3,7 @@
 // Each process counts its calls in a part of its own, and a bill is the sum of all parts. Package
 // parts stores and replicates them.
 //
-// A [Book] is told the time, and is safe for concurrent use. Add never waits for the disk.
+// A [Store] is told the time, and is safe for concurrent use. Add never waits for the disk.
 package spending
 
 import (
@@ -28,14 +28,14 @@ type Line struct {
 	Key
 	// Of the Calls, some were Guessed, since their answers did not state their tokens. Those that
 	// are Unpriced were made without prices, so they have tokens and no money.
-	Calls, Guessed, Unpriced int64
-	Tokens                   pricing.Tokens
-	Costs                    [pricing.Kinds]pricing.Sum
+	Calls, Estimated, Unpriced int64
+	Tokens                     pricing.Tokens
+	Costs                      [pricing.Kinds]pricing.Sum
 }
 
 // Add adds the counts of o.
 func (l *Line) Add(o *Line) {
-	l.Calls, l.Guessed, l.Unpriced = pricing.Add(l.Calls, o.Calls), pricing.Add(l.Guessed, o.Guessed), pricing.Add(l.Unpriced, o.Unpriced)
+	l.Calls, l.Estimated, l.Unpriced = pricing.Add(l.Calls, o.Calls), pricing.Add(l.Estimated, o.Estimated), pricing.Add(l.Unpriced, o.Unpriced)
 	for k, n := range o.Tokens {
 		if n > 0 {
 			l.Tokens[k], l.Costs[k] = pricing.Add(l.Tokens[k], n), l.Costs[k].Plus(o.Costs[k])
@@ -51,17 +51,17 @@ func (l *Line) Cost() (all pricing.Sum) {
 	return all
 }
 
-// sheet is lines that are being added up.
-type sheet map[Key]*Line
+// lineSet is lines that are being added up.
+type lineSet map[Key]*Line
 
-func (s sheet) add(l *Line) {
+func (s lineSet) add(l *Line) {
 	if s[l.Key] == nil {
 		s[l.Key] = &Line{Key: l.Key}
 	}
 	s[l.Key].Add(l)
 }
 
-func (s sheet) sorted() []*Line {
+func (s lineSet) sorted() []*Line {
 	return slices.SortedFunc(maps.Values(s), func(a, b *Line) int {
 		return cmp.Or(cmp.Compare(a.Team, b.Team), cmp.Compare(a.Model, b.Model))
 	})

@@ -22,8 +22,8 @@ const march = "2031-03"
 
 func inMarch() time.Time { return time.Date(2031, 3, 10, 0, 0, 0, 0, time.UTC) }
 
-func newBook(node, dir string) *Book {
-	return New(Config{Node: node, Dir: dir, Tenants: 100, Random: rand.Uint64, Shown: func(string) string { return "hidden" }})
+func newStore(node, dir string) *Store {
+	return New(Config{Node: node, Dir: dir, Tenants: 100, Random: rand.Uint64, DisplayName: func(string) string { return "hidden" }})
 }
 
 // call costs $0.02 for a million tokens.
@@ -32,7 +32,7 @@ func call(team string, tokens int64) *Call {
 	return &Call{Team: team, Price: price, Tokens: pricing.Tokens{pricing.Input: tokens}}
 }
 
-func total(b *Book, month string) (all Line) {
+func total(b *Store, month string) (all Line) {
 	bill, _ := b.Sum(month)
 	for _, l := range bill.Lines {
 		all.Add(l)
@@ -40,8 +40,8 @@ func total(b *Book, month string) (all Line) {
 	return all
 }
 
-// meet has a exchange all months with b. Each question arrives as often as times says; at 0 the exchange ends.
-func meet(now time.Time, a, b *Book, times func() int) {
+// syncStores has a exchange all months with b. Each question arrives as often as times says; at 0 the exchange ends.
+func syncStores(now time.Time, a, b *Store, times func() int) {
 	run := func(month string) *parts.Exchange {
 		x, q := a.Exchange(month, false, func(string) bool { return false })
 		for q != nil {
@@ -65,29 +65,29 @@ func meet(now time.Time, a, b *Book, times func() int) {
 
 func once() int { return 1 }
 
-func TestManyTinyCallsCostWhatTheirTokensDo(t *testing.T) {
-	b, c := newBook("a", ""), call("search", 17) // 0.34 microdollars
+func TestTinyCallsAddUpWithoutRoundingError(t *testing.T) {
+	b, c := newStore("a", ""), call("search", 17) // 0.34 microdollars
 	var charged int64
 	for range 50_000 {
 		charged += b.Add(inMarch(), c)
 	}
 	b.Seal(inMarch())
 	if all := total(b, march); all.Cost().String() != "0.017" || charged != 17_000 {
-		t.Errorf("the bill has $%v and the key has paid %s, want $0.017 for both", all.Cost(), pricing.Words(charged))
+		t.Errorf("the bill has $%v and the key has paid %s, want $0.017 for both", all.Cost(), pricing.FormatDollars(charged))
 	}
 }
 
 func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		now, books := inMarch(), []*Book{newBook("a", ""), newBook("b", ""), newBook("c", "")}
+		now, stores := inMarch(), []*Store{newStore("a", ""), newStore("b", ""), newStore("c", "")}
 		var made, mayLose int64
-		unsafe := make([]int64, len(books)) // calls that only this node may have
+		unsafe := make([]int64, len(stores)) // calls that only this node may have
 		for range 30 {
 			i := rapid.IntRange(0, 2).Draw(t, "node")
-			b, other := books[i], books[(i+rapid.IntRange(1, 2).Draw(t, "peer"))%3]
+			b, other := stores[i], stores[(i+rapid.IntRange(1, 2).Draw(t, "peer"))%3]
 			secure := func() {
-				for _, peer := range books {
-					meet(now, b, peer, once)
+				for _, peer := range stores {
+					syncStores(now, b, peer, once)
 				}
 				unsafe[i] = 0
 			}
@@ -95,15 +95,15 @@ func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 			case 0:
 				b.Seal(now)
 			case 1:
-				meet(now, b, other, func() int { return rapid.IntRange(0, 2).Draw(t, "times") })
+				syncStores(now, b, other, func() int { return rapid.IntRange(0, 2).Draw(t, "times") })
 			case 2: // it stops as planned, and another takes its name
 				b.Close(now)
 				secure()
-				books[i] = newBook(b.cfg.Node, "")
-				meet(now, other, books[i], once)
+				stores[i] = newStore(b.cfg.Node, "")
+				syncStores(now, other, stores[i], once)
 			case 3: // it crashes
-				mayLose, unsafe[i], books[i] = mayLose+unsafe[i], 0, newBook(b.cfg.Node, "")
-				meet(now, other, books[i], once)
+				mayLose, unsafe[i], stores[i] = mayLose+unsafe[i], 0, newStore(b.cfg.Node, "")
+				syncStores(now, other, stores[i], once)
 			case 4:
 				b.Seal(now)
 				secure()
@@ -115,26 +115,26 @@ func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 				t.Fatalf("%d calls are counted, of %d", got, made)
 			}
 		}
-		for _, b := range books {
+		for _, b := range stores {
 			b.Seal(now)
-			meet(now, books[0], b, once)
+			syncStores(now, stores[0], b, once)
 		}
-		if all := total(books[0], march); all.Calls > made || all.Calls < made-mayLose || all.Tokens[pricing.Input] != 10*all.Calls {
+		if all := total(stores[0], march); all.Calls > made || all.Calls < made-mayLose || all.Tokens[pricing.Input] != 10*all.Calls {
 			t.Fatalf("%d calls with %d tokens are counted, of %d; crashes may have lost %d", all.Calls, all.Tokens[pricing.Input], made, mayLose)
 		}
 	})
 }
 
-func TestADiskThatIsRestoredOrDamagedIsMendedByAPeer(t *testing.T) {
+func TestARestoredOrDamagedDiskIsRepairedFromAPeer(t *testing.T) {
 	now, dir, backup := inMarch(), t.TempDir(), t.TempDir()
-	a, peer := newBook("a", dir), newBook("b", "")
-	save := func(b *Book) {
+	a, peer := newStore("a", dir), newStore("b", "")
+	save := func(b *Store) {
 		if b.Seal(now); b.Save(now) != nil {
 			t.Fatal("cannot save")
 		}
 	}
-	start := func(dir string) *Book {
-		b := newBook("a", dir)
+	start := func(dir string) *Store {
+		b := newStore("a", dir)
 		if err := b.Load(); err != nil {
 			t.Fatal(err)
 		}
@@ -148,12 +148,12 @@ func TestADiskThatIsRestoredOrDamagedIsMendedByAPeer(t *testing.T) {
 	a.Add(now, call("search", 1))
 	a.Close(now)
 	save(a)
-	meet(now, a, peer, once)
+	syncStores(now, a, peer, once)
 
 	restored := start(backup)
 	restored.Add(now, call("search", 1))
 	save(restored)
-	if meet(now, restored, peer, once); total(restored, march).Calls != 3 || total(peer, march).Calls != 3 {
+	if syncStores(now, restored, peer, once); total(restored, march).Calls != 3 || total(peer, march).Calls != 3 {
 		t.Errorf("after a restore, %d and %d calls are counted, want 3", total(restored, march).Calls, total(peer, march).Calls)
 	}
 
@@ -167,7 +167,7 @@ func TestADiskThatIsRestoredOrDamagedIsMendedByAPeer(t *testing.T) {
 		if bill, _ := torn.Sum(march); bill.Damaged != 1 || len(bill.Lines) != 0 {
 			t.Errorf("cut to %d bytes, the file gives %+v", size, bill)
 		}
-		meet(now, torn, peer, once)
+		syncStores(now, torn, peer, once)
 		if bill, _ := torn.Sum(march); bill.Damaged != 0 || total(torn, march).Calls != 3 {
 			t.Errorf("cut to %d bytes, the file is not mended: %+v", size, bill)
 		}
@@ -176,14 +176,14 @@ func TestADiskThatIsRestoredOrDamagedIsMendedByAPeer(t *testing.T) {
 
 func TestMonthsFollowTheCalendarAndPassToANewNode(t *testing.T) {
 	days, _ := calendar.SpecOf("America/New_York", 15).Load()
-	a, fresh := newBook("a", ""), newBook("b", "")
+	a, fresh := newStore("a", ""), newStore("b", "")
 	a.SetCalendar(days)
 	fresh.SetCalendar(days)
 	ends := time.Date(2031, 4, 15, 4, 0, 0, 0, time.UTC)
 	a.Add(ends.Add(-time.Second), call("search", 1))
 	a.Add(ends, call("search", 10))
 	a.Seal(ends)
-	meet(ends, fresh, a, once)
+	syncStores(ends, fresh, a, once)
 	bill, _ := fresh.Sum(march)
 	if got, next := total(fresh, march), total(fresh, "2031-04"); got.Tokens[pricing.Input] != 1 || next.Tokens[pricing.Input] != 10 || !bill.Parts[0].Closed {
 		t.Errorf("March has %+v in %+v, and April %+v", got, bill.Parts, next)
@@ -199,9 +199,9 @@ func TestMonthsFollowTheCalendarAndPassToANewNode(t *testing.T) {
 	}
 }
 
-func TestInventedNamesTakeBoundedRoomAndStayWithTheirTeam(t *testing.T) {
-	b := newBook("a", "")
-	b.cfg.Shown = func(name string) string { return name }
+func TestArbitraryModelNamesUseBoundedSpaceAndStayWithTheirTeam(t *testing.T) {
+	b := newStore("a", "")
+	b.cfg.DisplayName = func(name string) string { return name }
 	for i := range 5000 {
 		b.Add(inMarch(), &Call{Team: "noisy", Model: fmt.Sprint("model", i), Tokens: pricing.Tokens{pricing.Input: 1}})
 		b.Add(inMarch(), &Call{Tenant: fmt.Sprint("tenant", i), Model: "m", Tokens: pricing.Tokens{pricing.Input: 1}})
@@ -212,17 +212,17 @@ func TestInventedNamesTakeBoundedRoomAndStayWithTheirTeam(t *testing.T) {
 	bill, _ := b.Sum(march)
 	_, noisy := b.Team(inMarch(), "noisy")
 	_, quiet := b.Team(inMarch(), "quiet")
-	if len(bill.Lines) > 100+unlistedMost+3 || total(b, march).Calls != 10_002 || noisy[0].Calls != 5000-unlistedMost || noisy[len(noisy)-1].Model != "vectors" || quiet[0].Model != "own" {
+	if len(bill.Lines) > 100+maxUnlistedModels+3 || total(b, march).Calls != 10_002 || noisy[0].Calls != 5000-maxUnlistedModels || noisy[len(noisy)-1].Model != "vectors" || quiet[0].Model != "own" {
 		t.Errorf("%d lines with %d calls; noisy has %+v, and quiet %+v", len(bill.Lines), total(b, march).Calls, noisy[0], quiet[0])
 	}
 }
 
 func TestATeamSeesItsOwnCallsAtOnceAndEachOnlyOnce(t *testing.T) {
-	now, a, b := inMarch(), newBook("a", ""), newBook("b", "")
+	now, a, b := inMarch(), newStore("a", ""), newStore("b", "")
 	b.Add(now, call("search", 1))
 	b.Add(now, call("other", 1))
 	b.Seal(now)
-	meet(now, a, b, once)
+	syncStores(now, a, b, once)
 	for want := int64(2); want < 6; want++ {
 		a.Add(now, call("search", 1))
 		if a.Seal(now); want == 3 {
@@ -235,12 +235,12 @@ func TestATeamSeesItsOwnCallsAtOnceAndEachOnlyOnce(t *testing.T) {
 }
 
 func FuzzAPartFromAPeerIsKeptOnlyIfItCanBeSummed(f *testing.F) {
-	lines := draft{order: []*Line{{Key: Key{"a", "m"}, Calls: 1, Tokens: pricing.Tokens{3}}, {Key: Key{"a", "n"}}}}
+	lines := monthTotals{order: []*Line{{Key: Key{"a", "m"}, Calls: 1, Tokens: pricing.Tokens{3}}, {Key: Key{"a", "n"}}}}
 	part := append([]byte(partFormat+`{"id":1,"version":1,"month":"2031-03"}`+"\n"), lines.Encode()...)
 	f.Add(part)
 	f.Add(part[:len(part)-3])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b := newBook("a", "")
+		b := newStore("a", "")
 		a := b.Answer(inMarch(), &parts.Question{Month: march, Parts: [][]byte{binary.BigEndian.AppendUint32(slices.Clone(data), crc32.ChecksumIEEE(data))}})
 		if a.Refused != (len(b.Months()) == 0) {
 			t.Fatalf("refused %v, and kept %v", a.Refused, b.Months())
@@ -259,39 +259,39 @@ func BenchmarkAMonth(b *testing.B) {
 		name         string
 		parts, teams int
 	}{{"usual", 300, 50}, {"ten times the teams", 300, 500}, {"ten times the nodes", 3000, 50}} {
-		now, book := inMarch(), newBook("a", "")
+		now, store := inMarch(), newStore("a", "")
 		c := &Call{Tokens: pricing.Tokens{pricing.Input: 1_234_567, pricing.CachedInput: 234_567, pricing.Output: 345_678}}
 		fill := func() {
 			for i := range 5 * size.teams {
 				c.Team = fmt.Sprint("team-", i/5)
 				c.Price = pricing.NewPrice(fmt.Sprint("some-model-", i%5), map[pricing.Kind]pricing.Rate{pricing.Input: 2_500_000, pricing.Output: 10_000_000})
-				book.Add(now, c)
+				store.Add(now, c)
 			}
 		}
 		bytes := 0
 		for range size.parts {
 			fill()
-			book.Close(now)
+			store.Close(now)
 		}
-		for _, h := range book.Heads(march) {
+		for _, h := range store.Heads(march) {
 			bytes += h.Size
 		}
 		b.Run(size.name+"/sum", func(b *testing.B) {
 			for b.Loop() {
-				total(book, march)
+				total(store, march)
 			}
 			b.ReportMetric(float64(bytes)/1e6, "MB")
 		})
 		b.Run(size.name+"/new node", func(b *testing.B) {
 			for b.Loop() {
-				meet(now, newBook("b", ""), book, once)
+				syncStores(now, newStore("b", ""), store, once)
 			}
 		})
 		fill()
 		b.Run(size.name+"/call", func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				book.Add(now, c)
+				store.Add(now, c)
 			}
 		})
 	}

@@ -12,8 +12,8 @@ import (
 // copies by their content, so that it needs no list of such places.
 
 const (
-	// substringFrom is the length from which a key does not occur inside other text by chance.
-	substringFrom = 8
+	// minSubstringKeyLen is the length from which a key does not occur inside other text by chance.
+	minSubstringKeyLen = 8
 	// prefixesMax bounds the lookups for one word, such as session=KEY or tool/v1.KEY.
 	prefixesMax = 4
 	hiddenPath  = "/(redacted)"
@@ -21,12 +21,12 @@ const (
 
 // removeCopies takes all keys out of a request's query and headers. It reports whether the path
 // or the host had one; those cannot go on without it, and are replaced for the log.
-func (s *search) removeCopies(r *http.Request) (inAddress bool) {
+func (s *keySearch) removeCopies(r *http.Request) (inAddress bool) {
 	if s.list == nil {
 		return false
 	}
 	for name, values := range r.Header {
-		if !slices.ContainsFunc(values, s.holdsKey) {
+		if !slices.ContainsFunc(values, s.containsKey) {
 			continue
 		}
 		var kept []string
@@ -39,13 +39,13 @@ func (s *search) removeCopies(r *http.Request) (inAddress bool) {
 			delete(r.Header, name)
 		}
 	}
-	if s.holdsKey(r.URL.RawQuery) {
+	if s.containsKey(r.URL.RawQuery) {
 		setQuery(r, s.withoutKeys(r.URL.RawQuery, "&"))
 	}
-	if s.holdsKey(r.Host) {
+	if s.containsKey(r.Host) {
 		r.Host, inAddress = "", true
 	}
-	if s.holdsKey(r.URL.Path) {
+	if s.containsKey(r.URL.Path) {
 		r.URL.Path, r.URL.RawPath, r.RequestURI, inAddress = hiddenPath, "", hiddenPath, true
 	}
 	return inAddress
@@ -63,17 +63,17 @@ func separatorOf(header string) string {
 	return "\n" // no header has one
 }
 
-func (s *search) withoutKeys(list, separator string) string {
-	list = strings.TrimSpace(strings.Join(slices.DeleteFunc(strings.Split(list, separator), s.holdsKey), separator))
-	if s.holdsKey(list) { // the separator is a part of the key
+func (s *keySearch) withoutKeys(list, separator string) string {
+	list = strings.TrimSpace(strings.Join(slices.DeleteFunc(strings.Split(list, separator), s.containsKey), separator))
+	if s.containsKey(list) { // the separator is a part of the key
 		return ""
 	}
 	return list
 }
 
-// holdsKey reports whether a text has a key in it, as it is or with percent-encoding.
-func (s *search) holdsKey(text string) bool {
-	return s.holdsPlainKey(text) || strings.Contains(text, "%") && s.holdsPlainKey(unescape(text))
+// containsKey reports whether a text has a key in it, as it is or with percent-encoding.
+func (s *keySearch) containsKey(text string) bool {
+	return s.containsPlainKey(text) || strings.Contains(text, "%") && s.containsPlainKey(unescape(text))
 }
 
 // unescape leaves a % that begins no escape as it is, so that it does not hide the escapes beside it.
@@ -91,13 +91,13 @@ func unescape(text string) string {
 	return string(plain)
 }
 
-// holdsPlainKey finds the request's own key anywhere. Of the others only digests are known, so
+// containsPlainKey finds the request's own key anywhere. Of the others only digests are known, so
 // they are found where they are a word or the end of one.
-func (s *search) holdsPlainKey(text string) bool {
-	if len(s.key) >= substringFrom && strings.Contains(text, s.key) {
+func (s *keySearch) containsPlainKey(text string) bool {
+	if len(s.key) >= minSubstringKeyLen && strings.Contains(text, s.key) {
 		return true
 	}
-	if len(text) < s.list.shortestStrong && (s.key == "" || len(s.key) >= substringFrom) {
+	if len(text) < s.list.shortestStrong && (s.key == "" || len(s.key) >= minSubstringKeyLen) {
 		return false
 	}
 	for word := range strings.FieldsFuncSeq(text, endsWord) {
@@ -124,7 +124,7 @@ func endsWord(r rune) bool {
 }
 
 // isKey does not look for the short keys of others: one request could try thousands of guesses.
-func (s *search) isKey(word string) bool {
+func (s *keySearch) isKey(word string) bool {
 	if word == s.key {
 		return word != ""
 	}

@@ -65,7 +65,7 @@ type lineReader struct {
 }
 
 // keyOf checks the words of a line, and returns the digest of its key.
-func (r *lineReader) keyOf(words []string) (key digest, _ *Mistake) {
+func (r *lineReader) keyOf(words []string) (key digest, _ *LineError) {
 	if m := malformed(words); m != nil {
 		return key, m
 	}
@@ -78,22 +78,22 @@ func (r *lineReader) keyOf(words []string) (key digest, _ *Mistake) {
 	switch kind := Placeholder(text, team); {
 	case kind != "":
 		r.keysFirst = r.keysFirst || listed(keyWords, strings.ToLower(team[strings.LastIndexAny(team, "-_")+1:]))
-		return key, &Mistake{What: "has " + kind + " in place of a key", Fix: keyFix}
+		return key, &LineError{What: "has " + kind + " in place of a key", Fix: keyFix}
 	case !strings.ContainsFunc(team, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }):
-		return key, &Mistake{What: "has punctuation in place of a name", Fix: lineFix}
+		return key, &LineError{What: "has punctuation in place of a name", Fix: lineFix}
 	case !keyIsLanguage || looksLikeKey(text):
 	case r.keysFirst, !numbered && !teamIsLanguage && len(team) >= WeakBelow && strings.ContainsAny(team, "0123456789"):
-		return key, &Mistake{What: "seems to have the key first", Fix: lineFix}
+		return key, &LineError{What: "seems to have the key first", Fix: lineFix}
 	}
 	if assignment.MatchString(text) || attachedNote.MatchString(text) {
-		return key, &Mistake{What: "has NAME= before its key, or a note right after it", Fix: "write only the key, and a space and # before a note"}
+		return key, &LineError{What: "has NAME= before its key, or a note right after it", Fix: "write only the key, and a space and # before a note"}
 	}
 	return sha256.Sum256([]byte(text)), nil
 }
 
 // malformed finds what is wrong with the syntax of a line.
-func malformed(words []string) *Mistake {
-	wrong := func(what, fix string) *Mistake { return &Mistake{What: what, Fix: fix, malformed: true} }
+func malformed(words []string) *LineError {
+	wrong := func(what, fix string) *LineError { return &LineError{What: what, Fix: fix, malformed: true} }
 	if len(words) == 1 {
 		return wrong("has only one word", lineFix+"; a colon or = does not separate them")
 	}
@@ -112,16 +112,16 @@ func malformed(words []string) *Mistake {
 	return nil
 }
 
-func (r *lineReader) digestOf(text string) (key digest, _ *Mistake) {
+func (r *lineReader) digestOf(text string) (key digest, _ *LineError) {
 	raw, err := hex.DecodeString(text[len(digestPrefix):])
 	if err != nil || len(raw) != len(key) {
-		return key, &Mistake{What: "has a digest that is not 64 hexadecimal digits", Fix: "write the first word that printf %s KEY | sha256sum prints", malformed: true}
+		return key, &LineError{What: "has a digest that is not 64 hexadecimal digits", Fix: "write the first word that printf %s KEY | sha256sum prints", malformed: true}
 	}
 	if r.placeholders == nil {
 		r.placeholders = placeholderDigests()
 	}
 	if r.placeholders[digest(raw)] {
-		return key, &Mistake{What: "has the digest of an empty text, a header or a placeholder", Fix: keyFix}
+		return key, &LineError{What: "has the digest of an empty text, a header or a placeholder", Fix: keyFix}
 	}
 	return digest(raw), nil
 }

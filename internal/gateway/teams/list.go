@@ -45,17 +45,17 @@ type List struct {
 	// Weak are the numbers of the lines whose keys are shorter than WeakBelow.
 	Weak []int
 	// Ignored are the lines that give no key, in their order.
-	Ignored []Mistake
+	Ignored []LineError
 }
 
-// Mistake is a line that cannot be used.
-type Mistake struct {
+// LineError is a line that cannot be used.
+type LineError struct {
 	Line      int
 	What, Fix string
 	malformed bool // it is not a name and one more word
 }
 
-func (m *Mistake) Error() string { return fmt.Sprintf("line %d %s; fix: %s", m.Line, m.What, m.Fix) }
+func (m *LineError) Error() string { return fmt.Sprintf("line %d %s; fix: %s", m.Line, m.What, m.Fix) }
 
 // entry is a line with a key.
 type entry struct {
@@ -70,7 +70,7 @@ type entry struct {
 // begins a comment. A line that cannot be used is left out and noted in Ignored, so that it
 // never delays the revocation of another key.
 //
-// The list is never nil. The error, a [*Mistake], says that this is probably no key file: it has
+// The list is never nil. The error, a [*LineError], says that this is probably no key file: it has
 // a malformed line and no key at all.
 func Parse(text string) (*List, error) {
 	l := &List{members: map[digest]Member{}, keysOf: map[string]int{}, shortestStrong: keyBytesMax}
@@ -90,18 +90,18 @@ func Parse(text string) (*List, error) {
 			l.Ignored = append(l.Ignored, *m)
 		} else {
 			entries = append(entries, entry{number, words[0], key, l.slot(key), len(words[1]) < WeakBelow})
-			l.noteLength(words[1])
+			l.recordLength(words[1])
 		}
 	}
 	l.add(entries)
-	slices.SortFunc(l.Ignored, func(a, b Mistake) int { return a.Line - b.Line })
-	if i := slices.IndexFunc(l.Ignored, func(m Mistake) bool { return m.malformed }); i >= 0 && len(l.members) == 0 {
+	slices.SortFunc(l.Ignored, func(a, b LineError) int { return a.Line - b.Line })
+	if i := slices.IndexFunc(l.Ignored, func(m LineError) bool { return m.malformed }); i >= 0 && len(l.members) == 0 {
 		return l, &l.Ignored[i]
 	}
 	return l, nil
 }
 
-func (l *List) noteLength(key string) {
+func (l *List) recordLength(key string) {
 	from, to := max(len(key), WeakBelow), len(key)
 	if isDigest(key) { // its key may have any length
 		from, to = WeakBelow, keyBytesMax
@@ -113,21 +113,21 @@ func (l *List) noteLength(key string) {
 
 // add leaves out a key that two teams have, because either could spend the other's money with it.
 func (l *List) add(entries []entry) {
-	var inForce []string
-	first, rival := map[digest]entry{}, map[digest]entry{}
+	var active []string
+	first, conflicts := map[digest]entry{}, map[digest]entry{}
 	for _, e := range entries {
 		if f, seen := first[e.slot]; !seen {
 			first[e.slot] = e
 		} else if f.team != e.team {
-			rival[e.slot] = e
+			conflicts[e.slot] = e
 		}
 	}
 	for _, e := range entries {
-		if other, shared := rival[e.slot]; shared {
+		if other, shared := conflicts[e.slot]; shared {
 			if e.team != first[e.slot].team {
 				other = first[e.slot]
 			}
-			l.Ignored = append(l.Ignored, Mistake{
+			l.Ignored = append(l.Ignored, LineError{
 				Line: e.line, What: fmt.Sprintf("has the key of line %d, for another team", other.line),
 				Fix: "give each team its own key; subak keygen makes one", malformed: true,
 			})
@@ -138,18 +138,18 @@ func (l *List) add(entries []entry) {
 			team := strings.Clone(e.team) // or the whole text stays in memory, with its keys
 			l.keysOf[team]++
 			l.members[e.slot] = Member{team, team + "#" + strconv.Itoa(l.keysOf[team])}
-			inForce = append(inForce, team+" "+string(e.key[:]))
+			active = append(active, team+" "+string(e.key[:]))
 		}
 	}
-	slices.Sort(inForce)
-	l.sum = sha256.Sum256([]byte("subak teams\n" + strings.Join(inForce, "\n")))
+	slices.Sort(active)
+	l.sum = sha256.Sum256([]byte("subak teams\n" + strings.Join(active, "\n")))
 }
 
 // Problems describes the ignored lines and the weak keys, with one sentence for all lines that
 // have the same problem. file is the name to show.
 func (l *List) Problems(file string) (problems []string) {
 	const sentencesMax = 20
-	var kinds []Mistake
+	var kinds []LineError
 	lines := map[string][]int{}
 	for _, m := range l.Ignored {
 		if lines[m.What] = append(lines[m.What], m.Line); len(lines[m.What]) == 1 {

@@ -92,12 +92,12 @@ func readAsLanguage(text string) (words []string, numbered, ok bool) {
 			return nil, false, false
 		}
 		numbered = numbered || letters != part
-		humps := splitCamelCase(letters)
-		for _, hump := range humps {
-			if known := splitKnown(hump); known != nil {
+		parts := splitCamelCase(letters)
+		for _, piece := range parts {
+			if known := splitKnown(piece); known != nil {
 				words = append(words, known...)
-			} else if isPronounceable(hump) && (len(humps) == 1 || len(hump) > 2) {
-				words = append(words, hump)
+			} else if isPronounceable(piece) && (len(parts) == 1 || len(piece) > 2) {
+				words = append(words, piece)
 			} else {
 				return nil, false, false
 			}
@@ -107,7 +107,7 @@ func readAsLanguage(text string) (words []string, numbered, ok bool) {
 }
 
 // splitCamelCase returns the parts of ApiKey or APIKey in lower case.
-func splitCamelCase(letters string) (humps []string) {
+func splitCamelCase(letters string) (parts []string) {
 	if lower := strings.ToLower(letters); isKnown(lower) {
 		return []string{lower}
 	}
@@ -115,10 +115,10 @@ func splitCamelCase(letters string) (humps []string) {
 	start := 0
 	for i := 1; i <= len(letters); i++ {
 		if i == len(letters) || upper(i) && (!upper(i-1) || i+1 < len(letters) && !upper(i+1)) {
-			humps, start = append(humps, strings.ToLower(letters[start:i])), i
+			parts, start = append(parts, strings.ToLower(letters[start:i])), i
 		}
 	}
-	return humps
+	return parts
 }
 
 // splitKnown splits known words that are run together, as in changeme. It returns nil for other text.

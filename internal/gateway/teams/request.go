@@ -52,7 +52,7 @@ func (k *Keys) Digest() uint64 {
 // enough: some SDKs add a second header from their environment. It also removes the copies of
 // known keys from all other headers and parameters.
 func (k *Keys) Take(r *http.Request) (Member, error) {
-	s := search{list: k.list.Load()}
+	s := keySearch{list: k.list.Load()}
 	for i, name := range headers() {
 		for _, value := range r.Header[name] {
 			if scheme, rest, _ := strings.Cut(value, " "); i == 0 && strings.EqualFold(scheme, "Bearer") {
@@ -78,8 +78,8 @@ func (k *Keys) Take(r *http.Request) (Member, error) {
 	return s.found, nil
 }
 
-// search is what the keys of one request have shown.
-type search struct {
+// keySearch is what the keys of one request have shown.
+type keySearch struct {
 	list     *List
 	tries    int
 	found    Member
@@ -87,7 +87,7 @@ type search struct {
 	twoTeams bool
 }
 
-func (s *search) try(key string) (known bool) {
+func (s *keySearch) try(key string) (known bool) {
 	if key == "" {
 		return false
 	}
@@ -103,7 +103,7 @@ func (s *search) try(key string) (known bool) {
 }
 
 // takeFromQuery removes only the keys of teams: to other APIs, the parameter means something else.
-func (s *search) takeFromQuery(r *http.Request) {
+func (s *keySearch) takeFromQuery(r *http.Request) {
 	pairs := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(pair string) bool {
 		text, is := strings.CutPrefix(pair, Parameter+"=")
 		key, err := url.PathUnescape(text) // a + stays: no key has a space, and people paste keys as they are

@@ -27,7 +27,7 @@ func TestKeysAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestAMistakeNamesItsLineAndRepeatsNothing(t *testing.T) {
+func TestAnErrorNamesItsLineWithoutQuotingIt(t *testing.T) {
 	for line, want := range map[string]string{
 		secret:                        "only one word",
 		"search=" + secret:            "only one word",

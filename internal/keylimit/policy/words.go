@@ -20,7 +20,7 @@ func (a Amount) In(unit string) string {
 	switch unit {
 	case "":
 	case pricing.Unit:
-		number = pricing.Words(a.Units)
+		number = pricing.FormatDollars(a.Units)
 	case "bytes":
 		number += "B"
 	default:

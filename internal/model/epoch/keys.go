@@ -93,7 +93,7 @@ func burstWords(l *policy.Limit) string {
 	case l.Burst == 0:
 		return "none"
 	case l.Unit == pricing.Unit:
-		return pricing.Words(l.Burst)
+		return pricing.FormatDollars(l.Burst)
 	}
 	return strconv.FormatInt(l.Burst, 10)
 }

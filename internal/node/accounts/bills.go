@@ -43,7 +43,7 @@ type BillsDeps struct {
 // Bills is a node's side of the bills, and their [durable.Kind].
 type Bills struct {
 	*parts.Replicator
-	Book *spending.Book
+	Book *spending.Store
 
 	deps   BillsDeps
 	post   *post
@@ -53,8 +53,8 @@ type Bills struct {
 // NewBills returns the bills, with an empty book.
 func NewBills(deps BillsDeps) *Bills {
 	cfg := spending.Config{Node: deps.Config.Node.Name, Tenants: deps.Config.Usage.Tenants, Random: rand.Uint64}
-	if cfg.Shown = func(tenant string) string { return epoch.IDOf(tenant).String() }; deps.Config.Usage.Names {
-		cfg.Shown = func(tenant string) string { return tenant }
+	if cfg.DisplayName = func(tenant string) string { return epoch.IDOf(tenant).String() }; deps.Config.Usage.Names {
+		cfg.DisplayName = func(tenant string) string { return tenant }
 	}
 	if dir := deps.Config.Cluster.DataDir; dir != "" {
 		cfg.Dir = filepath.Join(dir, "bills")

@@ -42,7 +42,7 @@ func usageOf(month string, lines []*spending.Line) api.Usage {
 	var total pricing.Sum
 	for _, l := range lines {
 		line := api.UsageLine{
-			Team: shown(l.Team), Model: shown(l.Model), Calls: l.Calls, Guessed: l.Guessed, Unpriced: l.Unpriced,
+			Team: shown(l.Team), Model: shown(l.Model), Calls: l.Calls, Guessed: l.Estimated, Unpriced: l.Unpriced,
 			USD: l.Cost().String(), Kinds: []api.UsageKind{},
 		}
 		for k := range pricing.Kinds {

@@ -34,17 +34,17 @@ type courier struct {
 	giving chan struct{} // has a value during a handover
 
 	taking sync.Mutex // guards taker
-	taker  *usage.Taker
+	taker  *usage.Receiver
 }
 
 type letter struct {
 	from string
-	usage.Letter
+	usage.Message
 }
 
 func newCourier(deps Deps, t *totals, u *usageKind) *courier {
 	c := &courier{deps: deps, totals: t, usage: u, due: make(chan struct{}, 1), giving: make(chan struct{}, 1), forTaker: make(chan letter, lettersMax), forGiver: make(chan letter, lettersMax)}
-	c.taker = usage.NewTaker(rand.Uint64(), c, c.send)
+	c.taker = usage.NewReceiver(rand.Uint64(), c, c.send)
 	return c
 }
 
@@ -54,13 +54,13 @@ func (c *courier) send(to string, data []byte) {
 
 // receive is called on the loop.
 func (c *courier) receive(_ int64, from string, data []byte) {
-	l, err := usage.ReadLetter(data)
+	l, err := usage.ReadMessage(data)
 	if err != nil {
 		c.deps.Drops.Count("usage-malformed")
 		return
 	}
 	queue := c.forTaker
-	if l.ForGiver() {
+	if l.ForSender() {
 		queue = c.forGiver
 	}
 	select {
@@ -77,21 +77,21 @@ func (c *courier) run(ctx context.Context) {
 			return
 		case l := <-c.forTaker:
 			c.taking.Lock()
-			c.taker.Hear(c.deps.Now(), l.from, l.Letter)
+			c.taker.Handle(c.deps.Now(), l.from, l.Message)
 			c.taking.Unlock()
 		}
 	}
 }
 
-// Wants implements usage.Keeper.
-func (c *courier) Wants(offer usage.Letter) (yes, leaving bool) {
-	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.Keeps(offer.Month, time.Now()), c.deps.Cluster.Leaving()
+// Accepts implements usage.Sink.
+func (c *courier) Accepts(offer usage.Message) (yes, leaving bool) {
+	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.AcceptsMonth(offer.Month, time.Now()), c.deps.Cluster.Leaving()
 }
 
-// Keep implements usage.Keeper.
-func (c *courier) Keep(from string, l usage.Letter, b *usage.Book) {
+// Save implements usage.Sink.
+func (c *courier) Save(from string, l usage.Message, b *usage.Totals) {
 	if !l.Parts {
-		c.addImport(usage.ImportOfTaken(l.ID, b))
+		c.addImport(usage.ImportOfReceived(l.ID, b))
 	}
 	c.totals.store.Attach(b)
 	c.totals.taken.Add(b.Requests())
@@ -137,13 +137,13 @@ func (c *courier) runPasses(ctx context.Context) {
 		if c.deps.Cluster.Leaving() {
 			c.pass(ctx, c.totals.fleeting(), false)
 		} else {
-			c.pass(ctx, usage.UnsavedPart, true)
+			c.pass(ctx, usage.UnsavedCounts, true)
 		}
 	}
 }
 
 // pass gives a part of each month away. What nobody takes stays in the store.
-func (c *courier) pass(ctx context.Context, part usage.Part, toDisk bool) {
+func (c *courier) pass(ctx context.Context, part usage.Scope, toDisk bool) {
 	c.giving <- struct{}{}
 	defer func() { <-c.giving }()
 	store := c.totals.store
@@ -152,44 +152,44 @@ func (c *courier) pass(ctx context.Context, part usage.Part, toDisk bool) {
 		for try := 0; outcome == usage.Refused && try < refusalsMax; try++ {
 			outcome = c.give(ctx, usage.Offer{
 				ID: rand.Uint64(), Month: month, ToDisk: toDisk, Peers: c.peers(),
-				Detach: func() *usage.Book { return store.Detach(month, part) },
+				Detach: func() *usage.Totals { return store.Detach(month, part) },
 			})
 		}
 		if outcome != usage.Taken {
 			return // older months would fare no better
 		}
-		if part == usage.Whole {
+		if part == usage.AllCounts {
 			_ = c.totals.flush() // at once, or a crash would leave the counts in two nodes' files
 		}
 	}
 }
 
 func (c *courier) give(ctx context.Context, o usage.Offer) usage.Outcome {
-	g := usage.NewGiver(c.deps.Now(), o, c.send)
+	g := usage.NewSender(c.deps.Now(), o, c.send)
 	tick := time.NewTicker(loop.HandoverPoll)
 	defer tick.Stop()
-	for g.Step(c.deps.Now()); g.Outcome == usage.UnderWay && ctx.Err() == nil; g.Step(c.deps.Now()) {
+	for g.Step(c.deps.Now()); g.Outcome == usage.InProgress && ctx.Err() == nil; g.Step(c.deps.Now()) {
 		select {
 		case l := <-c.forGiver:
-			g.Hear(c.deps.Now(), l.from, l.Letter)
+			g.Handle(c.deps.Now(), l.from, l.Message)
 		case <-tick.C:
 		}
 	}
 	switch {
-	case g.Book == nil:
+	case g.Totals == nil:
 	case g.Outcome == usage.Taken:
-		if c.totals.given.Add(g.Book.Requests()); g.Older {
-			c.addImport(usage.ImportOfGiven(o.ID, g.Book))
+		if c.totals.given.Add(g.Totals.Requests()); g.PeerIsOlder {
+			c.addImport(usage.ImportOfSent(o.ID, g.Totals))
 			c.totals.givenToOlder.Store(true)
 		}
-		c.deps.Log.Info("usage handed over", "to", g.Taker, "month", o.Month, "requests", g.Book.Requests(), "handover", handoverName(o.ID))
+		c.deps.Log.Info("usage handed over", "to", g.Receiver, "month", o.Month, "requests", g.Totals.Requests(), "handover", handoverName(o.ID))
 	case g.Outcome == usage.Refused:
-		c.totals.store.Attach(g.Book)
+		c.totals.store.Attach(g.Totals)
 	default:
 		c.totals.log(slog.LevelError, "this usage was sent but not confirmed; add it to the bill, unless the peer has logged the handover",
-			g.Book, "to", g.Taker, "handover", handoverName(o.ID))
+			g.Totals, "to", g.Receiver, "handover", handoverName(o.ID))
 		c.usage.reportLoss(o.Month, fmt.Sprintf("%s did not confirm the counts of %d requests, so the nodes' usage files may lack them; they are in the log of %s under the handover %s",
-			g.Taker, g.Book.Requests(), c.deps.Config.Node.Name, handoverName(o.ID)))
+			g.Receiver, g.Totals.Requests(), c.deps.Config.Node.Name, handoverName(o.ID)))
 	}
 	return g.Outcome
 }

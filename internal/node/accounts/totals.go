@@ -49,10 +49,10 @@ func (t *totals) endangered() int64 {
 func newTotals(deps Deps, u *usageKind) *totals {
 	cfg := deps.Config
 	return &totals{deps: deps, store: usage.NewStore(usage.Config{
-		Dir: cfg.Cluster.DataDir, Node: cfg.Node.Name, Most: cfg.Usage.Tenants, Names: cfg.Usage.Names, Import: u.addImport, Process: rand.Uint64() | 1,
+		Dir: cfg.Cluster.DataDir, Node: cfg.Node.Name, MaxTenants: cfg.Usage.Tenants, Names: cfg.Usage.Names, Import: u.addImport, Process: rand.Uint64() | 1,
 		Notify: func(x usage.Notice) {
-			if deps.Log.Warn("usage files", "what", x.Words); x.Loss {
-				u.reportLoss(x.Month, "at "+cfg.Node.Name+", "+x.Words)
+			if deps.Log.Warn("usage files", "what", x.Text); x.Loss {
+				u.reportLoss(x.Month, "at "+cfg.Node.Name+", "+x.Text)
 			}
 		},
 	}, time.Now())}
@@ -103,15 +103,15 @@ func (t *totals) endWithNode() bool {
 }
 
 // fleeting is the part of the totals that ends with the node.
-func (t *totals) fleeting() usage.Part {
+func (t *totals) fleeting() usage.Scope {
 	if t.deps.Config.Usage.HandOver {
-		return usage.Whole
+		return usage.AllCounts
 	}
-	return usage.UnsavedPart
+	return usage.UnsavedCounts
 }
 
 // log writes the lines that the CSV would have, separated by spaces.
-func (t *totals) log(level slog.Level, why string, b *usage.Book, args ...any) {
+func (t *totals) log(level slog.Level, why string, b *usage.Totals, args ...any) {
 	t.logged.Add(b.Requests())
 	for lines := range slices.Chunk(strings.Fields(string(b.CSV(t.deps.Config.Node.Name)))[1:], loggedEach) {
 		t.deps.Log.Log(context.Background(), level, why, append(slices.Clone(args), "csv", strings.Join(lines, " "))...)

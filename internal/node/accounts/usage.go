@@ -99,7 +99,7 @@ func (k *usageKind) count(c usage.Class, id epoch.TenantID, use usage.Account) {
 	now, totals := time.Now(), k.accounts.totals.store
 	totals.Advance(now)
 	totals.Add(c, id, use)
-	k.parts.Update(now, func(own parts.Content) { own.(*usage.Book).Add(c, id, use) })
+	k.parts.Update(now, func(own parts.Content) { own.(*usage.Totals).Add(c, id, use) })
 }
 
 // addImport enters what an older release has done to the totals.

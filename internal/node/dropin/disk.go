@@ -16,8 +16,8 @@ import (
 const (
 	// imageDataDir is what the image sets. Most containers mount nothing there, and many cannot write to it.
 	imageDataDir = "/var/lib/subak"
-	// sharersMax bounds how many replicas may share one directory.
-	sharersMax = 256
+	// maxReplicasPerDir bounds how many replicas may share one directory.
+	maxReplicasPerDir = 256
 )
 
 // openDisk gives the node its part of SUBAK_CLUSTER_DATA_DIR. A replica that cannot write there serves all the
@@ -26,23 +26,23 @@ func (r *Replica) openDisk() {
 	if r.settings.DataDir == "" {
 		return
 	}
-	dir, lock, err := claim(r.settings.DataDir)
+	dir, lock, err := lockDataDir(r.settings.DataDir)
 	if err == nil {
 		r.diskLock, r.Options.Replica.DataDir = lock, dir
-		answers := r.Config.Envoy[0].RateLimit.Settings
-		err = node.MarkOwnCountNames(dir, answers.Prefix != "" || answers.CalendarMonth)
+		settings := r.Config.Envoy[0].RateLimit.Settings
+		err = node.MarkOwnCountNames(dir, settings.Prefix != "" || settings.CalendarMonth)
 	}
 	if r.settings.DataDir != imageDataDir {
 		r.diskErr = err
 	}
 }
 
-// claim locks a directory for this replica. Replicas may share a volume, as those of a Compose service do. The first
+// lockDataDir locks a directory for this replica. Replicas may share a volume, as those of a Compose service do. The first
 // then has the root, and the others have replicas/1 and so on. A replica's name changes with its address, so it takes
 // whichever free directory has the newest counts.
-func claim(root string) (dir string, lock *state.Dir, err error) {
+func lockDataDir(root string) (dir string, lock *state.Dir, err error) {
 	dirs := []string{root}
-	for i := 1; i < sharersMax; i++ {
+	for i := 1; i < maxReplicasPerDir; i++ {
 		dirs = append(dirs, filepath.Join(root, "replicas", strconv.Itoa(i)))
 	}
 	saved := map[string]time.Time{}
@@ -57,5 +57,5 @@ func claim(root string) (dir string, lock *state.Dir, err error) {
 			return dir, lock, err
 		}
 	}
-	return "", nil, fmt.Errorf("more than %d processes share %s", sharersMax, root)
+	return "", nil, fmt.Errorf("more than %d processes share %s", maxReplicasPerDir, root)
 }

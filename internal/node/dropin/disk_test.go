@@ -15,7 +15,7 @@ func TestReplicasThatShareAVolumeTakeTheFreeDirectoryWithTheNewestCounts(t *test
 		t.Helper()
 		var locks []*state.Dir
 		for _, name := range want {
-			dir, lock, err := claim(root)
+			dir, lock, err := lockDataDir(root)
 			if err != nil || dir != filepath.Join(root, name) {
 				t.Fatalf("got %s, %v, want %s", dir, err, name)
 			}

@@ -31,7 +31,7 @@ type Replica struct {
 	Config  *config.Config
 	Options node.Options
 
-	settings *Settings
+	settings *envSettings
 	watch    *PeerWatch
 	ports    ports
 	diskLock *state.Dir // nil without a disk
@@ -42,23 +42,23 @@ type Replica struct {
 
 // Open reads the environment, and takes the ports that are not the node's.
 func Open(ctx context.Context, environ []string, getenv func(string) string) (*Replica, error) {
-	s, err := ReadSettings(environ, thisHost(ctx))
+	s, err := readSettings(environ, thisHost(ctx))
 	if err != nil {
 		return nil, err
 	}
 	r := &Replica{Config: s.Config, Options: node.Options{Replica: &node.Replica{}}, settings: s, stop: func() {}}
-	if err := name(ctx, s.Config); err != nil {
+	if err := setNodeName(ctx, s.Config); err != nil {
 		return nil, err
 	}
-	r.watch = NewPeerWatch(r.finder(getenv))
-	r.watch.OutOfService = outOfService(getenv)
-	r.Options.Replica.Unready, r.Options.Replica.Apart = r.watch.Unready, r.watch.Apart
+	r.watch = newPeerWatch(r.finder(getenv))
+	r.watch.outOfService = outOfService(getenv)
+	r.Options.Replica.Unready, r.Options.Replica.Apart = r.watch.unreadyReason, r.watch.splitReason
 	if err := r.followKey(); err != nil {
 		return nil, err
 	}
-	if s.Peers == DiscoveryKubernetes {
-		r.Options.Replica.Lookup = r.watch.Lookup
-		_, _ = r.watch.Look(ctx) // so that the node's first call finds them; Run reports failures
+	if s.Peers == discoveryKubernetes {
+		r.Options.Replica.Lookup = r.watch.lookup
+		_, _ = r.watch.discover(ctx) // so that the node's first call finds them; Run reports failures
 	}
 	if err := r.ports.open(s); err != nil {
 		r.Close()
@@ -68,12 +68,12 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 	return r, nil
 }
 
-// searched finds the namespace in a pod's resolv.conf, which it has even without a service account.
-var searched = regexp.MustCompile(`(?m)^search\s+([a-z0-9-]+)\.svc\.`)
+// searchDomain finds the namespace in a pod's resolv.conf, which it has even without a service account.
+var searchDomain = regexp.MustCompile(`(?m)^search\s+([a-z0-9-]+)\.svc\.`)
 
-func thisHost(ctx context.Context) (h Host) {
+func thisHost(ctx context.Context) (h hostInfo) {
 	text, _ := os.ReadFile("/etc/resolv.conf") // without it, this is no pod
-	if m := searched.FindSubmatch(text); m != nil {
+	if m := searchDomain.FindSubmatch(text); m != nil {
 		h.Namespace = string(m[1])
 	}
 	if _, _, err := gossip.Addresses(ctx, "0.0.0.0:0", ""); err != nil {
@@ -82,9 +82,9 @@ func thisHost(ctx context.Context) (h Host) {
 	return h
 }
 
-// name calls the node after its address. No two living replicas have the same, and one that
+// setNodeName calls the node after its address. No two living replicas have the same, and one that
 // inherits an address is taken for a restart.
-func name(ctx context.Context, c *config.Config) error {
+func setNodeName(ctx context.Context, c *config.Config) error {
 	_, at, err := gossip.Addresses(ctx, c.Gossip.Listen.String(), c.Gossip.Advertise)
 	if err != nil {
 		return fmt.Errorf("%w (SUBAK_GOSSIP_ADVERTISE)", err)
@@ -94,17 +94,17 @@ func name(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
-func (r *Replica) finder(getenv func(string) string) FindPeers {
+func (r *Replica) finder(getenv func(string) string) peerFinder {
 	const remedy = "set SUBAK_PEERS to a name that resolves to all replicas, such as a headless Service, or to none if this is the only one"
-	cannot := func(err error) FindPeers {
-		return func(context.Context) ([]netip.AddrPort, error) { return nil, Lasting{Err: err} }
+	cannot := func(err error) peerFinder {
+		return func(context.Context) ([]netip.AddrPort, error) { return nil, permanentError{Err: err} }
 	}
 	switch r.settings.Peers {
-	case DiscoveryUnknown:
+	case discoveryUnknown:
 		return cannot(errors.New("SUBAK_PEERS is not set; fix: " + remedy))
-	case DiscoveryNone, DiscoveryDNS:
-		return PeersInDNS(r.Config.Gossip.Seeds)
-	case DiscoveryKubernetes:
+	case discoveryNone, discoveryDNS:
+		return peersInDNS(r.Config.Gossip.Seeds)
+	case discoveryKubernetes:
 	}
 	api, err := witness.OpenPod(getenv)
 	if err != nil {
@@ -121,7 +121,7 @@ func (r *Replica) finder(getenv func(string) string) FindPeers {
 		}
 		if len(lookalikes) > 0 {
 			ip := slices.MinFunc(slices.Collect(maps.Keys(lookalikes)), netip.Addr.Compare)
-			return found, Lookalike{Workload: lookalikes[ip], At: netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port())}
+			return found, lookalikeError{Workload: lookalikes[ip], At: netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port())}
 		}
 		return found, nil
 	}
@@ -153,7 +153,7 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 		log.Warn("the file of PROMETHEUS_MAPPER_YAML does not exist, so metrics have their default names")
 	}
 	switch {
-	case s.Peers == DiscoveryUnknown || s.Peers == DiscoveryNone:
+	case s.Peers == discoveryUnknown || s.Peers == discoveryNone:
 	case s.KeyFrom != "":
 		log.Info("the gossip key is derived from GRPC_SERVER_TLS_KEY, so all replicas need the same file, or else SUBAK_GOSSIP_KEYS")
 	case len(g.Keys) == 0 && g.KeyFile == "":
@@ -163,21 +163,21 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
 	r.running.Go(func() {
-		r.watch.Run(ctx, log, func() Sharing { return sharing(n.GossipAddr(), n.GossipMembers(), n.Status().Keys) })
+		r.watch.run(ctx, log, func() clusterView { return newClusterView(n.GossipAddr(), n.GossipMembers(), n.Status().Keys) })
 	})
-	door := n.RateLimits()[0]
+	service := n.RateLimits()[0]
 	if s.Statsd != nil {
-		r.running.Go(func() { door.Stats().Push(ctx, *s.Statsd, log) })
+		r.running.Go(func() { service.Stats().Push(ctx, *s.Statsd, log) })
 	}
-	r.ports.serve(&r.running, door, n.Metrics(), r.watch.Collector())
+	r.ports.serve(&r.running, service, n.Metrics(), r.watch.Collector())
 }
 
-// sharing takes a replica for met if its packets are relayed, although it does not answer pings.
-func sharing(self string, members []gossip.Member, keys *api.KeyCounter) (s Sharing) {
+// newClusterView takes a replica for met if its packets are relayed, although it does not answer pings.
+func newClusterView(self string, members []gossip.Member, keys *api.KeyCounter) (s clusterView) {
 	s.Self, _ = netip.ParseAddrPort(self)
 	for _, m := range members {
 		if at, err := netip.ParseAddrPort(m.Addr); err == nil && node.SharesCounts(&m) {
-			s.Met = append(s.Met, at)
+			s.Connected = append(s.Connected, at)
 		}
 	}
 	if s.Live = 1; keys != nil {

@@ -19,41 +19,41 @@ import (
 //
 // The package is pure: it is told the environment, and what it needs of the machine.
 
-// ownName is that of the only door, and stands in for the node's.
-const ownName = "ratelimit"
+// defaultName is that of the only door, and stands in for the node's.
+const defaultName = "ratelimit"
 
-// Host is what the environment does not say about the machine.
-type Host struct {
+// hostInfo is what the environment does not say about the machine.
+type hostInfo struct {
 	Namespace string // of its pod, or ""
 	IPv6Only  bool
 }
 
-// Settings is all that a replica starts from.
-type Settings struct {
+// envSettings is all that a replica starts from.
+type envSettings struct {
 	// Config has a stand-in for the node's name, which comes from its address.
 	Config *config.Config
-	Peers  Discovery
+	Peers  discovery
 	// KeyFrom is a secret file that all replicas are taken to share, if they have no gossip key.
 	KeyFrom string
 	// DataDir is for the counts and overrides of keys. Replicas may share it, so it is not in Config.
 	DataDir string
 	Debug   string // HOST:PORT
-	MetricsSettings
+	metricsSettings
 	Ignored []string // names of variables
 }
 
-// ReadSettings returns the settings, or a [config.Faults] that names every bad variable.
-func ReadSettings(environ []string, host Host) (*Settings, error) {
+// readSettings returns the settings, or a [config.Faults] that names every bad variable.
+func readSettings(environ []string, host hostInfo) (*envSettings, error) {
 	v := newVariables(environ)
 	c := config.Default()
-	c.Envoy, c.Log = []config.Envoy{v.door()}, v.log()
-	s := &Settings{Config: c, Peers: v.peers(), Debug: v.endpoint("DEBUG_HOST", "DEBUG_PORT", 6070).Address, MetricsSettings: v.metrics(), Ignored: v.ignored()}
+	c.Envoy, c.Log = []config.Envoy{v.envoyFrontend()}, v.log()
+	s := &envSettings{Config: c, Peers: v.peers(), Debug: v.endpoint("DEBUG_HOST", "DEBUG_PORT", 6070).Address, metricsSettings: v.metrics(), Ignored: v.ignored()}
 	s.DataDir = v.values[dataDirName]
 	v.cluster(c, s.Peers, host)
 	if len(v.faults) > 0 {
 		return nil, v.faults
 	}
-	if err := config.Complete(c, v.ours()); err != nil {
+	if err := config.Complete(c, v.subakVariables()); err != nil {
 		return nil, err
 	}
 	if v.seeds(c, s.Peers); len(v.faults) > 0 {
@@ -75,9 +75,9 @@ func (v *variables) log() config.Log {
 	return log
 }
 
-func (v *variables) door() (e config.Envoy) {
+func (v *variables) envoyFrontend() (e config.Envoy) {
 	yamlfile.SetDefaults(reflect.ValueOf(&e).Elem())
-	e.Name, e.Listen = ownName, v.endpoint("GRPC_HOST", "GRPC_PORT", 8081)
+	e.Name, e.Listen = defaultName, v.endpoint("GRPC_HOST", "GRPC_PORT", 8081)
 	if path := v.values["GRPC_UDS"]; path != "" {
 		e.Listen = config.Endpoint{Network: "unix", Address: path}
 	}
@@ -91,7 +91,7 @@ func (v *variables) door() (e config.Envoy) {
 		}
 	}
 	e.RateLimit = &config.RateLimit{
-		HTTP: new(v.endpoint("HOST", "PORT", 8080)), MergeDomains: v.flag("MERGE_DOMAIN_CONFIG", false), Settings: v.answers(),
+		HTTP: new(v.endpoint("HOST", "PORT", 8080)), MergeDomains: v.flag("MERGE_DOMAIN_CONFIG", false), Settings: v.serviceSettings(),
 	}
 	if v.choice("CONFIG_TYPE", "FILE", "FILE", "GRPC_XDS_SOTW") != "FILE" {
 		e.RateLimit.XDS = v.xds()
@@ -105,7 +105,7 @@ func (v *variables) door() (e config.Envoy) {
 	return e
 }
 
-func (v *variables) answers() ratelimit.Settings {
+func (v *variables) serviceSettings() ratelimit.Settings {
 	s := ratelimit.Settings{
 		Shadow:        v.flag("SHADOW_MODE", false),
 		Quota:         v.flag("QUOTA_MODE", false),

@@ -20,47 +20,47 @@ const (
 	apiServer   = "KUBERNETES_SERVICE_HOST"
 )
 
-// Discovery says how a replica finds the others.
-type Discovery uint8
+// discovery says how a replica finds the others.
+type discovery uint8
 
 // The ways.
 const (
-	DiscoveryUnknown    Discovery = iota // it was told nothing, and is in no pod
-	DiscoveryNone                        // it was told that it is the only one
-	DiscoveryDNS                         // by gossip.seeds
-	DiscoveryKubernetes                  // by the API; gossip.seeds has one name that stands for the pods
+	discoveryUnknown    discovery = iota // it was told nothing, and is in no pod
+	discoveryNone                        // it was told that it is the only one
+	discoveryDNS                         // by gossip.seeds
+	discoveryKubernetes                  // by the API; gossip.seeds has one name that stands for the pods
 )
 
-func (v *variables) peers() Discovery {
+func (v *variables) peers() discovery {
 	switch {
 	case strings.EqualFold(strings.TrimSpace(v.values[peersName]), "none"):
-		return DiscoveryNone
+		return discoveryNone
 	case len(v.list(peersName))+len(v.list("SUBAK_GOSSIP_SEEDS")) > 0:
-		return DiscoveryDNS
+		return discoveryDNS
 	case v.values[apiServer] != "":
-		return DiscoveryKubernetes
+		return discoveryKubernetes
 	}
-	return DiscoveryUnknown
+	return discoveryUnknown
 }
 
 // cluster makes c a single node. Its name keeps two services apart when one gets an address that
 // the other has had.
-func (v *variables) cluster(c *config.Config, peers Discovery, host Host) {
+func (v *variables) cluster(c *config.Config, peers discovery, host hostInfo) {
 	c.Cluster.Name, c.Cluster.Single = "ratelimit", true
 	if scope := host.Namespace + "/" + v.values["CACHE_KEY_PREFIX"]; scope != "/" {
 		c.Cluster.Name += fmt.Sprintf("-%.4x", sha256.Sum256([]byte(scope)))
 	}
-	c.Node.Name, c.Nodes, c.Gossip.Profile = ownName, config.NodeList{{Name: ownName, Weight: 1}}, config.LAN
+	c.Node.Name, c.Nodes, c.Gossip.Profile = defaultName, config.NodeList{{Name: defaultName, Weight: 1}}, config.LAN
 	switch {
-	case peers == DiscoveryUnknown || peers == DiscoveryNone: // nobody should call
+	case peers == discoveryUnknown || peers == discoveryNone: // nobody should call
 		c.Gossip.Listen = netip.MustParseAddrPort("127.0.0.1:0")
 	case host.IPv6Only:
 		c.Gossip.Listen = netip.AddrPortFrom(netip.IPv6Unspecified(), c.Gossip.Listen.Port())
 	}
 }
 
-// ours returns the variables that set fields.
-func (v *variables) ours() (environ []string) {
+// subakVariables returns the variables that set fields.
+func (v *variables) subakVariables() (environ []string) {
 	for _, name := range slices.Sorted(maps.Keys(v.values)) {
 		if strings.HasPrefix(name, config.EnvPrefix) && !slices.Contains([]string{peersName, "SUBAK_NODE", dataDirName}, name) {
 			environ = append(environ, name+"="+v.values[name])
@@ -72,14 +72,14 @@ func (v *variables) ours() (environ []string) {
 var hostName = regexp.MustCompile(`^[\w.-]+$`)
 
 // seeds gives names without a port that of this replica.
-func (v *variables) seeds(c *config.Config, peers Discovery) {
+func (v *variables) seeds(c *config.Config, peers discovery) {
 	names := v.list(peersName)
 	switch peers {
-	case DiscoveryUnknown, DiscoveryNone:
+	case discoveryUnknown, discoveryNone:
 		return
-	case DiscoveryKubernetes:
+	case discoveryKubernetes:
 		names = []string{"pods"}
-	case DiscoveryDNS:
+	case discoveryDNS:
 	}
 	for _, name := range names {
 		host, port, err := net.SplitHostPort(name)
@@ -88,7 +88,7 @@ func (v *variables) seeds(c *config.Config, peers Discovery) {
 		}
 		_, notIP := netip.ParseAddr(host)
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || notIP != nil && !hostName.MatchString(host) {
-			v.fault(peersName, "is not a list of HOST or HOST:PORT", "write the name of a headless Service, such as ratelimit-peers, or none")
+			v.addError(peersName, "is not a list of HOST or HOST:PORT", "write the name of a headless Service, such as ratelimit-peers, or none")
 			return
 		}
 		c.Gossip.Seeds = append(c.Gossip.Seeds, net.JoinHostPort(host, port))

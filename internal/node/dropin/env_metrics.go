@@ -11,25 +11,25 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/stats"
 )
 
-// MetricsSettings says where metrics go. Either may be nil.
-type MetricsSettings struct {
-	Prometheus *PrometheusSettings
+// metricsSettings says where metrics go. Either may be nil.
+type metricsSettings struct {
+	Prometheus *prometheusSettings
 	Statsd     *stats.Statsd
 }
 
-// PrometheusSettings is the port for scrapers.
-type PrometheusSettings struct {
+// prometheusSettings is the port for scrapers.
+type prometheusSettings struct {
 	Address, Path string
 	MapperFile    string // "" for the default names
 	Millis        bool   // response times are in milliseconds
 }
 
-func (v *variables) metrics() (m MetricsSettings) {
+func (v *variables) metrics() (m metricsSettings) {
 	if v.flag("DISABLE_STATS", false) {
 		return m
 	}
 	if v.flag("USE_PROMETHEUS", false) {
-		m.Prometheus = &PrometheusSettings{
+		m.Prometheus = &prometheusSettings{
 			Address: parsed(v, "PROMETHEUS_ADDR", ":9090", "HOST:PORT or :PORT", ":9090", func(s string) (string, bool) {
 				_, _, err := net.SplitHostPort(s)
 				return s, err == nil
@@ -61,7 +61,7 @@ func (v *variables) rewrite(prefix string) stats.Rewrite {
 	const why = "set it, or remove that name from USE_DOG_STATSD_MOGRIFIERS"
 	pattern, err := regexp.Compile(v.required(prefix+"_PATTERN", why))
 	if err != nil {
-		v.fault(prefix+"_PATTERN", "is not a regular expression", "write one in the syntax of RE2")
+		v.addError(prefix+"_PATTERN", "is not a regular expression", "write one in the syntax of RE2")
 	}
 	return stats.Rewrite{Pattern: pattern, Name: v.required(prefix+"_NAME", why), Tags: v.pairs(prefix + "_TAGS")}
 }

@@ -13,21 +13,21 @@ const (
 )
 
 func TestVariablesBecomeSettings(t *testing.T) {
-	ports := func(s *Settings) any {
+	ports := func(s *envSettings) any {
 		return []any{s.Config.Envoy[0].Listen, s.Config.Envoy[0].RateLimit.HTTP, s.Debug}
 	}
-	dir := func(s *Settings) any { return s.Config.Envoy[0].RateLimit.Dir }
-	beside := func(s *Settings) any { return s.Config.Envoy[0].RateLimit.WatchRoot }
-	answers := func(s *Settings) any { return s.Config.Envoy[0].RateLimit.Settings }
-	xds := func(s *Settings) any { return *s.Config.Envoy[0].RateLimit.XDS }
-	tls := func(s *Settings) any { return []any{s.Config.Envoy[0].TLS, s.KeyFrom} }
-	log := func(s *Settings) any { return s.Config.Log }
-	peers := func(s *Settings) any { return []any{s.Peers, s.Config.Gossip.Listen, s.Config.Gossip.Seeds} }
-	metrics := func(s *Settings) any { return []any{s.Prometheus, s.Statsd} }
-	ignored := func(s *Settings) any { return s.Ignored }
+	dir := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.Dir }
+	beside := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.WatchRoot }
+	answers := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.Settings }
+	xds := func(s *envSettings) any { return *s.Config.Envoy[0].RateLimit.XDS }
+	tls := func(s *envSettings) any { return []any{s.Config.Envoy[0].TLS, s.KeyFrom} }
+	log := func(s *envSettings) any { return s.Config.Log }
+	peers := func(s *envSettings) any { return []any{s.Peers, s.Config.Gossip.Listen, s.Config.Gossip.Seeds} }
+	metrics := func(s *envSettings) any { return []any{s.Prometheus, s.Statsd} }
+	ignored := func(s *envSettings) any { return s.Ignored }
 	for _, row := range []struct {
 		env  string
-		part func(*Settings) any
+		part func(*envSettings) any
 		want string
 	}{
 		{"", ports, "[0.0.0.0:8081 0.0.0.0:8080 0.0.0.0:6070]"},
@@ -67,9 +67,9 @@ func TestVariablesBecomeSettings(t *testing.T) {
 			metrics, "Name:n Tags:map[t:$1]"},
 		{"REDIS_URL=r REDIS_AUTH=s MEMCACHE_HOST_PORT=m:1 TRACING_SERVICE_NAME=t PATH=/bin", ignored, "[MEMCACHE_HOST_PORT REDIS_AUTH REDIS_URL TRACING_SERVICE_NAME]"},
 		{"REDIS_PORT=tcp://10.0.0.1:6379 REDIS_PORT_6379_TCP_ADDR=x REDIS_SERVICE_HOST=x REDIS_SERVICE_PORT_REDIS=1 RATELIMIT_PORT=tcp://x", ignored, "[]"},
-		{"SUBAK_CLUSTER_DATA_DIR=/var/lib/subak SUBAK_CONFIG=/etc/x", func(s *Settings) any { return []any{s.DataDir, s.Config.Cluster.DataDir, s.Config.Warnings()} }, "[/var/lib/subak  []]"},
+		{"SUBAK_CLUSTER_DATA_DIR=/var/lib/subak SUBAK_CONFIG=/etc/x", func(s *envSettings) any { return []any{s.DataDir, s.Config.Cluster.DataDir, s.Config.Warnings()} }, "[/var/lib/subak  []]"},
 	} {
-		s, err := ReadSettings(strings.Fields(row.env), Host{})
+		s, err := readSettings(strings.Fields(row.env), hostInfo{})
 		if err != nil {
 			t.Errorf("%s: %v", row.env, err)
 			continue
@@ -97,7 +97,7 @@ func TestBadValuesNameTheirVariablesAndAreNotRepeated(t *testing.T) {
 		"SUBAK_PEERS=dns://hush":                                     "SUBAK_PEERS",
 		"SUBAK_GOSSIP_KEYS=hush":                                     "SUBAK_GOSSIP_KEYS",
 	} {
-		_, err := ReadSettings(strings.Fields(env), Host{})
+		_, err := readSettings(strings.Fields(env), hostInfo{})
 		for name := range strings.FieldsSeq(names) {
 			if got := fmt.Sprint(err); !strings.Contains(got, "env "+name+":") || strings.Contains(got, "hush") {
 				t.Errorf("%s: got %s, want %s without its value", env, got, name)
@@ -108,9 +108,9 @@ func TestBadValuesNameTheirVariablesAndAreNotRepeated(t *testing.T) {
 
 func TestServicesOfOtherNamespacesOrPrefixesNeverJoin(t *testing.T) {
 	names := map[string]bool{}
-	for _, host := range []Host{{}, {Namespace: "test"}, {Namespace: "live"}} {
+	for _, host := range []hostInfo{{}, {Namespace: "test"}, {Namespace: "live"}} {
 		for _, prefix := range []string{"", "a"} {
-			s, err := ReadSettings([]string{"CACHE_KEY_PREFIX=" + prefix}, host)
+			s, err := readSettings([]string{"CACHE_KEY_PREFIX=" + prefix}, host)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -30,15 +30,15 @@ func newVariables(environ []string) *variables {
 	v := &variables{values: map[string]string{}}
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
-		invented := serviceLink.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceURL.MatchString(value)
-		if !invented || name == apiServer {
+		injected := serviceLink.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceURL.MatchString(value)
+		if !injected || name == apiServer {
 			v.values[name] = value
 		}
 	}
 	return v
 }
 
-func (v *variables) fault(name, what, fix string) {
+func (v *variables) addError(name, what, fix string) {
 	v.faults = append(v.faults, config.Fault{Place: "env " + name, What: what, Fix: fix})
 }
 
@@ -52,7 +52,7 @@ func (v *variables) text(name, unset string) string {
 
 func (v *variables) required(name, why string) string {
 	if v.values[name] == "" {
-		v.fault(name, "is missing", why)
+		v.addError(name, "is missing", why)
 	}
 	return v.values[name]
 }
@@ -65,7 +65,7 @@ func parsed[T any](v *variables, name string, unset T, want, example string, par
 	}
 	value, ok := parse(text)
 	if !ok {
-		v.fault(name, "is not "+want, "write "+example)
+		v.addError(name, "is not "+want, "write "+example)
 		return unset
 	}
 	return value
@@ -78,10 +78,10 @@ func (v *variables) flag(name string, unset bool) bool {
 	})
 }
 
-func (v *variables) number(name string, unset, most int) int {
-	return parsed(v, name, unset, fmt.Sprintf("a whole number from 0 to %d", most), strconv.Itoa(unset), func(s string) (int, bool) {
+func (v *variables) number(name string, unset, limit int) int {
+	return parsed(v, name, unset, fmt.Sprintf("a whole number from 0 to %d", limit), strconv.Itoa(unset), func(s string) (int, bool) {
 		n, err := strconv.Atoi(s)
-		return n, err == nil && n >= 0 && n <= most
+		return n, err == nil && n >= 0 && n <= limit
 	})
 }
 
@@ -130,17 +130,17 @@ func (v *variables) endpoint(host, port string, unset int) config.Endpoint {
 	return config.Endpoint{Network: "tcp", Address: netip.AddrPortFrom(ip, v.port(port, unset)).String()}
 }
 
-// unused are variables of envoyproxy/ratelimit that mean nothing here. A name that ends in an
+// unsupportedVariables are variables of envoyproxy/ratelimit that mean nothing here. A name that ends in an
 // underscore stands for all that begin so. That service does not read GRPC_SERVER_TLS_CA_CERT either,
 // but Envoy Gateway sets it, and it looks as if clients were checked.
-const unused = `REDIS_ MEMCACHE_ TRACING_ GOSTATS_ OTEL_EXPORTER_ BACKEND_TYPE LOCAL_CACHE_SIZE_IN_BYTES EXPIRATION_JITTER_MAX_SECONDS
+const unsupportedVariables = `REDIS_ MEMCACHE_ TRACING_ GOSTATS_ OTEL_EXPORTER_ BACKEND_TYPE LOCAL_CACHE_SIZE_IN_BYTES EXPIRATION_JITTER_MAX_SECONDS
 	CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL XDS_CLIENT_BACKOFF_RANDOM_FACTOR XDS_CLIENT_BACKOFF_JITTER
 	GRPC_SERVER_TLS_CA_CERT SANITIZE_DESCRIPTOR_METRIC_DOTS SUBAK_NODE`
 
 // ignored returns the sorted names of the variables that are set in vain.
 func (v *variables) ignored() (names []string) {
 	for name := range v.values {
-		if slices.ContainsFunc(strings.Fields(unused), func(u string) bool {
+		if slices.ContainsFunc(strings.Fields(unsupportedVariables), func(u string) bool {
 			return name == u || strings.HasSuffix(u, "_") && strings.HasPrefix(name, u)
 		}) {
 			names = append(names, name)

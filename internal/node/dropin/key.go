@@ -32,7 +32,7 @@ func (r *Replica) followKey() error {
 		if from == "" {
 			return &c, nil
 		}
-		key, err := derive(from)
+		key, err := deriveGossipKey(from)
 		if err != nil {
 			return nil, config.TLSError("GRPC_SERVER_TLS_KEY", err)
 		}
@@ -47,8 +47,8 @@ func (r *Replica) followKey() error {
 	return err
 }
 
-// derive returns a gossip key that tells nothing about the private key in a PEM file.
-func derive(file string) (string, error) {
+// deriveGossipKey returns a gossip key that tells nothing about the private key in a PEM file.
+func deriveGossipKey(file string) (string, error) {
 	rest, err := textfile.ReadFile(file, 1<<20)
 	if err != nil {
 		return "", err

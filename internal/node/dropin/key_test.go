@@ -19,7 +19,7 @@ func TestARenewedTLSKeyLeavesOldAndNewReplicasAGossipKeyInCommon(t *testing.T) {
 	}
 	start := func(key string) *Replica {
 		write("EC PRIVATE KEY", key)
-		r := &Replica{Config: config.Default(), settings: &Settings{KeyFrom: file}}
+		r := &Replica{Config: config.Default(), settings: &envSettings{KeyFrom: file}}
 		if err := r.followKey(); err != nil {
 			t.Fatal(err)
 		}

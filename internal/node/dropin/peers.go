@@ -22,22 +22,22 @@ import (
 // A [PeerWatch] is safe for concurrent use.
 
 const (
-	lookEvery = 5 * time.Second
-	// patience is how long a replica may be missing. Starts, stops and crashes take less.
-	patience = 20 * time.Second
-	// lostPatience is for replicas that were met before. Kubernetes takes 50 s to notice a lost machine.
-	lostPatience = 90 * time.Second
-	sayEvery     = time.Minute
-	namesMost    = 5
-	// holdFor covers a second look, and ends before the usual liveness probes give up.
-	holdFor = 10 * time.Second
+	discoveryInterval = 5 * time.Second
+	// missingGrace is how long a replica may be missing. Starts, stops and crashes take less.
+	missingGrace = 20 * time.Second
+	// lostGrace is for replicas that were met before. Kubernetes takes 50 s to notice a lost machine.
+	lostGrace      = 90 * time.Second
+	logInterval    = time.Minute
+	maxLoggedAddrs = 5
+	// maxStartupHold covers a second look, and ends before the usual liveness probes give up.
+	maxStartupHold = 10 * time.Second
 )
 
-// FindPeers returns the gossip addresses of all replicas. The caller's own may be among them.
-type FindPeers func(context.Context) ([]netip.AddrPort, error)
+// peerFinder returns the gossip addresses of all replicas. The caller's own may be among them.
+type peerFinder func(context.Context) ([]netip.AddrPort, error)
 
-// PeersInDNS finds the replicas by a list of HOST:PORT.
-func PeersInDNS(seeds []string) FindPeers {
+// peersInDNS finds the replicas by a list of HOST:PORT.
+func peersInDNS(seeds []string) peerFinder {
 	return func(ctx context.Context) (found []netip.AddrPort, failed error) {
 		for _, seed := range seeds {
 			host, port, _ := net.SplitHostPort(seed) // checked with the configuration
@@ -55,52 +55,52 @@ func PeersInDNS(seeds []string) FindPeers {
 	}
 }
 
-// Sharing is what a replica knows of those that it has met.
-type Sharing struct {
-	Self netip.AddrPort
-	Met  []netip.AddrPort // alive in gossip
-	Live int              // that answer the counter, this one included
+// clusterView is what a replica knows of those that it has met.
+type clusterView struct {
+	Self      netip.AddrPort
+	Connected []netip.AddrPort // alive in gossip
+	Live      int              // that answer the counter, this one included
 }
 
 // PeerWatch looks for the replicas again and again.
 type PeerWatch struct {
-	// OutOfService, if set before Run, returns those of some addresses that are known to get no
+	// outOfService, if set before Run, returns those of some addresses that are known to get no
 	// calls. They allow nothing, so they need not be met.
-	OutOfService func(context.Context, []netip.Addr) []netip.Addr
+	outOfService func(context.Context, []netip.Addr) []netip.Addr
 
-	find  FindPeers
+	find  peerFinder
 	found atomic.Pointer[[]netip.AddrPort]
-	apart atomic.Pointer[string] // why, or nil
+	split atomic.Pointer[string] // why, or nil
 	began time.Time
-	free  atomic.Bool // Unready has nothing more to wait for
+	ready atomic.Bool // Unready has nothing more to wait for
 }
 
-// NewPeerWatch returns a watch that does nothing until Run.
-func NewPeerWatch(find FindPeers) *PeerWatch { return &PeerWatch{find: find, began: time.Now()} }
+// newPeerWatch returns a watch that does nothing until Run.
+func newPeerWatch(find peerFinder) *PeerWatch { return &PeerWatch{find: find, began: time.Now()} }
 
-// Unready says why a replica that starts should not pass its health check yet, or is empty. A deploy
+// unreadyReason says why a replica that starts should not pass its health check yet, or is empty. A deploy
 // would stop the old replicas, and their counts would be lost. A new pod's network policy or sidecar
 // often needs some seconds. members includes this replica.
-func (w *PeerWatch) Unready(members int) string {
+func (w *PeerWatch) unreadyReason(members int) string {
 	if members > 1 {
-		w.free.Store(true)
+		w.ready.Store(true)
 	}
-	if w.free.Load() || time.Since(w.began) >= holdFor {
+	if w.ready.Load() || time.Since(w.began) >= maxStartupHold {
 		return ""
 	}
 	return "starting: looking for the other replicas"
 }
 
-// Apart says why the replicas may count apart, with the fix, or is empty.
-func (w *PeerWatch) Apart() string {
-	if why := w.apart.Load(); why != nil {
+// splitReason says why the replicas may count apart, with the fix, or is empty.
+func (w *PeerWatch) splitReason() string {
+	if why := w.split.Load(); why != nil {
 		return "the replicas may count apart, and then each allows the whole limit: " + *why
 	}
 	return ""
 }
 
-// Lookup gives gossip the addresses that Run found last, whatever the name.
-func (w *PeerWatch) Lookup(context.Context, string) (ips []netip.Addr, err error) {
+// lookup gives gossip the addresses that Run found last, whatever the name.
+func (w *PeerWatch) lookup(context.Context, string) (ips []netip.Addr, err error) {
 	found := w.found.Load()
 	if found == nil || len(*found) == 0 {
 		return nil, errors.New("no pod is known yet")
@@ -111,9 +111,9 @@ func (w *PeerWatch) Lookup(context.Context, string) (ips []netip.Addr, err error
 	return ips, nil
 }
 
-// Look finds the replicas once. After a failure, the former ones stay known.
-func (w *PeerWatch) Look(ctx context.Context) ([]netip.AddrPort, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+// discover finds the replicas once. After a failure, the former ones stay known.
+func (w *PeerWatch) discover(ctx context.Context) ([]netip.AddrPort, error) {
+	ctx, cancel := context.WithTimeout(ctx, discoveryInterval)
 	defer cancel()
 	found, err := w.find(ctx)
 	if len(found) > 0 {
@@ -122,66 +122,66 @@ func (w *PeerWatch) Look(ctx context.Context) ([]netip.AddrPort, error) {
 	return found, err
 }
 
-// Run logs while the replicas count apart, until ctx ends.
-func (w *PeerWatch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharing) {
-	var since, said time.Time
-	var met []netip.AddrPort // at some time, and still found
+// run logs while the replicas count apart, until ctx ends.
+func (w *PeerWatch) run(ctx context.Context, log *slog.Logger, view func() clusterView) {
+	var since, lastLogged time.Time
+	var connected []netip.AddrPort // at some time, and still found
 	for first := true; ; first = false {
-		found, err := w.Look(ctx)
-		_, lasting := errors.AsType[Lasting](err)
-		s := sharing()
+		found, err := w.discover(ctx)
+		_, permanent := errors.AsType[permanentError](err)
+		s := view()
 		// A replica that is not ready or terminates may still have counts to hand over.
-		if judge(found, err, s) == nil || lasting {
-			w.free.Store(true)
+		if diagnoseSplit(found, err, s) == nil || permanent {
+			w.ready.Store(true)
 		}
-		met = slices.DeleteFunc(slices.Clone(found), func(a netip.AddrPort) bool {
-			return !slices.Contains(s.Met, a) && !slices.Contains(met, a)
+		connected = slices.DeleteFunc(slices.Clone(found), func(a netip.AddrPort) bool {
+			return !slices.Contains(s.Connected, a) && !slices.Contains(connected, a)
 		})
-		found, wait := w.inService(ctx, found, s), patience
-		trouble := judge(found, err, s)
-		if lost := unmet(found, s); w.OutOfService != nil && len(lost) > 0 && len(without(lost, met)) == 0 {
-			wait = lostPatience
+		found, wait := w.inService(ctx, found, s), missingGrace
+		trouble := diagnoseSplit(found, err, s)
+		if lost := unconnected(found, s); w.outOfService != nil && len(lost) > 0 && len(without(lost, connected)) == 0 {
+			wait = lostGrace
 		}
 		switch now := time.Now(); {
 		case ctx.Err() != nil:
 			return
 		case trouble == nil:
-			if since, said = (time.Time{}), (time.Time{}); w.apart.Swap(nil) != nil {
+			if since, lastLogged = (time.Time{}), (time.Time{}); w.split.Swap(nil) != nil {
 				log.Warn("the replicas share their counts again")
 			}
-		case since.IsZero() && !(first && lasting):
+		case since.IsZero() && !(first && permanent):
 			since = now
-		case now.Sub(since) >= wait && now.Sub(said) >= sayEvery:
-			said = now
-			w.apart.Store(new(trouble.Error()))
+		case now.Sub(since) >= wait && now.Sub(lastLogged) >= logInterval:
+			lastLogged = now
+			w.split.Store(new(trouble.Error()))
 			log.Error("REPLICAS MAY COUNT APART, and then each allows the whole limit", "why", trouble)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(lookEvery):
+		case <-time.After(discoveryInterval):
 		}
 	}
 }
 
 // inService leaves out the replicas that are not met for a known reason.
-func (w *PeerWatch) inService(ctx context.Context, found []netip.AddrPort, s Sharing) []netip.AddrPort {
+func (w *PeerWatch) inService(ctx context.Context, found []netip.AddrPort, s clusterView) []netip.AddrPort {
 	var missing []netip.Addr
-	for _, a := range unmet(found, s) {
+	for _, a := range unconnected(found, s) {
 		missing = append(missing, a.Addr())
 	}
-	if w.OutOfService == nil || len(missing) == 0 {
+	if w.outOfService == nil || len(missing) == 0 {
 		return found
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+	ctx, cancel := context.WithTimeout(ctx, discoveryInterval)
 	defer cancel()
-	out := w.OutOfService(ctx, missing)
+	out := w.outOfService(ctx, missing)
 	return slices.DeleteFunc(slices.Clone(found), func(a netip.AddrPort) bool { return slices.Contains(out, a.Addr()) })
 }
 
-// unmet returns the other replicas that are not met at an address of this one's IP version.
-func unmet(found []netip.AddrPort, s Sharing) []netip.AddrPort {
-	return slices.DeleteFunc(without(found, s.Met), func(a netip.AddrPort) bool {
+// unconnected returns the other replicas that are not met at an address of this one's IP version.
+func unconnected(found []netip.AddrPort, s clusterView) []netip.AddrPort {
+	return slices.DeleteFunc(without(found, s.Connected), func(a netip.AddrPort) bool {
 		return a == s.Self || a.Addr().Is4() != s.Self.Addr().Is4()
 	})
 }
@@ -190,25 +190,25 @@ func without(all, some []netip.AddrPort) []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(all), func(a netip.AddrPort) bool { return slices.Contains(some, a) })
 }
 
-// Lookalike is the error of a [FindPeers] that has also seen a pod which seems to be a replica, but belongs
+// lookalikeError is the error of a [peerFinder] that has also seen a pod which seems to be a replica, but belongs
 // to another workload. Only the operator knows whether the two should have one count.
-type Lookalike struct {
+type lookalikeError struct {
 	Workload string
 	At       netip.AddrPort
 }
 
-func (l Lookalike) Error() string {
+func (l lookalikeError) Error() string {
 	return fmt.Sprintf("the pod at %v belongs to %q, which has the same name label and images as this replica's workload, and is not joined; "+
 		"fix: for one count, set SUBAK_PEERS in both to a headless Service that selects both; for two services, give each its own SUBAK_CLUSTER_NAME", l.At.Addr(), l.Workload)
 }
 
-// Lasting is a failure of a [FindPeers] that waiting will not end.
-type Lasting struct{ Err error }
+// permanentError is a failure of a [peerFinder] that waiting will not end.
+type permanentError struct{ Err error }
 
-func (l Lasting) Error() string { return l.Err.Error() }
+func (l permanentError) Error() string { return l.Err.Error() }
 
-// judge returns why replicas may count apart, or nil.
-func judge(found []netip.AddrPort, err error, s Sharing) error {
+// diagnoseSplit returns why replicas may count apart, or nil.
+func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 	all, missing := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
 	v4 := s.Self.Addr().Is4()
 	if len(found) > 0 && !slices.ContainsFunc(found, func(a netip.AddrPort) bool { return a.Addr().Is4() == v4 }) {
@@ -219,22 +219,22 @@ func judge(found []netip.AddrPort, err error, s Sharing) error {
 		if a.Addr().Is4() != v4 || all[a] { // a dual-stack pod has two addresses
 			continue
 		}
-		if all[a] = true; !slices.Contains(s.Met, a) {
+		if all[a] = true; !slices.Contains(s.Connected, a) {
 			missing = append(missing, a)
 		}
 	}
-	other, alike := errors.AsType[Lookalike](err)
+	other, alike := errors.AsType[lookalikeError](err)
 	switch {
-	case alike && !slices.Contains(s.Met, other.At):
+	case alike && !slices.Contains(s.Connected, other.At):
 		return other
-	case err != nil && len(s.Met) == 0:
+	case err != nil && len(s.Connected) == 0:
 		return fmt.Errorf("this replica cannot look for others: %w", err)
-	case len(all) > 1+len(s.Met): // numbers, because a load balancer's address is no replica's
+	case len(all) > 1+len(s.Connected): // numbers, because a load balancer's address is no replica's
 		return fmt.Errorf("%d of %d replicas are met, and not %v; fix: if those have stopped or their machine is lost, remove them; "+
 			"otherwise allow TCP and UDP between them on that port, past any sidecar; "+
-			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Met), len(all), missing[:min(len(missing), namesMost)])
-	case s.Live < 1+len(s.Met):
-		return fmt.Errorf("only %d of %d replicas answer by UDP; fix: allow UDP between them on port %d", s.Live, 1+len(s.Met), s.Self.Port())
+			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Connected), len(all), missing[:min(len(missing), maxLoggedAddrs)])
+	case s.Live < 1+len(s.Connected):
+		return fmt.Errorf("only %d of %d replicas answer by UDP; fix: allow UDP between them on port %d", s.Live, 1+len(s.Connected), s.Self.Port())
 	}
 	return nil
 }
@@ -243,7 +243,7 @@ func judge(found []netip.AddrPort, err error, s Sharing) error {
 func (w *PeerWatch) Collector() prometheus.Collector {
 	return &status.Collector[PeerWatch]{Read: func() *PeerWatch { return w }, Families: []status.Family[PeerWatch]{
 		status.NewFamily("replicas_apart", "1 while this replica cannot look for the others, or does not reach them all. Each may then allow the whole limit.", func(w *PeerWatch, add status.Add) {
-			if w.Apart() != "" {
+			if w.splitReason() != "" {
 				add(1)
 			} else {
 				add(0)

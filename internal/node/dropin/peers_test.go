@@ -20,14 +20,14 @@ func at(hosts ...string) (addrs []netip.AddrPort) {
 	return addrs
 }
 
-func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
+func TestASplitIsReportedUnlessAllDiscoveredReplicasRespond(t *testing.T) {
 	const me, b, c = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 	for _, row := range []struct {
-		name       string
-		found, met []netip.AddrPort
-		err        error
-		live       int
-		want       string
+		name             string
+		found, connected []netip.AddrPort
+		err              error
+		live             int
+		want             string
 	}{
 		{"the only one", at(me), nil, nil, 1, "<nil>"},
 		{"all met", at(me, b, c, b), at(b, c), nil, 3, "<nil>"},
@@ -38,11 +38,11 @@ func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
 		{"DNS fails after they met", nil, at(b), errors.New("timeout"), 2, "<nil>"},
 		{"DNS fails", nil, nil, errors.New("timeout"), 1, "cannot look for others: timeout"},
 		{"one is cut off", at(b, c), at(b), nil, 2, "2 of 3 replicas are met, and not [10.0.0.3:7946]"},
-		{"another workload looks alike", at(me, b), at(b), Lookalike{"green", at(c)[0]}, 2, `10.0.0.3 belongs to "green"`},
-		{"and has joined", at(me), at(c), Lookalike{"green", at(c)[0]}, 2, "<nil>"},
+		{"another workload looks alike", at(me, b), at(b), lookalikeError{"green", at(c)[0]}, 2, `10.0.0.3 belongs to "green"`},
+		{"and has joined", at(me), at(c), lookalikeError{"green", at(c)[0]}, 2, "<nil>"},
 		{"only TCP passes", at(me, b), at(b), nil, 1, "only 1 of 2 replicas answer by UDP"},
 	} {
-		if got := fmt.Sprint(judge(row.found, row.err, Sharing{at(me)[0], row.met, row.live})); !strings.Contains(got, row.want) {
+		if got := fmt.Sprint(diagnoseSplit(row.found, row.err, clusterView{at(me)[0], row.connected, row.live})); !strings.Contains(got, row.want) {
 			t.Errorf("%s: got %s, want %s", row.name, got, row.want)
 		}
 	}
@@ -61,16 +61,16 @@ func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T)
 		{"another is not met", at("10.0.0.1", "10.0.0.2"), nil, 1, true},
 		{"another is met after the look", at("10.0.0.1", "10.0.0.2"), nil, 2, false},
 		{"the look fails", nil, errors.New("timeout"), 1, true},
-		{"it has no way to look", nil, Lasting{errors.New("no token")}, 1, false},
+		{"it has no way to look", nil, permanentError{errors.New("no token")}, 1, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
-			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing { return Sharing{Self: self[0], Live: 1} })
-			time.Sleep(holdFor - time.Second)
-			if now, alone := w.Unready(row.members), w.Unready(1); (now != "") != row.waits || alone != now {
+			w := newPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
+			go w.run(t.Context(), slog.New(slog.DiscardHandler), func() clusterView { return clusterView{Self: self[0], Live: 1} })
+			time.Sleep(maxStartupHold - time.Second)
+			if now, alone := w.unreadyReason(row.members), w.unreadyReason(1); (now != "") != row.waits || alone != now {
 				t.Errorf("%s: got %q, and %q once it is alone", row.name, now, alone)
 			}
-			if time.Sleep(time.Second); w.Unready(1) != "" {
+			if time.Sleep(time.Second); w.unreadyReason(1) != "" {
 				t.Errorf("%s: it waits for too long", row.name)
 			}
 		})
@@ -81,33 +81,33 @@ type lines struct{ atomic.Int64 }
 
 func (l *lines) Write(line []byte) (int, error) { l.Add(1); return len(line), nil }
 
-func TestTroubleIsToldEveryMinuteOnceItLasts(t *testing.T) {
+func TestAPersistentSplitIsLoggedEveryMinute(t *testing.T) {
 	for _, row := range []struct {
 		err    error
 		atOnce int64
-	}{{errors.New("no such host"), 0}, {Lasting{errors.New("no token")}, 1}} {
+	}{{errors.New("no such host"), 0}, {permanentError{errors.New("no token")}, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			var mended atomic.Bool
 			var log lines
-			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) {
+			w := newPeerWatch(func(context.Context) ([]netip.AddrPort, error) {
 				if mended.Load() {
 					return nil, nil
 				}
 				return nil, row.err
 			})
-			go w.Run(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), func() Sharing { return Sharing{Live: 1} })
+			go w.run(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), func() clusterView { return clusterView{Live: 1} })
 			after := func(d time.Duration, apart bool, lines int64) {
 				t.Helper()
 				time.Sleep(d)
-				if strings.HasSuffix(w.Apart(), row.err.Error()) != apart || log.Load() != lines {
-					t.Errorf("%v: apart %q after %d lines, want %v after %d", row.err, w.Apart(), log.Load(), apart, lines)
+				if strings.HasSuffix(w.splitReason(), row.err.Error()) != apart || log.Load() != lines {
+					t.Errorf("%v: apart %q after %d lines, want %v after %d", row.err, w.splitReason(), log.Load(), apart, lines)
 				}
 			}
 			after(11*time.Second, row.atOnce == 1, row.atOnce)
 			after(10*time.Second, true, 1)
 			after(time.Minute, true, 2)
 			mended.Store(true)
-			after(lookEvery, false, 3)
+			after(discoveryInterval, false, 3)
 		})
 	}
 }
@@ -120,29 +120,29 @@ func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
 	}{
 		{"it was terminating before this one started", 0, 0, never},
 		{"its machine is lost", time.Minute, time.Minute + 55*time.Second, never},
-		{"it is ready, and was never met", 0, never, patience},
-		{"it is ready, and cut off", time.Minute, never, time.Minute + lostPatience},
+		{"it is ready, and was never met", 0, never, missingGrace},
+		{"it is ready, and cut off", time.Minute, never, time.Minute + lostGrace},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			both, began := at("10.0.0.1", "10.0.0.2"), time.Now()
-			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return both, nil })
-			w.OutOfService = func(_ context.Context, addrs []netip.Addr) []netip.Addr {
+			w := newPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return both, nil })
+			w.outOfService = func(_ context.Context, addrs []netip.Addr) []netip.Addr {
 				if time.Since(began) < row.out {
 					return nil
 				}
 				return addrs
 			}
-			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing {
+			go w.run(t.Context(), slog.New(slog.DiscardHandler), func() clusterView {
 				if time.Since(began) < row.lost {
-					return Sharing{both[0], both[1:], 2}
+					return clusterView{both[0], both[1:], 2}
 				}
-				return Sharing{Self: both[0], Live: 1}
+				return clusterView{Self: both[0], Live: 1}
 			})
-			for synctest.Wait(); w.Apart() == "" && time.Since(began) < never; synctest.Wait() {
-				time.Sleep(lookEvery)
+			for synctest.Wait(); w.splitReason() == "" && time.Since(began) < never; synctest.Wait() {
+				time.Sleep(discoveryInterval)
 			}
 			if got := time.Since(began); got != row.want {
-				t.Errorf("%s: after %v the alarm is %q, want it after %v", row.name, got, w.Apart(), row.want)
+				t.Errorf("%s: after %v the alarm is %q, want it after %v", row.name, got, w.splitReason(), row.want)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/stats"
 )
 
-const index = `/metrics: metrics for Prometheus
+const indexPage = `/metrics: metrics for Prometheus
 /rlconfig: the limits in force
 /stats: counters of each limit
 `
@@ -39,7 +39,7 @@ type port struct {
 	server   http.Server
 }
 
-func (p *ports) open(s *Settings) (err error) {
+func (p *ports) open(s *envSettings) (err error) {
 	if p.debug.listener, err = net.Listen("tcp", s.Debug); err != nil {
 		return listenError("DEBUG_HOST or DEBUG_PORT", err)
 	}
@@ -68,26 +68,26 @@ func listenError(variable string, err error) error {
 	return config.ListenError(variable, err)
 }
 
-func (p *ports) serve(running *sync.WaitGroup, door *ratelimit.Service, node prometheus.Gatherer, apart prometheus.Collector) {
+func (p *ports) serve(running *sync.WaitGroup, service *ratelimit.Service, node prometheus.Gatherer, apart prometheus.Collector) {
 	own := prometheus.NewRegistry()
-	own.MustRegister(apart, door.Stats().Collector(p.mapper))
-	metrics := promhttp.HandlerFor(prometheus.Gatherers{own, withoutDoors(node)}, promhttp.HandlerOpts{MaxRequestsInFlight: 4, ErrorHandling: promhttp.ContinueOnError})
+	own.MustRegister(apart, service.Stats().Collector(p.mapper))
+	metrics := promhttp.HandlerFor(prometheus.Gatherers{own, withoutServiceMetrics(node)}, promhttp.HandlerOpts{MaxRequestsInFlight: 4, ErrorHandling: promhttp.ContinueOnError})
 	p.scrape.serve(running, map[string]http.Handler{p.path: metrics})
 	p.debug.serve(running, map[string]http.Handler{
-		"/": text(func() string { return index }), "/metrics": metrics, "/stats": door.Stats(),
-		"/rlconfig": text(func() string { return door.Tree().String() }),
+		"/": textHandler(func() string { return indexPage }), "/metrics": metrics, "/stats": service.Stats(),
+		"/rlconfig": textHandler(func() string { return service.Tree().String() }),
 	})
 }
 
-// withoutDoors leaves out the node's copy of the service's metrics, which a dashboard would add to ours.
-func withoutDoors(node prometheus.Gatherer) prometheus.GathererFunc {
+// withoutServiceMetrics leaves out the node's copy of the service's metrics, which a dashboard would add to ours.
+func withoutServiceMetrics(node prometheus.Gatherer) prometheus.GathererFunc {
 	return func() ([]*dto.MetricFamily, error) {
 		all, err := node.Gather()
 		return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool { return strings.HasPrefix(f.GetName(), "ratelimit_") }), err
 	}
 }
 
-func text(body func() string) http.Handler {
+func textHandler(body func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_, _ = io.WriteString(w, body()) // the client has gone

@@ -8,14 +8,14 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-func TestAReplicaBehindARelayIsMet(t *testing.T) {
-	s := sharing("192.0.2.1:7946", []gossip.Member{
+func TestAReplicaBehindARelayCountsAsConnected(t *testing.T) {
+	s := newClusterView("192.0.2.1:7946", []gossip.Member{
 		{Addr: "192.0.2.2:7946", State: gossip.Alive},
 		{Addr: "192.0.2.3:7946", State: gossip.Suspect, Relay: "second"},
 		{Addr: "192.0.2.4:7946", State: gossip.Suspect},
 		{Addr: "192.0.2.5:7946", State: gossip.Alive, Refused: "another cluster"},
 	}, &api.KeyCounter{Live: 3})
-	if got := fmt.Sprint(s.Met, s.Live); got != "[192.0.2.2:7946 192.0.2.3:7946] 3" {
+	if got := fmt.Sprint(s.Connected, s.Live); got != "[192.0.2.2:7946 192.0.2.3:7946] 3" {
 		t.Errorf("the met and live replicas are %s", got)
 	}
 }

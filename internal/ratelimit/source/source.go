@@ -38,13 +38,13 @@ const (
 	entriesMax = 10_000
 	bytesMax   = 32 << 20
 
-	// lookEvery is the time between two looks. A change is taken at the second look that finds it.
-	lookEvery = 500 * time.Millisecond
+	// pollInterval is the time between two looks. A change is taken at the second look that finds it.
+	pollInterval = 500 * time.Millisecond
 	// readsMax is how often Load reads a directory that changes under it.
 	readsMax = 5
 )
 
-var errUnsteady = errors.New("the files keep changing while they are read")
+var errUnstable = errors.New("the files keep changing while they are read")
 
 // LoadDir reads the files as they are at one moment. A directory without files gives a tree
 // without domains. The error has one line for each fault.
@@ -57,7 +57,7 @@ func LoadDir(c Dir) (*tree.Tree, error) {
 func LoadAllDirs(c Dir, paths []string) (*tree.Tree, error) {
 	var all []tree.Source
 	for _, c.Path = range paths {
-		sources, _, err := c.readSteady()
+		sources, _, err := c.readStable()
 		if err != nil {
 			return nil, err
 		}
@@ -71,7 +71,7 @@ func LoadAllDirs(c Dir, paths []string) (*tree.Tree, error) {
 func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
 	t, files, err := load(c)
 	update(t, err)
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -80,7 +80,7 @@ func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
 		case <-tick.C:
 		}
 		// Some errors pass without a change of the files.
-		if files.Changed() || errors.Is(err, errUnsteady) || fdlimit.IsShortage(err) {
+		if files.Changed() || errors.Is(err, errUnstable) || fdlimit.IsShortage(err) {
 			t, files, err = load(c)
 			update(t, err)
 		}
@@ -88,7 +88,7 @@ func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
 }
 
 func load(c Dir) (*tree.Tree, *filewatch.Set, error) {
-	sources, files, err := c.readSteady()
+	sources, files, err := c.readStable()
 	if err != nil {
 		return nil, files, err
 	}
@@ -96,16 +96,16 @@ func load(c Dir) (*tree.Tree, *filewatch.Set, error) {
 	return t, files, err
 }
 
-// readSteady also returns a set that knows the content which it read. A swap in the middle
+// readStable also returns a set that knows the content which it read. A swap in the middle
 // of reading would mix two versions or lose a file, so it reads again after one.
-func (c Dir) readSteady() ([]tree.Source, *filewatch.Set, error) {
+func (c Dir) readStable() ([]tree.Source, *filewatch.Set, error) {
 	files := filewatch.Listed(c.list)
 	for range readsMax {
 		if sources, err := c.read(); !files.Mark() {
 			return sources, files, err
 		}
 	}
-	return nil, files, fmt.Errorf("%s: %w", c.Path, errUnsteady)
+	return nil, files, fmt.Errorf("%s: %w", c.Path, errUnstable)
 }
 
 func (c Dir) read() ([]tree.Source, error) {
@@ -161,7 +161,7 @@ func (c Dir) list() ([]string, error) {
 	if c.Beside && (err == nil || missing) {
 		// A parent that may not be listed has never kept the directory itself from being read.
 		parent := filepath.Dir(c.Path)
-		if failed := l.add(parent, filepath.Base(c.Path)+"."); failed != nil && !unlisted(failed, parent) {
+		if failed := l.add(parent, filepath.Base(c.Path)+"."); failed != nil && !isUnlistable(failed, parent) {
 			return nil, failed
 		}
 	}
@@ -175,8 +175,8 @@ func (c Dir) list() ([]string, error) {
 		"by default, or a door's ratelimit.dir; a config.yaml in its place counts only with RUNTIME_WATCH_ROOT=true", err)
 }
 
-// unlisted reports whether err says that dir itself is missing or closed to us.
-func unlisted(err error, dir string) bool {
+// isUnlistable reports whether err says that dir itself is missing or closed to us.
+func isUnlistable(err error, dir string) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	return ok && failed.Path == dir && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission))
 }

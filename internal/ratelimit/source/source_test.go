@@ -104,7 +104,7 @@ func TestFilesBesideTheDirectoryCountIfTheyHaveItsNameAndADot(t *testing.T) {
 	}
 }
 
-func TestTheFaultsOfAllFilesAreReported(t *testing.T) {
+func TestTheErrorsOfAllFilesAreReported(t *testing.T) {
 	dir := t.TempDir()
 	for name, domain := range map[string]string{"a": "same", "b": "x\nlimit: 1", "c": "same"} {
 		write(t, filepath.Join(dir, name), domain)
@@ -134,7 +134,7 @@ func TestEachChangeIsReportedOnce(t *testing.T) {
 		go FollowDir(ctx, Dir{Path: base + "/current/config"}, func(t *tree.Tree, err error) { updates <- outcome(t, err) })
 		expect := func(step, want string) {
 			t.Helper()
-			time.Sleep(10*lookEvery + time.Millisecond)
+			time.Sleep(10*pollInterval + time.Millisecond)
 			var got []string
 			for len(updates) > 0 {
 				got = append(got, <-updates)

@@ -48,14 +48,14 @@ func FollowXDS(ctx context.Context, cfg XDS, apply func(*tree.Tree, error)) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("server", cfg.Address, "node_id", cfg.Node)
 	f := follower{XDS: cfg, apply: apply}
 	for wait := cfg.RetryMin; ; wait = min(2*wait, cfg.RetryMax) {
-		answered, err := f.stream(ctx)
+		received, err := f.stream(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if answered {
+		if received {
 			wait = cfg.RetryMin
 		}
-		f.complain(err)
+		f.logOutage(err)
 		pause(ctx, wait-rand.N(wait/2+1))
 	}
 }
@@ -64,14 +64,14 @@ type follower struct {
 	XDS
 	apply func(*tree.Tree, error)
 
-	judged  [sha256.Size]byte // the last snapshot; zero before the first
-	verdict error             // on that snapshot
+	lastDigest [sha256.Size]byte // the last snapshot; zero before the first
+	lastErr    error             // on that snapshot
 
-	complained time.Time // zero while the stream works
+	lastWarned time.Time // zero while the stream works
 }
 
 // stream serves one connection until it fails, and reports whether the server sent anything.
-func (f *follower) stream(ctx context.Context) (answered bool, err error) {
+func (f *follower) stream(ctx context.Context) (received bool, err error) {
 	conn, err := f.connect()
 	if err != nil {
 		return false, err
@@ -85,23 +85,23 @@ func (f *follower) stream(ctx context.Context) (answered bool, err error) {
 		return false, err
 	}
 	f.Log.Info("connected to the xDS server")
-	ask := request{node: f.Node, metadata: f.Metadata}
-	if f.judged != [sha256.Size]byte{} {
-		ask.version = staleVersion
+	req := request{node: f.Node, metadata: f.Metadata}
+	if f.lastDigest != [sha256.Size]byte{} {
+		req.version = staleVersion
 	}
 	for {
-		_ = s.SendMsg(&ask) // a failure ends the stream, and RecvMsg has its cause
+		_ = s.SendMsg(&req) // a failure ends the stream, and RecvMsg has its cause
 		var r response
 		if err := s.RecvMsg(&r); err != nil {
-			return answered, err
+			return received, err
 		}
-		answered, f.complained = true, time.Time{}
-		news := f.judge(&r)
-		ask.nonce, ask.refusal = r.nonce, f.verdict
+		received, f.lastWarned = true, time.Time{}
+		changed := f.applyIfNew(&r)
+		req.nonce, req.rejection = r.nonce, f.lastErr
 		switch {
-		case f.verdict == nil:
-			ask.version = r.version
-		case !news:
+		case f.lastErr == nil:
+			req.version = r.version
+		case !changed:
 			// Servers answer a refusal with the same snapshot at once.
 			pause(ctx, min(f.RetryMin, time.Second))
 		}
@@ -126,10 +126,10 @@ func (f *follower) connect() (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+authority, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial))
 }
 
-// judge applies a snapshot, unless it is the last one again.
-func (f *follower) judge(r *response) (news bool) {
+// applyIfNew applies a snapshot, unless it is the last one again.
+func (f *follower) applyIfNew(r *response) (changed bool) {
 	sum := r.sum()
-	if sum == f.judged {
+	if sum == f.lastDigest {
 		return false
 	}
 	var t *tree.Tree
@@ -137,19 +137,19 @@ func (f *follower) judge(r *response) (news bool) {
 	if err == nil {
 		t, err = tree.New(files, f.Merge)
 	}
-	f.judged, f.verdict = sum, err
+	f.lastDigest, f.lastErr = sum, err
 	f.apply(t, err)
 	return true
 }
 
-// complain logs an outage when it begins, and then once a minute.
-func (f *follower) complain(err error) {
-	if time.Since(f.complained) < time.Minute {
+// logOutage logs an outage when it begins, and then once a minute.
+func (f *follower) logOutage(err error) {
+	if time.Since(f.lastWarned) < time.Minute {
 		return
 	}
-	f.complained = time.Now()
+	f.lastWarned = time.Now()
 	if status.Code(err) == codes.ResourceExhausted {
-		f.judged = [sha256.Size]byte{1} // whatever comes next is news
+		f.lastDigest = [sha256.Size]byte{1} // whatever comes next is news
 		f.apply(nil, fmt.Errorf("xDS server %s: %s", f.Address, status.Convert(err).Message()))
 		return
 	}

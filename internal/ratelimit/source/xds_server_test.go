@@ -91,8 +91,8 @@ type verdict struct {
 	err  error
 }
 
-// plane is go-control-plane's server, set up as Envoy Gateway does, and a client's settings for it.
-type plane struct {
+// controlPlane is go-control-plane's server, set up as Envoy Gateway does, and a client's settings for it.
+type controlPlane struct {
 	t   *testing.T
 	cfg XDS
 
@@ -105,11 +105,11 @@ type plane struct {
 	logs     events[string]
 }
 
-func newPlane(t *testing.T) *plane {
+func newControlPlane(t *testing.T) *controlPlane {
 	// A socket file, unlike a port, cannot be taken by another test during a restart.
 	dir := mustValue(os.MkdirTemp("", "xds"))
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	p := &plane{t: t}
+	p := &controlPlane{t: t}
 	p.cfg = XDS{
 		Address: "unix://" + filepath.Join(dir, "s"), Node: "limiter", TLS: true, ServerName: "plane",
 		CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key"), CAFile: filepath.Join(dir, "ca.crt"),
@@ -118,10 +118,13 @@ func newPlane(t *testing.T) *plane {
 	return p
 }
 
-func (p *plane) Write(line []byte) (int, error) { p.logs.add(string(line)); return len(line), nil }
+func (p *controlPlane) Write(line []byte) (int, error) {
+	p.logs.add(string(line))
+	return len(line), nil
+}
 
 // trust gives the client a certificate from one authority, and makes it trust another.
-func (p *plane) trust(issuer, trusted *tls.Certificate) {
+func (p *controlPlane) trust(issuer, trusted *tls.Certificate) {
 	client := issue("limiter", issuer)
 	for name, block := range map[string]*pem.Block{
 		p.cfg.CertFile: {Type: "CERTIFICATE", Bytes: client.Leaf.Raw},
@@ -135,7 +138,7 @@ func (p *plane) trust(issuer, trusted *tls.Certificate) {
 }
 
 // serve starts a server with an empty cache. Without an authority it speaks plain text.
-func (p *plane) serve(ca *tls.Certificate) {
+func (p *controlPlane) serve(ca *tls.Certificate) {
 	var options []grpc.ServerOption
 	if ca != nil {
 		pool := x509.NewCertPool()
@@ -168,7 +171,7 @@ func (p *plane) serve(ca *tls.Certificate) {
 }
 
 // set publishes a snapshot. Like Envoy Gateway it leaves the type out if there are no resources.
-func (p *plane) set(version string, resources ...types.Resource) {
+func (p *controlPlane) set(version string, resources ...types.Resource) {
 	all := map[resource.Type][]types.Resource{}
 	if len(resources) > 0 {
 		all[resource.RateLimitConfigType] = resources
@@ -178,7 +181,7 @@ func (p *plane) set(version string, resources ...types.Resource) {
 	}
 }
 
-func (p *plane) follow() {
+func (p *controlPlane) follow() {
 	var following sync.WaitGroup
 	cfg := p.cfg
 	following.Go(func() {
@@ -188,8 +191,8 @@ func (p *plane) follow() {
 }
 
 // started returns a plane that a client with a valid certificate follows.
-func started(t *testing.T, change func(*XDS)) (*plane, *tls.Certificate) {
-	p, ca := newPlane(t), issue("authority", nil)
+func started(t *testing.T, change func(*XDS)) (*controlPlane, *tls.Certificate) {
+	p, ca := newControlPlane(t), issue("authority", nil)
 	change(&p.cfg)
 	p.trust(ca, ca)
 	p.serve(ca)

@@ -28,7 +28,7 @@ func domain(name string, keys ...string) *conf.RateLimitConfig {
 func asIs(*XDS) {}
 
 // wantDomains checks the next call of apply.
-func (p *plane) wantDomains(want ...string) *tree.Tree {
+func (p *controlPlane) wantDomains(want ...string) *tree.Tree {
 	p.t.Helper()
 	got := p.verdicts.await(p.t, nil)
 	if got.err != nil || got.tree == nil || !slices.Equal(got.tree.Domains(), want) {
@@ -37,7 +37,7 @@ func (p *plane) wantDomains(want ...string) *tree.Tree {
 	return got.tree
 }
 
-func (p *plane) awaitAck(version string) {
+func (p *controlPlane) awaitAck(version string) {
 	p.t.Helper()
 	p.requests.await(p.t, func(r *discovery.DiscoveryRequest) bool { return r.VersionInfo == version && r.ErrorDetail == nil })
 }
@@ -108,19 +108,19 @@ func TestARestartedServerIsFollowedWithRenewedCertificates(t *testing.T) {
 	p.wantDomains()
 }
 
-func TestNothingIsTakenWithoutTrustOnBothSides(t *testing.T) {
+func TestNoSnapshotIsAppliedWithoutMutualTrust(t *testing.T) {
 	ca, other := issue("authority", nil), issue("other", nil)
 	for name, c := range map[string]struct {
-		spoil func(*plane)
+		spoil func(*controlPlane)
 		want  string
 	}{
-		"an unknown server": {func(p *plane) { p.trust(ca, other) }, "unknown authority"},
-		"another name":      {func(p *plane) { p.cfg.ServerName = "elsewhere" }, "not elsewhere"},
-		"an unknown client": {func(p *plane) { p.trust(other, ca) }, ""}, // the server hangs up, in one of several ways
-		"a missing key":     {func(p *plane) { p.cfg.KeyFile += ".gone" }, "tls.key.gone"},
+		"an unknown server": {func(p *controlPlane) { p.trust(ca, other) }, "unknown authority"},
+		"another name":      {func(p *controlPlane) { p.cfg.ServerName = "elsewhere" }, "not elsewhere"},
+		"an unknown client": {func(p *controlPlane) { p.trust(other, ca) }, ""}, // the server hangs up, in one of several ways
+		"a missing key":     {func(p *controlPlane) { p.cfg.KeyFile += ".gone" }, "tls.key.gone"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlane(t)
+			p := newControlPlane(t)
 			p.trust(ca, ca)
 			p.serve(ca)
 			p.set("1", domain("a"))
@@ -138,7 +138,7 @@ func TestLargeSnapshotsPassUpToTheBound(t *testing.T) {
 	for i := range 5000 {
 		large.Descriptors = append(large.Descriptors, &conf.RateLimitDescriptor{Key: fmt.Sprintf("%01000d", i)})
 	}
-	p := newPlane(t)
+	p := newControlPlane(t)
 	p.cfg.TLS = false
 	p.serve(nil)
 	p.set("1", large)
@@ -201,7 +201,7 @@ func TestEveryFieldOfTheMessagesIsRead(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeReadIsRefusedByName(t *testing.T) {
+func TestAnUnreadableResourceIsRejectedByName(t *testing.T) {
 	deep, odd := domain("a", "k"), domain("a", "k")
 	for range tree.MaxDepth {
 		deep.Descriptors = []*conf.RateLimitDescriptor{{Key: "k", Descriptors: deep.Descriptors}}

@@ -40,7 +40,7 @@ type request struct {
 	node           string
 	metadata       map[string]string
 	version, nonce string
-	refusal        error
+	rejection      error
 }
 
 func (r *request) encode() ([]byte, error) {
@@ -55,9 +55,9 @@ func (r *request) encode() ([]byte, error) {
 	b := put(nil, 1, r.version)
 	b = put(b, 2, put(put(put(nil, 1, r.node), 3, metadata), 6, "subak"))
 	b = put(put(b, 4, typeURL), 5, r.nonce)
-	if r.refusal != nil {
+	if r.rejection != nil {
 		code := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), uint64(codes.InvalidArgument))
-		b = put(b, 6, put(code, 2, strings.ToValidUTF8(r.refusal.Error(), "?")))
+		b = put(b, 6, put(code, 2, strings.ToValidUTF8(r.rejection.Error(), "?")))
 	}
 	return b, nil
 }

@@ -14,20 +14,20 @@ func (s *Stats) Collector(m *Mapper) prometheus.Collector {
 	if m == nil {
 		m = defaultMapper(false)
 	}
-	return &collector{stats: s, mapper: m, places: map[*atomic.Uint64]place{}, series: map[string]*prometheus.Desc{}}
+	return &collector{stats: s, mapper: m, destinations: map[*atomic.Uint64]destination{}, series: map[string]*prometheus.Desc{}}
 }
 
 type collector struct {
 	stats  *Stats
 	mapper *Mapper
 
-	mu     sync.Mutex
-	places map[*atomic.Uint64]place    // each name is mapped once; guarded by mu
-	series map[string]*prometheus.Desc // by name and labels; guarded by mu
+	mu           sync.Mutex
+	destinations map[*atomic.Uint64]destination // each name is mapped once; guarded by mu
+	series       map[string]*prometheus.Desc    // by name and labels; guarded by mu
 }
 
-// place is the series that a counter adds to, or nil if it is dropped.
-type place struct {
+// destination is the series that a counter adds to, or nil if it is dropped.
+type destination struct {
 	series *prometheus.Desc
 	scale  float64
 }
@@ -51,7 +51,7 @@ func (c *collector) sums(taken string) map[*prometheus.Desc]float64 {
 	defer c.mu.Unlock()
 	sums := make(map[*prometheus.Desc]float64, len(c.series))
 	c.stats.each(func(n counter) {
-		p, known := c.places[n.value]
+		p, known := c.destinations[n.value]
 		if !known {
 			if t, kept := c.mapper.find(n.name(), "counter"); kept && t.name != taken {
 				desc := prometheus.NewDesc(t.name, help, nil, t.labels)
@@ -59,9 +59,9 @@ func (c *collector) sums(taken string) map[*prometheus.Desc]float64 {
 				if c.series[id] == nil {
 					c.series[id] = desc
 				}
-				p = place{c.series[id], t.scale}
+				p = destination{c.series[id], t.scale}
 			}
-			c.places[n.value] = p
+			c.destinations[n.value] = p
 		}
 		if p.series != nil {
 			sums[p.series] += float64(n.value.Load()) * p.scale

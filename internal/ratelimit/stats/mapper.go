@@ -97,7 +97,7 @@ func (m *mapping) complete(defaults mapping) (err error) {
 		return errors.New("want both match and name")
 	}
 	for label := range m.Labels {
-		if label == "" || label != plain(label) || label == "le" || strings.HasPrefix(label, "__") {
+		if label == "" || label != sanitizeName(label) || label == "le" || strings.HasPrefix(label, "__") {
 			return fmt.Errorf("%q cannot name a label", label)
 		}
 	}
@@ -146,7 +146,7 @@ func (m *Mapper) find(name string, kinds ...string) (target, bool) {
 			continue
 		}
 		expand := func(template string) string { return string(rule.pattern.ExpandString(nil, template, name, groups)) }
-		t := target{name: plain(expand(rule.Name)), labels: prometheus.Labels{}, scale: 1, buckets: rule.Buckets}
+		t := target{name: sanitizeName(expand(rule.Name)), labels: prometheus.Labels{}, scale: 1, buckets: rule.Buckets}
 		if rule.Scale != nil {
 			t.scale = *rule.Scale
 		}
@@ -157,11 +157,11 @@ func (m *Mapper) find(name string, kinds ...string) (target, bool) {
 		}
 		return t, rule.Action != "drop" && t.name != ""
 	}
-	return target{name: plain(name), scale: 1, buckets: prometheus.DefBuckets}, true
+	return target{name: sanitizeName(name), scale: 1, buckets: prometheus.DefBuckets}, true
 }
 
-// plain makes a valid metric name. A run of dashes becomes one underscore.
-func plain(name string) string {
+// sanitizeName makes a valid metric name. A run of dashes becomes one underscore.
+func sanitizeName(name string) string {
 	var b strings.Builder
 	for i, r := range name {
 		digit := '0' <= r && r <= '9'

@@ -85,8 +85,8 @@ func (s *Stats) Detailed(key []byte) *Rule {
 		return r
 	}
 	domain, _, _ := bytes.Cut(key, []byte{'.'})
-	var room [128]byte
-	return s.Rule(append(append(room[:0], domain...), "."+overflow...))
+	var buf [128]byte
+	return s.Rule(append(append(buf[:0], domain...), "."+overflow...))
 }
 
 // DomainNotFound counts a descriptor of a domain that the configuration lacks.
@@ -98,8 +98,8 @@ func (s *Stats) DomainNotFound(domain string) {
 	n.Add(1)
 }
 
-// Called counts one gRPC call.
-func (s *Stats) Called(took time.Duration) {
+// RecordCall counts one gRPC call.
+func (s *Stats) RecordCall(took time.Duration) {
 	s.calls.Add(1)
 	s.took[min(max(took.Milliseconds(), 0), int64(len(s.took)-1))].Add(1)
 }
@@ -177,16 +177,16 @@ type row[T any] struct {
 }
 
 // get returns nil for a key that is too long, or new to a table that holds `most` keys.
-func (t *table[T]) get(key []byte, most int) *T {
+func (t *table[T]) get(key []byte, maxKeys int) *T {
 	t.mu.RLock()
-	value, full := t.byKey[string(key)], len(t.rows) >= most
+	value, full := t.byKey[string(key)], len(t.rows) >= maxKeys
 	t.mu.RUnlock()
 	if value != nil || full || len(key) > KeyMax {
 		return value
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if value = t.byKey[string(key)]; value != nil || len(t.rows) >= most {
+	if value = t.byKey[string(key)]; value != nil || len(t.rows) >= maxKeys {
 		return value
 	}
 	if t.byKey == nil {

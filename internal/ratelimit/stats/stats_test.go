@@ -48,7 +48,7 @@ func mapperFile(t *testing.T, text string) string {
 	return path
 }
 
-func TestPrometheusGetsTheNamesThatDashboardsAskFor(t *testing.T) {
+func TestPrometheusGetsTheNamesThatDashboardsUse(t *testing.T) {
 	s := New()
 	s.Rule([]byte("shop.path_/cart")).TotalHits.Add(7)
 	s.Rule([]byte("shop.plan_free.user.verb_GET")).OverLimit.Add(2)
@@ -58,8 +58,8 @@ func TestPrometheusGetsTheNamesThatDashboardsAskFor(t *testing.T) {
 	s.DomainNotFound("no--such")
 	s.ServiceError.Add(1)
 	s.ConfigLoadSuccess.Add(1)
-	s.Called(300 * time.Microsecond)
-	s.Called(20 * time.Millisecond)
+	s.RecordCall(300 * time.Microsecond)
+	s.RecordCall(20 * time.Millisecond)
 	c := s.Collector(nil)
 	wantLines(t, scrape(t, c),
 		`ratelimit_service_rate_limit_total_hits{domain="shop",key1="path_/cart"} 7`,
@@ -92,7 +92,7 @@ mappings:
 	s.Rule([]byte("shop.a")).TotalHits.Add(1)
 	s.Rule([]byte("shop.a.b")).TotalHits.Add(2)
 	s.ConfigLoadError.Add(1)
-	s.Called(20 * time.Millisecond)
+	s.RecordCall(20 * time.Millisecond)
 	got := scrape(t, s.Collector(m))
 	wantLines(t, got, `shop_hits{rule="a_x"} 1`, `deep{in="shop"} 2`, `took_bucket{le="5"} 0`, `took_bucket{le="50"} 1`)
 	if strings.Contains(got, "dropped") || strings.Contains(got, "total_requests") {
@@ -114,7 +114,7 @@ func TestABadMapperFileIsRefusedWithItsCause(t *testing.T) {
 	}
 }
 
-func TestAFloodOfValuesLosesNoHitAndTakesNoRoomFromRules(t *testing.T) {
+func TestAFloodOfValuesLosesNoHitAndDisplacesNoRule(t *testing.T) {
 	s := New()
 	s.Detailed([]byte("shop.user_" + strings.Repeat("x", KeyMax))).TotalHits.Add(1)
 	for i := range DetailedMax + 5 {
@@ -130,7 +130,7 @@ func TestAFloodOfValuesLosesNoHitAndTakesNoRoomFromRules(t *testing.T) {
 		t.Errorf("got %d counters, want %d", got, want)
 	}
 	known, past := []byte("shop.late"), []byte("shop.user_new")
-	if n := testing.AllocsPerRun(100, func() { s.Rule(known); s.Detailed(past); s.Called(0) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { s.Rule(known); s.Detailed(past); s.RecordCall(0) }); n != 0 {
 		t.Errorf("a call allocates %v times", n)
 	}
 }
@@ -156,10 +156,10 @@ func TestStatsdGetsEachHitOnceEvenAfterAnOutage(t *testing.T) {
 		}
 	}
 	for range 101 {
-		s.Called(2 * time.Millisecond)
+		s.RecordCall(2 * time.Millisecond)
 	}
 	p.report()
-	p.hangUp()
+	p.disconnect()
 	conn, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)

@@ -17,8 +17,8 @@ import (
 const (
 	// packetMax keeps a datagram within one Ethernet frame.
 	packetMax = 1400
-	// patience bounds a dial or a write, and so the wait at the end.
-	patience = 2 * time.Second
+	// ioTimeout bounds a dial or a write, and so the wait at the end.
+	ioTimeout = 2 * time.Second
 )
 
 // Statsd says where and how Push sends.
@@ -48,7 +48,7 @@ type Rewrite struct {
 // while the server could not be reached is sent later. An outage is logged once.
 func (s *Stats) Push(ctx context.Context, to Statsd, log *slog.Logger) {
 	p := newPusher(s, to)
-	defer p.hangUp()
+	defer p.disconnect()
 	tick := time.NewTicker(cmp.Or(max(to.Every, 0), 10*time.Second))
 	defer tick.Stop()
 	for failing := false; ctx.Err() == nil; {
@@ -92,7 +92,7 @@ func newPusher(s *Stats, to Statsd) *pusher {
 
 func (p *pusher) report() error {
 	if p.conn == nil {
-		conn, err := net.DialTimeout(p.to.Network, p.to.Address, patience)
+		conn, err := net.DialTimeout(p.to.Network, p.to.Address, ioTimeout)
 		if err != nil {
 			return err
 		}
@@ -100,15 +100,15 @@ func (p *pusher) report() error {
 	}
 	p.err = nil
 	p.stats.each(func(c counter) {
-		if n := p.gain(c.value); n > 0 {
-			name, tags := p.spell(c.name())
+		if n := p.takeDelta(c.value); n > 0 {
+			name, tags := p.format(c.name())
 			p.write(fmt.Appendf(nil, "%s:%d|c%s\n", name, n, tags))
 		}
 	})
-	name, tags := p.spell(timerName)
+	name, tags := p.format(timerName)
 	for millis := range p.stats.took {
 		// statsd wants a line for each call. A sample rate lets one line stand for a hundred.
-		n := p.gain(&p.stats.took[millis])
+		n := p.takeDelta(&p.stats.took[millis])
 		for range n / 100 {
 			p.write(fmt.Appendf(nil, "%s:%d|ms|@0.01%s\n", name, millis, tags))
 		}
@@ -118,13 +118,13 @@ func (p *pusher) report() error {
 	}
 	p.flush()
 	if p.err != nil {
-		p.hangUp()
+		p.disconnect()
 	}
 	return p.err
 }
 
-// gain takes what is unsent of a counter. After an error it leaves that for the next report.
-func (p *pusher) gain(value *atomic.Uint64) uint64 {
+// takeDelta takes what is unsent of a counter. After an error it leaves that for the next report.
+func (p *pusher) takeDelta(value *atomic.Uint64) uint64 {
 	now, before := value.Load(), p.sent[value]
 	if p.err != nil || now == before {
 		return 0
@@ -133,22 +133,22 @@ func (p *pusher) gain(value *atomic.Uint64) uint64 {
 	return now - before
 }
 
-// spell returns what comes before a line's value, and what ends the line.
-func (p *pusher) spell(name string) (head, tail string) {
+// format returns what comes before a line's value, and what ends the line.
+func (p *pusher) format(name string) (head, tail string) {
 	if !p.to.Dog {
 		for _, tag := range slices.Sorted(maps.Keys(p.to.Tags)) {
-			name += ".__" + tag + "=" + without(p.to.Tags[tag], ".:|")
+			name += ".__" + tag + "=" + replaceSeparators(p.to.Tags[tag], ".:|")
 		}
 		return name, ""
 	}
 	var tags []string
 	for tag, value := range p.to.Tags {
-		tags = append(tags, tag+":"+without(value, ".:|,"))
+		tags = append(tags, tag+":"+replaceSeparators(value, ".:|,"))
 	}
 	for _, r := range p.to.Rewrites {
 		if groups := r.Pattern.FindStringSubmatchIndex(name); groups != nil {
 			for tag, value := range r.Tags {
-				tags = append(tags, tag+":"+without(string(r.Pattern.ExpandString(nil, value, name, groups)), ","))
+				tags = append(tags, tag+":"+replaceSeparators(string(r.Pattern.ExpandString(nil, value, name, groups)), ","))
 			}
 			name = string(r.Pattern.ExpandString(nil, r.Name, name, groups))
 			break
@@ -161,8 +161,8 @@ func (p *pusher) spell(name string) (head, tail string) {
 	return name, "|#" + strings.Join(tags, ",")
 }
 
-// without replaces the separators in s with underscores.
-func without(s, separators string) string {
+// replaceSeparators replaces the separators in s with underscores.
+func replaceSeparators(s, separators string) string {
 	return strings.Map(func(r rune) rune {
 		if strings.ContainsRune(separators, r) {
 			return '_'
@@ -180,14 +180,14 @@ func (p *pusher) write(line []byte) {
 
 func (p *pusher) flush() {
 	if p.err == nil && len(p.packet) > 0 {
-		if p.err = p.conn.SetWriteDeadline(time.Now().Add(patience)); p.err == nil {
+		if p.err = p.conn.SetWriteDeadline(time.Now().Add(ioTimeout)); p.err == nil {
 			_, p.err = p.conn.Write(p.packet)
 		}
 	}
 	p.packet = p.packet[:0]
 }
 
-func (p *pusher) hangUp() {
+func (p *pusher) disconnect() {
 	if p.conn != nil {
 		p.conn.Close()
 		p.conn = nil

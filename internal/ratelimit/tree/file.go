@@ -32,7 +32,7 @@ type File struct {
 	Name, Domain string
 	Line         int
 	Descriptors  []Descriptor
-	Warnings     []Fault // about text that has no effect, and so is not in this data
+	Warnings     []Diagnostic // about text that has no effect, and so is not in this data
 }
 
 // Descriptor matches one entry of a request's descriptor. An empty Value matches
@@ -58,46 +58,46 @@ type RateLimit struct {
 	Replaces  []string
 }
 
-// Fault is one mistake, or one likely mistake.
-type Fault struct {
+// Diagnostic is one mistake, or one likely mistake.
+type Diagnostic struct {
 	File string
 	Line int
 	Text string // what is wrong, then "; fix: " and what to do
 }
 
-func (f Fault) Error() string { return place(f.File, f.Line) + ": " + f.Text }
+func (f Diagnostic) Error() string { return location(f.File, f.Line) + ": " + f.Text }
 
-func place(file string, line int) string {
+func location(file string, line int) string {
 	if line == 0 {
 		return file
 	}
 	return fmt.Sprintf("%s:%d", file, line)
 }
 
-// notesMax bounds a list of faults: a program that writes one mistake writes it everywhere.
-const notesMax = 20
+// maxDiagnostics bounds a list of faults: a program that writes one mistake writes it everywhere.
+const maxDiagnostics = 20
 
-// notes keeps the first faults, and one more that stands for all others.
-type notes struct{ faults []Fault }
+// diagnostics keeps the first faults, and one more that stands for all others.
+type diagnostics struct{ list []Diagnostic }
 
-func (n *notes) add(file string, line int, format string, args ...any) {
-	if len(n.faults) > notesMax {
+func (n *diagnostics) add(file string, line int, format string, args ...any) {
+	if len(n.list) > maxDiagnostics {
 		return
 	}
 	// An alias repeats the faults of its anchor.
-	f := Fault{file, line, fmt.Sprintf(format, args...)}
-	if slices.Contains(n.faults, f) {
+	f := Diagnostic{file, line, fmt.Sprintf(format, args...)}
+	if slices.Contains(n.list, f) {
 		return
 	}
-	if len(n.faults) == notesMax {
+	if len(n.list) == maxDiagnostics {
 		f.Text = "there is more from here on; fix: see to the above, and check again"
 	}
-	n.faults = append(n.faults, f)
+	n.list = append(n.list, f)
 }
 
-func (n *notes) err() error {
+func (n *diagnostics) err() error {
 	var errs []error
-	for _, f := range n.faults {
+	for _, f := range n.list {
 		errs = append(errs, f)
 	}
 	return errors.Join(errs...)

@@ -30,16 +30,16 @@ func (t *Tree) Match(domain string, entries []Entry) Match {
 	if t == nil {
 		return m
 	}
-	var room [512 + len("_")]byte
+	var buf [512 + len("_")]byte
 	n := t.domains[domain]
 	for i, e := range entries {
 		if n == nil {
 			break
 		}
-		id := append(append(append(room[:0], e.Key...), '_'), e.Value...)
+		id := append(append(append(buf[:0], e.Key...), '_'), e.Value...)
 		if exact := n.byID[string(id)]; exact != nil {
 			n = exact
-		} else if wild := firstFit(n.wildcards, id); wild != nil {
+		} else if wild := firstMatch(n.wildcards, id); wild != nil {
 			n, m.byWildcard = wild, m.byWildcard|1<<i
 		} else {
 			n, m.byKey = n.byID[e.Key], m.byKey|1<<i
@@ -147,16 +147,16 @@ func newWildcard(n *node) wildcard {
 	return wildcard{first: parts[0], middle: parts[1:end], last: parts[end], node: n}
 }
 
-func firstFit(wildcards []wildcard, id []byte) *node {
+func firstMatch(wildcards []wildcard, id []byte) *node {
 	for i := range wildcards {
-		if wildcards[i].fits(id) {
+		if wildcards[i].matches(id) {
 			return wildcards[i].node
 		}
 	}
 	return nil
 }
 
-func (w *wildcard) fits(id []byte) bool {
+func (w *wildcard) matches(id []byte) bool {
 	id, ok := bytes.CutPrefix(id, w.first)
 	if ok {
 		id, ok = bytes.CutSuffix(id, w.last)

@@ -91,12 +91,12 @@ func TestOnlyASharedThresholdJoinsCounters(t *testing.T) {
 	}
 }
 
-func TestAWildcardFitsWhatItsRegularExpressionDoes(t *testing.T) {
+func TestAWildcardMatchesLikeItsRegularExpression(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pattern := rapid.StringMatching(`[ab]{0,2}\*[ab*]{0,4}`).Draw(t, "pattern")
 		w, re := newWildcard(&node{id: pattern}), regexp.MustCompile("^"+strings.ReplaceAll(pattern, "*", ".*")+"$")
 		for _, value := range rapid.SliceOf(rapid.StringMatching(`[ab]{0,6}`)).Draw(t, "values") {
-			if got := w.fits([]byte(value)); got != re.MatchString(value) {
+			if got := w.matches([]byte(value)); got != re.MatchString(value) {
 				t.Fatalf("%q: got %t", value, got)
 			}
 		}
@@ -104,10 +104,10 @@ func TestAWildcardFitsWhatItsRegularExpressionDoes(t *testing.T) {
 }
 
 func TestMatchingAllocatesNothing(t *testing.T) {
-	tree, request, room := mustLoad(t, shop), entries("file=x.png ip="+strings.Repeat("1", 500)), make([]byte, 0, 2000)
+	tree, request, buf := mustLoad(t, shop), entries("file=x.png ip="+strings.Repeat("1", 500)), make([]byte, 0, 2000)
 	if got := testing.AllocsPerRun(100, func() {
 		m := tree.Match("shop", request)
-		m.AppendMetric(m.AppendCounter(room))
+		m.AppendMetric(m.AppendCounter(buf))
 	}); got != 0 {
 		t.Errorf("got %v allocations", got)
 	}

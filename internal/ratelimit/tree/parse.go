@@ -16,11 +16,11 @@ func Parse(src Source) (File, error) {
 	f := File{Name: src.Name, Line: 1}
 	root := r.document(src.Text)
 	if root != nil && root.Kind != yaml.MappingNode && !isNull(root) { // such as a README
-		r.fault(root, "the file must have fields; fix: begin with domain: NAME, or move this file out of the directory")
+		r.errorf(root, "the file must have fields; fix: begin with domain: NAME, or move this file out of the directory")
 	} else if root != nil {
 		r.checkFields(root, "the file")
 	}
-	if root != nil && r.faults.faults == nil {
+	if root != nil && r.errs.list == nil {
 		r.values = 0
 		r.fields(root, "the file", func(key, value *yaml.Node) {
 			switch key.Value {
@@ -34,10 +34,10 @@ func Parse(src Source) (File, error) {
 			}
 		})
 	}
-	if err := r.faults.err(); err != nil {
+	if err := r.errs.err(); err != nil {
 		return File{}, err
 	}
-	f.Warnings = r.warnings.faults
+	f.Warnings = r.warnings.list
 	return f, nil
 }
 
@@ -55,8 +55,8 @@ func Recognize(text []byte) bool {
 	return f.Domain != ""
 }
 
-// homes has every field of the format, and where it belongs.
-var homes = map[string]string{
+// fieldLocations has every field of the format, and where it belongs.
+var fieldLocations = map[string]string{
 	"domain": "at the top of the file", "descriptors": "beside domain or key", "key": "in an item of descriptors",
 	"value": besideKey, "rate_limit": besideKey, "metadata": besideKey, "shadow_mode": besideKey, "quota_mode": besideKey,
 	"detailed_metric": besideKey, "value_to_metric": besideKey, "share_threshold": besideKey,
@@ -74,8 +74,8 @@ func (r *reader) checkFields(n *yaml.Node, what string) {
 		switch i := slices.IndexFunc(kept, func(f field) bool { return f.key.Value == key.Value }); {
 		case key.Value == "apiVersion":
 			r.stop(key, "this is a Kubernetes manifest; fix: use the text under its data, as a file of its own")
-		case homes[key.Value] == "":
-			r.fault(key, "unknown field %.80q; fix: %s", key.Value, suggestion(key.Value))
+		case fieldLocations[key.Value] == "":
+			r.errorf(key, "unknown field %.80q; fix: %s", key.Value, suggestion(key.Value))
 		case i < 0:
 			kept = append(kept, field{key, value})
 		default:
@@ -101,7 +101,7 @@ func (r *reader) checkValue(field string, n *yaml.Node) {
 	case yaml.SequenceNode:
 		r.items(n, field, func(item *yaml.Node) {
 			if item.Kind != yaml.MappingNode {
-				r.fault(item, "each item of %s must have fields; fix: write them as NAME: VALUE", field)
+				r.errorf(item, "each item of %s must have fields; fix: write them as NAME: VALUE", field)
 				return
 			}
 			r.checkFields(item, field)
@@ -111,9 +111,9 @@ func (r *reader) checkValue(field string, n *yaml.Node) {
 			return
 		}
 		if field == "requests_per_unit" {
-			r.fault(n, notRequests, n.Value)
+			r.errorf(n, notRequests, n.Value)
 		} else {
-			r.fault(n, "%s: %.80s reads as a fraction or a huge number; fix: put it in quotes", field, n.Value)
+			r.errorf(n, "%s: %.80s reads as a fraction or a huge number; fix: put it in quotes", field, n.Value)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (r *reader) checkValue(field string, n *yaml.Node) {
 const notRequests = "requests_per_unit is %.80q; fix: write a whole number from 0 to 4294967295, in digits and without quotes"
 
 func (r *reader) misplaced(key *yaml.Node) {
-	r.warn(key, "%s has no effect here; fix: put it %s", key.Value, homes[key.Value])
+	r.warn(key, "%s has no effect here; fix: put it %s", key.Value, fieldLocations[key.Value])
 }
 
 func (r *reader) descriptorList(n *yaml.Node) []Descriptor {
@@ -204,7 +204,7 @@ func (r *reader) rateLimit(d *Descriptor, key, n *yaml.Node) (counted bool) {
 func (r *reader) requests(n *yaml.Node) uint32 {
 	i, ok := r.scalar(n).(int64)
 	if !ok && !isNull(n) || i < 0 || i > math.MaxUint32 {
-		r.fault(n, notRequests, n.Value)
+		r.errorf(n, notRequests, n.Value)
 	}
 	return uint32(i)
 }
@@ -232,14 +232,14 @@ func (r *reader) metadata(d *Descriptor, n *yaml.Node) {
 		if d.Metadata == nil {
 			d.Metadata = map[string]any{}
 		}
-		d.Metadata[r.text(key, key)] = r.anything(value)
+		d.Metadata[r.text(key, key)] = r.jsonValue(value)
 	})
 }
 
 // suggestion names the field that was meant, if only case, dashes or a plural differ.
 func suggestion(name string) string {
 	plain := strings.NewReplacer("_", "", "-", "", "s", "").Replace
-	for field := range homes {
+	for field := range fieldLocations {
 		if plain(field) == plain(strings.ToLower(name)) {
 			return "write " + field
 		}

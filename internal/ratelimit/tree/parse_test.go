@@ -104,17 +104,17 @@ func nested(depth int) string {
 	return strings.Repeat("key: k, descriptors: [{", depth-1) + "key: k, " + daily + strings.Repeat("}]", depth-1)
 }
 
-func TestAFaultNamesItsLineItsCauseAndAFix(t *testing.T) {
+func TestAnErrorNamesItsLineItsCauseAndAFix(t *testing.T) {
 	for _, c := range unreadable {
 		_, err := load(c.text)
-		if f, _ := errors.AsType[Fault](err); f.File != "f.yaml" || !strings.Contains(f.Error(), c.want) || !strings.Contains(f.Text, "; fix: ") {
+		if f, _ := errors.AsType[Diagnostic](err); f.File != "f.yaml" || !strings.Contains(f.Error(), c.want) || !strings.Contains(f.Text, "; fix: ") {
 			t.Errorf("%q: got %v, want %s", c.text, err, c.want)
 		}
 	}
 }
 
-func TestAllFaultsAreReportedUpToABound(t *testing.T) {
-	for faults, want := range map[int]int{3: 3, 500: notesMax + 1} {
+func TestAllErrorsAreReportedUpToABound(t *testing.T) {
+	for faults, want := range map[int]int{3: 3, 500: maxDiagnostics + 1} {
 		_, err := load("domain: shop\ndescriptors:\n" + strings.Repeat("- value: v\n", faults))
 		if got := strings.Count(fmt.Sprint(err), "f.yaml:"); got != want {
 			t.Errorf("%d faults: got %d lines, want %d", faults, got, want)
@@ -122,7 +122,7 @@ func TestAllFaultsAreReportedUpToABound(t *testing.T) {
 	}
 }
 
-func TestWhatIsTooLargeIsRefused(t *testing.T) {
+func TestOversizedFilesAreRejected(t *testing.T) {
 	bomb := "key: k, metadata: {l0: &l0 {}"
 	for i := range 8 {
 		bomb += fmt.Sprintf(", l%d: &l%[1]d {<<: [%s]}", i+1, strings.Repeat(fmt.Sprintf("*l%d,", i), 20))
@@ -185,7 +185,7 @@ func FuzzParse(f *testing.F) {
 			tree, err = New([]File{parsed}, false)
 		}
 		if err != nil {
-			if f, _ := errors.AsType[Fault](err); f.File != "f.yaml" || f.Line < 1 || !strings.Contains(f.Text, "; fix: ") {
+			if f, _ := errors.AsType[Diagnostic](err); f.File != "f.yaml" || f.Line < 1 || !strings.Contains(f.Text, "; fix: ") {
 				t.Fatalf("no place or no fix: %v", err)
 			}
 			return

@@ -12,7 +12,7 @@ import (
 // Tree is a checked configuration. The nil Tree has no domains.
 type Tree struct {
 	domains  map[string]*node
-	warnings notes // of the files
+	warnings diagnostics // of the files
 }
 
 // Limit is what applies to a descriptor. It is shared: do not change it.
@@ -60,11 +60,11 @@ func New(files []File, merge bool) (*Tree, error) {
 		root, known := t.domains[f.Domain]
 		switch {
 		case f.Domain == "":
-			b.fault(f.Line, "there is no domain; fix: write domain: NAME, as the gateway sends it, or move this file out of the directory")
+			b.errorf(f.Line, "there is no domain; fix: write domain: NAME, as the gateway sends it, or move this file out of the directory")
 			continue
 		case known && !merge:
-			b.fault(f.Line, "domain %.80q is also in %s; fix: join the two, or merge them: "+
-				"MERGE_DOMAIN_CONFIG=true, merge_domains in a door, or --merge-domains in a check", f.Domain, root.place())
+			b.errorf(f.Line, "domain %.80q is also in %s; fix: join the two, or merge them: "+
+				"MERGE_DOMAIN_CONFIG=true, merge_domains in a door, or --merge-domains in a check", f.Domain, root.location())
 			continue
 		case !known:
 			root = &node{id: f.Domain, file: f.Name, line: f.Line}
@@ -72,7 +72,7 @@ func New(files []File, merge bool) (*Tree, error) {
 		}
 		b.addAll(root, f.Descriptors, 1)
 	}
-	if err := b.faults.err(); err != nil {
+	if err := b.errs.err(); err != nil {
 		return nil, err
 	}
 	return t, nil
@@ -81,11 +81,11 @@ func New(files []File, merge bool) (*Tree, error) {
 type builder struct {
 	file        string
 	descriptors int
-	faults      notes
+	errs        diagnostics
 }
 
-func (b *builder) fault(line int, format string, args ...any) {
-	b.faults.add(b.file, line, format, args...)
+func (b *builder) errorf(line int, format string, args ...any) {
+	b.errs.add(b.file, line, format, args...)
 }
 
 func (b *builder) addAll(parent *node, list []Descriptor, depth int) {
@@ -93,12 +93,12 @@ func (b *builder) addAll(parent *node, list []Descriptor, depth int) {
 		d := &list[i]
 		if b.descriptors++; b.descriptors > MaxDescriptors {
 			if b.descriptors == MaxDescriptors+1 {
-				b.fault(d.Line, tooMany, MaxDescriptors)
+				b.errorf(d.Line, tooMany, MaxDescriptors)
 			}
 			return
 		}
 		if depth > MaxDepth {
-			b.fault(d.Line, "descriptors are nested more than %d deep; fix: nest them less", MaxDepth)
+			b.errorf(d.Line, "descriptors are nested more than %d deep; fix: nest them less", MaxDepth)
 			return
 		}
 		b.addAll(b.add(parent, d), d.Descriptors, depth+1)
@@ -116,13 +116,13 @@ func (b *builder) add(parent *node, d *Descriptor) *node {
 		n.id += "_" + d.Value
 	}
 	isWildcard := strings.Contains(n.id, "*")
-	switch twin := parent.byID[n.id]; {
+	switch duplicate := parent.byID[n.id]; {
 	case d.Key == "":
-		b.fault(d.Line, "a descriptor has no key; fix: write key: NAME, as the gateway sends it")
-	case twin != nil:
-		b.fault(d.Line, "descriptor %.200q is also in %s; fix: join the two", n.path(), twin.place())
+		b.errorf(d.Line, "a descriptor has no key; fix: write key: NAME, as the gateway sends it")
+	case duplicate != nil:
+		b.errorf(d.Line, "descriptor %.200q is also in %s; fix: join the two", n.path(), duplicate.location())
 	case d.ShareThreshold && !isWildcard:
-		b.fault(d.Line, "descriptor %.200q has share_threshold, which needs a * in the value; fix: add one, or remove share_threshold", n.path())
+		b.errorf(d.Line, "descriptor %.200q has share_threshold, which needs a * in the value; fix: add one, or remove share_threshold", n.path())
 	}
 	if parent.byID == nil {
 		parent.byID = map[string]*node{}
@@ -144,16 +144,16 @@ func (b *builder) limit(d *Descriptor) *Limit {
 	line, unit := cmp.Or(r.Line, d.Line), unitNamed(r.Unit)
 	switch {
 	case r.Unlimited && unit != 0:
-		b.fault(line, "a limit that is unlimited cannot have a unit; fix: remove one of the two")
+		b.errorf(line, "a limit that is unlimited cannot have a unit; fix: remove one of the two")
 	case !r.Unlimited && r.Unit == "":
-		b.fault(line, "the limit has no unit; "+fix)
+		b.errorf(line, "the limit has no unit; "+fix)
 	case !r.Unlimited && unit == 0:
-		b.fault(line, "%.80q is not a unit; "+fix, r.Unit)
+		b.errorf(line, "%.80q is not a unit; "+fix, r.Unit)
 	}
 	if slices.Contains(r.Replaces, "") {
-		b.fault(line, "an entry of replaces has no name; fix: write - name: NAME")
+		b.errorf(line, "an entry of replaces has no name; fix: write - name: NAME")
 	} else if slices.Contains(r.Replaces, r.Name) {
-		b.fault(line, "limit %.80q replaces itself; fix: name another limit under replaces", r.Name)
+		b.errorf(line, "limit %.80q replaces itself; fix: name another limit under replaces", r.Name)
 	}
 	return &Limit{
 		Requests: r.Requests, Unit: unit, Unlimited: r.Unlimited, Shadow: d.Shadow, Quota: d.Quota,
@@ -205,4 +205,4 @@ func (n *node) path() string {
 	return n.parent.path() + "." + n.id
 }
 
-func (n *node) place() string { return place(n.file, n.line) }
+func (n *node) location() string { return location(n.file, n.line) }

@@ -10,9 +10,9 @@ func (t *Tree) Warnings() []string {
 	if t == nil {
 		return nil
 	}
-	found := notes{slices.Clone(t.warnings.faults)}
+	found := diagnostics{slices.Clone(t.warnings.list)}
 	for _, domain := range t.Domains() {
-		d := doubter{found: &found, names: map[string]bool{}}
+		d := linter{found: &found, names: map[string]bool{}}
 		root := t.domains[domain]
 		root.walk(func(n *node) bool {
 			if n.limit != nil {
@@ -25,51 +25,51 @@ func (t *Tree) Warnings() []string {
 		}
 		root.walk(func(n *node) bool {
 			if n != root {
-				d.reach(n)
-				d.value(n)
-				d.limit(n)
+				d.checkReachable(n)
+				d.checkValue(n)
+				d.checkLimit(n)
 			}
 			return true
 		})
 	}
 	var texts []string
-	for _, f := range found.faults {
+	for _, f := range found.list {
 		texts = append(texts, f.Error())
 	}
 	return texts
 }
 
-// doubter looks at the descriptors of one domain.
-type doubter struct {
-	found *notes
+// linter looks at the descriptors of one domain.
+type linter struct {
+	found *diagnostics
 	names map[string]bool // of its limits, "" included
 }
 
-func (d doubter) warn(n *node, format string, args ...any) {
+func (d linter) warn(n *node, format string, args ...any) {
 	d.found.add(n.file, n.line, format, args...)
 }
 
-// rivalsMax is how many wildcards each descriptor is compared with. All would take quadratic time.
-const rivalsMax = 200
+// maxComparedWildcards is how many wildcards each descriptor is compared with. All would take quadratic time.
+const maxComparedWildcards = 200
 
-// reach warns if one wildcard takes every value from n. A pattern that fits the text of
+// checkReachable warns if one wildcard takes every value from n. A pattern that fits the text of
 // another, stars included, fits all that the other does.
-func (d doubter) reach(n *node) {
+func (d linter) checkReachable(n *node) {
 	const what = "no request reaches %.200q, because %.200q in %s takes them all; fix: %s"
-	rivals := n.parent.wildcards[:min(rivalsMax, len(n.parent.wildcards))]
+	wildcards := n.parent.wildcards[:min(maxComparedWildcards, len(n.parent.wildcards))]
 	switch {
 	case strings.Contains(n.id, "*"):
-		if w := firstFit(rivals, []byte(n.id)); w != nil && w != n {
-			d.warn(n, what, n.path(), w.id, w.place(), "put the narrower wildcard first")
+		if w := firstMatch(wildcards, []byte(n.id)); w != nil && w != n {
+			d.warn(n, what, n.path(), w.id, w.location(), "put the narrower wildcard first")
 		}
 	case n.keyLen == len(n.id):
-		if w := firstFit(rivals, []byte(n.id+"_*")); w != nil {
-			d.warn(n, what, n.path(), w.id, w.place(), "keep one of the two")
+		if w := firstMatch(wildcards, []byte(n.id+"_*")); w != nil {
+			d.warn(n, what, n.path(), w.id, w.location(), "keep one of the two")
 		}
 	}
 }
 
-func (d doubter) value(n *node) {
+func (d linter) checkValue(n *node) {
 	key, value := n.id[:n.keyLen], n.id[min(n.keyLen+1, len(n.id)):]
 	switch {
 	case strings.HasPrefix(value, "^") || strings.HasPrefix(value, ".*") || strings.Contains(value, "/.*"):
@@ -79,9 +79,9 @@ func (d doubter) value(n *node) {
 	}
 }
 
-func (d doubter) limit(n *node) {
+func (d linter) checkLimit(n *node) {
 	if n.limit == nil {
-		d.inheritance(n)
+		d.checkInheritance(n)
 		return
 	}
 	if n.limit.Unlimited && n.limit.Requests > 0 {
@@ -94,9 +94,9 @@ func (d doubter) limit(n *node) {
 	}
 }
 
-// inheritance warns of a field that n seems to pass on to a limit below. Envoy Gateway
+// checkInheritance warns of a field that n seems to pass on to a limit below. Envoy Gateway
 // repeats such fields at every level, which does no harm.
-func (d doubter) inheritance(n *node) {
+func (d linter) checkInheritance(n *node) {
 	for _, field := range n.ownFields {
 		if !n.walk(func(below *node) bool { return below.limit == nil || slices.Contains(below.ownFields, field) }) {
 			d.warn(n, "%s has no effect, because descriptors below do not inherit it; fix: put it beside their rate_limit", field)

@@ -31,21 +31,21 @@ const (
 
 // reader holds the state of reading one file.
 type reader struct {
-	file             string
-	faults, warnings notes
-	values, nesting  int
-	descriptors      int
-	stopped          bool // by a bound
+	file            string
+	errs, warnings  diagnostics
+	values, nesting int
+	descriptors     int
+	stopped         bool // by a bound
 }
 
-func (r *reader) fault(n *yaml.Node, format string, args ...any) {
+func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
 	if !r.stopped {
-		r.faults.add(r.file, n.Line, format, args...)
+		r.errs.add(r.file, n.Line, format, args...)
 	}
 }
 
 func (r *reader) stop(n *yaml.Node, format string, args ...any) {
-	r.fault(n, format, args...)
+	r.errorf(n, format, args...)
 	r.stopped = true
 }
 
@@ -57,16 +57,16 @@ func (r *reader) warn(n *yaml.Node, format string, args ...any) {
 func (r *reader) document(raw []byte) *yaml.Node {
 	text, err := textfile.Read(bytes.NewReader(raw), MaxBytes)
 	if err != nil {
-		r.faults.add(r.file, 1, "%v", err)
+		r.errs.add(r.file, 1, "%v", err)
 		return nil
 	}
-	if marks(text) > marksMax {
-		r.faults.add(r.file, 1, "the file has more than %d fields and list items; fix: split it", marksMax)
+	if countSyntaxMarks(text) > marksMax {
+		r.errs.add(r.file, 1, "the file has more than %d fields and list items; fix: split it", marksMax)
 		return nil
 	}
 	defer func() { // a file that makes the library panic must not stop a running node
 		if p := recover(); p != nil {
-			r.faults.add(r.file, 1, "the YAML parser failed: %v; fix: simplify the file", p)
+			r.errs.add(r.file, 1, "the YAML parser failed: %v; fix: simplify the file", p)
 		}
 	}()
 	var first, next yaml.Node
@@ -75,7 +75,7 @@ func (r *reader) document(raw []byte) *yaml.Node {
 		return nil
 	} else if err != nil {
 		line, what := explain(err, text)
-		r.faults.add(r.file, line, "invalid YAML: %s", what)
+		r.errs.add(r.file, line, "invalid YAML: %s", what)
 		return nil
 	}
 	for err == nil && (next.Kind == 0 || isNull(next.Content[0])) {
@@ -87,7 +87,7 @@ func (r *reader) document(raw []byte) *yaml.Node {
 	return first.Content[0]
 }
 
-func marks(text []byte) (n int) {
+func countSyntaxMarks(text []byte) (n int) {
 	for _, mark := range []string{":", ",", "- ", "-\n", "?", "[", "{"} {
 		n += bytes.Count(text, []byte(mark))
 	}
@@ -142,7 +142,7 @@ func (r *reader) leave() { r.nesting-- }
 func (r *reader) items(n *yaml.Node, what string, visit func(*yaml.Node)) {
 	if n.Kind != yaml.SequenceNode {
 		if !isNull(n) {
-			r.fault(n, "%s must be a list; fix: begin each item with a dash", what)
+			r.errorf(n, "%s must be a list; fix: begin each item with a dash", what)
 		}
 		return
 	}
@@ -158,7 +158,7 @@ func (r *reader) items(n *yaml.Node, what string, visit func(*yaml.Node)) {
 func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.Node)) {
 	if n.Kind != yaml.MappingNode {
 		if !isNull(n) {
-			r.fault(n, "%s must have fields; fix: write them as NAME: VALUE", what)
+			r.errorf(n, "%s must have fields; fix: write them as NAME: VALUE", what)
 		}
 		return
 	}
@@ -168,7 +168,7 @@ func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.N
 		key, value := r.follow(n.Content[i]), r.follow(n.Content[i+1])
 		switch {
 		case key.Kind != yaml.ScalarNode:
-			r.fault(key, "a field's name must be text; fix: if {{ }} is a template, render it first")
+			r.errorf(key, "a field's name must be text; fix: if {{ }} is a template, render it first")
 		case key.Tag != "!!merge":
 			visit(key, value)
 		case n.Content[i+1].Kind == yaml.SequenceNode:
@@ -183,7 +183,7 @@ func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.N
 
 func (r *reader) merge(n *yaml.Node, visit func(key, value *yaml.Node)) {
 	if isNull(n) {
-		r.fault(n, "<< has no value; fix: write <<: *ANCHOR")
+		r.errorf(n, "<< has no value; fix: write <<: *ANCHOR")
 	}
 	r.fields(n, "the value of <<", visit)
 }
@@ -221,14 +221,14 @@ func (r *reader) scalar(n *yaml.Node) any {
 	default:
 		return n.Value
 	}
-	r.fault(n, "%.80q is not a valid %s; fix: remove the tag", n.Value, n.Tag)
+	r.errorf(n, "%.80q is not a valid %s; fix: remove the tag", n.Value, n.Tag)
 	return nil
 }
 
 // text reads a field of text. Numbers and booleans are taken as they are spelled.
 func (r *reader) text(key, n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode {
-		r.fault(n, "%s must be text; fix: put it in quotes", key.Value)
+		r.errorf(n, "%s must be text; fix: put it in quotes", key.Value)
 		return ""
 	}
 	switch v := r.scalar(n).(type) {
@@ -243,21 +243,21 @@ func (r *reader) text(key, n *yaml.Node) string {
 func (r *reader) flag(key, n *yaml.Node) bool {
 	on, ok := r.scalar(n).(bool)
 	if !ok && !isNull(n) {
-		r.fault(n, "%s is neither true nor false; fix: write one of the two, without quotes", key.Value)
+		r.errorf(n, "%s is neither true nor false; fix: write one of the two, without quotes", key.Value)
 	}
 	return on
 }
 
-// anything reads a value of metadata into the types of encoding/json.
-func (r *reader) anything(n *yaml.Node) any {
+// jsonValue reads a value of metadata into the types of encoding/json.
+func (r *reader) jsonValue(n *yaml.Node) any {
 	switch n.Kind {
 	case yaml.MappingNode:
 		m := map[string]any{}
-		r.fields(n, "", func(key, value *yaml.Node) { m[fmt.Sprint(r.scalar(key))] = r.anything(value) })
+		r.fields(n, "", func(key, value *yaml.Node) { m[fmt.Sprint(r.scalar(key))] = r.jsonValue(value) })
 		return m
 	case yaml.SequenceNode:
 		list := []any{}
-		r.items(n, "", func(item *yaml.Node) { list = append(list, r.anything(item)) })
+		r.items(n, "", func(item *yaml.Node) { list = append(list, r.jsonValue(item)) })
 		return list
 	}
 	v := r.scalar(n)

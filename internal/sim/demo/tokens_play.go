@@ -46,7 +46,7 @@ listeners:
     budget: calls
     wait: 1m
     backends:
-%s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, pricing.Words(greedyMicro), listen, teamKeys, &backends)
+%s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, pricing.FormatDollars(greedyMicro), listen, teamKeys, &backends)
 }
 
 // TeamKeys returns the file of the teams' keys.
@@ -88,9 +88,9 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	t.Say("2. Three teams make %d calls at once, in three regions. Nothing was tuned.", parallel)
 	claim("calls to the idle account that failed", t.Burst(ctx))
 
-	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, pricing.Words(greedyMicro))
+	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, pricing.FormatDollars(greedyMicro))
 	spent, last := t.spend(ctx)
-	t.Say("   after %s: %s", pricing.Words(spent), last)
+	t.Say("   after %s: %s", pricing.FormatDollars(spent), last)
 	claim("teams that their dollar limit did not stop by name", countOutcomes(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
 	claims = append(claims, report.AtMost("its spending beyond the limit, in calls", float64(max(spent-greedyMicro, 0))/dearestCall, 1))
 
