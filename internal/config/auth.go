@@ -26,7 +26,7 @@ func (a Auth) Read() (*teams.List, error) {
 	wrong := func(line int, what, fix string) (*teams.List, error) {
 		return nil, Faults{yamlfile.Origin{File: a.KeyFile, Line: line}.Fault("auth.key_file", what, fix)}
 	}
-	if info, err := os.Stat(a.KeyFile); err == nil && !info.Mode().IsRegular() { // a pipe would block
+	if info, err := os.Stat(a.KeyFile); err == nil && !info.Mode().IsRegular() { // reading a pipe would block
 		return wrong(1, "is not a regular file", "name a file with a line for each key")
 	}
 	text, err := textfile.ReadFile(a.KeyFile, teams.FileBytesMax)

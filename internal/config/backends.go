@@ -115,7 +115,7 @@ func (l *Listener) backendCosts(charge func(own string, charges []Charge)) {
 func gateBackends(list []Backend) (out []gate.Backend, err error) {
 	for _, b := range list {
 		one := gate.Backend{Weight: int(b.Weight), SetHeaders: b.ownHeaders()}
-		if one.URL, err = url.Parse(b.URL); err != nil { // checked when loaded
+		if one.URL, err = url.Parse(b.URL); err != nil { // validated at load time
 			return nil, fmt.Errorf("backend %q: %w", b.URL, err)
 		}
 		if b.hasBudgets() {

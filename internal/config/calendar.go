@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// Calendar says when the cluster's days and months begin.
+// Calendar returns the settings that define when the cluster's days and months begin.
 func (c *Cluster) Calendar() calendar.Spec { return calendar.SpecOf(c.TimeZone, c.FirstDay) }
 
 func (k *checker) calendar() {

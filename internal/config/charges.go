@@ -34,7 +34,7 @@ func isJSONPath(path string) bool {
 	})
 }
 
-// Rule returns how the charge is estimated and measured.
+// Rule returns the charge's rule for estimating and measuring a request's cost.
 func (c *Charge) Rule() cost.Rule {
 	return cost.Rule{
 		Cost: c.effectiveCost(), Max: c.effectiveMax(), Unreported: c.Unreported, BytesPerUnit: c.BytesPerUnit, Fields: c.Fields,

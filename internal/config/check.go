@@ -30,7 +30,7 @@ const (
 	nameLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 )
 
-// checker validates a decoded configuration as a whole.
+// checker validates a decoded configuration, including constraints across fields.
 type checker struct {
 	*yamlfile.Report
 	c    *Config
@@ -102,7 +102,7 @@ func (k *checker) specs() {
 	}
 }
 
-// name checks the spelling of a name and reports whether it may be used.
+// name validates the syntax of a name, and reports whether it is valid.
 func (k *checker) name(path, name string) bool {
 	what := ""
 	switch {

@@ -140,7 +140,7 @@ func (k *checker) reservations(path string, b *Budget) {
 		}
 		readable = readable && !k.Bad(at)
 		percents += r.Percent
-		rates = min(rates+r.Amount.Rate, MaxRate+1) // no limit is above MaxRate
+		rates = min(rates+r.Amount.Rate, MaxRate+1) // saturate to avoid overflow; no limit exceeds MaxRate
 	}
 	switch {
 	case !readable:

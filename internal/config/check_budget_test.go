@@ -40,7 +40,7 @@ func TestTheShortExampleIsAWholeConfigurationInTenLines(t *testing.T) {
 	}
 }
 
-// Allocated bytes stand in for time, because they do not depend on the machine.
+// The test measures allocated bytes instead of time, because they do not depend on the machine.
 func TestCheckingTenTimesTheClassesCostsTenTimesAsMuch(t *testing.T) {
 	cost := func(n int) uint64 {
 		text := "budgets:\n- name: b\n  limit: 5/s\n  classes:\n" + strings.Repeat("  - name: c\n", n) +

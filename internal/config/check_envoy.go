@@ -123,7 +123,7 @@ func (k frontendChecker) descriptorKey(path, key, example string) {
 	}
 }
 
-// text checks a name from Envoy's configuration, which may have any characters.
+// text validates a name from Envoy's configuration: any characters, but not empty or too long.
 func (k frontendChecker) text(path, s, fix string) bool {
 	switch {
 	case s == "":

@@ -191,7 +191,7 @@ func (k frontendChecker) match(path string, m *Match) {
 	k.masked(path+".network", m.Network)
 }
 
-// masked refuses a network with host bits set: either the address or the length is a typo.
+// masked rejects a CIDR with host bits set, because either its address or its length is a typo.
 func (k frontendChecker) masked(path string, networks []netip.Prefix) {
 	for i, p := range networks {
 		if p.IsValid() && p != p.Masked() {
@@ -200,7 +200,7 @@ func (k frontendChecker) masked(path string, networks []netip.Prefix) {
 	}
 }
 
-// addable refuses headers that frame a response or that the node sets itself.
+// addable rejects add_headers entries that control response framing, or that the node sets itself.
 func (k frontendChecker) addable(path string, header map[string]string) {
 	for name := range header {
 		switch http.CanonicalHeaderKey(name) {

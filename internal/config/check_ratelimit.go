@@ -19,7 +19,8 @@ func (k frontendChecker) rateLimit(frontend string, e *Envoy) {
 	if prefix, ok := map[Headers]string{"draft03": "RateLimit-", "x": "X-RateLimit-"}[e.Headers]; ok {
 		r.Settings.Headers = ratelimit.Headers{Limit: prefix + "Limit", Remaining: prefix + "Remaining", Reset: prefix + "Reset"}
 	}
-	r.Settings.Metadata = r.Settings.Metadata || e.Metadata // the environment of subak ratelimit may have set it
+	// An environment variable of subak ratelimit may have enabled this already.
+	r.Settings.Metadata = r.Settings.Metadata || e.Metadata
 	if !e.RLS {
 		k.Fault(path, "needs the rate limit service, but rls is false", "remove rls: false")
 	}
@@ -49,7 +50,7 @@ func (k frontendChecker) xds(path string, x *RateLimitXDS) {
 	x.TLS = true
 }
 
-// source says where the configuration comes from.
+// source describes where the ratelimit configuration comes from.
 func (r *RateLimit) source() string {
 	if r.XDS != nil {
 		return "the xDS server " + r.XDS.Address

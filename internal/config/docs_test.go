@@ -114,7 +114,7 @@ func TestTheExampleCommentsAFieldWhereItIsSet(t *testing.T) {
 		if trimmed == "" || strings.HasPrefix(trimmed, "#") || section || i == 0 {
 			continue
 		}
-		commented := false // in the block of lines above, up to a blank one
+		commented := false // true if a comment appears between this line and the previous blank line
 		for j := i; j >= 0 && lines[j] != ""; j-- {
 			commented = commented || strings.HasPrefix(strings.TrimSpace(lines[j]), "#")
 		}

@@ -27,8 +27,8 @@ func (c *Config) Document() *epoch.Document {
 	return d
 }
 
-// Over applies a file from [ParseChange] to the present document. Sections that
-// the file omits stay as they are.
+// Over returns the document that results from applying a file from [ParseChange] to the present
+// document. Sections that the file omits are unchanged.
 func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	d := c.Document()
 	if d.Cluster == "" {

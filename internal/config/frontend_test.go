@@ -68,7 +68,8 @@ func newFrontend(t *testing.T, limits, listener string) *frontend {
 	return f
 }
 
-// send takes "METHOD TARGET" and header lines, with | between them. "From: IP" is the peer's address.
+// send sends a request written as "METHOD TARGET" and header lines, separated by |. "From: IP" sets
+// the peer's address.
 func (f *frontend) send(request string) *httptest.ResponseRecorder {
 	lines := strings.Split(request, "|")
 	method, target, _ := strings.Cut(lines[0], " ")

@@ -17,7 +17,7 @@ import (
 // KeyPolicy returns the key limits in the order of their names; nil if there are none.
 func (c *Config) KeyPolicy() []policy.Limit { return c.keyPolicyWithBudgets(c.budgetUnits()) }
 
-// budgetUnits returns the file's budgets with only their names and units.
+// budgetUnits returns the file's budgets with only the name and unit set.
 func (c *Config) budgetUnits() (budgets []epoch.Budget) {
 	for _, b := range c.Budgets {
 		budgets = append(budgets, epoch.Budget{Name: b.Name, Unit: string(b.Limit.Unit)})

@@ -25,7 +25,8 @@ type KeyAmount struct {
 // MarshalText returns the amount as it was written.
 func (a KeyAmount) MarshalText() ([]byte, error) { return []byte(a.Written), nil }
 
-// UnmarshalText reads the spellings of a rate and of an allowance. An amount of 0 is blocked.
+// UnmarshalText parses an amount in the syntax of rates and allowances. An amount of 0 means
+// blocked.
 func (a *KeyAmount) UnmarshalText(text []byte) error {
 	s := strings.TrimSpace(string(text))
 	bad := func(what string) error {

@@ -98,7 +98,8 @@ func (t KnownTenants) isTeam(name string) bool {
 	return false
 }
 
-// tenantOfAddress returns the name that tenant: {client: true} gives to a written address.
+// tenantOfAddress returns the tenant name that "tenant: {client: true}" gives to the address in
+// text.
 func tenantOfAddress(text string) (name string, ok bool) {
 	text, _, _ = strings.Cut(text, "/")
 	a, err := netip.ParseAddr(text)

@@ -8,15 +8,15 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Limit is a budget's rate with the period that it was written for. 600/min and
-// 10/s are the same rate, but have different default bursts.
+// Limit is a budget's rate together with the period in which it was written. 600/min and 10/s are
+// the same rate, but have different default bursts.
 type Limit struct {
 	Amount
 	Period  time.Duration // 0 means one second
 	Written string        // the original text, if Period is set
 }
 
-// blocked is the word for a tenant's limit of 0.
+// blocked is the keyword for a tenant or key limit of 0.
 const blocked = "blocked"
 
 // Blocked reports whether a tenant's limit admits nothing. l may be nil.

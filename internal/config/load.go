@@ -15,8 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Default is the configuration of an empty file. It does not pass the checks:
-// a cluster's name, nodes and budgets have no defaults.
+// Default returns the configuration of an empty file. It is not valid, because the cluster's name,
+// nodes and budgets have no defaults.
 func Default() *Config {
 	c := &Config{}
 	yamlfile.SetDefaults(reflect.ValueOf(c).Elem())
@@ -92,8 +92,8 @@ func Complete(c *Config, env []string) error {
 	return err
 }
 
-// Parse is [LoadShared] for the bytes of one file, called name in messages, without
-// environment and flags.
+// Parse is like [LoadShared] for the content of one file, without environment or flags. name is the
+// file's name in messages.
 func Parse(name string, data []byte) (*Config, error) {
 	c, r := Default(), newReport(name)
 	r.Sources = noSources()
@@ -149,8 +149,8 @@ func looksLikeField(name string) bool {
 	})
 }
 
-// The environment variables behind flags that are not fields: --admin and
-// --token-file of the commands that talk to a running node, and --config.
+// The environment variables for flags that are not configuration fields: --admin and --token-file
+// of the commands that call a running node, and --config.
 const (
 	EnvAdmin     = EnvPrefix + "ADMIN"
 	EnvTokenFile = EnvPrefix + "TOKEN_FILE"

@@ -100,7 +100,7 @@ func (p *Price) rates() map[pricing.Kind]pricing.Rate {
 
 func (p *Price) named(name string) *pricing.Price { return pricing.NewPrice(name, p.rates()) }
 
-// prices checks the section, once the listeners are checked.
+// prices validates the prices section. It runs after the listeners are validated.
 func (k *checker) prices() {
 	p := k.c.Prices
 	if p == nil {
@@ -149,7 +149,7 @@ func (k *checker) prices() {
 	}
 }
 
-// price checks one entry. list is nil if the table cannot be read.
+// price validates one model's prices. list is nil if the price table cannot be read.
 func (k *checker) price(path string, p *Price, list *pricing.List) {
 	switch {
 	case !(keyChecker{k}).noErrorsBelow(path):
@@ -187,7 +187,8 @@ func (p *Price) plausibilityWarning() string {
 	return ""
 }
 
-// comparePrice warns of a price that is too far from the table's to be a discount. list may be nil.
+// comparePrice warns if a price differs too much from the price table to be a discount. list may be
+// nil.
 func (k *checker) comparePrice(path, model string, p *Price, list *pricing.List) {
 	const factor = 100
 	if list == nil || p.Input == nil || p.Input.Rate == 0 {

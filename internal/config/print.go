@@ -12,12 +12,12 @@ import (
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
-// redacted stands for a secret in everything that is printed.
+// redacted replaces secrets in all printed output.
 const redacted = "(redacted)"
 
-// YAML writes the effective configuration: files, environment and flags put
-// together, defaults filled in, secrets redacted, references as they were written.
-// Without secrets in it, it loads again to the same configuration.
+// YAML returns the effective configuration: files, environment and flags merged, defaults filled
+// in, secrets redacted, and references unexpanded. If it contains no secrets, loading the output
+// gives the same configuration.
 func (c *Config) YAML() ([]byte, error) {
 	shown := *c
 	shown.Gossip.Keys = slices.Repeat([]string{redacted}, len(c.Gossip.Keys))

@@ -32,7 +32,7 @@ func (c *Config) Secrets() (Secrets, error) {
 	var s Secrets
 	var faults Faults
 	for _, text := range c.Gossip.Keys {
-		key, err := decodeKey(text) // checked when loaded
+		key, err := decodeKey(text) // validated at load time
 		if err != nil {
 			return Secrets{}, fmt.Errorf("gossip.keys: %w", err)
 		}

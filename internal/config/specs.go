@@ -7,14 +7,13 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Roster returns the nodes in canonical order, by name: the order of locations
-// in [Config.Specs] and in config epochs.
+// Roster returns the nodes sorted by name. [Config.Specs] and config epochs use the same order.
 func (c *Config) Roster() []Node {
 	return slices.SortedFunc(slices.Values(c.Nodes), func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Specs returns what the allocator needs for each budget, in the order of
-// Budgets, with locations in the order of [Config.Roster].
+// Specs returns the allocator's input for each budget, in the order of Budgets. Nodes are in the
+// order of [Config.Roster].
 func (c *Config) Specs() []allocator.Spec {
 	roster := c.Roster()
 	specs := make([]allocator.Spec, len(c.Budgets))
@@ -32,7 +31,7 @@ func (b *Budget) spec(roster []Node) allocator.Spec {
 	for i := range roster {
 		s.Weights[i] = roster[i].Weight
 	}
-	reservations, _ := b.reservations() // checked when loaded
+	reservations, _ := b.reservations() // validated at load time
 	for k := range b.Classes {
 		c := &b.Classes[k]
 		s.Classes = append(s.Classes, allocator.ClassSpec{

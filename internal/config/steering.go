@@ -30,10 +30,10 @@ func (b Backend) PerSecond() float64 {
 	return units(b.Capacity.Rate)
 }
 
-// Metric returns load_metric or its default.
+// Metric returns the listener's load_metric, or its default.
 func (l *Listener) Metric() orca.Metric { return cmp.Or(orca.Metric(l.LoadMetric), orca.Auto) }
 
-// charged lists the budgets that admit the listener's requests.
+// charged lists the budgets of the listener's default and rules.
 func (l *Listener) charged() (budgets []string) {
 	if l.OnUnknown == ToDefault {
 		budgets = append(budgets, l.Default.Budget)

@@ -14,7 +14,7 @@ import (
 type Summary struct {
 	Cluster   string            `json:"cluster"`
 	Nodes     []NodeSummary     `json:"nodes"`          // in canonical order
-	Auto      bool              `json:"auto,omitempty"` // nodes: auto; Nodes has one entry for all
+	Auto      bool              `json:"auto,omitempty"` // set for "nodes: auto", where Nodes has a single placeholder entry
 	Budgets   []BudgetSummary   `json:"budgets"`
 	Listeners []ListenerSummary `json:"listeners"`
 	KeyLimits []KeyLimitSummary `json:"key_limits,omitempty"`
@@ -42,7 +42,7 @@ type BudgetSummary struct {
 	Mode          string         `json:"mode"`
 	Classes       []ClassSummary `json:"classes"`
 	Bases         []float64      `json:"bases"`             // in the order of Nodes
-	Unused        float64        `json:"unused"`            // capacity above all caps
+	Unused        float64        `json:"unused"`            // capacity that no node can use because of caps
 	Details       []string       `json:"details,omitempty"` // allowances and tenants, in words
 }
 

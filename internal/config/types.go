@@ -74,7 +74,8 @@ type Config struct {
 	keepsNodes, keepsBudgets, keepsKeyLimits, keepsZone, keepsFirstDay bool
 }
 
-// Warnings lists valid settings that weaken a guarantee or may surprise an operator.
+// Warnings lists valid settings that are ineffective, weaken a guarantee or may surprise an
+// operator.
 func (c *Config) Warnings() []string { return c.warnings }
 
 // Cluster identifies the set of nodes that share the budgets.
@@ -104,10 +105,10 @@ type Cluster struct {
 	FirstDay int `yaml:"first_day" default:"1" flag:"-"`
 }
 
-// State is cluster.state.
+// State is the value of cluster.state.
 type State string
 
-// The two states.
+// The values of cluster.state.
 const (
 	Existing State = "existing"
 	New      State = "new"
@@ -173,10 +174,10 @@ type Gossip struct {
 	Term time.Duration `yaml:"term" default:"3s"`
 }
 
-// Profile is gossip.profile.
+// Profile is the value of gossip.profile.
 type Profile string
 
-// The three profiles.
+// The values of gossip.profile.
 const (
 	WAN   Profile = "wan"
 	LAN   Profile = "lan"
@@ -185,8 +186,8 @@ const (
 
 func (Profile) Choices() []string { return []string{string(WAN), string(LAN), string(Local)} }
 
-// Protocol contains the constants of the loan protocol. All nodes should agree on
-// them; the defaults suit any machine with a working clock.
+// Protocol holds the timing margins of the protocol by which nodes lend capacity. All nodes should
+// use the same values. The defaults suit any machine with a working clock.
 type Protocol struct {
 	// Drift is the maximum assumed rate error of any node's clock. 0% to 10%. Default 0.1%, twice
 	// NTP's maximum slew.
@@ -285,7 +286,7 @@ func (e *Endpoint) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Log says what is written to standard error.
+// Log configures logging to standard error.
 type Log struct {
 	// Level is the minimum severity to log; reloadable. Default info.
 	Level Level `yaml:"level" default:"info"`
@@ -293,18 +294,18 @@ type Log struct {
 	Format Format `yaml:"format" default:"text"`
 }
 
-// Level is log.level.
+// Level is the value of log.level.
 type Level string
 
 func (Level) Choices() []string { return []string{"debug", "info", "warn", "error"} }
 
 // Level implements slog.Leveler.
 func (l Level) Level() (level slog.Level) {
-	_ = level.UnmarshalText([]byte(l)) // checked when loaded; the zero value is info
+	_ = level.UnmarshalText([]byte(l)) // validated at load time; the zero value is info
 	return level
 }
 
-// Format is log.format.
+// Format is the value of log.format.
 type Format string
 
 func (Format) Choices() []string { return []string{"text", "json"} }

@@ -9,7 +9,7 @@ type AccessLog struct {
 	File string `yaml:"file"`
 }
 
-// LoggedRequests is access_log.requests.
+// LoggedRequests is the value of access_log.requests.
 type LoggedRequests string
 
 // Choices are in the order of accesslog.Requests.

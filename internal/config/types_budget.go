@@ -57,10 +57,10 @@ type Budget struct {
 	Cells []Cell `yaml:"cells"`
 }
 
-// Mode is a budget's mode.
+// Mode selects how a budget's unused capacity is redistributed.
 type Mode string
 
-// The two modes.
+// The values of a budget's mode.
 const (
 	PoolFirst Mode = "pool-first"
 	Paper     Mode = "paper"
@@ -69,10 +69,10 @@ const (
 // Choices are in the order of allocator.Mode.
 func (Mode) Choices() []string { return []string{string(PoolFirst), string(Paper)} }
 
-// Headroom is a budget's headroom rule.
+// Headroom selects which nodes hold the capacity that exceeds total demand.
 type Headroom string
 
-// The three rules.
+// The values of a budget's headroom.
 const (
 	ByBase     Headroom = "by-base"
 	OwnerKeeps Headroom = "owner-keeps"
@@ -87,7 +87,7 @@ func (Headroom) Choices() []string {
 // DefaultClass names the only class of a budget that lists none.
 const DefaultClass = "default"
 
-// Class is one class of a budget.
+// Class is one kind of request within a budget, with its own reserve and priority.
 type Class struct {
 	// Name identifies the class in metrics and rules. Required, unique in its budget.
 	Name string `yaml:"name"`
@@ -117,10 +117,10 @@ type Class struct {
 	Tenants *Tenants `yaml:"tenants,omitempty"`
 }
 
-// Rule is a class's level1 rule.
+// Rule selects how nodes divide a class under overload. It is the value of level1.
 type Rule string
 
-// The two rules.
+// The values of level1.
 const (
 	Proportional Rule = "proportional"
 	MaxMin       Rule = "maxmin"
@@ -129,7 +129,7 @@ const (
 // Choices are in the order of allocator.Rule.
 func (Rule) Choices() []string { return []string{string(Proportional), string(MaxMin)} }
 
-// Cell bounds one class on one node.
+// Cell sets the minimum and maximum rate of one class on one node.
 type Cell struct {
 	// Node is a name from the nodes list. Required.
 	Node string `yaml:"node"`

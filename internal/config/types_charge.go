@@ -39,13 +39,13 @@ type Charge struct {
 	Timeout time.Duration `yaml:"timeout" default:"1h"`
 }
 
-// Estimate is a charge's estimate.
+// Estimate selects how a request's cost is estimated before the response arrives.
 type Estimate string
 
 // Choices are in the order of cost.Estimate.
 func (Estimate) Choices() []string { return []string{"fixed", "body", "recent", "model"} }
 
-// Measure is a charge's measure.
+// Measure selects how a request's true cost is read from the response.
 type Measure string
 
 // Choices are in the order of cost.Measure.

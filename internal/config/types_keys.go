@@ -116,10 +116,10 @@ func oneOrList[T any](list []T) any {
 	return list
 }
 
-// KeyWindow is a key limit's window.
+// KeyWindow selects fixed or sliding windows for a key limit.
 type KeyWindow string
 
-// The two kinds.
+// The values of a key limit's window.
 const (
 	Fixed   KeyWindow = "fixed"
 	Sliding KeyWindow = "sliding"

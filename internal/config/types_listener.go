@@ -110,7 +110,7 @@ type Listener struct {
 	Retry Retry `yaml:"retry"`
 }
 
-// Auth says who may use a listener.
+// Auth configures API key authentication for a listener.
 type Auth struct {
 	// KeyFile has one line per API key: the team, a space, and either the key or "sha256:" and its
 	// hexadecimal digest. Edits apply within a second. Required.
@@ -138,8 +138,8 @@ type TLSVersion string
 
 func (TLSVersion) Choices() []string { return []string{"1.2", "1.3"} }
 
-// Limits protect a listener. For all of them 0 means no limit, where it is
-// allowed.
+// Limits protect a listener from slow, large and excessive requests. Where 0 is allowed, it means
+// unlimited.
 type Limits struct {
 	// HeaderBytes is the maximum size of the request line and headers, which each connection may
 	// hold in memory. 1KiB to 16MiB. Default 64KiB.
@@ -236,7 +236,7 @@ type Headers string
 // Choices are in the order of gate.HeaderMode.
 func (Headers) Choices() []string { return []string{"ietf", "draft03", "x", "off"} }
 
-// RetryBy is a listener's retry_by.
+// RetryBy selects how a listener recognizes early retries of refused requests.
 type RetryBy string
 
 // Choices are in the order of gate.RetryBy.

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// Prices say what the tokens of each model cost, for key limits in dollars and for subak usage.
+// Prices holds the token prices of models, for key limits in dollars and for subak usage.
 type Prices struct {
 	// File is a price table in the format of LiteLLM's model_prices_and_context_window.json. Edits
 	// apply within seconds. Default none.

@@ -2,7 +2,7 @@ package config
 
 import "time"
 
-// Tenants says how the tenants of one class share it, and what bounds each of them.
+// Tenants configures how the tenants of one class share it, and the cap on each tenant.
 type Tenants struct {
 	// Fair shares the class among competing tenants by weight; a lone tenant may use all of it.
 	// Default false, unless named, unnamed, retry_budget or credits is set.
@@ -49,7 +49,7 @@ type NamedTenant struct {
 // Unnamed is how a class counts the tenants that it does not list.
 type Unnamed string
 
-// The two ways.
+// The values of tenants.unnamed.
 const (
 	Separate Unnamed = "separate"
 	Together Unnamed = "together"

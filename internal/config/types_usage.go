@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Usage says what a node records and shows about the tenants of fair classes.
+// Usage configures what a node records and reports about the tenants of fair classes.
 type Usage struct {
 	// Names shows tenant names in the admin interface, metrics and usage files, and ratelimit
 	// descriptor values in subak top and the access log. Default false: only ids appear, because a
@@ -123,11 +123,11 @@ func (k *checker) tenantLimits(path string, b *Budget, t *Tenants) {
 // limitedTenant is a tenant that has a limit or an allowance, and the classes that configure it.
 type limitedTenant struct {
 	name       string
-	limit      Limit // the budget's, if the tenant has only allowances
+	limit      Limit // the budget's limit, if the tenant has only allowances
 	written    bool  // the limit was set explicitly for the tenant
 	allowances []epoch.Allowance
 	classes    []string
-	differs    bool // the classes do not agree
+	differs    bool // the classes configure the tenant differently
 }
 
 func (b *Budget) limitedTenants() (list []*limitedTenant) {
@@ -187,8 +187,7 @@ func (c *Config) countAllowances() (n int) {
 	return n
 }
 
-// AddLimits adds the allowances and the tenants' limits to a document that has the file's
-// budgets in the file's order.
+// AddLimits adds allowances and per-tenant limits to d, whose budgets must be in the file's order.
 func (c *Config) AddLimits(d *epoch.Document) {
 	for i := range c.Budgets {
 		d.Budgets[i].Allowances = epochAllowances(c.Budgets[i].Allowances)

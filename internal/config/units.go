@@ -23,8 +23,8 @@ const (
 	Bytes    Unit = "B/s"
 )
 
-// namedUnit matches a unit such as "tokens" or "k tokens". It must be a plural in lower case,
-// so that most typing errors in other units stay errors.
+// namedUnit matches a unit such as "tokens" or "k tokens". It requires a lower-case plural, so that
+// most typos in built-in units are still errors.
 var namedUnit = regexp.MustCompile(`^(?:([kKMGT])\s+)?([a-z][a-z-]{2,11}s|ms)$`)
 
 func (u Unit) noun() string {
@@ -52,7 +52,7 @@ const (
 	percentFix = "write a percentage such as 70% or 0.5%"
 )
 
-// prefix returns the multiplier before the unit.
+// prefix returns the multiplier of a unit prefix such as k or Mi.
 func prefix(word string) (scale int64, ok bool) {
 	scale, ok = map[string]int64{
 		"": 1, "k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12,
@@ -100,8 +100,8 @@ func ParseAmount(s string) (Amount, error) {
 	return Amount{allocator.Rate(n.Int64()), unit}, nil
 }
 
-// unitOf reads the prefix and unit between number and slash. The rate is the
-// number times scale over divisor.
+// unitOf parses the prefix and unit between a rate's number and its slash. The rate is number *
+// scale / divisor. whole is the entire text, for messages.
 func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 	written := word
 	unit, divisor, word = Requests, 1, plainUnit(word)
@@ -235,9 +235,9 @@ func (p *Percent) UnmarshalText(text []byte) (err error) {
 // Portion is a part of a budget, written as a percentage or as a rate.
 type Portion struct {
 	Amount  Amount  // when IsRate
-	Percent Percent // otherwise
+	Percent Percent // set unless IsRate
 	IsRate  bool
-	Period  time.Duration // of a rate, as in a Limit
+	Period  time.Duration // the period of a rate, as in a Limit
 	Written string        // the original text of a rate, as in a Limit
 }
 
@@ -273,7 +273,8 @@ type Size int64
 
 const maxSize = 1 << 50
 
-// sizeUnit matches a unit in any case. Unlike a rate, a size is never in bits.
+// sizeUnit matches a size's unit in any letter case. That is unambiguous because sizes, unlike
+// rates, are never in bits.
 var sizeUnit = regexp.MustCompile(`(?i)^(?:([kmgt])(i?)(?:b|bytes?)|bytes?)$`)
 
 // ParseSize reads a whole count of bytes: 0B, 64KB, 10MiB.

@@ -44,7 +44,7 @@ func TestAmountsAreReadExactly(t *testing.T) {
 		{"1.500/s", 1_500_000, Requests},
 		{"1.5000/s", 1_500_000, Requests},
 		{"600/min", 10 * u, Requests},
-		{"100/min", 1_666_666, Requests}, // rounded down: never above what was asked
+		{"100/min", 1_666_666, Requests}, // rounded down, so that the limit is never exceeded
 		{"1/h", 277, Requests},
 		{"1/d", 11, Requests},
 		{"5MB/s", 5_000_000 * u, Bytes},

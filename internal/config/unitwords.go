@@ -15,7 +15,7 @@ import (
 // Messages is not a million "essages".
 var knownNoun = regexp.MustCompile(`^([kKMGT]i?|)\s*(?i:(token|call|hit|quer(?:y|ie)|attempt|message|credit|point|unit|cent|dollar|byte|bit)s?)$`)
 
-// plainUnit returns the prefix and unit of an amount in the spelling that unitOf reads.
+// plainUnit normalizes an amount's prefix and unit to the spelling that unitOf parses.
 func plainUnit(word string) string {
 	m := knownNoun.FindStringSubmatch(word)
 	if m == nil {

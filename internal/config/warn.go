@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// manyNodes is the roster size up to which sending to every peer is cheap.
+// manyNodes is the cluster size up to which all-to-all gossip is cheap.
 const manyNodes = 100
 
 // warn records warnings about settings that are valid but risky or surprising.
@@ -189,7 +189,7 @@ func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(strin
 	if c.Nodes.Auto() {
 		nodes = c.Membership.MaxNodes
 	}
-	fit := (unitsIn(b.Limit.Rate, b.Limit.Period) + 1) / each // the rate was rounded down
+	fit := (unitsIn(b.Limit.Rate, b.Limit.Period) + 1) / each // +1 because parsing rounded the rate down
 	if int64(nodes) <= fit {
 		return false
 	}

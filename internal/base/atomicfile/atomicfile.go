@@ -61,8 +61,8 @@ func Stream(path string, write func(io.Writer) error) error {
 	return StreamTo(path, func(w io.Writer) (string, error) { return path, write(w) })
 }
 
-// StreamTo is [Stream] for a file whose name depends on its content. write returns the path to
-// replace, which must be in the same directory as the given one.
+// StreamTo is like [Stream] for a file whose name depends on its content. write returns the final
+// path, which must be in the same directory as path.
 func StreamTo(path string, write func(io.Writer) (string, error)) error {
 	written, err := writeTemp(path+".*", 0o600, func(w io.Writer) (err error) {
 		path, err = write(w)
@@ -103,7 +103,7 @@ func Publish(path string, write func(io.Writer) error) error {
 		_ = os.Remove(written)
 	}
 	if cause, ok := errors.AsType[*os.PathError](err); ok && strings.HasPrefix(filepath.Base(cause.Path), ".subak-") {
-		err = cause.Err // the temporary name means nothing to a user
+		err = cause.Err // hide the temporary file's name, which means nothing to a user
 	}
 	return fmt.Errorf("write %s: %w", path, err)
 }

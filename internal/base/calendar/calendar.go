@@ -90,7 +90,7 @@ func (c Calendar) Window(p Period, t time.Time) (start, end time.Time) {
 	switch start, end = nth(0), nth(1); {
 	case t.Before(start):
 		return nth(-1), start
-	case !t.Before(end): // the clocks were set back over midnight
+	case !t.Before(end): // the clocks were set back across midnight
 		return end, nth(2)
 	}
 	return start, end

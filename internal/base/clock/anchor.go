@@ -166,8 +166,8 @@ func took(before, after, rate uint64) int64 {
 	return int64(hi<<32 | lo>>32)
 }
 
-// counted returns ticks, unless a test has replaced the counter. Callers read the CPU's
-// counter themselves, because a function that did both would not be inlined.
+// counted returns ticks, or the fake counter's value in tests. Callers read the CPU counter
+// themselves, because a function that did both would not be inlined.
 func (b *Boot) counted(ticks uint64) uint64 {
 	if b.count != nil {
 		return b.count()

@@ -127,11 +127,11 @@ func (b *Boot) full() int64 {
 	lead := b.wall(t) - m
 	if step := lead - b.lead.Load(); step >= stepMin || step <= -stepMin {
 		b.measure()
-		// Store after measuring, so that concurrent readers measure too. If a slow caller stores
-		// an old lead, the next one measures again.
+		// Store lead only after measuring, so that concurrent readers measure too. If a slow caller
+		// stores an outdated value, the next caller measures again.
 		b.lead.Store(lead)
 	} else if due := b.next.Load(); m >= due && b.next.CompareAndSwap(due, m+refreshEvery) {
-		b.measure() // once per interval, however many callers are due
+		b.measure() // only one caller per interval wins the swap
 	}
 	return m + b.offset.Load()
 }

@@ -60,8 +60,7 @@ type Reader struct {
 	err   error // the error to return after the rows in ahead
 }
 
-// Score says how much a row looks like the header, given the rows below it. 0 means
-// not at all.
+// Score rates how much a row looks like the header, given the rows below it. 0 means not at all.
 type Score func(cells []string, below []Row) int
 
 // Open takes the row and the separator with the best score as the header. If no row

@@ -85,7 +85,7 @@ func (n *Numbers) mixed(row Row, cell int) error {
 
 // findMark detects the decimal mark from the first unambiguous number, from row onward.
 func (n *Numbers) findMark(row Row) bool {
-	below, _ := n.table.Peek(lookAhead) // Next reports the error when it gets there
+	below, _ := n.table.Peek(lookAhead) // Next returns any error when it reaches that row
 	for _, row := range append([]Row{row}, below...) {
 		for _, c := range n.columns {
 			if c < 0 || c >= len(row.Cells) {

@@ -25,7 +25,7 @@ type Set struct {
 	last  string // digest at the last poll
 }
 
-// New returns a set whose present content counts as known.
+// New returns a set that treats the files' current content as known.
 func New(names ...string) *Set {
 	return Listed(func() ([]string, error) { return names, nil })
 }

@@ -95,7 +95,8 @@ func (s *Scanner) punctuation(c byte) {
 	}
 }
 
-// stringPart reads up to the next quote or escape, and returns the rest.
+// stringPart consumes string content up to the next quote or escape, and returns the remaining
+// input.
 func (s *Scanner) stringPart(p []byte) []byte {
 	if s.escaped || s.digits > 0 && isHex(p[0]) {
 		s.escapePart(p[0])

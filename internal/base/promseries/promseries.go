@@ -19,7 +19,8 @@ type Family struct {
 	counter bool
 }
 
-// NewFamily describes the metric budget_NAME. It is a counter if that ends in _total, and else a gauge.
+// NewFamily describes the metric budget_NAME. It is a counter if the name ends in _total, and
+// otherwise a gauge.
 func NewFamily(name, help string, labels ...string) *Family {
 	return &Family{prometheus.NewDesc("budget_"+name, help, labels, nil), labels, strings.HasSuffix(name, "_total")}
 }

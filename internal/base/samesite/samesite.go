@@ -16,8 +16,9 @@ type Guard struct {
 	origin  *http.CrossOriginProtection
 }
 
-// New returns a guard that accepts IP addresses, localhost and the given hosts. With dotless it
-// also accepts names without a dot, such as those of services, which no public DNS can own.
+// New returns a guard that accepts IP addresses, localhost and the given hosts. With dotless, it
+// also accepts names without a dot, such as service names, which an attacker cannot register in
+// public DNS.
 func New(hosts []string, dotless bool) *Guard {
 	g := &Guard{hosts: map[string]bool{"localhost": true}, dotless: dotless, origin: http.NewCrossOriginProtection()}
 	for _, h := range hosts {

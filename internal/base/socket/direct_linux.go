@@ -39,7 +39,7 @@ type directConn struct {
 	in, out call
 }
 
-// call is the arguments and results of a read or write. It is reused, so that nothing is allocated.
+// call holds the arguments and results of a read or write. It is reused to avoid allocations.
 type call struct {
 	sync.Mutex
 	try   func(fd uintptr) (done bool)

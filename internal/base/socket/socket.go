@@ -32,7 +32,7 @@ func (s *socket) Close() error {
 	err := s.UnixListener.Close()
 	s.once.Do(func() {
 		if now, statErr := os.Lstat(s.path); statErr == nil && os.SameFile(now, s.inode) {
-			_ = os.Remove(s.path) // the listener is closed either way
+			_ = os.Remove(s.path) // ignore the error, since the listener is closed either way
 		}
 	})
 	return err
@@ -85,7 +85,7 @@ func refuseTaken(ctx context.Context, path string) error {
 	}
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", path)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return nil // nobody listens: left behind by a crash
+		return nil // a stale socket from a crashed process
 	}
 	if err == nil {
 		conn.Close()

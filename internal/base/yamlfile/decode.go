@@ -210,7 +210,7 @@ func start(n ast.Node) *token.Token {
 	return n.GetToken()
 }
 
-// table decodes a mapping with free keys.
+// table decodes a mapping with arbitrary keys into a Go map.
 func (d *decoder) table(path string, n ast.Node, v reflect.Value) {
 	v.Set(reflect.MakeMap(v.Type()))
 	d.mapping(path, n, func(key string, at Origin, child ast.Node) {

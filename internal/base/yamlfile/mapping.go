@@ -32,8 +32,8 @@ func (a *anchors) Visit(n ast.Node) ast.Visitor {
 	return a
 }
 
-// target is the nearest anchor of that name above the alias, as YAML defines it.
-// If there is none, an anchor further down counts.
+// target returns the value of the nearest preceding anchor with the alias's name, as YAML
+// specifies. If there is none, it falls back to a later anchor.
 func (a *anchors) target(alias *ast.AliasNode) (ast.Node, bool) {
 	if n, ok := a.before[alias]; ok {
 		return n, true

@@ -24,7 +24,7 @@ const (
 	MaxLines     = 60_000
 	maxLineBytes = 16 << 10
 	maxNesting   = 32
-	MaxFields    = 1000 // of one mapping
+	MaxFields    = 1000 // per mapping
 	maxEmpty     = 1000
 	maxValues    = 100_000
 )
@@ -60,7 +60,7 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 		d.syntax(err, data)
 		return nil, false
 	}
-	// Templates leave empty documents around the real one.
+	// Ignore the empty documents that templates leave around the real one.
 	file.Docs = slices.DeleteFunc(file.Docs, func(doc *ast.DocumentNode) bool {
 		return doc.Body == nil || doc.Body.Type() == ast.DirectiveType
 	})
@@ -76,7 +76,7 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 	return file.Docs[0].Body, true
 }
 
-// syntax reports a mistake in the YAML itself.
+// syntax records a YAML syntax error.
 func (d *decoder) syntax(err error, data []byte) {
 	at, what := Origin{File: d.file, Line: 1}, err.Error()
 	var syntax *yaml.SyntaxError

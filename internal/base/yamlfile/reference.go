@@ -114,7 +114,8 @@ func (r *Report) References() *References {
 	return &r.refs
 }
 
-// CopyReferences notes that the fields below one path were copied to another.
+// CopyReferences records that the fields below one path were copied to another, so that their
+// referenced values stay hidden.
 func (r *Report) CopyReferences(from, to string) {
 	for path, field := range maps.Clone(r.refs.fields) {
 		if rest, ok := strings.CutPrefix(path, from+"."); ok {

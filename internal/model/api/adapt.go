@@ -14,7 +14,7 @@ type Adapt struct {
 	Rate   float64 `json:"rate"`
 	// Why is unlimited, throttling, queueing, stated, loaded, paused or recovering.
 	Why string `json:"why"`
-	// Since is when the factor fell below 1, and Until when a pause ends.
+	// Since is when the limit was first lowered, and Until is when a pause ends.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
 	// Throttled is the fraction of all nodes' recent requests that the origin refused.

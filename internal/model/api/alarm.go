@@ -35,7 +35,7 @@ const (
 // Clock gives bounds on the drift of a peer's clock relative to this node's, over the last few
 // minutes.
 type Clock struct {
-	LowPPM  int64  `json:"low_ppm"` // the peer gains at least this many microseconds per second
+	LowPPM  int64  `json:"low_ppm"` // the peer's clock gains at least this many microseconds per second
 	HighPPM int64  `json:"high_ppm"`
 	Verdict string `json:"verdict"` // within, fast, slow
 }

@@ -24,7 +24,7 @@ type Status struct {
 	Baseline string    `json:"baseline,omitempty"`
 	Uptime   float64   `json:"uptime_seconds"`
 	Ready    bool      `json:"ready"`
-	Reason   string    `json:"reason"` // explains Ready
+	Reason   string    `json:"reason"` // why the node is or is not ready
 	Join     JoinState `json:"join"`
 	Frozen   bool      `json:"frozen"`
 	// Remaining wait after a restart until earlier loans have expired; 0 when over.
@@ -81,7 +81,7 @@ func (s *Status) Budget(name string) *Budget {
 	return nil
 }
 
-// JoinState says whether this node has ever met its peers.
+// JoinState says whether this node has ever reached its peers.
 type JoinState string
 
 // The join states. Alone means cluster.single.
@@ -199,7 +199,7 @@ type Class struct {
 	Offered      uint64  `json:"offered_total"`
 	Admitted     uint64  `json:"admitted_total"`
 	Refused      uint64  `json:"refused_total"`
-	Borrowed     uint64  `json:"borrowed_total"` // admitted on another class's unused tokens
+	Borrowed     uint64  `json:"borrowed_total"` // admitted using another class's unused tokens
 	RefusedRate  float64 `json:"refused_rate"`   // over the last second or two; longer in a slow budget
 	AdmittedRate float64 `json:"admitted_rate"`  // over the same interval as the refused rate
 }
@@ -224,7 +224,7 @@ type Loan struct {
 	Amount float64 `json:"amount"`
 }
 
-// Explanation shows how the target of one class on one node was computed.
+// Explanation shows how the target rate of one class on one node was computed.
 type Explanation struct {
 	Budget   string   `json:"budget"`
 	Class    string   `json:"class"`
@@ -232,9 +232,9 @@ type Explanation struct {
 	Demand   float64  `json:"demand"`
 	Base     float64  `json:"base"`
 	Kept     float64  `json:"kept"`     // the part of the node's own base that it keeps
-	Level1   float64  `json:"level1"`   // from the same class on other nodes
-	Borrowed float64  `json:"borrowed"` // from other classes
-	Lent     float64  `json:"lent"`     // to other classes and nodes
+	Level1   float64  `json:"level1"`   // received from the same class on other nodes
+	Borrowed float64  `json:"borrowed"` // received from other classes
+	Lent     float64  `json:"lent"`     // given to other classes and nodes
 	Headroom float64  `json:"headroom"`
 	Repeats  float64  `json:"repeats,omitempty"` // spare capacity for early retries of refused requests
 	Tenants  float64  `json:"tenants,omitempty"` // moved between nodes to give tenants their fair shares; may be negative

@@ -38,12 +38,12 @@ type ChangeState string
 
 // The states.
 const (
-	ChangePlanned    ChangeState = "planned"    // a dry run
+	ChangePlanned    ChangeState = "planned"    // the result of a dry run
 	ChangeNone       ChangeState = "none"       // the file matches the epoch in force
-	ChangeCanary     ChangeState = "canary"     // on trial at one node
+	ChangeCanary     ChangeState = "canary"     // being tried on one node
 	ChangeSpreading  ChangeState = "spreading"  // in progress
-	ChangeInForce    ChangeState = "in-force"   // on every reachable node
-	ChangeSuperseded ChangeState = "superseded" // another change won
+	ChangeInForce    ChangeState = "in-force"   // active on every reachable node
+	ChangeSuperseded ChangeState = "superseded" // a concurrent change took precedence
 	ChangeAbandoned  ChangeState = "abandoned"  // rolled back
 )
 
@@ -65,7 +65,7 @@ type Change struct {
 	Plan     []string     `json:"plan"`
 	Warnings []string     `json:"warnings,omitempty"`
 	Nodes    []ChangeNode `json:"nodes"`
-	// Canary is the node on trial, if any.
+	// Canary is the node that is trying the change, if any.
 	Canary  string  `json:"canary,omitempty"`
 	Seconds float64 `json:"seconds"` // time since this node received the change
 }

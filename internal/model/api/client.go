@@ -105,7 +105,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 			MaxResponseHeaderBytes: maxError,
 			MaxIdleConnsPerHost:    1,
 		},
-		// A redirect would carry the token elsewhere.
+		// Do not follow redirects, which could send the token to another server.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c, nil
@@ -268,7 +268,8 @@ func message(body io.Reader) string {
 	return printable(string(line))
 }
 
-// paragraph applies printable to each line: a file's errors come one per line.
+// paragraph sanitizes a multi-line message line by line, keeping the line breaks between a file's
+// errors.
 func paragraph(s string) string {
 	const limit = 50
 	lines := strings.Split(s, "\n")

@@ -19,12 +19,13 @@ type Losses struct {
 // Loss is one incident of possible data loss. It has the same ID on all nodes.
 type Loss struct {
 	ID string `json:"id"`
-	// Kind is what may be missing: secrets, overrides, key-counts, allowances, usage, bill or gaps.
+	// Kind is the kind of data that may be missing: secrets, overrides, key-counts, allowances,
+	// usage, bill or gaps.
 	Kind string `json:"kind"`
 	// State is open, accepted or expired. Only an open loss raises the alarm.
 	State string `json:"state"`
 	Cause string `json:"cause"`
-	// From and To bound the time whose records may be missing. From is absent if it is not known.
+	// From and To bound the interval whose records may be missing. From is absent if it is unknown.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to"`
 	// Expires is when the missing records stop mattering. It is absent if they never expire.

@@ -120,7 +120,7 @@ type KeyChange struct {
 	Saved bool `json:"saved"`
 }
 
-// Override is a key's own limit, or the reset of its counts.
+// Override is a limit set for one key at run time, or a reset of the key's counts.
 type Override struct {
 	Name        string    `json:"name"` // the key limit's name
 	Fingerprint string    `json:"fingerprint"`
@@ -142,7 +142,7 @@ type Overrides struct {
 	Most    int `json:"most"`
 }
 
-// RefusedKeys is the most refused keys of the last minutes.
+// RefusedKeys lists the keys with the most refusals in the last few minutes.
 type RefusedKeys struct {
 	Minutes int `json:"minutes"` // includes the current minute
 	// Nodes is how many nodes responded, and Missing lists those that did not.
@@ -151,7 +151,7 @@ type RefusedKeys struct {
 	Limits  []LimitRefused `json:"limits"`
 }
 
-// LimitRefused is the refusals of one key limit.
+// LimitRefused holds the refusals of one key limit.
 type LimitRefused struct {
 	Name  string `json:"name"`
 	Per   string `json:"per"`   // describes what the limit uses as its key
@@ -168,7 +168,7 @@ type LimitRefused struct {
 // RefusedKey is one key and its refusals.
 type RefusedKey struct {
 	Fingerprint string `json:"fingerprint"`
-	Address     string `json:"address,omitempty"` // the key, if it is a client's address or the name of a team
+	Address     string `json:"address,omitempty"` // the key itself, if it is a client address or a team name
 	// Empty marks the key shared by all requests that carry no key.
 	Empty    bool  `json:"empty,omitempty"`
 	Refusals int64 `json:"refusals"` // a lower bound

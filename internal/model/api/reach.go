@@ -2,7 +2,7 @@ package api
 
 import "context"
 
-// Reach is the result of a node's network test: to its seeds, and from its peers to its
+// Reach is the result of a node's connectivity test: to its seeds, and from its peers to its
 // advertised address. Error fields are empty on success.
 type Reach struct {
 	Advertised string      `json:"advertised"`
@@ -33,8 +33,8 @@ type PeerReach struct {
 	Error   string `json:"error,omitempty"`
 }
 
-// Reach asks the node to test the network. This takes up to eleven seconds, so the
-// client's timeout must be longer.
+// Reach runs a connectivity test on the node. It takes up to eleven seconds, so the client's
+// timeout must be longer.
 func (c *Client) Reach(ctx context.Context) (Reach, error) {
 	return post[Reach](ctx, c, "/v1/reach", struct{}{})
 }

@@ -17,7 +17,7 @@ type Shares struct {
 type Share struct {
 	Name    string    `json:"name"`
 	Total   float64   `json:"total"`
-	Classes []float64 `json:"classes"` // by priority
+	Classes []float64 `json:"classes"` // one rate per class, highest priority first
 }
 
 // Shares returns the rates that the node is enforcing right now.

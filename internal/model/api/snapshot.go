@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// The routes of snapshots. A restore posts the file twice: see [Client.RestoreSnapshot].
+// The routes for snapshots. A restore uploads the file twice, first to verify it: see
+// [Client.RestoreSnapshot].
 const (
 	SnapshotPath        = "/v1/snapshot"
 	SnapshotVerifyPath  = "/v1/snapshot/verify"
@@ -29,7 +30,7 @@ const (
 // Snapshot describes an intact snapshot file. It contains no secret.
 type Snapshot struct {
 	Cluster string `json:"cluster"`
-	// Taken is when the save began.
+	// Taken is when the snapshot was started.
 	Taken time.Time `json:"taken"`
 	// Node wrote the file, and Release is its version.
 	Node    string `json:"node"`
@@ -50,7 +51,7 @@ type Snapshot struct {
 	Lacks []SnapshotProblem `json:"lacks,omitempty"`
 }
 
-// SnapshotKind is how much a snapshot holds of one kind of state.
+// SnapshotKind is the amount of one kind of state in a snapshot.
 type SnapshotKind struct {
 	Kind string `json:"kind"`
 	// Items counts the entries, possibly including replicas of the same entry from several nodes.
@@ -138,7 +139,7 @@ func (d download) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// SaveSnapshot has the node gather a snapshot of the cluster, and passes the file to read as it arrives.
+// SaveSnapshot makes the node collect a snapshot of the cluster, and streams the file to read.
 func (c *Client) SaveSnapshot(ctx context.Context, read func(io.Reader) error) error {
 	t := c.newTransfer(ctx)
 	defer t.end()

@@ -31,7 +31,7 @@ type SteeredListener struct {
 	Name   string  `json:"name"`
 	Method string  `json:"method"` // price or market
 	Rate   float64 `json:"rate"`   // requests per second at this node
-	// Admissible is the rate that the healthy backends can take from the whole cluster.
+	// Admissible is the total request rate that the healthy backends can serve for the cluster.
 	Admissible float64 `json:"admissible"`
 	// Reachable is the fraction of each backend's capacity that is not reserved for unreachable
 	// nodes.
@@ -63,9 +63,9 @@ type SteeredBackend struct {
 	// Up is true if this node can use the backend. The remaining fields also describe only this
 	// node's route.
 	Up            bool    `json:"up"`
-	LatencyMillis float64 `json:"latency_ms"` // without load, with the penalty; -1 unless Up
+	LatencyMillis float64 `json:"latency_ms"` // latency without load, including the penalty; -1 unless the backend is up
 	PenaltyMillis float64 `json:"penalty_ms"`
-	Weight        float64 `json:"weight"` // fraction of the requests
+	Weight        float64 `json:"weight"` // this backend's fraction of the node's requests
 	Allotment     float64 `json:"allotment"`
 	Sent          uint64  `json:"sent_total"`
 }

@@ -17,7 +17,7 @@ type Takeover struct {
 	Votes       int    `json:"votes"`
 	VotesNeeded int    `json:"votes_needed"`
 	TieBreaker  string `json:"tie_breaker,omitempty"` // the node that has two votes
-	HandedOver  bool   `json:"handed_over,omitempty"` // this node is stopping
+	HandedOver  bool   `json:"handed_over,omitempty"` // this node is stopping, and has handed its capacity to its peers
 	// Hard is the part of this node's base that cannot be taken over, and Soft the rest. The node's
 	// ceiling is Hard + Soft - GivenUp + Taken.
 	Hard    float64 `json:"hard"`

@@ -34,7 +34,7 @@ type TenantClass struct {
 	// Part is the cluster-wide fair share of a busy tenant of weight 1; 0 while all demand is met.
 	Part    float64  `json:"part"`
 	Known   int      `json:"known"` // number of tenants, including those not listed
-	Total   Totals   `json:"total"` // of all tenants
+	Total   Totals   `json:"total"` // totals over all tenants
 	Tenants []Tenant `json:"tenants"`
 }
 
@@ -43,7 +43,7 @@ type Tenant struct {
 	ID     string  `json:"id"`             // the first 16 hexadecimal digits of the name's SHA-256
 	Name   string  `json:"name,omitempty"` // percent-encoded where it is not plain text
 	Weight float64 `json:"weight"`
-	Limit  float64 `json:"limit,omitempty"` // over all nodes
+	Limit  float64 `json:"limit,omitempty"` // the tenant's cluster-wide limit
 	// Blocked is true if all requests of the tenant are refused.
 	Blocked bool `json:"blocked,omitempty"`
 	// LimitPeriodSeconds is the period in which Limit was written, or 0 for a second.
@@ -77,21 +77,21 @@ type Allowance struct {
 	Per    string    `json:"per"`
 	Ends   time.Time `json:"ends"`
 	Amount int64     `json:"amount"`
-	Used   int64     `json:"used"` // by all nodes
+	Used   int64     `json:"used"` // total used by all nodes
 	Here   int64     `json:"here"` // the amount that this node can still spend without contacting its peers
 	// State is ok, spent, waiting (for peers) or unsaved.
 	State string `json:"state"`
 }
 
-// AlarmAllowance says that a budget's allowance is spent, or that this node cannot claim
-// more of an allowance.
+// AlarmAllowance means that a budget's allowance is spent, or that this node cannot obtain more of
+// an allowance.
 const AlarmAllowance AlarmKind = "allowance"
 
 // The alarms about counts that are unsaved, lost or implausible.
 const (
 	AlarmUsage  AlarmKind = "usage"  // the tenants' totals cannot be saved
 	AlarmLoss   AlarmKind = "loss"   // a file and its spare copy are lost, or counts may be missing
-	AlarmReport AlarmKind = "report" // a proxy reported more than it can have admitted
+	AlarmReport AlarmKind = "report" // a proxy reported more requests than its quota could have admitted
 )
 
 // TenantQuery selects tenants. Empty names select all.
@@ -99,7 +99,7 @@ type TenantQuery struct {
 	Budget, Class string
 	ID            string
 	By            string // one of TenantOrders
-	Top           int    // in each class, 1 to TenantsMax
+	Top           int    // tenants to list per class, 1 to TenantsMax
 }
 
 // Bounds of TenantQuery.Top.

@@ -49,7 +49,7 @@ type TenantUsageLine struct {
 	Class  string `json:"class"`
 	// Tenant is the tenant's id, or "other" for the sum of all tenants without their own line.
 	Tenant string `json:"tenant"`
-	// Name needs usage.names, and is escaped as in the usage file.
+	// Name is set only with usage.names, and is escaped as in the usage file.
 	Name  string `json:"name,omitempty"`
 	Total Totals `json:"total"`
 }
@@ -83,7 +83,7 @@ type UsageLine struct {
 // UsageKind is the usage of one kind of token. Each token belongs to exactly one kind.
 type UsageKind struct {
 	// Kind is input, cached_input, cache_write, cache_write_hour, audio_input, output, reasoning,
-	// audio_output, image_output, or searches, which are counted by the piece.
+	// audio_output, image_output, or searches, which counts searches instead of tokens.
 	Kind   string `json:"kind"`
 	Tokens int64  `json:"tokens"`
 	USD    string `json:"usd"`

@@ -63,8 +63,8 @@ func NumberWords(x float64) string {
 	return fmt.Sprintf("%.3g", x)
 }
 
-// TimeWords writes a past time, with its date if it is long before now. It is in UTC
-// because nodes and their readers are in many time zones.
+// TimeWords formats a past time, with its date if it is more than 12 hours ago. It uses UTC,
+// because nodes and operators are in many time zones.
 func TimeWords(t, now time.Time) string {
 	if now.Sub(t) > 12*time.Hour {
 		return t.UTC().Format("2006-01-02 15:04 MST")

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// BodyMax bounds a body in bytes, on the wire and on disk. A thousand
-	// budgets over 22 nodes take about a tenth of it.
+	// BodyMax is the maximum size of an encoded epoch in bytes, on the wire and on disk. A thousand
+	// budgets on 22 nodes take about a tenth of it.
 	BodyMax = 256 << 10
 	// plainMax is the maximum decompressed size of a body.
 	plainMax = 8 << 20
@@ -27,8 +27,7 @@ const (
 // ErrNewer says that a body was written by a later version of this program.
 var ErrNewer = errors.New("the epoch was made by a newer version of subak; upgrade this node")
 
-// content is the record as it is encoded. The order of the fields is the order
-// of the bytes that are hashed.
+// content is the encoded form of a Record. Its field order determines the bytes that are hashed.
 type content struct {
 	Format       int      `json:"format"`
 	Version      uint64   `json:"version"`
@@ -43,7 +42,7 @@ type content struct {
 	sealed bool // the last entry of History is the extension's hash
 }
 
-// name is an epoch's id in JSON.
+// name is the JSON form of an epoch ID.
 type name struct {
 	Version uint64 `json:"version"`
 	Hash    uint64 `json:"hash"`
@@ -90,7 +89,7 @@ func deflate(to io.Writer, plain []byte) error {
 	return errors.Join(err, w.Close())
 }
 
-// unpack reads a body that should hash to id.
+// unpack decodes a body, and verifies that it hashes to id.
 func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	switch {
 	case len(body) == 0 || len(body) > BodyMax:
@@ -150,7 +149,8 @@ func inflate(from *bytes.Reader) ([]byte, error) {
 	return plain, nil
 }
 
-// hashOf is the first eight bytes of SHA-256. It is never 0, which means none.
+// hashOf returns the first eight bytes of the SHA-256. It never returns 0, which is reserved for
+// "no hash".
 func hashOf(plain []byte) uint64 {
 	sum := sha256.Sum256(plain)
 	return max(1, binary.BigEndian.Uint64(sum[:]))

@@ -204,7 +204,7 @@ func (c *comparison) class(a, b *allocator.ClassSpec, unit string) {
 	c.note(at+"level 1", ruleName(a.Rule), ruleName(b.Rule))
 }
 
-// cells compares floors and caps of the cells that both sides have.
+// cells compares the per-node floors and caps of each class.
 func (c *comparison) cells(old, fresh *Document, a, b *allocator.Spec) {
 	for k, class := range b.Classes {
 		was := classAt(a, class.Name)

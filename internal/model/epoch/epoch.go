@@ -43,7 +43,7 @@ type Document struct {
 	Cluster string   `json:"cluster"`
 	Nodes   []Node   `json:"nodes"`
 	Budgets []Budget `json:"budgets"`
-	// Auto is nil if the operator lists the nodes. It is never changed in place.
+	// Auto is nil if the operator lists the nodes. It is never modified in place.
 	Auto *Auto `json:"auto,omitempty"`
 	// Calendar defines when days and months begin. It is in the record and not the extension, so
 	// that an older release, which would count different windows, rejects the epoch.

@@ -18,7 +18,7 @@ import (
 // MaxAllowance is the largest allowance, in units.
 const MaxAllowance = 1_000_000_000_000_000_000
 
-// Allowance is the units that all nodes together may admit in one day or month.
+// Allowance is the number of units that all nodes together may admit in one calendar day or month.
 type Allowance struct {
 	Amount int64           `json:"amount"`
 	Per    calendar.Period `json:"per"`

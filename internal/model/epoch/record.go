@@ -153,7 +153,7 @@ func Decode(id ledger.EpochID, body []byte, dir *ledger.Directory) (*Record, err
 	return build(c, id, body, dir)
 }
 
-// Load rebuilds the epoch that a node had adopted, from its durable state.
+// Load rebuilds the epoch that a node had adopted, from its persisted state.
 func Load(s *ledger.Stored, dir *ledger.Directory) (*Record, error) {
 	r, err := Decode(s.Epoch, s.Body, dir)
 	if err != nil {

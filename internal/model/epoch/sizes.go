@@ -20,7 +20,7 @@ type Size struct {
 	// Typical is the usual request cost. It is set if requests vary in cost or are charged to
 	// several budgets.
 	Typical int64 `json:"typical_cost,omitempty"`
-	// Largest is the cost of the most expensive rule; 0 means 1.
+	// Largest is the highest request cost of any rule; 0 means 1.
 	Largest int64 `json:"largest_cost,omitempty"`
 	// Written marks a tenant limit that was explicitly set equal to its budget's limit. Without the
 	// mark it would look like a tenant that has only allowances.
@@ -33,7 +33,7 @@ type Size struct {
 	Adapt Adapt `json:"adapt,omitzero"`
 }
 
-// Raised returns s with costs that are at least those of least.
+// Raised returns s with its costs raised to at least those of least.
 func (s Size) Raised(least Size) Size {
 	s.Typical, s.Largest = max(s.Typical, least.Typical), max(s.Largest, least.Largest)
 	s.SharedBucket = s.SharedBucket || least.SharedBucket
@@ -46,7 +46,8 @@ type Sizes map[string]Size
 // EachOf returns the key in Sizes that holds the period of a class's tenants.each.
 func EachOf(budget, class string) string { return budget + "/" + class + "/each" }
 
-// Raised returns s with costs that are at least those of least. It is never nil.
+// Raised returns s with each budget's costs raised to at least those in least. The result is never
+// nil.
 func (s Sizes) Raised(least Sizes) Sizes {
 	out := Sizes{}
 	maps.Copy(out, s)
@@ -111,7 +112,7 @@ func (d *Document) validateSizes() error {
 
 // File holds the content hash and bucket sizes of a node's own configuration file.
 type File struct {
-	Content uint64 // the hash of its document; 0 if it has none
+	Content uint64 // the hash of the file's document; 0 if there is none
 	Sizes   Sizes
 }
 

@@ -110,8 +110,8 @@ func Open(path, cluster, node string) (*Dir, error) {
 	return d, nil
 }
 
-// sweep removes the temporary files of saves that a crash interrupted. The lock rules out
-// a save in progress. A file that cannot be removed does no harm.
+// sweep removes temporary files left by saves that a crash interrupted. The directory lock
+// guarantees that no save is in progress. A file that cannot be removed is harmless.
 func (d *Dir) sweep() {
 	left, _ := filepath.Glob(filepath.Join(d.path, fileName+".*"))
 	for _, f := range left {
@@ -152,7 +152,7 @@ func (d *Dir) Load(v any) (bool, error) {
 	return true, d.overwrite(other, raw)
 }
 
-// SetAside renames the state, so that Load finds none, even after a crash of the machine.
+// SetAside renames the state file to name, so that Load finds no state, even after a machine crash.
 func (d *Dir) SetAside(name string) error {
 	if err := os.Remove(d.file(spareName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -174,7 +174,7 @@ func (d *Dir) LoadAside(name string, v any) bool {
 // Found reports whether Load found a state.
 func (d *Dir) Found() bool { return d.found }
 
-// Fault says whether Load found the file torn or missing.
+// Fault returns the damage that Load found, if any.
 func (d *Dir) Fault() Fault { return d.fault }
 
 func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
@@ -230,7 +230,7 @@ func (d *Dir) read(name string) ([]byte, error) {
 	}
 	first, payload, ok := bytes.Cut(raw, []byte("\n"))
 	var h header
-	// The hash covers the header as Save writes it, so any other spelling counts as torn.
+	// The hash covers the header exactly as Save encodes it, so any other encoding counts as torn.
 	if !ok || len(raw) > sizeMax || json.Unmarshal(first, &h) != nil || !bytes.Equal(first, h.line()) || h.SHA256 != h.sum(payload) {
 		return nil, fmt.Errorf("state: %s: %w", f.Name(), ErrTorn)
 	}
