@@ -72,7 +72,7 @@ func (p pair) spent(now int64) (w [2][3]uint64) {
 	for i, l := range p {
 		l.buckets.At(now)
 		for b := range w[i] { // the counters are private, so read them by reflection
-			w[i][b] = reflect.ValueOf(l.buckets).Elem().FieldByName("cells").Index(b).FieldByName("used").FieldByName("v").Uint()
+			w[i][b] = reflect.ValueOf(l.buckets).Elem().FieldByName("spent").Index(b).FieldByName("used").FieldByName("v").Uint()
 		}
 	}
 	return w
@@ -359,7 +359,7 @@ func TestACallCanUseTokensLeasedToOtherCores(t *testing.T) {
 	}
 	vs := make([]Verdict, 2)
 	if !DecideAll(now, []Charge{{Limiter: l, Request: all}, {Limiter: l, Request: Request{Class: 1, Cost: rest}}}, vs) {
-		t.Errorf("a call for the whole rest: %+v", vs)
+		t.Errorf("a call for all remaining tokens: %+v", vs)
 	}
 }
 

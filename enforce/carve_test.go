@@ -57,7 +57,7 @@ func TestExpiredDelegationReturnsOnTheNextCallNotByTheClock(t *testing.T) {
 func TestLapsedReportsAnExpiredDelegation(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(100, 50))
 	if l.Lapsed(9 * sec) {
-		t.Error("something lapsed though nothing was carved")
+		t.Error("something lapsed though nothing was delegated")
 	}
 	l.Carvable(sec, 0, "a", 2*sec) // a proxy's query comes first
 	if !l.Carve(sec, 0, "a", []enforce.Hold{{Until: 2 * sec, Rate: 60 * u}, {Until: 3 * sec, Rate: 10 * u}}) {
@@ -95,14 +95,14 @@ func TestDelegationGrowsOnlyWithinTheGuaranteedSchedule(t *testing.T) {
 			t.Errorf("carvable until %d: %v, want %v", c.until, got, c.want)
 		}
 		if l.Carve(sec, 0, "a", until(c.until, c.want+1)) {
-			t.Errorf("until %d more than %v was carved", c.until, c.want)
+			t.Errorf("until %d more than %v was delegated", c.until, c.want)
 		}
 	}
 	if !l.Carve(sec, 0, "a", []enforce.Hold{{3 * sec, 80 * u}, {9 * sec, 40 * u}}) {
 		t.Error("what the schedule keeps was refused")
 	}
 	if got := l.Carvable(sec, 0, "b", 2*sec); got != 0 {
-		t.Errorf("another carver may have %v of what is taken", got)
+		t.Errorf("another proxy may get %v of a rate that is already delegated", got)
 	}
 	l.SetSchedule(2*sec, perSecond(10, 90)) // the class's rate falls, but the delegated rate is kept
 	if !l.Carve(2*sec, 0, "a", []enforce.Hold{{3 * sec, 80 * u}, {9 * sec, 40 * u}}) {
@@ -128,7 +128,7 @@ func TestNoDelegationGrowsWhilePinned(t *testing.T) {
 	l.Carvable(sec, 0, "a", 2*sec)
 	l.Carve(sec, 0, "a", until(2*sec, 10*u))
 	if got := l.Pin(sec); got != 10*u {
-		t.Errorf("pinned with %v carved", got)
+		t.Errorf("pinned with %v delegated", got)
 	}
 	if l.Carve(sec, 0, "a", until(2*sec, 11*u)) || !l.Carve(sec, 0, "a", until(2*sec, 9*u)) {
 		t.Error("pinned, it grew or could not shrink")
@@ -171,7 +171,7 @@ func TestSuccessorSubtractsDelegatedRatesFromClassesAndTotal(t *testing.T) {
 	l := old.Succeed(2*sec, enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, perSecond(50, 100))
 	wantShare(t, l, 2*sec, 70*u, 50*u, 20*u) // class 1 was class 0; the other proxy's 20 belong to a removed class
 	if old.Carvable(2*sec, 0, "a", 3*sec) != 0 || old.Carve(2*sec, 0, "a", until(3*sec, 61*u)) {
-		t.Error("the predecessor can still be carved")
+		t.Error("the predecessor can still delegate")
 	}
 	wantShare(t, old, 2*sec, 0, 0, 0)
 	next := l.Succeed(2*sec, enforce.LimiterConfig{Classes: 2}, []int{-1, 1}, perSecond(50, 100))
@@ -382,7 +382,7 @@ func TestConcurrentDecisionsGainNothingFromDelegation(t *testing.T) {
 	took := float64(clock.Load()-sec) / 1e9
 	maximum := took*limit - carved + limit*burst.Seconds() + 1
 	if got := float64(admitted.Load()); got > maximum || got < maximum/4 {
-		t.Errorf("%.0f admitted and %.0f carved of %.0f in %.3fs", got, carved, took*limit, took)
+		t.Errorf("%.0f admitted and %.0f delegated of %.0f in %.3fs", got, carved, took*limit, took)
 	}
 }
 
@@ -422,9 +422,9 @@ func TestPinnedScheduleNeverFallsBelowTheDelegatedRate(t *testing.T) {
 	})
 	both.Wait()
 	if n := l.CarveShort(); n != 0 {
-		t.Errorf("%d schedules below what was carved", n)
+		t.Errorf("%d schedules below the delegated rate", n)
 	}
 	if grown.Load() == 0 {
-		t.Error("nothing was carved")
+		t.Error("nothing was delegated")
 	}
 }

@@ -327,10 +327,10 @@ func TestAStepIsPublishedInFullDespiteLateUpdates(t *testing.T) {
 	slices.Sort(took)
 	slices.Sort(maximum)
 	if took[trials/2] > 130 || took[trials*95/100] > 205 || took[trials*98/100] > 300 {
-		t.Errorf("asked for in full after %d ms in one half, %d in 95 %%, %d in 98 %%", took[trials/2], took[trials*95/100], took[trials*98/100])
+		t.Errorf("published in full after %d ms in one half, %d in 95 %%, %d in 98 %%", took[trials/2], took[trials*95/100], took[trials*98/100])
 	}
 	if maximum[trials/2] > full*115/100 || maximum[trials*99/100] > full*160/100 {
-		t.Errorf("of %d/s asked for %d in one half, %d in 99 %%", full, maximum[trials/2], maximum[trials*99/100])
+		t.Errorf("of %d/s published %d in one half, %d in 99 %%", full, maximum[trials/2], maximum[trials*99/100])
 	}
 }
 

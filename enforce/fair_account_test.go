@@ -103,7 +103,7 @@ func TestFairMillionTenantsFitIn32MB(t *testing.T) {
 	for range tenants {
 		l.DecideRequest(1e9, enforce.Request{Cost: 1, Tenant: g.rng.Uint64()})
 	}
-	g.between("percent forgotten", float64(l.TenantCounts(0).Evicted)/1e4, 0, 2)
+	g.between("percent evicted", float64(l.TenantCounts(0).Evicted)/1e4, 0, 2)
 }
 
 func TestFairDecisionsDoNotAllocate(t *testing.T) {

@@ -73,11 +73,11 @@ func TestFairEachSenderTakesOneRetrySlot(t *testing.T) {
 	for range 200 {
 		told(2)
 	}
-	g.between("seconds told to a sender beside a flood", told(3), 0, 1)
+	g.between("Retry-After seconds of a sender beside a flood", told(3), 0, 1)
 	for key := range uint64(200) {
 		told(4 + key)
 	}
-	g.between("seconds told to a sender after 200 others", told(1000), 4, 10)
+	g.between("Retry-After seconds of a sender after 200 others", told(1000), 4, 10)
 }
 
 func TestFairRepeatsYieldToNewRequests(t *testing.T) {

@@ -100,7 +100,7 @@ func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
 					}
 					told = g.l.StaggeredRetryAfter(g.now, r)
 					if tokens := g.l.RetryAfterRequest(g.now, r); told < tokens || (told-tokens).Seconds() > float64(ahead)/p.rate {
-						t.Fatalf("told %v, with tokens %v away and %d requests ahead", told, tokens, ahead)
+						t.Fatalf("Retry-After %v, with tokens %v away and %d requests ahead", told, tokens, ahead)
 					}
 				}
 				g.now += int64(told)

@@ -70,11 +70,11 @@ func TestEvictedClientCountsAsNewAndMemoryIsBounded(t *testing.T) {
 	}
 	l.DecideClient(0, 0, 1, 1) // evicted long ago
 	if c := offered(l, 0); c.Offered != 100_001 {
-		t.Fatalf("forgotten client: %+v", c)
+		t.Fatalf("evicted client: %+v", c)
 	}
 	l.DecideClient(0, 0, 1, 1)
 	if c := offered(l, 0); c.Offered != 100_001 {
-		t.Fatalf("remembered client: %+v", c)
+		t.Fatalf("tracked client: %+v", c)
 	}
 }
 

@@ -263,7 +263,7 @@ func TestTheRetryAfterOfATenantIsKeptAndNotTooLong(t *testing.T) {
 			}
 			wait := int64(l.RetryAfterRequest(at, r))
 			if wait <= 0 || l.Peek(at+wait-10_000, r).OK || !l.Peek(at+wait, r).OK {
-				t.Errorf("%s at %d: told to wait %d ns; before: %v, then: %v", name, at, wait, l.Peek(at+wait-10_000, r), l.Peek(at+wait, r))
+				t.Errorf("%s at %d: Retry-After %d ns; before: %v, then: %v", name, at, wait, l.Peek(at+wait-10_000, r), l.Peek(at+wait, r))
 			}
 		}
 	}
@@ -297,7 +297,7 @@ func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 				t.Errorf("a tenant that had spent its tokens: %+v", v)
 			}
 			if got := next.QuotaRequest(now, saved).Tokens; got != 10 {
-				t.Errorf("a tenant that had saved 10 has %d", got)
+				t.Errorf("a tenant that had stored 10 has %d", got)
 			}
 			if v := held.Decide(now, 1); v.OK {
 				t.Errorf("a handle of the limiter before: %+v", v)

@@ -173,7 +173,7 @@ func TestABucketThatHasGoneToAnotherKeyIsNotTouched(t *testing.T) {
 	}
 	b.Return(2, 2)
 	if !b.offer(2, c) || !table.Ask(2, c) {
-		t.Error("a forgotten key must ask as a new one")
+		t.Error("Ask must treat an evicted key as new")
 	}
 	if u, a := b.used.Load(), b.offered.Load(); u != used || a != asked {
 		t.Errorf("the other key's words went from %d, %d to %d, %d", used, asked, u, a)
@@ -200,7 +200,7 @@ func TestDemandOfAKeyIsCappedByItsBucket(t *testing.T) {
 		}
 	}
 	if got := asked + taken; got < 990 || got > 1020 {
-		t.Errorf("%d admitted and %d asked for beside, of 1000 credits and a cap of 10", taken, asked)
+		t.Errorf("%d admitted and %d more offered, of 1000 credits and a cap of 10", taken, asked)
 	}
 }
 
@@ -248,7 +248,7 @@ func TestAMillionKeysStayInTheTableOfAHundredThousand(t *testing.T) {
 		take(i)
 	}
 	if lost := table.Evicted(); lost > keys/50 {
-		t.Errorf("%d of %d keys forgotten that it is made for", lost, keys)
+		t.Errorf("%d of %d keys evicted from a table sized for them", lost, keys)
 	}
 	i := keys
 	allocs := testing.AllocsPerRun(newKeys, func() {

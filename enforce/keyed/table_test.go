@@ -201,7 +201,7 @@ func TestAPlaceIsOfOneTableOnly(t *testing.T) {
 			b, _ := of.Take(key*1e17+2, c)
 			var p Place
 			if of.At(&p) != nil {
-				t.Fatal("the zero Place is the place of a bucket")
+				t.Fatal("the zero Place points to a bucket")
 			}
 			p.Remember(b)
 			for j, in := range tables {
@@ -212,7 +212,7 @@ func TestAPlaceIsOfOneTableOnly(t *testing.T) {
 			p.Remember(nil)
 			p.Fetch() // an empty Place
 			if of.At(&p) != nil {
-				t.Fatal("a place that was told nothing has a bucket")
+				t.Fatal("a Place set to nil points to a bucket")
 			}
 		}
 	}

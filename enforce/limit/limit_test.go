@@ -142,7 +142,7 @@ func TestAWaiterCountsAsDemandImmediately(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		if c.waiters.length.Load() != 0 {
-			t.Error("somebody stayed in line")
+			t.Error("a caller stayed in the queue")
 		}
 	})
 }
@@ -308,7 +308,7 @@ func TestNoMixOfCallersAdmitsMoreThanTheBound(t *testing.T) {
 			all.Wait()
 			took = time.Since(start)
 			if c.waiters.length.Load() != 0 || c.waiters.cost != 0 {
-				rt.Errorf("%d of cost %d stayed in line", c.waiters.length.Load(), c.waiters.cost)
+				rt.Errorf("%d of cost %d stayed in the queue", c.waiters.length.Load(), c.waiters.cost)
 			}
 		})
 		bound := float64(perSecond)*took.Seconds() + float64(max(perSecond, 1))
@@ -420,7 +420,7 @@ func TestHandlesFollowASuccessorWhileCallersWait(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if !c.AllowN(50) {
-			t.Error("the handle does not ask the successor")
+			t.Error("the handle does not use the successor")
 		}
 		succeed(0)
 		before := c.Quota().Tokens
@@ -566,7 +566,7 @@ func TestAHandleFindsItsTenantsBucketAfterEveryChangeOfTheLimiter(t *testing.T) 
 				}
 			}
 			if held.Allow() || again.Allow() || c.Decide(Call{Tenant: "ams"}).OK {
-				t.Errorf("more than the %d of one bucket, however it is asked", each)
+				t.Errorf("more than the %d of one bucket, through any API", each)
 			}
 			if !c.For("fra").Allow() {
 				t.Error("another tenant was refused")
@@ -596,7 +596,7 @@ func TestCallersOfOneHandleWaitInOneQueue(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := held.waiting().length.Load(); n != waiters {
-			t.Fatalf("%d in line, want %d", n, waiters)
+			t.Fatalf("%d queued, want %d", n, waiters)
 		}
 		time.Sleep(time.Second)
 		if n := served.Load(); n < 9 || n > 11 {

@@ -50,7 +50,7 @@ func TestAWaitOfHoursIsReportedInFull(t *testing.T) {
 	}
 	wait := ticket.Binding(now).Reset
 	if ticket.Decide(now+int64(wait-time.Minute)) || !ticket.Decide(now+int64(wait)) {
-		t.Errorf("told to wait %v", wait)
+		t.Errorf("reported wait %v", wait)
 	}
 }
 

@@ -14,7 +14,7 @@ func TestAmountIsReportedAsConfiguredDespiteRateRounding(t *testing.T) {
 		amount, seconds := rapid.Int64Range(1, 1e11).Draw(t, "amount"), rapid.Int64Range(1, 7*86400).Draw(t, "seconds")
 		period := time.Duration(seconds) * time.Second
 		if l := AsWritten(allocator.Rate(amount*1e6/seconds), period); l.Quota != amount || l.Window != period {
-			t.Fatalf("told %d in %v", l.Quota, l.Window)
+			t.Fatalf("reported %d in %v", l.Quota, l.Window)
 		}
 	})
 }
@@ -24,7 +24,7 @@ func TestRateBelowOnePerWindowIsNotReportedAsZero(t *testing.T) {
 		rate := rapid.Int64Range(1, 2e6).Draw(t, "rate")
 		l := About(allocator.Rate(rate), time.Second)
 		if l.Quota < 1 || l.Quota*1e6 > rate*int64(l.Window/time.Second) {
-			t.Fatalf("told %d in %v", l.Quota, l.Window)
+			t.Fatalf("reported %d in %v", l.Quota, l.Window)
 		}
 	})
 }

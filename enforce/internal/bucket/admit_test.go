@@ -49,7 +49,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 			r.Client = 9 // a client that was refused before
 		}
 		if i == 1 && !l.Tenants(0).TryAt(10*sec, 1, 7, &p) {
-			t.Fatal("where the bucket is was not remembered")
+			t.Fatal("the bucket's location was not cached")
 		} else if i == 1 {
 			continue
 		}

@@ -20,8 +20,8 @@ func TestABucketStoresItsBurstOrWhatItsRoleNeeds(t *testing.T) {
 		{"a lender keeps one request", 1, role{lends: true}, 20, 10},
 		{"and no more if it is deep", 1, role{lends: true, deep: true}, 80, 10},
 		{"nothing without a rate", 0, role{lends: true, deep: true}, 0, 0},
-		{"but a tenant keeps what it saved", 0, role{tenant: true}, 20, 0},
-		{"room to sort a tenant's keys", 1, role{tenant: true, sorts: true}, 80, 5},
+		{"but a tenant keeps its stored tokens", 0, role{tenant: true}, 20, 0},
+		{"space to order a tenant's keys", 1, role{tenant: true, sorts: true}, 80, 5},
 	} {
 		ln := sh.line(tc.rate*allocator.Unit, point{}, tc.as)
 		if got, want := [2]uint64{ln.cap, ln.kept}, [2]uint64{uint64(tc.depth * Unit), uint64(tc.kept * Unit)}; got != want {

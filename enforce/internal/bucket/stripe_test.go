@@ -636,7 +636,7 @@ func TestStripesOfDifferentCoresShareNoCacheLine(t *testing.T) {
 	}
 	c, d := uintptr(unsafe.Pointer(&g.seg)), uintptr(unsafe.Pointer(&g.changes))
 	if d-c < 64 {
-		t.Error("what refunds write shares a line with what every decision reads")
+		t.Error("a field that refunds write shares a cache line with fields that every decision reads")
 	}
 }
 
@@ -652,7 +652,7 @@ func TestARefundInvalidatesTheCachedRefusal(t *testing.T) {
 		}
 	}
 	if c := g.StripeOf(0, 0); c.CachedRefusal(g, 10*sec+sec/10, 1) != cause.None || c.CachedRefusal(g, 10*sec, 11) != cause.None || c.CachedRefusal(g, 10*sec, 0) != cause.None {
-		t.Error("a drought answers for what it does not know")
+		t.Error("the cached refusal applies outside its valid range")
 	}
 	g.Refund(v.From, 10)
 	for core := range 2 {

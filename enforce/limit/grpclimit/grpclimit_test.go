@@ -146,7 +146,7 @@ func TestARefusedCallHasARetryDelay(t *testing.T) {
 	}
 	clock.at.Add(int64(retry.RetryDelay.AsDuration()))
 	if err := check(t.Context(), conn); err != nil {
-		t.Errorf("after the delay that it was told: %v", err)
+		t.Errorf("after the reported retry delay: %v", err)
 	}
 }
 

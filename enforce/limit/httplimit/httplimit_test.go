@@ -76,7 +76,7 @@ func TestTheHandlerSeesWhatIsAdmittedAndNothingElse(t *testing.T) {
 		}
 	}
 	if codes[200] != 10 || codes[429] != 15 {
-		t.Errorf("answers %v, want 10 of 200 and 15 of 429", codes)
+		t.Errorf("responses %v, want 10 of 200 and 15 of 429", codes)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestARefusalIsThatOfAListener(t *testing.T) {
 		}
 		ours, theirs := send(h, "/"), send(g, "/")
 		if ours.Code != 429 || theirs.Code != 429 {
-			t.Fatalf("%s: answers %d and %d, want refusals", name, ours.Code, theirs.Code)
+			t.Fatalf("%s: statuses %d and %d, want refusals", name, ours.Code, theirs.Code)
 		}
 		if ours.Header().Get("Retry-After") == "" || ours.Header().Get("Content-Type") != "application/problem+json" {
 			t.Errorf("%s: fields %v", name, ours.Header())

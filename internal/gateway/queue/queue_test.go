@@ -60,7 +60,7 @@ func (s *fixture) end(t *testing.T) {
 	t.Helper()
 	s.calls.Wait()
 	if n := len(s.lanes) + len(s.turns) + len(s.short) + len(s.occupancy); n != 0 || !s.Empty() {
-		t.Errorf("the empty room keeps %d entries", n)
+		t.Errorf("the empty queue keeps %d entries", n)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestATenantIsServedInOrderAndOnlyItsHeadTries(t *testing.T) {
 			s.send(t.Context(), want[i], of(1, int64(10+i%7*100)))
 		}
 		if s.end(t); !slices.Equal(s.served, want) || s.looks > 2*len(want) {
-			t.Errorf("%d looks served %v", s.looks, s.served)
+			t.Errorf("%d attempts served %v", s.looks, s.served)
 		}
 	})
 }

@@ -110,7 +110,7 @@ func (w *cluster) run(d time.Duration, each func()) {
 			} else if n, ok := Parse(p.bytes); ok {
 				p.to.account.Receive(w.now, p.from.name, &n, w.sender(p.to))
 			} else {
-				w.t.Fatalf("cannot read the note %x", p.bytes)
+				w.t.Fatalf("cannot parse the message %x", p.bytes)
 			}
 		}
 		for _, n := range w.nodes {

@@ -70,12 +70,12 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 			}
 			origin -= w.spent
 			if tokens, size := w.sums(); tokens > origin+nodes*unit || !restarts && size > depth+nodes*unit {
-				t.Fatalf("seed %d: the nodes hold %d tokens in %d of room, and one bucket %d in %d", seed, tokens/unit, size/unit, origin/unit, depth/unit)
+				t.Fatalf("seed %d: the nodes hold %d tokens in a capacity of %d, and one bucket %d in %d", seed, tokens/unit, size/unit, origin/unit, depth/unit)
 			}
 		})
 	}
 	if !borrowed || !moved {
-		t.Errorf("room was borrowed: %v, tokens moved: %v", borrowed, moved)
+		t.Errorf("capacity was borrowed: %v, tokens moved: %v", borrowed, moved)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestRuleRoomFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
 			return []int64{step}
 		}
 		if _, size := w.level(giver); size > capacity-n.Tokens {
-			w.reportViolation("the giver's room and the gift", size+n.Tokens, capacity)
+			w.reportViolation("the donor's capacity plus the grant", size+n.Tokens, capacity)
 		}
 		given = n.Tokens
 		return nil
@@ -120,7 +120,7 @@ func TestRuleRoomFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
 	}
 	w.run(5*time.Second, nil)
 	_, size := w.level(giver)
-	w.wantTokens("the giver's room in the end", size, capacity)
+	w.wantTokens("the donor's capacity in the end", size, capacity)
 }
 
 func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testing.T) {
@@ -134,7 +134,7 @@ func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testin
 	n.stalled = w.now + int64(time.Hour)
 	w.run(time.Duration(Term), nil)
 	if w.call(n, 30_000) != nil {
-		w.reportViolation("admitted after the room has gone back", w.spent, capacity)
+		w.reportViolation("admitted after the borrowed capacity expired", w.spent, capacity)
 	}
 }
 
@@ -184,7 +184,7 @@ func TestCheckpointedTokensKeepTheirCapacity(t *testing.T) {
 	w.configure(n, base)
 	w.run(period, nil)
 	if tokens, _ := w.sums(); tokens > 2*capacity+unit {
-		w.reportViolation("saved beside them", tokens, 2*capacity)
+		w.reportViolation("stored besides them", tokens, 2*capacity)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestSavedTokensDoNotDefeatALowerRate(t *testing.T) {
 	}
 	w.run(time.Second, nil)
 	tokens, size := w.sums()
-	w.wantTokens("the room", size, 3*capacity*80/100)
+	w.wantTokens("the capacity", size, 3*capacity*80/100)
 	w.wantTokens("saved", tokens, size/keptCapacityParts)
 }
 
@@ -218,7 +218,7 @@ func FuzzParse(f *testing.F) {
 		w.nodes[0].account.Receive(w.now, "n1", &n, w.sender(w.nodes[0]))
 		w.run(time.Second, nil)
 		if tokens, size := w.sums(); max(tokens, size) > 2*(capacity+unit) {
-			t.Errorf("%+v has made %d tokens in %d of room", n, tokens/unit, size/unit)
+			t.Errorf("%+v has made %d tokens in a capacity of %d", n, tokens/unit, size/unit)
 		}
 	})
 }
