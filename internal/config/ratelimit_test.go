@@ -24,7 +24,7 @@ func TestAFrontendWithRateLimitNeedsNoOtherLimit(t *testing.T) {
 	if e := c.Envoy[0]; e.OnUnknown != Allow || !e.RateLimit.XDS.TLS || e.RateLimit.XDS.Node != "default" || e.RateLimit.Settings.Headers.Reset != "X-RateLimit-Reset" {
 		t.Errorf("%+v, %+v, %+v", e, e.RateLimit, e.RateLimit.XDS)
 	}
-	if said := strings.Join(c.Warnings(), "\n"); strings.Contains(said, "door") {
+	if said := strings.Join(c.Warnings(), "\n"); strings.Contains(said, "Envoy service") {
 		t.Error(said)
 	}
 	if _, err := ParseChange("f", file, nil); err != nil {

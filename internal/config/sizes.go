@@ -36,10 +36,10 @@ func (c *Config) frontendCosts() epoch.Sizes {
 	costs := epoch.Sizes{}
 	note := func(budget string, least epoch.Size) { costs[budget] = costs[budget].Raised(least) }
 	charge := func(own string, charges []Charge) {
-		joint := slices.ContainsFunc(charges, Charge.usesSharedBucket)
+		shared := slices.ContainsFunc(charges, Charge.usesSharedBucket)
 		for _, x := range charges {
-			note(own, epoch.Size{Typical: 1, SharedBucket: joint})
-			note(x.Budget, epoch.Size{Typical: x.effectiveCost(), SharedBucket: x.usesSharedBucket() || joint && x.Measure == "none"})
+			note(own, epoch.Size{Typical: 1, SharedBucket: shared})
+			note(x.Budget, epoch.Size{Typical: x.effectiveCost(), SharedBucket: x.usesSharedBucket() || shared && x.Measure == "none"})
 		}
 	}
 	for _, l := range c.Listeners {

@@ -75,7 +75,7 @@ func TestAnExtensionWithTheWrongHashIsRefused(t *testing.T) {
 		record, _ := split(t, r.Epoch.Body)
 		for _, extension := range [][]byte{other, other[:len(other)/2], {0xff}} {
 			if _, err := Decode(r.Epoch.ID, append(record, extension...), dir); err == nil {
-				t.Errorf("%v was read with the annex %x", r.Epoch.ID, extension)
+				t.Errorf("%v was read with the extension %x", r.Epoch.ID, extension)
 			}
 		}
 	}

@@ -133,7 +133,7 @@ func TestEveryFieldOfARecordAffectsItsID(t *testing.T) {
 		"nothing": {Document: scaled(70)},
 		"content": {Document: scaled(71)},
 		"forced":  {Document: scaled(70), Forced: map[string]uint64{"x": 1}},
-		"life":    {Document: scaled(70), Forced: map[string]uint64{"x": 2}},
+		"incarnation":    {Document: scaled(70), Forced: map[string]uint64{"x": 2}},
 		"canary":  {Document: scaled(70), Canary: "fra"},
 		"above":   {Document: scaled(70), Above: 5},
 	} {
@@ -196,7 +196,7 @@ func TestInvalidRecordsAreRefused(t *testing.T) {
 		"no history":         func(c *content) { c.History = nil },
 		"endless history":    func(c *content) { c.History = make([]uint64, HistoryMax+1) },
 		"parent unsorted":    func(c *content) { c.ParentRoster = []string{"sin", "ams", "fra"} },
-		"dead life 0":        func(c *content) { c.Forced[0].Incarnation = 0 },
+		"dead incarnation 0":        func(c *content) { c.Forced[0].Incarnation = 0 },
 		"dead and listed":    func(c *content) { c.Forced[0].Node = "ams" },
 		"stranger as canary": func(c *content) { c.Canary = "lis" },
 		"leaver as canary":   func(c *content) { c.Canary = "sin" },
@@ -304,7 +304,7 @@ func TestAThousandBudgetsOverTwentyTwoNodesFit(t *testing.T) {
 	plain := plainOf(t, r.encoded)
 	t.Logf("%d bytes, %d when packed", len(plain), len(r.Epoch.Body))
 	if len(r.Epoch.Body) > BodyMax/3 {
-		t.Errorf("%d bytes leave no room", len(r.Epoch.Body))
+		t.Errorf("%d bytes are too close to the limit", len(r.Epoch.Body))
 	}
 }
 

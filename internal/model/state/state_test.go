@@ -125,7 +125,7 @@ func TestUnknownFieldsOfTheStateAreIgnored(t *testing.T) {
 
 func TestAStateOfAnotherShapeIsTorn(t *testing.T) {
 	d := open(t, t.TempDir(), "edge", "ams")
-	if err := d.Save([]string{"not", "a", "memory"}); err != nil {
+	if err := d.Save([]string{"not", "a", "state"}); err != nil {
 		t.Fatal(err)
 	}
 	if found, err := d.Load(new(testState)); found || !errors.Is(err, ErrTorn) {
