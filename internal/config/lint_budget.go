@@ -120,7 +120,8 @@ func (d *linter) spread(path string, l Limit) {
 	d.warnf(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour, 1))
 }
 
-// tenantSection is a tenants field of the file, and the classes that it applies to.
+// tenantSection is one tenants section of the file, and the indexes of the classes that it applies
+// to.
 type tenantSection struct {
 	*Tenants
 	path    string

@@ -29,7 +29,7 @@ type naming uint8
 
 const (
 	noName        naming = iota
-	addressIfFair        // a listener without a tenant field
+	addressIfFair        // no tenant field: fair classes use the client address
 	address
 	anyName
 )

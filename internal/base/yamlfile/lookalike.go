@@ -39,7 +39,7 @@ func invisible(s string) (rune, bool) {
 	return 0, false
 }
 
-// unknownField says what is wrong with a key that is none of names.
+// unknownField returns the problem and fix for a key that is not among names.
 func unknownField(key string, names []string) (what, fix string) {
 	if r, ok := invisible(key); ok {
 		return fmt.Sprintf("unknown field with the invisible character %U in its name", r), "type the name and the spaces around it again"
@@ -104,8 +104,8 @@ func TwoReadings(text string) (small, large string, ok bool) {
 	return strings.TrimSuffix(m[1]+"."+fraction, ".") + m[3], m[1] + m[2] + m[3], true
 }
 
-// NumberWarning says how a value with [TwoReadings] was read. It is empty for other
-// values, and for a percentage such as 33.333%.
+// NumberWarning returns a warning that says how an ambiguous number (see [TwoReadings]) was parsed.
+// It returns "" for other values, and for a percentage such as 33.333%.
 func NumberWarning(text string) string {
 	small, large, ok := TwoReadings(text)
 	if !ok || strings.HasSuffix(text, "%") && !strings.HasSuffix(text, "0%") {

@@ -137,7 +137,7 @@ func (r *Report) Override(path string, from Origin) {
 	maps.DeleteFunc(r.refs.fields, func(at string, _ referencedValue) bool { return at == path || strings.HasPrefix(at, path+"[") })
 }
 
-// forget drops the fields below prefix, which a later file has replaced.
+// forget removes the records of the fields below prefix, which a later file has replaced.
 func (r *Report) forget(prefix string) {
 	maps.DeleteFunc(r.origins, func(path string, _ Origin) bool { return strings.HasPrefix(path, prefix) })
 	maps.DeleteFunc(r.refs.fields, func(path string, _ referencedValue) bool { return strings.HasPrefix(path, prefix) })

@@ -158,7 +158,7 @@ func TestInvalidDocumentsAreRefused(t *testing.T) {
 		"nameless node":       func(d *Document) { d.Nodes[0].Name = "" },
 		"long node name":      func(d *Document) { d.Nodes[1].Name = strings.Repeat("z", 65) },
 		"weight 0":            func(d *Document) { d.Nodes[0].Weight = 0 },
-		"duplicate nodes":          func(d *Document) { d.Nodes[1].Name = d.Nodes[0].Name },
+		"duplicate nodes":     func(d *Document) { d.Nodes[1].Name = d.Nodes[0].Name },
 		"unsorted budgets":    func(d *Document) { slices.Reverse(d.Budgets) },
 		"nameless budget":     func(d *Document) { d.Budgets[0].Name = "" },
 		"weights missing":     func(d *Document) { d.Budgets[0].Spec.Weights = nil },
@@ -172,7 +172,7 @@ func TestInvalidDocumentsAreRefused(t *testing.T) {
 		"tenants out of order": func(d *Document) {
 			d.Budgets[0].Tenants = []Tenants{{Class: "low", SharePPM: 1, Keys: 1}, {Class: "high", SharePPM: 1, Keys: 1}}
 		},
-		"tenants of nothing":    func(d *Document) { d.Budgets[0].Tenants = []Tenants{{Class: "low", Keys: 1}} },
+		"tenants of nothing":   func(d *Document) { d.Budgets[0].Tenants = []Tenants{{Class: "low", Keys: 1}} },
 		"too many tenant keys": func(d *Document) { d.Budgets[0].Tenants = []Tenants{{Class: "low", SharePPM: 1, Keys: 1 << 30}} },
 	} {
 		d := document([]string{"ams", "fra"}, []int64{1, 2})

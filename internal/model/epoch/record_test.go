@@ -130,12 +130,12 @@ func TestEveryFieldOfARecordAffectsItsID(t *testing.T) {
 	r := rootRecord(t, three(), dir)
 	seen := map[ledger.EpochID]string{}
 	for what, e := range map[string]Edit{
-		"nothing": {Document: scaled(70)},
-		"content": {Document: scaled(71)},
-		"forced":  {Document: scaled(70), Forced: map[string]uint64{"x": 1}},
-		"incarnation":    {Document: scaled(70), Forced: map[string]uint64{"x": 2}},
-		"canary":  {Document: scaled(70), Canary: "fra"},
-		"above":   {Document: scaled(70), Above: 5},
+		"nothing":     {Document: scaled(70)},
+		"content":     {Document: scaled(71)},
+		"forced":      {Document: scaled(70), Forced: map[string]uint64{"x": 1}},
+		"incarnation": {Document: scaled(70), Forced: map[string]uint64{"x": 2}},
+		"canary":      {Document: scaled(70), Canary: "fra"},
+		"above":       {Document: scaled(70), Above: 5},
 	} {
 		id := child(t, r, e, dir).Epoch.ID
 		if other := seen[id]; other != "" {
@@ -196,7 +196,7 @@ func TestInvalidRecordsAreRefused(t *testing.T) {
 		"no history":         func(c *content) { c.History = nil },
 		"endless history":    func(c *content) { c.History = make([]uint64, HistoryMax+1) },
 		"parent unsorted":    func(c *content) { c.ParentRoster = []string{"sin", "ams", "fra"} },
-		"dead incarnation 0":        func(c *content) { c.Forced[0].Incarnation = 0 },
+		"dead incarnation 0": func(c *content) { c.Forced[0].Incarnation = 0 },
 		"dead and listed":    func(c *content) { c.Forced[0].Node = "ams" },
 		"stranger as canary": func(c *content) { c.Canary = "lis" },
 		"leaver as canary":   func(c *content) { c.Canary = "sin" },
