@@ -19,13 +19,13 @@ const (
 	CatchUpMax = time.Minute
 	// HandOverMax bounds how long a node that stops waits for its peers to have everything.
 	HandOverMax = 5 * time.Second
-	// meetTime is how long a node that starts allows for finding its peers.
-	meetTime = 3 * time.Second
+	// discoveryTime is how long a node that starts allows for finding its peers.
+	discoveryTime = 3 * time.Second
 
-	// A large state is saved less often: the pause after a save is restFactor times as long as the
+	// A large state is saved less often: the pause after a save is savePauseFactor times as long as the
 	// save took, up to SaveEveryMax.
-	restFactor   = 100
-	SaveEveryMax = 5 * time.Minute
+	savePauseFactor = 100
+	SaveEveryMax    = 5 * time.Minute
 
 	stepEvery = 500 * time.Millisecond
 )
@@ -181,7 +181,7 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 		}
 		start := time.Now()
 		_ = d.save(ctx, kind, false)
-		rest = min(max(every, restFactor*time.Since(start)), SaveEveryMax)
+		rest = min(max(every, savePauseFactor*time.Since(start)), SaveEveryMax)
 	}
 }
 
@@ -201,7 +201,7 @@ func (d *Driver) step() (active bool) {
 		}
 		overdue, active = t.step(now, view), t.active(now)
 		// Half a step early, since timers are not exact.
-		if t.wanted(now) && d.reportAt.Sub(now) < stepEvery/2 {
+		if t.shouldReport(now) && d.reportAt.Sub(now) < stepEvery/2 {
 			d.reportAt, packet = now.Add(reportEvery(len(view.Live))), encode(reportMessage, t.report(now))
 		}
 	})
@@ -270,7 +270,7 @@ func (d *Driver) HandOver() {
 	live := d.cfg.View().Live
 	d.update(func(t *tracker) {
 		for i := range errs {
-			if errs[i] == nil && !t.somebodyStays(live) {
+			if errs[i] == nil && !t.anyPeerStays(live) {
 				errs[i] = ErrNobodyStays
 			}
 		}
@@ -313,7 +313,7 @@ func (d *Driver) Close() error {
 		for i, k := range t.kinds {
 			k.progress, k.until = progress[i], later(k.until, progress[i].Until)
 		}
-		t.holdAtEnd(time.Now())
+		t.listSelfAtStop(time.Now())
 	})
 	if len(d.kinds) > 0 {
 		_ = d.saveManifest(true)

@@ -45,7 +45,7 @@ func TestASingleNodeReportsEveryKindOfDamageAtOnceAndUntilItIsAccepted(t *testin
 	}
 }
 
-func TestALossEndsWithTheFactsAndOneAfterTheirEndIsNone(t *testing.T) {
+func TestALossExpiresWithItsFactsAndExpiredFactsAreNoLoss(t *testing.T) {
 	inCluster(t, "a", func(c *cluster) { c.until = time.Now().Add(5 * time.Minute) }, func(c *cluster) {
 		for _, matters := range []bool{true, false} {
 			c.stop("a")
@@ -270,7 +270,7 @@ func TestTheFirstManifestIsRead(t *testing.T) {
 	})
 }
 
-func TestANodeWithWholeFilesIsACopyEvenIfItStoppedBeforeItWasListed(t *testing.T) {
+func TestANodeWithIntactFilesIsACopyEvenIfItStoppedBeforeItWasListed(t *testing.T) {
 	inCluster(t, "ab", func(c *cluster) { c.copies = 0 }, func(c *cluster) {
 		c.crash("ab")
 		m, err := readManifest(c.dir("a"), "test")

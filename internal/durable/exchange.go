@@ -54,7 +54,7 @@ func (d *Driver) receive(in inbound) {
 	switch kind, body := in.packet[0], in.packet[1:]; {
 	case kind == reportMessage && decode.Msgpack(body, &r) == nil:
 		d.update(func(t *tracker) {
-			if t.hear(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
+			if t.receive(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
 				lacking = slices.Clone(t.gaps)
 			}
 		})

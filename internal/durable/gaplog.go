@@ -26,7 +26,7 @@ type gapLog []Gap
 
 // normalized returns the gap within its bounds, in the one form that survives the file and the wire.
 func normalized(g Gap) Gap {
-	cut := func(s string, most int) string { return strings.ToValidUTF8(s[:min(len(s), most)], "") }
+	cut := func(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
 	g.ID, g.Kind, g.Cause = cut(g.ID, maxName), cut(g.Kind, maxName), cut(g.Cause, maxCause)
 	for _, t := range []*time.Time{&g.From, &g.To, &g.Expires, &g.Accepted, &g.Recovered} {
 		switch {

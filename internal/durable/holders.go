@@ -46,8 +46,8 @@ type Copy struct {
 	Version int64 `json:"version" msgpack:"v"`
 }
 
-// sighting is what one report says about one kind.
-type sighting struct {
+// observation is what one report says about one kind.
+type observation struct {
 	node string
 	Copy
 	// loaded is the version of the manifest that the process started from, and started its own first one.
@@ -57,7 +57,7 @@ type sighting struct {
 }
 
 // continues reports whether the node still has everything that an earlier copy had.
-func (s *sighting) continues(c Copy) bool {
+func (s *observation) continues(c Copy) bool {
 	return s.Generation == c.Generation && (s.started <= c.Version || s.loaded >= c.Version)
 }
 
@@ -65,7 +65,7 @@ func (s *sighting) continues(c Copy) bool {
 type holder struct {
 	Node string `json:"node"`
 	Copy
-	heard    time.Time
+	lastSeen time.Time
 	replaced bool // the node runs, without this copy
 }
 
@@ -81,12 +81,12 @@ type holders struct {
 }
 
 // observe takes in a report, which may be this node's own.
-func (h *holders) observe(now time.Time, s *sighting) {
+func (h *holders) observe(now time.Time, s *observation) {
 	listed := false
 	for i := range h.list {
 		switch x := &h.list[i]; {
 		case s.continues(x.Copy):
-			x.Node, x.Version, x.heard, x.replaced, listed = s.node, max(x.Version, s.Version), now, false, true
+			x.Node, x.Version, x.lastSeen, x.replaced, listed = s.node, max(x.Version, s.Version), now, false, true
 		case x.Node == s.node:
 			x.replaced = true
 		}
@@ -100,7 +100,7 @@ func (h *holders) observe(now time.Time, s *sighting) {
 		h.candidates, i = slices.Delete(h.candidates, i, i+1), -1
 	}
 	if wanted && i < 0 {
-		h.candidates = append(h.candidates, holder{Node: s.node, Copy: s.Copy, heard: now})
+		h.candidates = append(h.candidates, holder{Node: s.node, Copy: s.Copy, lastSeen: now})
 	}
 }
 
@@ -115,24 +115,24 @@ func (h *holders) fatal() int {
 
 // safeAt reports whether every fact is known to have had a copy at t.
 func (h *holders) safeAt(t time.Time) bool {
-	unheard := 0
+	unseen := 0
 	for _, x := range h.list {
-		if x.heard.Before(t) {
-			unheard++
+		if x.lastSeen.Before(t) {
+			unseen++
 		}
 	}
-	return len(h.list) == 0 || unheard < h.fatal()
+	return len(h.list) == 0 || unseen < h.fatal()
 }
 
 // step brings the list up to date. If too many holders are absent, it takes them off the list and
 // returns them, with the number that is fatal.
 func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fatal int) {
 	silentBefore := now.Add(-silence)
-	absent := func(x holder) bool { return x.replaced || x.heard.Before(silentBefore) }
+	absent := func(x holder) bool { return x.replaced || x.lastSeen.Before(silentBefore) }
 	for _, x := range slices.Clone(h.list) {
 		switch {
 		case !absent(x):
-		case h.safeAt(x.heard.Add(recopyTime)):
+		case h.safeAt(x.lastSeen.Add(recopyTime)):
 			h.list = slices.DeleteFunc(h.list, func(y holder) bool { return y == x })
 		default:
 			lost = append(lost, x)
@@ -144,8 +144,8 @@ func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fat
 		h.list = slices.DeleteFunc(h.list, absent)
 	}
 	h.candidates = slices.DeleteFunc(h.candidates, func(c holder) bool {
-		if !h.safeAt(c.heard) {
-			return c.heard.Before(silentBefore) // its next report makes it a candidate again
+		if !h.safeAt(c.lastSeen) {
+			return c.lastSeen.Before(silentBefore) // its next report makes it a candidate again
 		}
 		h.list = append(slices.DeleteFunc(h.list, func(x holder) bool { return x.Node == c.Node }), c)
 		return true

@@ -83,13 +83,13 @@ const manifestEvery = 10 * time.Second
 
 // savedManifest is what the driver remembers of its last save.
 type savedManifest struct {
-	outline string
-	at      time.Time
-	failed  bool
+	fingerprint string
+	at          time.Time
+	failed      bool
 }
 
-// outline is the part of a manifest whose change must be saved at once.
-func (m *manifest) outline() string {
+// fingerprint is the part of a manifest whose change must be saved at once.
+func (m *manifest) fingerprint() string {
 	text := fmt.Appendln(nil, m.Gaps.digest(), m.Since)
 	for _, name := range slices.Sorted(maps.Keys(m.Kinds)) {
 		k := m.Kinds[name]
@@ -132,8 +132,8 @@ func (d *Driver) saveManifest(force bool) error {
 	if m == nil {
 		return nil
 	}
-	outline := m.outline()
-	if !force && outline == d.saved.outline && (!refresh || now.Sub(d.saved.at) < manifestEvery) {
+	fingerprint := m.fingerprint()
+	if !force && fingerprint == d.saved.fingerprint && (!refresh || now.Sub(d.saved.at) < manifestEvery) {
 		return nil
 	}
 	err := writeManifest(d.cfg.Dir, m)
@@ -142,6 +142,6 @@ func (d *Driver) saveManifest(force bool) error {
 	} else if !d.saved.failed {
 		d.cfg.Log.Error("cannot save the manifest; after a restart, this node may not notice a loss; fix: free or replace the disk of cluster.data_dir", "err", err)
 	}
-	d.saved = savedManifest{outline, now, err != nil}
+	d.saved = savedManifest{fingerprint, now, err != nil}
 	return err
 }

@@ -32,12 +32,12 @@ type kindReport struct {
 	HandedOver bool   `msgpack:"h"`
 }
 
-func (r *report) sighting(node, kind string) *sighting {
+func (r *report) observation(node, kind string) *observation {
 	k, ok := r.Kinds[kind]
 	if !ok {
 		return nil
 	}
-	return &sighting{
+	return &observation{
 		node: node, Copy: Copy{k.Generation, r.Version}, loaded: r.Loaded, started: r.Started,
 		holds: k.CaughtUp && k.Until != 0, handedOver: k.HandedOver,
 	}
@@ -52,11 +52,11 @@ type tracker struct {
 	since                    int64 // see Driver.Since
 	kinds                    []*trackedKind
 	gaps                     gapLog
-	peers                    map[string]heardReport
+	peers                    map[string]receivedReport
 	leaving                  bool
 }
 
-type heardReport struct {
+type receivedReport struct {
 	*report
 	at time.Time
 }
@@ -73,7 +73,7 @@ type trackedKind struct {
 }
 
 func newTracker(now time.Time, self string, m *manifest) *tracker {
-	t := &tracker{self: self, began: now, loaded: m.Version, started: max(now.UnixMilli(), m.Version+1), peers: map[string]heardReport{}}
+	t := &tracker{self: self, began: now, loaded: m.Version, started: max(now.UnixMilli(), m.Version+1), peers: map[string]receivedReport{}}
 	t.version, t.since = t.loaded, cmp.Or(m.Since, now.UnixMilli())
 	for _, g := range m.Gaps {
 		t.gaps.add(g)
@@ -87,7 +87,7 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 	k.holders = holders{copies: d.Copies, list: saved.Holders}
 	beforeStart := t.began.Add(-time.Nanosecond) // the holders have not been heard in this process, but their silence begins now
 	for i := range k.list {
-		k.list[i].heard = beforeStart
+		k.list[i].lastSeen = beforeStart
 	}
 	switch {
 	case k.damage != nil:
@@ -101,7 +101,7 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 		if i := slices.IndexFunc(k.list, own); i >= 0 {
 			k.list[i].Node = t.self
 		} else {
-			k.list = append(k.list, holder{Node: t.self, Copy: Copy{Generation: fresh - 1}, heard: beforeStart})
+			k.list = append(k.list, holder{Node: t.self, Copy: Copy{Generation: fresh - 1}, lastSeen: beforeStart})
 		}
 		if k.until.IsZero() {
 			k.until = t.began.Add(unknownFor)
@@ -109,7 +109,7 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 	}
 	// The last process may have stopped before it had listed itself. Its files are a copy all the same.
 	if k.damage == nil && saved.Stored && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self || x.Generation == k.generation }) {
-		k.list = append(k.list, holder{Node: t.self, Copy: Copy{k.generation, t.loaded}, heard: beforeStart})
+		k.list = append(k.list, holder{Node: t.self, Copy: Copy{k.generation, t.loaded}, lastSeen: beforeStart})
 	}
 	if k.damage != nil || k.generation == 0 {
 		k.generation = fresh
@@ -139,15 +139,15 @@ func (t *tracker) report(now time.Time) *report {
 	return r
 }
 
-// hear takes in a report. A node that is leaving keeps its list as it is: peers that stop at the same
+// receive takes in a report. A node that is leaving keeps its list as it is: peers that stop at the same
 // time may have handed their facts to nobody.
-func (t *tracker) hear(now time.Time, from string, r *report) {
-	t.peers[from] = heardReport{r, now}
+func (t *tracker) receive(now time.Time, from string, r *report) {
+	t.peers[from] = receivedReport{r, now}
 	if r.Since > 0 {
 		t.since = min(t.since, r.Since)
 	}
 	for _, k := range t.kinds {
-		s := r.sighting(from, k.Name)
+		s := r.observation(from, k.Name)
 		if s == nil {
 			continue
 		}
@@ -163,8 +163,8 @@ func (t *tracker) hear(now time.Time, from string, r *report) {
 // step looks at the kinds' progress, which the caller has set. It returns the kinds that must stop waiting.
 func (t *tracker) step(now time.Time, view View) (overdue []int) {
 	silence := silentReports * reportEvery(len(view.Live))
-	maps.DeleteFunc(t.peers, func(_ string, p heardReport) bool { return now.Sub(p.at) > silence })
-	t.hear(now, t.self, t.report(now))
+	maps.DeleteFunc(t.peers, func(_ string, p receivedReport) bool { return now.Sub(p.at) > silence })
+	t.receive(now, t.self, t.report(now))
 	if t.leaving {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (t *tracker) step(now time.Time, view View) (overdue []int) {
 		if t.overdue(now, k) {
 			overdue = append(overdue, i)
 		}
-		if !view.Alone && k.damage != nil && now.Sub(t.began) < meetTime {
+		if !view.Alone && k.damage != nil && now.Sub(t.began) < discoveryTime {
 			continue // the peers may have what this node has lost
 		}
 		k.unlisted = t.unlisted(now, k, view.Live)
@@ -210,11 +210,11 @@ func (t *tracker) timedOut(now time.Time, k *trackedKind, why string) {
 
 // unlisted counts the live peers that have never reported.
 func (t *tracker) unlisted(now time.Time, k *trackedKind, live []string) (n int) {
-	if now.Sub(t.began) < meetTime {
+	if now.Sub(t.began) < discoveryTime {
 		return 0
 	}
 	for _, name := range live {
-		if _, heard := t.peers[name]; !heard && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == name }) {
+		if _, seen := t.peers[name]; !seen && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == name }) {
 			n++
 		}
 	}
@@ -229,7 +229,7 @@ func (t *tracker) recoverGaps(now time.Time) {
 		}
 		absent := len(g.Missing)
 		for name, p := range t.peers {
-			if s := p.sighting(name, g.Kind); s != nil && name != t.self && p.at.After(g.To) && slices.ContainsFunc(g.Missing, s.continues) {
+			if s := p.observation(name, g.Kind); s != nil && name != t.self && p.at.After(g.To) && slices.ContainsFunc(g.Missing, s.continues) {
 				absent--
 			}
 		}
@@ -240,8 +240,8 @@ func (t *tracker) recoverGaps(now time.Time) {
 	}
 }
 
-// wanted reports whether the node should send reports.
-func (t *tracker) wanted(now time.Time) bool {
+// shouldReport reports whether the node should send reports.
+func (t *tracker) shouldReport(now time.Time) bool {
 	for _, p := range t.peers {
 		if p.Active {
 			return true
@@ -250,11 +250,11 @@ func (t *tracker) wanted(now time.Time) bool {
 	return t.active(now)
 }
 
-// somebodyStays reports whether a live peer is not known to be leaving.
-func (t *tracker) somebodyStays(live []string) bool {
+// anyPeerStays reports whether a live peer is not known to be leaving.
+func (t *tracker) anyPeerStays(live []string) bool {
 	return slices.ContainsFunc(live, func(name string) bool {
-		p, heard := t.peers[name]
-		return !heard || !p.Leaving
+		p, seen := t.peers[name]
+		return !seen || !p.Leaving
 	})
 }
 
@@ -268,8 +268,8 @@ func (t *tracker) manifest(cluster string) *manifest {
 	return m
 }
 
-// holdAtEnd lists this node for the facts that it got so shortly before its stop that no step has seen them.
-func (t *tracker) holdAtEnd(now time.Time) {
+// listSelfAtStop lists this node for the facts that it got so shortly before its stop that no step has seen them.
+func (t *tracker) listSelfAtStop(now time.Time) {
 	for _, k := range t.kinds {
 		if len(k.list) == 0 && now.Before(k.progress.Until) {
 			k.list = []holder{{Node: t.self, Copy: Copy{k.generation, t.started}}}

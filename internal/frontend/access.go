@@ -20,7 +20,7 @@ func newAccessLog(cfg *config.Config, log *slog.Logger) *accesslog.Log {
 }
 
 // planAccessLog adds the step that changes the access log.
-func (e *edit) planAccessLog(c config.AccessLog) error {
+func (e *changeSet) planAccessLog(c config.AccessLog) error {
 	requests := accesslog.Requests(max(0, slices.Index(c.Requests.Choices(), string(c.Requests))))
 	commit, discard, err := e.deps.access.Prepare(requests, c.File)
 	if err != nil {

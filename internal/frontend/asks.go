@@ -10,32 +10,32 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// askPath is where nginx and HAProxy ask about the requests that a key limit may match.
-const askPath = quota.Path + "/ask"
+// checkPath is where nginx and HAProxy ask about the requests that a key limit may match.
+const checkPath = quota.Path + "/ask"
 
-// staleEvery is how often an old snippet is mentioned in the log.
-const staleEvery = time.Minute
+// staleWarningEvery is how often an old snippet is mentioned in the log.
+const staleWarningEvery = time.Minute
 
 // snippetWatch notices proxies whose snippet is older than the key limits.
 type snippetWatch struct {
-	wanted  atomic.Pointer[digest]
-	quietTo atomic.Int64 // on the lease clock
+	expected    atomic.Pointer[limitsDigest]
+	nextWarning atomic.Int64 // on the lease clock
 }
 
-type digest struct {
+type limitsDigest struct {
 	of   *keylimit.Limits
 	text string
 }
 
 func (s *snippetWatch) digestOf(limits *keylimit.Limits) string {
-	d := s.wanted.Load()
+	d := s.expected.Load()
 	if d == nil || d.of != limits {
 		var all []policy.Limit
 		for _, e := range limits.Entries {
 			all = append(all, e.Limit)
 		}
-		d = &digest{limits, policy.PlanForProxy(all).Digest()}
-		s.wanted.Store(d)
+		d = &limitsDigest{limits, policy.PlanForProxy(all).Digest()}
+		s.expected.Store(d)
 	}
 	return d.text
 }
@@ -49,7 +49,7 @@ func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 	if want := s.digestOf(limits); want == "" || want == r.Header.Get(policy.DigestField) {
 		return true
 	}
-	if now, quietTo := deps.Now(), s.quietTo.Load(); now >= quietTo && s.quietTo.CompareAndSwap(quietTo, now+int64(staleEvery)) {
+	if now, nextWarning := deps.Now(), s.nextWarning.Load(); now >= nextWarning && s.nextWarning.CompareAndSwap(nextWarning, now+int64(staleWarningEvery)) {
 		deps.Log.Warn("a proxy's snippet was written for other key limits, so some may not apply there",
 			"proxy", r.RemoteAddr, "fix", "run subak snippet again, add the lines that it names, and reload the proxy")
 	}
@@ -57,11 +57,11 @@ func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 }
 
 // serveProxies answers nginx and HAProxy.
-func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaDoor) {
-	if !q.admits(w, r) {
+func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaHandler) {
+	if !q.authorize(w, r) {
 		return
 	}
-	if current := d.snippets.isCurrent(r, &d.deps); r.URL.Path == askPath {
+	if current := d.snippets.isCurrent(r, &d.deps); r.URL.Path == checkPath {
 		d.gate.Load().ServeAsk(w, r, current)
 	} else {
 		q.service.ServeHTTP(w, r)

@@ -25,35 +25,35 @@ import (
 // The note is not synced to disk. It counts only for a few seconds and only on the machine
 // and boot that wrote it, which also rules out old copies.
 
-const assignedFile = "quotas.json"
+const quotaRecordFile = "quotas.json"
 
-// assigned is the content of that file.
-type assigned struct {
-	At     int64                         `json:"at_ns"` // lease clock
-	Wall   time.Time                     `json:"wall"`
-	TTL    time.Duration                 `json:"ttl_ns"` // the longest that may be in force
-	Carved map[string]allocator.Rate     `json:"carved"` // by budget: all that Envoys may be spending
-	Own    map[string]allocator.Rate     `json:"own"`    // by budget: the base less what is lent
-	Doors  map[string][]quota.Assignment `json:"doors"`
+// quotaRecord is the content of that file.
+type quotaRecord struct {
+	At        int64                         `json:"at_ns"` // lease clock
+	Wall      time.Time                     `json:"wall"`
+	TTL       time.Duration                 `json:"ttl_ns"` // the longest that may be in force
+	Delegated map[string]allocator.Rate     `json:"carved"` // by budget: all that Envoys may be spending
+	Own       map[string]allocator.Rate     `json:"own"`    // by budget: the base less what is lent
+	Frontends map[string][]quota.Assignment `json:"doors"`
 }
 
 // spendable returns how long after the node's end Envoys may still use their quotas.
-func (a *assigned) spendable() time.Duration { return quota.Config{TTL: a.TTL}.Hold() }
+func (a *quotaRecord) spendable() time.Duration { return quota.Config{TTL: a.TTL}.Hold() }
 
-// lasts returns how long the note is valid. It is written once a second.
-func (a *assigned) lasts() time.Duration { return a.spendable() + time.Second }
+// validFor returns how long the note is valid. It is written once a second.
+func (a *quotaRecord) validFor() time.Duration { return a.spendable() + time.Second }
 
 // fresh reports whether both clocks agree that the note was written moments ago.
-func (a *assigned) fresh(now int64, wall time.Time) bool {
+func (a *quotaRecord) fresh(now int64, wall time.Time) bool {
 	age := time.Duration(now - a.At)
-	return age >= 0 && age < a.lasts() && (wall.Sub(a.Wall)-age).Abs() < time.Second
+	return age >= 0 && age < a.validFor() && (wall.Sub(a.Wall)-age).Abs() < time.Second
 }
 
-// former sums the note up for the core. The node may have lent more after it wrote the
+// formerQuotas sums the note up for the core. The node may have lent more after it wrote the
 // note, but nothing of what it was renewing.
-func (a *assigned) former() map[string]core.FormerQuotas {
+func (a *quotaRecord) formerQuotas() map[string]core.FormerQuotas {
 	renewed := map[string]allocator.Rate{}
-	for _, list := range a.Doors {
+	for _, list := range a.Frontends {
 		for _, x := range list {
 			if x.TTL == a.TTL {
 				renewed[x.Budget] += x.Rate
@@ -61,17 +61,17 @@ func (a *assigned) former() map[string]core.FormerQuotas {
 		}
 	}
 	all := map[string]core.FormerQuotas{}
-	for budget, carved := range a.Carved {
-		all[budget] = core.FormerQuotas{Delegated: carved, Own: min(renewed[budget], a.Own[budget])}
+	for budget, delegated := range a.Delegated {
+		all[budget] = core.FormerQuotas{Delegated: delegated, Own: min(renewed[budget], a.Own[budget])}
 	}
 	return all
 }
 
 // fit shrinks the assignments to the reserved rates. That is needed if the node had
 // borrowed, because loans end with the life that took them.
-func (a *assigned) fit(reserved map[string]allocator.Rate) {
+func (a *quotaRecord) fit(reserved map[string]allocator.Rate) {
 	byBudget := map[string][]*quota.Assignment{}
-	for _, list := range a.Doors {
+	for _, list := range a.Frontends {
 		for i := range list {
 			x := &list[i]
 			if x.TTL != a.TTL { // a shorter one may rest on a loan that ends before the others do
@@ -85,31 +85,31 @@ func (a *assigned) fit(reserved map[string]allocator.Rate) {
 	}
 }
 
-// notes keeps the file for all doors.
-type notes struct {
+// quotaRecorder keeps the file for all doors.
+type quotaRecorder struct {
 	deps      Deps
 	path      string // "" without a data directory
 	formerEnd int64  // when the quotas of a former life have run out; set before the doors open
 
 	mu      sync.Mutex
-	former  assigned // of the life before; each door takes its part once
-	present assigned
+	former  quotaRecord // of the life before; each door takes its part once
+	current quotaRecord
 	written bool  // the file is up to date
 	warned  bool  // that it cannot be written
 	staleAt int64 // when the last file that was written stops counting
 }
 
-func newNotes(cfg *config.Config, deps Deps) *notes {
-	q := &notes{deps: deps}
+func newQuotaRecorder(cfg *config.Config, deps Deps) *quotaRecorder {
+	q := &quotaRecorder{deps: deps}
 	if dir := cfg.Cluster.DataDir; dir != "" {
-		q.path = filepath.Join(dir, assignedFile)
+		q.path = filepath.Join(dir, quotaRecordFile)
 	}
 	return q
 }
 
-// CarvedBefore returns how long after a start proxies may use quotas of a former life. It
+// DelegatedBefore returns how long after a start proxies may use quotas of a former life. It
 // cannot know of quota doors that were removed from the file in between.
-func CarvedBefore(cfg *config.Config) (longest time.Duration) {
+func DelegatedBefore(cfg *config.Config) (longest time.Duration) {
 	for i := range cfg.Envoy {
 		if e := &cfg.Envoy[i]; e.Quota.Enabled {
 			longest = max(longest, quota.Config{TTL: e.Quota.TTL}.Hold())
@@ -121,12 +121,12 @@ func CarvedBefore(cfg *config.Config) (longest time.Duration) {
 	return longest
 }
 
-// RecallQuotas reads the note of the life before and removes it, since this life will
+// LoadQuotas reads the note of the life before and removes it, since this life will
 // outdate it. It must come before the first Set.
-func (ds *Doors) RecallQuotas(c *core.Core, provisional bool) {
-	q := ds.planners.notes
-	q.formerEnd = q.deps.Now() + int64(CarvedBefore(ds.planners.started))
-	var a assigned
+func (m *Manager) LoadQuotas(c *core.Core, provisional bool) {
+	q := m.planners.recorder
+	q.formerEnd = q.deps.Now() + int64(DelegatedBefore(m.planners.startConfig))
+	var a quotaRecord
 	raw, err := os.ReadFile(q.path)
 	if err != nil || json.Unmarshal(raw, &a) != nil {
 		return
@@ -136,34 +136,34 @@ func (ds *Doors) RecallQuotas(c *core.Core, provisional bool) {
 	if !removed || provisional || a.TTL <= 0 || a.TTL > quota.TTLMax || !a.fresh(now, time.Now()) {
 		return
 	}
-	a.fit(c.ReserveKnown(now, a.former(), a.spendable()))
-	q.former, q.present.TTL = a, a.TTL
-	if len(a.Carved) == 0 {
+	a.fit(c.ReserveKnown(now, a.formerQuotas(), a.spendable()))
+	q.former, q.current.TTL = a, a.TTL
+	if len(a.Delegated) == 0 {
 		q.formerEnd = now
 	}
 }
 
 // connect gives the quota service of a name its former assignments, and the file.
-func (q *notes) connect(name string, deps *quota.Deps) {
+func (q *quotaRecorder) connect(name string, deps *quota.Deps) {
 	if deps.AnswerFrom = q.formerEnd; q.path == "" {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	deps.Former, deps.FormerAt = q.former.Doors[name], q.former.At
-	delete(q.former.Doors, name)
-	deps.Note = func(list []quota.Assignment) bool { return q.note(name, list) }
+	deps.Former, deps.FormerAt = q.former.Frontends[name], q.former.At
+	delete(q.former.Frontends, name)
+	deps.Note = func(list []quota.Assignment) bool { return q.record(name, list) }
 }
 
-// note writes the file and reports whether the assignments may leave.
-func (q *notes) note(door string, list []quota.Assignment) bool {
+// record writes the file and reports whether the assignments may leave.
+func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a := &q.present
-	if a.Doors == nil {
-		a.Doors = map[string][]quota.Assignment{}
+	a := &q.current
+	if a.Frontends == nil {
+		a.Frontends = map[string][]quota.Assignment{}
 	}
-	a.Doors[door] = list
+	a.Frontends[name] = list
 	for _, x := range list {
 		a.TTL = max(a.TTL, x.TTL)
 	}
@@ -171,15 +171,15 @@ func (q *notes) note(door string, list []quota.Assignment) bool {
 		return true // these run out before an Envoy is back: not worth waiting for a disk
 	}
 	a.At, a.Wall = q.deps.Now(), time.Now()
-	a.Carved, a.Own = map[string]allocator.Rate{}, map[string]allocator.Rate{}
+	a.Delegated, a.Own = map[string]allocator.Rate{}, map[string]allocator.Rate{}
 	for _, b := range q.deps.Budgets() {
 		if rate := b.Limiter.Carved(a.At, nil); rate > 0 {
-			a.Carved[b.Name], a.Own[b.Name] = rate, b.Limiter.Lasting()
+			a.Delegated[b.Name], a.Own[b.Name] = rate, b.Limiter.Lasting()
 		}
 	}
 	err := a.write(q.path)
 	if q.written = err == nil; q.written {
-		q.staleAt, q.warned = a.At+int64(a.lasts()), false
+		q.staleAt, q.warned = a.At+int64(a.validFor()), false
 		return true
 	}
 	if !q.warned {
@@ -190,27 +190,27 @@ func (q *notes) note(door string, list []quota.Assignment) bool {
 	return err == nil || errors.Is(err, fs.ErrNotExist) || a.At >= q.staleAt
 }
 
-// noteNone spares the next life from waiting for quotas, if they have all run out. The doors
+// recordNone spares the next life from waiting for quotas, if they have all run out. The doors
 // must be drained.
-func (q *notes) noteNone() {
+func (q *quotaRecorder) recordNone() {
 	now := q.deps.Now()
-	carved := func(b gate.Budget) bool { return b.Limiter.Carved(now, nil) > 0 }
-	if q.path == "" || now < q.formerEnd || slices.ContainsFunc(q.deps.Budgets(), carved) {
+	delegated := func(b gate.Budget) bool { return b.Limiter.Carved(now, nil) > 0 }
+	if q.path == "" || now < q.formerEnd || slices.ContainsFunc(q.deps.Budgets(), delegated) {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	note := assigned{At: now, Wall: time.Now(), TTL: quota.ReportInterval} // the TTL only sets how long the note is valid
-	_ = note.write(q.path)                                                 // without it, the next life waits
+	note := quotaRecord{At: now, Wall: time.Now(), TTL: quota.ReportInterval} // the TTL only sets how long the note is valid
+	_ = note.write(q.path)                                                    // without it, the next life waits
 }
 
-func (q *notes) upToDate() bool {
+func (q *quotaRecorder) upToDate() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.written
 }
 
-func (a *assigned) write(path string) error {
+func (a *quotaRecord) write(path string) error {
 	raw, err := json.Marshal(a)
 	if err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
 
-func TestANoteOfQuotasCountsOnlyMomentsLaterAndInTheSameBoot(t *testing.T) {
-	a := assigned{At: int64(time.Hour), Wall: time.Now(), TTL: quota.TTLMax}
+func TestAQuotaRecordIsValidOnlyBrieflyAndInTheSameBoot(t *testing.T) {
+	a := quotaRecord{At: int64(time.Hour), Wall: time.Now(), TTL: quota.TTLMax}
 	for name, c := range map[string]struct {
 		lease, wall time.Duration
 		want        bool
@@ -25,14 +25,14 @@ func TestANoteOfQuotasCountsOnlyMomentsLaterAndInTheSameBoot(t *testing.T) {
 	}
 }
 
-func TestQuotasThatRestedOnLoansAreResumedWithinTheBase(t *testing.T) {
+func TestQuotasBackedByLoansAreResumedWithinTheBase(t *testing.T) {
 	list := []quota.Assignment{
 		{Budget: "api", Rate: 900, Demand: 2000, TTL: quota.TTLMax},
 		{Budget: "api", Rate: 900, Demand: 160, TTL: quota.TTLMax},
 		{Budget: "api", Rate: 900, Demand: 900, TTL: time.Second},
 		{Budget: "gone", Rate: 900, Demand: 900, TTL: quota.TTLMax},
 	}
-	a := assigned{TTL: quota.TTLMax, Doors: map[string][]quota.Assignment{"envoys": list}}
+	a := quotaRecord{TTL: quota.TTLMax, Frontends: map[string][]quota.Assignment{"envoys": list}}
 	a.fit(map[string]allocator.Rate{"api": 1000})
 	for i, want := range []allocator.Rate{830, 170, 0, 0} {
 		if list[i].Rate != want {

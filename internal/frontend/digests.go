@@ -10,14 +10,14 @@ type FileDigest struct {
 
 // FileDigests returns the digests of the prices and the teams' keys in force. It is empty for a
 // node that has neither.
-func (ds *Doors) FileDigests() []FileDigest {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	p := ds.deps.prices
+func (m *Manager) FileDigests() []FileDigest {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.deps.prices
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all := []FileDigest{{Digest: p.digest}}
-	for _, d := range ds.listeners {
+	for _, d := range m.listeners {
 		if f := d.kind.keys; f != nil {
 			all = append(all, FileDigest{d.kind.cfg.Name, f.keys.Digest()})
 		}

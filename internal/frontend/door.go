@@ -8,7 +8,7 @@ import (
 )
 
 // A door is a socket and what stands behind it. Doors.mu guards it.
-type door[K anyKind] struct {
+type frontend[K anyKind] struct {
 	*socket
 	kind K
 }
@@ -39,7 +39,7 @@ type renewal struct {
 }
 
 // A leaver is a door or a server on its way out.
-type leaver struct {
+type retiree struct {
 	name  string
 	drain func(context.Context) (cut bool)
 	close func() error
@@ -48,51 +48,51 @@ type leaver struct {
 func nothingToClose() error { return nil }
 
 // leave refuses new connections from its return on.
-func (d *door[K]) leave() leaver {
-	d.shut()
-	return leaver{d.name, d.kind.planner().before(d.tenure.drain), func() error { d.kind.close(); return d.close() }}
+func (d *frontend[K]) leave() retiree {
+	d.stopAccepting()
+	return retiree{d.name, d.kind.planner().drainBefore(d.lease.drain), func() error { d.kind.close(); return d.close() }}
 }
 
-// edit collects the steps of a change to the doors, so that all or none are done.
-type edit struct {
-	deps  Deps
-	steps []func(starter) // none can fail
-	undos []func() error
-	gone  []leaver
+// changeSet collects the steps of a change to the doors, so that all or none are done.
+type changeSet struct {
+	deps     Deps
+	steps    []func(starter) // none can fail
+	undos    []func() error
+	retirees []retiree
 }
 
 // do returns what must be drained. start is nil before the node runs, when doors only open.
-func (e *edit) do(start starter) []leaver {
+func (e *changeSet) do(start starter) []retiree {
 	for _, step := range e.steps {
 		step(start)
 	}
-	return e.gone
+	return e.retirees
 }
 
-func (e *edit) undo() (err error) {
+func (e *changeSet) undo() (err error) {
 	for _, undo := range e.undos {
 		err = errors.Join(err, undo())
 	}
 	return err
 }
 
-func (e *edit) log(what string, s *socket) {
+func (e *changeSet) log(what string, s *socket) {
 	e.deps.Log.Info(what, "listener", s.name, "address", s.listener.Addr().String())
 }
 
 // plan adds the steps that turn the open doors of one kind into the configured ones, and
 // returns those.
-func plan[C any, K kind[C]](e *edit, open []*door[K], configured []C, fresh func() K, where func(*C) (name, address string)) ([]*door[K], error) {
-	var doors []*door[K]
+func plan[C any, K kind[C]](e *changeSet, open []*frontend[K], configured []C, fresh func() K, where func(*C) (name, address string)) ([]*frontend[K], error) {
+	var frontends []*frontend[K]
 	gone := slices.Clone(open)
 	for i := range configured {
 		name, address := where(&configured[i])
-		var d *door[K]
-		if at := slices.IndexFunc(gone, func(d *door[K]) bool { return d.address == address }); at >= 0 {
+		var d *frontend[K]
+		if at := slices.IndexFunc(gone, func(d *frontend[K]) bool { return d.address == address }); at >= 0 {
 			d = gone[at]
 			gone = slices.Delete(gone, at, at+1)
 		} else {
-			d = &door[K]{kind: fresh()}
+			d = &frontend[K]{kind: fresh()}
 		}
 		r, err := d.kind.prepare(&configured[i], i)
 		if r.discard != nil {
@@ -108,35 +108,35 @@ func plan[C any, K kind[C]](e *edit, open []*door[K], configured []C, fresh func
 		if err != nil {
 			return nil, err
 		}
-		doors = append(doors, d)
+		frontends = append(frontends, d)
 	}
 	for _, d := range gone {
 		e.steps = append(e.steps, func(starter) {
 			e.log("door closes", d.socket)
-			e.gone = append(e.gone, d.leave())
+			e.retirees = append(e.retirees, d.leave())
 		})
 	}
-	return doors, nil
+	return frontends, nil
 }
 
 // open binds the socket now, because that can fail.
-func (d *door[K]) open(e *edit, r renewal, at int, name, address string) error {
+func (d *frontend[K]) open(e *changeSet, r renewal, at int, name, address string) error {
 	l, err := d.kind.listen(address, at, name)
 	if err != nil {
 		return err
 	}
-	d.socket = &socket{name: name, address: address, listener: l, tenure: newTenure(l, r.server)}
+	d.socket = &socket{name: name, address: address, listener: l, lease: newServerLease(l, r.server)}
 	e.undos = append(e.undos, d.close)
 	e.steps = append(e.steps, func(start starter) {
 		r.commit()
 		if e.log("door opens", d.socket); start != nil {
-			start(d.tenure.run)
+			start(d.lease.run)
 		}
 	})
 	return nil
 }
 
-func (d *door[K]) renew(e *edit, r renewal, name string) {
+func (d *frontend[K]) renew(e *changeSet, r renewal, name string) {
 	e.steps = append(e.steps, func(start starter) {
 		quotas := d.kind.planner()
 		d.name = name
@@ -144,10 +144,10 @@ func (d *door[K]) renew(e *edit, r renewal, name string) {
 			return
 		}
 		e.log("listener restarted because its "+r.restart+" changed", d.socket)
-		drain := d.succeed(r.server, handoverGrace, start)
+		drain := d.replaceServer(r.server, handoverGrace, start)
 		if quotas != d.kind.planner() {
-			drain = quotas.before(drain)
+			drain = quotas.drainBefore(drain)
 		}
-		e.gone = append(e.gone, leaver{name, drain, nothingToClose})
+		e.retirees = append(e.retirees, retiree{name, drain, nothingToClose})
 	})
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// envoyDoor is a gRPC door for Envoys. Its rules and limiters are replaced in place; the
+// envoyFrontend is a gRPC door for Envoys. Its rules and limiters are replaced in place; the
 // server and its connections stay, unless TLS or the choice of services changes.
-type envoyDoor struct {
+type envoyFrontend struct {
 	deps     Deps
 	planners *planners
 	cfg      config.Envoy
@@ -29,11 +29,11 @@ type envoyDoor struct {
 	nodeServes func() bool
 }
 
-func (ds *Doors) newEnvoyDoor() *envoyDoor {
-	return &envoyDoor{deps: ds.deps, planners: ds.planners, nodeServes: func() bool { return ds.start != nil }}
+func (m *Manager) newEnvoyFrontend() *envoyFrontend {
+	return &envoyFrontend{deps: m.deps, planners: m.planners, nodeServes: func() bool { return m.start != nil }}
 }
 
-func (*envoyDoor) listen(address string, at int, name string) (net.Listener, error) {
+func (*envoyFrontend) listen(address string, at int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
 		return nil, config.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
@@ -41,7 +41,7 @@ func (*envoyDoor) listen(address string, at int, name string) (net.Listener, err
 	return l, nil
 }
 
-func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
+func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) {
 	ec := c.Service()
 	var service *envoy.Service
 	var quotas *planner
@@ -91,7 +91,7 @@ func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
 }
 
 // service returns the rate limit service in force, or nil.
-func (d *envoyDoor) service() *envoy.Service {
+func (d *envoyFrontend) service() *envoy.Service {
 	if d.rates == nil {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (d *envoyDoor) service() *envoy.Service {
 }
 
 // nextService makes a rate limit service that continues the counters of the present one.
-func (d *envoyDoor) nextService(name string, ec envoy.Config, limits *rateLimit) (*envoy.Service, error) {
+func (d *envoyFrontend) nextService(name string, ec envoy.Config, limits *rateLimit) (*envoy.Service, error) {
 	if s := d.service(); s != nil && limits == d.limits {
 		return s.Renew(ec, d.deps.Budgets())
 	}
@@ -116,12 +116,12 @@ func (d *envoyDoor) nextService(name string, ec envoy.Config, limits *rateLimit)
 	})
 }
 
-func (d *envoyDoor) planner() *planner { return d.quota }
+func (d *envoyFrontend) planner() *planner { return d.quota }
 
-func (d *envoyDoor) close() { d.limits.close() }
+func (d *envoyFrontend) close() { d.limits.close() }
 
 // newServer reads the TLS files. Of rates and quotas one may be nil.
-func (d *envoyDoor) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {
+func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {
 	s := &grpcServer{log: d.deps.Log}
 	sc := envoy.ServerConfig{Ready: d.deps.Ready, Log: d.deps.Log, MaxAge: c.MaxAge, MaxAgeGrace: c.MaxAgeGrace}
 	if tc := c.TLS.Files(); tc != nil {

@@ -11,7 +11,7 @@
 //
 // # Concurrency
 //
-// Requests take no lock of this package. The methods of [Doors] are safe for concurrent use.
+// Requests take no lock of this package. The methods of [Manager] are safe for concurrent use.
 package frontend
 
 import (
@@ -64,23 +64,23 @@ type Deps struct {
 	Backends http.RoundTripper
 
 	// Set by New.
-	access *accesslog.Log
-	names  bool // usage.names
-	prices *prices
-	room   *queue.Room
+	access    *accesslog.Log
+	names     bool // usage.names
+	prices    *prices
+	waitQueue *queue.Room
 }
 
-// Doors are all listeners of a node.
-type Doors struct {
+// Manager are all listeners of a node.
+type Manager struct {
 	deps     Deps
 	planners *planners
-	steering steered
+	steering steeringWorkers
 
 	mu        sync.Mutex
 	cfg       *config.Config // in force
-	listeners []*door[*listener]
-	envoys    []*door[*envoyDoor]
-	jsons     []*door[*jsonDoor]
+	listeners []*frontend[*listener]
+	envoys    []*frontend[*envoyFrontend]
+	jsons     []*frontend[*jsonFrontend]
 	start     starter // nil until Serve
 	closed    bool    // the node leaves
 
@@ -92,50 +92,50 @@ type starter = func(func(context.Context) error)
 
 // New returns a node's doors with none open. cfg is the file at the start, whose data
 // directory and gossip.term hold until the node ends.
-func New(cfg *config.Config, deps Deps) *Doors {
-	deps.access, deps.room = newAccessLog(cfg, deps.Log), new(queue.Room)
+func New(cfg *config.Config, deps Deps) *Manager {
+	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Room)
 	deps.names = cfg.Usage.Names
-	deps.prices = &prices{log: deps.Log, named: make(chan struct{}, 1)}
-	return &Doors{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steered{next: make(chan []worker, 1)}}
+	deps.prices = &prices{log: deps.Log, fileNamed: make(chan struct{}, 1)}
+	return &Manager{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
 }
 
 // Set applies a configuration to all doors, or to none if one cannot be opened. A door with
 // the same address keeps its socket, and keeps its connections too if only its rules change.
 // A removed door is drained.
-func (ds *Doors) Set(cfg *config.Config) error {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	if ds.closed {
+func (m *Manager) Set(cfg *config.Config) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
 		return errors.New("this node is leaving")
 	}
-	if err := ds.apply(cfg); err != nil {
+	if err := m.apply(cfg); err != nil {
 		return err
 	}
-	ds.steering.follow(cfg, ds.listeners)
+	m.steering.follow(cfg, m.listeners)
 	return nil
 }
 
 // Renew points every door to the limiters in force. That is a reload of the same file.
-func (ds *Doors) Renew() {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	if err := ds.apply(ds.cfg); err != nil { // it was applied before, and missing targets are not errors
-		ds.deps.Log.Error("the listeners keep their previous rules and limits", "err", err)
+func (m *Manager) Renew() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.apply(m.cfg); err != nil { // it was applied before, and missing targets are not errors
+		m.deps.Log.Error("the listeners keep their previous rules and limits", "err", err)
 	}
 }
 
-func (ds *Doors) apply(cfg *config.Config) error {
-	e := &edit{deps: ds.deps}
-	listeners, err := plan(e, ds.listeners, cfg.Listeners, func() *listener { return &listener{deps: ds.deps} },
+func (m *Manager) apply(cfg *config.Config) error {
+	e := &changeSet{deps: m.deps}
+	listeners, err := plan(e, m.listeners, cfg.Listeners, func() *listener { return &listener{deps: m.deps} },
 		func(l *config.Listener) (string, string) { return l.Name, l.Listen.String() })
-	var envoys []*door[*envoyDoor]
+	var envoys []*frontend[*envoyFrontend]
 	if err == nil {
-		envoys, err = plan(e, ds.envoys, cfg.Envoy, ds.newEnvoyDoor,
+		envoys, err = plan(e, m.envoys, cfg.Envoy, m.newEnvoyFrontend,
 			func(c *config.Envoy) (string, string) { return c.Name, c.Listen.String() })
 	}
-	var jsons []*door[*jsonDoor]
+	var jsons []*frontend[*jsonFrontend]
 	if err == nil {
-		jsons, err = ds.planJSON(e, cfg, envoys)
+		jsons, err = m.planJSON(e, cfg, envoys)
 	}
 	if err == nil {
 		err = e.planPrices(cfg)
@@ -146,63 +146,63 @@ func (ds *Doors) apply(cfg *config.Config) error {
 	if err != nil {
 		return errors.Join(err, e.undo())
 	}
-	ds.cfg, ds.listeners, ds.envoys, ds.jsons = cfg, listeners, envoys, jsons
-	for _, gone := range e.do(ds.start) {
-		ds.retire(gone)
+	m.cfg, m.listeners, m.envoys, m.jsons = cfg, listeners, envoys, jsons
+	for _, gone := range e.do(m.start) {
+		m.retire(gone)
 	}
-	ds.renewQuotaDoors()
-	if ds.start != nil {
-		begin(ds.start, ds.allPlanners())
+	m.renewQuotaHandlers()
+	if m.start != nil {
+		startPlanners(m.start, m.allPlanners())
 	}
 	return nil
 }
 
 // Serve serves all doors, and from then on every new one, through start.
-func (ds *Doors) Serve(start func(func(context.Context) error)) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	ds.start = start
-	if !ds.isWarm() {
-		ds.deps.room.SetCold(true)
-		start(ds.warmUp)
+func (m *Manager) Serve(start func(func(context.Context) error)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.start = start
+	if !m.isWarm() {
+		m.deps.waitQueue.SetCold(true)
+		start(m.warmUp)
 	}
-	for _, d := range ds.listeners {
-		if run := d.socket.tenure.run; len(d.kind.cfg.Backends) > 0 {
-			start(ds.onceKeysCount(run))
+	for _, d := range m.listeners {
+		if run := d.socket.lease.run; len(d.kind.cfg.Backends) > 0 {
+			start(m.onceKeysCount(run))
 		} else {
 			start(run)
 		}
 	}
-	for _, d := range ds.envoys {
-		start(d.socket.tenure.run)
+	for _, d := range m.envoys {
+		start(d.socket.lease.run)
 	}
-	for _, d := range ds.jsons {
-		start(d.socket.tenure.run)
+	for _, d := range m.jsons {
+		start(d.socket.lease.run)
 	}
-	begin(start, ds.allPlanners())
-	start(ds.steering.run)
-	start(ds.deps.prices.run)
+	startPlanners(start, m.allPlanners())
+	start(m.steering.run)
+	start(m.deps.prices.run)
 }
 
 // sockets lists the listeners, then the doors for Envoys, then theirs for HTTP. ds.mu is held.
-func (ds *Doors) sockets() (all []*socket) {
-	for _, d := range ds.listeners {
+func (m *Manager) sockets() (all []*socket) {
+	for _, d := range m.listeners {
 		all = append(all, d.socket)
 	}
-	for _, d := range ds.envoys {
+	for _, d := range m.envoys {
 		all = append(all, d.socket)
 	}
-	for _, d := range ds.jsons {
+	for _, d := range m.jsons {
 		all = append(all, d.socket)
 	}
 	return all
 }
 
 // Addrs returns where the listeners accept, then the doors for Envoys, then theirs for HTTP.
-func (ds *Doors) Addrs() (addrs []net.Addr) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for _, s := range ds.sockets() {
+func (m *Manager) Addrs() (addrs []net.Addr) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.sockets() {
 		addrs = append(addrs, s.listener.Addr())
 	}
 	return addrs
@@ -210,12 +210,12 @@ func (ds *Doors) Addrs() (addrs []net.Addr) {
 
 // ReloadTLS reads the certificates of all doors now, without waiting for their periodic
 // check.
-func (ds *Doors) ReloadTLS() {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for _, s := range ds.sockets() {
-		if err := s.tenure.server.ReloadTLS(); err != nil {
-			ds.deps.Log.Error("reload: the TLS files are not usable; the previous ones stay in force", "listener", s.name, "err", err)
+func (m *Manager) ReloadTLS() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.sockets() {
+		if err := s.lease.server.ReloadTLS(); err != nil {
+			m.deps.Log.Error("reload: the TLS files are not usable; the previous ones stay in force", "listener", s.name, "err", err)
 		}
 	}
 }
@@ -223,24 +223,24 @@ func (ds *Doors) ReloadTLS() {
 const cutOff = "requests still under way were cut off; if they need longer, raise node.drain"
 
 // DrainMax returns how long requests may delay the end of a door.
-func (ds *Doors) DrainMax() time.Duration {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	return ds.drainMaxLocked()
+func (m *Manager) DrainMax() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.drainMaxLocked()
 }
 
-func (ds *Doors) drainMaxLocked() time.Duration { return cmp.Or(ds.deps.DrainMax, ds.cfg.Node.Drain) }
+func (m *Manager) drainMaxLocked() time.Duration { return cmp.Or(m.deps.DrainMax, m.cfg.Node.Drain) }
 
 // retire drains a server in the background. ds.mu is held.
-func (ds *Doors) retire(d leaver) {
-	ds.retiring.Add(1)
-	most := ds.drainMaxLocked()
-	ds.start(func(ctx context.Context) error {
-		defer ds.retiring.Done()
-		ctx, cancel := context.WithTimeout(ctx, most)
+func (m *Manager) retire(d retiree) {
+	m.retiring.Add(1)
+	timeout := m.drainMaxLocked()
+	m.start(func(ctx context.Context) error {
+		defer m.retiring.Done()
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if d.drain(ctx) {
-			ds.deps.Log.Warn("door closed: "+cutOff, "listener", d.name, "after", most)
+			m.deps.Log.Warn("door closed: "+cutOff, "listener", d.name, "after", timeout)
 		}
 		_ = d.close() // drained: nothing is left to fail
 		return nil
@@ -250,73 +250,73 @@ func (ds *Doors) retire(d leaver) {
 // end closes all listening sockets, forbids further changes and returns the doors to
 // drain. An open socket would queue connections that nobody answers, while a refused
 // client tries another node.
-func (ds *Doors) end() (all []leaver) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	ds.closed = true
-	for _, d := range ds.listeners {
+func (m *Manager) end() (all []retiree) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.closed = true
+	for _, d := range m.listeners {
 		all = append(all, d.leave())
 	}
-	for _, d := range ds.envoys {
+	for _, d := range m.envoys {
 		all = append(all, d.leave())
 	}
-	for _, d := range ds.jsons {
+	for _, d := range m.jsons {
 		all = append(all, d.leave())
 	}
-	if p := ds.planners.proxies; p != nil {
-		all = append(all, leaver{name: "quotas", drain: p.drain, close: nothingToClose})
+	if p := m.planners.proxies; p != nil {
+		all = append(all, retiree{name: "quotas", drain: p.drain, close: nothingToClose})
 	}
 	return all
 }
 
 // Drain refuses new connections, and waits for the requests under way and for the quotas
 // that were assigned, for at most DrainMax.
-func (ds *Doors) Drain() {
-	most := ds.DrainMax()
-	ctx, cancel := context.WithTimeout(context.Background(), most)
+func (m *Manager) Drain() {
+	timeout := m.DrainMax()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var draining sync.WaitGroup
-	for _, d := range ds.end() {
+	for _, d := range m.end() {
 		draining.Go(func() {
 			if d.drain(ctx) {
-				ds.deps.Log.Warn("leaving: "+cutOff, "listener", d.name, "after", most)
+				m.deps.Log.Warn("leaving: "+cutOff, "listener", d.name, "after", timeout)
 			}
 		})
 	}
 	draining.Wait()
-	ds.retiring.Wait() // each within its own DrainMax, begun earlier
-	if ds.AssignQuotas() {
-		ds.planners.notes.noteNone()
+	m.retiring.Wait() // each within its own DrainMax, begun earlier
+	if m.AssignsQuotas() {
+		m.planners.recorder.recordNone()
 	}
 }
 
 // Close releases the sockets, the connections to backends and the access log.
-func (ds *Doors) Close() (err error) {
-	for _, d := range ds.end() {
+func (m *Manager) Close() (err error) {
+	for _, d := range m.end() {
 		err = errors.Join(err, d.close())
 	}
-	ds.deps.access.Close()
+	m.deps.access.Close()
 	return err
 }
 
 // Collectors returns the metrics of whatever doors are open at a scrape.
-func (ds *Doors) Collectors() []prometheus.Collector {
-	return append(accessCollectors(ds.deps.access),
-		gate.NewCollector(each(ds, &ds.listeners, func(d *door[*listener]) *gate.Gate { return d.kind.gate.Load() })),
-		gate.NewServerCollector(each(ds, &ds.listeners, func(d *door[*listener]) *gate.Server { return d.tenure.server.(*gate.Server) })),
-		gate.NewLimitCollector(ds.deps.Budgets),
-		envoy.NewCollector(each(ds, &ds.envoys, func(d *door[*envoyDoor]) *envoy.Service { return d.kind.service() })),
-		quota.NewCollector(ds.quotaServices),
-		rateLimitMetrics{ds},
+func (m *Manager) Collectors() []prometheus.Collector {
+	return append(accessCollectors(m.deps.access),
+		gate.NewCollector(listParts(m, &m.listeners, func(d *frontend[*listener]) *gate.Gate { return d.kind.gate.Load() })),
+		gate.NewServerCollector(listParts(m, &m.listeners, func(d *frontend[*listener]) *gate.Server { return d.lease.server.(*gate.Server) })),
+		gate.NewLimitCollector(m.deps.Budgets),
+		envoy.NewCollector(listParts(m, &m.envoys, func(d *frontend[*envoyFrontend]) *envoy.Service { return d.kind.service() })),
+		quota.NewCollector(m.quotaServices),
+		rateLimitMetrics{m},
 	)
 }
 
-// each returns a function that lists one part of every door that has it.
-func each[D, P any](ds *Doors, doors *[]D, part func(D) *P) func() []*P {
+// listParts returns a function that lists one part of every door that has it.
+func listParts[D, P any](m *Manager, frontends *[]D, part func(D) *P) func() []*P {
 	return func() (parts []*P) {
-		ds.mu.Lock()
-		defer ds.mu.Unlock()
-		for _, d := range *doors {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, d := range *frontends {
 			if p := part(d); p != nil {
 				parts = append(parts, p)
 			}

@@ -27,14 +27,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func parse(t *testing.T, doors string) *config.Config {
+func parse(t *testing.T, frontends string) *config.Config {
 	t.Helper()
 	cfg, err := config.Parse("a", []byte(`
 cluster: {name: test, single: true}
 node: {name: a}
 nodes: [{name: a}]
 budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]}]
-`+doors))
+`+frontends))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,28 +42,28 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 60%}, {nam
 }
 
 // open returns doors whose limiters are new at every renewal, and the parts that they start.
-func open(t *testing.T, cfg *config.Config) (*Doors, *[]func(context.Context) error) {
+func open(t *testing.T, cfg *config.Config) (*Manager, *[]func(context.Context) error) {
 	t.Helper()
 	now := clock.NewBoot().Now
-	ds := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Budgets: func() gate.Budgets {
+	m := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Budgets: func() gate.Budgets {
 		return gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now())}}
 	}})
 	var parts []func(context.Context) error
-	ds.start = func(f func(context.Context) error) { parts = append(parts, f) }
-	if err := ds.Set(cfg); err != nil {
+	m.start = func(f func(context.Context) error) { parts = append(parts, f) }
+	if err := m.Set(cfg); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { ds.Close() })
-	return ds, &parts
+	t.Cleanup(func() { m.Close() })
+	return m, &parts
 }
 
 // Whatever else the node has to do, a door that is gone refuses connections from
 // the return of Set on, so that its address is free for the next reload; and
 // a server that comes to run only then ends in peace.
-func TestADoorThatIsGoneRefusesAtOnce(t *testing.T) {
-	ds, parts := open(t, parse(t, `listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low}}]`))
-	address := ds.Addrs()[0].String()
-	if err := ds.Set(&config.Config{}); err != nil {
+func TestARemovedFrontendRefusesConnectionsAtOnce(t *testing.T) {
+	m, parts := open(t, parse(t, `listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low}}]`))
+	address := m.Addrs()[0].String()
+	if err := m.Set(&config.Config{}); err != nil {
 		t.Fatal(err)
 	}
 	if c, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -80,7 +80,7 @@ func TestADoorThatIsGoneRefusesAtOnce(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	ds.retiring.Wait()
+	m.retiring.Wait()
 }
 
 const steeredAndQuotas = `
@@ -92,44 +92,44 @@ envoy: [{name: envoys, listen: "127.0.0.1:0", default: {budget: origin, class: l
 `
 
 func TestServersQuotasAndEjectionsOutliveEpochsAndReloads(t *testing.T) {
-	ds, parts := open(t, parse(t, steeredAndQuotas))
-	edge := ds.listeners[0].kind
+	m, parts := open(t, parse(t, steeredAndQuotas))
+	edge := m.listeners[0].kind
 	edge.gate.Load().Routes().Eject(1, "refused")
-	started, quotas := len(*parts), ds.quotaServices()
+	started, quotas := len(*parts), m.quotaServices()
 	for _, c := range []struct{ name, file string }{
 		{"an epoch", ""},
 		{"a reload of the rules", strings.ReplaceAll(steeredAndQuotas, "class: low", "class: high")},
 		{"a reload of the backends", strings.Replace(steeredAndQuotas, ":1", ":3", 1)},
 	} {
-		before, rates := edge.gate.Load(), ds.envoys[0].kind.service()
+		before, rates := edge.gate.Load(), m.envoys[0].kind.service()
 		if c.file == "" {
-			ds.Renew()
-		} else if err := ds.Set(parse(t, c.file)); err != nil {
+			m.Renew()
+		} else if err := m.Set(parse(t, c.file)); err != nil {
 			t.Fatal(err)
 		}
-		if edge.gate.Load() == before || ds.envoys[0].kind.service() == rates {
+		if edge.gate.Load() == before || m.envoys[0].kind.service() == rates {
 			t.Errorf("%s: a door keeps its old limiters", c.name)
 		}
 		if edge.gate.Load().Routes().Health(1).Down == "" {
 			t.Errorf("%s: the failing backend is used again", c.name)
 		}
-		if len(*parts) != started || !slices.Equal(ds.quotaServices(), quotas) {
+		if len(*parts) != started || !slices.Equal(m.quotaServices(), quotas) {
 			t.Errorf("%s: a server or a quota service began anew", c.name)
 		}
 	}
 }
 
-func TestAReloadThatFailsAtItsLastDoorChangesNone(t *testing.T) {
-	ds, _ := open(t, parse(t, steeredAndQuotas))
-	before, addrs := ds.listeners[0].kind.gate.Load(), fmt.Sprint(ds.Addrs())
+func TestAReloadThatFailsAtItsLastFrontendChangesNone(t *testing.T) {
+	m, _ := open(t, parse(t, steeredAndQuotas))
+	before, addrs := m.listeners[0].kind.gate.Load(), fmt.Sprint(m.Addrs())
 	missing := fmt.Sprintf("envoys, tls: {cert_file: %q, key_file: %[1]q},", filepath.Join(t.TempDir(), "none"))
-	if err := ds.Set(parse(t, strings.Replace(steeredAndQuotas, "envoys,", missing, 1))); err == nil {
+	if err := m.Set(parse(t, strings.Replace(steeredAndQuotas, "envoys,", missing, 1))); err == nil {
 		t.Fatal("a door without its certificate was accepted")
 	}
-	if ds.listeners[0].kind.gate.Load() != before || fmt.Sprint(ds.Addrs()) != addrs {
+	if m.listeners[0].kind.gate.Load() != before || fmt.Sprint(m.Addrs()) != addrs {
 		t.Error("a door has changed")
 	}
-	if ds.Renew(); ds.listeners[0].kind.gate.Load() == before {
+	if m.Renew(); m.listeners[0].kind.gate.Load() == before {
 		t.Error("the next epoch does not reach the doors")
 	}
 }
@@ -138,18 +138,18 @@ func TestAReloadThatFailsAtItsLastDoorChangesNone(t *testing.T) {
 // yet to run out. It must not stay with limiters that are gone.
 func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
 	without, _, _ := strings.Cut(steeredAndQuotas, "envoy:")
-	ds, _ := open(t, parse(t, without))
-	question := httptest.NewRequest(http.MethodPost, "http://subak"+quota.Path, strings.NewReader(`{"holder": "nginx", "buckets": [{"budget": "origin", "class": "low"}]}`))
-	question.Header.Set("Content-Type", "application/json")
-	ds.listeners[1].kind.ServeHTTP(httptest.NewRecorder(), question)
+	m, _ := open(t, parse(t, without))
+	request := httptest.NewRequest(http.MethodPost, "http://subak"+quota.Path, strings.NewReader(`{"holder": "nginx", "buckets": [{"budget": "origin", "class": "low"}]}`))
+	request.Header.Set("Content-Type", "application/json")
+	m.listeners[1].kind.ServeHTTP(httptest.NewRecorder(), request)
 	classes := func() int {
-		return testutil.CollectAndCount(quota.NewCollector(ds.quotaServices), "budget_quota_held_rate")
+		return testutil.CollectAndCount(quota.NewCollector(m.quotaServices), "budget_quota_held_rate")
 	}
-	if err := ds.Set(parse(t, steeredAndQuotas)); err != nil || classes() != 1 {
+	if err := m.Set(parse(t, steeredAndQuotas)); err != nil || classes() != 1 {
 		t.Fatalf("after the reload: %v, and quotas of %d classes, want 1", err, classes())
 	}
-	ds.planners.deps.Budgets = func() gate.Budgets { return nil }
-	if ds.Renew(); classes() != 0 {
+	m.planners.deps.Budgets = func() gate.Budgets { return nil }
+	if m.Renew(); classes() != 0 {
 		t.Error("a budget that is gone still has quotas")
 	}
 }
@@ -161,16 +161,16 @@ func TestAListenerWithoutSteeringProbesItsBackendsAndRaisesAnAlarm(t *testing.T)
 		}
 	}))
 	defer backend.Close()
-	ds, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low},
+	m, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low},
   backends: [{url: %q}], probe: {path: "/?token=sesame", host: www.example.com, headers: {X-Key: k}, interval: 100ms}}]`, backend.URL)))
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	done := make(chan error)
-	go func() { done <- ds.steering.run(ctx) }()
+	go func() { done <- m.steering.run(ctx) }()
 	defer func() { cancel(); <-done }()
-	for len(ds.Alarms()) == 0 && ctx.Err() == nil {
+	for len(m.Alarms()) == 0 && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
-	if got := fmt.Sprint(ds.Alarms()); !strings.Contains(got, "it answers 418 to GET /") || strings.Contains(got, "sesame") {
+	if got := fmt.Sprint(m.Alarms()); !strings.Contains(got, "it answers 418 to GET /") || strings.Contains(got, "sesame") {
 		t.Errorf("alarms: %s", got)
 	}
 }

@@ -17,18 +17,18 @@ import (
 // listener is a door for HTTP requests. Its gate is replaced as a whole when rules or
 // limiters change; requests under way finish with the gate they met.
 type listener struct {
-	deps  Deps
-	cfg   config.Listener
-	keeps bool                      // gate.Config.KeepsBodies of cfg
-	gate  atomic.Pointer[gate.Gate] // nil until the door is open
-	quota atomic.Pointer[quotaDoor] // nil unless it assigns quotas
+	deps        Deps
+	cfg         config.Listener
+	keepsBodies bool                         // gate.Config.KeepsBodies of cfg
+	gate        atomic.Pointer[gate.Gate]    // nil until the door is open
+	quota       atomic.Pointer[quotaHandler] // nil unless it assigns quotas
 
 	snippets snippetWatch
 	keys     *keyFile // nil without auth
 }
 
 func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if q := d.quota.Load(); q != nil && (r.URL.Path == quota.Path || r.URL.Path == askPath) {
+	if q := d.quota.Load(); q != nil && (r.URL.Path == quota.Path || r.URL.Path == checkPath) {
 		d.serveProxies(w, r, q)
 		return
 	}
@@ -65,13 +65,13 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 		return renewal{}, fmt.Errorf("node: listener %q: %w", l.Name, err)
 	}
 	r := renewal{restart: "TLS, limits, PROXY protocol or mode", discard: g.Close, commit: func() {
-		d.cfg, d.keys, d.keeps = *l, keys, gc.KeepsBodies()
+		d.cfg, d.keys, d.keepsBodies = *l, keys, gc.KeepsBodies()
 		if d.gate.Store(g); before != nil {
 			before.Close()
 		}
 	}}
 	if before != nil && d.cfg.TLS == l.TLS && reflect.DeepEqual(d.cfg.Limits, l.Limits) && checksOnly(&d.cfg) == checksOnly(l) &&
-		d.keeps == gc.KeepsBodies() && slices.Equal(d.cfg.ProxyProtocolFrom, l.ProxyProtocolFrom) {
+		d.keepsBodies == gc.KeepsBodies() && slices.Equal(d.cfg.ProxyProtocolFrom, l.ProxyProtocolFrom) {
 		return r, nil
 	}
 	if r.server, err = gate.NewServer(gc, d, d.deps.Log); err != nil {
@@ -88,7 +88,7 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 	}
 	return gate.New(gc, gate.Deps{
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
-		Keys: d.deps.Keys, Room: d.deps.room, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending, Transport: d.deps.Backends,
+		Keys: d.deps.Keys, Room: d.deps.waitQueue, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending, Transport: d.deps.Backends,
 		Missing: func(t gate.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},

@@ -12,14 +12,14 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// tableEvery is the time between two looks at the table of prices. A change shows at the second.
-const tableEvery = 2 * time.Second
+// pricePollEvery is the time between two looks at the table of prices. A change shows at the second.
+const pricePollEvery = 2 * time.Second
 
 // prices follows the prices of the configuration, and their table.
 type prices struct {
 	pricing.Prices
-	log   *slog.Logger
-	named chan struct{} // gets a value when a configuration names a table
+	log       *slog.Logger
+	fileNamed chan struct{} // gets a value when a configuration names a table
 
 	mu      sync.Mutex // guards the rest
 	cfg     *config.Config
@@ -30,7 +30,7 @@ type prices struct {
 
 // planPrices reads the table now, because that can fail. A reload keeps a table that the node has
 // read, so that a file which is being replaced does not stop other changes.
-func (e *edit) planPrices(cfg *config.Config) error {
+func (e *changeSet) planPrices(cfg *config.Config) error {
 	p := e.deps.prices
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,8 +52,8 @@ func (e *edit) planPrices(cfg *config.Config) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.cfg, p.watch, p.problem = cfg, watch, problem
-		if p.setLocked(table); watch != nil && len(p.named) == 0 {
-			p.named <- struct{}{}
+		if p.setLocked(table); watch != nil && len(p.fileNamed) == 0 {
+			p.fileNamed <- struct{}{}
 		}
 	})
 	return nil
@@ -77,16 +77,16 @@ func (p *prices) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-p.named:
+		case <-p.fileNamed:
 		case <-due:
-			p.look()
+			p.poll()
 		}
-		due = time.After(tableEvery)
+		due = time.After(pricePollEvery)
 	}
 }
 
-// look reads without the lock, which the node's loop needs for its status.
-func (p *prices) look() {
+// poll reads without the lock, which the node's loop needs for its status.
+func (p *prices) poll() {
 	p.mu.Lock()
 	cfg, watch := p.cfg, p.watch
 	p.mu.Unlock()

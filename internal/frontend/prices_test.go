@@ -11,9 +11,9 @@ import (
 
 func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "prices.json")
-	p := &prices{log: slog.New(slog.DiscardHandler), named: make(chan struct{}, 1)}
+	p := &prices{log: slog.New(slog.DiscardHandler), fileNamed: make(chan struct{}, 1)}
 	load := func() error {
-		e := &edit{deps: Deps{prices: p}}
+		e := &changeSet{deps: Deps{prices: p}}
 		err := e.planPrices(&config.Config{Prices: &config.Prices{File: file}})
 		e.do(nil)
 		return err
@@ -22,8 +22,8 @@ func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		p.look()
-		p.look()
+		p.poll()
+		p.poll()
 	}
 	expect := func(when string, micro int64, problems int) {
 		if got, _ := p.Load().Lookup("m").Estimate(1, 0); got != micro || len(p.problems()) != problems {

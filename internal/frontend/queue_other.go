@@ -4,4 +4,4 @@ package frontend
 
 import "net"
 
-func hasQueue(net.Listener) bool { return false }
+func hasBacklog(net.Listener) bool { return false }

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasQueue reports whether a connection waits in the kernel to be accepted.
-func hasQueue(l net.Listener) (waiting bool) {
+// hasBacklog reports whether a connection waits in the kernel to be accepted.
+func hasBacklog(l net.Listener) (waiting bool) {
 	c, ok := l.(syscall.Conn)
 	if !ok {
 		return false

@@ -23,7 +23,7 @@ func (l *lateListener) SyscallConn() (syscall.RawConn, error) {
 	return l.TCPListener.SyscallConn()
 }
 
-func TestASocketThatShutsLetsItsQueueBeAcceptedFirst(t *testing.T) {
+func TestAClosingSocketLetsItsBacklogBeAcceptedFirst(t *testing.T) {
 	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -33,16 +33,16 @@ func TestASocketThatShutsLetsItsQueueBeAcceptedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for end := time.Now().Add(time.Minute); !hasQueue(tcp) && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); !hasBacklog(tcp) && time.Now().Before(end); {
 		time.Sleep(time.Millisecond) // the last packet of the handshake is on its way
 	}
 	l := &lateListener{TCPListener: tcp}
-	s, accepted := &socket{listener: l, tenure: newTenure(l, nil)}, false
+	s, accepted := &socket{listener: l, lease: newServerLease(l, nil)}, false
 	l.accept = func() {
-		c, err := s.tenure.Accept()
+		c, err := s.lease.Accept()
 		accepted = err == nil && c.Close() == nil
 	}
-	if s.shut(); !accepted || l.looks != 3 {
+	if s.stopAccepting(); !accepted || l.looks != 3 {
 		t.Errorf("accepted: %v, after %d looks at the queue, want 3", accepted, l.looks)
 	}
 }

@@ -20,16 +20,16 @@ import (
 // their quotas even after their connections close.
 type planner struct {
 	*quota.Service
-	life  context.Context
-	end   context.CancelFunc
-	begun bool
+	lifetime context.Context
+	end      context.CancelFunc
+	started  bool
 }
 
 // run assigns until the node or the service ends.
 func (p *planner) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(p.life, cancel)()
+	defer context.AfterFunc(p.lifetime, cancel)()
 	return p.Run(ctx)
 }
 
@@ -39,9 +39,9 @@ func (p *planner) drain(ctx context.Context) (cut bool) {
 	return p.Drain(ctx) != nil
 }
 
-// before returns a drain that lets the quotas run out first, while the Envoys are still
+// drainBefore returns a drain that lets the quotas run out first, while the Envoys are still
 // connected. p may be nil.
-func (p *planner) before(drain func(context.Context) bool) func(context.Context) bool {
+func (p *planner) drainBefore(drain func(context.Context) bool) func(context.Context) bool {
 	if p == nil {
 		return drain
 	}
@@ -53,18 +53,18 @@ func (p *planner) before(drain func(context.Context) bool) func(context.Context)
 
 // planners makes the quota services of a node. Doors.mu guards it, but for notes and fed.
 type planners struct {
-	deps    Deps
-	started *config.Config
-	notes   *notes
-	// made counts the services by the name of their door; bounded by the names that the
+	deps        Deps
+	startConfig *config.Config
+	recorder    *quotaRecorder
+	// countByName counts the services by the name of their door; bounded by the names that the
 	// configuration ever had.
-	made    map[string]int
-	proxies *planner                      // plans for listeners where no door for Envoys does; or nil
-	fed     atomic.Pointer[quota.Service] // the planner of the listeners
+	countByName     map[string]int
+	proxies         *planner                      // plans for listeners where no door for Envoys does; or nil
+	listenerService atomic.Pointer[quota.Service] // the planner of the listeners
 }
 
 func newPlanners(cfg *config.Config, deps Deps) *planners {
-	return &planners{deps: deps, started: cfg, notes: newNotes(cfg, deps), made: map[string]int{}}
+	return &planners{deps: deps, startConfig: cfg, recorder: newQuotaRecorder(cfg, deps), countByName: map[string]int{}}
 }
 
 // next checks a configuration, and returns the present planner, or a new one if that is nil.
@@ -72,31 +72,31 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if err := qc.Validate(); err != nil {
 		return nil, err
 	}
-	if spendable, term := qc.Hold(), ps.started.Gossip.Term; spendable > term {
+	if spendable, term := qc.Hold(), ps.startConfig.Gossip.Term; spendable > term {
 		return nil, fmt.Errorf("quota.ttl: an assignment may be spent for %v, longer than gossip.term, %v; fix: set a shorter ttl or a longer term", spendable, term)
 	}
 	if present != nil {
 		return present, nil
 	}
 	// Quotas under an earlier name may not have expired, so names go NAME, NAME~2, ...
-	if ps.made[qc.Name]++; ps.made[qc.Name] > 1 {
-		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.made[qc.Name])
+	if ps.countByName[qc.Name]++; ps.countByName[qc.Name] > 1 {
+		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.countByName[qc.Name])
 	}
 	deps := quota.Deps{Limits: ps.deps.Budgets(), Now: ps.deps.Now, Hash: ps.deps.Tenant, Log: ps.deps.Log, Limit: ps.deps.Limit, OnCut: ps.deps.OnCut}
-	ps.notes.connect(qc.Name, &deps)
+	ps.recorder.connect(qc.Name, &deps)
 	s, err := quota.New(qc, deps)
 	if err != nil {
 		return nil, err
 	}
-	life, end := context.WithCancel(context.Background())
-	return &planner{Service: s, life: life, end: end}, nil
+	lifetime, end := context.WithCancel(context.Background())
+	return &planner{Service: s, lifetime: lifetime, end: end}, nil
 }
 
-// begin runs those that do not run yet.
-func begin(start starter, all []*planner) {
+// startPlanners runs those that do not run yet.
+func startPlanners(start starter, all []*planner) {
 	for _, p := range all {
-		if !p.begun {
-			p.begun = true
+		if !p.started {
+			p.started = true
 			start(p.run)
 		}
 	}
@@ -105,7 +105,7 @@ func begin(start starter, all []*planner) {
 // forProxies returns the planner of the listeners. nginx and HAProxy get their quotas at a
 // listener. All listeners share one planner: that of the node's Envoys if there is one, since
 // two planners would each leave room for the other's demand.
-func (ps *planners) forProxies(envoys []*door[*envoyDoor]) (*planner, error) {
+func (ps *planners) forProxies(envoys []*frontend[*envoyFrontend]) (*planner, error) {
 	for _, d := range envoys {
 		if d.kind.quota != nil && !d.kind.cfg.Shadow {
 			return d.kind.quota, nil
@@ -122,20 +122,20 @@ func (ps *planners) forProxies(envoys []*door[*envoyDoor]) (*planner, error) {
 }
 
 func (ps *planners) proxiesConfig() (quota.Config, error) {
-	ttl, errTTL := ps.started.ProxyTTL()
+	ttl, errTTL := ps.startConfig.ProxyTTL()
 	none, err := envoy.NewMatcher(envoy.Config{OnUnknown: gate.UnknownDeny}) // proxies name their classes
 	return quota.Config{Name: "listeners", TTL: ttl, Matcher: none}, errors.Join(errTTL, err)
 }
 
-// quotaDoor answers quota.Path at one listener.
-type quotaDoor struct {
+// quotaHandler answers quota.Path at one listener.
+type quotaHandler struct {
 	service *quota.Service
 	peers   []netip.Prefix // empty only on a loopback address
 	site    *samesite.Guard
 }
 
-// admits answers a request that does not come from a trusted proxy.
-func (d *quotaDoor) admits(w http.ResponseWriter, r *http.Request) bool {
+// authorize answers a request that does not come from a trusted proxy.
+func (d *quotaHandler) authorize(w http.ResponseWriter, r *http.Request) bool {
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // no network contains an invalid address
 	peer := from.Addr().Unmap().WithZone("")
 	if len(d.peers) > 0 && !slices.ContainsFunc(d.peers, func(p netip.Prefix) bool { return p.Contains(peer) }) {
@@ -154,60 +154,60 @@ func (d *quotaDoor) admits(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-// renewQuotaDoors points the listeners to the planner and limiters in force. ds.mu is held.
-func (ds *Doors) renewQuotaDoors() {
-	if p := ds.planners.proxies; p != nil { // even if no listener uses it now: its quotas may still run
-		qc, _ := ds.planners.proxiesConfig() // p was made from it, so neither call fails
-		_ = p.Renew(qc, ds.planners.deps.Budgets())
+// renewQuotaHandlers points the listeners to the planner and limiters in force. ds.mu is held.
+func (m *Manager) renewQuotaHandlers() {
+	if p := m.planners.proxies; p != nil { // even if no listener uses it now: its quotas may still run
+		qc, _ := m.planners.proxiesConfig() // p was made from it, so neither call fails
+		_ = p.Renew(qc, m.planners.deps.Budgets())
 	}
-	for _, d := range ds.listeners {
+	for _, d := range m.listeners {
 		if !d.kind.cfg.Quota.Enabled {
 			d.kind.quota.Store(nil)
 			continue
 		}
-		p, err := ds.planners.forProxies(ds.envoys)
+		p, err := m.planners.forProxies(m.envoys)
 		if err != nil { // gossip.term was raised in the file, but the node was not restarted
-			ds.deps.Log.Error("listener assigns no quotas", "listener", d.kind.cfg.Name, "err", err)
+			m.deps.Log.Error("listener assigns no quotas", "listener", d.kind.cfg.Name, "err", err)
 			continue
 		}
-		d.kind.quota.Store(&quotaDoor{p.Service, d.kind.cfg.TrustedPeers, samesite.New(ds.planners.started.Admin.Hosts, true)})
-		ds.planners.fed.Store(p.Service)
+		d.kind.quota.Store(&quotaHandler{p.Service, d.kind.cfg.TrustedPeers, samesite.New(m.planners.startConfig.Admin.Hosts, true)})
+		m.planners.listenerService.Store(p.Service)
 	}
 }
 
 // allPlanners lists those of the open doors. ds.mu is held.
-func (ds *Doors) allPlanners() []*planner {
+func (m *Manager) allPlanners() []*planner {
 	var all []*planner
-	for _, d := range ds.envoys {
+	for _, d := range m.envoys {
 		all = append(all, d.kind.quota)
 	}
-	return slices.DeleteFunc(append(all, ds.planners.proxies), func(p *planner) bool { return p == nil })
+	return slices.DeleteFunc(append(all, m.planners.proxies), func(p *planner) bool { return p == nil })
 }
 
-func (ds *Doors) quotaServices() (services []*quota.Service) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for _, p := range ds.allPlanners() {
+func (m *Manager) quotaServices() (services []*quota.Service) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.allPlanners() {
 		services = append(services, p.Service)
 	}
 	return services
 }
 
-// AssignQuotas reports whether any door does.
-func (ds *Doors) AssignQuotas() bool { return len(ds.quotaServices()) > 0 }
+// AssignsQuotas reports whether any door does.
+func (m *Manager) AssignsQuotas() bool { return len(m.quotaServices()) > 0 }
 
 // FeedQuotas brings the proxies' counts up to date for the next sample of demand.
-func (ds *Doors) FeedQuotas() {
-	if s := ds.planners.fed.Load(); s != nil {
+func (m *Manager) FeedQuotas() {
+	if s := m.planners.listenerService.Load(); s != nil {
 		s.Feed()
 	}
 }
 
 // SuspendQuotas lets the Envoys keep their quotas if the next life can read them. It must
 // come before the node withdraws its demand, which would shrink them.
-func (ds *Doors) SuspendQuotas() {
-	if ds.planners.notes.upToDate() {
-		for _, s := range ds.quotaServices() {
+func (m *Manager) SuspendQuotas() {
+	if m.planners.recorder.upToDate() {
+		for _, s := range m.quotaServices() {
 			s.Suspend()
 		}
 	}

@@ -54,7 +54,7 @@ func sourceOf(c *config.RateLimit) ruleSource {
 }
 
 // nextRateLimit returns what the door is to have, which may be nil. It starts nothing.
-func (d *envoyDoor) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
+func (d *envoyFrontend) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 	if c.RateLimit == nil {
 		return nil, nil
 	}
@@ -110,15 +110,15 @@ func (r *rateLimit) close() {
 }
 
 // RateLimits returns the services of the doors that have ratelimit, in the order of the file.
-func (ds *Doors) RateLimits() (all []*ratelimit.Service) {
-	ds.eachRateLimit(func(_ string, r *rateLimit) { all = append(all, r.Service) })
+func (m *Manager) RateLimits() (all []*ratelimit.Service) {
+	m.eachRateLimit(func(_ string, r *rateLimit) { all = append(all, r.Service) })
 	return all
 }
 
-func (ds *Doors) eachRateLimit(visit func(name string, r *rateLimit)) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for _, d := range ds.envoys {
+func (m *Manager) eachRateLimit(visit func(name string, r *rateLimit)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.envoys {
 		if d.kind.limits != nil {
 			visit(d.name, d.kind.limits)
 		}
@@ -126,8 +126,8 @@ func (ds *Doors) eachRateLimit(visit func(name string, r *rateLimit)) {
 }
 
 // Unready says what a door still waits for, or is empty.
-func (ds *Doors) Unready() (reason string) {
-	ds.eachRateLimit(func(name string, r *rateLimit) {
+func (m *Manager) Unready() (reason string) {
+	m.eachRateLimit(func(name string, r *rateLimit) {
 		if why := r.Unready(); why != "" {
 			reason = fmt.Sprintf("envoy door %s: %s", name, why)
 		}
@@ -136,17 +136,17 @@ func (ds *Doors) Unready() (reason string) {
 }
 
 // Problems has a line for each door whose last rate limit configuration was refused.
-func (ds *Doors) Problems() (lines []string) {
-	ds.eachRateLimit(func(name string, r *rateLimit) {
+func (m *Manager) Problems() (lines []string) {
+	m.eachRateLimit(func(name string, r *rateLimit) {
 		if why := r.Problem(); why != "" {
 			lines = append(lines, fmt.Sprintf("envoy door %s: %s", name, why))
 		}
 	})
-	return append(lines, ds.deps.prices.problems()...)
+	return append(lines, m.deps.prices.problems()...)
 }
 
 // rateLimitMetrics exports envoyproxy/ratelimit's metrics, each with its door's name.
-type rateLimitMetrics struct{ *Doors }
+type rateLimitMetrics struct{ *Manager }
 
 // Describe sends nothing, because the names are known only once they are used.
 func (rateLimitMetrics) Describe(chan<- *prometheus.Desc) {}
@@ -161,36 +161,36 @@ func (m rateLimitMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// jsonDoor serves /json and /healthcheck for a door for Envoys.
-type jsonDoor struct {
+// jsonFrontend serves /json and /healthcheck for a door for Envoys.
+type jsonFrontend struct {
 	deps    Deps
 	at      int // of that door, in the file
 	started bool
 	rates   atomic.Pointer[envoy.Door]
 }
 
-// jsonEntry is what a jsonDoor is configured by.
+// jsonEntry is what a jsonFrontend is configured by.
 type jsonEntry struct {
 	name, address string
 	at            int
-	of            *envoyDoor
+	parent        *envoyFrontend
 }
 
 // planJSON must follow the plan of the doors for Envoys, whose commits then come first.
-func (ds *Doors) planJSON(e *edit, cfg *config.Config, envoys []*door[*envoyDoor]) ([]*door[*jsonDoor], error) {
+func (m *Manager) planJSON(e *changeSet, cfg *config.Config, envoys []*frontend[*envoyFrontend]) ([]*frontend[*jsonFrontend], error) {
 	var entries []jsonEntry
 	for i := range cfg.Envoy {
 		if c := &cfg.Envoy[i]; c.RateLimit != nil && c.RateLimit.HTTP != nil {
 			entries = append(entries, jsonEntry{c.Name + "/http", c.RateLimit.HTTP.String(), i, envoys[i].kind})
 		}
 	}
-	return plan(e, ds.jsons, entries, func() *jsonDoor { return &jsonDoor{deps: ds.deps} },
+	return plan(e, m.jsons, entries, func() *jsonFrontend { return &jsonFrontend{deps: m.deps} },
 		func(j *jsonEntry) (string, string) { return j.name, j.address })
 }
 
-var _ kind[jsonEntry] = (*jsonDoor)(nil)
+var _ kind[jsonEntry] = (*jsonFrontend)(nil)
 
-func (d *jsonDoor) listen(address string, _ int, name string) (net.Listener, error) {
+func (d *jsonFrontend) listen(address string, _ int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
 		return nil, config.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
@@ -201,24 +201,24 @@ func (d *jsonDoor) listen(address string, _ int, name string) (net.Listener, err
 // jsonTimeout bounds the reading of a request, and the writing of its answer.
 const jsonTimeout = 10 * time.Second
 
-func (d *jsonDoor) prepare(j *jsonEntry, _ int) (r renewal, err error) {
+func (d *jsonFrontend) prepare(j *jsonEntry, _ int) (r renewal, err error) {
 	if d.at = j.at; !d.started {
 		r.server = jsonServer{&http.Server{
-			Handler: ratelimit.Handler(d.ask, d.deps.Ready), ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelDebug),
+			Handler: ratelimit.Handler(d.check, d.deps.Ready), ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelDebug),
 			ReadTimeout: jsonTimeout, WriteTimeout: jsonTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		}}
 	}
-	r.commit = func() { d.started = true; d.rates.Store(j.of.rates) }
+	r.commit = func() { d.started = true; d.rates.Store(j.parent.rates) }
 	return r, nil
 }
 
-func (d *jsonDoor) ask(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
+func (d *jsonFrontend) check(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
 	return d.rates.Load().Service().ShouldRateLimit(ctx, r)
 }
 
-func (*jsonDoor) planner() *planner { return nil }
+func (*jsonFrontend) planner() *planner { return nil }
 
-func (*jsonDoor) close() {}
+func (*jsonFrontend) close() {}
 
 // jsonServer is an http.Server as a server.
 type jsonServer struct{ *http.Server }

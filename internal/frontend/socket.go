@@ -32,37 +32,39 @@ type socket struct {
 	name     string // of the door
 	address  string // as configured; the socket is kept while that stays the same
 	listener net.Listener
-	tenure   *tenure // guarded by Doors.mu
+	lease    *serverLease // guarded by Doors.mu
 }
 
-// tenure is one server's time at a socket, and the listener that the server gets. Closing
+// serverLease is one server's time at a socket, and the listener that the server gets. Closing
 // it leaves the socket open for the next server.
-type tenure struct {
+type serverLease struct {
 	net.Listener
 	server    server
-	over      atomic.Bool
+	closed    atomic.Bool
 	accepting sync.Mutex // held by an Accept
 }
 
-func newTenure(l net.Listener, s server) *tenure { return &tenure{Listener: l, server: s} }
+func newServerLease(l net.Listener, s server) *serverLease {
+	return &serverLease{Listener: l, server: s}
+}
 
 // Accept implements net.Listener.
-func (t *tenure) Accept() (net.Conn, error) {
+func (t *serverLease) Accept() (net.Conn, error) {
 	t.accepting.Lock()
 	defer t.accepting.Unlock()
-	if t.over.Load() {
+	if t.closed.Load() {
 		return nil, net.ErrClosed
 	}
 	c, err := fdlimit.Accept(t.Listener)
-	if err != nil && t.over.Load() {
+	if err != nil && t.closed.Load() {
 		return nil, net.ErrClosed
 	}
 	return c, err
 }
 
 // Close ends the tenure: when it returns no Accept is under way, and none will be.
-func (t *tenure) Close() error {
-	if t.over.Swap(true) {
+func (t *serverLease) Close() error {
+	if t.closed.Swap(true) {
 		return nil
 	}
 	if l, ok := t.Listener.(interface{ SetDeadline(time.Time) error }); ok { // TCP and unix sockets have one
@@ -74,11 +76,11 @@ func (t *tenure) Close() error {
 }
 
 // run accepts until ctx or the tenure ends; drain should have come first.
-func (t *tenure) run(ctx context.Context) error {
+func (t *serverLease) run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = t.server.Close() })
 	defer stop()
 	err := t.server.Serve(t)
-	if err == nil || errors.Is(err, http.ErrServerClosed) || t.over.Load() {
+	if err == nil || errors.Is(err, http.ErrServerClosed) || t.closed.Load() {
 		return nil
 	}
 	return fmt.Errorf("node: listener at %s: %w", t.Addr(), err)
@@ -88,16 +90,16 @@ func (t *tenure) run(ctx context.Context) error {
 // net/http drops even the first request of a connection that it has accepted.
 const handoverGrace = 200 * time.Millisecond
 
-// succeed replaces the socket's server, runs the new one through start, and returns a
+// replaceServer replaces the socket's server, runs the new one through start, and returns a
 // function that drains the old one after grace.
-func (s *socket) succeed(next server, grace time.Duration, start func(func(context.Context) error)) (drain func(context.Context) (cut bool)) {
-	before := s.tenure
+func (s *socket) replaceServer(next server, grace time.Duration, start func(func(context.Context) error)) (drain func(context.Context) (cut bool)) {
+	before := s.lease
 	_ = before.Close() // it has no error
 	if l, ok := s.listener.(interface{ SetDeadline(time.Time) error }); ok {
 		_ = l.SetDeadline(time.Time{}) // fails where it is closed, as the server will find
 	}
-	s.tenure = newTenure(s.listener, next)
-	start(s.tenure.run)
+	s.lease = newServerLease(s.listener, next)
+	start(s.lease.run)
 	return func(ctx context.Context) bool {
 		select {
 		case <-time.After(grace):
@@ -107,23 +109,23 @@ func (s *socket) succeed(next server, grace time.Duration, start func(func(conte
 	}
 }
 
-// queueLooks bounds the wait for an empty queue, which a flood or a server that does not accept
+// backlogPolls bounds the wait for an empty queue, which a flood or a server that does not accept
 // would never bring.
-const queueLooks = 100
+const backlogPolls = 100
 
-// shut refuses new connections from its return on; drain waits for the others. Closing a socket
+// stopAccepting refuses new connections from its return on; drain waits for the others. Closing a socket
 // resets the connections in its queue, whose clients may have sent a POST that they cannot repeat.
-func (s *socket) shut() {
-	for i := 0; i < queueLooks && hasQueue(s.listener); i++ {
+func (s *socket) stopAccepting() {
+	for i := 0; i < backlogPolls && hasBacklog(s.listener); i++ {
 		time.Sleep(time.Millisecond)
 	}
-	_ = s.tenure.Close()
+	_ = s.lease.Close()
 	_ = s.listener.Close() // an error means that it is closed already
 }
 
 // drain stops accepting and waits for requests under way until ctx ends. It
 // reports whether some were cut off.
-func (t *tenure) drain(ctx context.Context) (cut bool) {
+func (t *serverLease) drain(ctx context.Context) (cut bool) {
 	if err := t.server.Shutdown(ctx); err != nil {
 		_ = t.server.Close()
 		return true

@@ -17,7 +17,7 @@ func (plain) ReloadTLS() error { return nil }
 
 // Clients that come while one server takes over from another wait a moment; none is
 // refused, and none meets a server that is gone.
-func TestNobodyIsTurnedAwayWhileServersSucceedOneAnother(t *testing.T) {
+func TestNoConnectionIsRefusedWhileServersAreReplaced(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -35,8 +35,8 @@ func TestNobodyIsTurnedAwayWhileServersSucceedOneAnother(t *testing.T) {
 			}
 		})
 	}
-	s := &socket{name: "test", listener: l, tenure: newTenure(l, serve(0))}
-	start(s.tenure.run)
+	s := &socket{name: "test", listener: l, lease: newServerLease(l, serve(0))}
+	start(s.lease.run)
 
 	fresh := func() *http.Client { // a connection for each request
 		return &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 20 * time.Second}
@@ -63,7 +63,7 @@ func TestNobodyIsTurnedAwayWhileServersSucceedOneAnother(t *testing.T) {
 		})
 	}
 	for i := range 40 {
-		drain := s.succeed(serve(i+1), 3*time.Second, start) // a busy machine can stall a client for longer than handoverGrace
+		drain := s.replaceServer(serve(i+1), 3*time.Second, start) // a busy machine can stall a client for longer than handoverGrace
 		drains.Go(func() {
 			if drain(ctx) {
 				t.Error("requests were cut off")
@@ -82,7 +82,7 @@ func TestNobodyIsTurnedAwayWhileServersSucceedOneAnother(t *testing.T) {
 	close(over)
 	clients.Wait()
 	drains.Wait()
-	s.shut()
+	s.stopAccepting()
 	end()
 	parts.Wait()
 	if err := s.close(); err != nil {

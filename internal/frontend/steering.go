@@ -16,9 +16,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// steered runs what backends need beside the requests: probes, and the export of weights.
+// steeringWorkers runs what backends need beside the requests: probes, and the export of weights.
 // Doors.mu guards the lists.
-type steered struct {
+type steeringWorkers struct {
 	listeners []steering.Listener
 	exporters []*weightExporter
 	next      chan []worker // replaces the running workers; it has room for one list
@@ -64,7 +64,7 @@ func (d *listener) routeTable(l *config.Listener) *route.Table {
 }
 
 // follow replaces the workers by those of the listeners in force.
-func (s *steered) follow(cfg *config.Config, listeners []*door[*listener]) {
+func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*listener]) {
 	s.listeners, s.exporters = nil, nil
 	var workers []worker
 	for _, d := range listeners {
@@ -121,24 +121,24 @@ func exporters(l *config.Listener, table *route.Table) (all []*weightExporter) {
 		all = append(all, &weightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
 	}
 	if e := l.ExportWeights.Envoy; e != nil {
-		add(weightsForEnvoy(*e), time.Second)
+		add(envoyWeights(*e), time.Second)
 	}
 	if e := l.ExportWeights.Nginx; e != nil {
-		add(&weightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
+		add(&nginxWeights{File: e.File, Reload: e.Reload}, e.Interval)
 	}
 	if e := l.ExportWeights.HAProxy; e != nil {
 		network := "tcp"
 		if filepath.IsAbs(e.Socket) {
 			network = "unix"
 		}
-		add(weightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
+		add(haproxyWeights{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
 	}
 	return all
 }
 
 // run runs the newest workers until ctx ends. The former ones stop first, so that two never
 // write the same file.
-func (s *steered) run(ctx context.Context) error {
+func (s *steeringWorkers) run(ctx context.Context) error {
 	var workers []worker
 	for ctx.Err() == nil {
 		turn, stop := context.WithCancel(ctx)
@@ -157,20 +157,20 @@ func (s *steered) run(ctx context.Context) error {
 }
 
 // Steered returns the listeners that steer, for the core to plan.
-func (ds *Doors) Steered() []steering.Listener {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	return ds.steering.listeners
+func (m *Manager) Steered() []steering.Listener {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.steering.listeners
 }
 
 // Alarms names the backends that fail, the proxies that do not get their weights, and the
 // gateways whose costs are not booked.
-func (ds *Doors) Alarms() []api.Alarm {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
+func (m *Manager) Alarms() []api.Alarm {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	var backends, problems, unbooked []string
 	var proxies []string
-	for _, d := range ds.listeners {
+	for _, d := range m.listeners {
 		if words := d.kind.gate.Load().UntrustedProxy(); words != "" {
 			proxies = append(proxies, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, words))
 		}
@@ -178,17 +178,17 @@ func (ds *Doors) Alarms() []api.Alarm {
 			backends = append(backends, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, fault))
 		}
 	}
-	for _, e := range ds.steering.exporters {
+	for _, e := range m.steering.exporters {
 		if err := e.Err(); err != nil {
 			problems = append(problems, fmt.Sprintf("a proxy keeps its old weights: %v", err))
 		}
 	}
-	for _, d := range ds.envoys {
+	for _, d := range m.envoys {
 		if s := d.kind.service(); s != nil && s.Unbooked() != "" {
 			unbooked = append(unbooked, fmt.Sprintf("at envoy door %s, domain %q checks with 0 and reports costs afterwards, so it is not limited; "+
 				"fix: set costs_afterwards: true for that domain or rule", d.kind.cfg.Name, s.Unbooked()))
 		}
 	}
-	return slices.Concat(ds.keyAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
+	return slices.Concat(m.keyAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
 		api.AlarmOf(api.AlarmUntrustedProxy, proxies))
 }

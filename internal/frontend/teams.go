@@ -14,9 +14,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// keysEvery is how often a key file is looked at. A change counts once two looks have seen it, so
+// keyPollEvery is how often a key file is looked at. A change counts once two looks have seen it, so
 // a file that is empty for a moment while it is saved revokes nothing.
-const keysEvery = 250 * time.Millisecond
+const keyPollEvery = 250 * time.Millisecond
 
 // keyFile follows the keys of a listener's teams, with or without node.watch: a revocation must
 // not depend on a reload, which a mistake elsewhere would stop.
@@ -68,19 +68,19 @@ func (f *keyFile) read() error {
 
 // Run follows the file until ctx ends.
 func (f *keyFile) Run(ctx context.Context) {
-	ticker := time.NewTicker(keysEvery)
+	ticker := time.NewTicker(keyPollEvery)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			f.look()
+			f.poll()
 		}
 	}
 }
 
-func (f *keyFile) look() {
+func (f *keyFile) poll() {
 	if !f.watch.Changed() {
 		return
 	}
@@ -90,9 +90,9 @@ func (f *keyFile) look() {
 }
 
 // keyAlarms names the key files that cannot be read, and their ignored lines and weak keys. ds.mu is held.
-func (ds *Doors) keyAlarms() []api.Alarm {
+func (m *Manager) keyAlarms() []api.Alarm {
 	var problems []string
-	for _, d := range ds.listeners {
+	for _, d := range m.listeners {
 		if f := d.kind.keys; f != nil {
 			if p := f.problem.Load(); p != nil {
 				problems = append(problems, fmt.Sprintf("listener %s %s", d.kind.cfg.Name, *p))

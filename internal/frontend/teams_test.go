@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestAWrongLineKeepsNoKeyAliveAndRaisesAnAlarm(t *testing.T) {
+func TestAnInvalidLineDoesNotBlockRevocationsAndRaisesAnAlarm(t *testing.T) {
 	const search, support, short = "sk-team-7Q2M4XW9RT5B8NC3", "sk-team-K8D3VZ6HP2J9YF4A", "k3y9x"
 	provider := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer provider.Close()
@@ -21,8 +21,8 @@ func TestAWrongLineKeepsNoKeyAliveAndRaisesAnAlarm(t *testing.T) {
 		}
 	}
 	save("Team Key\nsearch " + search + "\nsupport " + support + "\n")
-	ds, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: g, listen: "127.0.0.1:0", auth: {key_file: %q}, backends: [{url: %q}], rules: [{match: {path: /v1/models}, allow: true}], on_unknown: deny}]`, file, provider.URL)))
-	listener := ds.listeners[0].kind
+	m, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: g, listen: "127.0.0.1:0", auth: {key_file: %q}, backends: [{url: %q}], rules: [{match: {path: /v1/models}, allow: true}], on_unknown: deny}]`, file, provider.URL)))
+	listener := m.listeners[0].kind
 	for _, step := range []struct {
 		name, text string
 		admitted   map[string]bool
@@ -36,8 +36,8 @@ func TestAWrongLineKeepsNoKeyAliveAndRaisesAnAlarm(t *testing.T) {
 	} {
 		if step.text != "" {
 			save(step.text)
-			listener.keys.look()
-			listener.keys.look() // a change counts at the second look
+			listener.keys.poll()
+			listener.keys.poll() // a change counts at the second look
 		}
 		for key, want := range step.admitted {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/v1/models", nil)
@@ -46,7 +46,7 @@ func TestAWrongLineKeepsNoKeyAliveAndRaisesAnAlarm(t *testing.T) {
 				t.Errorf("%s: %s gets %d", step.name, key, w.Code)
 			}
 		}
-		alarms := fmt.Sprint(ds.keyAlarms())
+		alarms := fmt.Sprint(m.keyAlarms())
 		for line := 1; line <= 4; line++ {
 			want := strings.Contains(fmt.Sprint(step.lines), fmt.Sprint(line))
 			named := strings.Contains(alarms, fmt.Sprintf("%s:%d:", file, line)) || strings.Contains(alarms, fmt.Sprint("line ", line))

@@ -8,23 +8,23 @@ import (
 )
 
 // KnownTenants says which tenants requests can have, with the team files as they are in force.
-func (ds *Doors) KnownTenants() config.KnownTenants {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
+func (m *Manager) KnownTenants() config.KnownTenants {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	lists := map[string]*teams.List{}
-	for _, d := range ds.listeners {
+	for _, d := range m.listeners {
 		if f := d.kind.keys; f != nil && f.keys.List() != nil {
 			lists[f.auth.KeyFile] = f.keys.List()
 		}
 	}
-	return ds.cfg.KnownTenants(lists)
+	return m.cfg.KnownTenants(lists)
 }
 
 // KeyEntryAlarms names the key limits in force that have an entry for a team which does not exist.
 // Either side may change at any time, so the check of the file is not enough.
-func (ds *Doors) KeyEntryAlarms() []api.Alarm {
+func (m *Manager) KeyEntryAlarms() []api.Alarm {
 	var limits []policy.Limit
-	if inForce := ds.deps.Keys.Limits(); inForce != nil {
+	if inForce := m.deps.Keys.Limits(); inForce != nil {
 		for _, e := range inForce.Entries {
 			if len(e.Keys) > 0 {
 				limits = append(limits, e.Limit)
@@ -34,5 +34,5 @@ func (ds *Doors) KeyEntryAlarms() []api.Alarm {
 	if limits == nil {
 		return nil
 	}
-	return api.AlarmOf(api.AlarmKeyEntry, ds.KnownTenants().UnusedEntries(limits...))
+	return api.AlarmOf(api.AlarmKeyEntry, m.KnownTenants().UnusedEntries(limits...))
 }

@@ -19,9 +19,9 @@ const (
 
 // warmUp ends that wait if no share has come within warmMax, and otherwise when the
 // share is as old as the wait for it was long.
-func (ds *Doors) warmUp(ctx context.Context) error {
-	defer ds.deps.room.SetCold(false)
-	if waited, ok := await(ctx, ds.isWarm); ok {
+func (m *Manager) warmUp(ctx context.Context) error {
+	defer m.deps.waitQueue.SetCold(false)
+	if waited, ok := await(ctx, m.isWarm); ok {
 		pause(ctx, waited) // buckets begin empty, and must pay for all that has queued up
 	}
 	return nil
@@ -29,20 +29,20 @@ func (ds *Doors) warmUp(ctx context.Context) error {
 
 // onceKeysCount returns run, delayed until the node knows its rules and counts its keys, or warmMax
 // is over. Until then a request cannot even be charged, so it stays in the kernel's queue.
-func (ds *Doors) onceKeysCount(run func(context.Context) error) func(context.Context) error {
+func (m *Manager) onceKeysCount(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		await(ctx, ds.countsKeys)
+		await(ctx, m.countsKeys)
 		return run(ctx)
 	}
 }
 
-func (ds *Doors) countsKeys() bool { return ds.deps.CountsKeys == nil || ds.deps.CountsKeys() }
+func (m *Manager) countsKeys() bool { return m.deps.CountsKeys == nil || m.deps.CountsKeys() }
 
-func (ds *Doors) isWarm() bool {
-	if !ds.countsKeys() {
+func (m *Manager) isWarm() bool {
+	if !m.countsKeys() {
 		return false
 	}
-	now, budgets := ds.deps.Now(), ds.deps.Budgets()
+	now, budgets := m.deps.Now(), m.deps.Budgets()
 	for _, b := range budgets {
 		if b.Limiter.Share(now, make([]allocator.Rate, len(b.Classes))) > 0 {
 			return true

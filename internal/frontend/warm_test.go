@@ -17,14 +17,14 @@ func TestRequestsMayWaitForTwiceAsLongAsTheFirstShareTook(t *testing.T) {
 	for shareAt, want := range map[time.Duration]time.Duration{0: 0, 305 * time.Millisecond: 620 * time.Millisecond, time.Hour: warmMax} {
 		synctest.Test(t, func(t *testing.T) {
 			start, l := time.Now(), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-			ds := &Doors{deps: Deps{Now: func() int64 { return 0 }, room: new(queue.Room), Budgets: func() gate.Budgets {
+			m := &Manager{deps: Deps{Now: func() int64 { return 0 }, waitQueue: new(queue.Room), Budgets: func() gate.Budgets {
 				if time.Since(start) >= shareAt {
 					l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{allocator.Unit}}})
 				}
 				return gate.Budgets{{Classes: []string{"default"}, Limiter: l}}
 			}}}
-			ds.deps.room.SetCold(true)
-			if err := ds.warmUp(t.Context()); err != nil || time.Since(start) != want || ds.deps.room.Cold() {
+			m.deps.waitQueue.SetCold(true)
+			if err := m.warmUp(t.Context()); err != nil || time.Since(start) != want || m.deps.waitQueue.Cold() {
 				t.Errorf("with a share after %v the room closes after %v (%v), want %v", shareAt, time.Since(start), err, want)
 			}
 		})
@@ -35,9 +35,9 @@ func TestAProxyAcceptsWithoutAShareButWaitsBrieflyForItsKeys(t *testing.T) {
 	empty := gate.Budgets{{Classes: []string{"default"}, Limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)}}
 	for counts, want := range map[bool]time.Duration{true: 0, false: warmMax} {
 		synctest.Test(t, func(t *testing.T) {
-			ds := &Doors{deps: Deps{Now: func() int64 { return 0 }, Budgets: func() gate.Budgets { return empty }, CountsKeys: func() bool { return counts }}}
+			m := &Manager{deps: Deps{Now: func() int64 { return 0 }, Budgets: func() gate.Budgets { return empty }, CountsKeys: func() bool { return counts }}}
 			start := time.Now()
-			if err := ds.onceKeysCount(func(context.Context) error { return nil })(t.Context()); err != nil || time.Since(start) != want {
+			if err := m.onceKeysCount(func(context.Context) error { return nil })(t.Context()); err != nil || time.Since(start) != want {
 				t.Errorf("counts keys: %v; it accepts after %v (%v), want %v", counts, time.Since(start), err, want)
 			}
 		})

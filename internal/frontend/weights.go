@@ -17,8 +17,8 @@ import (
 // or HAProxy.
 
 const (
-	pollEvery    = 200 * time.Millisecond
-	applyTimeout = 10 * time.Second
+	weightPollEvery = 200 * time.Millisecond
+	applyTimeout    = 10 * time.Second
 )
 
 // weightedServer is a backend with its fraction of the requests, which is 0 only if it is down.
@@ -29,11 +29,11 @@ type weightedServer struct {
 
 // scaled returns an integer weight. A server that is up gets at least 1, so that the proxy can
 // fail over to it without the node.
-func (s weightedServer) scaled(whole float64) int {
+func (s weightedServer) scaled(scale float64) int {
 	if s.Weight == 0 {
 		return 0
 	}
-	return max(1, int(math.Round(s.Weight*whole)))
+	return max(1, int(math.Round(s.Weight*scale)))
 }
 
 // weightedProxy is a receiver of weights.
@@ -57,7 +57,7 @@ type weightExporter struct {
 // Run exports until ctx ends. The proxy then keeps its last weights, as it does while all
 // servers seem to be down.
 func (e *weightExporter) Run(ctx context.Context) {
-	ticker := time.NewTicker(pollEvery)
+	ticker := time.NewTicker(weightPollEvery)
 	defer ticker.Stop()
 	servers := slices.Clone(e.Servers)
 	var due time.Time
@@ -92,9 +92,9 @@ func (e *weightExporter) Err() error {
 	return nil
 }
 
-// replace writes a file unless it has that content. It renames a new file, so that no reader
+// replaceFile writes a file unless it has that content. It renames a new file, so that no reader
 // sees half of it, and because Envoy watches only for renames.
-func replace(path string, content []byte) (changed bool, err error) {
+func replaceFile(path string, content []byte) (changed bool, err error) {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return false, nil
 	}

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// weightsForEnvoy gets a file for its endpoint discovery service (EDS).
-type weightsForEnvoy struct{ File, Cluster string }
+// envoyWeights gets a file for its endpoint discovery service (EDS).
+type envoyWeights struct{ File, Cluster string }
 
 // Apply implements [weightedProxy]. It omits servers that are down: if most were marked unhealthy,
 // Envoy's panic mode would use them again.
-func (e weightsForEnvoy) Apply(_ context.Context, servers []weightedServer) error {
+func (e envoyWeights) Apply(_ context.Context, servers []weightedServer) error {
 	type object = map[string]any
 	var endpoints []object
 	for _, s := range servers {
@@ -37,13 +37,13 @@ func (e weightsForEnvoy) Apply(_ context.Context, servers []weightedServer) erro
 		"endpoints":    []object{{"lb_endpoints": endpoints}},
 	}}}, "", "  ")
 	if err == nil {
-		_, err = replace(e.File, append(text, '\n'))
+		_, err = replaceFile(e.File, append(text, '\n'))
 	}
 	return err
 }
 
-// weightsForNginx gets a file of server lines to include in an upstream block.
-type weightsForNginx struct {
+// nginxWeights gets a file of server lines to include in an upstream block.
+type nginxWeights struct {
 	File string
 	// Reload is a command and its arguments. It may be empty.
 	Reload []string
@@ -52,7 +52,7 @@ type weightsForNginx struct {
 }
 
 // Apply implements [weightedProxy].
-func (n *weightsForNginx) Apply(ctx context.Context, servers []weightedServer) error {
+func (n *nginxWeights) Apply(ctx context.Context, servers []weightedServer) error {
 	text := []byte("# Written by Subak. Changes are overwritten.\n")
 	for _, s := range servers {
 		state := "down"
@@ -61,7 +61,7 @@ func (n *weightsForNginx) Apply(ctx context.Context, servers []weightedServer) e
 		}
 		text = fmt.Appendf(text, "server %s %s; # %s\n", s.Address, state, s.Name)
 	}
-	changed, err := replace(n.File, text)
+	changed, err := replaceFile(n.File, text)
 	if err != nil || len(n.Reload) == 0 || n.loaded && !changed {
 		return err
 	}
@@ -74,15 +74,15 @@ func (n *weightsForNginx) Apply(ctx context.Context, servers []weightedServer) e
 	return nil
 }
 
-// weightsForHAProxy gets commands at its runtime socket. Its servers must have the backends' names.
-type weightsForHAProxy struct{ Network, Address, Backend string }
+// haproxyWeights gets commands at its runtime socket. Its servers must have the backends' names.
+type haproxyWeights struct{ Network, Address, Backend string }
 
 // Apply implements [weightedProxy]. It reads the weights each time, because a reload resets them.
-func (h weightsForHAProxy) Apply(ctx context.Context, servers []weightedServer) error {
+func (h haproxyWeights) Apply(ctx context.Context, servers []weightedServer) error {
 	var raise, lower []string
 	for _, s := range servers {
 		name, have, want := h.Backend+"/"+s.Name, 0, s.scaled(256)
-		reply, err := h.ask(ctx, "get weight "+name)
+		reply, err := h.command(ctx, "get weight "+name)
 		if err != nil {
 			return err
 		}
@@ -96,7 +96,7 @@ func (h weightsForHAProxy) Apply(ctx context.Context, servers []weightedServer) 
 		}
 	}
 	for _, command := range append(raise, lower...) { // in this order, some server always has weight
-		reply, err := h.ask(ctx, command)
+		reply, err := h.command(ctx, command)
 		if err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func (h weightsForHAProxy) Apply(ctx context.Context, servers []weightedServer) 
 	return nil
 }
 
-func (h weightsForHAProxy) ask(ctx context.Context, command string) (string, error) {
+func (h haproxyWeights) command(ctx context.Context, command string) (string, error) {
 	var reply []byte
 	conn, err := new(net.Dialer).DialContext(ctx, h.Network, h.Address)
 	if err == nil {

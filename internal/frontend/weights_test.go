@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestEnvoysOwnTypesAcceptTheFile(t *testing.T) {
-	e := weightsForEnvoy{File: filepath.Join(t.TempDir(), "site.json"), Cluster: "site"}
+	e := envoyWeights{File: filepath.Join(t.TempDir(), "site.json"), Cluster: "site"}
 	must(t, e.Apply(t.Context(), servers))
 	text, _ := os.ReadFile(e.File)
 	var response discoverypb.DiscoveryResponse
@@ -51,7 +51,7 @@ func TestEnvoysOwnTypesAcceptTheFile(t *testing.T) {
 func TestNginxIsReloadedUntilThatWorksAndThenOnlyForChanges(t *testing.T) {
 	dir := t.TempDir()
 	token := filepath.Join(dir, "token")
-	n := &weightsForNginx{File: filepath.Join(dir, "site.conf"), Reload: []string{"rmdir", token}}
+	n := &nginxWeights{File: filepath.Join(dir, "site.conf"), Reload: []string{"rmdir", token}}
 	if err := n.Apply(t.Context(), servers); err == nil || !strings.Contains(err.Error(), "fix:") {
 		t.Fatal(err)
 	}

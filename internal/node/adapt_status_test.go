@@ -39,8 +39,8 @@ listeners: [{name: edge, listen: "127.0.0.1:0", backends: [{url: %q}], budget: f
 	if b.Adapt.Words != want || time.Since(b.Adapt.Since).Abs() > time.Hour || b.SumShare > 20 || b.ShedBySteering() || status.Budget("fixed").Adapt != nil {
 		t.Errorf("%+v, %+v", b, b.Adapt)
 	}
-	if words := status.Alarms[alarm].Words; !strings.Contains(words, "of budget fixed") || !strings.Contains(words, "set adapt: true") || strings.Contains(words, "follows") {
-		t.Errorf("the alarm says: %s", words)
+	if message := status.Alarms[alarm].Words; !strings.Contains(message, "of budget fixed") || !strings.Contains(message, "set adapt: true") || strings.Contains(message, "follows") {
+		t.Errorf("the alarm says: %s", message)
 	}
 	if e, err := a.node.Explain("follows", "default", ""); err != nil || !strings.Contains(strings.Join(e.Words, " "), "By adapt, the budget is lowered to") {
 		t.Errorf("%q, %v", e.Words, err)

@@ -20,15 +20,15 @@ import (
 // admin is the node as the admin interface sees it.
 type admin struct {
 	*Node
-	*changes.Desk
+	*changes.Manager
 	*accounts.Accounts
 }
 
 // facts gathers what the parts know for the status.
 func (n *Node) facts(t loop.Turn) status.Facts {
 	keys, keyAlarms := n.keys.Status()
-	reload := n.file.Status(t)
-	reload.Problems = append(reload.Problems, n.doors.Problems()...)
+	reload := n.reloader.Status(t)
+	reload.Problems = append(reload.Problems, n.frontends.Problems()...)
 	var calls uint64
 	var domains *api.Domains
 	for _, r := range n.RateLimits() {
@@ -36,33 +36,33 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 		domains = domains.With(r.Domains())
 	}
 	return status.Facts{
-		Turn: t, Config: n.cfg, File: n.costs, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.doors.Unready(), n.durable.Unready(), n.keeper.Waiting(), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Words(t.Now), Change: n.changes.Summary(t),
-		Alarms: slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.keeperAlarms(), n.lossAlarms(), n.mishaps.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.doors.Alarms(), n.digests.alarms(), n.doors.KeyEntryAlarms(), keyAlarms, n.opts.Replica.alarms()),
+		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
+		Alarms: slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.checkpointAlarms(), n.lossAlarms(), n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.frontends.KeyEntryAlarms(), keyAlarms, n.opts.Replica.alarms()),
 		Given: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
-			FileDiffers: n.file.Differs(t), Reload: reload, Tenants: n.accounts.Shown(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,
+			FileDiffers: n.reloader.Differs(t), Reload: reload, Tenants: n.accounts.HasTenantReport(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,
 		},
 	}
 }
 
 func (n *Node) scrape() *status.Scrape {
-	s := &status.Scrape{Status: n.brief("")}
-	s.Stalls, s.Silent = n.watchdog.stalls.Load(), n.watchdog.silent(n.clock.Now())
-	s.Dropped, s.Limiters = n.drops.Counts(), n.force.Load().budgets
+	s := &status.Scrape{Status: n.cachedStatus("")}
+	s.Stalls, s.Silent = n.watchdog.stalls.Load(), n.watchdog.sinceLastBeat(n.clock.Now())
+	s.Dropped, s.Limiters = n.drops.Counts(), n.inForce.Load().budgets
 	_, s.Suspended = n.clock.Jumps()
 	return s
 }
 
 // Ready implements web.Backend.
 func (n *Node) Ready() (bool, string) {
-	s := n.brief("")
+	s := n.cachedStatus("")
 	return s.Ready, s.Reason
 }
 
 // Healthy implements web.Backend: only a loop that stalls for ten seconds
 // is a reason to restart the process.
 func (n *Node) Healthy() (bool, string) {
-	if silent := n.watchdog.silent(n.clock.Now()); silent > 10*time.Second {
+	if silent := n.watchdog.sinceLastBeat(n.clock.Now()); silent > 10*time.Second {
 		return false, fmt.Sprintf("the decision loop has been stalled for %.0f s", silent.Seconds())
 	}
 	return true, "the decision loop runs"
@@ -71,7 +71,7 @@ func (n *Node) Healthy() (bool, string) {
 // Freeze implements web.Backend: the kill switch returns the node to its own
 // base with no peer's help.
 func (n *Node) Freeze(on bool) error {
-	if !n.calls.Do(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.snapshot(t) }) {
+	if !n.calls.Do(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.refreshStatus(t) }) {
 		return loop.ErrBusy
 	}
 	return nil
@@ -84,7 +84,7 @@ func (n *Node) Sums() []api.Sum {
 }
 
 // Shares implements web.Backend.
-func (n *Node) Shares() api.Shares { return status.Shares(n.clock.Now(), n.force.Load().budgets) }
+func (n *Node) Shares() api.Shares { return status.Shares(n.clock.Now(), n.inForce.Load().budgets) }
 
 // Explain implements web.Backend.
 func (n *Node) Explain(budget, class, node string) (api.Explanation, error) {

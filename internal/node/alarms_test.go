@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// alarmed returns the words of a standing alarm, empty if there is none.
-func (l *live) alarmed(kind api.AlarmKind) string {
+// alarmText returns the words of a standing alarm, empty if there is none.
+func (l *testNode) alarmText(kind api.AlarmKind) string {
 	for _, a := range l.status().Alarms {
 		if a.Kind == kind {
 			return a.Words
@@ -37,13 +37,13 @@ func copyDir(t *testing.T, from, to string) {
 
 // Two processes use one name, with directories and ports of their own, as when a
 // machine is cloned.
-func TestOfTwoProcessesOfOneNameOneGivesWayAndBothSaySo(t *testing.T) {
+func TestOneOfTwoDuplicateNodesYieldsAndBothReportIt(t *testing.T) {
 	t.Parallel()
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}
 	a := begin(t, setup{name: "a", dir: dirs[0]})
 	b := begin(t, setup{name: "b", dir: dirs[1], seed: a.node.gossip.Addr()})
 	c := begin(t, setup{name: "c", dir: dirs[2], seed: a.node.gossip.Addr()})
-	for _, l := range []*live{a, b, c} {
+	for _, l := range []*testNode{a, b, c} {
 		eventually(t, l.name+" is ready and sees three live members", func() bool { return l.status().Ready && l.liveMembers() == 3 })
 	}
 	copyDir(t, dirs[2], dirs[3])
@@ -60,12 +60,14 @@ func TestOfTwoProcessesOfOneNameOneGivesWayAndBothSaySo(t *testing.T) {
 		return !ready && strings.Contains(reason, "another process uses the name c") && strings.Contains(reason, "fix: stop the process")
 	})
 	eventually(t, "the log says so", func() bool { return strings.Contains(gone.logged.String(), "msg=alarm kind=twin") })
-	eventually(t, "the other one knows too", func() bool { return strings.Contains(stays.alarmed(api.AlarmDuplicateNode), "has taken the name over") })
+	eventually(t, "the other one knows too", func() bool {
+		return strings.Contains(stays.alarmText(api.AlarmDuplicateNode), "has taken the name over")
+	})
 	eventually(t, "the other one has the base again", func() bool { return stays.status().Ready && !stays.node.yielded() })
 	if got := gone.status().Budgets[0].Share; got != 0 {
 		t.Errorf("the one that gave way enforces %v", got)
 	}
-	t.Logf("%s\n%s", gone.alarmed(api.AlarmDuplicateNode), stays.alarmed(api.AlarmDuplicateNode))
+	t.Logf("%s\n%s", gone.alarmText(api.AlarmDuplicateNode), stays.alarmText(api.AlarmDuplicateNode))
 }
 
 // yielded asks the loop.
@@ -74,17 +76,17 @@ func (n *Node) yielded() bool {
 }
 
 // A flag that is left on must not begin a second history.
-func TestTheFlagOfAFirstStartCountsOnce(t *testing.T) {
+func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 	t.Parallel()
 	first := t.TempDir()
 	a := begin(t, setup{name: "a", dir: first})
 	eventually(t, "the first start has its base", func() bool { return a.status().Ready })
 	a.end()
-	whole, err := os.ReadFile(filepath.Join(first, "state.json"))
+	completed, err := os.ReadFile(filepath.Join(first, "state.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	flipped := bytes.Clone(whole)
+	flipped := bytes.Clone(completed)
 	flipped[len(flipped)/2] ^= 4
 	for _, c := range []struct {
 		name      string
@@ -92,8 +94,8 @@ func TestTheFlagOfAFirstStartCountsOnce(t *testing.T) {
 		remembers bool
 		reason    string // of not being ready
 	}{
-		{"the memory is whole", whole, true, "quarantine"},
-		{"the memory is torn", whole[:len(whole)/2], false, "this node remembers none"},
+		{"the memory is whole", completed, true, "quarantine"},
+		{"the memory is torn", completed[:len(completed)/2], false, "this node remembers none"},
 		{"a bit of the memory is flipped", flipped, false, "this node remembers none"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -110,10 +112,10 @@ func TestTheFlagOfAFirstStartCountsOnce(t *testing.T) {
 	}
 }
 
-func TestAnOldCopyOfTheMemoryIsToldAndNotUsed(t *testing.T) {
+func TestAnOldCopyOfThePersistedStateIsReportedAndNotUsed(t *testing.T) {
 	t.Parallel()
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	var nodes []*live
+	var nodes []*testNode
 	seed := ""
 	for i, name := range []string{"a", "b", "c"} {
 		nodes = append(nodes, begin(t, setup{name: name, dir: dirs[i], seed: seed}))
@@ -130,8 +132,8 @@ func TestAnOldCopyOfTheMemoryIsToldAndNotUsed(t *testing.T) {
 		s := later.status()
 		return s.Ready && s.Uptime > 2.5 && later.liveMembers() == 3
 	})
-	if words := later.alarmed(api.AlarmStaleState); words != "" {
-		t.Errorf("alarm over a memory that is current: %s", words)
+	if message := later.alarmText(api.AlarmStaleState); message != "" {
+		t.Errorf("alarm over a memory that is current: %s", message)
 	}
 	later.end()
 	copyDir(t, backup, dirs[2])
@@ -139,7 +141,7 @@ func TestAnOldCopyOfTheMemoryIsToldAndNotUsed(t *testing.T) {
 	eventually(t, "the log says that the memory was an old copy", func() bool {
 		return strings.Contains(c.logged.String(), "msg=alarm kind=memory") && strings.Contains(c.logged.String(), "was an old copy")
 	})
-	eventually(t, "c has its base again, and the alarm still tells", func() bool { return c.status().Ready && c.alarmed(api.AlarmStaleState) != "" })
+	eventually(t, "c has its base again, and the alarm still tells", func() bool { return c.status().Ready && c.alarmText(api.AlarmStaleState) != "" })
 }
 
 func TestPeersClocksAreBoundedInStatusAndMetrics(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 // firstQuota opens a stream with a report of five seconds and returns the first rate that
 // it is assigned, in requests per second. The stream stays open.
-func (l *live) firstQuota(t *testing.T, allowed, denied uint64) float64 {
+func (l *testNode) firstQuota(t *testing.T, allowed, denied uint64) float64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -41,7 +41,7 @@ func (l *live) firstQuota(t *testing.T, allowed, denied uint64) float64 {
 }
 
 // quotaNode starts a single node that assigns quotas.
-func quotaNode(t *testing.T, dir, ttl, term string) *live {
+func quotaNode(t *testing.T, dir, ttl, term string) *testNode {
 	t.Helper()
 	s := setup{name: "a", dir: dir, roster: []string{"a"}, drain: time.Minute, more: envoyLines("127.0.0.1:0", "    quota: {enabled: true, ttl: "+ttl+"}\n")}
 	a := beginText(t, s, strings.NewReplacer("term: 1s", "term: "+term, "state: new", "single: true", `seeds: ["127.0.0.1:1"], `, "").Replace(s.yaml()))
@@ -66,7 +66,7 @@ func TestALeavingNodeRefusesNewEnvoysWhileQuotasRunOut(t *testing.T) {
 	t.Parallel()
 	a := quotaNode(t, t.TempDir(), "2s", "3s")
 	a.firstQuota(t, 0, 1000)
-	address, limiter := a.envoyAddr().String(), a.node.force.Load().budgets[0].Limiter
+	address, limiter := a.envoyAddr().String(), a.node.inForce.Load().budgets[0].Limiter
 	a.stop()
 	eventually(t, "a connection is refused", func() bool {
 		c, err := net.Dial("tcp", address)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestABaselineSaysEverywhereThatItIsOne(t *testing.T) {
+func TestABaselineNodeIsLabelledEverywhere(t *testing.T) {
 	t.Parallel()
 	l := begin(t, setup{name: "a", dir: t.TempDir(), baseline: "naive"})
 	if !strings.Contains(l.logged.String(), "level=WARN msg=\"THIS NODE IS A BASELINE") || !strings.Contains(l.logged.String(), "baseline=naive") {
@@ -25,7 +25,7 @@ func TestABaselineSaysEverywhereThatItIsOne(t *testing.T) {
 	}
 }
 
-func TestABaselineOfNoneSaysNothing(t *testing.T) {
+func TestAnOrdinaryNodeHasNoBaselineLabel(t *testing.T) {
 	t.Parallel()
 	l := begin(t, setup{name: "a", dir: t.TempDir()})
 	if _, series := metric(t, l, "budget_node_baseline"); series != 0 || l.status().Baseline != "" || strings.Contains(l.logged.String(), "BASELINE") {

@@ -64,7 +64,7 @@ func (g *pricedGateway) price(output string) {
 }
 
 // start begins the month on a day that is far from today, so that no test sees it end.
-func (g *pricedGateway) start(name, cluster, nodes string) *live {
+func (g *pricedGateway) start(name, cluster, nodes string) *testNode {
 	l := beginText(g.t, setup{name: name}, fmt.Sprintf(`
 cluster: {name: gateway, first_day: %d, %s}
 node: {name: %s, key_wait: 1s}
@@ -86,7 +86,7 @@ var farDay = sync.OnceValue(func() int { return (time.Now().UTC().Day()+13)%28 +
 
 // call tries again if the node has not reached the provider, which costs nothing: a stall of this
 // process may outlast the time for a connection.
-func (g *pricedGateway) call(l *live, team, model, user string) (status int, header http.Header, body string) {
+func (g *pricedGateway) call(l *testNode, team, model, user string) (status int, header http.Header, body string) {
 	for range 3 {
 		if status, header, body = g.try(l, team, model, user); status != http.StatusBadGateway {
 			break
@@ -95,7 +95,7 @@ func (g *pricedGateway) call(l *live, team, model, user string) (status int, hea
 	return status, header, body
 }
 
-func (g *pricedGateway) try(l *live, team, model, user string) (status int, header http.Header, body string) {
+func (g *pricedGateway) try(l *testNode, team, model, user string) (status int, header http.Header, body string) {
 	r, _ := http.NewRequest(http.MethodPost, l.url("/v1/chat/completions"), strings.NewReader(
 		fmt.Sprintf(`{"model": %q, "user": %q, "max_tokens": 1000, "messages": [{"role": "user", "content": "hi"}]}`, model, user)))
 	r.Header.Set("Authorization", "Bearer sk-"+team+"-0123456789abcdef")
@@ -110,14 +110,14 @@ func (g *pricedGateway) try(l *live, team, model, user string) (status int, head
 	return res.StatusCode, res.Header, string(text)
 }
 
-func (g *pricedGateway) mustCall(l *live, team string) {
+func (g *pricedGateway) mustCall(l *testNode, team string) {
 	g.t.Helper()
 	if status, _, body := g.call(l, team, "lark-2031-05-06", ""); status != http.StatusOK {
 		g.t.Fatalf("%s at %s: %d %s", team, l.name, status, body)
 	}
 }
 
-func billAt(l *live) api.Usage {
+func billAt(l *testNode) api.Usage {
 	bill, err := l.node.bills.Usage(l.t.Context(), "")
 	if err != nil {
 		l.t.Fatal(err)
@@ -140,7 +140,7 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 		}
 	}
 	g.mustCall(a, "ads")
-	if key, err := a.node.staff.Show(t.Context(), api.KeyRequest{Name: "spend", Key: "ads"}); err != nil || key.Limit != "$0.03/366d" || key.Amounts[0].Left != 18_000 {
+	if key, err := a.node.keyAdmin.Show(t.Context(), api.KeyRequest{Name: "spend", Key: "ads"}); err != nil || key.Limit != "$0.03/366d" || key.Amounts[0].Left != 18_000 {
 		t.Errorf("after one call of $0.012, the key is %+v, %v", key, err)
 	}
 	g.mustCall(a, "ads")
@@ -150,7 +150,7 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 		t.Errorf("a spent limit: %d %v %s", status, header, body)
 	}
 
-	if top, err := a.node.staff.MostRefused(t.Context(), "spend", 1); err != nil || top.Limits[0].Limit != "$500/366d" || top.Limits[0].Keys[0].Address != "ads" {
+	if top, err := a.node.keyAdmin.MostRefused(t.Context(), "spend", 1); err != nil || top.Limits[0].Limit != "$500/366d" || top.Limits[0].Keys[0].Address != "ads" {
 		t.Errorf("the most refused key is %+v, %v", top, err)
 	}
 
@@ -186,19 +186,19 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 // the bill instead, and the story begins anew. It must be played to its end once.
 func TestABillOutlastsNodesThatHaveNoDisks(t *testing.T) {
 	t.Parallel()
-	for play := range 4 {
-		whole := false
-		if !t.Run(fmt.Sprint(play), func(t *testing.T) { whole = handDownABill(t) }) || whole {
+	for attempt := range 4 {
+		completed := false
+		if !t.Run(fmt.Sprint(attempt), func(t *testing.T) { completed = runBillHandover(t) }) || completed {
 			return
 		}
 	}
 	t.Error("in every play, a node has stopped without handing its bill over")
 }
 
-func handDownABill(t *testing.T) (whole bool) {
+func runBillHandover(t *testing.T) (completed bool) {
 	g := newPricedGateway(t)
 	const nodes = "[{name: a}, {name: b}, {name: c}]"
-	all := []*live{g.start("a", "state: new", nodes), g.start("b", "state: new", nodes), g.start("c", "state: new", nodes)}
+	all := []*testNode{g.start("a", "state: new", nodes), g.start("b", "state: new", nodes), g.start("c", "state: new", nodes)}
 	for _, l := range all {
 		eventually(t, l.name+" is ready", func() bool { return l.status().Ready && l.liveMembers() == 3 })
 	}
@@ -206,7 +206,7 @@ func handDownABill(t *testing.T) (whole bool) {
 		g.mustCall(l, "search")
 		g.mustCall(l, "search")
 	}
-	complete := func(l *live, states string) {
+	complete := func(l *testNode, states string) {
 		var bill api.Usage
 		eventually(t, "the nodes of the bill are "+states, func() bool { // a busy node may answer late
 			bill = billAt(l)

@@ -12,7 +12,7 @@ import (
 
 // beginWithBootstrapFile starts a node without memory. The function that it returns
 // writes the node's bootstrap file and has the node look at it.
-func beginWithBootstrapFile(t *testing.T, s setup) (*live, func(string)) {
+func beginWithBootstrapFile(t *testing.T, s setup) (*testNode, func(string)) {
 	s.existing, s.bootstrapFile = true, filepath.Join(t.TempDir(), "bootstrap")
 	l := begin(t, s)
 	return l, func(text string) {
@@ -23,7 +23,7 @@ func beginWithBootstrapFile(t *testing.T, s setup) (*live, func(string)) {
 	}
 }
 
-func (l *live) bootstrapped() bool { return strings.Contains(l.logged.String(), "bootstrapping") }
+func (l *testNode) bootstrapped() bool { return strings.Contains(l.logged.String(), "bootstrapping") }
 
 func TestBootstrapFilesThatArriveOneByOneStartOneCluster(t *testing.T) {
 	t.Parallel()

@@ -9,7 +9,7 @@ import (
 // While a bucket refills, its node asks for its base whatever its traffic is.
 func TestAPeersTrafficIsCountedWhereItsDemandFollowsItsBucket(t *testing.T) {
 	t.Parallel()
-	start := func(name, seed string) *live {
+	start := func(name, seed string) *testNode {
 		s := setup{name: name, dir: t.TempDir(), backend: backend(t), roster: []string{"a", "b"}, seed: seed}
 		return beginText(t, s, strings.NewReplacer(
 			"listeners:", "  - {name: tokens, limit: 60000 tokens/min}\nlisteners:",
@@ -26,7 +26,7 @@ func TestAPeersTrafficIsCountedWhereItsDemandFollowsItsBucket(t *testing.T) {
 		t.Errorf("without any request: %+v", s)
 	}
 	eventually(t, "a hears of the refusals at b", func() bool {
-		b.as("", "/")
+		b.requestAs("", "/")
 		return a.status().Budgets[1].Cells[1].Refused[0] > 1000
 	})
 	e, err := a.node.Explain("tokens", "default", "")

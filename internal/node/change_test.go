@@ -17,16 +17,16 @@ import (
 // These tests change clusters of real nodes through their admin interface.
 
 // client asks a node as an operator does.
-func (l *live) client() *api.Client {
+func (l *testNode) client() *api.Client {
 	l.t.Helper()
-	if l.asks == nil {
+	if l.adminClient == nil {
 		var err error
-		if l.asks, err = api.NewClient(api.ClientConfig{Address: l.node.web.Addr()}); err != nil {
+		if l.adminClient, err = api.NewClient(api.ClientConfig{Address: l.node.web.Addr()}); err != nil {
 			l.t.Fatal(err)
 		}
-		l.t.Cleanup(l.asks.Close)
+		l.t.Cleanup(l.adminClient.Close)
 	}
-	return l.asks
+	return l.adminClient
 }
 
 // budgetFile is a file of budgets alone.
@@ -35,7 +35,7 @@ func budgetFile(limit, first int) string {
 }
 
 // change asks for a change that must be made.
-func (l *live) change(r api.ChangeRequest) api.Change {
+func (l *testNode) change(r api.ChangeRequest) api.Change {
 	l.t.Helper()
 	c, err := l.client().Change(context.Background(), r)
 	if err != nil {
@@ -44,9 +44,9 @@ func (l *live) change(r api.ChangeRequest) api.Change {
 	return c
 }
 
-// refused asks for a change that must be refused with a status and words, and
+// expectRefused asks for a change that must be refused with a status and words, and
 // must change nothing.
-func (l *live) refused(t *testing.T, r api.ChangeRequest, status int, words ...string) {
+func (l *testNode) expectRefused(t *testing.T, r api.ChangeRequest, status int, message ...string) {
 	t.Helper()
 	before := l.status().Epoch
 	c, err := l.client().Change(context.Background(), r)
@@ -55,7 +55,7 @@ func (l *live) refused(t *testing.T, r api.ChangeRequest, status int, words ...s
 		t.Errorf("%+v, %v; want a refusal by %d", c, err, status)
 		return
 	}
-	for _, w := range append(words, "; fix: ") {
+	for _, w := range append(message, "; fix: ") {
 		if !strings.Contains(strings.ReplaceAll(no.Message, "; fix: ", "; fix: "), w) { // the commands accept both labels
 			t.Errorf("want %q in %q", w, no.Message)
 		}
@@ -66,7 +66,7 @@ func (l *live) refused(t *testing.T, r api.ChangeRequest, status int, words ...s
 }
 
 // progress is how far an epoch is at l.
-func (l *live) progress(epoch string) api.Change {
+func (l *testNode) progress(epoch string) api.Change {
 	l.t.Helper()
 	c, err := l.client().Progress(context.Background(), epoch)
 	if err != nil {
@@ -75,15 +75,15 @@ func (l *live) progress(epoch string) api.Change {
 	return c
 }
 
-// ends waits until the followed change is done in the given state, and returns it.
-func (l *live) ends(epoch string, state api.ChangeState) (c api.Change) {
+// awaitChange waits until the followed change is done in the given state, and returns it.
+func (l *testNode) awaitChange(epoch string, state api.ChangeState) (c api.Change) {
 	l.t.Helper()
 	eventually(l.t, fmt.Sprintf("%s says that %s is %s", l.name, epoch, state), func() bool { c = l.progress(epoch); return c.State == state })
 	return c
 }
 
-// everywhere waits until all nodes have the same epoch in force and says which.
-func everywhere(t *testing.T, nodes []*live, limit float64) api.Epoch {
+// awaitLimitEverywhere waits until all nodes have the same epoch in force and says which.
+func awaitLimitEverywhere(t *testing.T, nodes []*testNode, limit float64) api.Epoch {
 	t.Helper()
 	eventually(t, fmt.Sprintf("a limit of %v is in force everywhere", limit), func() bool {
 		for _, l := range nodes {
@@ -101,17 +101,17 @@ func TestEditsGoThroughOrAreRefusedWithTheFix(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	a, b, c := nodes[0], nodes[1], nodes[2]
-	everywhere(t, nodes, 3000)
+	awaitLimitEverywhere(t, nodes, 3000)
 
 	plan := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), DryRun: true})
 	if plan.State != api.ChangePlanned || !strings.Contains(strings.Join(plan.Plan, "|"), "limit 3000/s -> 1500/s") || a.status().Epoch.Version != 1 {
 		t.Errorf("dry run: %+v at version %d", plan, a.status().Epoch.Version)
 	}
 	for _, tc := range []struct {
-		name   string
-		r      api.ChangeRequest
-		status int
-		words  []string
+		name    string
+		r       api.ChangeRequest
+		status  int
+		message []string
 	}{
 		{"faults", api.ChangeRequest{Name: "f.yaml", File: strings.Replace(budgetFile(1, 60), "1/s", "x/s", 1)}, 400, []string{"f.yaml:3: budgets[0].limit"}},
 		{"no content", api.ChangeRequest{Name: "f.yaml", File: "\n"}, 400, []string{"f.yaml:1"}},
@@ -122,7 +122,7 @@ func TestEditsGoThroughOrAreRefusedWithTheFix(t *testing.T) {
 		{"nobody", api.ChangeRequest{Forget: []string{"z"}}, 409, []string{`"z"`}},
 		{"a long trial", api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Canary: "b", CanarySeconds: 1e300}, 400, []string{"1h"}},
 	} {
-		t.Run(tc.name, func(t *testing.T) { a.refused(t, tc.r, tc.status, tc.words...) })
+		t.Run(tc.name, func(t *testing.T) { a.expectRefused(t, tc.r, tc.status, tc.message...) })
 	}
 	if _, err := a.client().Change(context.Background(), api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Canary: "z"}); err == nil {
 		t.Error("a stranger as canary: no error")
@@ -140,21 +140,21 @@ func TestEditsGoThroughOrAreRefusedWithTheFix(t *testing.T) {
 	}
 
 	cut := b.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Expect: same.Epoch})
-	b.ends(cut.Epoch, api.ChangeInForce)
-	everywhere(t, nodes, 1500)
-	c.refused(t, api.ChangeRequest{Name: "f.yaml", File: setup{name: "c"}.yaml()}, 409, "older than the one in force", "--revert")
+	b.awaitChange(cut.Epoch, api.ChangeInForce)
+	awaitLimitEverywhere(t, nodes, 1500)
+	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: setup{name: "c"}.yaml()}, 409, "older than the one in force", "--revert")
 	raised := c.change(api.ChangeRequest{Name: "f.yaml", File: setup{name: "c"}.yaml(), Revert: true})
-	c.ends(raised.Epoch, api.ChangeInForce)
-	everywhere(t, nodes, 3000)
+	c.awaitChange(raised.Epoch, api.ChangeInForce)
+	awaitLimitEverywhere(t, nodes, 3000)
 	if got := b.progress(cut.Epoch); got.State != api.ChangeInForce || !strings.Contains(got.Reason, "follows it") {
 		t.Errorf("the epoch before: %s, %q", got.State, got.Reason)
 	}
 
 	weights := a.change(api.ChangeRequest{Name: "f.yaml", File: "nodes: [{name: a, weight: 4}, {name: b}, {name: c}]\n"})
-	a.ends(weights.Epoch, api.ChangeInForce)
+	a.awaitChange(weights.Epoch, api.ChangeInForce)
 	eventually(t, "b has heard so too", func() bool { return b.status().Epoch.Version == 4 && b.status().Epoch.Active })
 	split := b.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(3000, 30)})
-	b.ends(split.Epoch, api.ChangeInForce)
+	b.awaitChange(split.Epoch, api.ChangeInForce)
 	eventually(t, "c has the new split and the new weight: what a file leaves out stays", func() bool {
 		s := c.status()
 		return s.Epoch.Active && s.Budgets[0].Limit == 3000 && s.Budgets[0].Classes[0].Reservation == 900 && s.Members[0].Weight == 4
@@ -164,16 +164,16 @@ func TestEditsGoThroughOrAreRefusedWithTheFix(t *testing.T) {
 	}
 }
 
-func TestOfTwoEditsAtOnceOneWinsEverywhereAndTheOtherIsTold(t *testing.T) {
+func TestOneOfTwoConcurrentEditsWinsAndTheOtherIsReportedSuperseded(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
-	everywhere(t, nodes, 3000)
+	awaitLimitEverywhere(t, nodes, 3000)
 	// Both loops are held until both are about to edit, so neither can have heard
 	// of the other's.
 	var both, done sync.WaitGroup
 	both.Add(2)
 	made := make([]api.Change, 2)
-	for i, l := range []*live{nodes[0], nodes[2]} {
+	for i, l := range []*testNode{nodes[0], nodes[2]} {
 		doc := l.node.core.Document().Clone()
 		limit := doc.Budgets[0].Spec.Budget / 3 * 2
 		if i == 1 {
@@ -204,20 +204,20 @@ func TestOfTwoEditsAtOnceOneWinsEverywhereAndTheOtherIsTold(t *testing.T) {
 		}
 		return a.Epoch == c.Epoch && a.Epoch.Version == 2 && a.Epoch.Active
 	})
-	everywhere(t, nodes, limits[winner])
-	editors := []*live{nodes[0], nodes[2]}
-	editors[winner].ends(made[winner].Epoch, api.ChangeInForce)
-	lost := editors[1-winner].ends(made[1-winner].Epoch, api.ChangeSuperseded)
+	awaitLimitEverywhere(t, nodes, limits[winner])
+	editors := []*testNode{nodes[0], nodes[2]}
+	editors[winner].awaitChange(made[winner].Epoch, api.ChangeInForce)
+	lost := editors[1-winner].awaitChange(made[1-winner].Epoch, api.ChangeSuperseded)
 	if !strings.Contains(lost.Reason, made[winner].Epoch) || !strings.Contains(strings.Join(lost.Plan, "|"), fmt.Sprintf("limit %v/s -> %v/s", limits[1-winner], limits[winner])) {
 		t.Errorf("the loser is told %q, %q", lost.Reason, lost.Plan)
 	}
 }
 
-func TestATrialEndsByItselfOrByHandAndItsOperatorIsTold(t *testing.T) {
+func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	a, b, c := nodes[0], nodes[1], nodes[2]
-	everywhere(t, nodes, 3000)
+	awaitLimitEverywhere(t, nodes, 3000)
 	try := func(limit int, seconds float64) string {
 		t.Helper()
 		trial := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(limit, 60), Canary: "b", CanarySeconds: seconds})
@@ -235,10 +235,10 @@ func TestATrialEndsByItselfOrByHandAndItsOperatorIsTold(t *testing.T) {
 	}
 
 	trial := try(1500, 0.1)
-	if end := a.ends(trial, api.ChangeInForce); end.Epoch == trial {
+	if end := a.awaitChange(trial, api.ChangeInForce); end.Epoch == trial {
 		t.Error("the trial is in force, not the epoch that promoted it")
 	}
-	everywhere(t, nodes, 1500)
+	awaitLimitEverywhere(t, nodes, 1500)
 
 	trial = try(1000, 3600)
 	onTrial(trial)
@@ -252,16 +252,16 @@ func TestATrialEndsByItselfOrByHandAndItsOperatorIsTold(t *testing.T) {
 	if _, err := c.client().Abandon(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	a.ends(trial, api.ChangeAbandoned)
-	everywhere(t, nodes, 1500)
+	a.awaitChange(trial, api.ChangeAbandoned)
+	awaitLimitEverywhere(t, nodes, 1500)
 
 	trial = try(900, 3600)
 	onTrial(trial)
 	if _, err := c.client().Promote(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	a.ends(trial, api.ChangeInForce)
-	everywhere(t, nodes, 900)
+	a.awaitChange(trial, api.ChangeInForce)
+	awaitLimitEverywhere(t, nodes, 900)
 	_, err := c.client().Promote(context.Background())
 	if no, ok := errors.AsType[*api.Refused](err); !ok || no.Status != http.StatusConflict {
 		t.Errorf("promoted once more: %v", err)
@@ -270,7 +270,7 @@ func TestATrialEndsByItselfOrByHandAndItsOperatorIsTold(t *testing.T) {
 	trial = try(800, 3600)
 	onTrial(trial)
 	b.end()
-	if end := a.ends(trial, api.ChangeAbandoned); !strings.Contains(end.Reason, "restored the previous") {
+	if end := a.awaitChange(trial, api.ChangeAbandoned); !strings.Contains(end.Reason, "restored the previous") {
 		t.Errorf("a canary that died: %q", end.Reason)
 	}
 	if !strings.Contains(a.logged.String(), "the change is rolled back") {
@@ -284,21 +284,21 @@ func TestATrialEndsByItselfOrByHandAndItsOperatorIsTold(t *testing.T) {
 		return p.Epoch == cut.Epoch && p.State == api.ChangeSpreading && p.Reason == "waits for b" && strings.Contains(p.Nodes[1].Waits, "not heard for") &&
 			strings.Contains(c.status().Change, "waits for b")
 	})
-	c.refused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(500, 60)}, 409, "under way", "waits for b", "subak forget")
+	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(500, 60)}, 409, "under way", "waits for b", "subak forget")
 	dead := c.change(api.ChangeRequest{Forget: []string{"b"}})
-	c.ends(dead.Epoch, api.ChangeInForce)
-	everywhere(t, []*live{a, c}, 600)
+	c.awaitChange(dead.Epoch, api.ChangeInForce)
+	awaitLimitEverywhere(t, []*testNode{a, c}, 600)
 	if s := a.status(); s.Budgets[0].Share != 300 {
 		t.Errorf("a enforces %v, want half of 600", s.Budgets[0].Share)
 	}
 }
 
 // A node that does not know what is in force must not judge a file by its own.
-func TestANodeWithoutMemoryTakesNoChanges(t *testing.T) {
+func TestANodeWithoutPersistedStateRejectsChanges(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir(), existing: true})
-	a.refused(t, api.ChangeRequest{Name: "f.yaml", File: setup{name: "a"}.yaml()}, 409, "has not confirmed")
-	a.refused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(500, 60)}, 409, "has not confirmed")
+	a.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: setup{name: "a"}.yaml()}, 409, "has not confirmed")
+	a.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(500, 60)}, 409, "has not confirmed")
 	_, progress := a.client().Progress(context.Background(), "")
 	_, promoted := a.client().Promote(context.Background())
 	for _, err := range []error{progress, promoted} {

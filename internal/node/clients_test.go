@@ -19,11 +19,11 @@ import (
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-// clientDoors are the doors that tell a client about its limit.
-var clientDoors = []string{"proxy", "forward-auth", "rls", "middleware"}
+// clientFrontends are the doors that tell a client about its limit.
+var clientFrontends = []string{"proxy", "forward-auth", "rls", "middleware"}
 
-// told is what a client learns from one answer.
-type told struct {
+// limitInfo is what a client learns from one answer.
+type limitInfo struct {
 	status     int
 	retryAfter string
 	policy     string // the name in RateLimit-Policy
@@ -35,21 +35,21 @@ type told struct {
 	}
 }
 
-// shop is a node of its own cluster, with a budget api behind every door.
-type shop struct {
-	*live
+// apiNode is a node of its own cluster, with a budget api behind every door.
+type apiNode struct {
+	*testNode
 	rls  rlsv3.RateLimitServiceClient
 	text func(budget string) string
 }
 
-// openShop takes the fields of the budget, and of a rule for /health if there is one.
-func openShop(t *testing.T, budget, health string) *shop {
+// startAPINode takes the fields of the budget, and of a rule for /health if there is one.
+func startAPINode(t *testing.T, budget, health string) *apiNode {
 	t.Helper()
 	rule, dir, url := "", t.TempDir(), backend(t)
 	if health != "" {
 		rule = "{match: {path: /health}, " + health + "}, "
 	}
-	s := &shop{text: func(budget string) string {
+	s := &apiNode{text: func(budget string) string {
 		return fmt.Sprintf(`
 cluster: {name: test, single: true, data_dir: %q}
 node: {name: a}
@@ -65,14 +65,14 @@ envoy:
      domains: [{name: edge, budget: api, rules: [%[5]s{match: {path: "*"}, tenant: tenant}]}]}
 `, dir, testKey, budget, url, rule)
 	}}
-	s.live = beginText(t, setup{name: "a"}, s.text(budget))
+	s.testNode = beginText(t, setup{name: "a"}, s.text(budget))
 	s.rls = rlsv3.NewRateLimitServiceClient(s.dialEnvoy(t, insecure.NewCredentials()))
 	eventually(t, "it is ready", func() bool { return s.status().Ready })
 	return s
 }
 
 // await waits until the class holds so many units.
-func (s *shop) await(units int64) *limit.Class {
+func (s *apiNode) await(units int64) *limit.Class {
 	s.t.Helper()
 	class, err := s.node.Class("api", "default")
 	if err != nil {
@@ -82,12 +82,12 @@ func (s *shop) await(units int64) *limit.Class {
 	return class
 }
 
-// ask sends one request of a tenant to a door.
-func (s *shop) ask(door, tenant, path string) told {
+// request sends one request of a tenant to a door.
+func (s *apiNode) request(via, tenant, path string) limitInfo {
 	s.t.Helper()
-	switch door {
+	switch via {
 	case "rls":
-		return s.askRLS(tenant, path)
+		return s.requestRLS(tenant, path)
 	case "middleware":
 		wrap, err := httplimit.New(httplimit.Config{
 			Class: s.await(0), Classify: func(*http.Request) (*limit.Class, limit.Call) { return nil, limit.Call{Tenant: tenant} },
@@ -100,7 +100,7 @@ func (s *shop) ask(door, tenant, path string) told {
 		return s.read(w.Code, w.Header(), w.Body.Bytes())
 	}
 	h := http.Header{"X-Tenant": {tenant}}
-	if door == "forward-auth" {
+	if via == "forward-auth" {
 		h["X-Original-Uri"], path = []string{path}, "/v1/check"
 	}
 	r, _ := http.NewRequestWithContext(s.t.Context(), "GET", s.url(path), nil)
@@ -114,7 +114,7 @@ func (s *shop) ask(door, tenant, path string) told {
 	return s.read(res.StatusCode, res.Header, body)
 }
 
-func (s *shop) callRLS(ctx context.Context, tenant, path string) *rlsv3.RateLimitResponse {
+func (s *apiNode) callRLS(ctx context.Context, tenant, path string) *rlsv3.RateLimitResponse {
 	s.t.Helper()
 	res, err := s.rls.ShouldRateLimit(ctx, &rlsv3.RateLimitRequest{Domain: "edge", Descriptors: []*commonv3.RateLimitDescriptor{{
 		Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "path", Value: path}, {Key: "tenant", Value: tenant}},
@@ -125,7 +125,7 @@ func (s *shop) callRLS(ctx context.Context, tenant, path string) *rlsv3.RateLimi
 	return res
 }
 
-func (s *shop) askRLS(tenant, path string) told {
+func (s *apiNode) requestRLS(tenant, path string) limitInfo {
 	s.t.Helper()
 	res, h, status := s.callRLS(s.t.Context(), tenant, path), http.Header{}, http.StatusOK
 	for _, field := range res.ResponseHeadersToAdd {
@@ -138,9 +138,9 @@ func (s *shop) askRLS(tenant, path string) told {
 }
 
 // read parses the quota fields as structured fields, with a parser that is not ours.
-func (s *shop) read(status int, h http.Header, body []byte) told {
+func (s *apiNode) read(status int, h http.Header, body []byte) limitInfo {
 	s.t.Helper()
-	a := told{status: status, retryAfter: h.Get("Retry-After"), q: -1, w: -1, r: -1, t: -1}
+	a := limitInfo{status: status, retryAfter: h.Get("Retry-After"), q: -1, w: -1, r: -1, t: -1}
 	for _, field := range []string{"RateLimit-Policy", "RateLimit"} {
 		list, err := httpsfv.UnmarshalList(h.Values(field))
 		if err != nil || len(list) > 1 {
@@ -172,40 +172,40 @@ func (s *shop) read(status int, h http.Header, body []byte) told {
 }
 
 // spend sends requests until one is refused, and returns how many passed.
-func (s *shop) spend(door, tenant string) (passed int, refusal told) {
+func (s *apiNode) spend(via, tenant string) (passed int, refusal limitInfo) {
 	s.t.Helper()
 	for ; passed < 5000; passed++ {
-		if refusal = s.ask(door, tenant, "/"); refusal.status != http.StatusOK {
+		if refusal = s.request(via, tenant, "/"); refusal.status != http.StatusOK {
 			return passed, refusal
 		}
 	}
-	s.t.Fatalf("%s never refuses %s", door, tenant)
-	return 0, told{}
+	s.t.Fatalf("%s never refuses %s", via, tenant)
+	return 0, limitInfo{}
 }
 
-// states checks the limit that an answer names.
-func (a told) states(t *testing.T, door, policy string, q, w int64) {
+// expectPolicy checks the limit that an answer names.
+func (a limitInfo) expectPolicy(t *testing.T, via, policy string, q, w int64) {
 	t.Helper()
 	if a.policy != policy || a.q != q || w > 0 && a.w != w {
-		t.Errorf("%s: told %q;q=%d;w=%d, want %q;q=%d;w=%d", door, a.policy, a.q, a.w, policy, q, w)
+		t.Errorf("%s: told %q;q=%d;w=%d, want %q;q=%d;w=%d", via, a.policy, a.q, a.w, policy, q, w)
 	}
 }
 
-// blames checks the problem document, which forward-auth does not have.
-func (a told) blames(t *testing.T, door, cause string, words ...string) {
+// expectCause checks the problem document, which forward-auth does not have.
+func (a limitInfo) expectCause(t *testing.T, via, cause string, message ...string) {
 	t.Helper()
 	if a.status != http.StatusTooManyRequests {
-		t.Errorf("%s: status %d, want 429", door, a.status)
+		t.Errorf("%s: status %d, want 429", via, a.status)
 	}
-	if door == "forward-auth" {
+	if via == "forward-auth" {
 		return
 	}
 	if a.body.Cause != cause || len(a.body.Violated) != 1 || a.body.Violated[0] != a.policy {
-		t.Errorf("%s: %+v, want the cause %s and the policy %s", door, a.body, cause, a.policy)
+		t.Errorf("%s: %+v, want the cause %s and the policy %s", via, a.body, cause, a.policy)
 	}
-	for _, w := range words {
+	for _, w := range message {
 		if !strings.Contains(a.body.Detail, w) {
-			t.Errorf("%s: %q is not in: %s", door, w, a.body.Detail)
+			t.Errorf("%s: %q is not in: %s", via, w, a.body.Detail)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // beginCounting starts a node on its own, with an allowance of 1000.
-func beginCounting(t *testing.T, dir string) *live {
+func beginCounting(t *testing.T, dir string) *testNode {
 	t.Helper()
 	s := setup{name: "a", dir: dir, roster: []string{"a"}, backend: backend(t)}
 	l := beginText(t, s, strings.NewReplacer("state: new", "single: true", "    limit:", "    allowances: [1000/month]\n    limit:").Replace(s.yaml()))
@@ -21,17 +21,17 @@ func beginCounting(t *testing.T, dir string) *live {
 	return l
 }
 
-func (l *live) admit(requests int) {
+func (l *testNode) admit(requests int) {
 	l.t.Helper()
 	eventually(l.t, "the requests are admitted", func() bool {
-		for requests > 0 && l.as("", "/high") == 200 {
+		for requests > 0 && l.requestAs("", "/high") == 200 {
 			requests--
 		}
 		return requests == 0
 	})
 }
 
-func (l *live) used() int64 {
+func (l *testNode) used() int64 {
 	used, _ := loop.Query(l.node.calls, func(t loop.Turn) (int64, error) { return t.Core.Accounts().Allowances(t.Now)[0].Used, nil })
 	return used
 }
@@ -44,8 +44,8 @@ func TestANodeOnItsOwnIsNotReadyWhileItCannotSaveItsCounts(t *testing.T) {
 	if err := os.Rename(counts, away); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is not ready, and refuses", func() bool { return a.as("", "/high") == 429 && !a.status().Ready })
-	mustSay(t, a.status().Reason, "cannot save what it spends")
+	eventually(t, "it is not ready, and refuses", func() bool { return a.requestAs("", "/high") == 429 && !a.status().Ready })
+	mustLog(t, a.status().Reason, "cannot save what it spends")
 	if err := os.Rename(away, counts); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestCountsThatWereNotSavedAreOutdatedForTheNextCore(t *testing.T) {
 	if err := os.Rename(counts, away); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "they are outdated", func() bool { return a.as("", "/high") != 0 && outdated() })
+	eventually(t, "they are outdated", func() bool { return a.requestAs("", "/high") != 0 && outdated() })
 	if err := os.Rename(away, counts); err != nil {
 		t.Fatal(err)
 	}

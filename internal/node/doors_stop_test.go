@@ -48,7 +48,7 @@ envoy: [{name: rls, listen: "127.0.0.1:0", default: {budget: origin, class: low}
 		t.Fatalf("status %d before the backend was asked", got)
 	}
 	l.stop()
-	for _, addr := range l.node.doors.Addrs() {
+	for _, addr := range l.node.frontends.Addrs() {
 		eventually(t, addr.String()+" refuses connections", func() bool {
 			c, err := net.Dial("tcp", addr.String())
 			if err == nil {

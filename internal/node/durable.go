@@ -18,7 +18,7 @@ import (
 func (n *Node) kinds() []durable.Kind {
 	return []durable.Kind{
 		n.keys.SecretsKind(),
-		n.staff.Kind(),
+		n.keyAdmin.Kind(),
 		n.keys.CountsKind(),
 		n.accounts.AllowanceKind(),
 		n.bills,
@@ -30,9 +30,9 @@ func (n *Node) newDriver() *durable.Driver {
 	d := durable.New(durable.Config{
 		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.keysDir(), Log: n.log,
 		Send:        func(to string, packet []byte) { n.mux.Send(to, peer.Durable, packet) },
-		SaveOutside: func(handedOver bool) bool { return n.keeper != nil && n.keeper.SaveLast(handedOver) },
+		SaveOutside: func(handedOver bool) bool { return n.checkpointer != nil && n.checkpointer.SaveLast(handedOver) },
 		View: func() durable.View {
-			live := n.staff.peers()
+			live := n.keyAdmin.peers()
 			return durable.View{Live: live, Alone: len(live) == 0 && len(n.keys.Members()) == 1 && len(n.cfg.Gossip.Seeds) == 0}
 		},
 	})
@@ -43,37 +43,37 @@ func (n *Node) newDriver() *durable.Driver {
 func (n *Node) newBackups() *snapshot.Service {
 	return snapshot.New(snapshot.Config{
 		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Release: n.opts.Version, Log: n.log,
-		Driver: n.durable, RPC: &n.rpc, Members: n.keys.Members, Live: n.staff.peers,
+		Driver: n.durable, RPC: &n.rpc, Members: n.keys.Members, Live: n.keyAdmin.peers,
 	})
 }
 
-// newKeeper returns nil without a witness. With one, key limits refuse all requests until the
+// newCheckpointer returns nil without a witness. With one, key limits refuse all requests until the
 // restore has ended, since any key may be blocked.
-func (n *Node) newKeeper() *snapshot.Keeper {
+func (n *Node) newCheckpointer() *snapshot.Checkpointer {
 	client := n.joining.Witness()
 	if client == nil {
 		return nil
 	}
 	n.keys.Suspend(true)
-	return snapshot.NewKeeper(n.backups, snapshot.KeeperConfig{
-		Secret: client.Snapshot(), Manifest: client.Manifest(), Room: witness.SnapshotMax, Resumed: n.resumed, Leaving: n.leaving.Load,
+	return snapshot.NewCheckpointer(n.backups, snapshot.CheckpointerConfig{
+		Secret: client.Snapshot(), Manifest: client.Manifest(), MaxBytes: witness.SnapshotMax, Resumed: n.resumed, Leaving: n.leaving.Load,
 		Restored: func() {
 			n.keys.Suspend(false)
-			n.calls.Do(n.snapshot) // the node may be ready now
+			n.calls.Do(n.refreshStatus) // the node may be ready now
 		},
 	})
 }
 
-func (n *Node) keeperAlarms() []api.Alarm {
-	if words := n.keeper.Failure(); words != "" {
-		return []api.Alarm{{Kind: api.AlarmWitness, Words: words}}
+func (n *Node) checkpointAlarms() []api.Alarm {
+	if message := n.checkpointer.Failure(); message != "" {
+		return []api.Alarm{{Kind: api.AlarmWitness, Words: message}}
 	}
 	return nil
 }
 
 // lossAlarms is the only source of the alarm "loss". It names the open gaps, newest first.
 func (n *Node) lossAlarms() []api.Alarm {
-	var words []string
+	var message []string
 	now := time.Now()
 	for _, g := range slices.Backward(n.durable.List("")) {
 		if !g.Open(now) {
@@ -88,9 +88,9 @@ func (n *Node) lossAlarms() []api.Alarm {
 		case keyadmin.IsVoidGap(g.ID):
 			fix = "see subak key list, set them again by their keys, and unset the old ones; or run subak loss accept " + g.ID
 		}
-		words = append(words, g.Cause+"; fix: "+fix)
+		message = append(message, g.Cause+"; fix: "+fix)
 	}
-	return api.AlarmOf(api.AlarmLoss, words)
+	return api.AlarmOf(api.AlarmLoss, message)
 }
 
 // losses is the gaps as the admin interface sees them.
@@ -108,7 +108,7 @@ func (l losses) Accept(r api.AcceptLosses) (api.Losses, error) {
 		}
 	}
 	accepted := l.node.durable.Accept(r.IDs)
-	l.node.calls.Do(l.node.snapshot) // the next status must not show the alarm any more
+	l.node.calls.Do(l.node.refreshStatus) // the next status must not show the alarm any more
 	return lossesOf(accepted), nil
 }
 

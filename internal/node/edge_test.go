@@ -40,7 +40,7 @@ listeners: [{name: proxy, listen: "127.0.0.1:0", on_unknown: allow, backends: [{
 	}
 	l := beginText(t, setup{name: "a"}, file("memory: 1GiB"))
 	atStart := l.node.ShedsByMemory()
-	mustSay(t, l.reload(file("in_flight: 100")), "listeners are as in the file")
+	mustLog(t, l.reload(file("in_flight: 100")), "listeners are as in the file")
 	if now := l.node.ShedsByMemory(); !atStart || now {
 		t.Errorf("with shed.memory: %v; after a reload without: %v", atStart, now)
 	}
@@ -65,13 +65,13 @@ listeners: [{name: proxy, listen: "127.0.0.1:0", on_unknown: allow, backends: [{
 	go func() { _, err := http.Get(l.url("/")); failed <- err }()
 	<-arrived
 	l.end()
-	mustSay(t, l.logged.String(), "at_most=1s", "raise node.drain")
+	mustLog(t, l.logged.String(), "at_most=1s", "raise node.drain")
 	if <-failed == nil {
 		t.Error("the request has an answer")
 	}
 }
 
-func TestTheAccessLogSaysWhoWasRefusedByWhatAtEveryDoor(t *testing.T) {
+func TestTheAccessLogRecordsRefusalsAtEveryFrontend(t *testing.T) {
 	t.Parallel()
 	const traceID, key = "4bf92f3577b34da6a3ce929d0e0e4736", "secret-key"
 	const traceparent = "00-" + traceID + "-00f067aa0ba902b7-01"
@@ -107,7 +107,7 @@ envoy:
 		body, _ := io.ReadAll(res.Body)
 		return res.StatusCode, string(body)
 	}
-	conn, err := grpc.NewClient(l.node.doors.Addrs()[1].String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(l.node.frontends.Addrs()[1].String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ envoy:
 	call("edge", "nor this")
 	call("other", key)
 	get("/other")
-	mustSay(t, l.reload(file("all", "missing/log")), "access_log.file", "listeners stay as they are")
+	mustLog(t, l.reload(file("all", "missing/log")), "access_log.file", "listeners stay as they are")
 	l.reload(file("all", "log"))
 	if _, body := get("/api", "X-Key", "second"); body != traceparent+" a=b" {
 		t.Errorf("the backend got the trace context %q", body)

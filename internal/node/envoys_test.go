@@ -51,17 +51,17 @@ func envoyLines(address, more string) string {
 `, address, more)
 }
 
-// patient gives leases a term that an assignment fits in.
-func patient(text string) string { return strings.Replace(text, "term: 1s", "term: 2s", 1) }
+// withLongTerm gives leases a term that an assignment fits in.
+func withLongTerm(text string) string { return strings.Replace(text, "term: 1s", "term: 2s", 1) }
 
 // envoyAddr is where the only Envoy door of a node accepts.
-func (l *live) envoyAddr() net.Addr {
-	addrs := l.node.doors.Addrs()
+func (l *testNode) envoyAddr() net.Addr {
+	addrs := l.node.frontends.Addrs()
 	return addrs[len(addrs)-1]
 }
 
 // dialEnvoy connects to it.
-func (l *live) dialEnvoy(t *testing.T, creds credentials.TransportCredentials) *grpc.ClientConn {
+func (l *testNode) dialEnvoy(t *testing.T, creds credentials.TransportCredentials) *grpc.ClientConn {
 	t.Helper()
 	at := l.envoyAddr()
 	target := "passthrough:" + at.String()
@@ -76,8 +76,8 @@ func (l *live) dialEnvoy(t *testing.T, creds credentials.TransportCredentials) *
 	return conn
 }
 
-// askEnvoy asks as an Envoy does.
-func askEnvoy(t *testing.T, conn *grpc.ClientConn, path string, hits uint32) (*rlsv3.RateLimitResponse, error) {
+// callEnvoy asks as an Envoy does.
+func callEnvoy(t *testing.T, conn *grpc.ClientConn, path string, hits uint32) (*rlsv3.RateLimitResponse, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -121,7 +121,7 @@ func services(t *testing.T, conn *grpc.ClientConn) (names []string) {
 	return names
 }
 
-func TestAnEnvoyDoorServesAndItsHealthAgreesWithReadiness(t *testing.T) {
+func TestAnEnvoyFrontendServesAndItsHealthAgreesWithReadiness(t *testing.T) {
 	t.Parallel()
 	for name, address := range map[string]string{"tcp": "127.0.0.1:0", "unix": "unix:" + filepath.Join(t.TempDir(), "envoy.sock")} {
 		t.Run(name, func(t *testing.T) {
@@ -142,12 +142,12 @@ func TestAnEnvoyDoorServesAndItsHealthAgreesWithReadiness(t *testing.T) {
 				}
 			}
 			eventually(t, "a request is admitted", func() bool {
-				r, err := askEnvoy(t, conn, "/high/1", 1)
+				r, err := callEnvoy(t, conn, "/high/1", 1)
 				return err == nil && r.OverallCode == rlsv3.RateLimitResponse_OK
 			})
-			r, err := askEnvoy(t, conn, "/high/1", 600) // the share of the class, for one second
+			r, err := callEnvoy(t, conn, "/high/1", 600) // the share of the class, for one second
 			for err == nil && r.OverallCode == rlsv3.RateLimitResponse_OK {
-				r, err = askEnvoy(t, conn, "/high/1", 600)
+				r, err = callEnvoy(t, conn, "/high/1", 600)
 			}
 			if err != nil || r.OverallCode != rlsv3.RateLimitResponse_OVER_LIMIT {
 				t.Errorf("%v, %v: want OVER_LIMIT", r, err)
@@ -163,10 +163,10 @@ func TestAnEnvoyDoorServesAndItsHealthAgreesWithReadiness(t *testing.T) {
 	}
 }
 
-func TestALeavingNodeSaysSoByGRPCAndIsNotHeldUpByStreams(t *testing.T) {
+func TestALeavingNodeFailsGRPCHealthChecksAndIsNotDelayedByStreams(t *testing.T) {
 	t.Parallel()
 	s := setup{name: "a", dir: t.TempDir(), drain: time.Minute, more: envoyLines("127.0.0.1:0", "    quota: {enabled: true, ttl: 1s}\n")}
-	a := beginText(t, s, patient(s.yaml()))
+	a := beginText(t, s, withLongTerm(s.yaml()))
 	conn := a.dialEnvoy(t, insecure.NewCredentials())
 	eventually(t, "a is ready", func() bool { return a.status().Ready })
 	watch, err := healthpb.NewHealthClient(conn).Watch(t.Context(), &healthpb.HealthCheckRequest{})
@@ -235,18 +235,18 @@ func spareAddress(t *testing.T) string {
 	return ""
 }
 
-func TestAnEnvoyDoorFollowsAReload(t *testing.T) {
+func TestAnEnvoyFrontendFollowsAReload(t *testing.T) {
 	t.Parallel()
 	address := spareAddress(t)
 	s := setup{name: "a", dir: t.TempDir(), roster: []string{"a", "b"}, drain: time.Minute}
-	text := func(more string) string { s := s; s.more = more; return patient(s.yaml()) }
+	text := func(more string) string { s := s; s.more = more; return withLongTerm(s.yaml()) }
 	a := beginText(t, s, text(""))
 	eventually(t, "a is ready", func() bool { return a.status().Ready })
 
-	mustSay(t, a.reload(text(envoyLines(address, ""))), "door opens", "listener=envoys", "listeners are as in the file")
+	mustLog(t, a.reload(text(envoyLines(address, ""))), "door opens", "listener=envoys", "listeners are as in the file")
 	conn := a.dialEnvoy(t, insecure.NewCredentials())
 	code := func(path string) rlsv3.RateLimitResponse_Code {
-		r, err := askEnvoy(t, conn, path, 1)
+		r, err := callEnvoy(t, conn, path, 1)
 		if err != nil {
 			t.Errorf("%s: %v", path, err)
 			return rlsv3.RateLimitResponse_UNKNOWN
@@ -258,7 +258,7 @@ func TestAnEnvoyDoorFollowsAReload(t *testing.T) {
 
 	deny := strings.Replace(envoyLines(address, "    on_unknown: deny\n"), "    default: {budget: origin, class: low}\n", "", 1)
 	deny = strings.Replace(deny, "        class: low\n", "", 1)
-	mustSay(t, a.reload(text(deny)), "listeners are as in the file")
+	mustLog(t, a.reload(text(deny)), "listeners are as in the file")
 	if c := code("/other"); c != rlsv3.RateLimitResponse_OVER_LIMIT {
 		t.Errorf("a descriptor of no rule where unknown ones are denied: %v", c)
 	}
@@ -268,30 +268,30 @@ func TestAnEnvoyDoorFollowsAReload(t *testing.T) {
 	eventually(t, "the rules' own class admits", func() bool { return code("/high") == rlsv3.RateLimitResponse_OK })
 
 	quota := envoyLines(address, "    quota: {enabled: true, ttl: 1s}\n")
-	mustSay(t, a.reload(text(quota)), "listener restarted")
+	mustLog(t, a.reload(text(quota)), "listener restarted")
 	eventually(t, "the quota service is there, at the same address", func() bool {
 		return slices.Contains(services(t, conn), "envoy.service.rate_limit_quota.v3.RateLimitQuotaService")
 	})
 	eventually(t, "the rate limit service goes on", func() bool { return code("/high") == rlsv3.RateLimitResponse_OK })
 
 	taken := strings.Replace(quota, "    listen: ", "    listen: \"203.0.113.1:81\" #", 1)
-	mustSay(t, a.reload(text(taken)), "listeners stay as they are", "envoy[0].listen", "address of this machine")
+	mustLog(t, a.reload(text(taken)), "listeners stay as they are", "envoy[0].listen", "address of this machine")
 	if c := code("/other"); c == rlsv3.RateLimitResponse_UNKNOWN {
 		t.Error("the door of before is gone")
 	}
-	mustSay(t, a.reload(text("")), "door closes", "listener=envoys")
+	mustLog(t, a.reload(text("")), "door closes", "listener=envoys")
 	if c, err := net.Dial("tcp", address); err == nil {
 		c.Close()
 		t.Error("a door that is gone accepts")
 	}
-	mustSay(t, a.reload(text(quota)), "door opens")
+	mustLog(t, a.reload(text(quota)), "door opens")
 	// What the service before has assigned may still be running out.
 	_, same := metric(t, a, "budget_quota_streams", "service=envoys")
 	if _, all := metric(t, a, "budget_quota_streams"); same != 0 || all != 1 {
 		t.Error("the second quota service carves under the name of the first")
 	}
 	eventually(t, "it admits again", func() bool {
-		r, err := askEnvoy(t, conn, "/high", 1)
+		r, err := callEnvoy(t, conn, "/high", 1)
 		return err == nil && r.OverallCode == rlsv3.RateLimitResponse_OK
 	})
 }
@@ -390,14 +390,14 @@ func serial(t *testing.T, address string, client *tls.Config) int64 {
 	return c.ConnectionState().PeerCertificates[0].SerialNumber.Int64()
 }
 
-func TestAnEnvoyDoorWantsTheCertificatesThatItsFileSays(t *testing.T) {
+func TestAnEnvoyFrontendRequiresTheConfiguredCertificates(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
 	first := ca.issue()
 	lines := envoyLines("127.0.0.1:0", fmt.Sprintf("    tls: {cert_file: %q, key_file: %q, client_ca_file: %q}\n", ca.path("cert.pem"), ca.path("key.pem"), ca.path("ca.pem")))
 	a := begin(t, setup{name: "a", dir: t.TempDir(), more: lines})
 	works := func(c credentials.TransportCredentials) error {
-		_, err := askEnvoy(t, a.dialEnvoy(t, c), "/high", 1)
+		_, err := callEnvoy(t, a.dialEnvoy(t, c), "/high", 1)
 		return err
 	}
 	if err := works(credentials.NewTLS(ca.client(true))); err != nil {
@@ -430,9 +430,9 @@ func TestAListenerTurnsToTLSAtTheSameAddressAndFollowsItsFiles(t *testing.T) {
 	s := setup{name: "a", dir: t.TempDir(), backend: backend(t)}
 	a := begin(t, s)
 	eventually(t, "it serves in clear text", func() bool { return a.get("/high") == 200 })
-	address := a.node.doors.Addrs()[0].String()
+	address := a.node.frontends.Addrs()[0].String()
 	secure := strings.Replace(s.yaml(), "edge, ", fmt.Sprintf("edge, tls: {cert_file: %q, key_file: %q}, ", ca.path("cert.pem"), ca.path("key.pem")), 1)
-	mustSay(t, a.reload(secure), "listener restarted", "listeners are as in the file")
+	mustLog(t, a.reload(secure), "listener restarted", "listeners are as in the file")
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.client(false), ForceAttemptHTTP2: true}}
 	defer client.CloseIdleConnections()
 	eventually(t, "it serves by TLS", func() bool {
@@ -454,13 +454,13 @@ func TestAListenerTurnsToTLSAtTheSameAddressAndFollowsItsFiles(t *testing.T) {
 	if err := os.WriteFile(ca.path("key.pem"), []byte("no key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	mustSay(t, a.reload(secure), "TLS files are not usable", "stay in force")
+	mustLog(t, a.reload(secure), "TLS files are not usable", "stay in force")
 	if got := serial(t, address, ca.client(false)); got != second {
 		t.Errorf("serial %d after a bad pair, want %d", got, second)
 	}
-	mustSay(t, a.reload(s.yaml()), "listener restarted")
+	mustLog(t, a.reload(s.yaml()), "listener restarted")
 	eventually(t, "it serves in clear text again", func() bool { return a.get("/high") == 200 })
 
 	missing := strings.Replace(secure, ca.path("cert.pem"), "/nowhere/cert.pem", 1)
-	mustSay(t, a.reload(missing), "listeners stay as they are", "listeners[0].tls", "may read")
+	mustLog(t, a.reload(missing), "listeners stay as they are", "listeners[0].tls", "may read")
 }

@@ -35,7 +35,7 @@ const (
 // told the time, and is not safe for concurrent use.
 type fileComparison struct {
 	grace       time.Duration
-	heard       map[string]peerDigests    // by peer
+	received    map[string]peerDigests    // by peer
 	differences map[string]fileDifference // by listener, and "" for the prices
 }
 
@@ -57,34 +57,34 @@ func encodeDigests(own []frontend.FileDigest) (message []byte) {
 	return message
 }
 
-// hear takes a peer's message, and reports whether it was well-formed.
-func (c *fileComparison) hear(now time.Time, peer string, message []byte) bool {
+// receive takes a peer's message, and reports whether it was well-formed.
+func (c *fileComparison) receive(now time.Time, peer string, message []byte) bool {
 	if len(message)%digestEntryBytes != 0 || len(message) > wire.PartSize {
 		return false
 	}
-	if _, known := c.heard[peer]; !known && len(c.heard) >= wire.MaxNodes {
+	if _, known := c.received[peer]; !known && len(c.received) >= wire.MaxNodes {
 		return true
 	}
 	digests := map[uint64]uint64{}
 	for entry := range slices.Chunk(message, digestEntryBytes) {
 		digests[binary.BigEndian.Uint64(entry)] = binary.BigEndian.Uint64(entry[8:])
 	}
-	if c.heard == nil {
-		c.heard = map[string]peerDigests{}
+	if c.received == nil {
+		c.received = map[string]peerDigests{}
 	}
-	c.heard[peer] = peerDigests{now, digests}
+	c.received[peer] = peerDigests{now, digests}
 	return true
 }
 
 // compare returns a sentence for each file that has differed for too long. running are the sorted
 // names of the peers that run.
 func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, running []string) (problems []string) {
-	maps.DeleteFunc(c.heard, func(_ string, p peerDigests) bool { return now.Sub(p.at) > digestsValidFor })
+	maps.DeleteFunc(c.received, func(_ string, p peerDigests) bool { return now.Sub(p.at) > digestsValidFor })
 	before := c.differences
 	c.differences = map[string]fileDifference{}
 	for _, f := range own {
 		peers := slices.DeleteFunc(slices.Clone(running), func(peer string) bool {
-			digest, has := c.heard[peer].digests[xxhash.Sum64String(f.Listener)]
+			digest, has := c.received[peer].digests[xxhash.Sum64String(f.Listener)]
 			return !has || digest == f.Digest
 		})
 		if len(peers) == 0 {
@@ -99,13 +99,13 @@ func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, runni
 		}
 		d.lasting = d.lasting || now.Sub(d.changed) >= c.grace || now.Sub(d.began) >= fileGraceMax
 		if c.differences[f.Listener] = d; d.lasting {
-			problems = append(problems, differenceWords(f.Listener, peers))
+			problems = append(problems, differenceMessage(f.Listener, peers))
 		}
 	}
 	return problems
 }
 
-func differenceWords(listener string, peers []string) string {
+func differenceMessage(listener string, peers []string) string {
 	names := strings.Join(api.Abbreviate(peers, 5), ", ")
 	if listener == "" {
 		return fmt.Sprintf("the prices differ from those at %s, so a call's cost depends on its node; fix: give all nodes the same prices and the same prices.file", names)

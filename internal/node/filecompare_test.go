@@ -18,14 +18,14 @@ func TestNodesWhoseTeamsOrPricesDifferRaiseAnAlarm(t *testing.T) {
 	gb.seed = ga.seed
 	gb.price("2e-05")
 	b := gb.start("b", "state: new", nodes)
-	for _, l := range []*live{a, b} {
+	for _, l := range []*testNode{a, b} {
 		l.node.digests.mu.Lock()
 		l.node.digests.comparison.grace = 0
 		l.node.digests.mu.Unlock()
 	}
 	both := func(what string, holds func(alarm string) bool) {
 		t.Helper()
-		eventually(t, what, func() bool { return holds(a.alarmed("files-differ")) && holds(b.alarmed("files-differ")) })
+		eventually(t, what, func() bool { return holds(a.alarmText("files-differ")) && holds(b.alarmText("files-differ")) })
 	}
 	ga.write("teams.txt", "search "+key+"\n")
 	both("the alarm about both files", func(alarm string) bool {
@@ -65,7 +65,7 @@ func TestOnlyALastingDifferenceOfFilesIsAProblem(t *testing.T) {
 			var running []string
 			for i, version := range tc.peers {
 				if running = append(running, fmt.Sprint("n", i)); version(second) > 0 {
-					c.hear(now, running[i], encodeDigests([]frontend.FileDigest{{Listener: "g", Digest: uint64(version(second))}, {Listener: "only there", Digest: 7}}))
+					c.receive(now, running[i], encodeDigests([]frontend.FileDigest{{Listener: "g", Digest: uint64(version(second))}, {Listener: "only there", Digest: 7}}))
 				}
 			}
 			if len(c.compare(now, []frontend.FileDigest{{Listener: "g", Digest: 2}, {Listener: "only here", Digest: 9}}, running)) > 0 {

@@ -35,7 +35,7 @@ func (n *Node) followFileDigests(t loop.Turn) {
 	t.Core.Chunked().Handle(chunked.FileDigests, func(_ int64, from string, message []byte) {
 		n.digests.mu.Lock()
 		defer n.digests.mu.Unlock()
-		if !n.digests.comparison.hear(time.Now(), from, message) {
+		if !n.digests.comparison.receive(time.Now(), from, message) {
 			n.drops.Count("digests-malformed")
 		}
 	})
@@ -53,7 +53,7 @@ func (n *Node) compareFiles(ctx context.Context) error {
 			return nil
 		case <-time.After(clock.UntilBeat(period)):
 		}
-		own := n.doors.FileDigests()
+		own := n.frontends.FileDigests()
 		var peers []string
 		if period = repeatDigestsEvery; len(own) > 0 {
 			period, peers = compareFilesEvery, n.runningPeers()

@@ -17,7 +17,7 @@ func tearState(t *testing.T, dir string) {
 	}
 }
 
-func (l *live) reportsLoss() bool { return l.alarmed(api.AlarmLoss) != "" }
+func (l *testNode) reportsLoss() bool { return l.alarmText(api.AlarmLoss) != "" }
 
 func TestTheLossOfTheConfigurationCanBeAccepted(t *testing.T) {
 	t.Parallel()
@@ -31,7 +31,7 @@ func TestTheLossOfTheConfigurationCanBeAccepted(t *testing.T) {
 	}
 }
 
-func TestTheLossOfTheConfigurationEndsWhenThePeersRememberIt(t *testing.T) {
+func TestTheLossOfTheConfigurationEndsWhenThePeersSupplyIt(t *testing.T) {
 	t.Parallel()
 	dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}
 	nodes := clusterIn(t, dirs)

@@ -11,18 +11,18 @@ import (
 )
 
 // idleBy waits until a node's status has an idle part whose words begin so.
-func (l *live) idleBy(words string) (found api.Idle) {
+func (l *testNode) idleBy(message string) (found api.Idle) {
 	l.t.Helper()
-	eventually(l.t, l.name+" says "+words, func() bool {
+	eventually(l.t, l.name+" says "+message, func() bool {
 		return slices.ContainsFunc(l.status().Budgets[0].Idle, func(x api.Idle) bool {
 			found = x
-			return strings.HasPrefix(x.Words, words)
+			return strings.HasPrefix(x.Words, message)
 		})
 	})
 	return found
 }
 
-func TestEveryViewSaysInTheSameWordsWhatADeadNodeLeavesIdle(t *testing.T) {
+func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	nodes := cluster(t)
@@ -42,7 +42,7 @@ func TestEveryViewSaysInTheSameWordsWhatADeadNodeLeavesIdle(t *testing.T) {
 		t.Errorf("got %+v, want the time of its last row", idle)
 	}
 	eventually(t, "explain and the metrics say the same", func() bool {
-		a.node.force.Load().budgets[0].Limiter.Decide(a.node.clock.Now(), 1, 400)
+		a.node.inForce.Load().budgets[0].Limiter.Decide(a.node.clock.Now(), 1, 400)
 		e, err := a.node.Explain("origin", "low", "")
 		sum, _ := metric(t, a, "budget_idle_rate", "budget=origin")
 		since, _ := metric(t, a, "budget_idle_since_timestamp_seconds", "nodes=c", "cause=down", "words="+idle.Words, "fix="+idle.Fix)
@@ -57,7 +57,7 @@ func TestEveryViewSaysInTheSameWordsWhatADeadNodeLeavesIdle(t *testing.T) {
 	eventually(t, "the command has helped", noneIdle)
 }
 
-func TestIdleCapacityIsPutDownToItsCause(t *testing.T) {
+func TestIdleCapacityIsAttributedToItsCause(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir()})
 	if got := a.idleBy("2,000/s idle: b, c are missing").Fix; !strings.Contains(got, "Half of the nodes or more cannot be removed") {
@@ -83,11 +83,11 @@ func TestAStartingNodeBlamesNoPeer(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsNoMemberSpeaksOfNoChange(t *testing.T) {
+func TestANonMemberReportsNoChange(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	nodes[0].change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60)})
-	everywhere(t, nodes, 1500)
+	awaitLimitEverywhere(t, nodes, 1500)
 	d := begin(t, setup{name: "d", existing: true, roster: []string{"a", "d"}, seed: nodes[0].node.gossip.Addr()})
 	eventually(t, "d knows what is in force, and that nothing is under way", func() bool {
 		s := d.status()
@@ -104,9 +104,9 @@ func TestStatusSaysWhatIsAdmittedAndRefusedHereAndElsewhere(t *testing.T) {
 	busy := nodes[0].node
 	eventually(t, "all nodes see the limit admitted, and more refused", func() bool {
 		for range 1000 {
-			busy.force.Load().budgets[0].Limiter.Decide(busy.clock.Now(), 1, 1)
+			busy.inForce.Load().budgets[0].Limiter.Decide(busy.clock.Now(), 1, 1)
 		}
-		return !slices.ContainsFunc(nodes, func(l *live) bool {
+		return !slices.ContainsFunc(nodes, func(l *testNode) bool {
 			b := l.status().Budgets[0]
 			return b.SumAdmitted < 2700 || b.SumAdmitted > 3300 || b.SumRefused < 3000
 		})

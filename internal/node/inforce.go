@@ -36,7 +36,7 @@ func (n *Node) putInForce() {
 	if t.Automatic() {
 		f.auto = t.Core.Document().Auto
 	}
-	n.force.Store(f)
+	n.inForce.Store(f)
 	n.accounts.Follow(t)
 	n.bills.Follow(t)
 	n.followFileDigests(t)
@@ -48,30 +48,30 @@ func (n *Node) putInForce() {
 func (n *Node) installed([]*core.Budget) {
 	n.putInForce()
 	if !n.reloading {
-		n.renewDoors()
+		n.renewFrontends()
 	}
-	n.epochs.moved.Store(true)
-	n.changes.NoteEpoch(n.turn())
+	n.epochs.changed.Store(true)
+	n.changes.LogEpoch(n.turn())
 }
 
-// renewDoors points the doors and the handles to the limiters in force.
-func (n *Node) renewDoors() {
-	n.handles.Renew(n.force.Load().budgets)
-	n.doors.Renew()
+// renewFrontends points the doors and the handles to the limiters in force.
+func (n *Node) renewFrontends() {
+	n.handles.Renew(n.inForce.Load().budgets)
+	n.frontends.Renew()
 }
 
-// setDoors applies a file to the doors, and has the core plan for those that steer.
-func (n *Node) setDoors(cfg *config.Config) error {
-	if err := n.doors.Set(cfg); err != nil {
+// setFrontends applies a file to the doors, and has the core plan for those that steer.
+func (n *Node) setFrontends(cfg *config.Config) error {
+	if err := n.frontends.Set(cfg); err != nil {
 		return err
 	}
-	n.core.Steering().Configure(n.clock.Now(), n.doors.Steered())
-	n.tight.Store(slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Shed != nil && l.Shed.Memory > 0 }))
+	n.core.Steering().Configure(n.clock.Now(), n.frontends.Steered())
+	n.shedsByMemory.Store(slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Shed != nil && l.Shed.Memory > 0 }))
 	return nil
 }
 
 // ShedsByMemory reports whether a listener in force has shed.memory.
-func (n *Node) ShedsByMemory() bool { return n.tight.Load() }
+func (n *Node) ShedsByMemory() bool { return n.shedsByMemory.Load() }
 
 // swapFile is [reload.ReloadDeps].Swap. The doors are renewed only at its end, so that the old
 // rules never meet the new budgets.
@@ -79,13 +79,13 @@ func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) e
 	n.reloading = true
 	defer func() {
 		n.reloading = false
-		n.renewDoors()
+		n.renewFrontends()
 	}()
 	changeBudgets()
-	if err := n.setDoors(cfg); err != nil {
+	if err := n.setFrontends(cfg); err != nil {
 		return err
 	}
-	n.costs = cfg
+	n.loadedConfig = cfg
 	n.followKeys(t) // a new door may need the counter
 	return t.Core.SetFile(t.Now, epoch.FileOf(cfg.Document()))
 }

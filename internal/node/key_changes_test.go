@@ -20,10 +20,10 @@ func (s setup) onlyKeyLimits(amount string) string {
 }
 
 // awaitKeyLimit waits until the doors of the nodes have that limit.
-func awaitKeyLimit(t *testing.T, amount string, nodes ...*live) {
+func awaitKeyLimit(t *testing.T, amount string, nodes ...*testNode) {
 	t.Helper()
 	eventually(t, "the key limit is "+amount, func() bool {
-		return !slices.ContainsFunc(nodes, func(l *live) bool {
+		return !slices.ContainsFunc(nodes, func(l *testNode) bool {
 			limits := l.node.Keys().Limits()
 			return !l.status().Ready || limits == nil || limits.Entries[0].Default.String() != amount
 		})
@@ -32,7 +32,7 @@ func awaitKeyLimit(t *testing.T, amount string, nodes ...*live) {
 
 func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	t.Parallel()
-	var nodes []*live
+	var nodes []*testNode
 	var setups []setup
 	for _, name := range []string{"a", "b", "c"} {
 		s := setup{name: name, dir: t.TempDir()}
@@ -46,8 +46,8 @@ func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	eventually(t, "the nodes agree", func() bool { return a.liveMembers() == 3 && a.status().Digests == 1 })
 
 	change := a.change(api.ChangeRequest{File: keyLimitFile("6/min")})
-	mustSay(t, strings.Join(change.Plan, "\n"), "key limit l: limit 5/min -> 6/min")
-	a.ends(change.Epoch, api.ChangeInForce)
+	mustLog(t, strings.Join(change.Plan, "\n"), "key limit l: limit 5/min -> 6/min")
+	a.awaitChange(change.Epoch, api.ChangeInForce)
 	awaitKeyLimit(t, "6/min", nodes...)
 
 	a.change(api.ChangeRequest{File: keyLimitFile("7/min"), Canary: "b", CanarySeconds: 600})
@@ -57,18 +57,18 @@ func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.ends(change.Epoch, api.ChangeInForce) // before that, b may not know the epoch
-	b.ends(change.Epoch, api.ChangeInForce)
+	a.awaitChange(change.Epoch, api.ChangeInForce) // before that, b may not know the epoch
+	b.awaitChange(change.Epoch, api.ChangeInForce)
 	awaitKeyLimit(t, "7/min", nodes...)
 
-	mustSay(t, b.reload(setups[1].onlyKeyLimits("8/min")), "7/min -> 8/min")
+	mustLog(t, b.reload(setups[1].onlyKeyLimits("8/min")), "7/min -> 8/min")
 	awaitKeyLimit(t, "8/min", nodes...)
 
 	// It has lost its disk, and its file has a budget and no key limit.
 	c.end()
 	c = begin(t, setup{name: "c", seed: setups[2].seed, existing: true})
 	awaitKeyLimit(t, "8/min", c)
-	for _, l := range []*live{a, b} {
+	for _, l := range []*testNode{a, b} {
 		if log := l.logged.String(); strings.Contains(log, "level=ERROR") {
 			t.Errorf("%s logged an error", l.name)
 		}

@@ -58,13 +58,13 @@ func (n *Node) Keys() *keylimit.Service { return n.keys.Service() }
 func (n *Node) CountsKeys() bool { return n.keys.InUse() }
 
 // RateLimits returns the services of the doors that have ratelimit, in the order of the file.
-func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
+func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits() }
 
 // followKeys passes a new epoch or tuning on. Lower limits apply as soon as this node has adopted them,
 // which a canary does alone. Higher limits and a new roster apply only once they are in force: until then
 // they may be abandoned. Loop only, or before it runs.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), replication.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait},
+	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{Lots: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)

@@ -9,26 +9,26 @@ import (
 	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 
-// staff is the overrides of keys. They begin to run with the first epoch, before gossip is open.
-type staff struct {
+// keyAdmin is the overrides of keys. They begin to run with the first epoch, before gossip is open.
+type keyAdmin struct {
 	*keyadmin.Desk
 	gossip atomic.Pointer[gossip.Gossip]
 }
 
-func (n *Node) wireStaff() {
+func (n *Node) wireKeyAdmin() {
 	k := n.keys
-	n.staff.Desk = keyadmin.New(keyadmin.Deps{
+	n.keyAdmin.Desk = keyadmin.New(keyadmin.Deps{
 		Cluster: n.overridesOwner(), Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Gaps: n.durable,
-		Limits: k.Service().Limits, Members: k.Members, InUse: k.InUse, Served: k.Served, Peers: n.staff.peers,
-		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.doors.KnownTenants() },
+		Limits: k.Service().Limits, Members: k.Members, InUse: k.InUse, Served: k.Served, Peers: n.keyAdmin.peers,
+		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.frontends.KnownTenants() },
 		Settled: func() bool { _, settled := k.Secret(); return settled },
 		Send:    func(to string, packet []byte) { n.mux.Send(to, peer.Overrides, packet) },
 		RPC:     &n.rpc,
 	})
-	k.Attach(n.staff.Desk)
+	k.Attach(n.keyAdmin.Desk)
 }
 
-func (s *staff) peers() (names []string) {
+func (s *keyAdmin) peers() (names []string) {
 	if g := s.gossip.Load(); g != nil {
 		for _, m := range g.Members() {
 			if (m.State == gossip.Alive || m.State == gossip.Suspect) && m.Refused == "" && !m.Provisional {

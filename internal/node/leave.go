@@ -36,7 +36,7 @@ const (
 //  3. It waits for the requests under way, whose costs are still counted.
 //  4. It hands over its counts, and tells gossip that it has left.
 func (n *Node) leave() {
-	drain := n.doors.DrainMax()
+	drain := n.frontends.DrainMax()
 	deadline := time.Now().Add(drain + time.Second)
 	n.leaving.Store(true)
 	if n.opts.Stopping != nil {
@@ -44,19 +44,19 @@ func (n *Node) leave() {
 	}
 	n.durable.Leave()
 	n.keys.Leave()
-	n.doors.SuspendQuotas()
+	n.frontends.SuspendQuotas()
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
 		n.log.Info("leaving: draining requests", "at_most", drain)
-		n.doors.Drain()
+		n.frontends.Drain()
 	}()
 	if longer := drain - config.DefaultDrain; longer > lastRequests && n.pacesBodies() {
 		await(drained, longer)
 	} else {
 		await(drained, lastRequests)
 	}
-	n.stow()
+	n.saveTokens()
 	n.returnCapacity()
 	last := n.withdraw(drained)
 	if !n.accounts.InUse() && !n.keys.InUse() && !n.bills.InUse() && !n.durable.InUse() { // nothing more to tell the peers
@@ -90,16 +90,16 @@ func (n *Node) returnCapacity() {
 // whether it is the last one instead. Stopping earlier would count as a crash, and the crash
 // of half of the nodes ends the cluster.
 func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
-	most := n.removalMax()
-	if most == 0 {
+	timeout := n.removalMax()
+	if timeout == 0 {
 		return false
 	}
-	if n.doors.AssignQuotas() || n.pacesBodies() { // a door for Envoys stays open until its quotas have ended
+	if n.frontends.AssignsQuotas() || n.pacesBodies() { // a door for Envoys stays open until its quotas have ended
 		await(drained, shareMax)
 	}
 	linger := n.cfg.Membership.WaitForSuccessor
-	n.log.Info("leaving: waiting for the members to remove this node", "at_most", most)
-	for start := time.Now(); time.Since(start) < most; time.Sleep(loop.PollEvery) {
+	n.log.Info("leaving: waiting for the members to remove this node", "at_most", timeout)
+	for start := time.Now(); time.Since(start) < timeout; time.Sleep(loop.PollEvery) {
 		switch d, _ := loop.Query(n.calls, func(t loop.Turn) (membership.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
 		case d == membership.Released:
 			return false
@@ -115,7 +115,7 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 // removalMax bounds the wait in withdraw, and is 0 with a listed roster. It allows for the removal
 // of a crashed member, which must come first.
 func (n *Node) removalMax() time.Duration {
-	auto := n.force.Load().auto
+	auto := n.inForce.Load().auto
 	if auto == nil {
 		return 0
 	}

@@ -26,13 +26,13 @@ func TestALoadToolSeesTheWholeLimit(t *testing.T) {
 	var served atomic.Int64
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
 	t.Cleanup(origin.Close)
-	var nodes []*live
+	var nodes []*testNode
 	seed := ""
 	for _, name := range []string{"a", "b", "c"} {
 		nodes = append(nodes, begin(t, setup{name: name, seed: seed, dir: t.TempDir(), limit: limit, backend: origin.URL}))
 		seed = nodes[0].node.gossip.Addr()
 	}
-	load := func(l *live) {
+	load := func(l *testNode) {
 		eventually(t, l.name+" is ready", func() bool { return l.status().Ready && l.liveMembers() == 3 })
 		cmd := exec.CommandContext(t.Context(), wrk, "-t1", "-c32", "-d120s", l.url("/"))
 		if err := cmd.Start(); err != nil {

@@ -22,20 +22,20 @@ func (n *Node) runLoop(ctx context.Context) error {
 	n.watchdog.last.Store(n.clock.Now()) // startup time is not a stall
 	inbox := n.gossip.Inbox()
 	for {
-		news := false
+		hasInput := false
 		select {
 		case <-ctx.Done():
 			return nil
 		case m := <-inbox:
 			n.receive(m)
 			n.drain(inbox)
-			news = true
+			hasInput = true
 		case call := <-n.calls:
 			call(n.turn())
-			news = true
+			hasInput = true
 		case <-timer.C:
 		}
-		timer.Reset(n.work(&at, news))
+		timer.Reset(n.runDueWork(&at, hasInput))
 	}
 }
 
@@ -47,25 +47,25 @@ func (n *Node) turn() loop.Turn {
 	return loop.Turn{Now: n.clock.Now(), Core: n.core, Provisional: n.joining.Provisional()}
 }
 
-// work does what is due and returns how long to wait for the next. Some steps can replace
+// runDueWork does what is due and returns how long to wait for the next. Some steps can replace
 // the core, so those after them take a new turn.
-func (n *Node) work(at *schedule, news bool) time.Duration {
+func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	now := n.clock.Now()
 	if stall := n.watchdog.beat(now); stall > 0 {
 		n.log.Error("the decision loop stalled: too little CPU, or the process was paused", "for", stall)
 	}
-	n.doors.FeedQuotas()
+	n.frontends.FeedQuotas()
 	next := now + int64(n.cfg.Gossip.Tick)
 	if n.opts.Replica == nil {
 		next = n.joining.Turn(now)
 	}
 	if !n.joining.Provisional() {
-		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), news))
+		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), hasInput))
 	}
 	t := n.turn()
 	n.followKeys(t)
-	n.epochs.note(t.Core)
-	n.changes.NoteEpoch(t)
+	n.epochs.observe(t.Core)
+	n.changes.LogEpoch(t)
 	n.changes.WatchTrial(t)
 	if now >= at.state {
 		at.state = now + stateEvery.Nanoseconds()
@@ -75,12 +75,12 @@ func (n *Node) work(at *schedule, news bool) time.Duration {
 		}
 		n.accounts.Observe(n.turn())
 		n.board.Watch(n.facts(n.turn()))
-		n.file.FollowUp(n.turn())
-		n.shedNames(n.turn())
+		n.reloader.FollowUp(n.turn())
+		n.compactNames(n.turn())
 	}
-	if now >= at.status && n.wanted.Swap(false) {
+	if now >= at.status && n.statusWanted.Swap(false) {
 		at.status = now + statusEvery.Nanoseconds()
-		n.snapshot(n.turn())
+		n.refreshStatus(n.turn())
 	}
 	return time.Duration(max(next-n.clock.Now(), 0))
 }
@@ -97,7 +97,7 @@ func (n *Node) drain(inbox <-chan gossip.Message) {
 }
 
 func (n *Node) receive(m gossip.Message) {
-	defer n.contain()
+	defer n.recoverPacketPanic()
 	switch now := n.clock.Now(); {
 	case n.joining.Receive(now, m):
 	case m.Via == gossip.Sync:
@@ -107,10 +107,10 @@ func (n *Node) receive(m gossip.Message) {
 	}
 }
 
-// contain turns a panic over a peer's bytes into a counted drop: one poisoned
+// recoverPacketPanic turns a panic over a peer's bytes into a counted drop: one poisoned
 // message must not take down every location at once. The codec and
 // the ledger validate before they change anything.
-func (n *Node) contain() {
+func (n *Node) recoverPacketPanic() {
 	if r := recover(); r != nil {
 		n.drops.Count("panic")
 		n.log.Error("a packet made the decoder panic; it was dropped", "panic", r)

@@ -18,7 +18,7 @@ func autoFile(s setup) string {
 	return strings.Replace(s.yaml(), "[{name: x, weight: 1}]", "auto\nmembership: {founder: a, remove_after: 1m}", 1)
 }
 
-func beginAuto(t *testing.T, s setup) *live { return beginText(t, s, autoFile(s)) }
+func beginAuto(t *testing.T, s setup) *testNode { return beginText(t, s, autoFile(s)) }
 
 // noPeer is a seed at which no node answers.
 func noPeer(t *testing.T) string {
@@ -27,7 +27,7 @@ func noPeer(t *testing.T) string {
 	return s.Listener.Addr().String()
 }
 
-func awaitCeiling(t *testing.T, want float64, nodes ...*live) {
+func awaitCeiling(t *testing.T, want float64, nodes ...*testNode) {
 	t.Helper()
 	for _, l := range nodes {
 		eventually(t, l.name+" has its part", func() bool {
@@ -86,7 +86,7 @@ func TestAListBecomesAutomaticAndFollowsItsFile(t *testing.T) {
 	awaitCeiling(t, 50, a, d)
 
 	eventually(t, "d drops the names of former nodes", func() bool {
-		d.node.calls.Do(func(t loop.Turn) { d.node.namesMost = 0; d.node.shedNames(t) })
+		d.node.calls.Do(func(t loop.Turn) { d.node.namesMax = 0; d.node.compactNames(t) })
 		return strings.Contains(d.logged.String(), "dropped the names")
 	})
 	a.end()
@@ -107,16 +107,16 @@ func TestNewNodesWithoutWitnessesAreNotCalledFrozen(t *testing.T) {
 	})
 }
 
-func TestAFencedNodeSaysWhyItForgetsNobody(t *testing.T) {
+func TestAFencedNodeExplainsWhyItRefusesAForget(t *testing.T) {
 	t.Parallel()
-	start := func(name, seed string) *live {
+	start := func(name, seed string) *testNode {
 		s := setup{name: name, seed: seed}
 		return beginText(t, s, strings.Replace(autoFile(s), "remove_after: 1m", "remove_after: 3s", 1))
 	}
 	a := start("a", noPeer(t))
 	b, c := start("b", a.node.gossip.Addr()), start("c", a.node.gossip.Addr())
 	awaitCeiling(t, 1000, a, b, c)
-	for _, l := range []*live{a, b, c} {
+	for _, l := range []*testNode{a, b, c} {
 		l.node.outbox.muted.Store(true)
 		defer l.node.outbox.muted.Store(false) // or each would wait in vain to be removed
 	}
@@ -127,7 +127,7 @@ func TestAFencedNodeSaysWhyItForgetsNobody(t *testing.T) {
 		_, err = a.client().Change(t.Context(), api.ChangeRequest{Forget: []string{"b"}})
 		return err == nil || !strings.Contains(err.Error(), "b was heard")
 	})
-	mustSay(t, fmt.Sprint(err), "(409)", "most members do not hear this node", "; fix: ", "subak status says what to do")
+	mustLog(t, fmt.Sprint(err), "(409)", "most members do not hear this node", "; fix: ", "subak status says what to do")
 	if after := a.status().Epoch.Version; after != before {
 		t.Errorf("epoch %d, was %d", after, before)
 	}

@@ -13,8 +13,8 @@ import (
 
 // mergeViews has, for each kind of durable state, what an operator sees of it. The laws are checked
 // on that, since exported bytes also depend on the time of the export.
-var mergeViews = map[string]func(*live) string{
-	durable.Secrets: func(l *live) string {
+var mergeViews = map[string]func(*testNode) string{
+	durable.Secrets: func(l *testNode) string {
 		var values []string // of the secrets that have state
 		for chunk := range l.node.keys.SecretsKind().Export(l.t.Context(), durable.Scope{}) {
 			values = regexp.MustCompile(`"value":"[^"]*"`).FindAllString(string(chunk), -1)
@@ -22,7 +22,7 @@ var mergeViews = map[string]func(*live) string{
 		slices.Sort(values)
 		return fmt.Sprint(values)
 	},
-	durable.Overrides: func(l *live) string {
+	durable.Overrides: func(l *testNode) string {
 		list, err := l.client().Overrides(l.t.Context(), "")
 		var seen []string
 		for _, o := range list.Overrides {
@@ -31,22 +31,22 @@ var mergeViews = map[string]func(*live) string{
 		slices.Sort(seen)
 		return fmt.Sprint(seen, err)
 	},
-	durable.KeyCounts: func(l *live) string {
+	durable.KeyCounts: func(l *testNode) string {
 		key, err := l.client().ShowKey(l.t.Context(), api.KeyRequest{Name: "spend", Key: "search"})
 		if err != nil {
 			l.t.Fatal(err)
 		}
 		return fmt.Sprint(key.Amounts[0].Left)
 	},
-	durable.Allowances: func(l *live) string {
+	durable.Allowances: func(l *testNode) string {
 		tenants, err := l.node.accounts.Tenants(api.TenantQuery{By: "cost", Top: 1})
 		if err != nil {
 			l.t.Fatal(err)
 		}
 		return fmt.Sprint(tenants.Allowances[0].Used)
 	},
-	durable.Bill: func(l *live) string { return fmt.Sprint(billAt(l).Lines) },
-	durable.Usage: func(l *live) string {
+	durable.Bill: func(l *testNode) string { return fmt.Sprint(billAt(l).Lines) },
+	durable.Usage: func(l *testNode) string {
 		all, err := l.client().Usage(l.t.Context(), "")
 		if err != nil {
 			l.t.Fatal(err)
@@ -56,7 +56,7 @@ var mergeViews = map[string]func(*live) string{
 }
 
 // mergeNode starts a cluster of one node that has every kind of durable state.
-func mergeNode(g *pricedGateway, name string) *live {
+func mergeNode(g *pricedGateway, name string) *testNode {
 	g.seed = "127.0.0.1:1"
 	l := g.start(name, fmt.Sprintf("single: true, state: new, data_dir: %q", g.t.TempDir()), fmt.Sprintf("[{name: %s}]", name))
 	eventually(g.t, name+" is ready", func() bool { return l.status().Ready })
@@ -64,7 +64,7 @@ func mergeNode(g *pricedGateway, name string) *live {
 }
 
 // addFacts gives a node new facts of every kind. Those about overrides contradict other nodes' facts.
-func addFacts(g *pricedGateway, l *live, round int) {
+func addFacts(g *pricedGateway, l *testNode, round int) {
 	for range round + 1 {
 		g.mustCall(l, "search")
 	}
@@ -83,7 +83,7 @@ func addFacts(g *pricedGateway, l *live, round int) {
 // exported is the chunks of each kind, by its name.
 type exported map[string][][]byte
 
-func exportAll(l *live) exported {
+func exportAll(l *testNode) exported {
 	all := exported{}
 	for _, k := range l.node.durable.Kinds() {
 		for chunk, err := range k.Export(l.t.Context(), durable.Scope{}) {
@@ -96,7 +96,7 @@ func exportAll(l *live) exported {
 	return all
 }
 
-func mergeAll(l *live, exports ...exported) {
+func mergeAll(l *testNode, exports ...exported) {
 	for _, all := range exports {
 		for _, k := range l.node.durable.Kinds() {
 			for _, chunk := range all[k.Describe().Name] {
@@ -108,7 +108,7 @@ func mergeAll(l *live, exports ...exported) {
 	}
 }
 
-func viewAll(l *live) map[string]string {
+func viewAll(l *testNode) map[string]string {
 	views := map[string]string{}
 	for _, k := range l.node.durable.Kinds() {
 		name := k.Describe().Name
@@ -125,7 +125,7 @@ func TestEveryKindOfDurableStateObeysTheMergeLaws(t *testing.T) {
 	g := newPricedGateway(t)
 	g.calls = ", allowances: [1M/month], tenants: {fair: true}"
 	var exports []exported // an earlier and a later one of each of three clusters
-	var sources []*live
+	var sources []*testNode
 	for i, name := range []string{"a", "b", "c"} {
 		l := mergeNode(g, name)
 		for j := range 2 {
@@ -134,7 +134,7 @@ func TestEveryKindOfDurableStateObeysTheMergeLaws(t *testing.T) {
 		}
 		sources = append(sources, l)
 	}
-	same := func(law string, l *live, want map[string]string) {
+	same := func(law string, l *testNode, want map[string]string) {
 		t.Helper()
 		for name, got := range viewAll(l) {
 			if got != want[name] {

@@ -113,49 +113,49 @@ type Node struct {
 	reg     *prometheus.Registry
 	calls   loop.Calls
 
-	state    *state.Dir // nil without a data directory
-	gossip   *gossip.Gossip
-	rpc      peer.RPC // set its handlers while the node opens
-	outbox   *outbox
-	doors    *frontend.Doors
-	handles  *limit.Set // for a program that embeds the node
-	web      *web.Server
-	backups  *snapshot.Service
-	keeper   *snapshot.Keeper // nil without a witness
-	resumed  bool             // the node has found its own state on the disk
-	joining  *joining.Shell
-	changes  *changes.Desk
-	file     *changes.Reloader
-	bills    *accounts.Bills
-	digests  fileDigests
-	accounts *accounts.Accounts
-	keys     *keylimits.Keys
-	durable  *durable.Driver
-	mux      peer.Mux
-	staff    staff
-	mishaps  *status.Mishaps
-	drops    status.Drops
-	watchdog watchdog
+	state        *state.Dir // nil without a data directory
+	gossip       *gossip.Gossip
+	rpc          peer.RPC // set its handlers while the node opens
+	outbox       *outbox
+	frontends    *frontend.Manager
+	handles      *limit.Set // for a program that embeds the node
+	web          *web.Server
+	backups      *snapshot.Service
+	checkpointer *snapshot.Checkpointer // nil without a witness
+	resumed      bool                   // the node has found its own state on the disk
+	joining      *joining.Manager
+	changes      *changes.Manager
+	reloader     *changes.Reloader
+	bills        *accounts.Bills
+	digests      fileDigests
+	accounts     *accounts.Accounts
+	keys         *keylimits.Keys
+	durable      *durable.Driver
+	mux          peer.Mux
+	keyAdmin     keyAdmin
+	incidents    *status.Mishaps
+	drops        status.Drops
+	watchdog     watchdog
 
 	// Owned by the loop.
-	core      *core.Core
-	board     *status.Board
-	costs     *config.Config // the last file whose rules are in force
-	reloading bool           // the doors are about to get other rules
-	keysFrom  keysSource
-	namesMost int // see shedNames
+	core         *core.Core
+	board        *status.Board
+	loadedConfig *config.Config // the last file whose rules are in force
+	reloading    bool           // the doors are about to get other rules
+	keysFrom     keysSource
+	namesMax     int // see compactNames
 	// bootstrapped says that the operator declared the cluster new when the present core began.
 	bootstrapped bool
-	// forgottenGap is the ID of the gap for a lost state file, while the node waits for its peers' configuration.
-	forgottenGap string
+	// configGap is the ID of the gap for a lost state file, while the node waits for its peers' configuration.
+	configGap string
 
-	force   atomic.Pointer[inForce]
-	last    atomic.Pointer[api.Status]
-	asked   askedCells
-	epochs  epochWatch
-	wanted  atomic.Bool // somebody asked for a snapshot and got an old one
-	leaving atomic.Bool
-	tight   atomic.Bool // see ShedsByMemory
+	inForce        atomic.Pointer[inForce]
+	lastStatus     atomic.Pointer[api.Status]
+	requestedCells requestedCells
+	epochs         epochWatch
+	statusWanted   atomic.Bool // somebody asked for a snapshot and got an old one
+	leaving        atomic.Bool
+	shedsByMemory  atomic.Bool // see ShedsByMemory
 }
 
 // Run runs one node until ctx ends and everything has stopped. It returns an
@@ -183,16 +183,16 @@ func (n *Node) run(ctx context.Context) error {
 	n.log.Info("node starts", "node", n.cfg.Node.Name, "cluster", n.cfg.Cluster.Name, "version", opts.Version,
 		"gossip", n.gossip.Addr(), "admin", admin, "epoch", epochName)
 	// The parts outlive ctx: what is drained after it still needs them.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	fail := make(chan error)
 	var parts sync.WaitGroup
 	part := func(f func(context.Context) error) {
 		parts.Go(func() {
-			if err := f(life); err != nil {
+			if err := f(lifetime); err != nil {
 				select {
 				case fail <- err:
-				case <-life.Done():
+				case <-lifetime.Done():
 				}
 			}
 		})
@@ -200,8 +200,8 @@ func (n *Node) run(ctx context.Context) error {
 	part(n.runLoop)
 	part(n.watch)
 	part(n.durable.Run)
-	if n.keeper != nil {
-		part(n.keeper.Run)
+	if n.checkpointer != nil {
+		part(n.checkpointer.Run)
 	}
 	part(n.accounts.Run)
 	part(n.bills.Run)
@@ -210,8 +210,8 @@ func (n *Node) run(ctx context.Context) error {
 	if n.web != nil {
 		part(n.web.Run)
 	}
-	n.doors.Serve(part)
-	part(n.file.Run)
+	n.frontends.Serve(part)
+	part(n.reloader.Run)
 	if opts.Started != nil {
 		opts.Started(n)
 	}
@@ -243,10 +243,10 @@ func (n *Node) GossipMembers() []gossip.Member { return n.gossip.Members() }
 // Metrics gathers what /metrics of the admin interface shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 
-// Asked returns the total cost of all requests since the start. Each key limit counts a request as 1,
+// RequestedCost returns the total cost of all requests since the start. Each key limit counts a request as 1,
 // and so do the sums.
-func (n *Node) Asked() (sum int64) {
-	for _, b := range n.force.Load().budgets {
+func (n *Node) RequestedCost() (sum int64) {
+	for _, b := range n.inForce.Load().budgets {
 		counts := make([]enforce.Counts, len(b.Classes))
 		b.Limiter.Counts(counts)
 		for _, c := range counts {
@@ -274,11 +274,11 @@ func (n *Node) watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(min(clock.UntilBeat(watchEvery), n.watchdog.rest(n.clock.Now()))):
+		case <-time.After(min(clock.UntilBeat(watchEvery), n.watchdog.untilNextCheck(n.clock.Now()))):
 			if fdlimit.Exhausted() {
-				n.mishaps.Shortage()
+				n.incidents.Shortage()
 			}
-			if n.watchdog.check(n.clock.Now(), n.force.Load().planes) {
+			if n.watchdog.check(n.clock.Now(), n.inForce.Load().planes) {
 				n.log.Error("the decision loop is stalled; the node falls back to its own part of the limit when its loans have expired")
 			}
 		}

@@ -42,18 +42,18 @@ const (
 	otherKey = "YWJjZGVmZ2hpamtsbW5vcHFyc3R1dnd4eXoxMjM0NTY="
 )
 
-// live is one node under test.
-type live struct {
-	t      *testing.T
-	name   string
-	node   *Node
-	stop   context.CancelFunc
-	done   chan error
-	ended  bool
-	logged *syncBuffer
-	file   atomic.Pointer[string] // what a reload reads
-	hangup chan os.Signal
-	asks   *api.Client
+// testNode is one node under test.
+type testNode struct {
+	t           *testing.T
+	name        string
+	node        *Node
+	stop        context.CancelFunc
+	done        chan error
+	ended       bool
+	logged      *syncBuffer
+	file        atomic.Pointer[string] // what a reload reads
+	hangup      chan os.Signal
+	adminClient *api.Client
 }
 
 // setup is what a test varies about a node.
@@ -110,19 +110,19 @@ listeners:
 }
 
 // begin starts a node and waits until it listens.
-func begin(t *testing.T, s setup) *live {
+func begin(t *testing.T, s setup) *testNode {
 	t.Helper()
 	return beginText(t, s, s.yaml())
 }
 
 // beginText starts it with another text for a file.
-func beginText(t *testing.T, s setup, text string) *live {
+func beginText(t *testing.T, s setup, text string) *testNode {
 	t.Helper()
 	cfg, err := config.Parse(s.name, []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &live{t: t, name: s.name, done: make(chan error, 1), logged: &syncBuffer{}, hangup: make(chan os.Signal, 1)}
+	l := &testNode{t: t, name: s.name, done: make(chan error, 1), logged: &syncBuffer{}, hangup: make(chan os.Signal, 1)}
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
 	up := make(chan *Node, 1)
@@ -170,7 +170,7 @@ func isolate(t *testing.T, cfg *config.Config) {
 }
 
 // end stops the node in order and waits for it.
-func (l *live) end() {
+func (l *testNode) end() {
 	l.stop()
 	if l.ended {
 		return
@@ -184,13 +184,13 @@ func (l *live) end() {
 	}
 }
 
-func (l *live) url(path string) string {
-	return "http://" + l.node.doors.Addrs()[0].String() + path
+func (l *testNode) url(path string) string {
+	return "http://" + l.node.frontends.Addrs()[0].String() + path
 }
 
-func (l *live) status() api.Status { return l.node.Status() }
+func (l *testNode) status() api.Status { return l.node.Status() }
 
-func (l *live) liveMembers() (n int) {
+func (l *testNode) liveMembers() (n int) {
 	for _, m := range l.status().Members {
 		if m.Live {
 			n++
@@ -200,13 +200,13 @@ func (l *live) liveMembers() (n int) {
 }
 
 // cluster starts nodes a, b and c that know each other.
-func cluster(t *testing.T) (nodes []*live) {
+func cluster(t *testing.T) (nodes []*testNode) {
 	t.Helper()
 	return clusterIn(t, map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()})
 }
 
 // clusterIn starts them in the given data directories.
-func clusterIn(t *testing.T, dirs map[string]string) (nodes []*live) {
+func clusterIn(t *testing.T, dirs map[string]string) (nodes []*testNode) {
 	t.Helper()
 	seed := ""
 	for _, name := range []string{"a", "b", "c"} {
@@ -347,7 +347,7 @@ func TestALeaveIsSeenWhileAStreamNeverEnds(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-func TestStrangersAreRefusedInBothDirections(t *testing.T) {
+func TestNodesOfOtherClustersAreRefusedInBothDirections(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	a := nodes[0]
@@ -368,7 +368,7 @@ func TestStrangersAreRefusedInBothDirections(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			s.seed, s.dir = seed, t.TempDir()
 			x := begin(t, s)
-			refusals := func(l *live) float64 { return counterSum(t, l.node, "budget_gossip_") }
+			refusals := func(l *testNode) float64 { return counterSum(t, l.node, "budget_gossip_") }
 			start := refusals(a)
 			eventually(t, "the cluster counted a refusal of the stranger", func() bool { return refusals(a) > start })
 			if n := x.liveMembers(); n != 1 {

@@ -35,7 +35,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, costs: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
+		cfg: cfg, loadedConfig: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
 		calls: make(loop.Calls), board: status.NewBoard(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
 	}
 	if err := n.openParts(secrets); err != nil {
@@ -47,37 +47,37 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 // wire makes the parts that hold no resources yet. tenant names tenants for all doors.
 func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
-	n.mishaps = status.NewMishaps(n.clock.Now)
+	n.incidents = status.NewMishaps(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.durable = n.newDriver()
 	n.keys = n.newKeys(secrets)
-	n.wireStaff()
+	n.wireKeyAdmin()
 	n.digests.comparison.grace = fileGrace
 	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
 	n.accounts = accounts.New(accounts.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
-		File: func() *config.Config { return n.costs }, Core: func() *core.Core { return n.core },
-		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Book.SetCalendar,
+		File: func() *config.Config { return n.loadedConfig }, Core: func() *core.Core { return n.core },
+		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Spending.SetCalendar,
 	})
-	n.doors = frontend.New(cfg, frontend.Deps{
-		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Book, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
-		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
-		Budgets: func() gate.Budgets { return n.force.Load().budgets },
-		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },
+	n.frontends = frontend.New(cfg, frontend.Deps{
+		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Spending, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
+		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.incidents.Cut, DrainMax: opts.DrainMax,
+		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },
+		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
 	})
 	n.changes = changes.New(changes.Deps{
-		Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays, Peers: func() []gossip.Member { return n.gossip.Members() },
+		Config: cfg, Log: n.log, Calls: n.calls, MissingTargets: n.frontends.MissingTargets, Peers: func() []gossip.Member { return n.gossip.Members() },
 		HasRateLimit: func() bool { return len(n.RateLimits()) > 0 },
 	})
-	n.file = changes.NewReloader(changes.ReloadDeps{
+	n.reloader = changes.NewReloader(changes.ReloadDeps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
-		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.snapshot,
+		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
 	})
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
-		File: n.file.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
+		File: n.reloader.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
 		Begin: func(s lineage.Start, provisional bool) error {
-			n.changes.NewLife(provisional)
+			n.changes.ResetForIncarnation(provisional)
 			return n.begin(s, provisional)
 		},
 	})
@@ -90,21 +90,21 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.openCore(); err != nil {
 		return err
 	}
-	n.handles = limit.NewSet(limit.Config{Limits: n.force.Load().budgets, Now: n.clock.Relaxed, Tenant: tenant})
+	n.handles = limit.NewSet(limit.Config{Limits: n.inForce.Load().budgets, Now: n.clock.Relaxed, Tenant: tenant})
 	if err := n.openGossip(secrets.Keys); err != nil {
 		return err
 	}
-	if err := n.setDoors(n.cfg); err != nil {
+	if err := n.setFrontends(n.cfg); err != nil {
 		return err
 	}
 	n.durable.Start()
 	n.backups = n.newBackups()
-	n.keeper = n.newKeeper()
-	n.snapshot(n.turn()) // until the loop runs, it is what status says
+	n.checkpointer = n.newCheckpointer()
+	n.refreshStatus(n.turn()) // until the loop runs, it is what status says
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Desk, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return config.ListenError("admin.listen", err)
@@ -114,7 +114,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.setSecrets(secrets); err != nil {
 		return err
 	}
-	for _, c := range append(n.doors.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(), n.keys.Collector(),
+	for _, c := range append(n.frontends.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(), n.keys.Collector(),
 		buildinfo.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) {
 		if err := n.reg.Register(c); err != nil {
 			return err
@@ -149,7 +149,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 	}
 	n.outbox.gossip = n.gossip
 	n.mux.Connect(n.gossip)
-	n.staff.gossip.Store(n.gossip)
+	n.keyAdmin.gossip.Store(n.gossip)
 	n.joining.Connect(n.gossip)
 	return nil
 }
@@ -172,7 +172,7 @@ func (n *Node) close() error {
 	if n.handles != nil {
 		n.handles.Close()
 	}
-	errs = append(errs, n.doors.Close())
+	errs = append(errs, n.frontends.Close())
 	if n.web != nil {
 		errs = append(errs, n.web.Close())
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// startFault returns why a node with a configuration did not start.
-func startFault(t *testing.T, text string) string {
+// startError returns why a node with a configuration did not start.
+func startError(t *testing.T, text string) string {
 	t.Helper()
 	cfg, err := config.Parse("a", []byte(text))
 	if err != nil {
@@ -59,7 +59,7 @@ func TestAStartThatFailsNamesTheFieldAndTheFix(t *testing.T) {
 		{"data directory of another node", setup{name: "a", dir: foreign}.yaml(), "cluster.data_dir: ", "this node's directory"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := startFault(t, tc.text)
+			got := startError(t, tc.text)
 			if !strings.HasPrefix(got, tc.field) || !strings.Contains(got, "; fix: ") || !strings.Contains(got, tc.fix) {
 				t.Errorf("got %q, want field %q and fix %q", got, tc.field, tc.fix)
 			}
@@ -76,7 +76,7 @@ func TestTheLogSaysWhenReadinessChangesAndWhy(t *testing.T) {
 }
 
 // A full disk is told once, not at every tick, and shows in the readiness.
-func TestAStateThatCannotBeSavedIsSaidOnce(t *testing.T) {
+func TestAFailureToSaveTheStateIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	a := begin(t, setup{name: "a", dir: dir})
@@ -111,7 +111,7 @@ func TestAFrozenNodeIsExplainedEverywhere(t *testing.T) {
 	if err := nodes[0].node.Freeze(true); err != nil {
 		t.Fatal(err)
 	}
-	said := func(at *live, want string) func() bool {
+	said := func(at *testNode, want string) func() bool {
 		return func() bool {
 			e, err := at.node.Explain("origin", "low", "a")
 			return err == nil && strings.Contains(strings.Join(e.Words, " "), want)

@@ -95,13 +95,13 @@ func (o *outbox) logSaving(err error) {
 	}
 }
 
-// mute is the outbox of a provisional node, whose decisions must be neither sent nor
+// discardOutbox is the outbox of a provisional node, whose decisions must be neither sent nor
 // saved.
-type mute struct{}
+type discardOutbox struct{}
 
 var errProvisional = errors.New("no epoch yet")
 
-func (mute) Publish([]byte, bool)        {}
-func (mute) Spread([]byte)               {}
-func (mute) SendTo(string, []byte) error { return errProvisional }
-func (mute) Save(ledger.Stored) error    { return nil }
+func (discardOutbox) Publish([]byte, bool)        {}
+func (discardOutbox) Spread([]byte)               {}
+func (discardOutbox) SendTo(string, []byte) error { return errProvisional }
+func (discardOutbox) Save(ledger.Stored) error    { return nil }

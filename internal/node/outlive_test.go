@@ -59,13 +59,13 @@ func (b *unevenBackends) takeTries() (tried []time.Time) {
 
 func TestANodeShedsAndAvoidsAFailingBackendAcrossAChange(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(t *testing.T, a *live, file string){
-		"another node joins": func(t *testing.T, a *live, _ string) {
+	for name, change := range map[string]func(t *testing.T, a *testNode, file string){
+		"another node joins": func(t *testing.T, a *testNode, _ string) {
 			awaitCeiling(t, 1500, a, beginAuto(t, setup{name: "b", seed: a.node.gossip.Addr()}))
 		},
-		"a reload changes a rule and a weight": func(t *testing.T, a *live, file string) {
+		"a reload changes a rule and a weight": func(t *testing.T, a *testNode, file string) {
 			said := a.reload(strings.NewReplacer(`"/high*"`, `"/hi*"`, "weight: 1}]", "weight: 2}]").Replace(file))
-			mustSay(t, said, "reload: listeners")
+			mustLog(t, said, "reload: listeners")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -25,8 +25,8 @@ listeners: [{name: edge, listen: "127.0.0.1:0", quota: {enabled: true}, default:
 ` + more
 }
 
-// askQuota asks as a flooded proxy does.
-func (l *live) askQuota(t *testing.T) (status int, rate float64) {
+// requestQuota asks as a flooded proxy does.
+func (l *testNode) requestQuota(t *testing.T) (status int, rate float64) {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	res, err := client.Post(l.url(quota.Path), "application/json", strings.NewReader(`{"holder":"h","buckets":[{"budget":"origin","class":"high","refused":500}]}`))
@@ -39,10 +39,10 @@ func (l *live) askQuota(t *testing.T) (status int, rate float64) {
 	return res.StatusCode, a.Buckets[0].Rate
 }
 
-func (l *live) awaitQuota(t *testing.T, least, share float64) {
+func (l *testNode) awaitQuota(t *testing.T, least, share float64) {
 	t.Helper()
 	eventually(t, "the proxy has its quota, and the status shows it as the node's share", func() bool {
-		_, rate := l.askQuota(t)
+		_, rate := l.requestQuota(t)
 		return rate >= least && l.status().Budgets[0].Share == share
 	})
 }
@@ -59,12 +59,12 @@ func TestProxiesShareThePlannerOfEnvoysAndFollowReloads(t *testing.T) {
 	a.reload(larger)
 	a.awaitQuota(t, 2000, 4000)
 	a.reload(strings.Replace(larger, "enabled: true", "enabled: false", 1))
-	if status, _ := a.askQuota(t); status != http.StatusNotFound {
+	if status, _ := a.requestQuota(t); status != http.StatusNotFound {
 		t.Errorf("status %d with quotas turned off", status)
 	}
 }
 
-func TestAfterAPlannedStopTheNextLifeAssignsAtOnce(t *testing.T) {
+func TestAfterAPlannedStopTheNextIncarnationAssignsAtOnce(t *testing.T) {
 	t.Parallel()
 	s := setup{name: "a", dir: t.TempDir(), drain: config.DefaultDrain}
 	a := beginText(t, s, proxyNode(s.dir, ""))
@@ -79,7 +79,7 @@ func TestAfterAPlannedStopTheNextLifeAssignsAtOnce(t *testing.T) {
 	}
 	a = beginText(t, s, proxyNode(s.dir, ""))
 	lasts := quota.Config{TTL: quota.ReportInterval}.Hold() + time.Second
-	if status, _ := a.askQuota(t); status != http.StatusOK && a.node.clock.Now()-note.At < int64(lasts) {
+	if status, _ := a.requestQuota(t); status != http.StatusOK && a.node.clock.Now()-note.At < int64(lasts) {
 		t.Errorf("status %d", status)
 	}
 }

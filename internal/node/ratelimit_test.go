@@ -44,8 +44,8 @@ func yearly(unit string, requests int) string {
 }
 
 // dialTree connects to the first door of a node.
-func (l *live) dialTree() *grpc.ClientConn {
-	conn, err := grpc.NewClient("passthrough:"+l.node.doors.Addrs()[0].String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+func (l *testNode) dialTree() *grpc.ClientConn {
+	conn, err := grpc.NewClient("passthrough:"+l.node.frontends.Addrs()[0].String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -79,14 +79,14 @@ admin: {listen: "127.0.0.1:0"}
 nodes: [{name: a, weight: 1}]
 `
 
-func TestADoorFollowsAConfigMapOfRateLimits(t *testing.T) {
+func TestAFrontendFollowsAConfigMapOfRateLimits(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mountConfigMap(t, dir, yearly("fortnight", 10))
 	a := beginText(t, setup{name: "a"}, aloneLines+fmt.Sprintf(`envoy: [{name: e, listen: "127.0.0.1:0", ratelimit: {dir: %q, http: "127.0.0.1:0"}}]`, dir))
 	conn := a.dialTree()
 	healthcheck := func() int {
-		r, err := http.Get("http://" + a.node.doors.Addrs()[1].String() + "/healthcheck")
+		r, err := http.Get("http://" + a.node.frontends.Addrs()[1].String() + "/healthcheck")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,11 +142,11 @@ envoy: [{name: e, listen: "127.0.0.1:0", on_unknown: allow, domains: [{name: edg
 	a := beginText(t, setup{name: "a"}, text(""))
 	limits := fmt.Sprintf("ratelimit: {dir: %q}", dir)
 	eventually(t, "it is ready", func() bool { return a.status().Ready })
-	mustSay(t, a.reload(text(fmt.Sprintf("ratelimit: {dir: %q}", dir+"-typo"))), "listeners stay as they are")
+	mustLog(t, a.reload(text(fmt.Sprintf("ratelimit: {dir: %q}", dir+"-typo"))), "listeners stay as they are")
 	if !a.status().Ready {
 		t.Error("a reload with a wrong directory has made it unready")
 	}
-	mustSay(t, a.reload(text(limits)), "listeners are as in the file")
+	mustLog(t, a.reload(text(limits)), "listeners are as in the file")
 	conn := a.dialTree()
 	eventually(t, "the answer is the files'", func() bool { return spendAs(t, conn, "ann", 0) == "OK 1000000000/1000000000" })
 	if got := spendAs(t, conn, "ann", 1_000_000); !strings.HasPrefix(got, "OVER_LIMIT") {
@@ -158,7 +158,7 @@ envoy: [{name: e, listen: "127.0.0.1:0", on_unknown: allow, domains: [{name: edg
 	if after, _ := metric(t, a, "budget_envoy_decisions_total"); before != 1 || after != 1 {
 		t.Errorf("the budget decided %v calls and then %v, want only the one that the files admit", before, after)
 	}
-	mustSay(t, a.reload(text(limits+", shadow: true")), "listeners are as in the file")
+	mustLog(t, a.reload(text(limits+", shadow: true")), "listeners are as in the file")
 	mustSpend(t, conn, "ann", 1, "OK 0/1000000000")
 	eventually(t, "the access log has the refusals", func() bool {
 		lines, _ := os.ReadFile(log)
@@ -166,7 +166,7 @@ envoy: [{name: e, listen: "127.0.0.1:0", on_unknown: allow, domains: [{name: edg
 	})
 }
 
-func TestAChangeLeavesNoLimitOnlyWhileADoorBringsItsOwn(t *testing.T) {
+func TestAChangeMayRemoveAllLimitsOnlyIfAFrontendHasItsOwn(t *testing.T) {
 	t.Parallel()
 	text := func(more string) string {
 		return aloneLines + keyLimitFile("5/min") + `envoy: [{name: e, listen: "127.0.0.1:0", ` + more + `}]`
@@ -174,8 +174,8 @@ func TestAChangeLeavesNoLimitOnlyWhileADoorBringsItsOwn(t *testing.T) {
 	limits, none := fmt.Sprintf("ratelimit: {dir: %q}", t.TempDir()), api.ChangeRequest{File: "key_limits: []"}
 	a := beginText(t, setup{name: "a"}, text(limits))
 	awaitKeyLimit(t, "5/min", a)
-	mustSay(t, a.reload(text("")), "listeners are as in the file")
-	a.refused(t, none, http.StatusBadRequest, "leaves no limit at all")
-	mustSay(t, a.reload(text(limits)), "listeners are as in the file")
-	a.ends(a.change(none).Epoch, api.ChangeInForce)
+	mustLog(t, a.reload(text("")), "listeners are as in the file")
+	a.expectRefused(t, none, http.StatusBadRequest, "leaves no limit at all")
+	mustLog(t, a.reload(text(limits)), "listeners are as in the file")
+	a.awaitChange(a.change(none).Epoch, api.ChangeInForce)
 }

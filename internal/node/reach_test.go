@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-func TestANodeSaysHowFarItReaches(t *testing.T) {
+func TestANodeReportsItsConnectivity(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	l := nodes[2]

@@ -18,8 +18,8 @@ import (
 
 // These tests start whole nodes with files that are not what is in force.
 
-// again ends a node and starts it again.
-func (l *live) again(t *testing.T, s setup) *live {
+// restart ends a node and starts it again.
+func (l *testNode) restart(t *testing.T, s setup) *testNode {
 	t.Helper()
 	s.name, s.existing = l.name, true
 	l.end()
@@ -27,7 +27,7 @@ func (l *live) again(t *testing.T, s setup) *live {
 }
 
 // check asks a node's door, on a connection of its own.
-func check(t *testing.T, l *live) *http.Response {
+func check(t *testing.T, l *testNode) *http.Response {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
 	resp, err := client.Get(l.url("/v1/check"))
@@ -45,8 +45,8 @@ func limits(s api.Status) (out []float64) {
 	return out
 }
 
-// underTheCluster waits until l serves what the cluster has in force.
-func underTheCluster(t *testing.T, l *live, peer *live, share float64) {
+// awaitClusterEpoch waits until l serves what the cluster has in force.
+func awaitClusterEpoch(t *testing.T, l *testNode, peer *testNode, share float64) {
 	t.Helper()
 	eventually(t, l.name+" is ready, a live member under the cluster's epoch", func() bool {
 		s := l.status()
@@ -63,11 +63,11 @@ func TestAStoredEpochWinsOverAnEditedFileWhichIsWarnedOfOnce(t *testing.T) {
 	t.Parallel()
 	dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}
 	nodes := clusterIn(t, dirs)
-	c := nodes[2].again(t, setup{seed: nodes[0].node.gossip.Addr(), dir: dirs["c"], limit: 9999, roster: []string{"b", "c", "d"}})
+	c := nodes[2].restart(t, setup{seed: nodes[0].node.gossip.Addr(), dir: dirs["c"], limit: 9999, roster: []string{"b", "c", "d"}})
 	if c.status().Provisional {
 		t.Error("it remembers, yet does not know what is in force")
 	}
-	underTheCluster(t, c, nodes[0], 1000)
+	awaitClusterEpoch(t, c, nodes[0], 1000)
 	differs := strings.Join(c.status().FileDiffers, "; ")
 	for _, want := range []string{"node a (weight 1) is in the cluster but not in the file", "node d (weight 1) is in the file but not in the cluster", "9999/s in the file"} {
 		if !strings.Contains(differs, want) {
@@ -107,13 +107,13 @@ func TestANodeOutsideTheRosterWaitsUntilAnEpochTakesItIn(t *testing.T) {
 	if _, err := nodes[1].node.changes.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "b", roster: all}.yaml()}); err != nil {
 		t.Fatal(err)
 	}
-	underTheCluster(t, d, nodes[0], 750)
+	awaitClusterEpoch(t, d, nodes[0], 750)
 	if s := d.status(); len(s.FileDiffers) != 0 {
 		t.Errorf("its file is in force, yet differs in %v", s.FileDiffers)
 	}
 }
 
-func TestANodeComesBackUnderTheClustersEpochWhateverItsFileAndMemory(t *testing.T) {
+func TestANodeRejoinsUnderTheClustersEpochWhateverItsFileAndState(t *testing.T) {
 	t.Parallel()
 	dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}
 	nodes := clusterIn(t, dirs)
@@ -123,7 +123,7 @@ func TestANodeComesBackUnderTheClustersEpochWhateverItsFileAndMemory(t *testing.
 			t.Fatal(err)
 		}
 		for _, l := range nodes {
-			underTheCluster(t, l, nodes[0], 2000)
+			awaitClusterEpoch(t, l, nodes[0], 2000)
 		}
 	}
 	for _, tc := range []struct {
@@ -141,16 +141,16 @@ func TestANodeComesBackUnderTheClustersEpochWhateverItsFileAndMemory(t *testing.
 			tc.before()
 		}
 		tc.file.seed, tc.file.gossip = seed, addr
-		nodes[2] = nodes[2].again(t, tc.file)
+		nodes[2] = nodes[2].restart(t, tc.file)
 		if s := nodes[2].status(); s.Ready || s.Budgets[0].Share != 0 {
 			t.Errorf("right after the start: ready %v with share %v", s.Ready, s.Budgets[0].Share)
 		}
-		underTheCluster(t, nodes[2], nodes[0], tc.share)
+		awaitClusterEpoch(t, nodes[2], nodes[0], tc.share)
 		eventually(t, "its door admits", func() bool { return check(t, nodes[2]).StatusCode == http.StatusOK })
 	}
 }
 
-func TestANodeThatWasTakenOutRemembersThatItIsNoMember(t *testing.T) {
+func TestARemovedNodeStaysANonMemberAfterARestart(t *testing.T) {
 	t.Parallel()
 	dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}
 	nodes := clusterIn(t, dirs)
@@ -158,16 +158,16 @@ func TestANodeThatWasTakenOutRemembersThatItIsNoMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, l := range nodes[:2] {
-		underTheCluster(t, l, nodes[0], 1500)
+		awaitClusterEpoch(t, l, nodes[0], 1500)
 	}
-	out := func(l *live) func() bool {
+	out := func(l *testNode) func() bool {
 		return func() bool {
 			s := l.status()
 			return !s.Ready && !s.Member && !s.Provisional && strings.Contains(s.Reason, "not a member yet") && s.Epoch.Hash == nodes[0].status().Epoch.Hash
 		}
 	}
 	eventually(t, "it knows that it is out", out(nodes[2]))
-	c := nodes[2].again(t, setup{seed: "127.0.0.1:1", dir: dirs["c"]}) // it meets nobody
+	c := nodes[2].restart(t, setup{seed: "127.0.0.1:1", dir: dirs["c"]}) // it meets nobody
 	eventually(t, "it knows that still, of itself", out(c))
 	if share := c.status().Budgets[0].Share; share != 0 {
 		t.Errorf("it enforces %v", share)
@@ -176,7 +176,7 @@ func TestANodeThatWasTakenOutRemembersThatItIsNoMember(t *testing.T) {
 
 // A node that remembers another lineage is a stranger, even with the file
 // of the cluster that it is pointed at.
-func TestANodeThatRemembersAnotherLineageIsRefusedBothWays(t *testing.T) {
+func TestANodeWithStateOfAnotherLineageIsRefusedBothWays(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	stranger := begin(t, setup{name: "b", dir: dir, limit: 90_000})
@@ -186,8 +186,8 @@ func TestANodeThatRemembersAnotherLineageIsRefusedBothWays(t *testing.T) {
 	})
 	nodes := cluster(t)
 	before := nodes[0].status().Budgets[0].Share
-	stranger = stranger.again(t, setup{dir: dir, seed: nodes[0].node.gossip.Addr()})
-	refused := func(at *live, addr string) bool {
+	stranger = stranger.restart(t, setup{dir: dir, seed: nodes[0].node.gossip.Addr()})
+	refused := func(at *testNode, addr string) bool {
 		for _, m := range at.status().Members {
 			if m.Address == addr && m.Refused != "" {
 				return true
@@ -252,11 +252,11 @@ func TestAProvisionalNodeRefusesCleanlyAndIsNotReady(t *testing.T) {
 	}
 }
 
-func TestAWholeClusterWithoutMemorySaysHowToBeginAnew(t *testing.T) {
+func TestAClusterWithoutPersistedStateExplainsHowToBootstrap(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir(), existing: true})
 	b := begin(t, setup{name: "b", dir: t.TempDir(), existing: true, seed: a.node.gossip.Addr()})
-	for _, l := range []*live{a, b} {
+	for _, l := range []*testNode{a, b} {
 		eventually(t, l.name+" names the fix", func() bool {
 			ready, reason := l.node.Ready()
 			return !ready && strings.Contains(reason, "start all nodes with --bootstrap once")

@@ -22,7 +22,7 @@ import (
 )
 
 // reload makes a node read a file, and waits until it said what came of it.
-func (l *live) reload(text string) (said string) {
+func (l *testNode) reload(text string) (said string) {
 	l.t.Helper()
 	before := len(l.logged.String())
 	l.file.Store(&text)
@@ -34,10 +34,10 @@ func (l *live) reload(text string) (said string) {
 	return said
 }
 
-// mustSay fails unless the log has all words.
-func mustSay(t *testing.T, said string, words ...string) {
+// mustLog fails unless the log has all words.
+func mustLog(t *testing.T, said string, message ...string) {
 	t.Helper()
-	for _, w := range words {
+	for _, w := range message {
 		if !strings.Contains(said, w) {
 			t.Errorf("want %q in the log:\n%s", w, said)
 		}
@@ -46,7 +46,7 @@ func mustSay(t *testing.T, said string, words ...string) {
 
 // metric is the sum of the series of a family that have the label values, and
 // how many there are.
-func metric(t *testing.T, l *live, name string, values ...string) (sum float64, series int) {
+func metric(t *testing.T, l *testNode, name string, values ...string) (sum float64, series int) {
 	t.Helper()
 	families, err := l.node.reg.Gather()
 	if err != nil {
@@ -71,13 +71,13 @@ func metric(t *testing.T, l *live, name string, values ...string) (sum float64, 
 	return sum, series
 }
 
-// steady sends a request every few milliseconds over connections that are kept,
+// sendSteadily sends a request every few milliseconds over connections that are kept,
 // until it is stopped, and fails the test if one has no answer or a fault of the
 // node for one.
-func steady(t *testing.T, l *live, paths ...string) (stop func()) {
+func sendSteadily(t *testing.T, l *testNode, paths ...string) (stop func()) {
 	t.Helper()
 	over := make(chan struct{})
-	address := l.node.doors.Addrs()[0].String()
+	address := l.node.frontends.Addrs()[0].String()
 	client := &http.Client{Transport: &http.Transport{}}
 	var load sync.WaitGroup
 	answers := map[int]int{}
@@ -113,7 +113,7 @@ func steady(t *testing.T, l *live, paths ...string) (stop func()) {
 }
 
 // get asks a node's first door on a connection of its own.
-func (l *live) get(path string) int {
+func (l *testNode) get(path string) int {
 	l.t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	resp, err := client.Get(l.url(path))
@@ -142,7 +142,7 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 	eventually(t, "both are ready and live", func() bool {
 		return a.status().Ready && b.status().Ready && a.liveMembers() == 2 && b.liveMembers() == 2
 	})
-	stop := steady(t, a, "/high", "/low", "/new")
+	stop := sendSteadily(t, a, "/high", "/low", "/new")
 	defer stop()
 	plain := setup{name: "a", backend: url, roster: two}.yaml()
 	withExtra := strings.Replace(plain, "\nlisteners:", extraBudget+"listeners:", 1)
@@ -152,16 +152,16 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 		return sum
 	}
 
-	mustSay(t, a.reload(withRule), "nodes and budgets change", "extra: added", "listeners are as in the file")
+	mustLog(t, a.reload(withRule), "nodes and budgets change", "extra: added", "listeners are as in the file")
 	eventually(t, "b works under it, and the rule of the new budget is met", func() bool { return len(b.status().Budgets) == 2 && decided("extra") > 0 })
 	if said := a.logged.String(); strings.Contains(said, "a rule's budget or class is not in force") {
 		t.Error("new rules met the old budgets")
 	}
 	origin := decided("origin")
-	everywhere(t, []*live{a, b}, a.status().Budgets[0].Limit) // until then, b refuses another change
+	awaitLimitEverywhere(t, []*testNode{a, b}, a.status().Budgets[0].Limit) // until then, b refuses another change
 
 	gone := b.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(3000, 60), Revert: true})
-	b.ends(gone.Epoch, api.ChangeInForce)
+	b.awaitChange(gone.Epoch, api.ChangeInForce)
 	eventually(t, "a has adopted it, and says that a rule has no budget", func() bool {
 		return len(a.status().Budgets) == 1 && strings.Contains(a.logged.String(), "a rule's budget or class is not in force")
 	})
@@ -178,7 +178,7 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 	}
 
 	deny := strings.Replace(withRule, "default: {budget: origin, class: low}", "on_unknown: deny", 1)
-	mustSay(t, a.reload(deny), "older than what the cluster has", "subak apply -f FILE --revert", "listeners are as in the file")
+	mustLog(t, a.reload(deny), "older than what the cluster has", "subak apply -f FILE --revert", "listeners are as in the file")
 	if status := a.get("/new"); status != 403 {
 		t.Errorf("a request without a budget where unknown ones are denied: %d, want 403", status)
 	}
@@ -193,7 +193,7 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 }
 
 // It runs alone: it gives ports back and takes them again.
-func TestAReloadOpensAndClosesDoorsOrChangesNothing(t *testing.T) {
+func TestAReloadOpensAndClosesFrontendsOrChangesNothing(t *testing.T) {
 	release := make(chan struct{})
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "first\n")
@@ -212,12 +212,12 @@ func TestAReloadOpensAndClosesDoorsOrChangesNothing(t *testing.T) {
 	second := free.Addr().String()
 	withSecond := plain + fmt.Sprintf("  - {name: second, listen: %q, backends: [{url: %q}], default: {budget: origin, class: low}}\n", second, slow.URL)
 
-	mustSay(t, a.reload(withSecond), "listeners stay as they are", "listeners[1].listen", "address already in use", "another port")
-	if n := len(a.node.doors.Addrs()); n != 1 {
+	mustLog(t, a.reload(withSecond), "listeners stay as they are", "listeners[1].listen", "address already in use", "another port")
+	if n := len(a.node.frontends.Addrs()); n != 1 {
 		t.Errorf("%d doors, want the one from before", n)
 	}
 	free.Close()
-	mustSay(t, a.reload(withSecond), "door opens", "listener=second", "listeners are as in the file")
+	mustLog(t, a.reload(withSecond), "door opens", "listener=second", "listeners are as in the file")
 
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	var resp *http.Response
@@ -231,15 +231,15 @@ func TestAReloadOpensAndClosesDoorsOrChangesNothing(t *testing.T) {
 		return resp.StatusCode == 200
 	})
 	defer resp.Body.Close()
-	mustSay(t, a.reload(plain), "door closes", "listener=second")
+	mustLog(t, a.reload(plain), "door closes", "listener=second")
 	if c, err := net.Dial("tcp", second); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a door that is gone: %v, want connection refused", err)
 		if c != nil {
 			c.Close()
 		}
 	}
-	mustSay(t, a.reload(withSecond), "door opens") // at once, while the old one is drained
-	mustSay(t, a.reload(plain), "door closes")
+	mustLog(t, a.reload(withSecond), "door opens") // at once, while the old one is drained
+	mustLog(t, a.reload(plain), "door closes")
 	close(release)
 	if body, err := io.ReadAll(resp.Body); err != nil || string(body) != "first\nlast\n" {
 		t.Errorf("a request under way ended with %q, %v", body, err)
@@ -250,14 +250,14 @@ func TestAReloadOpensAndClosesDoorsOrChangesNothing(t *testing.T) {
 		"unknown class":    {strings.Replace(plain, "class: high}]", "class: higher}]", 1), "higher"},
 		"a tick of no use": {strings.Replace(plain, "tick: 100ms", "tick: 100h", 1), "gossip.tick"},
 	} {
-		before, doors := a.status().Epoch, a.node.doors.Addrs()
+		before, doors := a.status().Epoch, a.node.frontends.Addrs()
 		said := a.reload(tc.text)
-		mustSay(t, said, tc.says, "nothing is changed")
-		if a.status().Epoch != before || !slices.Equal(a.node.doors.Addrs(), doors) || strings.Contains(said, "reload: listeners") {
+		mustLog(t, said, tc.says, "nothing is changed")
+		if a.status().Epoch != before || !slices.Equal(a.node.frontends.Addrs(), doors) || strings.Contains(said, "reload: listeners") {
 			t.Errorf("%s: something changed", name)
 		}
 	}
-	mustSay(t, a.reload(strings.Replace(plain, "tick: 100ms", "tick: 150ms", 1)), "gossip.tick", "at the next start")
+	mustLog(t, a.reload(strings.Replace(plain, "tick: 100ms", "tick: 150ms", 1)), "gossip.tick", "at the next start")
 }
 
 func TestAMoreExpensiveRuleOfAReloadIsServed(t *testing.T) {
@@ -274,7 +274,7 @@ func TestAMoreExpensiveRuleOfAReloadIsServed(t *testing.T) {
 func TestNodesThatReadTheSameFileAtOnceMakeOneEpoch(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
-	everywhere(t, nodes, 3000)
+	awaitLimitEverywhere(t, nodes, 3000)
 	for _, l := range nodes {
 		text := setup{name: l.name, limit: 1500}.yaml()
 		l.file.Store(&text)
@@ -285,7 +285,7 @@ func TestNodesThatReadTheSameFileAtOnceMakeOneEpoch(t *testing.T) {
 	for _, l := range nodes {
 		eventually(t, l.name+" has reloaded", func() bool { return strings.Contains(l.logged.String(), "reload: listeners") })
 	}
-	if e := everywhere(t, nodes, 1500); e.Version != 2 {
+	if e := awaitLimitEverywhere(t, nodes, 1500); e.Version != 2 {
 		t.Errorf("version %d after one change, want 2", e.Version)
 	}
 	for _, l := range nodes {
@@ -330,11 +330,11 @@ func TestANodeMayEndInTheMiddleOfAnything(t *testing.T) {
 	defer resp.Body.Close()
 	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Canary: "b", CanarySeconds: 3600})
 	moved := strings.Replace(setup{name: "a", roster: []string{"a", "b"}}.yaml(), `edge, listen: "127.0.0.1:0"`, `edge, listen: "[::1]:0"`, 1)
-	mustSay(t, a.reload(moved), "door opens", "door closes")
+	mustLog(t, a.reload(moved), "door opens", "door closes")
 	a.hangup <- os.Signal(syscall.SIGHUP)
 	a.end()
 	<-ended
-	mustSay(t, a.logged.String(), "requests still under way were cut off")
+	mustLog(t, a.logged.String(), "requests still under way were cut off")
 	if b.end(); hasError(b.logged.String()) {
 		t.Errorf("b:\n%s", b.logged.String())
 	}

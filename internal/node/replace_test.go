@@ -8,7 +8,7 @@ import (
 
 func TestAReplacementAtAnotherAddressIsReadyWithinTenSeconds(t *testing.T) {
 	t.Parallel()
-	start := func(s setup) *live { // wan is the profile that keeps a dead node's name longest
+	start := func(s setup) *testNode { // wan is the profile that keeps a dead node's name longest
 		return beginText(t, s, strings.Replace(s.yaml(), "profile: local", "profile: wan", 1))
 	}
 	a := start(setup{name: "a", dir: t.TempDir()})
@@ -25,7 +25,7 @@ func TestAReplacementAtAnotherAddressIsReadyWithinTenSeconds(t *testing.T) {
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("ready after %v", took)
 	}
-	mustSay(t, next.logged.String(), "already knows a node named c at "+old)
+	mustLog(t, next.logged.String(), "already knows a node named c at "+old)
 }
 
 func TestASecondProcessOfANameSaysWhereTheFirstIs(t *testing.T) {

@@ -71,8 +71,8 @@ func (r *Replica) alarms() []api.Alarm {
 	if r == nil || r.Apart == nil {
 		return nil
 	}
-	if words := r.Apart(); words != "" {
-		return []api.Alarm{{Kind: api.AlarmApart, Words: words}}
+	if message := r.Apart(); message != "" {
+		return []api.Alarm{{Kind: api.AlarmApart, Words: message}}
 	}
 	return nil
 }
@@ -87,9 +87,9 @@ func (r *Replica) unready(keys *keylimits.Keys) string {
 const (
 	// replicaLineage is what all replicas announce. It keeps them apart from other nodes.
 	replicaLineage = 1
-	// lookFor is how long a replica that starts waits for a first peer. If it counted at once, keys
+	// peerDiscoveryWait is how long a replica that starts waits for a first peer. If it counted at once, keys
 	// that are spent would pass as new ones during every deploy.
-	lookFor = 3 * time.Second
+	peerDiscoveryWait = 3 * time.Second
 )
 
 // SharesCounts reports whether a replica can count with a peer, directly or through a relay.
@@ -109,7 +109,7 @@ func (n *Node) replicas() []string {
 			names = append(names, m.Name)
 		}
 	}
-	if before == nil && len(names) == 1 && len(n.cfg.Gossip.Seeds) > 0 && time.Since(n.started) < lookFor {
+	if before == nil && len(names) == 1 && len(n.cfg.Gossip.Seeds) > 0 && time.Since(n.started) < peerDiscoveryWait {
 		return nil
 	}
 	slices.Sort(names)

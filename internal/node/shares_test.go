@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-func TestSharesAreToldWithoutTheLoop(t *testing.T) {
+func TestSharesAreReportedWithoutTheLoop(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	held, release := make(chan struct{}), make(chan struct{})

@@ -17,16 +17,16 @@ import (
 // The cells of all budgets are most of the work and memory of a snapshot, and probes, metrics and
 // pages need few or none. So a snapshot has only those that were asked for lately.
 
-// askedFor is how long a budget's cells stay in the snapshots. It outlasts the gaps of a stream.
-const askedFor = 3 * time.Second
+// cellsRetention is how long a budget's cells stay in the snapshots. It outlasts the gaps of a stream.
+const cellsRetention = 3 * time.Second
 
-// askedCells remembers whose cells were asked for. It is safe for concurrent use.
-type askedCells struct {
+// requestedCells remembers whose cells were asked for. It is safe for concurrent use.
+type requestedCells struct {
 	mu sync.Mutex
 	at map[string]time.Time // by budget, or status.AllBudgets
 }
 
-func (a *askedCells) note(budget string) {
+func (a *requestedCells) record(budget string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.at == nil {
@@ -35,10 +35,10 @@ func (a *askedCells) note(budget string) {
 	a.at[budget] = time.Now()
 }
 
-func (a *askedCells) lately() map[string]time.Time {
+func (a *requestedCells) recent() map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.at, func(_ string, at time.Time) bool { return time.Since(at) > askedFor })
+	maps.DeleteFunc(a.at, func(_ string, at time.Time) bool { return time.Since(at) > cellsRetention })
 	return maps.Clone(a.at)
 }
 
@@ -46,21 +46,21 @@ func (a *askedCells) lately() map[string]time.Time {
 // been told of that change would take for a failure.
 type epochWatch struct {
 	adopted, active ledger.EpochID // loop only
-	moved           atomic.Bool    // since the last snapshot
+	changed         atomic.Bool    // since the last snapshot
 }
 
-func (w *epochWatch) note(c *core.Core) {
+func (w *epochWatch) observe(c *core.Core) {
 	if adopted, active := c.Epoch().ID, c.Active(); adopted != w.adopted || active != w.active {
 		w.adopted, w.active = adopted, active
-		w.moved.Store(true)
+		w.changed.Store(true)
 	}
 }
 
-func (n *Node) snapshot(t loop.Turn) {
-	defer n.epochs.moved.Store(false)
-	asked := n.asked.lately()
+func (n *Node) refreshStatus(t loop.Turn) {
+	defer n.epochs.changed.Store(false)
+	asked := n.requestedCells.recent()
 	_, all := asked[status.AllBudgets]
-	n.last.Store(n.board.Status(n.facts(t), func(budget string) bool {
+	n.lastStatus.Store(n.board.Status(n.facts(t), func(budget string) bool {
 		_, one := asked[budget]
 		return all || one
 	}))
@@ -68,24 +68,24 @@ func (n *Node) snapshot(t loop.Turn) {
 
 // Status returns a snapshot that is at most a second old, unless the loop is stalled.
 // Frequent callers get four new ones a second.
-func (n *Node) Status() api.Status { return n.brief(status.AllBudgets) }
+func (n *Node) Status() api.Status { return n.cachedStatus(status.AllBudgets) }
 
-// brief is Status with the cells and loans of one budget at least. "" asks for none.
-func (n *Node) brief(budget string) api.Status {
-	moved := n.epochs.moved.Load() // first, so that the snapshot is not older than this
-	last, lacking := n.last.Load(), false
+// cachedStatus is Status with the cells and loans of one budget at least. "" asks for none.
+func (n *Node) cachedStatus(budget string) api.Status {
+	moved := n.epochs.changed.Load() // first, so that the snapshot is not older than this
+	last, lacking := n.lastStatus.Load(), false
 	if budget == status.AllBudgets {
-		n.asked.note(budget)
+		n.requestedCells.record(budget)
 		lacking = slices.ContainsFunc(last.Budgets, func(b api.Budget) bool { return b.Cells == nil })
 	} else if b := last.Budget(budget); b != nil {
-		n.asked.note(b.Name)
+		n.requestedCells.record(b.Name)
 		lacking = b.Cells == nil
 	}
 	switch age := time.Since(last.Time); {
 	case age >= time.Second || lacking || moved:
-		n.calls.Do(n.snapshot)
+		n.calls.Do(n.refreshStatus)
 	case age >= statusEvery/2:
-		n.wanted.Store(true)
+		n.statusWanted.Store(true)
 	}
-	return *n.last.Load()
+	return *n.lastStatus.Load()
 }

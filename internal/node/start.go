@@ -36,17 +36,17 @@ func (n *Node) openCore() error {
 	if err := n.joining.Start(stored, torn); err != nil {
 		return err
 	}
-	n.noteStateFault()
+	n.reportStateDamage()
 	if err := n.joining.OpenAgent(); err != nil {
 		return err
 	}
-	n.doors.RecallQuotas(n.core, n.joining.Provisional())
+	n.frontends.LoadQuotas(n.core, n.joining.Provisional())
 	return nil
 }
 
-// noteStateFault reports a file of the node's own state that was torn or missing. That state is the
+// reportStateDamage reports a file of the node's own state that was torn or missing. That state is the
 // configuration in force and the node's rights, so it is no kind of durable facts.
-func (n *Node) noteStateFault() {
+func (n *Node) reportStateDamage() {
 	if n.state == nil {
 		return
 	}
@@ -59,7 +59,7 @@ func (n *Node) noteStateFault() {
 				"Without peers that remember it, what `subak apply` had changed is undone", n.cfg.Node.Name, fault.Err),
 		})
 		if n.joining.Provisional() {
-			n.forgottenGap = id
+			n.configGap = id
 		}
 	case fault.Err != nil:
 		n.log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in", "err", fault.Err)
@@ -100,7 +100,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 func (n *Node) begin(s lineage.Start, provisional bool) error {
 	var out core.Outbox = n.outbox
 	if provisional {
-		out = mute{}
+		out = discardOutbox{}
 	}
 	floor := s.Above
 	if s.Stored != nil {
@@ -114,33 +114,33 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 	}
 	var stowed core.Stowed
 	if !provisional {
-		stowed = n.unstow()
+		stowed = n.loadTokens()
 	}
 	tick := n.cfg.Gossip.Tick
 	c, err := core.New(core.Config{
 		Self: n.cfg.Node.Name, Weight: n.cfg.Node.Weight, Inc: inc, Tick: tick, GapMin: min(gapMin, tick), Term: n.cfg.Gossip.Term,
 		Live: n.cfg.LiveFor(), EpsPPM: int64(n.cfg.Protocol.Eps), Guard: n.cfg.Protocol.Guard,
 		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, Stowed: stowed, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
-		NewIncarnation: newIncarnation, Baseline: n.opts.Baseline, DelegatedBefore: frontend.CarvedBefore(n.cfg),
-		File: epoch.FileOf(n.costs.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.Count, Installed: n.installed, Usage: usage,
+		NewIncarnation: newIncarnation, Baseline: n.opts.Baseline, DelegatedBefore: frontend.DelegatedBefore(n.cfg),
+		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.Count, Installed: n.installed, Usage: usage,
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {
 		return err
 	}
-	if !provisional && n.forgottenGap != "" {
+	if !provisional && n.configGap != "" {
 		if !s.Bootstrap { // the peers have remembered the configuration
-			n.durable.Recover(n.forgottenGap)
+			n.durable.Recover(n.configGap)
 		}
-		n.forgottenGap = ""
+		n.configGap = ""
 	}
 	before := n.core
 	n.bootstrapped = s.Bootstrap
-	n.core, n.namesMost = c, c.Names()+namesToMeet()
-	c.Steering().Configure(n.clock.Now(), n.doors.Steered())
+	n.core, n.namesMax = c, c.Names()+newNamesLimit()
+	c.Steering().Configure(n.clock.Now(), n.frontends.Steered())
 	n.putInForce()
-	n.file.WarnIfDiffers(n.turn())
+	n.reloader.WarnIfDiffers(n.turn())
 	if n.handles != nil { // else the node is still opening
-		n.renewDoors()
+		n.renewFrontends()
 	}
 	if before != nil && before.Frozen() {
 		c.Freeze(n.clock.Now(), loop.WallMillis(), true)
@@ -154,15 +154,15 @@ func newIncarnation(floor uint64) (uint64, error) {
 	return ledger.IncarnationAbove(floor, uint64(time.Now().UnixMilli()), rand.Uint32())
 }
 
-// namesToMeet is how many new names a core may meet before it is replaced. It is random, so
+// newNamesLimit is how many new names a core may meet before it is replaced. It is random, so
 // that nodes that started together do not replace theirs together.
-func namesToMeet() int { return wire.MaxLearned/2 + rand.IntN(wire.MaxLearned/4) }
+func newNamesLimit() int { return wire.MaxLearned/2 + rand.IntN(wire.MaxLearned/4) }
 
-// shedNames replaces the core once it has met too many names, because it keeps memory for
+// compactNames replaces the core once it has met too many names, because it keeps memory for
 // each. To the peers that is a restart with memory.
-func (n *Node) shedNames(t loop.Turn) {
+func (n *Node) compactNames(t loop.Turn) {
 	old, now := t.Core, t.Now
-	if !t.Automatic() || old.Names() <= n.namesMost || !old.Ledger().MayEdit() || n.leaving.Load() {
+	if !t.Automatic() || old.Names() <= n.namesMax || !old.Ledger().MayEdit() || n.leaving.Load() {
 		return
 	}
 	stored, dir := old.Ledger().Stored(), ledger.NewDirectory()

@@ -21,7 +21,7 @@ func TestASingleNodeKeepsItsSavedTokensOverARestart(t *testing.T) {
 	text, _, _ := strings.Cut(strings.Replace(s.yaml(), "state: new", "state: new, single: true", 1), "budgets:")
 	text += fmt.Sprintf(`budgets: [{name: calls, limit: 1000/s}, {name: tokens, limit: 150k tokens/h}]
 listeners: [{name: edge, listen: "127.0.0.1:0", backends: [{url: %q}], budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]`, backend.URL)
-	passes := func(l *live) bool {
+	passes := func(l *testNode) bool {
 		res, err := http.Post(l.url("/v1/chat/completions"), "application/json", strings.NewReader(`{"model":"m","max_tokens":60000,"messages":[]}`))
 		if err != nil {
 			t.Fatal(err)
@@ -29,13 +29,13 @@ listeners: [{name: edge, listen: "127.0.0.1:0", backends: [{url: %q}], budget: c
 		res.Body.Close()
 		return res.StatusCode == http.StatusOK
 	}
-	for life := range 2 {
+	for lifetime := range 2 {
 		l := beginText(t, s, text)
-		eventually(t, fmt.Sprint("a call passes in life ", life), func() bool { return passes(l) })
-		if _, err := os.Stat(filepath.Join(s.dir, stowedFile)); err == nil {
+		eventually(t, fmt.Sprint("a call passes in life ", lifetime), func() bool { return passes(l) })
+		if _, err := os.Stat(filepath.Join(s.dir, storedTokensFile)); err == nil {
 			t.Error("a crash would leave the same tokens to another life")
 		}
-		if life == 1 && passes(l) {
+		if lifetime == 1 && passes(l) {
 			t.Error("the restart has filled the bucket")
 		}
 		l.end()

@@ -12,10 +12,10 @@ import (
 func TestTheHistorysSumsAreThoseOfTheStatus(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
-	both := func(l *live) [2][]api.Sum {
+	both := func(l *testNode) [2][]api.Sum {
 		sums, err := loop.Query(l.node.calls, func(t loop.Turn) (both [2][]api.Sum, _ error) {
-			l.node.snapshot(t)
-			st := l.node.last.Load()
+			l.node.refreshStatus(t)
+			st := l.node.lastStatus.Load()
 			return [2][]api.Sum{l.node.board.Sums(t), st.Sums()}, nil
 		})
 		if err != nil {

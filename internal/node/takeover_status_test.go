@@ -8,7 +8,7 @@ import (
 
 func TestEveryViewSaysWhatIsTakenOverAndGivenUp(t *testing.T) {
 	t.Parallel()
-	start := func(name, seed string) *live {
+	start := func(name, seed string) *testNode {
 		s := setup{name: name, seed: seed}
 		return beginText(t, s, strings.Replace(s.yaml(), "    limit:", "    takeover: 50%\n    limit:", 1))
 	}

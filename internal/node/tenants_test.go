@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// as asks the first listener in the name of a tenant.
-func (l *live) as(tenant, path string) int {
+// requestAs asks the first listener in the name of a tenant.
+func (l *testNode) requestAs(tenant, path string) int {
 	l.t.Helper()
 	r, err := http.NewRequest(http.MethodGet, l.url(path), nil)
 	if err != nil {
@@ -33,7 +33,7 @@ func (l *live) as(tenant, path string) int {
 
 // A tenant of a node has one bucket, whichever door it comes by, and bounds that
 // are changed at one node hold at the others.
-func TestATenantHasOneBucketAtAllDoorsAndItsBoundTravels(t *testing.T) {
+func TestATenantHasOneBucketAtAllFrontendsAndItsLimitPropagates(t *testing.T) {
 	t.Parallel()
 	two := []string{"a", "b"}
 	keyed := func(s setup) string {
@@ -53,15 +53,15 @@ func TestATenantHasOneBucketAtAllDoorsAndItsBoundTravels(t *testing.T) {
 		return a.status().Ready && b.status().Ready && a.liveMembers() == 2 && b.liveMembers() == 2
 	})
 	b.reload(keyed(second))
-	mustSay(t, a.reload(bounded(keyed(first))), "class high: tenants none -> 0.1/s each, 100 keys")
+	mustLog(t, a.reload(bounded(keyed(first))), "class high: tenants none -> 0.1/s each, 100 keys")
 	eventually(t, "both work under it", func() bool {
 		e, f := a.status().Epoch, b.status().Epoch
 		return e.Version == 2 && e.Active && f.Version == 2 && f.Active
 	})
-	limited := func(l *live, tenant string) bool {
+	limited := func(l *testNode, tenant string) bool {
 		for range 10 {
-			if l.as(tenant, "/high") == 429 {
-				return l.as("another", "/high") == 200
+			if l.requestAs(tenant, "/high") == 429 {
+				return l.requestAs("another", "/high") == 200
 			}
 		}
 		return false
@@ -69,11 +69,11 @@ func TestATenantHasOneBucketAtAllDoorsAndItsBoundTravels(t *testing.T) {
 	eventually(t, "b bounds its tenants, too", func() bool { return limited(b, "greedy") })
 
 	conn := b.dialEnvoy(t, insecure.NewCredentials())
-	r, err := askEnvoy(t, conn, "greedy", 1) // the tenant of a descriptor is its path here
+	r, err := callEnvoy(t, conn, "greedy", 1) // the tenant of a descriptor is its path here
 	if err != nil || r.OverallCode != rlsv3.RateLimitResponse_OVER_LIMIT {
 		t.Errorf("the tenant that is refused by HTTP is admitted by gRPC: %v, %v", r, err)
 	}
-	if r, err := askEnvoy(t, conn, "modest", 1); err != nil || r.OverallCode != rlsv3.RateLimitResponse_OK {
+	if r, err := callEnvoy(t, conn, "modest", 1); err != nil || r.OverallCode != rlsv3.RateLimitResponse_OK {
 		t.Errorf("a tenant that has its own is refused: %v, %v", r, err)
 	}
 	class, err := b.node.Class("origin", "high")
@@ -88,10 +88,10 @@ func TestATenantHasOneBucketAtAllDoorsAndItsBoundTravels(t *testing.T) {
 	}
 
 	out := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(3000, 60), Revert: true})
-	a.ends(out.Epoch, api.ChangeInForce)
+	a.awaitChange(out.Epoch, api.ChangeInForce)
 	eventually(t, "a file without bounds takes them away", func() bool {
 		for range 3 { // a bounded one has saved up two at most
-			if b.as("greedy", "/high") != 200 {
+			if b.requestAs("greedy", "/high") != 200 {
 				return false
 			}
 		}
@@ -113,7 +113,7 @@ func TestCoarseClockIsThatOfANodesLimiters(t *testing.T) {
 			}
 			return prepaid
 		}
-		l, class, ok := a.node.force.Load().budgets.Limiter("origin", "high")
+		l, class, ok := a.node.inForce.Load().budgets.Limiter("origin", "high")
 		if !ok {
 			t.Fatal("no limiter")
 		}

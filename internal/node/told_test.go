@@ -25,34 +25,34 @@ import (
 // idle is a budget that these tests never exhaust.
 const idle = "limit: 100000/s, "
 
-// meanwhile runs a subtest that mostly waits. Parallel ones would take turns by the processor.
-func meanwhile(t *testing.T, all *sync.WaitGroup, name string, test func(*testing.T)) {
+// runConcurrently runs a subtest that mostly waits. Parallel ones would take turns by the processor.
+func runConcurrently(t *testing.T, all *sync.WaitGroup, name string, test func(*testing.T)) {
 	all.Go(func() { t.Run(name, test) })
 }
 
-func TestANewTenantHasItsBurstAndCountsItDownAtEveryDoor(t *testing.T) {
+func TestANewTenantHasItsBurstAndCountsItDownAtEveryFrontend(t *testing.T) {
 	t.Parallel()
 	for _, tenants := range []string{"each: 5/hour", "each: 5/hour, burst: 1h", "each: 5/hour, fair: true"} {
-		s := openShop(t, idle+"tenants: {"+tenants+"}", "")
+		s := startAPINode(t, idle+"tenants: {"+tenants+"}", "")
 		s.await(60_000)
-		for _, door := range clientDoors {
+		for _, via := range clientFrontends {
 			for left := int64(4); left >= 0; left-- {
-				a := s.ask(door, door, "/")
+				a := s.request(via, via, "/")
 				if a.status != http.StatusOK {
-					t.Fatalf("%s under %s: refused with %d to go", door, tenants, left+1)
+					t.Fatalf("%s under %s: refused with %d to go", via, tenants, left+1)
 				}
-				if door == "forward-auth" { // it sends no fields for a request that passes
+				if via == "forward-auth" { // it sends no fields for a request that passes
 					continue
 				}
-				if a.states(t, door, "api/default/each", 5, 3600); a.r != left {
-					t.Errorf("%s under %s: r=%d with %d left", door, tenants, a.r, left)
+				if a.expectPolicy(t, via, "api/default/each", 5, 3600); a.r != left {
+					t.Errorf("%s under %s: r=%d with %d left", via, tenants, a.r, left)
 				}
 			}
-			a := s.ask(door, door, "/")
-			a.states(t, door, "api/default/each", 5, 3600)
-			a.blames(t, door, "each", "its limit of 5/hour", "try again in 1")
+			a := s.request(via, via, "/")
+			a.expectPolicy(t, via, "api/default/each", 5, 3600)
+			a.expectCause(t, via, "each", "its limit of 5/hour", "try again in 1")
 			if a.r != 0 || a.t < 600 || a.t > 721 || a.retryAfter != strconv.FormatInt(a.t, 10) {
-				t.Errorf("%s under %s: %+v, want a fifth of an hour", door, tenants, a)
+				t.Errorf("%s under %s: %+v, want a fifth of an hour", via, tenants, a)
 			}
 		}
 	}
@@ -60,10 +60,10 @@ func TestANewTenantHasItsBurstAndCountsItDownAtEveryDoor(t *testing.T) {
 
 func TestAPageOfManyRequestsPassesAndTheClassBoundsInventedNames(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, "limit: 40/s, tenants: {each: 30/s}", "")
+	s := startAPINode(t, "limit: 40/s, tenants: {each: 30/s}", "")
 	class := s.await(40)
 	for i := range 30 {
-		if a := s.ask("middleware", "visitor", "/"); a.status != http.StatusOK {
+		if a := s.request("middleware", "visitor", "/"); a.status != http.StatusOK {
 			t.Fatalf("request %d of the page: %+v", i+1, a)
 		}
 	}
@@ -73,8 +73,8 @@ func TestAPageOfManyRequestsPassesAndTheClassBoundsInventedNames(t *testing.T) {
 			passed++
 		}
 	}
-	if most := 40 * (1 + time.Since(began).Seconds()); float64(passed) > most {
-		t.Errorf("%d invented names passed, want at most %.0f", passed, most)
+	if timeout := 40 * (1 + time.Since(began).Seconds()); float64(passed) > timeout {
+		t.Errorf("%d invented names passed, want at most %.0f", passed, timeout)
 	}
 }
 
@@ -85,17 +85,17 @@ func TestAClientThatWaitsForRetryAfterThenPasses(t *testing.T) {
 	for _, budget := range []string{
 		"limit: 1/s", idle + "tenants: {each: 2/3s}", "limit: 1/s, tenants: {fair: true}", idle + "tenants: {named: [{name: acme, limit: 1/s}]}",
 	} {
-		for _, door := range clientDoors {
-			meanwhile(t, &all, door+" "+budget, func(t *testing.T) {
-				s := openShop(t, budget, "")
-				eventually(t, "a request passes", func() bool { return s.ask(door, "acme", "/first").status == http.StatusOK })
-				_, a := s.spend(door, "acme")
+		for _, via := range clientFrontends {
+			runConcurrently(t, &all, via+" "+budget, func(t *testing.T) {
+				s := startAPINode(t, budget, "")
+				eventually(t, "a request passes", func() bool { return s.request(via, "acme", "/first").status == http.StatusOK })
+				_, a := s.spend(via, "acme")
 				seconds, err := strconv.Atoi(a.retryAfter)
 				if err != nil || seconds > 3 {
 					t.Fatalf("%+v: %v", a, err)
 				}
 				<-time.After(time.Duration(seconds) * time.Second) // the wait is the claim
-				if again := s.ask(door, "acme", "/"); again.status != http.StatusOK {
+				if again := s.request(via, "acme", "/"); again.status != http.StatusOK {
 					t.Errorf("told %+v, and then %+v", a, again)
 				}
 			})
@@ -105,45 +105,45 @@ func TestAClientThatWaitsForRetryAfterThenPasses(t *testing.T) {
 
 func TestANamedLimitReplacesEachAndAnAllowanceAloneDoesNot(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, idle+`tenants: {each: 2/hour, named: [{name: big, limit: 5000/s}, {name: heavy, weight: 3},
+	s := startAPINode(t, idle+`tenants: {each: 2/hour, named: [{name: big, limit: 5000/s}, {name: heavy, weight: 3},
     {name: metered, allowances: [1000/month]}, {name: all, limit: 100000/s, allowances: [1G/month]}]}`, "")
 	s.await(60_000)
 	for _, tenant := range []string{"big", "all"} {
-		for _, door := range clientDoors {
+		for _, via := range clientFrontends {
 			for range 10 {
-				var a told
+				var a limitInfo
 				eventually(t, tenant+" passes", func() bool {
-					a = s.ask(door, tenant, "/")
+					a = s.request(via, tenant, "/")
 					return a.status == http.StatusOK || a.policy == "api/default/each"
 				})
-				if a.status != http.StatusOK || tenant == "big" && door != "forward-auth" && (a.policy != "api/default/tenant" || a.q != 5000) {
-					t.Fatalf("%s: %s is told %+v", door, tenant, a)
+				if a.status != http.StatusOK || tenant == "big" && via != "forward-auth" && (a.policy != "api/default/tenant" || a.q != 5000) {
+					t.Fatalf("%s: %s is told %+v", via, tenant, a)
 				}
 			}
 		}
 	}
 	for _, tenant := range []string{"heavy", "metered", "nobody"} {
-		eventually(t, tenant+" passes", func() bool { return s.ask("proxy", tenant, "/").status == http.StatusOK })
+		eventually(t, tenant+" passes", func() bool { return s.request("proxy", tenant, "/").status == http.StatusOK })
 		if passed, a := s.spend("proxy", tenant); passed != 1 || a.policy != "api/default/each" {
 			t.Errorf("%s: %d more passed, and then %+v", tenant, passed, a)
 		}
 	}
 }
 
-func TestABlockedTenantIsRefusedForGoodAtEveryDoor(t *testing.T) {
+func TestABlockedTenantIsRefusedPermanentlyAtEveryFrontend(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, idle+"tenants: {named: [{name: a, limit: blocked}, {name: b, limit: 0/s}, {name: c, limit: 0/min}]}", "")
+	s := startAPINode(t, idle+"tenants: {named: [{name: a, limit: blocked}, {name: b, limit: 0/s}, {name: c, limit: 0/min}]}", "")
 	class := s.await(100)
-	for _, door := range clientDoors {
+	for _, via := range clientFrontends {
 		for _, tenant := range []string{"a", "b", "c"} {
-			a := s.ask(door, tenant, "/")
-			a.states(t, door, "api/default/tenant", 0, 1)
-			if a.blames(t, door, "blocked", "is blocked", "waiting does not help"); a.retryAfter != "" || a.r >= 0 {
-				t.Errorf("%s: %+v names a time", door, a)
+			a := s.request(via, tenant, "/")
+			a.expectPolicy(t, via, "api/default/tenant", 0, 1)
+			if a.expectCause(t, via, "blocked", "is blocked", "waiting does not help"); a.retryAfter != "" || a.r >= 0 {
+				t.Errorf("%s: %+v names a time", via, a)
 			}
 		}
-		if a := s.ask(door, "d", "/"); a.status != http.StatusOK {
-			t.Errorf("%s: another tenant gets %+v", door, a)
+		if a := s.request(via, "d", "/"); a.status != http.StatusOK {
+			t.Errorf("%s: another tenant gets %+v", via, a)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -159,38 +159,38 @@ func TestABlockedTenantIsRefusedForGoodAtEveryDoor(t *testing.T) {
 			t.Errorf("the status of %s says blocked: %v", b.Name, b.Blocked)
 		}
 	}
-	mustSay(t, s.reload(s.text(idle+"tenants: {named: [{name: a, limit: 100/s}]}")), "limit blocked -> 100/s")
+	mustLog(t, s.reload(s.text(idle+"tenants: {named: [{name: a, limit: 100/s}]}")), "limit blocked -> 100/s")
 	eventually(t, "both are let in again", func() bool {
-		return s.ask("proxy", "a", "/").status == http.StatusOK && s.ask("proxy", "b", "/").status == http.StatusOK
+		return s.request("proxy", "a", "/").status == http.StatusOK && s.request("proxy", "b", "/").status == http.StatusOK
 	})
 }
 
 func TestARuleThatAllowsExemptsOnlyItsOwnPath(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, idle+"tenants: {each: 1/hour}", "allow: true")
+	s := startAPINode(t, idle+"tenants: {each: 1/hour}", "allow: true")
 	s.await(100)
-	for _, door := range []string{"proxy", "forward-auth", "rls"} {
+	for _, via := range []string{"proxy", "forward-auth", "rls"} {
 		for range 5 {
-			if a := s.ask(door, door, "/health"); a.status != http.StatusOK || a.policy != "" {
-				t.Errorf("%s: %+v", door, a)
+			if a := s.request(via, via, "/health"); a.status != http.StatusOK || a.policy != "" {
+				t.Errorf("%s: %+v", via, a)
 			}
 		}
-		if passed, _ := s.spend(door, door); passed != 1 {
-			t.Errorf("%s: %d passed after the exempt ones, want 1", door, passed)
+		if passed, _ := s.spend(via, via); passed != 1 {
+			t.Errorf("%s: %d passed after the exempt ones, want 1", via, passed)
 		}
 		for path, want := range map[string]int{"/health": 200, "/health/": 429, "/HEALTH": 429, "/health/../other": 429, "/other/../health": 429} {
-			if a := s.ask(door, door, path); a.status != want {
-				t.Errorf("%s: %s gets %d, want %d", door, path, a.status, want)
+			if a := s.request(via, via, path); a.status != want {
+				t.Errorf("%s: %s gets %d, want %d", via, path, a.status, want)
 			}
 		}
 	}
 }
 
-func TestClientsAreToldALimitAsItWasWritten(t *testing.T) {
+func TestResponsesStateALimitAsItWasConfigured(t *testing.T) {
 	t.Parallel()
 	var all sync.WaitGroup
 	defer all.Wait()
-	for budget, want := range map[string]told{
+	for budget, want := range map[string]limitInfo{
 		"limit: 6000/min":                         {q: 6000, w: 60},
 		"limit: 1000/min, burst: 1s":              {q: 1000, w: 60},
 		"limit: 1000/min, burst: 1m":              {q: 1000, w: 60},
@@ -202,28 +202,28 @@ func TestClientsAreToldALimitAsItWasWritten(t *testing.T) {
 		idle + "tenants: {each: 0.5/s}":           {q: 30, w: 60},
 		"limit: 60M/min, tenants: {each: 0.001%}": {q: 600, w: 60},
 	} {
-		meanwhile(t, &all, budget, func(t *testing.T) {
-			s := openShop(t, budget, "")
+		runConcurrently(t, &all, budget, func(t *testing.T) {
+			s := startAPINode(t, budget, "")
 			if s.await(4); strings.Contains(budget, "tenants") {
 				s.await(60_000) // or the class would have less left than the tenant
 			}
-			for _, door := range []string{"proxy", "rls", "middleware"} {
-				if a := s.ask(door, door, "/"); a.q != want.q || a.w != want.w || a.unit != want.unit || a.r*a.w > a.q*a.t {
-					t.Errorf("%s: %+v, want q=%d;qu=%q;w=%d, and no faster pace", door, a, want.q, want.unit, want.w)
+			for _, via := range []string{"proxy", "rls", "middleware"} {
+				if a := s.request(via, via, "/"); a.q != want.q || a.w != want.w || a.unit != want.unit || a.r*a.w > a.q*a.t {
+					t.Errorf("%s: %+v, want q=%d;qu=%q;w=%d, and no faster pace", via, a, want.q, want.unit, want.w)
 				}
 			}
 		})
 	}
 }
 
-func TestEnvoyIsToldTheLimitOfTheClusterAndOfTheTenant(t *testing.T) {
+func TestEnvoyReceivesTheLimitOfTheClusterAndOfTheTenant(t *testing.T) {
 	t.Parallel()
-	a := beginText(t, setup{name: "a"}, patient(setup{name: "a", dir: t.TempDir(), more: envoyLines("127.0.0.1:0", "")}.yaml()))
-	res, err := askEnvoy(t, a.dialEnvoy(t, insecure.NewCredentials()), "/high", 1)
+	a := beginText(t, setup{name: "a"}, withLongTerm(setup{name: "a", dir: t.TempDir(), more: envoyLines("127.0.0.1:0", "")}.yaml()))
+	res, err := callEnvoy(t, a.dialEnvoy(t, insecure.NewCredentials()), "/high", 1)
 	if err != nil || res.Statuses[0].CurrentLimit.RequestsPerUnit != 3000 {
 		t.Errorf("one node of three: %v, %v; want the whole 3000/s", res, err)
 	}
-	s := openShop(t, idle+"tenants: {each: 100/min}", "")
+	s := startAPINode(t, idle+"tenants: {each: 100/min}", "")
 	s.await(60_000)
 	got := s.callRLS(t.Context(), "acme", "/").Statuses[0]
 	if l := got.CurrentLimit; l.RequestsPerUnit != 100 || l.Unit != rlsv3.RateLimitResponse_RateLimit_MINUTE || got.LimitRemaining != 99 {
@@ -237,24 +237,24 @@ func TestASpentAllowanceIsNamedAtOnceWithTheTimeAtWhichItRenews(t *testing.T) {
 		{"allowances: [10/month]", "api/default/month", "allowance"},
 		{"tenants: {named: [{name: acme, allowances: [10/month]}]}", "api/default/tenant-month", "tenant-allowance"},
 	} {
-		s := openShop(t, idle+c.budget, "")
+		s := startAPINode(t, idle+c.budget, "")
 		class := s.await(60_000)
 		for left := int64(9); left >= 0; left-- {
-			var a told
-			eventually(t, "a request passes", func() bool { a = s.ask("proxy", "acme", "/"); return a.status == http.StatusOK })
-			if a.states(t, "proxy", c.policy, 10, 0); a.r != left {
+			var a limitInfo
+			eventually(t, "a request passes", func() bool { a = s.request("proxy", "acme", "/"); return a.status == http.StatusOK })
+			if a.expectPolicy(t, "proxy", c.policy, 10, 0); a.r != left {
 				t.Errorf("%s: r=%d with %d left", c.cause, a.r, left)
 			}
 		}
 		year, month, _ := time.Now().UTC().Date()
 		renews := time.Date(year, month+1, 1, 0, 0, 0, 0, time.UTC)
 		near := func(wait time.Duration) bool { return (time.Until(renews) - wait).Abs() < 30*time.Second }
-		for _, door := range clientDoors {
-			a := s.ask(door, "acme", "/")
-			a.states(t, door, c.policy, 10, 0)
-			a.blames(t, door, c.cause, "allowance of 10/month", "it renews in")
+		for _, via := range clientFrontends {
+			a := s.request(via, "acme", "/")
+			a.expectPolicy(t, via, c.policy, 10, 0)
+			a.expectCause(t, via, c.cause, "allowance of 10/month", "it renews in")
 			if !near(time.Duration(a.t)*time.Second) || a.retryAfter != fmt.Sprint(a.t) {
-				t.Errorf("%s: %+v, want the end of the month", door, a)
+				t.Errorf("%s: %+v, want the end of the month", via, a)
 			}
 		}
 		refusal := status.Convert(grpclimit.Refusal(class, class.Decide(limit.Call{Tenant: "acme"})))
@@ -266,19 +266,19 @@ func TestASpentAllowanceIsNamedAtOnceWithTheTimeAtWhichItRenews(t *testing.T) {
 
 func TestExplainAndTheMetricsNameTheLimitThatRefused(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, idle+"tenants: {each: 1/hour, named: [{name: barred, limit: blocked}]}", "")
+	s := startAPINode(t, idle+"tenants: {each: 1/hour, named: [{name: barred, limit: blocked}]}", "")
 	s.await(100)
 	for tenant, cause := range map[string]string{"acme": "each", "barred": "blocked"} {
 		s.spend("proxy", tenant)
 		s.spend("rls", tenant)
 		for _, name := range []string{"budget_gate_refusals_total", "budget_envoy_refusals_total"} {
-			if n, _ := metric(t, s.live, name, "cause="+cause); n != 1 {
+			if n, _ := metric(t, s.testNode, name, "cause="+cause); n != 1 {
 				t.Errorf("%s has %v of the cause %s, want 1", name, n, cause)
 			}
 		}
 		e, err := s.client().Explain(t.Context(), "api", "default", "")
-		if words := strings.Join(e.Words, " "); err != nil || !strings.Contains(words, "("+cause+")") || strings.Contains(words, "(class)") {
-			t.Errorf("the class, after a refusal by %s: %s %v", cause, words, err)
+		if message := strings.Join(e.Words, " "); err != nil || !strings.Contains(message, "("+cause+")") || strings.Contains(message, "(class)") {
+			t.Errorf("the class, after a refusal by %s: %s %v", cause, message, err)
 		}
 		eventually(t, "the explanation of "+tenant+" names "+cause, func() bool {
 			all, err := s.client().Tenants(t.Context(), api.TenantQuery{ID: epoch.IDOf(tenant).String(), By: "use", Top: 1})
@@ -290,13 +290,13 @@ func TestExplainAndTheMetricsNameTheLimitThatRefused(t *testing.T) {
 func TestTheWholeNameOfATenantCountsHoweverLong(t *testing.T) {
 	t.Parallel()
 	for _, fair := range []string{"false", "true"} {
-		s := openShop(t, idle+"tenants: {each: 1/hour, fair: "+fair+"}", "")
+		s := startAPINode(t, idle+"tenants: {each: 1/hour, fair: "+fair+"}", "")
 		s.await(100)
-		for _, door := range clientDoors {
+		for _, via := range clientFrontends {
 			for _, length := range []int{63, 128, 1000, 30_000} {
 				for _, name := range []string{"a%s", "b%s", "%sa", "%sb"} {
-					if passed, _ := s.spend(door, door+fmt.Sprintf(name, strings.Repeat("x", length))); passed != 1 {
-						t.Errorf("%s: %d requests of %q with %d bytes passed, want 1", door, passed, name, length)
+					if passed, _ := s.spend(via, via+fmt.Sprintf(name, strings.Repeat("x", length))); passed != 1 {
+						t.Errorf("%s: %d requests of %q with %d bytes passed, want 1", via, passed, name, length)
 					}
 				}
 			}
@@ -306,13 +306,13 @@ func TestTheWholeNameOfATenantCountsHoweverLong(t *testing.T) {
 
 func TestAReloadThatChangesOnlyThePeriodOfEachIsInForce(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, idle+"tenants: {each: 1/s}", "")
+	s := startAPINode(t, idle+"tenants: {each: 1/s}", "")
 	s.await(60_000)
 	s.reload(s.text(idle + "tenants: {each: 60/min}"))
 	n := 0
 	eventually(t, "a new tenant has 60", func() bool {
 		n++
-		a := s.ask("proxy", strconv.Itoa(n), "/")
+		a := s.request("proxy", strconv.Itoa(n), "/")
 		return a.q == 60 && a.r == 59
 	})
 }

@@ -14,17 +14,17 @@ import (
 func (n *Node) partsCluster() parts.Cluster {
 	return parts.Cluster{
 		Leaving: n.leaving.Load,
-		Peers:   func() []string { return slices.Sorted(slices.Values(n.staff.peers())) },
+		Peers:   func() []string { return slices.Sorted(slices.Values(n.keyAdmin.peers())) },
 		Ready: func() bool {
-			told := n.last.Load()
-			return told != nil && told.Ready
+			status := n.lastStatus.Load()
+			return status != nil && status.Ready
 		},
 	}
 }
 
 // usage returns a month's bill with the tenants' usage. Each waits for the other nodes, so both ask at once.
 func (n *Node) usage(ctx context.Context, month string) (api.Usage, error) {
-	restoring := n.keeper.Waiting() != ""
+	restoring := n.checkpointer.Waiting() != ""
 	var tenants *api.TenantUsage
 	var tenantsErr error
 	var asking sync.WaitGroup

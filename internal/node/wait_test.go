@@ -23,7 +23,7 @@ type account struct {
 }
 
 // waitingCluster is three nodes whose requests may wait.
-func waitingCluster(t *testing.T, a account, arrives func()) (nodes []*live) {
+func waitingCluster(t *testing.T, a account, arrives func()) (nodes []*testNode) {
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		arrives()
 		w.Header().Set("Content-Type", "application/json")
@@ -50,7 +50,7 @@ listeners: [{name: edge, listen: "127.0.0.1:0", backends: [{url: %q}], budget: o
 	return nodes
 }
 
-func callAs(t *testing.T, l *live, team string) time.Duration {
+func callAs(t *testing.T, l *testNode, team string) time.Duration {
 	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, l.url("/v1/chat/completions"),
 		strings.NewReader(`{"model":"m","max_tokens":90,"messages":[{"role":"user","content":"hello"}]}`))
 	r.Header.Set("Content-Type", "application/json")
@@ -73,13 +73,13 @@ func callAs(t *testing.T, l *live, team string) time.Duration {
 func TestABatchThatWaitsFinishesWithoutAFailure(t *testing.T) {
 	if !*fullBatch {
 		t.Parallel()
-		playBatch(t, 120, 1, account{50, time.Second})
+		runBatch(t, 120, 1, account{50, time.Second})
 		return
 	}
 	for name, a := range map[string]account{"requests": {50, 0}, "tokens-a-second": {50, time.Second}, "tokens-a-minute": {10, time.Minute}} {
 		for _, spread := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s-at-%d", name, spread), func(t *testing.T) {
-				if used, slowest := playBatch(t, 1000, spread, a); used < 0.97 || slowest > time.Second {
+				if used, slowest := runBatch(t, 1000, spread, a); used < 0.97 || slowest > time.Second {
 					t.Error("want 97 % of the limit, and at most a second for the small team")
 				}
 			})
@@ -87,8 +87,8 @@ func TestABatchThatWaitsFinishesWithoutAFailure(t *testing.T) {
 	}
 }
 
-// playBatch sends a batch to some of the nodes at once, while a small team calls each once a second.
-func playBatch(t *testing.T, size, spread int, a account) (used float64, slowest time.Duration) {
+// runBatch sends a batch to some of the nodes at once, while a small team calls each once a second.
+func runBatch(t *testing.T, size, spread int, a account) (used float64, slowest time.Duration) {
 	var mu sync.Mutex
 	var arrivals []time.Time
 	nodes := waitingCluster(t, a, func() {

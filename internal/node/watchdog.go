@@ -33,19 +33,19 @@ func (w *watchdog) beat(now int64) (stall time.Duration) {
 	return time.Duration(now - last)
 }
 
-// silent returns for how long the loop has stood still.
-func (w *watchdog) silent(now int64) time.Duration { return time.Duration(now - w.last.Load()) }
+// sinceLastBeat returns for how long the loop has stood still.
+func (w *watchdog) sinceLastBeat(now int64) time.Duration { return time.Duration(now - w.last.Load()) }
 
-// rest returns the time until check may find a stall, or should act on one again.
-func (w *watchdog) rest(now int64) time.Duration {
+// untilNextCheck returns the time until check may find a stall, or should act on one again.
+func (w *watchdog) untilNextCheck(now int64) time.Duration {
 	const again = 250 * time.Millisecond
-	return max(w.stallMax-w.silent(now), again)
+	return max(w.stallMax-w.sinceLastBeat(now), again)
 }
 
 // check looks once and acts on the planes in force if the loop stalls. It
 // returns true when it found a new stall.
 func (w *watchdog) check(now int64, planes []*share.Plane) (stall bool) {
-	if w.silent(now) < w.stallMax {
+	if w.sinceLastBeat(now) < w.stallMax {
 		return false
 	}
 	stall = !w.stalled.Swap(true)
@@ -53,7 +53,7 @@ func (w *watchdog) check(now int64, planes []*share.Plane) (stall bool) {
 		w.stalls.Add(1)
 	}
 	for _, p := range planes {
-		p.TakeOver(now, func() bool { return w.silent(now) >= w.stallMax })
+		p.TakeOver(now, func() bool { return w.sinceLastBeat(now) >= w.stallMax })
 	}
 	return stall
 }

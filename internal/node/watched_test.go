@@ -24,14 +24,14 @@ func (s setup) saveWith(t *testing.T, limit int) {
 	}
 }
 
-func (l *live) awaitProblem(words string) {
+func (l *testNode) awaitProblem(message string) {
 	l.t.Helper()
-	eventually(l.t, "status says "+words, func() bool { return strings.Contains(strings.Join(l.status().Reload.Problems, "\n"), words) })
+	eventually(l.t, "status says "+message, func() bool { return strings.Contains(strings.Join(l.status().Reload.Problems, "\n"), message) })
 }
 
-// behindAChange returns a node whose file asks for 5000/s while a change to 4000/s
+// startWithPendingReload returns a node whose file asks for 5000/s while a change to 4000/s
 // waits for node b.
-func behindAChange(t *testing.T) *live {
+func startWithPendingReload(t *testing.T) *testNode {
 	s := watchedSetup(t)
 	a := begin(t, s)
 	eventually(t, "a is ready", func() bool { return a.status().Ready })
@@ -43,7 +43,7 @@ func behindAChange(t *testing.T) *live {
 
 func TestAWatchedChangeThatHadToWaitIsMadeLater(t *testing.T) {
 	t.Parallel()
-	a := behindAChange(t)
+	a := startWithPendingReload(t)
 	begin(t, setup{name: "b", dir: t.TempDir(), roster: []string{"a", "b"}, seed: a.node.gossip.Addr()})
 	eventually(t, "the file is in force", func() bool {
 		s := a.status()
@@ -53,7 +53,7 @@ func TestAWatchedChangeThatHadToWaitIsMadeLater(t *testing.T) {
 
 func TestAWaitingChangeDoesNotUndoALaterOne(t *testing.T) {
 	t.Parallel()
-	a := behindAChange(t)
+	a := startWithPendingReload(t)
 	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(2000, 60), Replace: true})
 	a.awaitProblem("somebody made another change")
 }

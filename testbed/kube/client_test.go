@@ -66,7 +66,7 @@ func TestTheWitnessListsEveryPodThatMayRunAndSwapsOnce(t *testing.T) {
 	r.idlePod("other-release", "other", "node", "machine", "Running")
 
 	w, ctx := r.openAs("running", cluster), t.Context()
-	first, err := w.Look(ctx)
+	first, err := w.ReadWithPods(ctx)
 	if slices.Sort(want); err != nil || w.Pod() != "running" || first.Record != nil || !slices.Equal(first.Pods, want) {
 		t.Fatalf("%s sees %+v, %v", w.Pod(), first, err)
 	}
@@ -79,7 +79,7 @@ func TestTheWitnessListsEveryPodThatMayRunAndSwapsOnce(t *testing.T) {
 			t.Errorf("a second swap of one version gives %v", err)
 		}
 	}
-	if s, err := w.Look(ctx); err != nil || !bytes.Equal(s.Record, largest) || s.Version == first.Version {
+	if s, err := w.ReadWithPods(ctx); err != nil || !bytes.Equal(s.Record, largest) || s.Version == first.Version {
 		t.Errorf("%d bytes of version %s were read back, %v", len(s.Record), s.Version, err)
 	}
 

@@ -119,7 +119,7 @@ func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 	now := samples()
 	metrics.Read(now)
 	for set := calmPercent; ; {
-		last, before := now[0].Value.Uint64(), n.Asked()
+		last, before := now[0].Value.Uint64(), n.RequestedCost()
 		select {
 		case <-ctx.Done():
 			return
@@ -128,7 +128,7 @@ func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 		metrics.Read(now)
 		alive := now[1].Value.Uint64()
 		h.home, h.tight = n.CountsKeys(), n.ShedsByMemory()
-		percent := h.next(n.Asked()-before, now[0].Value.Uint64()-last, alive)
+		percent := h.next(n.RequestedCost()-before, now[0].Value.Uint64()-last, alive)
 		if percent = besideTables(percent, alive, now[2].Value.Uint64(), h.room()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)

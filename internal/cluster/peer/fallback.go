@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// ErrNoOldAnswer says that a [Fallback] has used the old format, and got no answer.
-var ErrNoOldAnswer = errors.New("no answer in the format of older releases")
+// ErrNoLegacyResponse says that a [Fallback] has used the old format, and got no answer.
+var ErrNoLegacyResponse = errors.New("no answer in the format of older releases")
 
 // Numbering says how an old format matches a response to its request.
 type Numbering int
@@ -56,8 +56,8 @@ type Fragment struct {
 	Data         []byte
 }
 
-// Whole returns the only fragment of a response.
-func Whole(number uint64, response []byte) Fragment {
+// SingleFragment returns the only fragment of a response.
+func SingleFragment(number uint64, response []byte) Fragment {
 	return Fragment{Number: number, Count: 1, Data: response}
 }
 
@@ -78,7 +78,7 @@ func (f *Fallback) Call(ctx context.Context, rpc *RPC, peer string, request []by
 		return response, err
 	}
 	complete := make(chan []byte, 1)
-	defer f.forget(complete)
+	defer f.removePending(complete)
 	var number uint64
 	for attempt := 0; attempt < t.Attempts && ctx.Err() == nil; attempt++ {
 		if attempt == 0 || f.Numbering == NumberPerAttempt {
@@ -92,7 +92,7 @@ func (f *Fallback) Call(ctx context.Context, rpc *RPC, peer string, request []by
 		case <-ctx.Done():
 		}
 	}
-	return nil, fmt.Errorf("call %s at %s: %w", f.Method, peer, ErrNoOldAnswer)
+	return nil, fmt.Errorf("call %s at %s: %w", f.Method, peer, ErrNoLegacyResponse)
 }
 
 // expect returns the number for a request, whose response will go to complete.
@@ -109,7 +109,7 @@ func (f *Fallback) expect(peer string, complete chan<- []byte) (number uint64) {
 	return number
 }
 
-func (f *Fallback) forget(complete chan<- []byte) {
+func (f *Fallback) removePending(complete chan<- []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.pending, func(p *pendingResponse, _ struct{}) bool { return p.complete == complete })

@@ -11,7 +11,7 @@ func TestAFallbackUsesTheOldFormatOnlyWhereItMust(t *testing.T) {
 	timing := Timing{Timeout: time.Minute, Attempts: 1, Interval: time.Second}
 	withPair(t, func(t *testing.T, caller, _ *RPC, network *pipes) {
 		f := &Fallback{Method: "echo"}
-		f.Send = func(to string, number uint64, _ []byte) { f.Deliver(to, Whole(number, []byte("old"))) }
+		f.Send = func(to string, number uint64, _ []byte) { f.Deliver(to, SingleFragment(number, []byte("old"))) }
 		for _, c := range []struct {
 			peer    string
 			refuse  error

@@ -80,7 +80,7 @@ func TestCallsOfEverySizeShareOneStream(t *testing.T) {
 	})
 }
 
-func TestAnAnswerThatIsAnErrorComesAtOnce(t *testing.T) {
+func TestAnErrorResponseIsReturnedWithoutRetries(t *testing.T) {
 	withPair(t, func(t *testing.T, caller, callee *RPC, network *pipes) {
 		callee.Handle("fail", func(_ context.Context, from string, _ []byte) ([]byte, error) {
 			return nil, errors.New("no room for " + from)

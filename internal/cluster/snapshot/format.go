@@ -3,7 +3,7 @@
 // A snapshot holds facts only, as the chunks that each [durable.Facts] exports. This package does
 // not interpret them. [Writer] and [Reader] implement the file format, and need no cluster. Each
 // node has a [Service], which gathers from all nodes (save.go) and merges into them (verify.go and
-// restore.go), in memory that does not grow with the file. With a witness, a [Keeper] also keeps a
+// restore.go), in memory that does not grow with the file. With a witness, a [Checkpointer] also keeps a
 // snapshot in a Kubernetes Secret.
 //
 // # File format, version 1
@@ -90,8 +90,8 @@ type Trailer struct {
 	Lacks []Lack `json:"lacks,omitempty"`
 	// Until says, by kind, when the last of its facts stops mattering.
 	Until map[string]time.Time `json:"until,omitempty"`
-	// Custody is set only in the snapshot at the witness.
-	Custody *Custody `json:"custody,omitempty"`
+	// Checkpoint is set only in the snapshot at the witness.
+	Checkpoint *CheckpointState `json:"custody,omitempty"`
 }
 
 // Absence says why a node took no part.

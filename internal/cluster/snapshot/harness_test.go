@@ -20,8 +20,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// objection begins the failure of a rule's test, in the form that chaos/mutants recognizes.
-const objection = `checker "snapshot" objects at a peak of 0 ppm: `
+// mutantFailurePrefix begins the failure of a rule's test, in the form that chaos/mutants recognizes.
+const mutantFailurePrefix = `checker "snapshot" objects at a peak of 0 ppm: `
 
 // cluster is nodes with real drivers and services in a synctest bubble. Their facts are sets of
 // numbers, of which the test decides the holders.

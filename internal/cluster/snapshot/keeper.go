@@ -36,8 +36,8 @@ const (
 	storeEvery = 10 * time.Second
 	// recheckEvery is how often an idle cluster checks that the Secret still has its snapshot.
 	recheckEvery = 5 * time.Minute
-	// lookEvery is how soon the first facts of a kind are saved.
-	lookEvery = time.Second
+	// pollEvery is how soon the first facts of a kind are saved.
+	pollEvery = time.Second
 	// shortWait bounds the calls of a start or stop that can do without them, and lastSaveMax those of another stop.
 	shortWait   = 3 * time.Second
 	lastSaveMax = 8 * time.Second
@@ -50,11 +50,11 @@ type Entry interface {
 	Swap(ctx context.Context, version string, data []byte) (newVersion string, err error)
 }
 
-// KeeperConfig is what a keeper needs beside its service.
-type KeeperConfig struct {
+// CheckpointerConfig is what a keeper needs beside its service.
+type CheckpointerConfig struct {
 	Secret, Manifest Entry
-	// Room is the size of the largest snapshot, in bytes.
-	Room int
+	// MaxBytes is the size of the largest snapshot, in bytes.
+	MaxBytes int
 	// Resumed says that the node has started from its own disk, and so need not wait for the API server.
 	Resumed bool
 	Leaving func() bool
@@ -62,11 +62,11 @@ type KeeperConfig struct {
 	Restored func()
 }
 
-// Keeper keeps the cluster's snapshot at the witness. It is safe for concurrent use. Waiting and
+// Checkpointer keeps the cluster's snapshot at the witness. It is safe for concurrent use. Waiting and
 // Failure may be called on nil, which stands for a node without a witness.
-type Keeper struct {
+type Checkpointer struct {
 	*Service
-	at      KeeperConfig
+	witness CheckpointerConfig
 	failure atomic.Pointer[string]
 	// turn holds a token while nobody writes. Its holder owns the rest.
 	turn  chan struct{}
@@ -79,9 +79,9 @@ type Keeper struct {
 	interrupt   context.CancelFunc
 }
 
-// NewKeeper returns a keeper that has not restored yet.
-func NewKeeper(s *Service, cfg KeeperConfig) *Keeper {
-	k := &Keeper{Service: s, at: cfg, turn: make(chan struct{}, 1), since: s.cfg.Driver.Since()}
+// NewCheckpointer returns a keeper that has not restored yet.
+func NewCheckpointer(s *Service, cfg CheckpointerConfig) *Checkpointer {
+	k := &Checkpointer{Service: s, witness: cfg, turn: make(chan struct{}, 1), since: s.cfg.Driver.Since()}
 	k.turn <- struct{}{}
 	k.interrupted, k.interrupt = context.WithCancel(context.Background())
 	s.restoring.Store(true)
@@ -89,11 +89,11 @@ func NewKeeper(s *Service, cfg KeeperConfig) *Keeper {
 }
 
 // Waiting says why the node is not ready yet, or is empty.
-func (k *Keeper) Waiting() string {
+func (k *Checkpointer) Waiting() string {
 	if k == nil || !k.restoring.Load() {
 		return ""
 	}
-	words := "starting: restoring counts, overrides and bills from " + k.at.Secret.String()
+	words := "starting: restoring counts, overrides and bills from " + k.witness.Secret.String()
 	if failure := k.failure.Load(); failure != nil {
 		words += ": " + *failure
 	}
@@ -101,7 +101,7 @@ func (k *Keeper) Waiting() string {
 }
 
 // Failure says why the state is not being saved, or is empty. A cluster without state needs no Secret.
-func (k *Keeper) Failure() string {
+func (k *Checkpointer) Failure() string {
 	if k == nil {
 		return ""
 	}
@@ -111,7 +111,7 @@ func (k *Keeper) Failure() string {
 	return ""
 }
 
-func (k *Keeper) noteResult(err error) {
+func (k *Checkpointer) recordResult(err error) {
 	if err == nil {
 		k.failure.Store(nil)
 	} else if text := err.Error(); k.failure.Swap(&text) == nil {
@@ -120,7 +120,7 @@ func (k *Keeper) noteResult(err error) {
 }
 
 // Run restores, and then saves regularly, until ctx ends or the node stops.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Checkpointer) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, k.interrupt)()
 	ctx = k.interrupted
 	select {
@@ -131,9 +131,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 	registered := k.start(ctx)
 	var due time.Time
-	for kinds := 0; sleep(ctx, lookEvery); {
+	for kinds := 0; sleep(ctx, pollEvery); {
 		began, before := time.Now(), kinds
-		if kinds = len(k.ownUntil()); kinds <= before && began.Before(due) || k.at.Leaving() {
+		if kinds = len(k.ownUntil()); kinds <= before && began.Before(due) || k.witness.Leaving() {
 			continue
 		}
 		var err error
@@ -150,7 +150,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			err = k.restore(ctx) // to see whether the failure is over
 		}
 		if ctx.Err() == nil {
-			k.noteResult(err)
+			k.recordResult(err)
 		}
 		// A large state is saved less often.
 		due = time.Now().Add(min(max(storeEvery, 20*time.Since(began)), time.Minute))
@@ -179,8 +179,8 @@ func untilSwapped(ctx context.Context, attempt func() error) error {
 	}
 }
 
-// keptKinds returns the kinds, most important first. Allowances are in the witness's own record.
-func (k *Keeper) keptKinds() []kind {
+// checkpointKinds returns the kinds, most important first. Allowances are in the witness's own record.
+func (k *Checkpointer) checkpointKinds() []kind {
 	all := slices.DeleteFunc(k.kinds(), func(x kind) bool { return x.Name == durable.Allowances })
 	rank := func(x kind) int {
 		if x.Name == durable.GapLog {
@@ -193,20 +193,20 @@ func (k *Keeper) keptKinds() []kind {
 }
 
 // ownUntil says which kinds have facts at any node, as far as this one has heard.
-func (k *Keeper) ownUntil() map[string]time.Time {
+func (k *Checkpointer) ownUntil() map[string]time.Time {
 	until := k.cfg.Driver.Until()
 	delete(until, durable.Allowances)
 	return latestUntil(time.Now(), until)
 }
 
-func (k *Keeper) clusterSince() time.Time {
-	if heard := k.cfg.Driver.Since(); heard.Before(k.since) {
-		k.since = heard
+func (k *Checkpointer) clusterSince() time.Time {
+	if reported := k.cfg.Driver.Since(); reported.Before(k.since) {
+		k.since = reported
 	}
 	return k.since.UTC()
 }
 
-func (k *Keeper) surveyAll(ctx context.Context) (*participants, error) {
+func (k *Checkpointer) surveyAll(ctx context.Context) (*participants, error) {
 	p, err := k.findParticipants(ctx)
 	if err == nil && p.latest.since().Before(k.since) {
 		k.since = p.latest.since()
@@ -215,8 +215,8 @@ func (k *Keeper) surveyAll(ctx context.Context) (*participants, error) {
 }
 
 // readManifest takes one that cannot be decoded for none, as it is before the first save.
-func (k *Keeper) readManifest(ctx context.Context) (version string, m witnessManifest, err error) {
-	version, data, err := k.at.Manifest.Read(ctx)
+func (k *Checkpointer) readManifest(ctx context.Context) (version string, m witnessManifest, err error) {
+	version, data, err := k.witness.Manifest.Read(ctx)
 	if json.Unmarshal(data, &m) != nil {
 		m = witnessManifest{}
 	}
@@ -224,19 +224,19 @@ func (k *Keeper) readManifest(ctx context.Context) (version string, m witnessMan
 }
 
 // read fails only if another attempt may succeed. Writers change the Secret first, so it is read last.
-func (k *Keeper) read(ctx context.Context) (r *reading, err error) {
-	r = &reading{}
+func (k *Checkpointer) read(ctx context.Context) (r *witnessState, err error) {
+	r = &witnessState{}
 	if _, r.manifest, err = k.readManifest(ctx); err != nil && !isDenied(err) {
 		return nil, err
 	}
 	var data []byte
-	switch r.version, data, err = k.at.Secret.Read(ctx); {
+	switch r.version, data, err = k.witness.Secret.Read(ctx); {
 	case isDenied(err):
 		r.damage, r.denied = err, err
 	case err != nil:
 		return nil, err
 	default:
-		if r.stored, r.damage = decodeStored(data, k.cfg.Cluster); errors.Is(r.damage, ErrLaterVersion) {
+		if r.stored, r.damage = decodeCheckpoint(data, k.cfg.Cluster); errors.Is(r.damage, ErrLaterVersion) {
 			r.denied = r.damage
 		}
 	}
@@ -245,19 +245,19 @@ func (k *Keeper) read(ctx context.Context) (r *reading, err error) {
 
 // write replaces what was read, and returns the Secret's new version. It brings the manifest up to
 // date even if the Secret cannot be written, because that is when the manifest is needed.
-func (k *Keeper) write(ctx context.Context, r *reading, s *stored) (version string, err error) {
+func (k *Checkpointer) write(ctx context.Context, r *witnessState, s *checkpoint) (version string, err error) {
 	now := time.Now()
 	s.Cluster, s.Node, s.Release, s.Since = k.cfg.Cluster, k.cfg.Node, k.cfg.Release, k.clusterSince()
 	s.Version = max(now.UnixMilli(), r.stored.Version+1, r.manifest.Version+1)
 	s.until = latestUntil(now, s.until, k.ownUntil())
 	var order []string
-	for _, x := range k.keptKinds() {
+	for _, x := range k.checkpointKinds() {
 		order = append(order, x.Name)
 	}
-	s.fit(now, order, k.at.Room)
+	s.fit(now, order, k.witness.MaxBytes)
 	data, err := s.encode()
 	if err = cmp.Or(r.denied, err); err == nil {
-		version, err = k.at.Secret.Swap(ctx, r.version, data)
+		version, err = k.witness.Secret.Swap(ctx, r.version, data)
 	}
 	if errors.Is(err, witness.ErrChanged) {
 		return "", err
@@ -268,17 +268,17 @@ func (k *Keeper) write(ctx context.Context, r *reading, s *stored) (version stri
 			m.Gaps = gaps
 		}
 	}
-	if m.outline() == r.manifest.outline() {
+	if m.fingerprint() == r.manifest.fingerprint() {
 		return version, err
 	}
 	if failed := untilSwapped(ctx, func() error { return k.writeManifest(ctx, m) }); failed != nil {
-		return version, cmp.Or(err, fmt.Errorf("write the manifest to %s: %w", k.at.Manifest, failed))
+		return version, cmp.Or(err, fmt.Errorf("write the manifest to %s: %w", k.witness.Manifest, failed))
 	}
 	r.manifest = m
 	return version, err
 }
 
-func (k *Keeper) writeManifest(ctx context.Context, m witnessManifest) error {
+func (k *Checkpointer) writeManifest(ctx context.Context, m witnessManifest) error {
 	version, present, err := k.readManifest(ctx)
 	if err != nil || present.Version > m.Version && !m.Failed {
 		return err
@@ -288,7 +288,7 @@ func (k *Keeper) writeManifest(ctx context.Context, m witnessManifest) error {
 	}
 	data, err := json.Marshal(m)
 	if err == nil {
-		_, err = k.at.Manifest.Swap(ctx, version, data)
+		_, err = k.witness.Manifest.Swap(ctx, version, data)
 	}
 	return err
 }

@@ -13,17 +13,17 @@ import (
 
 // lastSave is what the node that saves for all remembers, so that it need not read the Secret each time.
 type lastSave struct {
-	reading *reading // nil if the Secret may hold facts that the cluster has not merged
+	reading *witnessState // nil if the Secret may hold facts that the cluster has not merged
 	readAt  time.Time
 	digest  uint64
 }
 
-func (k *Keeper) savesForAll() bool {
+func (k *Checkpointer) savesForAll() bool {
 	return slices.Contains(k.cfg.Members(), k.cfg.Node) && k.liveMembers()[0] == k.cfg.Node
 }
 
 // saveAll gathers from all nodes, and writes the result if it has changed.
-func (k *Keeper) saveAll(ctx context.Context) error {
+func (k *Checkpointer) saveAll(ctx context.Context) error {
 	return untilSwapped(ctx, func() (err error) {
 		last := k.last
 		k.last = lastSave{}
@@ -47,7 +47,7 @@ func (k *Keeper) saveAll(ctx context.Context) error {
 				return err
 			}
 		}
-		s := &stored{Header: Header{Taken: time.Now().UTC()}}
+		s := &checkpoint{Header: Header{Taken: time.Now().UTC()}}
 		if r.denied == nil {
 			if doubtful, err = k.gatherAll(ctx, p, r, s, doubtful); err != nil {
 				return err
@@ -60,7 +60,7 @@ func (k *Keeper) saveAll(ctx context.Context) error {
 		}
 		version, err := k.write(ctx, r, s)
 		if err == nil && !doubtful {
-			k.last = lastSave{&reading{manifest: r.manifest, stored: *s, version: version}, last.readAt, digest}
+			k.last = lastSave{&witnessState{manifest: r.manifest, stored: *s, version: version}, last.readAt, digest}
 		}
 		return err
 	})
@@ -68,9 +68,9 @@ func (k *Keeper) saveAll(ctx context.Context) error {
 
 // gatherAll fills s. If it is doubtful that the nodes which have answered hold all that r has, it
 // carries that over, and says so.
-func (k *Keeper) gatherAll(ctx context.Context, p *participants, r *reading, s *stored, doubtful bool) (bool, error) {
+func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnessState, s *checkpoint, doubtful bool) (bool, error) {
 	save := &saver{participants: p, trailer: Trailer{Until: map[string]time.Time{}}}
-	for _, x := range k.keptKinds() {
+	for _, x := range k.checkpointKinds() {
 		all := &collector{}
 		if save.out = all; x.Name == durable.GapLog {
 			all.chunks = k.exportHere(ctx, x, s) // the logs of all nodes are the same
@@ -114,7 +114,7 @@ func (k *Keeper) gatherAll(ctx context.Context, p *participants, r *reading, s *
 }
 
 // digest is equal for snapshots with the same facts and nodes. It does not depend on the order of the chunks.
-func (k *Keeper) digest(s *stored) uint64 {
+func (k *Checkpointer) digest(s *checkpoint) uint64 {
 	sum := xxhash.Sum64String(fmt.Sprint(k.clusterSince().UnixMilli(), s.Running, s.Stopped))
 	for _, c := range s.chunks() {
 		x, _ := k.kind(c.Kind)
@@ -129,21 +129,21 @@ func (k *Keeper) digest(s *stored) uint64 {
 
 // SaveLast adds this node's facts to the Secret after its last request, and reports whether they are
 // there. handedOver says that a node which stays has them too. Run does nothing more afterwards.
-func (k *Keeper) SaveLast(handedOver bool) (saved bool) {
+func (k *Checkpointer) SaveLast(handedOver bool) (saved bool) {
 	k.interrupt()
 	<-k.turn
 	defer func() { k.turn <- struct{}{} }()
 	if len(k.ownUntil()) == 0 {
 		return false
 	}
-	patience := lastSaveMax
+	timeout := lastSaveMax
 	if handedOver {
-		patience = shortWait
+		timeout = shortWait
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	var own stored
-	for _, x := range k.keptKinds() {
+	var own checkpoint
+	for _, x := range k.checkpointKinds() {
 		if x.Copies > 0 {
 			own.needed = append(own.needed, k.exportHere(ctx, x, &own)...)
 		}
@@ -161,7 +161,7 @@ func (k *Keeper) SaveLast(handedOver bool) (saved bool) {
 	return saved
 }
 
-func (k *Keeper) addOwn(ctx context.Context, own *stored, handedOver bool) (saved bool, err error) {
+func (k *Checkpointer) addOwn(ctx context.Context, own *checkpoint, handedOver bool) (saved bool, err error) {
 	r, err := k.read(ctx)
 	if err != nil {
 		return false, err

@@ -14,7 +14,7 @@ import (
 const memberPoll = 50 * time.Millisecond
 
 // start restores, and then lets the node serve. It reports whether the Secret knows of this node.
-func (k *Keeper) start(ctx context.Context) (registered bool) {
+func (k *Checkpointer) start(ctx context.Context) (registered bool) {
 	for !slices.Contains(k.cfg.Members(), k.cfg.Node) || k.cfg.Driver.Unready() != "" {
 		if !sleep(ctx, memberPoll) {
 			return false
@@ -23,51 +23,51 @@ func (k *Keeper) start(ctx context.Context) (registered bool) {
 	var err error
 	for began := time.Now(); ; {
 		// A node need not wait for the API server if the cluster has its state anyway.
-		optional, patience := k.at.Resumed || k.peerServes(ctx), durable.CatchUpMax
+		optional, timeout := k.witness.Resumed || k.peerServes(ctx), durable.CatchUpMax
 		if optional {
-			patience = shortWait
+			timeout = shortWait
 		}
-		attempt, cancel := context.WithTimeout(ctx, patience)
+		attempt, cancel := context.WithTimeout(ctx, timeout)
 		err = k.restore(attempt)
 		cancel()
 		if ctx.Err() != nil {
 			return false
 		}
-		if k.noteResult(err); k.merged || optional {
+		if k.recordResult(err); k.merged || optional {
 			break
 		}
 		if time.Since(began) > durable.CatchUpMax {
 			k.reportUnread(err)
 			break
 		}
-		sleep(ctx, lookEvery)
+		sleep(ctx, pollEvery)
 	}
 	k.restoring.Store(false)
-	k.at.Restored()
+	k.witness.Restored()
 	return err == nil
 }
 
 // peerServes reports whether another node is past its restore, or is of a release that has none.
-func (k *Keeper) peerServes(ctx context.Context) bool {
+func (k *Checkpointer) peerServes(ctx context.Context) bool {
 	p, err := k.surveyAll(ctx)
 	return err == nil && (p.olderPeer || slices.ContainsFunc(p.latest.nodes(), func(node string) bool { return !p.latest[node].Restoring }))
 }
 
 // reportUnread records that the node serves without knowing what the witness has.
-func (k *Keeper) reportUnread(err error) {
+func (k *Checkpointer) reportUnread(err error) {
 	since := k.clusterSince()
 	for _, name := range []string{durable.Overrides, durable.KeyCounts, durable.Bill} {
 		if x, unknown := k.kind(name); unknown == nil {
 			k.cfg.Driver.Report(durable.Gap{
 				ID: fmt.Sprintf("%s-%08x", name, uint32(since.UnixMilli())), Kind: name, To: since, Expires: since.Add(longestWindow),
-				Cause: fmt.Sprintf("%s may be incomplete: %s could not be read within %v: %v", x.Noun, k.at.Secret, durable.CatchUpMax, err),
+				Cause: fmt.Sprintf("%s may be incomplete: %s could not be read within %v: %v", x.Noun, k.witness.Secret, durable.CatchUpMax, err),
 			})
 		}
 	}
 }
 
 // restore merges what the witness has, and lists this node as running, so that its crash will show.
-func (k *Keeper) restore(ctx context.Context) error {
+func (k *Checkpointer) restore(ctx context.Context) error {
 	return untilSwapped(ctx, func() error {
 		r, err := k.read(ctx)
 		if err != nil {
@@ -102,7 +102,7 @@ func (k *Keeper) restore(ctx context.Context) error {
 }
 
 // surveyForEarlierState gives silent members some time before it concludes that none has the earlier state.
-func (k *Keeper) surveyForEarlierState(ctx context.Context, r *reading) (*participants, error) {
+func (k *Checkpointer) surveyForEarlierState(ctx context.Context, r *witnessState) (*participants, error) {
 	for began := time.Now(); ; sleep(ctx, settleEvery) {
 		p, err := k.surveyAll(ctx)
 		if err != nil || r.continuedBy(k.clusterSince()) || len(p.absentMembers()) == 0 || p.olderPeer || time.Since(began) > settleTime {
@@ -113,17 +113,17 @@ func (k *Keeper) surveyForEarlierState(ctx context.Context, r *reading) (*partic
 
 // mergeable returns the chunks that are safe to merge. Removals of overrides are forgotten after a
 // while, so old ones are left out if any cluster has run since they were written.
-func (k *Keeper) mergeable(r *reading) []Chunk {
+func (k *Checkpointer) mergeable(r *witnessState) []Chunk {
 	outdated := time.Since(time.UnixMilli(r.stored.Version)) > safeOverridesAge && (r.behind() || r.continuedBy(k.clusterSince()))
 	return slices.DeleteFunc(r.stored.chunks(), func(c Chunk) bool { return outdated && c.Kind == durable.Overrides })
 }
 
 // mergeEverywhere gives the snapshot to all nodes. It reports whether the owners kept changing, so
 // that some facts may have reached none.
-func (k *Keeper) mergeEverywhere(ctx context.Context, p *participants, r *reading) (moved bool, err error) {
+func (k *Checkpointer) mergeEverywhere(ctx context.Context, p *participants, r *witnessState) (moved bool, err error) {
 	chunks := k.mergeable(r)
 	var kinds []Total
-	for _, x := range k.keptKinds() {
+	for _, x := range k.checkpointKinds() {
 		kinds = append(kinds, Total{Kind: x.Name})
 	}
 	for pass := 0; pass < maxPasses && len(chunks) > 0; pass++ {
@@ -148,12 +148,12 @@ func (k *Keeper) mergeEverywhere(ctx context.Context, p *participants, r *readin
 }
 
 // reportLoss gives the driver the gaps that the witness knows of, and those that a loss of the whole cluster has left.
-func (k *Keeper) reportLoss(ctx context.Context, r *reading) {
+func (k *Checkpointer) reportLoss(ctx context.Context, r *witnessState) {
 	if len(r.manifest.Gaps) > 0 {
 		_ = k.cfg.Driver.Merge(ctx, r.manifest.Gaps) // the snapshot has them too
 	}
 	if since := k.clusterSince(); !r.continuedBy(since) {
-		for _, g := range r.gaps(time.Now(), since, k.keptKinds(), k.at.Secret.String()) {
+		for _, g := range r.gaps(time.Now(), since, k.checkpointKinds(), k.witness.Secret.String()) {
 			k.cfg.Driver.Report(g)
 		}
 	}
@@ -161,13 +161,13 @@ func (k *Keeper) reportLoss(ctx context.Context, r *reading) {
 
 // mergeHere merges the snapshot into this node, and returns its successor. Kinds that every node holds
 // are exported again, which merges their chunks. Those of other kinds can only be carried over.
-func (k *Keeper) mergeHere(ctx context.Context, r *reading) *stored {
+func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoint {
 	k.reportLoss(ctx, r)
 	since, old := k.clusterSince(), &r.stored
 	continued := r.continuedBy(since)
-	s := &stored{Header: Header{Taken: time.Now().UTC()}, until: old.until}
+	s := &checkpoint{Header: Header{Taken: time.Now().UTC()}, until: old.until}
 	if continued && old.Version != 0 {
-		s.Header, s.Custody, s.lacks = old.Header, old.Custody, slices.Clone(old.lacks)
+		s.Header, s.CheckpointState, s.lacks = old.Header, old.CheckpointState, slices.Clone(old.lacks)
 	}
 	unmerged := map[string]bool{}
 	for _, c := range k.mergeable(r) {
@@ -181,11 +181,11 @@ func (k *Keeper) mergeHere(ctx context.Context, r *reading) *stored {
 		if unmerged[c.Kind] = true; !continued && ctx.Err() == nil {
 			k.cfg.Driver.Report(durable.Gap{
 				ID: fmt.Sprintf("%s-%08x", c.Kind, uint32(old.Version)), Kind: c.Kind, To: since, Expires: old.until[c.Kind],
-				Cause: fmt.Sprintf("%s could not restore all %s from %s: %v", k.cfg.Node, c.Kind, k.at.Secret, err),
+				Cause: fmt.Sprintf("%s could not restore all %s from %s: %v", k.cfg.Node, c.Kind, k.witness.Secret, err),
 			})
 		}
 	}
-	for _, x := range k.keptKinds() {
+	for _, x := range k.checkpointKinds() {
 		if x.Copies == 0 {
 			s.needed = append(s.needed, k.exportHere(ctx, x, s)...)
 		}
@@ -204,7 +204,7 @@ func (k *Keeper) mergeHere(ctx context.Context, r *reading) *stored {
 }
 
 // exportHere returns this node's chunks of a kind, and notes in s if those are not all.
-func (k *Keeper) exportHere(ctx context.Context, x kind, s *stored) []Chunk {
+func (k *Checkpointer) exportHere(ctx context.Context, x kind, s *checkpoint) []Chunk {
 	var all collector
 	for data, err := range x.Export(ctx, durable.Scope{}) {
 		if err == nil {
@@ -219,7 +219,7 @@ func (k *Keeper) exportHere(ctx context.Context, x kind, s *stored) []Chunk {
 }
 
 // liveMembers is sorted, and includes this node.
-func (k *Keeper) liveMembers() []string {
+func (k *Checkpointer) liveMembers() []string {
 	members := k.cfg.Members()
 	return union(slices.DeleteFunc(slices.Clone(k.cfg.Live()), func(node string) bool { return !slices.Contains(members, node) }), []string{k.cfg.Node})
 }

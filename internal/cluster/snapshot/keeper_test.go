@@ -67,7 +67,7 @@ func (e *entry) state() (version string, data []byte) {
 type pods struct {
 	*cluster
 	secret, manifest *entry
-	keepers          map[string]*Keeper
+	checkpointers    map[string]*Checkpointer
 }
 
 func newPods(t *testing.T) *pods {
@@ -76,11 +76,11 @@ func newPods(t *testing.T) *pods {
 
 // replace kills all nodes, and starts new ones at once.
 func (p *pods) replace(names ...string) *pods {
-	for name := range p.keepers {
+	for name := range p.checkpointers {
 		p.kill(name)
 	}
 	time.Sleep(time.Minute)
-	next := &pods{&cluster{t: p.t, nodes: map[string]*testNode{}, ring: names}, p.secret, p.manifest, map[string]*Keeper{}}
+	next := &pods{&cluster{t: p.t, nodes: map[string]*testNode{}, ring: names}, p.secret, p.manifest, map[string]*Checkpointer{}}
 	next.add(names...)
 	return next
 }
@@ -88,17 +88,17 @@ func (p *pods) replace(names ...string) *pods {
 func (p *pods) add(names ...string) {
 	for _, name := range names {
 		n := p.start(name, "")
-		p.keepers[name] = NewKeeper(n.Service, KeeperConfig{Secret: p.secret, Manifest: p.manifest, Room: witness.SnapshotMax, Leaving: func() bool { return false }, Restored: func() {}})
+		p.checkpointers[name] = NewCheckpointer(n.Service, CheckpointerConfig{Secret: p.secret, Manifest: p.manifest, MaxBytes: witness.SnapshotMax, Leaving: func() bool { return false }, Restored: func() {}})
 	}
 	for _, name := range names {
-		k := p.keepers[name]
+		k := p.checkpointers[name]
 		go k.Run(p.t.Context())
 	}
 	time.Sleep(2 * time.Second)
 }
 
 func (p *pods) kill(name string) {
-	p.keepers[name].interrupt()
+	p.checkpointers[name].interrupt()
 	p.nodes[name].stop()
 	p.fail(name, errDown)
 }
@@ -109,7 +109,7 @@ func (p *pods) stop(names ...string) {
 	for _, name := range names {
 		all.Go(func() {
 			p.nodes[name].driver.InUse() // looks at the kinds, as a handover does
-			p.keepers[name].SaveLast(false)
+			p.checkpointers[name].SaveLast(false)
 		})
 	}
 	all.Wait()
@@ -137,7 +137,7 @@ func (p *pods) expect(blocks []int, counts int, cause string) {
 				found[i] = true
 			}
 			if len(n.blocks.has) != len(blocks) || slices.ContainsFunc(blocks, func(i int) bool { return !n.blocks.has[i] }) {
-				p.t.Errorf(objection+"%s has the blocks %v, want %v", name, n.blocks.has, blocks)
+				p.t.Errorf(mutantFailurePrefix+"%s has the blocks %v, want %v", name, n.blocks.has, blocks)
 			}
 		})
 		gaps, want := n.driver.List(""), 2
@@ -145,14 +145,14 @@ func (p *pods) expect(blocks []int, counts int, cause string) {
 			want = 0
 		}
 		if len(gaps) != want || slices.ContainsFunc(gaps, func(g durable.Gap) bool { return !g.Open(time.Now()) || !strings.Contains(g.Cause, cause) }) {
-			p.t.Errorf(objection+"%s has the gaps %+v, want %d with %q", name, gaps, want, cause)
+			p.t.Errorf(mutantFailurePrefix+"%s has the gaps %+v, want %d with %q", name, gaps, want, cause)
 		}
-		if waiting := p.keepers[name].Waiting(); waiting != "" {
-			p.t.Errorf(objection+"%s: %s", name, waiting)
+		if waiting := p.checkpointers[name].Waiting(); waiting != "" {
+			p.t.Errorf(mutantFailurePrefix+"%s: %s", name, waiting)
 		}
 	}
 	if len(found) != counts {
-		p.t.Errorf(objection+"%d counts, want %d", len(found), counts)
+		p.t.Errorf(mutantFailurePrefix+"%d counts, want %d", len(found), counts)
 	}
 }
 
@@ -240,11 +240,11 @@ func TestAClusterWithoutTheRoleRunsAndReportsItsLoss(t *testing.T) {
 		p := newPods(t)
 		p.secret.set(nil, fmt.Errorf("fix: bind a Role: %w", witness.ErrDenied))
 		p = p.replace("a", "b")
-		if failure := p.keepers["a"].Failure(); failure != "" {
+		if failure := p.checkpointers["a"].Failure(); failure != "" {
 			t.Errorf("without state: %s", failure)
 		}
 		p.fill(10)
-		if failure := p.keepers["a"].Failure(); !strings.Contains(failure, "bind a Role") {
+		if failure := p.checkpointers["a"].Failure(); !strings.Contains(failure, "bind a Role") {
 			t.Errorf("the failure is %q", failure)
 		}
 		p.stop("a", "b")
@@ -254,8 +254,8 @@ func TestAClusterWithoutTheRoleRunsAndReportsItsLoss(t *testing.T) {
 		p.secret.set(nil, nil)
 		p.fill(10)
 		time.Sleep(2 * storeEvery)
-		if _, data := p.secret.state(); data == nil || p.keepers["c"].Failure() != "" {
-			t.Errorf("with the Role, the Secret has %d bytes, and the failure is %q", len(data), p.keepers["c"].Failure())
+		if _, data := p.secret.state(); data == nil || p.checkpointers["c"].Failure() != "" {
+			t.Errorf("with the Role, the Secret has %d bytes, and the failure is %q", len(data), p.checkpointers["c"].Failure())
 		}
 	})
 }
@@ -268,17 +268,17 @@ func TestOnlyANewClusterWaitsForTheAPIServer(t *testing.T) {
 		_, data := p.secret.state()
 		p.secret.set(data, down)
 		p = p.replace("d")
-		if waiting := p.keepers["d"].Waiting(); !strings.Contains(waiting, "no answer") {
+		if waiting := p.checkpointers["d"].Waiting(); !strings.Contains(waiting, "no answer") {
 			t.Errorf("it waits for %q", waiting)
 		}
 		p.secret.set(data, nil)
-		time.Sleep(2 * lookEvery)
+		time.Sleep(2 * pollEvery)
 		p.expect([]int{7}, 10, "")
 
 		p.secret.set(data, down)
 		p.reassign("d", "e")
 		p.add("e")
-		if waiting := p.keepers["e"].Waiting(); waiting != "" {
+		if waiting := p.checkpointers["e"].Waiting(); waiting != "" {
 			t.Error(waiting)
 		}
 	})
@@ -307,7 +307,7 @@ func TestAnIdleClusterWritesNothing(t *testing.T) {
 
 func TestCountsAreLeftOutBeforeOverridesAndLeaveAGap(t *testing.T) {
 	now := time.Now()
-	s := stored{Header: Header{Cluster: "shop"}, Custody: Custody{Version: 1}, until: map[string]time.Time{durable.KeyCounts: now.Add(time.Hour), durable.Overrides: durable.Forever}}
+	s := checkpoint{Header: Header{Cluster: "shop"}, CheckpointState: CheckpointState{Version: 1}, until: map[string]time.Time{durable.KeyCounts: now.Add(time.Hour), durable.Overrides: durable.Forever}}
 	for _, name := range append(slices.Repeat([]string{durable.KeyCounts}, 12), durable.Overrides) {
 		data := make([]byte, 100<<10)
 		rand.Read(data)
@@ -318,8 +318,8 @@ func TestCountsAreLeftOutBeforeOverridesAndLeaveAGap(t *testing.T) {
 	if err != nil || len(data) > witness.SnapshotMax {
 		t.Fatal(len(data), err)
 	}
-	var r reading
-	if r.stored, err = decodeStored(data, "shop"); err != nil || len(r.stored.needed) != 9 || r.stored.needed[0].Kind != durable.Overrides {
+	var r witnessState
+	if r.stored, err = decodeCheckpoint(data, "shop"); err != nil || len(r.stored.needed) != 9 || r.stored.needed[0].Kind != durable.Overrides {
 		t.Fatal(len(r.stored.needed), err)
 	}
 	kinds := []kind{{Description: durable.Description{Name: durable.Overrides}}, {Description: durable.Description{Name: durable.KeyCounts, Copies: 2}}}
@@ -329,7 +329,7 @@ func TestCountsAreLeftOutBeforeOverridesAndLeaveAGap(t *testing.T) {
 }
 
 func TestAChunkThatFitsOnlyCompressedDoesNotFailTheSave(t *testing.T) {
-	s := stored{until: map[string]time.Time{durable.Bill: durable.Forever}}
+	s := checkpoint{until: map[string]time.Time{durable.Bill: durable.Forever}}
 	s.needed = []Chunk{{Kind: durable.Bill, Data: make([]byte, MaxChunk+1)}, {Kind: durable.Bill, Data: []byte("small")}}
 	s.fit(time.Now(), nil, witness.SnapshotMax)
 	if _, err := s.encode(); err != nil || len(s.needed) != 1 || len(s.lacks) != 1 {

@@ -36,7 +36,7 @@ func TestRuleRestoreLeavesGap_AllFactsReturnAndTheTimeSinceTheSaveIsALossOnce(t 
 		time.Sleep(time.Minute)
 		restored := c.restore("b", file)
 		if c.facts() != want || !restored.Complete || len(restored.Nodes) != 3 || len(restored.Losses) != 2 {
-			t.Fatalf(objection+"%+v\ngot\n%swant\n%s", restored, c.facts(), want)
+			t.Fatalf(mutantFailurePrefix+"%+v\ngot\n%swant\n%s", restored, c.facts(), want)
 		}
 		for name, n := range c.nodes {
 			gaps := n.driver.List(durable.KeyCounts)
@@ -190,7 +190,7 @@ func TestRuleRestoreAgain_ARestoreDuringWhichTheOwnersChangeIsNotComplete(t *tes
 			return nil
 		}
 		if first, second := c.restore("a", file), c.restore("a", file); first.Complete || !first.Repeat || !second.Complete || second.Repeat {
-			t.Errorf(objection+"got %+v, and then %+v", first, second)
+			t.Errorf(mutantFailurePrefix+"got %+v, and then %+v", first, second)
 		}
 	})
 }
@@ -207,7 +207,7 @@ func TestRuleOldOverrides_ASnapshotThatCouldReviveARemovedBlockNeedsAChoice(t *t
 			b, refused := c.nodes["b"], test.counts == 0
 			if len(b.blocks.has) != test.blocks || len(b.counts.has) != test.counts || refused != strings.Contains(fmt.Sprint(err), "--old-overrides") ||
 				!refused && (test.blocks == 0) != (r.Skipped != nil) {
-				t.Errorf(objection+"%+v: got %v, skipped %v, and\n%s", test, err, r.Skipped, c.facts())
+				t.Errorf(mutantFailurePrefix+"%+v: got %v, skipped %v, and\n%s", test, err, r.Skipped, c.facts())
 			}
 		})
 	}

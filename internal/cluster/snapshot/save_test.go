@@ -93,14 +93,14 @@ func TestRuleSaveAgain_ACountThatMovesOrWhoseOwnerFailsDuringASaveIsNotLost(t *t
 				c.fill(30)
 				c.whenExportingCounts(sync.OnceValue(func() error { fault(c); return nil }))
 				if file, info := c.save("a"); countsIn(file) != 30 || info.Lacks != nil {
-					t.Errorf(objection+"it has %d of 30 counts, and lacks %v", countsIn(file), info.Lacks)
+					t.Errorf(mutantFailurePrefix+"it has %d of 30 counts, and lacks %v", countsIn(file), info.Lacks)
 				}
 			})
 		})
 	}
 }
 
-func TestASaveDuringWhichTheOwnersNeverRestSaysSo(t *testing.T) {
+func TestASaveDuringWhichTheOwnersKeepChangingIsIncomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "a", "b", "c")
 		c.fill(30)
@@ -130,10 +130,10 @@ func TestAnExportThatLosesItsPositionBeginsAgain(t *testing.T) {
 	})
 }
 
-type failingWriter struct{ room int }
+type failingWriter struct{ capacity int }
 
 func (w *failingWriter) Write(p []byte) (int, error) {
-	if w.room -= len(p); w.room < 0 {
+	if w.capacity -= len(p); w.capacity < 0 {
 		return 0, io.ErrClosedPipe
 	}
 	return len(p), nil

@@ -63,7 +63,7 @@ type Service struct {
 	handlers map[string]handler
 	exports  exports
 	verified verifiedFiles
-	// restoring is set until a [Keeper] lets the node serve.
+	// restoring is set until a [Checkpointer] lets the node serve.
 	restoring atomic.Bool
 }
 
@@ -171,8 +171,8 @@ const olderRelease = "it runs a release without snapshots; upgrade it"
 
 // causeOf explains a failed call to an operator.
 func causeOf(err error) string {
-	if said, ok := errors.AsType[peer.RemoteError](err); ok {
-		return said.Error()
+	if remote, ok := errors.AsType[peer.RemoteError](err); ok {
+		return remote.Error()
 	}
 	if errors.Is(err, peer.ErrUnsupported) {
 		return olderRelease

@@ -15,12 +15,12 @@ import (
 const (
 	// rawMax bounds the memory for the chunks of one kind. More than that cannot be compressed enough to fit.
 	rawMax = 16 << 20
-	// trailerRoom is left for the header and the trailer.
-	trailerRoom = 24 << 10
+	// trailerReserve is left for the header and the trailer.
+	trailerReserve = 24 << 10
 )
 
-// Custody is the part of a trailer that only the snapshot at the witness has.
-type Custody struct {
+// CheckpointState is the part of a trailer that only the snapshot at the witness has.
+type CheckpointState struct {
 	// Version rises with each write. It is the wall clock in ms, unless that has stepped back.
 	Version int64 `json:"version"`
 	// Running nodes may have newer facts. Stopped ones have added their last.
@@ -32,27 +32,27 @@ type Custody struct {
 	Trimmed bool `json:"trimmed,omitempty"`
 }
 
-// stored is the snapshot at the witness, in memory. Its Version is 0 if there is none.
-type stored struct {
+// checkpoint is the snapshot at the witness, in memory. Its Version is 0 if there is none.
+type checkpoint struct {
 	Header
-	Custody
+	CheckpointState
 	until         map[string]time.Time
 	lacks         []Lack
 	needed, spare []Chunk
 }
 
-// decodeStored reads a snapshot that is compressed with gzip. It returns an empty one with any error.
-func decodeStored(data []byte, cluster string) (stored, error) {
+// decodeCheckpoint reads a snapshot that is compressed with gzip. It returns an empty one with any error.
+func decodeCheckpoint(data []byte, cluster string) (checkpoint, error) {
 	if len(data) == 0 {
-		return stored{}, nil
+		return checkpoint{}, nil
 	}
 	plain, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
-		return stored{}, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return checkpoint{}, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	r, err := NewReader(io.LimitReader(plain, 16*rawMax))
 	if err != nil {
-		return stored{}, err
+		return checkpoint{}, err
 	}
 	var all []Chunk
 	info, err := r.Drain(func(c Chunk) error {
@@ -60,19 +60,19 @@ func decodeStored(data []byte, cluster string) (stored, error) {
 		return nil
 	})
 	if err != nil {
-		return stored{}, err
+		return checkpoint{}, err
 	}
-	c := info.Custody
+	c := info.Checkpoint
 	if c == nil || c.Spare < 0 || c.Spare > len(all) || info.Cluster != cluster {
-		return stored{}, fmt.Errorf("%w: no node of this cluster has put it there", ErrDamaged)
+		return checkpoint{}, fmt.Errorf("%w: no node of this cluster has put it there", ErrDamaged)
 	}
 	split := len(all) - c.Spare
-	return stored{info.Header, *c, info.Until, info.Lacks, all[:split:split], all[split:]}, nil
+	return checkpoint{info.Header, *c, info.Until, info.Lacks, all[:split:split], all[split:]}, nil
 }
 
-func (s *stored) chunks() []Chunk { return slices.Concat(s.needed, s.spare) }
+func (s *checkpoint) chunks() []Chunk { return slices.Concat(s.needed, s.spare) }
 
-func (s *stored) lack(kind string) {
+func (s *checkpoint) lack(kind string) {
 	if !slices.ContainsFunc(s.lacks, func(l Lack) bool { return l.Kind == kind }) {
 		s.lacks = append(s.lacks, Lack{kind, "not all of them fit into the Secret"})
 	}
@@ -80,7 +80,7 @@ func (s *stored) lack(kind string) {
 
 // fit drops the chunks that no longer matter, and then the least important ones until the rest takes
 // at most room bytes. order names the kinds, most important first.
-func (s *stored) fit(now time.Time, order []string, room int) {
+func (s *checkpoint) fit(now time.Time, order []string, capacity int) {
 	rank := func(c Chunk) int {
 		if i := slices.Index(order, c.Kind); i >= 0 {
 			return i
@@ -88,18 +88,18 @@ func (s *stored) fit(now time.Time, order []string, room int) {
 		return len(order)
 	}
 	slices.SortStableFunc(s.needed, func(a, b Chunk) int { return rank(a) - rank(b) })
-	room -= trailerRoom
-	keep := func(chunks []Chunk, noRoom func(kind string)) []Chunk {
+	capacity -= trailerReserve
+	keep := func(chunks []Chunk, onOverflow func(kind string)) []Chunk {
 		return slices.DeleteFunc(chunks, func(c Chunk) bool {
 			if c.Kind != durable.GapLog && !now.Before(s.until[c.Kind]) {
 				return true
 			}
 			size := c.Size() - len(c.Data) + compressedSize(c.Data)
-			if size > room || len(c.Data) > MaxChunk {
-				noRoom(c.Kind)
+			if size > capacity || len(c.Data) > MaxChunk {
+				onOverflow(c.Kind)
 				return true
 			}
-			room -= size
+			capacity -= size
 			return false
 		})
 	}
@@ -119,7 +119,7 @@ func compressedSize(data []byte) int {
 	return out.Len()
 }
 
-func (s *stored) encode() ([]byte, error) {
+func (s *checkpoint) encode() ([]byte, error) {
 	var out bytes.Buffer
 	compressed := gzip.NewWriter(&out)
 	w, err := NewWriter(compressed, s.Header)
@@ -133,7 +133,7 @@ func (s *stored) encode() ([]byte, error) {
 		_ = compressed.Flush() // a block of its own, so that the chunk takes no more than fit has measured
 	}
 	s.Spare = len(s.spare)
-	if err := w.Close(Trailer{Nodes: union(s.Running, s.Stopped), Lacks: s.lacks, Until: s.until, Custody: &s.Custody}); err != nil {
+	if err := w.Close(Trailer{Nodes: union(s.Running, s.Stopped), Lacks: s.lacks, Until: s.until, Checkpoint: &s.CheckpointState}); err != nil {
 		return nil, err
 	}
 	err = compressed.Close()
@@ -169,8 +169,8 @@ type witnessManifest struct {
 	Gaps   json.RawMessage `json:"gaps,omitempty"`
 }
 
-// outline is the part whose change is worth a write.
-func (m *witnessManifest) outline() string {
+// fingerprint is the part whose change is worth a write.
+func (m *witnessManifest) fingerprint() string {
 	hours := map[string]int64{}
 	for kind, until := range m.Until {
 		hours[kind] = until.Truncate(time.Hour).Unix()
@@ -191,10 +191,10 @@ func latestUntil(now time.Time, all ...map[string]time.Time) map[string]time.Tim
 	return merged
 }
 
-// reading is what a node has found at the witness.
-type reading struct {
+// witnessState is what a node has found at the witness.
+type witnessState struct {
 	manifest witnessManifest
-	stored   stored
+	stored   checkpoint
 	version  string // of the Secret
 	// damage says why the snapshot in the Secret was unusable. denied is set if the Secret must not
 	// or cannot be written either.
@@ -202,14 +202,14 @@ type reading struct {
 }
 
 // behind reports whether the Secret lacks a write that the manifest knows of.
-func (r *reading) behind() bool { return r.stored.Version < r.manifest.Version }
+func (r *witnessState) behind() bool { return r.stored.Version < r.manifest.Version }
 
-func (r *reading) until(now time.Time) map[string]time.Time {
+func (r *witnessState) until(now time.Time) map[string]time.Time {
 	return latestUntil(now, r.stored.until, r.manifest.Until)
 }
 
 // continuedBy reports whether a cluster whose state began at since is the one that wrote last.
-func (r *reading) continuedBy(since time.Time) bool {
+func (r *witnessState) continuedBy(since time.Time) bool {
 	if r.behind() {
 		return !since.After(r.manifest.Since)
 	}
@@ -218,7 +218,7 @@ func (r *reading) continuedBy(since time.Time) bool {
 
 // gaps returns what a cluster that has lost its state still lacks after it has merged the Secret.
 // All nodes derive the same IDs.
-func (r *reading) gaps(now, since time.Time, kinds []kind, secret string) (gaps []durable.Gap) {
+func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (gaps []durable.Gap) {
 	until, s := r.until(now), &r.stored
 	for _, k := range kinds {
 		g := durable.Gap{ID: fmt.Sprintf("%s-%08x", k.Name, uint32(max(s.Version, r.manifest.Version))), Kind: k.Name, To: since, Expires: until[k.Name]}

@@ -26,7 +26,7 @@ const (
 	accountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 	callTimeout = 10 * time.Second
-	answerMax   = 32 << 20 // bytes; a page of pods with large annotations
+	responseMax = 32 << 20 // bytes; a page of pods with large annotations
 )
 
 // Client speaks to the API server of the pod in which this process runs.
@@ -131,7 +131,7 @@ type call struct {
 	resource, name string
 	query          url.Values
 	body           any    // a JSON merge patch
-	only           string // the kind that holds only the metadata of the answer, if that is enough
+	metadataKind   string // the kind that holds only the metadata of the answer, if that is enough
 }
 
 func (c *Client) do(ctx context.Context, call call, answer any) error {
@@ -146,7 +146,7 @@ func (c *Client) do(ctx context.Context, call call, answer any) error {
 		return fmt.Errorf("the Kubernetes API at %s does not answer: %w; fix: if it runs, allow this pod's traffic to it", c.server, err)
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, answerMax))
+	text, err := io.ReadAll(io.LimitReader(response.Body, responseMax))
 	if response.StatusCode != http.StatusOK {
 		return c.refusal(call, response.StatusCode, text)
 	}
@@ -176,8 +176,8 @@ func (c *Client) request(ctx context.Context, call call) (*http.Request, error) 
 		return nil, err
 	}
 	accept := "application/json"
-	if call.only != "" {
-		accept = "application/json;as=" + call.only + ";g=meta.k8s.io;v=v1," + accept
+	if call.metadataKind != "" {
+		accept = "application/json;as=" + call.metadataKind + ";g=meta.k8s.io;v=v1," + accept
 	}
 	request.Header = http.Header{"Authorization": {"Bearer " + token}, "Accept": {accept}, "User-Agent": {"subak"}}
 	if body != nil {
@@ -192,18 +192,18 @@ func (c *Client) refusal(call call, code int, text []byte) error {
 		Message string `json:"message"`
 	}
 	_ = json.Unmarshal(text, &status) // a proxy may answer in another form
-	said := fmt.Sprintf("%d %.300s", code, cmp.Or(status.Message, http.StatusText(code)))
+	description := fmt.Sprintf("%d %.300s", code, cmp.Or(status.Message, http.StatusText(code)))
 	switch {
 	case code == http.StatusConflict && call.body != nil:
 		return ErrChanged
 	case code == http.StatusUnauthorized:
-		return fmt.Errorf("the Kubernetes API refuses this pod's token (%s), as it does once the pod or its service account is deleted; fix: replace the pod", said)
+		return fmt.Errorf("the Kubernetes API refuses this pod's token (%s), as it does once the pod or its service account is deleted; fix: replace the pod", description)
 	case code == http.StatusForbidden:
-		return denial{fmt.Errorf("the Kubernetes API answers %s; fix: bind a Role to the pod's service account that allows %s on %s in namespace %s", said, call.verb, path.Join(call.resource, call.name), c.namespace)}
+		return denial{fmt.Errorf("the Kubernetes API answers %s; fix: bind a Role to the pod's service account that allows %s on %s in namespace %s", description, call.verb, path.Join(call.resource, call.name), c.namespace)}
 	case code == http.StatusNotFound && call.resource == "secrets":
 		return denial{fmt.Errorf("%s does not exist; fix: run helm upgrade, or kubectl -n %s create secret generic %s", c.Snapshot(), c.namespace, c.name)}
 	case code == http.StatusNotFound && call.name != "":
 		return denial{fmt.Errorf("%s does not exist; fix: run helm upgrade, or kubectl -n %s create configmap %s --from-literal=selector=LABELS with the labels of this cluster's pods", c.object(), c.namespace, c.name)}
 	}
-	return fmt.Errorf("the Kubernetes API answers %s %s with %s", call.verb, call.resource, said)
+	return fmt.Errorf("the Kubernetes API answers %s %s with %s", call.verb, call.resource, description)
 }

@@ -26,7 +26,7 @@ func (denial) Is(target error) bool { return target == ErrDenied }
 type Entry struct {
 	client               *Client
 	resource, field, key string
-	most                 int
+	maxBytes             int
 }
 
 // Snapshot returns the entry of the Secret that holds the cluster's durable state.
@@ -70,15 +70,15 @@ func (e Entry) Swap(ctx context.Context, version string, data []byte) (string, e
 	if version == "" {
 		return "", errors.New("a swap needs the version that was read") // the server would not compare
 	}
-	if len(data) > e.most {
-		return "", fmt.Errorf("%d bytes do not fit the entry %s of %s, which holds %d", len(data), e.key, e, e.most)
+	if len(data) > e.maxBytes {
+		return "", fmt.Errorf("%d bytes do not fit the entry %s of %s, which holds %d", len(data), e.key, e, e.maxBytes)
 	}
-	var answer struct {
+	var response struct {
 		Metadata metadata `json:"metadata"`
 	}
 	err := e.client.do(ctx, call{
 		verb: "patch", method: http.MethodPatch, resource: e.resource, name: e.client.name, query: url.Values{"fieldManager": {"subak"}},
-		body: map[string]any{"metadata": metadata{Version: version}, e.field: map[string][]byte{e.key: data}}, only: "PartialObjectMetadata",
-	}, &answer)
-	return answer.Metadata.Version, err
+		body: map[string]any{"metadata": metadata{Version: version}, e.field: map[string][]byte{e.key: data}}, metadataKind: "PartialObjectMetadata",
+	}, &response)
+	return response.Metadata.Version, err
 }

@@ -40,8 +40,8 @@ const (
 // ErrChanged is returned by [Client.Swap] if the object is no longer of the given version.
 var ErrChanged = errors.New("the witness has changed since it was read")
 
-// Sight is what the API server said.
-type Sight struct {
+// State is what the API server said.
+type State struct {
 	// Version is that of the object. It also changes when Helm or a person edits the object.
 	Version string
 	// Record is nil if none was saved.
@@ -76,43 +76,43 @@ type configMap struct {
 	} `json:"binaryData"`
 }
 
-func (m *configMap) sight() Sight {
-	s := Sight{Version: m.Metadata.Version}
+func (m *configMap) state() State {
+	s := State{Version: m.Metadata.Version}
 	if len(m.BinaryData.Record) > 0 {
 		s.Record = m.BinaryData.Record
 	}
 	return s
 }
 
-// Look reads the object and then lists the pods. In this order, a pod that acted on an
+// ReadWithPods reads the object and then lists the pods. In this order, a pod that acted on an
 // earlier version is listed or has ended, and one that writes a later version fails the swap.
-func (c *Client) Look(ctx context.Context) (Sight, error) {
+func (c *Client) ReadWithPods(ctx context.Context) (State, error) {
 	m, err := c.get(ctx)
 	if err != nil {
-		return Sight{}, err
+		return State{}, err
 	}
 	selector := strings.TrimSpace(m.Data.Selector)
 	if selector == "" {
-		return Sight{}, fmt.Errorf("%s has no entry selector; fix: set it to the labels of this cluster's pods, such as app=subak", c.object())
+		return State{}, fmt.Errorf("%s has no entry selector; fix: set it to the labels of this cluster's pods, such as app=subak", c.object())
 	}
-	s := m.sight()
+	s := m.state()
 	if s.Pods, err = c.list(ctx, selector); err != nil {
-		return Sight{}, err
+		return State{}, err
 	}
 	// With a selector that matches nothing, every pod would take itself for the only one.
 	if !slices.Contains(s.Pods, c.pod) {
-		return Sight{}, fmt.Errorf("this pod, %s, is not among the running pods with the labels %s; fix: correct the entry selector of %s", c.pod, selector, c.object())
+		return State{}, fmt.Errorf("this pod, %s, is not among the running pods with the labels %s; fix: correct the entry selector of %s", c.pod, selector, c.object())
 	}
 	return s, nil
 }
 
-// Read is [Client.Look] without the pods, for a caller that only saves the record.
-func (c *Client) Read(ctx context.Context) (Sight, error) {
+// Read is [Client.ReadWithPods] without the pods, for a caller that only saves the record.
+func (c *Client) Read(ctx context.Context) (State, error) {
 	m, err := c.get(ctx)
 	if err != nil {
-		return Sight{}, err
+		return State{}, err
 	}
-	return m.sight(), nil
+	return m.state(), nil
 }
 
 // Swap replaces the record if the object is still of this version. Writing the record that is
@@ -130,7 +130,7 @@ func (c *Client) Swap(ctx context.Context, version string, record []byte) error 
 	patch.BinaryData.Record = record
 	return c.do(ctx, call{
 		verb: "patch", method: http.MethodPatch, resource: "configmaps", name: c.name,
-		query: url.Values{"fieldManager": {"subak"}}, body: patch, only: "PartialObjectMetadata",
+		query: url.Values{"fieldManager": {"subak"}}, body: patch, metadataKind: "PartialObjectMetadata",
 	}, &struct{}{})
 }
 
@@ -156,7 +156,7 @@ func (c *Client) list(ctx context.Context, selector string) ([]string, error) {
 				Metadata metadata `json:"metadata"`
 			} `json:"items"`
 		}
-		if err := c.do(ctx, call{verb: "list", method: http.MethodGet, resource: "pods", query: query, only: "PartialObjectMetadataList"}, &page); err != nil {
+		if err := c.do(ctx, call{verb: "list", method: http.MethodGet, resource: "pods", query: query, metadataKind: "PartialObjectMetadataList"}, &page); err != nil {
 			return nil, err
 		}
 		for _, item := range page.Items {

@@ -58,7 +58,7 @@ func page(next, pod string) string {
 	return fmt.Sprintf(`{"metadata": {"continue": %q}, "items": [{"metadata": {"name": %q}}]}`, next, pod)
 }
 
-func TestLookReadsTheObjectAndThenEveryPage(t *testing.T) {
+func TestReadWithPodsReadsTheObjectAndThenEveryPage(t *testing.T) {
 	asked := make(chan string, 3)
 	c := client(t, func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.URL.Path
@@ -73,7 +73,7 @@ func TestLookReadsTheObjectAndThenEveryPage(t *testing.T) {
 			io.WriteString(w, page("", "a"))
 		}
 	})
-	s, err := c.Look(t.Context())
+	s, err := c.ReadWithPods(t.Context())
 	if err != nil || s.Version != "7" || string(s.Record) != "\x01\x02" || !slices.Equal(s.Pods, []string{"a", "me"}) || c.Pod() != "me" {
 		t.Fatalf("got %+v, %v", s, err)
 	}
@@ -108,7 +108,7 @@ func TestAListThatMayLackAPodIsAnError(t *testing.T) {
 			w.WriteHeader(tc.code)
 			io.WriteString(w, tc.pods)
 		})
-		if s, err := c.Look(t.Context()); err == nil || !strings.Contains(err.Error(), tc.want) || s.Version != "" {
+		if s, err := c.ReadWithPods(t.Context()); err == nil || !strings.Contains(err.Error(), tc.want) || s.Version != "" {
 			t.Errorf("want %q, got %+v, %v", tc.want, s, err)
 		}
 	}

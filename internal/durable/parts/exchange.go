@@ -11,15 +11,15 @@ import (
 // times, so the asker repeats a question until it has an answer.
 
 const (
-	// letterBytes is where a letter takes no further part.
-	letterBytes = 1 << 20
-	// hearsayFor is how old a copy of a running third node's part may get. If each exchange brought
+	// messageBytes is where a letter takes no further part.
+	messageBytes = 1 << 20
+	// thirdPartyMaxAge is how old a copy of a running third node's part may get. If each exchange brought
 	// them all up to date, the traffic would grow with the square of the nodes.
-	hearsayFor = time.Minute
+	thirdPartyMaxAge = time.Minute
 )
 
-// Question is one step of an exchange. Unknown fields are ignored, as in an Answer.
-type Question struct {
+// Request is one step of an exchange. Unknown fields are ignored, as in an Answer.
+type Request struct {
 	Month string `json:"month"`
 	// Closed is the digest of the asker's closed parts. If it is the same, the answer leaves them out.
 	Closed uint64 `json:"closed"`
@@ -29,11 +29,11 @@ type Question struct {
 	Parts [][]byte `json:"parts,omitempty"`
 }
 
-// Answer is the answer to a question.
-type Answer struct {
-	Heads []Head   `json:"heads,omitempty"`
-	Whole bool     `json:"whole,omitempty"` // the heads include those of closed parts
-	Parts [][]byte `json:"parts,omitempty"`
+// Response is the answer to a question.
+type Response struct {
+	Heads    []Head   `json:"heads,omitempty"`
+	AllHeads bool     `json:"whole,omitempty"` // the heads include those of closed parts
+	Parts    [][]byte `json:"parts,omitempty"`
 	// Months has the digest of each month, and Oldest is the first that the node keeps.
 	Months map[string]uint64 `json:"months,omitempty"`
 	Oldest string            `json:"oldest"`
@@ -68,8 +68,8 @@ func (b *Store) keeps(now time.Time, month string) bool {
 func (b *Store) take(now time.Time, parts [][]byte) (all bool) {
 	all = true
 	for _, data := range parts {
-		p, err := b.shelf.decode(data)
-		if err != nil || !b.keeps(now, p.Month) || !b.shelf.put(p, false) {
+		p, err := b.storage.decode(data)
+		if err != nil || !b.keeps(now, p.Month) || !b.storage.put(p, false) {
 			all = false
 			continue
 		}
@@ -78,28 +78,28 @@ func (b *Store) take(now time.Time, parts [][]byte) (all bool) {
 	return all
 }
 
-// Answer answers a question, which it does not trust. It may wait for the disk.
-func (b *Store) Answer(now time.Time, q *Question) *Answer {
+// Respond answers a question, which it does not trust. It may wait for the disk.
+func (b *Store) Respond(now time.Time, q *Request) *Response {
 	if q.Fresh {
 		b.Seal(now)
 	}
-	a := &Answer{Refused: !b.take(now, q.Parts), Months: map[string]uint64{}, Oldest: b.Oldest(now), Open: b.Open()}
+	a := &Response{Refused: !b.take(now, q.Parts), Months: map[string]uint64{}, Oldest: b.Oldest(now), Open: b.Open()}
 	size := 0
 	for _, id := range q.Want {
-		if size >= letterBytes {
+		if size >= messageBytes {
 			break
 		}
-		if data, _ := b.shelf.read(q.Month, id); data != nil { // the asker notices that it is missing
+		if data, _ := b.storage.read(q.Month, id); data != nil { // the asker notices that it is missing
 			a.Parts, size = append(a.Parts, data), size+len(data)
 		}
 	}
-	a.Heads = b.shelf.heads(q.Month)
-	a.Damaged, a.Full = b.shelf.lacks(q.Month)
-	if a.Whole = digest(a.Heads, false) != q.Closed; !a.Whole {
+	a.Heads = b.storage.heads(q.Month)
+	a.Damaged, a.Full = b.storage.lacks(q.Month)
+	if a.AllHeads = digest(a.Heads, false) != q.Closed; !a.AllHeads {
 		a.Heads = slices.DeleteFunc(a.Heads, func(h Head) bool { return h.Closed })
 	}
 	for _, month := range b.Months() {
-		a.Months[month] = digest(b.shelf.heads(month), true)
+		a.Months[month] = digest(b.storage.heads(month), true)
 	}
 	return a
 }
@@ -107,52 +107,52 @@ func (b *Store) Answer(now time.Time, q *Question) *Answer {
 // Exchange is the asker's side. It is for one goroutine.
 type Exchange struct {
 	// Last is the latest answer.
-	Last *Answer
+	Last *Response
 	// Failed says that a part did not get to the other side.
 	Failed bool
 
-	book  *Store
-	month string
-	third func(node string) bool
-	moved map[uint64]bool // each part moves once, so that the exchange ends
-	asked *Question
+	store       *Store
+	month       string
+	third       func(node string) bool
+	moved       map[uint64]bool // each part moves once, so that the exchange ends
+	lastRequest *Request
 }
 
 // Exchange begins one, and returns its first question. third reports whether a node runs, and is
 // neither of the two.
-func (b *Store) Exchange(month string, fresh bool, third func(node string) bool) (*Exchange, *Question) {
-	x := &Exchange{book: b, month: month, third: third, moved: map[uint64]bool{}}
-	x.asked = &Question{Month: month, Closed: digest(b.shelf.heads(month), false), Fresh: fresh}
-	return x, x.asked
+func (b *Store) Exchange(month string, fresh bool, third func(node string) bool) (*Exchange, *Request) {
+	x := &Exchange{store: b, month: month, third: third, moved: map[uint64]bool{}}
+	x.lastRequest = &Request{Month: month, Closed: digest(b.storage.heads(month), false), Fresh: fresh}
+	return x, x.lastRequest
 }
 
-// Hear takes the answer to the last question. It returns the next one, or nil at the end.
-func (x *Exchange) Hear(now time.Time, a *Answer) *Question {
-	b := x.book
-	if !b.take(now, a.Parts) || a.Refused || len(a.Parts) < len(x.asked.Want) {
+// Receive takes the answer to the last question. It returns the next one, or nil at the end.
+func (x *Exchange) Receive(now time.Time, a *Response) *Request {
+	b := x.store
+	if !b.take(now, a.Parts) || a.Refused || len(a.Parts) < len(x.lastRequest.Want) {
 		x.Failed = true
 	}
 	a.Parts, x.Last = nil, a
-	mine := b.shelf.heads(x.month)
-	q := &Question{Month: x.month, Closed: digest(mine, false)}
+	mine := b.storage.heads(x.month)
+	q := &Request{Month: x.month, Closed: digest(mine, false)}
 	if x.month >= b.Oldest(now) {
-		_, full := b.shelf.lacks(x.month)
+		_, full := b.storage.lacks(x.month)
 		for _, h := range x.newer(now, a.Heads, mine, full) {
 			q.Want = append(q.Want, h.ID)
 		}
 	}
-	if !a.Whole && q.Closed == x.asked.Closed {
+	if !a.AllHeads && q.Closed == x.lastRequest.Closed {
 		mine = slices.DeleteFunc(mine, func(h Head) bool { return h.Closed })
 	}
 	if x.month >= a.Oldest {
 		for _, h := range x.newer(now, mine, a.Heads, a.Full) {
-			data, _ := b.shelf.read(x.month, h.ID)
+			data, _ := b.storage.read(x.month, h.ID)
 			if q.Parts = append(q.Parts, data); data == nil {
 				q.Parts, x.Failed = q.Parts[:len(q.Parts)-1], true
 			}
 		}
 	}
-	if x.asked = q; len(q.Want)+len(q.Parts) == 0 {
+	if x.lastRequest = q; len(q.Want)+len(q.Parts) == 0 {
 		return nil
 	}
 	return q
@@ -167,7 +167,7 @@ func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head
 	}
 	for _, h := range from {
 		old, known := has[h.ID]
-		recent := known && !h.Closed && !old.Empty && x.third(h.Node) && now.Sub(time.UnixMilli(old.Until)) < hearsayFor
+		recent := known && !h.Closed && !old.Empty && x.third(h.Node) && now.Sub(time.UnixMilli(old.Until)) < thirdPartyMaxAge
 		if h.Version <= old.Version || recent || x.moved[h.ID] {
 			continue
 		}
@@ -175,7 +175,7 @@ func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head
 			x.Failed = true
 			continue
 		}
-		if size += min(max(h.Size, 1), partMost); size > letterBytes && len(list) > 0 {
+		if size += min(max(h.Size, 1), maxPartBytes); size > messageBytes && len(list) > 0 {
 			break
 		}
 		list, x.moved[h.ID] = append(list, h), true
@@ -185,15 +185,15 @@ func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head
 
 // Differing returns the other months that both nodes keep, and of which they have different parts.
 func (x *Exchange) Differing(now time.Time) (months []string) {
-	months = x.book.Months()
+	months = x.store.Months()
 	for month := range x.Last.Months {
 		months = append(months, month)
 	}
 	slices.Sort(months)
 	slices.Reverse(months)
-	oldest := max(x.book.Oldest(now), x.Last.Oldest)
+	oldest := max(x.store.Oldest(now), x.Last.Oldest)
 	months = slices.DeleteFunc(slices.Compact(months), func(month string) bool {
-		return month == x.month || !IsMonth(month) || month < oldest || digest(x.book.shelf.heads(month), true) == x.Last.Months[month]
+		return month == x.month || !IsMonth(month) || month < oldest || digest(x.store.storage.heads(month), true) == x.Last.Months[month]
 	})
-	return months[:min(len(months), x.book.monthsKept()+1)]
+	return months[:min(len(months), x.store.monthsKept()+1)]
 }

@@ -25,13 +25,13 @@ const (
 	indexFile = "index"
 )
 
-func (s *shelf) path(month string, id uint64) string {
+func (s *storage) path(month string, id uint64) string {
 	return filepath.Join(s.dir, month, fmt.Sprintf("%016x%s", id, partSuffix))
 }
 
 // Load finds the parts that earlier processes have saved, and checks their checksums.
 func (b *Store) Load() error {
-	s := &b.shelf
+	s := &b.storage
 	if s.dir == "" {
 		return nil
 	}
@@ -60,7 +60,7 @@ func isTemporary(name, of string) bool {
 	return ok && strings.Trim(after, ".0123456789") == ""
 }
 
-func (s *shelf) load(month string) error {
+func (s *storage) load(month string) error {
 	files, err := os.ReadDir(filepath.Join(s.dir, month))
 	for _, f := range files {
 		digits, _, _ := strings.Cut(f.Name(), partSuffix)
@@ -70,7 +70,7 @@ func (s *shelf) load(month string) error {
 		case path == s.path(month, id):
 			data, _ := os.ReadFile(path) // what cannot be read counts as damaged
 			if h, _, err := s.split(data); err == nil && h.ID == id && h.Month == month {
-				s.put(&stored{Head: h}, true)
+				s.put(&encodedPart{Head: h}, true)
 			} else {
 				s.noteMissing(month, id)
 			}
@@ -82,16 +82,16 @@ func (s *shelf) load(month string) error {
 }
 
 // noteMissing marks a part as damaged, unless the shelf has it.
-func (s *shelf) noteMissing(month string, id uint64) {
+func (s *storage) noteMissing(month string, id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.rackLocked(month); r.parts[id] == nil {
+	if r := s.monthLocked(month); r.parts[id] == nil {
 		r.damaged[id] = true
 	}
 }
 
 // loadIndex skips what it cannot read: the index holds no counts, and the next save writes it again.
-func (s *shelf) loadIndex(monthsKept int) {
+func (s *storage) loadIndex(monthsKept int) {
 	index, _ := os.ReadFile(filepath.Join(s.dir, indexFile))
 	// An older release drops old months without updating the index.
 	oldest := ""
@@ -110,9 +110,9 @@ func (s *shelf) loadIndex(monthsKept int) {
 func (b *Store) Damage() error {
 	var paths []string
 	for _, month := range b.Months() {
-		ids, _ := b.shelf.lacks(month)
+		ids, _ := b.storage.lacks(month)
 		for _, id := range ids {
-			paths = append(paths, b.shelf.path(month, id))
+			paths = append(paths, b.storage.path(month, id))
 		}
 	}
 	switch len(paths) {
@@ -127,7 +127,7 @@ func (b *Store) Damage() error {
 // Save writes the new versions, and drops the months that are no longer kept. What it cannot
 // write stays in memory for the next call.
 func (b *Store) Save(now time.Time) (err error) {
-	s := &b.shelf
+	s := &b.storage
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	pruned := s.prune(b.Oldest(now), b.monthsKept())
@@ -157,7 +157,7 @@ func (b *Store) Save(now time.Time) (err error) {
 }
 
 // saveIndex comes after the parts, so that a crash leaves no line without its file.
-func (s *shelf) saveIndex() error {
+func (s *storage) saveIndex() error {
 	if !s.indexDue {
 		return nil
 	}
@@ -178,7 +178,7 @@ func (s *shelf) saveIndex() error {
 	return err
 }
 
-func (s *shelf) unsaved() (parts []*stored) {
+func (s *storage) unsaved() (parts []*encodedPart) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.months {
@@ -193,7 +193,7 @@ func (s *shelf) unsaved() (parts []*stored) {
 
 // prune goes by the number of months as well as by their age, so that a clock that jumps ahead by
 // years does not erase them all. What it cannot remove does no harm.
-func (s *shelf) prune(oldest string, kept int) (pruned bool) {
+func (s *storage) prune(oldest string, kept int) (pruned bool) {
 	s.mu.Lock()
 	months := slices.Sorted(maps.Keys(s.months))
 	gone := slices.DeleteFunc(months[:max(len(months)-kept, 0)], func(month string) bool { return month >= oldest })
@@ -211,9 +211,9 @@ func (s *shelf) prune(oldest string, kept int) (pruned bool) {
 
 // Stored reports whether a file has counts.
 func (b *Store) Stored() bool {
-	b.shelf.mu.Lock()
-	defer b.shelf.mu.Unlock()
-	for _, r := range b.shelf.months {
+	b.storage.mu.Lock()
+	defer b.storage.mu.Unlock()
+	for _, r := range b.storage.months {
 		if r.counted && len(r.saved) > 0 {
 			return true
 		}

@@ -14,9 +14,9 @@ import (
 // of JSON with the head, the body, and a CRC-32 of all that.
 
 const (
-	monthLayout = "2006-01"
-	headMost    = 1 << 10 // bytes, with the format
-	partMost    = 32 << 20
+	monthLayout  = "2006-01"
+	maxHeadBytes = 1 << 10 // bytes, with the format
+	maxPartBytes = 32 << 20
 )
 
 var errPart = errors.New("it is torn, was changed by hand, or is of a later version")
@@ -45,24 +45,24 @@ func IsMonth(text string) bool {
 	return err == nil
 }
 
-func (s *shelf) encode(h Head, body []byte) *stored {
+func (s *storage) encode(h Head, body []byte) *encodedPart {
 	head, _ := json.Marshal(h) // strings and integers
 	data := slices.Concat([]byte(s.format), head, []byte{'\n'}, body, make([]byte, crc32.Size))
 	end := len(data) - crc32.Size
 	binary.BigEndian.PutUint32(data[end:], crc32.ChecksumIEEE(data[:end]))
 	h.Size = len(data)
-	return &stored{h, data}
+	return &encodedPart{h, data}
 }
 
 // split checks all of a part but its body. The month must be valid, since it names a directory.
-func (s *shelf) split(data []byte) (h Head, body []byte, err error) {
+func (s *storage) split(data []byte) (h Head, body []byte, err error) {
 	end := len(data) - crc32.Size
-	if end < 0 || len(data) > partMost || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
+	if end < 0 || len(data) > maxPartBytes || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
 		return h, nil, errPart
 	}
 	rest, ours := bytes.CutPrefix(data[:end], []byte(s.format))
 	head, body, whole := bytes.Cut(rest, []byte("\n"))
-	if !ours || !whole || len(s.format)+len(head) >= headMost || json.Unmarshal(head, &h) != nil || !IsMonth(h.Month) || h.Version == 0 {
+	if !ours || !whole || len(s.format)+len(head) >= maxHeadBytes || json.Unmarshal(head, &h) != nil || !IsMonth(h.Month) || h.Version == 0 {
 		return h, nil, errPart
 	}
 	h.Size = len(data)
@@ -70,10 +70,10 @@ func (s *shelf) split(data []byte) (h Head, body []byte, err error) {
 }
 
 // decode does not trust its bytes. The result keeps them.
-func (s *shelf) decode(data []byte) (*stored, error) {
+func (s *storage) decode(data []byte) (*encodedPart, error) {
 	h, body, err := s.split(data)
 	if err != nil || !s.valid(body) {
 		return nil, errPart
 	}
-	return &stored{h, data}, nil
+	return &encodedPart{h, data}, nil
 }

@@ -33,7 +33,7 @@ func (r *Replicator) Save(final bool) error {
 		return nil
 	}
 	if final {
-		r.passed.Store(r.passed.Load() && r.store.Open() == 0) // a request may have ended after the handover
+		r.handedOver.Store(r.handedOver.Load() && r.store.Open() == 0) // a request may have ended after the handover
 		r.store.Close(time.Now())
 	} else if r.store.cfg.Dir != "" {
 		r.store.Seal(time.Now())
@@ -95,8 +95,8 @@ func (r *Replicator) HandOver(ctx context.Context) error {
 	_ = r.save() // the last Save tries again, and reports it
 	for {
 		peers := r.cluster.Peers()
-		switch r.passed.Store(r.give(ctx, peers)); {
-		case r.passed.Load():
+		switch r.handedOver.Store(r.give(ctx, peers)); {
+		case r.handedOver.Load():
 			return nil
 		case !r.anySilent(peers, ErrUnsupported):
 			return durable.ErrNobodyStays
@@ -107,4 +107,4 @@ func (r *Replicator) HandOver(ctx context.Context) error {
 }
 
 // HandedOver reports whether a peer that stays has all that this node has counted.
-func (r *Replicator) HandedOver() bool { return r.passed.Load() }
+func (r *Replicator) HandedOver() bool { return r.handedOver.Load() }

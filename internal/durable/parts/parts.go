@@ -48,7 +48,7 @@ type Store struct {
 	begun    chan struct{} // closed at the first count or part
 	begin    func()
 	expected atomic.Bool // the process keeps a part open, even without counts
-	shelf    shelf
+	storage  storage
 
 	sealing sync.Mutex // keeps versions in order; taken before mu
 
@@ -70,7 +70,7 @@ type draft struct {
 // NewStore returns an empty store.
 func NewStore(cfg Config) *Store {
 	b := &Store{cfg: cfg, begun: make(chan struct{})}
-	b.shelf = shelf{dir: cfg.Dir, format: cfg.Format, monthBytes: cfg.MonthBytes, valid: cfg.Valid, months: map[string]*rack{}}
+	b.storage = storage{dir: cfg.Dir, format: cfg.Format, monthBytes: cfg.MonthBytes, valid: cfg.Valid, months: map[string]*monthParts{}}
 	b.begin = sync.OnceFunc(func() { close(b.begun) })
 	return b
 }
@@ -97,7 +97,7 @@ func (b *Store) SetCalendar(c calendar.Calendar) {
 func (b *Store) Month(now time.Time) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.turnLocked(now)
+	b.advanceMonthLocked(now)
 	return b.month
 }
 
@@ -114,9 +114,9 @@ func (b *Store) Window(month string) (start, end time.Time) {
 	return start, end
 }
 
-// turnLocked begins a new month when it is due. Counting does not go back from a month that has
+// advanceMonthLocked begins a new month when it is due. Counting does not go back from a month that has
 // counts to an earlier one, whose bill may have been sent.
-func (b *Store) turnLocked(now time.Time) {
+func (b *Store) advanceMonthLocked(now time.Time) {
 	if now.Before(b.ends) {
 		return
 	}
@@ -141,7 +141,7 @@ func (b *Store) openLocked(now time.Time) {
 func (b *Store) Update(now time.Time, count func(Content)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.turnLocked(now); b.own == nil {
+	if b.advanceMonthLocked(now); b.own == nil {
 		b.openLocked(now)
 	}
 	if b.own.Empty {
@@ -156,7 +156,7 @@ func (b *Store) Update(now time.Time, count func(Content)) {
 func (b *Store) View(now time.Time, read func(Content)) (month string, id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.turnLocked(now); b.own == nil {
+	if b.advanceMonthLocked(now); b.own == nil {
 		return b.month, 0
 	}
 	read(b.own.content)
@@ -177,7 +177,7 @@ func (b *Store) seal(now time.Time, last bool) {
 	b.sealing.Lock()
 	defer b.sealing.Unlock()
 	b.mu.Lock()
-	if b.turnLocked(now); last && b.own != nil {
+	if b.advanceMonthLocked(now); last && b.own != nil {
 		b.ended, b.own = append(b.ended, b.own), nil
 	} else if b.own == nil && b.expected.Load() {
 		b.openLocked(now)
@@ -190,14 +190,14 @@ func (b *Store) seal(now time.Time, last bool) {
 	if d := b.own; d != nil && d.changed {
 		due = append(due, d)
 	}
-	var sealed []*stored
+	var sealed []*encodedPart
 	for _, d := range due {
 		d.Version, d.Until, d.changed = d.Version+1, now.UnixMilli(), false
-		sealed = append(sealed, b.shelf.encode(d.Head, d.content.Encode()))
+		sealed = append(sealed, b.storage.encode(d.Head, d.content.Encode()))
 	}
 	b.mu.Unlock()
 	for _, p := range sealed {
-		b.shelf.put(p, true)
+		b.storage.put(p, true)
 	}
 }
 
@@ -205,7 +205,7 @@ func (b *Store) seal(now time.Time, last bool) {
 // and an id that is derived from the source of the counts, so that adding them again changes nothing.
 func (b *Store) AddClosed(now time.Time, h Head, c Content) {
 	h.Node, h.From, h.Until, h.Closed, h.Imported = b.cfg.Node, now.UnixMilli(), now.UnixMilli(), true, true
-	b.shelf.put(b.shelf.encode(h, c.Encode()), true)
+	b.storage.put(b.storage.encode(h, c.Encode()), true)
 	b.begin()
 }
 
@@ -227,7 +227,7 @@ func (b *Store) Counted() []string {
 		own = append(own, b.own.Month)
 	}
 	b.mu.Unlock()
-	return b.shelf.counted(own)
+	return b.storage.counted(own)
 }
 
 // monthsKept is fewer without files, because memory is dearer than a disk.
@@ -245,18 +245,18 @@ func (b *Store) Oldest(now time.Time) string {
 }
 
 // Heads lists the sealed parts of a month.
-func (b *Store) Heads(month string) []Head { return b.shelf.heads(month) }
+func (b *Store) Heads(month string) []Head { return b.storage.heads(month) }
 
 // Read calls visit with the body of each of the parts, and returns the versions that it has read.
 // It leaves out those whose files are damaged.
 func (b *Store) Read(heads []Head, visit func(body []byte)) (read []Head, err error) {
 	for _, h := range heads {
-		data, err := b.shelf.read(h.Month, h.ID)
+		data, err := b.storage.read(h.Month, h.ID)
 		if err != nil {
 			return read, err
 		}
 		if data != nil {
-			h, body, _ := b.shelf.split(data) // it is valid
+			h, body, _ := b.storage.split(data) // it is valid
 			visit(body)
 			read = append(read, h)
 		}

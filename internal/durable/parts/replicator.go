@@ -14,8 +14,8 @@ const (
 	sealEvery = 5 * time.Second
 	// copies is how many neighbours get each version at once.
 	copies = 2
-	// restFor is the time between two exchanges without news, and for which a silent peer is passed over.
-	restFor = 30 * time.Second
+	// idleInterval is the time between two exchanges without news, and for which a silent peer is passed over.
+	idleInterval = 30 * time.Second
 	// retryEvery is the shortest time between two attempts to reach the same peers.
 	retryEvery = 250 * time.Millisecond
 )
@@ -32,8 +32,8 @@ var (
 type Cluster struct {
 	// Peers returns the sorted names of the other nodes that can be asked.
 	Peers func() []string
-	// Ask takes a question to the [Replicator.Answer] of a peer. It gives up after a few seconds.
-	Ask     func(ctx context.Context, peer string, q *Question) (*Answer, error)
+	// Call takes a question to the [Replicator.Respond] of a peer. It gives up after a few seconds.
+	Call    func(ctx context.Context, peer string, q *Request) (*Response, error)
 	Leaving func() bool
 	// Ready reports whether the node has told anybody that it is ready.
 	Ready func() bool
@@ -49,7 +49,7 @@ type Replicator struct {
 
 	caughtUp   atomic.Bool
 	background atomic.Bool // the catch-up no longer delays readiness
-	passed     atomic.Bool // a peer that stays has all parts
+	handedOver atomic.Bool // a peer that stays has all parts
 
 	mu       sync.Mutex
 	failures map[string]failure // by peer
@@ -65,9 +65,9 @@ func NewReplicator(store *Store, kind Kind, cluster Cluster) *Replicator {
 	return &Replicator{store: store, cfg: kind, cluster: cluster, wake: make(chan struct{}, 1), failures: map[string]failure{}}
 }
 
-// Answer answers the question of a peer.
-func (r *Replicator) Answer(q *Question) *Answer {
-	a := r.store.Answer(time.Now(), q)
+// Respond answers the question of a peer.
+func (r *Replicator) Respond(q *Request) *Response {
+	a := r.store.Respond(time.Now(), q)
 	a.Leaving, a.CatchingUp = r.cluster.Leaving(), !r.caughtUp.Load()
 	return a
 }
@@ -129,7 +129,7 @@ func (r *Replicator) spread(ctx context.Context) {
 		}
 		next := r.neighbours(peers)
 		next = next[:min(len(next), copies)]
-		rested := time.Since(last) >= restFor && len(r.store.Counted()) > 0
+		rested := time.Since(last) >= idleInterval && len(r.store.Counted()) > 0
 		if r.store.Changes() == changes && slices.Equal(next, known) && !rested {
 			continue
 		}
@@ -179,7 +179,7 @@ func (r *Replicator) neighbours(peers []string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for peer, f := range r.failures {
-		if time.Since(f.at) > restFor {
+		if time.Since(f.at) > idleInterval {
 			delete(r.failures, peer)
 		}
 	}
@@ -211,7 +211,7 @@ func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh boo
 		return runs && node != peer
 	})
 	for q != nil {
-		a, err := r.cluster.Ask(ctx, peer, q)
+		a, err := r.cluster.Call(ctx, peer, q)
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return nil // which says nothing about the peer
 		}
@@ -223,13 +223,13 @@ func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh boo
 		if err != nil {
 			return nil
 		}
-		q = x.Hear(time.Now(), a)
+		q = x.Receive(time.Now(), a)
 	}
 	return x
 }
 
 // exchangeAll exchanges all months. It returns the peer's last answer if both now have the same parts.
-func (r *Replicator) exchangeAll(ctx context.Context, peer string, peers []string) *Answer {
+func (r *Replicator) exchangeAll(ctx context.Context, peer string, peers []string) *Response {
 	x := r.exchange(ctx, peer, r.store.Month(time.Now()), false, peers)
 	if x == nil {
 		return nil

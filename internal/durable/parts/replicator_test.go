@@ -72,7 +72,7 @@ func (c *testCluster) start(name, dir string) *testNode {
 	never := func() bool { return false }
 	n := &testNode{Replicator: NewReplicator(store, Kind{Name: durable.Bill, Noun: "the tally", Gaps: c.gaps}, Cluster{
 		Leaving: never, Ready: never, Peers: func() []string { return c.reachable(name) },
-		Ask: func(_ context.Context, to string, q *Question) (*Answer, error) {
+		Call: func(_ context.Context, to string, q *Request) (*Response, error) {
 			c.mu.Lock()
 			peer := c.nodes[to]
 			c.asked++
@@ -80,7 +80,7 @@ func (c *testCluster) start(name, dir string) *testNode {
 			if peer == nil {
 				return nil, errors.New("it is down")
 			}
-			return peer.Answer(q), nil
+			return peer.Respond(q), nil
 		},
 	})}
 	var err error
@@ -185,7 +185,7 @@ func TestEveryLostFileIsDamageUntilAPeerReplacesIt(t *testing.T) {
 			for i := range 2 {
 				a := c.start("a", dir)
 				if a.count(5); i == 0 {
-					first = a.store.shelf.path(a.store.Month(time.Now()), a.store.Open())
+					first = a.store.storage.path(a.store.Month(time.Now()), a.store.Open())
 				}
 				if err := a.stop(); err != nil {
 					c.t.Fatal(err)
@@ -260,7 +260,7 @@ func TestARestoreBringsEverythingBackOnce(t *testing.T) {
 	})
 }
 
-func TestNodesThatHaveCountedNothingFallSilent(t *testing.T) {
+func TestNodesThatHaveCountedNothingSendNothing(t *testing.T) {
 	inCluster(t, "three", func(c *testCluster) {
 		for _, name := range []string{"a", "b", "c"} {
 			c.start(name, "")
@@ -280,9 +280,9 @@ func TestNodesThatHaveCountedNothingFallSilent(t *testing.T) {
 func TestAFullMonthTakesNoFurtherPartsAndSaysSo(t *testing.T) {
 	inCluster(t, "bytes", func(c *testCluster) {
 		a := c.start("a", "")
-		a.store.shelf.mu.Lock()
-		a.store.shelf.monthBytes = 1000
-		a.store.shelf.mu.Unlock()
+		a.store.storage.mu.Lock()
+		a.store.storage.monthBytes = 1000
+		a.store.storage.mu.Unlock()
 		for _, name := range []string{"b", "c"} {
 			n := c.start(name, "")
 			n.count(1000)

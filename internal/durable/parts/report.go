@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// askMax is how long a report waits for the other nodes. It is shorter than a command's timeout.
-const askMax = 3500 * time.Millisecond
+// gatherTimeout is how long a report waits for the other nodes. It is shorter than a command's timeout.
+const gatherTimeout = 3500 * time.Millisecond
 
 // Report says how much of a month the sum of its parts covers.
 type Report struct {
@@ -53,7 +53,7 @@ type Query struct {
 
 // Gather asks all nodes for their newest parts of a month, and calls visit with the body of each part.
 func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte)) (Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, askMax)
+	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
 	b := r.store
 	b.Seal(time.Now())
@@ -82,7 +82,7 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	if err != nil {
 		return Report{}, fmt.Errorf("read %s: %w", r.cfg.Noun, err)
 	}
-	damaged, full := b.shelf.lacks(q.Month)
+	damaged, full := b.storage.lacks(q.Month)
 	s.damaged = append(s.damaged, damaged...)
 	start, end := b.Window(q.Month)
 	s.before = b.Heads(before)

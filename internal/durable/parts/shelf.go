@@ -10,11 +10,11 @@ import (
 	"sync"
 )
 
-// partsMost bounds the parts of a month: a hundred nodes that each restart six times a day.
-const partsMost = 20_000
+// maxPartsPerMonth bounds the parts of a month: a hundred nodes that each restart six times a day.
+const maxPartsPerMonth = 20_000
 
-// shelf has the newest known version of each part: in a file MONTH/ID.part, or else in memory.
-type shelf struct {
+// storage has the newest known version of each part: in a file MONTH/ID.part, or else in memory.
+type storage struct {
 	dir, format string
 	monthBytes  int
 	valid       func(body []byte) bool
@@ -23,13 +23,13 @@ type shelf struct {
 	indexDue bool
 
 	mu      sync.Mutex // guards the rest
-	months  map[string]*rack
+	months  map[string]*monthParts
 	changes uint64
 }
 
-// rack is the parts of one month.
-type rack struct {
-	parts   map[uint64]*stored
+// monthParts is the parts of one month.
+type monthParts struct {
+	parts   map[uint64]*encodedPart
 	damaged map[uint64]bool // files that cannot be read, until a peer has replaced them
 	saved   map[uint64]bool // parts of which some version has a file
 	full    bool            // some part found no room
@@ -37,25 +37,25 @@ type rack struct {
 	bytes   int
 }
 
-type stored struct {
+type encodedPart struct {
 	Head
 	data []byte // nil once it is saved
 }
 
-func (s *shelf) rackLocked(month string) *rack {
+func (s *storage) monthLocked(month string) *monthParts {
 	if s.months[month] == nil {
-		s.months[month] = &rack{parts: map[uint64]*stored{}, damaged: map[uint64]bool{}, saved: map[uint64]bool{}}
+		s.months[month] = &monthParts{parts: map[uint64]*encodedPart{}, damaged: map[uint64]bool{}, saved: map[uint64]bool{}}
 	}
 	return s.months[month]
 }
 
 // put reports whether the shelf now has this version or a later one.
-func (s *shelf) put(p *stored, always bool) bool {
+func (s *storage) put(p *encodedPart, always bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.rackLocked(p.Month)
+	r := s.monthLocked(p.Month)
 	switch have := r.parts[p.ID]; {
-	case have == nil && !always && (len(r.parts) >= partsMost || s.monthBytes > 0 && r.bytes >= s.monthBytes):
+	case have == nil && !always && (len(r.parts) >= maxPartsPerMonth || s.monthBytes > 0 && r.bytes >= s.monthBytes):
 		r.full = true
 		return false
 	case have == nil || have.Version < p.Version:
@@ -73,10 +73,10 @@ func (s *shelf) put(p *stored, always bool) bool {
 }
 
 // heads lists the parts of a month in the order of their ids.
-func (s *shelf) heads(month string) (all []Head) {
+func (s *storage) heads(month string) (all []Head) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range cmp.Or(s.months[month], &rack{}).parts {
+	for _, p := range cmp.Or(s.months[month], &monthParts{}).parts {
 		all = append(all, p.Head)
 	}
 	slices.SortFunc(all, func(a, b Head) int { return cmp.Compare(a.ID, b.ID) })
@@ -85,9 +85,9 @@ func (s *shelf) heads(month string) (all []Head) {
 
 // read returns the bytes of a part, which are sound. A damaged file leaves the shelf, so that
 // the next exchange brings the part again.
-func (s *shelf) read(month string, id uint64) (data []byte, err error) {
+func (s *storage) read(month string, id uint64) (data []byte, err error) {
 	s.mu.Lock()
-	p := cmp.Or(s.months[month], &rack{}).parts[id]
+	p := cmp.Or(s.months[month], &monthParts{}).parts[id]
 	if p != nil {
 		data = p.data
 	}
@@ -103,7 +103,7 @@ func (s *shelf) read(month string, id uint64) (data []byte, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.rackLocked(month); r.parts[id] == p {
+	if r := s.monthLocked(month); r.parts[id] == p {
 		delete(r.parts, id)
 		r.damaged[id], r.bytes = true, r.bytes-p.Size
 		s.changes++
@@ -113,34 +113,34 @@ func (s *shelf) read(month string, id uint64) (data []byte, err error) {
 
 // Months lists the months that have a part, newest first.
 func (b *Store) Months() []string {
-	b.shelf.mu.Lock()
-	defer b.shelf.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(b.shelf.months), func(x, y string) int { return cmp.Compare(y, x) })
+	b.storage.mu.Lock()
+	defer b.storage.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(b.storage.months), func(x, y string) int { return cmp.Compare(y, x) })
 }
 
 // Changes returns a number that grows with every new version of any part.
 func (b *Store) Changes() uint64 {
-	b.shelf.mu.Lock()
-	defer b.shelf.mu.Unlock()
-	return b.shelf.changes
+	b.storage.mu.Lock()
+	defer b.storage.mu.Unlock()
+	return b.storage.changes
 }
 
 // lacks returns the damaged parts of a month, and whether a part has found no room.
-func (s *shelf) lacks(month string) (damaged []uint64, full bool) {
+func (s *storage) lacks(month string) (damaged []uint64, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := cmp.Or(s.months[month], &rack{})
+	r := cmp.Or(s.months[month], &monthParts{})
 	return slices.Sorted(maps.Keys(r.damaged)), r.full
 }
 
 // Lacks returns how many files of a month are missing or damaged, and whether a part has found no room.
 func (b *Store) Lacks(month string) (damaged int, full bool) {
-	ids, full := b.shelf.lacks(month)
+	ids, full := b.storage.lacks(month)
 	return len(ids), full
 }
 
 // counted adds the months with counts to a list, and sorts it newest first.
-func (s *shelf) counted(months []string) []string {
+func (s *storage) counted(months []string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for month, r := range s.months {

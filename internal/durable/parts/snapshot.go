@@ -22,7 +22,7 @@ func (r *Replicator) Export(ctx context.Context, _ durable.Scope) iter.Seq2[[]by
 		for _, month := range b.Months() {
 			var chunk []byte
 			for _, h := range b.Heads(month) {
-				data, err := b.shelf.read(month, h.ID)
+				data, err := b.storage.read(month, h.ID)
 				if err == nil {
 					err = ctx.Err()
 				}
@@ -49,13 +49,13 @@ func (r *Replicator) Export(ctx context.Context, _ durable.Scope) iter.Seq2[[]by
 
 // Merge implements [durable.Facts]. It skips the months that this node does not keep.
 func (r *Replicator) Merge(_ context.Context, chunk []byte) error {
-	var found []*stored
+	var found []*encodedPart
 	for len(chunk) > 0 {
 		size, n := binary.Uvarint(chunk)
 		if n <= 0 || size > uint64(len(chunk)-n) {
 			return fmt.Errorf("cannot read a chunk of %s: it is cut short", r.cfg.Noun)
 		}
-		p, err := r.store.shelf.decode(bytes.Clone(chunk[n : n+int(size)]))
+		p, err := r.store.storage.decode(bytes.Clone(chunk[n : n+int(size)]))
 		if err != nil {
 			return fmt.Errorf("cannot read a part of %s: %w", r.cfg.Noun, err)
 		}
@@ -64,7 +64,7 @@ func (r *Replicator) Merge(_ context.Context, chunk []byte) error {
 	for _, p := range found {
 		switch {
 		case !r.store.keeps(time.Now(), p.Month):
-		case r.store.shelf.put(p, false):
+		case r.store.storage.put(p, false):
 			r.store.begin()
 		default:
 			return fmt.Errorf("there is no room for further parts of %s in %s", r.cfg.Noun, p.Month)

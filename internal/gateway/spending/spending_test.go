@@ -45,14 +45,14 @@ func syncStores(now time.Time, a, b *Store, times func() int) {
 	run := func(month string) *parts.Exchange {
 		x, q := a.Exchange(month, false, func(string) bool { return false })
 		for q != nil {
-			var answer *parts.Answer
+			var answer *parts.Response
 			for range times() {
-				answer = b.Answer(now, q)
+				answer = b.Respond(now, q)
 			}
 			if answer == nil {
 				return nil
 			}
-			q = x.Hear(now, answer)
+			q = x.Receive(now, answer)
 		}
 		return x
 	}
@@ -241,7 +241,7 @@ func FuzzAPartFromAPeerIsKeptOnlyIfItCanBeSummed(f *testing.F) {
 	f.Add(part[:len(part)-3])
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b := newStore("a", "")
-		a := b.Answer(inMarch(), &parts.Question{Month: march, Parts: [][]byte{binary.BigEndian.AppendUint32(slices.Clone(data), crc32.ChecksumIEEE(data))}})
+		a := b.Respond(inMarch(), &parts.Request{Month: march, Parts: [][]byte{binary.BigEndian.AppendUint32(slices.Clone(data), crc32.ChecksumIEEE(data))}})
 		if a.Refused != (len(b.Months()) == 0) {
 			t.Fatalf("refused %v, and kept %v", a.Refused, b.Months())
 		}

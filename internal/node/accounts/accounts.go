@@ -59,32 +59,32 @@ func (d *Deps) hasDisk() bool { return d.Config.Cluster.DataDir != "" }
 // cluster.data_dir are made when they are first needed.
 type Accounts struct {
 	deps          Deps
-	on            atomic.Bool // some budget has a fair class or an allowance
+	inUse         atomic.Bool // some budget has a fair class or an allowance
 	hasAllowances atomic.Bool
 	roster        atomic.Pointer[[]string]
 	usage         *usageKind
 	totals        *totals
-	courier       *courier
-	counts        counts
-	names         *names
+	transfer      *totalsTransfer
+	counts        allowanceStore
+	names         *nameResolver
 	periods       status.Periods // loop only
 	bounded       bool           // some class has only tenants.each; loop only
 }
 
 // New returns empty accounts. The driver loads their kinds.
 func New(deps Deps) *Accounts {
-	a := &Accounts{deps: deps, counts: counts{cfg: deps.Config}, names: newNames(deps)}
+	a := &Accounts{deps: deps, counts: allowanceStore{cfg: deps.Config}, names: newNameResolver(deps)}
 	a.usage = newUsageKind(a)
 	a.totals = newTotals(deps, a.usage)
-	a.courier = newCourier(deps, a.totals, a.usage)
+	a.transfer = newTotalsTransfer(deps, a.totals, a.usage)
 	return a
 }
 
 // InUse reports whether any budget in force has a fair class or an allowance.
-func (a *Accounts) InUse() bool { return a.on.Load() }
+func (a *Accounts) InUse() bool { return a.inUse.Load() }
 
-// Shown reports whether Tenants has anything to show. Loop only.
-func (a *Accounts) Shown() bool { return a.InUse() || a.bounded }
+// HasTenantReport reports whether Tenants has anything to show. Loop only.
+func (a *Accounts) HasTenantReport() bool { return a.InUse() || a.bounded }
 
 // ForCore connects a new core. A provisional one saves nothing.
 func (a *Accounts) ForCore(provisional bool) core.Usage {
@@ -106,12 +106,12 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 
 // Follow takes note of a new core, or of its new budgets.
 func (a *Accounts) Follow(t loop.Turn) {
-	t.Core.Chunked().Handle(chunked.Usage, a.courier.receive)
+	t.Core.Chunked().Handle(chunked.Usage, a.transfer.receive)
 	a.names.listen(t)
 	a.bounded = slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return boundsTenants(t.Now, b) })
 	fair := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return len(b.Divisions) > 0 })
 	limited := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return b.Allowance() != nil })
-	a.on.Store(fair || limited)
+	a.inUse.Store(fair || limited)
 	a.hasAllowances.Store(limited)
 	if fair && !t.Provisional && !a.deps.Cluster.Leaving() {
 		a.usage.parts.Expect()
@@ -126,10 +126,10 @@ func (a *Accounts) Follow(t loop.Turn) {
 
 // Run replicates the tenants' usage, and passes totals to and from other nodes.
 func (a *Accounts) Run(ctx context.Context) error {
-	var courier sync.WaitGroup
-	defer courier.Wait()
-	courier.Go(func() { a.courier.run(ctx) })
-	courier.Go(func() { a.courier.runPasses(ctx) })
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { a.transfer.run(ctx) })
+	workers.Go(func() { a.transfer.runTransfers(ctx) })
 	return a.usage.Run(ctx)
 }
 
@@ -140,7 +140,7 @@ func (a *Accounts) Alarms(t loop.Turn) (list []api.Alarm) {
 		if x.State == "ok" || x.State == "spent" && x.Tenant != "" || t.Provisional {
 			continue
 		}
-		words := "the " + allowanceWords(&x)
+		words := "the " + describeAllowance(&x)
 		if err := a.counts.saveErr; err != nil {
 			words += " (" + err.Error() + ")"
 		}

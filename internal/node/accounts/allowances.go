@@ -15,8 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// syncPatience bounds how long a restore waits for a node to learn its cluster's counts.
-const syncPatience = 10 * time.Second
+// syncTimeout bounds how long a restore waits for a node to learn its cluster's counts.
+const syncTimeout = 10 * time.Second
 
 // allowanceKind is what was spent of the allowances, as a [durable.Kind]. A count must be on the disk
 // before it is spent, so the loop saves it, and only the last save is left to the driver. The loop also
@@ -122,7 +122,7 @@ func (k allowanceKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, 
 }
 
 func (k allowanceKind) Merge(ctx context.Context, chunk []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, syncPatience)
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for {
 		unused, err := loop.Query(k.deps.Calls, func(t loop.Turn) ([]allowance.Status, error) {

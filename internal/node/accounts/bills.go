@@ -43,11 +43,11 @@ type BillsDeps struct {
 // Bills is a node's side of the bills, and their [durable.Kind].
 type Bills struct {
 	*parts.Replicator
-	Book *spending.Store
+	Spending *spending.Store
 
-	deps   BillsDeps
-	post   *post
-	roster atomic.Pointer[[]string]
+	deps      BillsDeps
+	transport *billTransport
+	roster    atomic.Pointer[[]string]
 }
 
 // NewBills returns the bills, with an empty book.
@@ -59,10 +59,10 @@ func NewBills(deps BillsDeps) *Bills {
 	if dir := deps.Config.Cluster.DataDir; dir != "" {
 		cfg.Dir = filepath.Join(dir, "bills")
 	}
-	b := &Bills{Book: spending.New(cfg), deps: deps}
-	b.post = newPost(deps, func(q *parts.Question) *parts.Answer { return b.Answer(q) })
-	deps.Cluster.Ask = b.post.ask
-	b.Replicator = parts.NewReplicator(b.Book.Store, parts.Kind{Name: durable.Bill, Noun: "the bills", Gaps: deps.Gaps}, deps.Cluster)
+	b := &Bills{Spending: spending.New(cfg), deps: deps}
+	b.transport = newBillTransport(deps, func(q *parts.Request) *parts.Response { return b.Respond(q) })
+	deps.Cluster.Call = b.transport.request
+	b.Replicator = parts.NewReplicator(b.Spending.Store, parts.Kind{Name: durable.Bill, Noun: "the bills", Gaps: deps.Gaps}, deps.Cluster)
 	return b
 }
 
@@ -77,7 +77,7 @@ func (b *Bills) Load() (durable.Loaded, error) {
 
 // Follow takes note of a new core, or of its new epoch.
 func (b *Bills) Follow(t loop.Turn) {
-	b.post.listen(t.Core.Chunked())
+	b.transport.listen(t.Core.Chunked())
 	var names []string
 	for _, n := range t.Core.Document().Nodes {
 		names = append(names, n.Name)
@@ -87,7 +87,7 @@ func (b *Bills) Follow(t loop.Turn) {
 	}
 	b.roster.Store(&names)
 	if !t.Provisional && b.deps.Config.MeasuresTokens() && !b.deps.Cluster.Leaving() {
-		b.Book.Expect()
+		b.Spending.Expect()
 	}
 }
 
@@ -95,14 +95,14 @@ func (b *Bills) Follow(t loop.Turn) {
 func (b *Bills) Run(ctx context.Context) error {
 	var answering sync.WaitGroup
 	defer answering.Wait()
-	answering.Go(func() { b.post.answer(ctx) })
+	answering.Go(func() { b.transport.serveChunked(ctx) })
 	return b.Replicator.Run(ctx)
 }
 
 // Save implements [durable.Kind]. If the bills would end with the process, they go to the log.
 func (b *Bills) Save(final bool) error {
 	cfg, err := b.deps.Config, b.Replicator.Save(final)
-	if fleeting := err != nil || cfg.Cluster.DataDir == "" || cfg.Usage.HandOver; final && fleeting && !b.HandedOver() {
+	if volatile := err != nil || cfg.Cluster.DataDir == "" || cfg.Usage.HandOver; final && volatile && !b.HandedOver() {
 		b.log()
 	}
 	if err != nil {
@@ -114,9 +114,9 @@ func (b *Bills) Save(final bool) error {
 // log writes the two newest bills, with many lines of their CSV in each line of the log.
 func (b *Bills) log() {
 	const loggedEach = 50
-	months := b.Book.Counted()
+	months := b.Spending.Counted()
 	for _, month := range months[:min(len(months), 2)] {
-		sum, _ := b.Book.Sum(month) // what can be read is better than nothing
+		sum, _ := b.Spending.Sum(month) // what can be read is better than nothing
 		bill := usageOf(month, sum.Lines)
 		for rows := range slices.Chunk(bill.CSV()[1:], loggedEach) {
 			b.deps.Log.Warn("no node that stays has confirmed this bill; it is that of all nodes, so keep one node's and add no other to it", "csv", strings.Join(rows, " "))

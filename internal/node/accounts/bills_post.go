@@ -14,26 +14,26 @@ import (
 )
 
 const (
-	// exchangeMethod takes a parts.Question and returns a parts.Answer, both as JSON.
+	// exchangeMethod takes a parts.Request and returns a parts.Response, both as JSON.
 	exchangeMethod = "bills.exchange"
-	// patience is how long a question waits for its answer.
-	patience = 2 * time.Second
+	// billRequestTimeout is how long a question waits for its answer.
+	billRequestTimeout = 2 * time.Second
 
 	// v0.3.0 sends the same JSON in parcels, behind the number of the question. Parcels also carry
 	// the rare part of a bill that is too large for an RPC.
 	numberBytes = 8
 	repeatEvery = 500 * time.Millisecond
 	// Questions in parcels beyond these are dropped, and repeated by their askers.
-	questionsMax = 64
+	queuedRequestsMax = 64
 )
 
-// post carries the questions and answers of an exchange.
-type post struct {
-	deps      BillsDeps
-	respond   func(*parts.Question) *parts.Answer
-	call      peer.Fallback
-	questions chan billRequest
-	send      func(to string, tag chunked.Tag, data []byte)
+// billTransport carries the questions and answers of an exchange.
+type billTransport struct {
+	deps     BillsDeps
+	respond  func(*parts.Request) *parts.Response
+	call     peer.Fallback
+	requests chan billRequest
+	send     func(to string, tag chunked.Tag, data []byte)
 }
 
 type billRequest struct {
@@ -41,32 +41,32 @@ type billRequest struct {
 	data []byte
 }
 
-func newPost(deps BillsDeps, respond func(*parts.Question) *parts.Answer) *post {
-	p := &post{deps: deps, respond: respond, questions: make(chan billRequest, questionsMax)}
+func newBillTransport(deps BillsDeps, respond func(*parts.Request) *parts.Response) *billTransport {
+	p := &billTransport{deps: deps, respond: respond, requests: make(chan billRequest, queuedRequestsMax)}
 	p.send = func(to string, tag chunked.Tag, data []byte) {
 		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, tag, data) })
 	}
-	p.call = peer.Fallback{Method: exchangeMethod, Send: func(to string, number uint64, question []byte) {
-		p.send(to, chunked.BillRequests, append(binary.BigEndian.AppendUint64(nil, number), question...))
+	p.call = peer.Fallback{Method: exchangeMethod, Send: func(to string, number uint64, request []byte) {
+		p.send(to, chunked.BillRequests, append(binary.BigEndian.AppendUint64(nil, number), request...))
 	}}
 	deps.RPC.Handle(exchangeMethod, p.handle)
 	return p
 }
 
-// ask is [parts.Cluster].Ask.
-func (p *post) ask(ctx context.Context, to string, q *parts.Question) (*parts.Answer, error) {
-	timing := peer.Timing{Timeout: patience, Attempts: int(patience / repeatEvery), Interval: repeatEvery}
+// request is [parts.Cluster].Ask.
+func (p *billTransport) request(ctx context.Context, to string, q *parts.Request) (*parts.Response, error) {
+	timing := peer.Timing{Timeout: billRequestTimeout, Attempts: int(billRequestTimeout / repeatEvery), Interval: repeatEvery}
 	if len(q.Want)+len(q.Parts) > 0 { // the peer is there, and the messages may be long
-		timing.Timeout, timing.Interval = 2*patience, 2*repeatEvery
+		timing.Timeout, timing.Interval = 2*billRequestTimeout, 2*repeatEvery
 	}
-	question, _ := json.Marshal(q) // strings, bytes and integers
-	reply, err := p.call.Call(ctx, p.deps.RPC, to, question, timing)
-	if errors.Is(err, peer.ErrNoOldAnswer) {
+	request, _ := json.Marshal(q) // strings, bytes and integers
+	reply, err := p.call.Call(ctx, p.deps.RPC, to, request, timing)
+	if errors.Is(err, peer.ErrNoLegacyResponse) {
 		return nil, parts.ErrOlderPeerSilent
 	} else if err != nil {
 		return nil, err
 	}
-	var a parts.Answer
+	var a parts.Response
 	if err := json.Unmarshal(reply, &a); err != nil {
 		p.deps.Drops.Count("bills-malformed")
 		return nil, err
@@ -75,9 +75,9 @@ func (p *post) ask(ctx context.Context, to string, q *parts.Question) (*parts.An
 }
 
 // handle answers a question, whichever way it came.
-func (p *post) handle(_ context.Context, _ string, question []byte) ([]byte, error) {
-	var q parts.Question
-	if json.Unmarshal(question, &q) != nil || !parts.IsMonth(q.Month) {
+func (p *billTransport) handle(_ context.Context, _ string, request []byte) ([]byte, error) {
+	var q parts.Request
+	if json.Unmarshal(request, &q) != nil || !parts.IsMonth(q.Month) {
 		p.deps.Drops.Count("bills-malformed")
 		return nil, errors.New("the question about a bill is malformed")
 	}
@@ -85,33 +85,33 @@ func (p *post) handle(_ context.Context, _ string, question []byte) ([]byte, err
 }
 
 // listen connects a core's parcels. Their handlers run on the loop, so they only pass the bytes on.
-func (p *post) listen(parcels *chunked.Transport) {
+func (p *billTransport) listen(transport *chunked.Transport) {
 	for _, tag := range []chunked.Tag{chunked.BillRequests, chunked.BillResponses} {
-		parcels.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })
+		transport.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })
 	}
 }
 
-func (p *post) receive(from string, tag chunked.Tag, data []byte) {
+func (p *billTransport) receive(from string, tag chunked.Tag, data []byte) {
 	switch {
 	case len(data) < numberBytes:
 		p.deps.Drops.Count("bills-malformed")
 	case tag == chunked.BillResponses:
-		p.call.Deliver(from, peer.Whole(binary.BigEndian.Uint64(data), data[numberBytes:]))
+		p.call.Deliver(from, peer.SingleFragment(binary.BigEndian.Uint64(data), data[numberBytes:]))
 	default:
 		select {
-		case p.questions <- billRequest{from, data}:
+		case p.requests <- billRequest{from, data}:
 		default:
 		}
 	}
 }
 
-// answer answers the questions that come in parcels, until ctx ends.
-func (p *post) answer(ctx context.Context) {
+// serveChunked answers the questions that come in parcels, until ctx ends.
+func (p *billTransport) serveChunked(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case l := <-p.questions:
+		case l := <-p.requests:
 			if a, err := p.handle(ctx, l.from, l.data[numberBytes:]); err == nil {
 				p.send(l.from, chunked.BillResponses, append(l.data[:numberBytes:numberBytes], a...))
 			}

@@ -14,7 +14,7 @@ import (
 
 // Usage asks all nodes for their parts of a month, or of the present one for "", and adds them up.
 func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
-	q := parts.Query{Month: cmp.Or(month, b.Book.Month(time.Now())), Items: "calls", Escape: usage.Field}
+	q := parts.Query{Month: cmp.Or(month, b.Spending.Month(time.Now())), Items: "calls", Escape: usage.Field}
 	if roster := b.roster.Load(); roster != nil {
 		q.Roster = *roster
 	}
@@ -24,7 +24,7 @@ func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 		return api.Usage{}, err
 	}
 	bill := usageOf(q.Month, sum.Lines())
-	bill.Months = append(bill.Months, b.Book.Counted()...)
+	bill.Months = append(bill.Months, b.Spending.Counted()...)
 	bill.Since, bill.Nodes, bill.Gaps, bill.Complete = report.Since, NodesOf(&report), report.Gaps, len(report.Gaps) == 0
 	return bill, nil
 }
@@ -42,7 +42,7 @@ func usageOf(month string, lines []*spending.Line) api.Usage {
 	var total pricing.Sum
 	for _, l := range lines {
 		line := api.UsageLine{
-			Team: shown(l.Team), Model: shown(l.Model), Calls: l.Calls, Guessed: l.Estimated, Unpriced: l.Unpriced,
+			Team: escapeName(l.Team), Model: escapeName(l.Model), Calls: l.Calls, Guessed: l.Estimated, Unpriced: l.Unpriced,
 			USD: l.Cost().String(), Kinds: []api.UsageKind{},
 		}
 		for k := range pricing.Kinds {
@@ -56,8 +56,8 @@ func usageOf(month string, lines []*spending.Line) api.Usage {
 	return bill
 }
 
-// shown escapes a name, so that it needs no quotes in a CSV, and acts on no spreadsheet or terminal.
-func shown(name string) string {
+// escapeName escapes a name, so that it needs no quotes in a CSV, and acts on no spreadsheet or terminal.
+func escapeName(name string) string {
 	if name == spending.Other || name == spending.None {
 		return name
 	}

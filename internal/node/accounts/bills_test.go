@@ -52,16 +52,16 @@ func (l *stalledLink) OpenStream(ctx context.Context, _ string) (io.ReadWriteClo
 func (l *stalledLink) connect(t *testing.T, a, b *Bills) {
 	a.deps.RPC.Connect(l)
 	b.deps.RPC.Connect(l)
-	a.post.send = func(_ string, tag chunked.Tag, data []byte) {
+	a.transport.send = func(_ string, tag chunked.Tag, data []byte) {
 		if !l.older {
 			t.Error("a parcel was sent to a peer that has the RPC")
 		}
 		if !time.Now().Before(l.until) {
-			b.post.receive("a", tag, data)
+			b.transport.receive("a", tag, data)
 		}
 	}
-	b.post.send = func(_ string, tag chunked.Tag, data []byte) { a.post.receive("b", tag, data) }
-	go b.post.answer(t.Context())
+	b.transport.send = func(_ string, tag chunked.Tag, data []byte) { a.transport.receive("b", tag, data) }
+	go b.transport.serveChunked(t.Context())
 }
 
 func TestANodeThatStopsWaitsForAPeerThatStalls(t *testing.T) {
@@ -71,11 +71,11 @@ func TestANodeThatStopsWaitsForAPeerThatStalls(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					a, b, began := oneOfTwo("a"), oneOfTwo("b"), time.Now()
 					(&stalledLink{until: began.Add(stall), older: older}).connect(t, a, b)
-					a.Book.Add(began, &spending.Call{Team: "search", Tokens: pricing.Tokens{pricing.Input: 1}})
+					a.Spending.Add(began, &spending.Call{Team: "search", Tokens: pricing.Tokens{pricing.Input: 1}})
 					ctx, cancel := context.WithTimeout(t.Context(), durable.HandOverMax)
 					defer cancel()
 					err := a.HandOver(ctx)
-					bill, _ := b.Book.Sum(b.Book.Month(began))
+					bill, _ := b.Spending.Sum(b.Spending.Month(began))
 					if took := time.Since(began); len(bill.Lines) != want || (err == nil) != (want > 0) || took > min(stall+repeatEvery, durable.HandOverMax) {
 						t.Errorf("the peer has %d lines after %v, want %d", len(bill.Lines), took, want)
 					}

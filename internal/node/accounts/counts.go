@@ -22,8 +22,8 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// counts keeps the allowances' counts on disk. The loop owns it.
-type counts struct {
+// allowanceStore keeps the allowances' counts on disk. The loop owns it.
+type allowanceStore struct {
 	cfg     *config.Config
 	dir     *state.Dir // nil until something is saved
 	stored  *allowance.Stored
@@ -38,16 +38,16 @@ type counts struct {
 // saving. Older versions do not find it, and start like a node without a disk.
 const outdatedFile = "outdated.json"
 
-func (c *counts) path() string { return filepath.Join(c.cfg.Cluster.DataDir, "allowances") }
+func (c *allowanceStore) path() string { return filepath.Join(c.cfg.Cluster.DataDir, "allowances") }
 
-func (c *counts) open() (err error) {
+func (c *allowanceStore) open() (err error) {
 	if c.dir == nil {
 		c.dir, err = state.Open(c.path(), c.cfg.Cluster.Name, c.cfg.Node.Name)
 	}
 	return err
 }
 
-func (c *counts) load(log *slog.Logger) (found durable.Loaded, err error) {
+func (c *allowanceStore) load(log *slog.Logger) (found durable.Loaded, err error) {
 	if _, err := os.Stat(c.path()); errors.Is(err, os.ErrNotExist) {
 		return found, nil
 	}
@@ -76,7 +76,7 @@ func (c *counts) load(log *slog.Logger) (found durable.Loaded, err error) {
 }
 
 // save is [allowance.Config].Save.
-func (c *counts) save(s allowance.Stored) error {
+func (c *allowanceStore) save(s allowance.Stored) error {
 	if c.saveErr = c.open(); c.saveErr == nil {
 		c.saveErr = c.dir.Save(s)
 	}
@@ -88,7 +88,7 @@ func (c *counts) save(s allowance.Stored) error {
 }
 
 // setAside is [allowance.Config].SetAside. It needs no free space.
-func (c *counts) setAside() error {
+func (c *allowanceStore) setAside() error {
 	if c.dir == nil {
 		return nil // nothing was ever saved
 	}
@@ -98,7 +98,7 @@ func (c *counts) setAside() error {
 	return nil
 }
 
-func (c *counts) close() (err error) {
+func (c *allowanceStore) close() (err error) {
 	if c.saveErr != nil {
 		err = config.DataDirError(fmt.Errorf("the allowances were not saved, so a restart loses as much as after a crash: %w", c.saveErr))
 	}
@@ -108,8 +108,8 @@ func (c *counts) close() (err error) {
 	return errors.Join(err, c.dir.Close())
 }
 
-// correctionPatience bounds the wait for a majority to have a correction.
-const correctionPatience = 3 * time.Second
+// correctionTimeout bounds the wait for a majority to have a correction.
+const correctionTimeout = 3 * time.Second
 
 // Correct implements web.Backend.
 func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected, error) {
@@ -136,7 +136,7 @@ func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected
 		a.deps.Log.Warn("an operator corrected the count of an allowance", "budget", x.Budget, "tenant", x.Tenant, "per", x.Per, "before", before, "now", c.Used)
 		return api.Corrected{Budget: x.Budget, Unit: x.Unit, Per: x.Per, Amount: x.Amount, Before: before, Used: c.Used}, nil
 	})
-	for start := time.Now(); err == nil && !done.Confirmed && ctx.Err() == nil && time.Since(start) < correctionPatience; time.Sleep(loop.PollEvery) {
+	for start := time.Now(); err == nil && !done.Confirmed && ctx.Err() == nil && time.Since(start) < correctionTimeout; time.Sleep(loop.PollEvery) {
 		done.Confirmed = a.deps.Calls.Is(func(t loop.Turn) bool { return !t.Core.Accounts().Correcting(budget, calendar.Period(done.Per)) })
 	}
 	return done, err

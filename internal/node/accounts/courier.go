@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	lettersMax = 64 // that wait; more are dropped, and repeated by their senders
+	queuedMessagesMax = 64 // that wait; more are dropped, and repeated by their senders
 	// closeMax bounds how long a node that stops waits for its givers.
 	closeMax = 3 * time.Second
 	// refusalsMax bounds the takers that one month is tried with.
 	refusalsMax = 3
 )
 
-// courier passes the tenants' totals to and from other nodes; internal/usage/pass.go has the
+// totalsTransfer passes the tenants' totals to and from other nodes; internal/usage/pass.go has the
 // rules. It works beside the loop, because a taker waits for its disk.
-type courier struct {
+type totalsTransfer struct {
 	deps               Deps
 	totals             *totals
 	usage              *usageKind
-	forTaker, forGiver chan letter
-	due                chan struct{} // capacity 1; see passSoon
+	forTaker, forGiver chan transferMessage
+	due                chan struct{} // capacity 1; see scheduleTransfer
 
 	giving chan struct{} // has a value during a handover
 
@@ -37,23 +37,23 @@ type courier struct {
 	taker  *usage.Receiver
 }
 
-type letter struct {
+type transferMessage struct {
 	from string
 	usage.Message
 }
 
-func newCourier(deps Deps, t *totals, u *usageKind) *courier {
-	c := &courier{deps: deps, totals: t, usage: u, due: make(chan struct{}, 1), giving: make(chan struct{}, 1), forTaker: make(chan letter, lettersMax), forGiver: make(chan letter, lettersMax)}
+func newTotalsTransfer(deps Deps, t *totals, u *usageKind) *totalsTransfer {
+	c := &totalsTransfer{deps: deps, totals: t, usage: u, due: make(chan struct{}, 1), giving: make(chan struct{}, 1), forTaker: make(chan transferMessage, queuedMessagesMax), forGiver: make(chan transferMessage, queuedMessagesMax)}
 	c.taker = usage.NewReceiver(rand.Uint64(), c, c.send)
 	return c
 }
 
-func (c *courier) send(to string, data []byte) {
+func (c *totalsTransfer) send(to string, data []byte) {
 	c.deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.Usage, data) })
 }
 
 // receive is called on the loop.
-func (c *courier) receive(_ int64, from string, data []byte) {
+func (c *totalsTransfer) receive(_ int64, from string, data []byte) {
 	l, err := usage.ReadMessage(data)
 	if err != nil {
 		c.deps.Drops.Count("usage-malformed")
@@ -64,13 +64,13 @@ func (c *courier) receive(_ int64, from string, data []byte) {
 		queue = c.forGiver
 	}
 	select {
-	case queue <- letter{from, l}:
+	case queue <- transferMessage{from, l}:
 	default:
 	}
 }
 
 // run answers the givers.
-func (c *courier) run(ctx context.Context) {
+func (c *totalsTransfer) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -84,12 +84,12 @@ func (c *courier) run(ctx context.Context) {
 }
 
 // Accepts implements usage.Sink.
-func (c *courier) Accepts(offer usage.Message) (yes, leaving bool) {
+func (c *totalsTransfer) Accepts(offer usage.Message) (yes, leaving bool) {
 	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.AcceptsMonth(offer.Month, time.Now()), c.deps.Cluster.Leaving()
 }
 
 // Save implements usage.Sink.
-func (c *courier) Save(from string, l usage.Message, b *usage.Totals) {
+func (c *totalsTransfer) Save(from string, l usage.Message, b *usage.Totals) {
 	if !l.Parts {
 		c.addImport(usage.ImportOfReceived(l.ID, b))
 	}
@@ -99,7 +99,7 @@ func (c *courier) Save(from string, l usage.Message, b *usage.Totals) {
 	c.deps.Log.Info("usage taken over", "from", from, "month", b.Month, "requests", b.Requests(), "handover", handoverName(l.ID))
 }
 
-func (c *courier) addImport(x usage.Import) {
+func (c *totalsTransfer) addImport(x usage.Import) {
 	_ = c.usage.addImport(x) // a part that is not saved stays in memory, and raises an alarm
 	c.totals.imports.Add(1)
 }
@@ -107,7 +107,7 @@ func (c *courier) addImport(x usage.Import) {
 func handoverName(id uint64) string { return fmt.Sprintf("%016x", id) }
 
 // stopTaking waits for the handovers to this node, and refuses later ones.
-func (c *courier) stopTaking() {
+func (c *totalsTransfer) stopTaking() {
 	for start := time.Now(); ; time.Sleep(loop.HandoverPoll) {
 		c.taking.Lock()
 		closed := c.taker.Close(c.deps.Now(), time.Since(start) > closeMax)
@@ -118,16 +118,16 @@ func (c *courier) stopTaking() {
 	}
 }
 
-// passSoon has the totals passed on that are not safe here, without waiting for that.
-func (c *courier) passSoon() {
+// scheduleTransfer has the totals passed on that are not safe here, without waiting for that.
+func (c *totalsTransfer) scheduleTransfer() {
 	select {
 	case c.due <- struct{}{}:
 	default:
 	}
 }
 
-// runPasses serves passSoon. A node that stays gives its totals only to a peer with a disk.
-func (c *courier) runPasses(ctx context.Context) {
+// runTransfers serves scheduleTransfer. A node that stays gives its totals only to a peer with a disk.
+func (c *totalsTransfer) runTransfers(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -135,15 +135,15 @@ func (c *courier) runPasses(ctx context.Context) {
 		case <-c.due:
 		}
 		if c.deps.Cluster.Leaving() {
-			c.pass(ctx, c.totals.fleeting(), false)
+			c.transferMonths(ctx, c.totals.volatile(), false)
 		} else {
-			c.pass(ctx, usage.UnsavedCounts, true)
+			c.transferMonths(ctx, usage.UnsavedCounts, true)
 		}
 	}
 }
 
-// pass gives a part of each month away. What nobody takes stays in the store.
-func (c *courier) pass(ctx context.Context, part usage.Scope, toDisk bool) {
+// transferMonths gives a part of each month away. What nobody takes stays in the store.
+func (c *totalsTransfer) transferMonths(ctx context.Context, part usage.Scope, toDisk bool) {
 	c.giving <- struct{}{}
 	defer func() { <-c.giving }()
 	store := c.totals.store
@@ -164,7 +164,7 @@ func (c *courier) pass(ctx context.Context, part usage.Scope, toDisk bool) {
 	}
 }
 
-func (c *courier) give(ctx context.Context, o usage.Offer) usage.Outcome {
+func (c *totalsTransfer) give(ctx context.Context, o usage.Offer) usage.Outcome {
 	g := usage.NewSender(c.deps.Now(), o, c.send)
 	tick := time.NewTicker(loop.HandoverPoll)
 	defer tick.Stop()
@@ -195,7 +195,7 @@ func (c *courier) give(ctx context.Context, o usage.Offer) usage.Outcome {
 }
 
 // peers returns those that can be asked, in random order.
-func (c *courier) peers() (names []string) {
+func (c *totalsTransfer) peers() (names []string) {
 	for _, m := range c.deps.Peers() {
 		if m.Refused == "" && !m.Provisional && m.State == gossip.Alive && m.Name != c.deps.Config.Node.Name {
 			names = append(names, m.Name)

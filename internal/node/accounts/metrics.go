@@ -41,7 +41,7 @@ func (a *Accounts) Collector() prometheus.Collector {
 		allowance("allowance_used", "Units of the present day or month that all nodes have used.", func(x *api.Allowance) float64 { return float64(x.Used) }),
 		allowance("allowance_here", "Units that this node can still admit without its peers.", func(x *api.Allowance) float64 { return float64(x.Here) }),
 		status.NewFamily("usage_unsaved_requests", "Requests whose counts are in memory only, because the disk has failed.",
-			func(_ *api.Tenants, add status.Add) { add(float64(a.totals.endangered())) }),
+			func(_ *api.Tenants, add status.Add) { add(float64(a.totals.unsavedRequests())) }),
 		status.NewFamily("usage_passed_requests_total", "Requests whose counts this node has taken from another, given to one, or written to its log.", func(_ *api.Tenants, add status.Add) {
 			add(float64(a.totals.taken.Load()), "taken")
 			add(float64(a.totals.given.Load()), "given")

@@ -22,65 +22,65 @@ import (
 const (
 	// namesMethod takes a list of ids and returns a list of names, both as JSON. v0.3.0 sends the same
 	// JSON in parcels.
-	namesMethod      = "accounts.names"
-	namesPerQuestion = 256
-	namesKept        = 4096
-	// namesTimeout is how long `subak top` waits for the answers. It waits only namesPatience for a
+	namesMethod     = "accounts.names"
+	namesPerRequest = 256
+	namesKept       = 4096
+	// namesTimeout is how long `subak top` waits for the answers. It waits only namesFallbackTimeout for a
 	// parcel, because an older node without usage.names sends none.
-	namesTimeout  = 1500 * time.Millisecond
-	namesPatience = 500 * time.Millisecond
-	namesRetry    = 10 * time.Second
+	namesTimeout         = 1500 * time.Millisecond
+	namesFallbackTimeout = 500 * time.Millisecond
+	namesRetry           = 10 * time.Second
 )
 
-// names is the names that were asked for. It is safe for concurrent use.
-type names struct {
+// nameResolver is the names that were asked for. It is safe for concurrent use.
+type nameResolver struct {
 	deps Deps
 	call peer.Fallback
 
 	mu    sync.Mutex
-	asked map[epoch.TenantID]askedName
+	cache map[epoch.TenantID]cachedName
 }
 
-type askedName struct {
+type cachedName struct {
 	name string // empty until it is answered
 	at   time.Time
 }
 
-func newNames(deps Deps) *names {
-	n := &names{deps: deps}
-	n.call = peer.Fallback{Method: namesMethod, Numbering: peer.Unnumbered, Send: func(to string, _ uint64, question []byte) {
-		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.NameRequests, question) })
+func newNameResolver(deps Deps) *nameResolver {
+	n := &nameResolver{deps: deps}
+	n.call = peer.Fallback{Method: namesMethod, Numbering: peer.Unnumbered, Send: func(to string, _ uint64, request []byte) {
+		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.NameRequests, request) })
 	}}
-	deps.RPC.Handle(namesMethod, func(_ context.Context, _ string, question []byte) ([]byte, error) {
-		return loop.Query(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.answer(t.Core, question) })
+	deps.RPC.Handle(namesMethod, func(_ context.Context, _ string, request []byte) ([]byte, error) {
+		return loop.Query(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.respond(t.Core, request) })
 	})
 	return n
 }
 
 // listen connects the parcels of a new core.
-func (n *names) listen(t loop.Turn) {
+func (n *nameResolver) listen(t loop.Turn) {
 	if !n.deps.Config.Usage.Names {
 		return
 	}
 	c := t.Core
-	c.Chunked().Handle(chunked.NameResponses, func(_ int64, from string, answer []byte) {
-		n.hear(answer) // an answer that is too late for its call still serves the next look
-		n.call.Deliver(from, peer.Whole(0, answer))
+	c.Chunked().Handle(chunked.NameResponses, func(_ int64, from string, response []byte) {
+		n.receive(response) // an answer that is too late for its call still serves the next look
+		n.call.Deliver(from, peer.SingleFragment(0, response))
 	})
-	c.Chunked().Handle(chunked.NameRequests, func(_ int64, from string, question []byte) {
-		if answer, err := n.answer(c, question); err == nil {
-			c.Chunked().Send(from, chunked.NameResponses, answer)
+	c.Chunked().Handle(chunked.NameRequests, func(_ int64, from string, request []byte) {
+		if response, err := n.respond(c, request); err == nil {
+			c.Chunked().Send(from, chunked.NameResponses, response)
 		}
 	})
 }
 
-// answer returns the names that this node knows. Loop only.
-func (n *names) answer(c *core.Core, question []byte) ([]byte, error) {
+// respond returns the names that this node knows. Loop only.
+func (n *nameResolver) respond(c *core.Core, request []byte) ([]byte, error) {
 	if !n.deps.Config.Usage.Names {
 		return nil, errors.New("usage.names is off at this node")
 	}
 	var ids []epoch.TenantID
-	if json.Unmarshal(question, &ids) != nil || len(ids) > namesPerQuestion {
+	if json.Unmarshal(request, &ids) != nil || len(ids) > namesPerRequest {
 		n.deps.Drops.Count("names-malformed")
 		return nil, errors.New("the list of tenant ids is malformed")
 	}
@@ -93,9 +93,9 @@ func (n *names) answer(c *core.Core, question []byte) ([]byte, error) {
 	return json.Marshal(found)
 }
 
-func (n *names) hear(value []byte) {
+func (n *nameResolver) receive(value []byte) {
 	var found [][]byte
-	if json.Unmarshal(value, &found) != nil || len(found) > namesPerQuestion {
+	if json.Unmarshal(value, &found) != nil || len(found) > namesPerRequest {
 		n.deps.Drops.Count("names-malformed")
 		return
 	}
@@ -103,44 +103,44 @@ func (n *names) hear(value []byte) {
 	defer n.mu.Unlock()
 	for _, text := range found {
 		name := enforce.TenantLabel(string(text))
-		if x, ok := n.asked[epoch.IDOf(name)]; ok {
-			n.asked[epoch.IDOf(name)] = askedName{name, x.at}
+		if x, ok := n.cache[epoch.IDOf(name)]; ok {
+			n.cache[epoch.IDOf(name)] = cachedName{name, x.at}
 		}
 	}
 }
 
 // fetch asks for the names that it does not have, each at its node, and waits briefly.
-func (n *names) fetch(nodeOf map[epoch.TenantID]string) {
+func (n *nameResolver) fetch(nodeOf map[epoch.TenantID]string) {
 	var calls sync.WaitGroup
-	for node, ids := range n.questions(nodeOf) {
+	for node, ids := range n.requests(nodeOf) {
 		calls.Go(func() {
-			question, _ := json.Marshal(ids) // ids always encode
-			timing := peer.Timing{Timeout: namesTimeout, Attempts: 1, Interval: namesPatience}
-			if answer, err := n.call.Call(context.Background(), n.deps.RPC, node, question, timing); err == nil {
-				n.hear(answer)
+			request, _ := json.Marshal(ids) // ids always encode
+			timing := peer.Timing{Timeout: namesTimeout, Attempts: 1, Interval: namesFallbackTimeout}
+			if response, err := n.call.Call(context.Background(), n.deps.RPC, node, request, timing); err == nil {
+				n.receive(response)
 			}
 		})
 	}
 	calls.Wait()
 }
 
-func (n *names) questions(nodeOf map[epoch.TenantID]string) map[string][]epoch.TenantID {
+func (n *nameResolver) requests(nodeOf map[epoch.TenantID]string) map[string][]epoch.TenantID {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.asked == nil || len(n.asked) > namesKept {
-		n.asked = map[epoch.TenantID]askedName{}
+	if n.cache == nil || len(n.cache) > namesKept {
+		n.cache = map[epoch.TenantID]cachedName{}
 	}
-	questions := map[string][]epoch.TenantID{}
+	requests := map[string][]epoch.TenantID{}
 	for id, node := range nodeOf {
-		if x := n.asked[id]; x.name == "" && time.Since(x.at) > namesRetry && len(questions[node]) < namesPerQuestion {
-			n.asked[id], questions[node] = askedName{at: time.Now()}, append(questions[node], id)
+		if x := n.cache[id]; x.name == "" && time.Since(x.at) > namesRetry && len(requests[node]) < namesPerRequest {
+			n.cache[id], requests[node] = cachedName{at: time.Now()}, append(requests[node], id)
 		}
 	}
-	return questions
+	return requests
 }
 
-func (n *names) of(id epoch.TenantID) string {
+func (n *nameResolver) of(id epoch.TenantID) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.asked[id].name
+	return n.cache[id].name
 }

@@ -46,7 +46,7 @@ func (a *Accounts) refusedTenants(t loop.Turn, q api.TenantQuery) (classes []api
 	return classes
 }
 
-func refusedWords(node string, c *api.TenantClass) []string {
+func explainRefusals(node string, c *api.TenantClass) []string {
 	t := &c.Tenants[0]
 	return []string{
 		node + " refuses " + c.RateWords(t.RefusedRate) + " of it now, and has refused " + api.AmountWords(t.Total.Refusals, "") + " of its requests so far.",

@@ -30,8 +30,8 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	if err != nil {
 		return api.Tenants{}, err
 	}
-	book := a.totals.store.Snapshot()
-	all := api.Tenants{Node: a.deps.Config.Node.Name, Month: book.Month, Names: a.deps.Config.Usage.Names, Classes: []api.TenantClass{}}
+	totals := a.totals.store.Snapshot()
+	all := api.Tenants{Node: a.deps.Config.Node.Name, Month: totals.Month, Names: a.deps.Config.Usage.Names, Classes: []api.TenantClass{}}
 	all.Allowances = slices.DeleteFunc(allowances, func(x api.Allowance) bool {
 		return !selects(q.Budget, x.Budget) || x.Tenant != "" && !selects(q.ID, x.Tenant)
 	})
@@ -40,7 +40,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 		if !selects(q.Budget, c.Budget) || !selects(q.Class, c.Name) {
 			continue
 		}
-		shown := a.tenantClass(&c, book.Classes[usage.Class{Budget: c.Budget, Name: c.Name}], q)
+		shown := a.tenantClass(&c, totals.Classes[usage.Class{Budget: c.Budget, Name: c.Name}], q)
 		shown.PeriodSeconds = periods[c.Budget]
 		for i := range shown.Tenants {
 			t := &shown.Tenants[i]
@@ -54,7 +54,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 			if len(shown.Tenants) == 0 {
 				continue
 			}
-			shown.Tenants[0].Words = tenantWords(&all, shown.Of(&shown.Tenants[0]), c.Tenants[id])
+			shown.Tenants[0].Words = explainTenant(&all, shown.Of(&shown.Tenants[0]), c.Tenants[id])
 		}
 		all.Classes = append(all.Classes, shown)
 	}
@@ -64,7 +64,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 			if len(c.Tenants) == 0 {
 				continue
 			}
-			c.Tenants[0].Words = refusedWords(all.Node, &c)
+			c.Tenants[0].Words = explainRefusals(all.Node, &c)
 		}
 		all.Classes = append(all.Classes, c)
 	}

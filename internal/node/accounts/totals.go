@@ -38,8 +38,8 @@ func (t *totals) failure() error {
 	return nil
 }
 
-// endangered returns the requests whose counts a failing disk has not taken.
-func (t *totals) endangered() int64 {
+// unsavedRequests returns the requests whose counts a failing disk has not taken.
+func (t *totals) unsavedRequests() int64 {
 	if t.failure() == nil {
 		return 0
 	}
@@ -87,8 +87,8 @@ func (t *totals) close() error {
 	case t.deps.hasDisk():
 		why = "no other node has taken this usage; add it to the bill, unless this node starts again with its files"
 	}
-	for _, month := range t.store.Months(t.fleeting()) {
-		t.log(level, why, t.store.Detach(month, t.fleeting()))
+	for _, month := range t.store.Months(t.volatile()) {
+		t.log(level, why, t.store.Detach(month, t.volatile()))
 	}
 	if err != nil {
 		return config.DataDirError(fmt.Errorf("cannot save the tenants' usage; the counts of %d requests went to other nodes, and those of %d to the log: %w",
@@ -97,13 +97,13 @@ func (t *totals) close() error {
 	return nil
 }
 
-// endWithNode reports whether some totals would be lost if the node stopped now.
-func (t *totals) endWithNode() bool {
+// lostOnStop reports whether some totals would be lost if the node stopped now.
+func (t *totals) lostOnStop() bool {
 	return t.failure() != nil || !t.deps.hasDisk() || t.deps.Config.Usage.HandOver
 }
 
-// fleeting is the part of the totals that ends with the node.
-func (t *totals) fleeting() usage.Scope {
+// volatile is the part of the totals that ends with the node.
+func (t *totals) volatile() usage.Scope {
 	if t.deps.Config.Usage.HandOver {
 		return usage.AllCounts
 	}

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// usageMethod takes a parts.Question and returns a parts.Answer, both as JSON.
+	// usageMethod takes a parts.Request and returns a parts.Response, both as JSON.
 	usageMethod = "usage.exchange"
-	// askPatience is how long a question waits for its answer, or twice that if parts travel.
-	askPatience = 2 * time.Second
+	// usageRequestTimeout is how long a question waits for its answer, or twice that if parts travel.
+	usageRequestTimeout = 2 * time.Second
 
 	// The most bytes of parts that a node keeps for a month.
 	monthBytesInMemory = 32 << 20
@@ -55,40 +55,40 @@ func newUsageKind(a *Accounts) *usageKind {
 		cfg.Dir, cfg.MonthBytes = filepath.Join(node.Cluster.DataDir, "usage-parts"), monthBytesOnDisk
 	}
 	k, cluster := &usageKind{accounts: a, parts: parts.NewStore(cfg)}, a.deps.Cluster
-	cluster.Ask = k.ask
+	cluster.Call = k.request
 	k.Replicator = parts.NewReplicator(k.parts, parts.Kind{Name: durable.Usage, Noun: "the tenants' totals", Gaps: a.deps.Gaps}, cluster)
 	a.deps.RPC.Handle(usageMethod, k.handle)
 	return k
 }
 
-func (k *usageKind) ask(ctx context.Context, to string, q *parts.Question) (*parts.Answer, error) {
-	patience := askPatience
+func (k *usageKind) request(ctx context.Context, to string, q *parts.Request) (*parts.Response, error) {
+	timeout := usageRequestTimeout
 	if len(q.Want)+len(q.Parts) > 0 {
-		patience *= 2
+		timeout *= 2
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	question, _ := json.Marshal(q) // strings, bytes and integers
-	reply, err := k.accounts.deps.RPC.Call(ctx, to, usageMethod, question)
+	request, _ := json.Marshal(q) // strings, bytes and integers
+	reply, err := k.accounts.deps.RPC.Call(ctx, to, usageMethod, request)
 	if errors.Is(err, peer.ErrUnsupported) {
 		return nil, parts.ErrUnsupported
 	} else if err != nil {
 		return nil, err
 	}
-	a := &parts.Answer{}
+	a := &parts.Response{}
 	return a, json.Unmarshal(reply, a)
 }
 
-func (k *usageKind) handle(_ context.Context, _ string, question []byte) ([]byte, error) {
-	var q parts.Question
-	if json.Unmarshal(question, &q) != nil || !parts.IsMonth(q.Month) {
+func (k *usageKind) handle(_ context.Context, _ string, request []byte) ([]byte, error) {
+	var q parts.Request
+	if json.Unmarshal(request, &q) != nil || !parts.IsMonth(q.Month) {
 		k.accounts.deps.Drops.Count("usage-malformed")
 		return nil, errors.New("the question about usage is malformed")
 	}
 	if q.Fresh {
 		k.accounts.collect()
 	}
-	return json.Marshal(k.Answer(&q))
+	return json.Marshal(k.Respond(&q))
 }
 
 // count runs on the loop.
@@ -147,8 +147,8 @@ func (k *usageKind) Save(final bool) error {
 		return err
 	}
 	// A node that is draining passes its totals on early, in case it is killed before its last request ends.
-	if a.totals.flush() != nil || a.deps.Cluster.Leaving() && a.totals.endWithNode() {
-		a.courier.passSoon()
+	if a.totals.flush() != nil || a.deps.Cluster.Leaving() && a.totals.lostOnStop() {
+		a.transfer.scheduleTransfer()
 	}
 	return errors.Join(err, a.totals.failure())
 }
@@ -161,16 +161,16 @@ func (k *usageKind) HandOver(ctx context.Context) error {
 	var passing sync.WaitGroup
 	// Totals that are under way must get their answer, so they keep their own deadlines.
 	passing.Go(func() {
-		a.courier.stopTaking()
-		if _ = a.totals.flush(); a.totals.endWithNode() {
-			a.courier.pass(context.WithoutCancel(ctx), a.totals.fleeting(), false)
+		a.transfer.stopTaking()
+		if _ = a.totals.flush(); a.totals.lostOnStop() {
+			a.transfer.transferMonths(context.WithoutCancel(ctx), a.totals.volatile(), false)
 		}
 	})
 	err := k.Replicator.HandOver(ctx)
 	if passing.Wait(); a.totals.imports.Load() != imports {
 		err = k.Replicator.HandOver(ctx)
 	}
-	if a.totals.givenToOlder.Load() && len(a.totals.store.Months(a.totals.fleeting())) == 0 {
+	if a.totals.givenToOlder.Load() && len(a.totals.store.Months(a.totals.volatile())) == 0 {
 		return nil // in a rollback, the totals are all that the nodes which stay can use
 	}
 	return err

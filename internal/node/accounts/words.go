@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// tenantWords explains the only tenant of c.
-func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words []string) {
+// explainTenant explains the only tenant of c.
+func explainTenant(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words []string) {
 	t := &c.Tenants[0]
 	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
 	rate := c.RateWords
@@ -39,7 +39,7 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	}
 	for _, a := range all.Allowances {
 		if a.Budget == c.Budget {
-			say("The %s.", allowanceWords(&a))
+			say("The %s.", describeAllowance(&a))
 		}
 	}
 	if last := x.Refusal; last.Cause != 0 {
@@ -83,7 +83,7 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 	}
 }
 
-func allowanceWords(a *api.Allowance) string {
+func describeAllowance(a *api.Allowance) string {
 	of := "budget " + a.Budget
 	if a.Tenant != "" {
 		of = "tenant " + cmp.Or(a.Name, a.Tenant) + " in " + of

@@ -16,7 +16,7 @@ func TestATenantsExplanationNamesWhatChangesItsPart(t *testing.T) {
 		"moves between nodes, which makes its": {Boost: -0.5},
 	} {
 		c := api.TenantClass{Unit: "/s", Part: 30, Tenants: []api.Tenant{{Weight: 1, Rate: 15, RefusedRate: 5}}}
-		if got := strings.Join(tenantWords(&api.Tenants{}, &c, x), " "); !strings.Contains(got, want) {
+		if got := strings.Join(explainTenant(&api.Tenants{}, &c, x), " "); !strings.Contains(got, want) {
 			t.Errorf("%q is not in: %s", want, got)
 		}
 	}

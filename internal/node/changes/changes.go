@@ -31,24 +31,24 @@ type Deps struct {
 	Config *config.Config // as at the start
 	Log    *slog.Logger
 	Calls  loop.Calls
-	// Strays warns of this node's rules that a document would leave without a target.
-	Strays func(*epoch.Document) []string
+	// MissingTargets warns of this node's rules that a document would leave without a target.
+	MissingTargets func(*epoch.Document) []string
 	// HasRateLimit reports whether one of this node's doors now brings limits of its own.
 	HasRateLimit func() bool
 	// Peers is called on the loop, once the node runs.
 	Peers func() []gossip.Member
 }
 
-// Desk takes changes, and says how far they have come.
-type Desk struct {
-	deps  Deps
-	trial trial
-	noted noted
-	known map[ledger.EpochID]int64 // when epochs were first seen
+// Manager takes changes, and says how far they have come.
+type Manager struct {
+	deps      Deps
+	trial     trial
+	logged    loggedEpoch
+	firstSeen map[ledger.EpochID]int64 // when epochs were first seen
 }
 
 // New returns a desk with no change under way.
-func New(deps Deps) *Desk { return &Desk{deps: deps, known: map[ledger.EpochID]int64{}} }
+func New(deps Deps) *Manager { return &Manager{deps: deps, firstSeen: map[ledger.EpochID]int64{}} }
 
 // UnderWay reports whether a change was refused because of another one. With an automatic
 // roster that is common, and only for the moment.
@@ -58,8 +58,8 @@ func UnderWay(err error) bool {
 }
 
 // Change implements web.Backend: it makes the epoch of a file, or its plan.
-func (d *Desk) Change(r api.ChangeRequest) (api.Change, error) {
-	span, err := trialOf(&r)
+func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
+	span, err := trialDuration(&r)
 	if err != nil {
 		return api.Change{}, err
 	}
@@ -77,11 +77,11 @@ func (d *Desk) Change(r api.ChangeRequest) (api.Change, error) {
 	start := time.Now()
 	for range changeTries {
 		out, err := d.change(&r, ch, span)
-		for UnderWay(err) && d.deps.Calls.Is(loop.Turn.Automatic) && time.Since(start) < rosterPatience {
+		for UnderWay(err) && d.deps.Calls.Is(loop.Turn.Automatic) && time.Since(start) < rosterChangeTimeout {
 			time.Sleep(loop.PollEvery)
 			out, err = d.change(&r, ch, span)
 		}
-		if !errors.Is(err, errMoved) {
+		if !errors.Is(err, errEpochChanged) {
 			return out, err
 		}
 	}
@@ -92,15 +92,15 @@ func (d *Desk) Change(r api.ChangeRequest) (api.Change, error) {
 // supplies its defaults has changed.
 const changeTries = 5
 
-// rosterPatience is how long an operator's change waits for a change of the roster.
-const rosterPatience = 3 * time.Second
+// rosterChangeTimeout is how long an operator's change waits for a change of the roster.
+const rosterChangeTimeout = 3 * time.Second
 
-// errMoved means that another epoch was adopted while a file was parsed.
-var errMoved = errors.New("what is in force has changed meanwhile")
+// errEpochChanged means that another epoch was adopted while a file was parsed.
+var errEpochChanged = errors.New("what is in force has changed meanwhile")
 
 // change reads the file of a request against the document in force, and hands it
 // to the core if that is still in force then.
-func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) (api.Change, error) {
+func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duration) (api.Change, error) {
 	present, err := loop.Query(d.deps.Calls, func(t loop.Turn) (*epoch.Document, error) {
 		if t.Provisional {
 			return nil, change.ErrNotReady
@@ -123,22 +123,22 @@ func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) 
 	}
 	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
 		if t.Core.Document() != present {
-			return api.Change{}, errMoved
+			return api.Change{}, errEpochChanged
 		}
 		return d.Apply(t, ch, span)
 	})
 	switch {
-	case errors.Is(err, errMoved):
+	case errors.Is(err, errEpochChanged):
 		return out, err
 	case err != nil:
 		return api.Change{}, changeError(err)
 	}
-	out.Warnings = append(d.deps.Strays(ch.Document), warnings...)
+	out.Warnings = append(d.deps.MissingTargets(ch.Document), warnings...)
 	return out, nil
 }
 
 // Apply makes a change. span is how long its canary, if any, must stay healthy.
-func (d *Desk) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Change, error) {
+func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Change, error) {
 	if t.Provisional { // the core stands for the file alone
 		return api.Change{}, change.ErrNotReady
 	}
@@ -165,17 +165,17 @@ func (d *Desk) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Chang
 		}
 		out = d.describe(t, plan.Epoch)
 	}
-	out.Parent, out.Plan = plan.Parent.String(), words(&plan)
+	out.Parent, out.Plan = plan.Parent.String(), describePlan(&plan)
 	return out, nil
 }
 
 // checkAuto refuses what a partial file can get past its own checks.
-func (d *Desk) checkAuto(doc *epoch.Document) error {
+func (d *Manager) checkAuto(doc *epoch.Document) error {
 	if doc == nil || doc.Auto == nil {
 		return nil
 	}
-	if least := config.RemoveAfterMin(d.deps.Config.Gossip.Term); doc.Auto.RemoveAfter != 0 && doc.Auto.RemoveAfter < least {
-		return fmt.Errorf("membership.remove_after: %v is less than 3 terms; fix: write at least %v", doc.Auto.RemoveAfter, least)
+	if minimum := config.RemoveAfterMin(d.deps.Config.Gossip.Term); doc.Auto.RemoveAfter != 0 && doc.Auto.RemoveAfter < minimum {
+		return fmt.Errorf("membership.remove_after: %v is less than 3 terms; fix: write at least %v", doc.Auto.RemoveAfter, minimum)
 	}
 	if w := d.deps.Config.Membership.WithoutMajority; doc.Auto.RemoveAfter == 0 && w.Recovers() {
 		return fmt.Errorf("membership.remove_after: with 0s, without_majority: %s could never act; fix: write 10s", w)
@@ -231,8 +231,8 @@ func changeError(err error) error {
 	return fmt.Errorf("%w: %w; fix: %s", web.ErrConflict, err, fix)
 }
 
-// words is a plan in sentences.
-func words(p *core.Plan) []string {
+// describePlan is a plan in sentences.
+func describePlan(p *core.Plan) []string {
 	out := []string{}
 	for _, d := range p.Differences {
 		out = append(out, d.String())

@@ -17,7 +17,7 @@ import (
 )
 
 // Progress implements web.Backend.
-func (d *Desk) Progress(text string) (api.Change, error) {
+func (d *Manager) Progress(text string) (api.Change, error) {
 	var id ledger.EpochID
 	if text != "" {
 		var err error
@@ -42,7 +42,7 @@ func (d *Desk) Progress(text string) (api.Change, error) {
 
 // describe says how far an epoch that is known here has come, zero for the
 // newest.
-func (d *Desk) describe(t loop.Turn, id ledger.EpochID) api.Change {
+func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 	p := t.Core.Progress(t.Now)
 	if id == (ledger.EpochID{}) {
 		if id = p.Epoch; p.Trial != (ledger.EpochID{}) {
@@ -63,7 +63,7 @@ func (d *Desk) describe(t loop.Turn, id ledger.EpochID) api.Change {
 			out.Plan = append(out.Plan, "it differs in "+d.String())
 		}
 	case id == p.Trial:
-		out.State, out.Canary, out.Reason = api.ChangeCanary, p.Canary, d.trialWords(t, &p)
+		out.State, out.Canary, out.Reason = api.ChangeCanary, p.Canary, d.describeTrial(t, &p)
 		out.Nodes, _ = d.nodesOf(&p)
 	case p.Epoch.Less(id):
 		out.State, out.Reason = api.ChangeSpreading, cmp.Or(status.DiskWords(t.Core, d.deps.Config), "this node has not adopted it yet")
@@ -84,7 +84,7 @@ func (d *Desk) describe(t loop.Turn, id ledger.EpochID) api.Change {
 
 // nodesOf lists the nodes of the newest change and those that it waits for. It waits for
 // none once it is in force at every node that is heard.
-func (d *Desk) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []string) {
+func (d *Manager) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []string) {
 	var dead, late []string // declared dead, whose loans run out; have acknowledged, and wait themselves
 	for _, x := range p.Nodes {
 		age := -1.0
@@ -112,19 +112,19 @@ func (d *Desk) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []stri
 }
 
 // knownFor is how long an epoch has been known here.
-func (d *Desk) knownFor(t loop.Turn, id ledger.EpochID) float64 {
-	at, ok := d.known[id]
+func (d *Manager) knownFor(t loop.Turn, id ledger.EpochID) float64 {
+	at, ok := d.firstSeen[id]
 	if !ok {
-		if len(d.known) > 16 {
-			clear(d.known)
+		if len(d.firstSeen) > 16 {
+			clear(d.firstSeen)
 		}
-		d.known[id], at = t.Now, t.Now
+		d.firstSeen[id], at = t.Now, t.Now
 	}
 	return time.Duration(t.Now - at).Seconds()
 }
 
 // Summary says what changes just now, for the status.
-func (d *Desk) Summary(t loop.Turn) (s status.Change) {
+func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	if t.Provisional {
 		return s
 	}
@@ -149,36 +149,36 @@ func (d *Desk) Summary(t loop.Turn) (s status.Change) {
 	return s
 }
 
-// noted is the epoch that was logged last.
-type noted struct {
+// loggedEpoch is the epoch that was logged last.
+type loggedEpoch struct {
 	id     ledger.EpochID
 	active bool
 }
 
-// NoteEpoch logs, once each, that another epoch was adopted and that it is in
+// LogEpoch logs, once each, that another epoch was adopted and that it is in
 // force here.
-func (d *Desk) NoteEpoch(t loop.Turn) {
+func (d *Manager) LogEpoch(t loop.Turn) {
 	if t.Provisional {
 		return
 	}
 	id, active := t.Core.Epoch().ID, t.Core.Active() == t.Core.Epoch().ID
-	if d.noted.id == (ledger.EpochID{}) { // already logged at startup
-		d.noted = noted{id, active}
+	if d.logged.id == (ledger.EpochID{}) { // already logged at startup
+		d.logged = loggedEpoch{id, active}
 	}
-	if id != d.noted.id {
-		d.deps.Log.Info("epoch adopted: lower bases apply now, higher ones when all nodes have acknowledged it", "epoch", id.String(), "before", d.noted.id.String())
+	if id != d.logged.id {
+		d.deps.Log.Info("epoch adopted: lower bases apply now, higher ones when all nodes have acknowledged it", "epoch", id.String(), "before", d.logged.id.String())
 		d.logRoster(t)
-		d.noted = noted{id: id}
+		d.logged = loggedEpoch{id: id}
 		d.knownFor(t, id)
 	}
-	if active && !d.noted.active {
+	if active && !d.logged.active {
 		d.deps.Log.Info("epoch in force here", "epoch", id.String())
 	}
-	d.noted.active = d.noted.active || active
+	d.logged.active = d.logged.active || active
 }
 
 // logRoster says whom an automatic epoch adds and removes.
-func (d *Desk) logRoster(t loop.Turn) {
+func (d *Manager) logRoster(t loop.Turn) {
 	e := t.Core.Epoch()
 	silent := status.RemovedAsSilent(t.Core)
 	var joins, leaves []string
@@ -197,10 +197,10 @@ func (d *Desk) logRoster(t loop.Turn) {
 	}
 }
 
-// NewLife forgets the last epoch, when the node enters or leaves a lineage. A node that has
+// ResetForIncarnation forgets the last epoch, when the node enters or leaves a lineage. A node that has
 // left one watches no trial.
-func (d *Desk) NewLife(provisional bool) {
-	if d.noted = (noted{}); provisional {
+func (d *Manager) ResetForIncarnation(provisional bool) {
+	if d.logged = (loggedEpoch{}); provisional {
 		d.trial = trial{}
 	}
 }

@@ -28,9 +28,9 @@ import (
 //
 // Run reads the files beside the loop. All other methods of [Reloader] belong to the loop.
 
-// lookEvery is the polling interval for watched files. A change counts once two polls have
+// pollEvery is the polling interval for watched files. A change counts once two polls have
 // seen it.
-const lookEvery = 500 * time.Millisecond
+const pollEvery = 500 * time.Millisecond
 
 // ReloadDeps is what a reload needs of its node.
 type ReloadDeps struct {
@@ -43,7 +43,7 @@ type ReloadDeps struct {
 	Load      func() (*config.Config, error)
 	Files     []string
 	Signals   <-chan os.Signal
-	Changes   *Desk
+	Changes   *Manager
 	ReloadTLS func()
 	// SetSecrets puts keys and tokens in force. It is called beside the loop.
 	SetSecrets func(config.Secrets) error
@@ -57,17 +57,17 @@ type ReloadDeps struct {
 // Reloader is a node's configuration file, and how much of it is in force.
 type Reloader struct {
 	deps     ReloadDeps
-	reader   *reader
+	reader   *configReader
 	doc      *epoch.Document
-	compared compared
+	compared cachedDiff
 	outcome  api.Reload // but for Problems, which are made of the errors
 	// Why the whole file, its keys and tokens, its listeners, and its nodes and budgets are not
 	// in force.
-	file, secrets, doors, shared error
+	fileErr, secretsErr, frontendsErr, sharedErr error
 	// pending is a change that the node could not make yet, and over is what was in
 	// force then (nil if that was not known).
-	pending *core.Change
-	over    *epoch.Document
+	pending     *core.Change
+	pendingBase *epoch.Document
 }
 
 // errAtStart: a node begins with what the cluster has in force, not with its file.
@@ -75,9 +75,9 @@ var errAtStart = errors.New("the cluster had a different configuration when this
 
 // NewReloader returns the file as it was at the start.
 func NewReloader(deps ReloadDeps) *Reloader {
-	r := &Reloader{deps: deps, reader: newReader(deps), doc: canonical(deps.Config)}
+	r := &Reloader{deps: deps, reader: newConfigReader(deps), doc: canonical(deps.Config)}
 	if r.watching() { // a watched file is expected to be in force
-		r.shared = errAtStart
+		r.sharedErr = errAtStart
 	}
 	return r
 }
@@ -106,9 +106,9 @@ func (r *Reloader) Run(ctx context.Context) error {
 		follow(r.reloadOnce(ctx))
 	}
 	for {
-		var looks <-chan time.Time
+		var polls <-chan time.Time
 		if r.watching() {
-			looks = time.After(clock.UntilBeat(lookEvery))
+			polls = time.After(clock.UntilBeat(pollEvery))
 		}
 		select {
 		case <-ctx.Done():
@@ -116,7 +116,7 @@ func (r *Reloader) Run(ctx context.Context) error {
 		case <-r.deps.Signals:
 			files.Mark()
 			follow(r.reloadOnce(ctx))
-		case <-looks:
+		case <-polls:
 			if values := r.reader.values.Changed(); files.Changed() || values {
 				follow(r.reloadOnce(ctx))
 			}
@@ -150,20 +150,20 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	if err != nil {
 		cfg = nil
 	} else {
-		restart, secrets = r.deps.Config.NeedRestart(cfg), r.takeSecrets(cfg)
+		restart, secrets = r.deps.Config.NeedRestart(cfg), r.applySecrets(cfg)
 		slices.Sort(restart)
 		if r.deps.Level != nil {
 			r.deps.Level.Set(cfg.Log.Level.Level())
 		}
 	}
 	r.deps.Calls.Send(ctx, func(t loop.Turn) {
-		r.outcome.Time, r.file, r.secrets = time.Now(), err, secrets
+		r.outcome.Time, r.fileErr, r.secretsErr = time.Now(), err, secrets
 		if err != nil {
 			r.deps.Log.Error("reload: the configuration has errors; nothing is changed", "err", err)
 		} else {
-			r.take(t, cfg, restart)
+			r.apply(t, cfg, restart)
 		}
-		if errors.Join(r.file, r.secrets, r.doors, r.shared) == nil {
+		if errors.Join(r.fileErr, r.secretsErr, r.frontendsErr, r.sharedErr) == nil {
 			r.outcome.Succeeded++
 		} else {
 			r.outcome.Failed++
@@ -173,8 +173,8 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	return cfg
 }
 
-// takeSecrets reads the keys and tokens, and puts them in force.
-func (r *Reloader) takeSecrets(cfg *config.Config) error {
+// applySecrets reads the keys and tokens, and puts them in force.
+func (r *Reloader) applySecrets(cfg *config.Config) error {
 	s, err := cfg.Secrets()
 	if err == nil {
 		err = r.deps.SetSecrets(s)
@@ -187,10 +187,10 @@ func (r *Reloader) takeSecrets(cfg *config.Config) error {
 	return err
 }
 
-// take puts a checked configuration in force: listeners here, nodes and budgets in
+// apply puts a checked configuration in force: listeners here, nodes and budgets in
 // the cluster. Either may fail without the other. It is one turn of the loop, so
 // that no request meets the rules of one file with the budgets of another.
-func (r *Reloader) take(t loop.Turn, cfg *config.Config, restart []string) {
+func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	if r.outcome.NeedRestart = restart; len(restart) > 0 {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
@@ -201,13 +201,13 @@ func (r *Reloader) take(t loop.Turn, cfg *config.Config, restart []string) {
 	r.doc = doc.Clone()
 	doc.Sizes = doc.Sizes.Reloaded(former, t.Core.Document().Sizes)
 
-	r.doors = r.deps.Swap(t, cfg, func() {
-		if r.applyFile(t, core.Change{Document: doc, Revert: inStep}); r.shared != nil {
+	r.frontendsErr = r.deps.Swap(t, cfg, func() {
+		if r.applyFile(t, core.Change{Document: doc, Revert: inStep}); r.sharedErr != nil {
 			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", r.sharedProblem())
 		}
 	})
-	if r.doors != nil {
-		r.deps.Log.Error("reload: listeners stay as they are", "err", r.doors)
+	if r.frontendsErr != nil {
+		r.deps.Log.Error("reload: listeners stay as they are", "err", r.frontendsErr)
 		return
 	}
 	r.deps.Log.Info("reload: listeners are as in the file", "listeners", len(cfg.Listeners), "envoy", len(cfg.Envoy))
@@ -216,7 +216,7 @@ func (r *Reloader) take(t loop.Turn, cfg *config.Config, restart []string) {
 // applyFile tries to put the file's nodes and budgets in force.
 func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 	c, err := r.deps.Changes.Apply(t, ch, 0)
-	r.shared, r.pending, r.over = err, nil, nil
+	r.sharedErr, r.pending, r.pendingBase = err, nil, nil
 	switch {
 	case err == nil && c.State == api.ChangeNone:
 		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)
@@ -225,7 +225,7 @@ func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 	case UnderWay(err) && t.Automatic(), r.watching() && (UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)):
 		r.pending = &ch
 		if !t.Provisional {
-			r.over = t.Core.Document()
+			r.pendingBase = t.Core.Document()
 		}
 	}
 }
@@ -234,12 +234,12 @@ func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 // and tries a pending change again.
 func (r *Reloader) FollowUp(t loop.Turn) {
 	switch {
-	case r.shared == nil || t.Provisional:
+	case r.sharedErr == nil || t.Provisional:
 	case len(r.Differs(t)) == 0:
-		r.shared, r.pending = nil, nil
+		r.sharedErr, r.pending = nil, nil
 	case r.pending == nil:
-	case r.over != nil && len(epoch.Diff(r.over.Over(t.Core.Document()), t.Core.Document())) > 0: // such as a forget, which the file would undo
-		r.shared, r.pending = errors.New("somebody made another change while this one waited"), nil
+	case r.pendingBase != nil && len(epoch.Diff(r.pendingBase.Over(t.Core.Document()), t.Core.Document())) > 0: // such as a forget, which the file would undo
+		r.sharedErr, r.pending = errors.New("somebody made another change while this one waited"), nil
 	default:
 		r.applyFile(t, *r.pending)
 	}
@@ -249,17 +249,17 @@ func (r *Reloader) FollowUp(t loop.Turn) {
 func (r *Reloader) Status(t loop.Turn) api.Reload {
 	s := r.outcome
 	s.Watching = r.watching()
-	if r.file != nil {
+	if r.fileErr != nil {
 		s.Problems = append(s.Problems, fmt.Sprintf("the reload at %s failed; the last good configuration stays in force", api.TimeWords(r.outcome.Time, time.Now())))
-		s.Problems = append(s.Problems, api.Abbreviate(strings.Split(r.file.Error(), "\n"), 5)...)
+		s.Problems = append(s.Problems, api.Abbreviate(strings.Split(r.fileErr.Error(), "\n"), 5)...)
 	}
-	if r.secrets != nil {
-		s.Problems = append(s.Problems, "the files' keys or tokens are not in force, the last good ones stay: "+strings.ReplaceAll(r.secrets.Error(), "\n", "; "))
+	if r.secretsErr != nil {
+		s.Problems = append(s.Problems, "the files' keys or tokens are not in force, the last good ones stay: "+strings.ReplaceAll(r.secretsErr.Error(), "\n", "; "))
 	}
-	if r.doors != nil {
-		s.Problems = append(s.Problems, "the file's listeners are not in force, the last good ones stay: "+r.doors.Error())
+	if r.frontendsErr != nil {
+		s.Problems = append(s.Problems, "the file's listeners are not in force, the last good ones stay: "+r.frontendsErr.Error())
 	}
-	if r.shared != nil && len(r.Differs(t)) > 0 {
+	if r.sharedErr != nil && len(r.Differs(t)) > 0 {
 		s.Problems = append(s.Problems, "the file's nodes and budgets are not in force: "+r.sharedProblem())
 	}
 	return s
@@ -271,7 +271,7 @@ func (r *Reloader) sharedProblem() string {
 	if len(r.deps.Files) == 1 {
 		command = "subak apply -f " + r.deps.Files[0] + " --revert"
 	}
-	err := r.shared
+	err := r.sharedErr
 	if UnderWay(err) {
 		command += " --replace"
 	}
@@ -293,7 +293,7 @@ func (r *Reloader) Differs(t loop.Turn) []string {
 		return nil // unknown yet
 	}
 	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
-		r.compared = compared{inForce: d, file: r.doc}
+		r.compared = cachedDiff{inForce: d, file: r.doc}
 		for _, x := range epoch.Diff(d, r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
 			r.compared.words = append(r.compared.words, x.DescribeAgainstFile())
 		}
@@ -301,8 +301,8 @@ func (r *Reloader) Differs(t loop.Turn) []string {
 	return r.compared.words
 }
 
-// compared caches the difference between two immutable documents.
-type compared struct {
+// cachedDiff caches the difference between two immutable documents.
+type cachedDiff struct {
 	inForce, file *epoch.Document
 	words         []string // read only
 }

@@ -8,20 +8,20 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// reader loads the configuration, and follows what depends on its last content: the files that
+// configReader loads the configuration, and follows what depends on its last content: the files that
 // its values refer to, and the warnings that were given. It belongs to Run.
-type reader struct {
+type configReader struct {
 	load   func() (*config.Config, error)
 	log    *slog.Logger
 	last   *config.Config
 	values *filewatch.Set
 }
 
-func newReader(deps ReloadDeps) *reader {
-	return &reader{deps.Load, deps.Log, deps.Config, filewatch.New(deps.Config.ReferencedFiles()...)}
+func newConfigReader(deps ReloadDeps) *configReader {
+	return &configReader{deps.Load, deps.Log, deps.Config, filewatch.New(deps.Config.ReferencedFiles()...)}
 }
 
-func (r *reader) read() (*config.Config, error) {
+func (r *configReader) read() (*config.Config, error) {
 	r.values.Mark()
 	cfg, err := r.load()
 	if err == nil && !slices.Equal(cfg.ReferencedFiles(), r.last.ReferencedFiles()) {

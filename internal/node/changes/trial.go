@@ -31,8 +31,8 @@ type trial struct {
 	failed    bool          // the trial could not be ended; that is logged
 }
 
-// trialOf is how long the canary of a request must stay healthy.
-func trialOf(r *api.ChangeRequest) (time.Duration, error) {
+// trialDuration is how long the canary of a request must stay healthy.
+func trialDuration(r *api.ChangeRequest) (time.Duration, error) {
 	switch s := r.CanarySeconds; {
 	case s < 0 || s > change.TrialMax.Seconds():
 		return 0, fmt.Errorf("%w: canary_seconds is %v; fix: a trial takes up to %v", web.ErrInvalid, s, change.TrialMax)
@@ -47,7 +47,7 @@ func trialOf(r *api.ChangeRequest) (time.Duration, error) {
 type verdict uint8
 
 const (
-	goesOn verdict = iota
+	undecided verdict = iota
 	promoted
 	failed
 )
@@ -66,31 +66,31 @@ func (t *trial) isHealthy(p *change.Progress, term time.Duration) bool {
 	return false
 }
 
-// judge looks at a trial.
-func (t *trial) judge(now int64, p *change.Progress, term time.Duration) verdict {
-	well := t.isHealthy(p, term)
+// evaluate looks at a trial.
+func (t *trial) evaluate(now int64, p *change.Progress, term time.Duration) verdict {
+	healthy := t.isHealthy(p, term)
 	switch {
-	case !well && t.unhealthy == 0:
+	case !healthy && t.unhealthy == 0:
 		t.healthy, t.unhealthy = 0, now
-	case well && t.healthy == 0:
+	case healthy && t.healthy == 0:
 		t.healthy, t.unhealthy = now, 0
 	}
 	switch {
-	case well && now-t.healthy >= t.span.Nanoseconds():
+	case healthy && now-t.healthy >= t.span.Nanoseconds():
 		return promoted
-	case !well && now-t.unhealthy >= unhealthyMax*term.Nanoseconds():
+	case !healthy && now-t.unhealthy >= unhealthyMax*term.Nanoseconds():
 		return failed
 	}
-	return goesOn
+	return undecided
 }
 
-// trialWords says who ends the trial under way, and when.
-func (d *Desk) trialWords(t loop.Turn, p *change.Progress) string {
+// describeTrial says who ends the trial under way, and when.
+func (d *Manager) describeTrial(t loop.Turn, p *change.Progress) string {
 	tr, term := d.trial, d.deps.Config.Gossip.Term
 	if tr.epoch != p.Trial {
 		return "the node that began the trial ends it; if that has restarted, the change is rolled back; to end it now, run subak change promote or subak change abandon"
 	}
-	tr.judge(t.Now, p, term) // as of now; the verdict itself is for WatchTrial
+	tr.evaluate(t.Now, p, term) // as of now; the verdict itself is for WatchTrial
 	if tr.healthy == 0 {
 		return fmt.Sprintf("it is rolled back in %s unless %s adopts it", status.Seconds(tr.unhealthy+unhealthyMax*term.Nanoseconds()-t.Now), tr.canary)
 	}
@@ -98,7 +98,7 @@ func (d *Desk) trialWords(t loop.Turn, p *change.Progress) string {
 }
 
 // WatchTrial ends the trial that this node watches when its time has come.
-func (d *Desk) WatchTrial(t loop.Turn) {
+func (d *Manager) WatchTrial(t loop.Turn) {
 	if d.trial.canary == "" || t.Now < d.trial.due {
 		return
 	}
@@ -108,14 +108,14 @@ func (d *Desk) WatchTrial(t loop.Turn) {
 		d.trial = trial{} // ended by another node
 		return
 	}
-	v := d.trial.judge(t.Now, &p, d.deps.Config.Gossip.Term)
-	if v == goesOn {
+	v := d.trial.evaluate(t.Now, &p, d.deps.Config.Gossip.Term)
+	if v == undecided {
 		return
 	}
-	canary, id, said := d.trial.canary, d.trial.epoch, d.trial.failed
+	canary, id, logged := d.trial.canary, d.trial.epoch, d.trial.failed
 	end, err := d.endTrial(t, v == promoted)
 	switch {
-	case err != nil && !said:
+	case err != nil && !logged:
 		d.deps.Log.Error("cannot end the trial of a change, and will retry; you can also run subak change promote or subak change abandon at another node", "epoch", id.String(), "err", err)
 		d.trial.failed = true
 	case err != nil:
@@ -127,7 +127,7 @@ func (d *Desk) WatchTrial(t loop.Turn) {
 }
 
 // EndTrial implements web.Backend.
-func (d *Desk) EndTrial(promote bool) (api.Change, error) {
+func (d *Manager) EndTrial(promote bool) (api.Change, error) {
 	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) { return d.endTrial(t, promote) })
 	if err != nil {
 		return api.Change{}, changeError(err)
@@ -135,7 +135,7 @@ func (d *Desk) EndTrial(promote bool) (api.Change, error) {
 	return out, nil
 }
 
-func (d *Desk) endTrial(t loop.Turn, promote bool) (api.Change, error) {
+func (d *Manager) endTrial(t loop.Turn, promote bool) (api.Change, error) {
 	var id ledger.EpochID
 	var err error
 	if t.Provisional {

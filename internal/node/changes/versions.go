@@ -12,7 +12,7 @@ import (
 
 // checkVersions refuses to give a calendar or key limits to members that cannot read them. They
 // would never adopt the epoch, and so would confirm no advance on an allowance and count no key.
-func (d *Desk) checkVersions(doc, present *epoch.Document) error {
+func (d *Manager) checkVersions(doc, present *epoch.Document) error {
 	var fields string
 	switch {
 	case doc == nil:

@@ -37,7 +37,7 @@ func (b *lateBootstrap) requested() (bool, error) {
 }
 
 // BootstrapIfRequested looks at the bootstrap file. It may replace the core.
-func (l *Shell) BootstrapIfRequested() {
+func (l *Manager) BootstrapIfRequested() {
 	b := &l.bootstrap
 	if l.deps.Config.Nodes.Auto() {
 		if err := l.readFounder(); err != nil && !b.warned {
@@ -64,13 +64,13 @@ func (l *Shell) BootstrapIfRequested() {
 }
 
 // bootstrapNow starts a life as --bootstrap would, unless the cluster may not be new.
-func (l *Shell) bootstrapNow() error {
+func (l *Manager) bootstrapNow() error {
 	doc := l.deps.File()
 	if l.joiner == nil {
 		// A peer got the request first, and this node has joined it. That one peer
 		// is no majority that could confirm this node, so it bootstraps too.
 		doc = l.deps.Core().Document()
-	} else if l.joiner.stage != unlearned || !l.majorityMet() {
+	} else if l.joiner.stage != noLineage || !l.majorityMet() {
 		return nil
 	}
 	s, err := rootStart(doc)
@@ -89,7 +89,7 @@ func (l *Shell) bootstrapNow() error {
 }
 
 // majorityMet reports whether this node and its live peers are most of the file's roster.
-func (l *Shell) majorityMet() bool {
+func (l *Manager) majorityMet() bool {
 	live := map[string]bool{l.deps.Config.Node.Name: true}
 	for _, m := range l.gossip.Members() {
 		if m.Refused == "" && m.State == gossip.Alive {
@@ -112,7 +112,7 @@ func bootstrapAdvice(file string) string {
 }
 
 // readFounder notes whether the operator has named this node as the founder.
-func (l *Shell) readFounder() error {
+func (l *Manager) readFounder() error {
 	if l.joiner == nil {
 		l.founder = false
 		return nil
@@ -121,7 +121,7 @@ func (l *Shell) readFounder() error {
 	if founder == "true" {
 		err = errors.New("with nodes: auto it must contain the name of one node, the founder")
 	}
-	if l.deps.Config.Cluster.State == config.New && !l.hadMemory {
+	if l.deps.Config.Cluster.State == config.New && !l.hadState {
 		founder = l.deps.Config.Membership.Founder
 	}
 	l.founder = err == nil && founder == l.deps.Config.Node.Name

@@ -18,23 +18,23 @@ import (
 // provisional: it enforces 0, announces no lineage and asks its peers.
 
 const (
-	// askEvery is the time between two questions, each to another peer, in ns.
-	askEvery = int64(500 * time.Millisecond)
+	// requestEvery is the time between two questions, each to another peer, in ns.
+	requestEvery = int64(500 * time.Millisecond)
 	// gatherTime is how long a node that met the first peer with a lineage waits
 	// for others, in ns: they may be of another one.
 	gatherTime = int64(500 * time.Millisecond)
-	// answerMax is how long after a question the answer is read, in ns.
-	answerMax = 10 * int64(time.Second)
+	// responseTimeout is how long after a question the answer is read, in ns.
+	responseTimeout = 10 * int64(time.Second)
 )
 
 // stage is how far a joiner has come.
 type stage uint8
 
 const (
-	alone     stage = iota // no peer met
-	unlearned              // none of the peers met knows a lineage
-	mixed                  // peers of several lineages
-	asking
+	noPeers         stage = iota // no peer met
+	noLineage                    // none of the peers met knows a lineage
+	severalLineages              // peers of several lineages
+	requesting
 )
 
 // joiner finds out what epoch is in force. It is told the time, the members and
@@ -44,24 +44,24 @@ type joiner struct {
 	enc     *wire.Encoder
 	dec     *wire.Decoder
 
-	stage    stage
-	lineages map[uint64][]string // names of the live peers by fingerprint
-	met      int64               // when the first of them was met, lease clock; 0 for not yet
-	asked    map[string]int64    // when each was asked; bounded by the live peers
-	due      int64               // of the next question
-	last     string              // who was asked last
+	stage       stage
+	lineages    map[uint64][]string // names of the live peers by fingerprint
+	firstMetAt  int64               // when the first of them was met, lease clock; 0 for not yet
+	requestedAt map[string]int64    // when each was asked; bounded by the live peers
+	due         int64               // of the next question
+	last        string              // who was asked last
 
 	found *epoch.Record // the newest answer of the only lineage
 	dir   *ledger.Directory
 	err   error // of the last answer that could not be used
 
-	duplicate string // see duplicateWords
+	duplicate string // see duplicateHint
 
 	bootstrapFile string // see lateBootstrap
 }
 
 func newJoiner(cluster string) *joiner {
-	j := &joiner{cluster: cluster, lineages: map[uint64][]string{}, asked: map[string]int64{}}
+	j := &joiner{cluster: cluster, lineages: map[uint64][]string{}, requestedAt: map[string]int64{}}
 	dir, vectors := ledger.NewDirectory(), wire.NewVectors() // nothing that is learned by name
 	j.enc = wire.NewEncoder(0, dir, vectors)
 	j.dec = wire.NewDecoder(0, dir, vectors, j.known)
@@ -81,10 +81,10 @@ func (j *joiner) known(id ledger.EpochID) *ledger.Epoch {
 // that this peer announces.
 func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 	h, err := wire.Peek(m.Packet)
-	switch at, asked := j.asked[m.From]; {
+	switch at, asked := j.requestedAt[m.From]; {
 	case err != nil:
 		return wire.ReasonOf(err).String()
-	case h.Kind != wire.KindEpoch || m.Via != gossip.Direct || m.Fingerprint == 0 || !asked || now-at > answerMax:
+	case h.Kind != wire.KindEpoch || m.Via != gossip.Direct || m.Fingerprint == 0 || !asked || now-at > responseTimeout:
 		return "provisional"
 	}
 	got, err := j.dec.Decode(m.Packet)
@@ -94,7 +94,7 @@ func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 	case got.Epoch == nil: // some part is still missing, or it is here already
 		return ""
 	}
-	switch err := j.take(got.Epoch, m.Fingerprint); {
+	switch err := j.accept(got.Epoch, m.Fingerprint); {
 	case errors.Is(err, errOnTrial):
 		return "epoch-on-trial"
 	case err != nil:
@@ -108,8 +108,8 @@ func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 // answer.
 var errOnTrial = errors.New("it is on trial")
 
-// take judges a whole answer and keeps it if it is the newest.
-func (j *joiner) take(b *wire.EpochBody, fingerprint uint64) error {
+// accept judges a whole answer and keeps it if it is the newest.
+func (j *joiner) accept(b *wire.EpochBody, fingerprint uint64) error {
 	dir := ledger.NewDirectory() // what a refused answer names leaves no trace
 	r, err := epoch.Decode(b.ID, b.Body, dir)
 	switch {
@@ -129,20 +129,20 @@ func (j *joiner) take(b *wire.EpochBody, fingerprint uint64) error {
 }
 
 // turn returns the peer to ask now, if any, or the cluster's epoch once it is known.
-func (j *joiner) turn(now int64, members []gossip.Member) (ask string, answer *epoch.Record) {
-	if j.look(now, members); j.stage != asking {
+func (j *joiner) turn(now int64, members []gossip.Member) (target string, response *epoch.Record) {
+	if j.groupPeers(now, members); j.stage != requesting {
 		return "", nil
 	}
 	for root, names := range j.lineages { // the only one
-		if j.found != nil && j.found.Epoch.Root == root && now-j.met >= gatherTime {
+		if j.found != nil && j.found.Epoch.Root == root && now-j.firstMetAt >= gatherTime {
 			return "", j.found
 		}
 		if now >= j.due {
-			ask = after(names, j.last)
-			j.last, j.due, j.asked[ask] = ask, now+askEvery, now
+			target = after(names, j.last)
+			j.last, j.due, j.requestedAt[target] = target, now+requestEvery, now
 		}
 	}
-	return ask, nil
+	return target, nil
 }
 
 // refuse drops an answer that no core can be built from.
@@ -151,36 +151,36 @@ func (j *joiner) refuse(err error) {
 	j.err = fmt.Errorf("the epoch from its peers cannot be used: %w", err)
 }
 
-// look sorts the live peers by lineage.
-func (j *joiner) look(now int64, members []gossip.Member) {
+// groupPeers sorts the live peers by lineage.
+func (j *joiner) groupPeers(now int64, members []gossip.Member) {
 	clear(j.lineages)
-	j.stage = alone
+	j.stage = noPeers
 	here := map[string]bool{}
 	for _, m := range members {
 		switch {
 		case m.Refused != "" || m.State != gossip.Alive && m.State != gossip.Suspect:
 		case m.Fingerprint == 0:
-			j.stage = max(j.stage, unlearned)
+			j.stage = max(j.stage, noLineage)
 		default:
 			j.lineages[m.Fingerprint] = append(j.lineages[m.Fingerprint], m.Name)
 			here[m.Name] = true
 		}
 	}
-	for name := range j.asked {
+	for name := range j.requestedAt {
 		if !here[name] {
-			delete(j.asked, name)
+			delete(j.requestedAt, name)
 		}
 	}
 	switch {
 	case len(j.lineages) == 0:
-		j.met = 0
+		j.firstMetAt = 0
 	case len(j.lineages) > 1:
-		j.stage = mixed
+		j.stage = severalLineages
 	default:
-		j.stage = asking
+		j.stage = requesting
 	}
-	if len(j.lineages) > 0 && j.met == 0 {
-		j.met = now
+	if len(j.lineages) > 0 && j.firstMetAt == 0 {
+		j.firstMetAt = now
 	}
 }
 
@@ -193,28 +193,28 @@ func after(names []string, last string) string {
 	return names[at%len(names)]
 }
 
-// standing is the part of a joiner's state whose changes are logged.
-type standing struct {
+// joinerState is the part of a joiner's state whose changes are logged.
+type joinerState struct {
 	stage     stage
 	failed    bool
 	duplicate string
 }
 
-func (j *joiner) standing() standing { return standing{j.stage, j.err != nil, j.duplicate} }
+func (j *joiner) state() joinerState { return joinerState{j.stage, j.err != nil, j.duplicate} }
 
 // reason says in words what a joiner waits for, with the fix.
 func (j *joiner) reason() string {
 	const none = "no epoch yet: this node remembers none, and "
 	switch j.stage {
-	case alone:
+	case noPeers:
 		return none + "it has not reached a peer to ask; check gossip.seeds and that a peer runs (only the first start of a whole cluster takes --bootstrap)"
-	case unlearned:
+	case noLineage:
 		if j.bootstrapFile != "" {
 			return bootstrapAdvice(j.bootstrapFile)
 		}
 		return none + "neither does any peer that it has reached; if the whole cluster lost its memory, start all nodes with --bootstrap once"
-	case mixed:
-		return none + "peers of several lineages answer, so two clusters share this name and key: " + j.sides() + "; separate them, or stop the wrong one"
+	case severalLineages:
+		return none + "peers of several lineages answer, so two clusters share this name and key: " + j.describeLineages() + "; separate them, or stop the wrong one"
 	}
 	if j.err != nil {
 		return none + j.err.Error()
@@ -222,8 +222,8 @@ func (j *joiner) reason() string {
 	return none + "peers are being asked" + j.duplicate
 }
 
-// sides lists the peers of each lineage, in a fixed order.
-func (j *joiner) sides() string {
+// describeLineages lists the peers of each lineage, in a fixed order.
+func (j *joiner) describeLineages() string {
 	var sides []string
 	for root, names := range j.lineages {
 		sides = append(sides, fmt.Sprintf("%s (%016x)", strings.Join(names, ", "), root))

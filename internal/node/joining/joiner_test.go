@@ -45,8 +45,8 @@ func lineageOf(t testing.TB, d *epoch.Document, next *epoch.Document, canary str
 	return root, child
 }
 
-// answers are the messages by which a peer tells an epoch.
-func answers(t testing.TB, from string, r *epoch.Record) (out []gossip.Message) {
+// responses are the messages by which a peer tells an epoch.
+func responses(t testing.TB, from string, r *epoch.Record) (out []gossip.Message) {
 	t.Helper()
 	packets, err := wire.NewEncoder(r.Epoch.Root, ledger.NewDirectory(), wire.NewVectors()).Epoch(r.Epoch)
 	if err != nil {
@@ -69,10 +69,10 @@ func TestAJoinerTakesTheNewestEpochOfTheOnlyLineage(t *testing.T) {
 	peers := []gossip.Member{peerOf("a", root.Epoch.Root), peerOf("b", root.Epoch.Root), peerOf("z", 0)}
 	j := newJoiner("test")
 	var asked []string
-	for now := second; now < 2*second; now += askEvery / 2 {
-		if ask, answer := j.turn(now, peers); ask != "" {
-			asked = append(asked, ask)
-		} else if answer != nil {
+	for now := second; now < 2*second; now += requestEvery / 2 {
+		if target, response := j.turn(now, peers); target != "" {
+			asked = append(asked, target)
+		} else if response != nil {
 			t.Fatal("an answer before one came")
 		}
 	}
@@ -80,7 +80,7 @@ func TestAJoinerTakesTheNewestEpochOfTheOnlyLineage(t *testing.T) {
 		t.Errorf("asked %v in a second, want each peer that knows, in turn", asked)
 	}
 	for _, r := range []*epoch.Record{child, root, child} {
-		for _, m := range answers(t, "b", r) {
+		for _, m := range responses(t, "b", r) {
 			if drop := j.receive(2*second, m); drop != "" {
 				t.Errorf("an answer was dropped: %s", drop)
 			}
@@ -97,22 +97,22 @@ func TestAJoinerWaitsAMomentForPeersOfAnotherLineage(t *testing.T) {
 	ours, theirs := peerOf("a", root.Epoch.Root), peerOf("x", other.Epoch.Root)
 	j := newJoiner("test")
 	j.turn(second, []gossip.Member{ours})
-	for _, m := range answers(t, "a", root) {
+	for _, m := range responses(t, "a", root) {
 		j.receive(second, m)
 	}
-	if _, answer := j.turn(second+gatherTime-1, []gossip.Member{ours}); answer != nil {
+	if _, response := j.turn(second+gatherTime-1, []gossip.Member{ours}); response != nil {
 		t.Error("the first answer was taken before others could show")
 	}
 	for now := second + gatherTime; now < 60*second; now += second {
-		if ask, answer := j.turn(now, []gossip.Member{ours, theirs}); ask != "" || answer != nil {
-			t.Fatalf("between two lineages it asks %q and takes %v", ask, answer)
+		if target, response := j.turn(now, []gossip.Member{ours, theirs}); target != "" || response != nil {
+			t.Fatalf("between two lineages it asks %q and takes %v", target, response)
 		}
 	}
 	if got := j.reason(); !strings.Contains(got, "two clusters") || !strings.Contains(got, "a (") || !strings.Contains(got, "x (") {
 		t.Errorf("reason %q, want both sides by name", got)
 	}
 	theirs.State = gossip.Dead
-	if _, answer := j.turn(60*second, []gossip.Member{ours, theirs}); answer == nil {
+	if _, response := j.turn(60*second, []gossip.Member{ours, theirs}); response == nil {
 		t.Error("it does not go on when the other cluster is gone")
 	}
 }
@@ -138,10 +138,10 @@ func TestAJoinerSaysWhatItWaitsForAndTheFix(t *testing.T) {
 	}
 }
 
-func TestAJoinerReadsOnlyAnswersToItsQuestions(t *testing.T) {
+func TestAJoinerReadsOnlyResponsesToItsRequests(t *testing.T) {
 	root, trial := lineageOf(t, contents("test", 100, "a", "b"), contents("test", 200, "a", "b"), "a")
 	foreign, _ := lineageOf(t, contents("prod", 100, "a", "b"), contents("prod", 200, "a", "b"), "")
-	good := answers(t, "a", root)[0]
+	good := responses(t, "a", root)[0]
 	with := func(edit func(*gossip.Message)) gossip.Message {
 		m := good
 		edit(&m)
@@ -164,8 +164,8 @@ func TestAJoinerReadsOnlyAnswersToItsQuestions(t *testing.T) {
 			m.Packet = slices.Clone(m.Packet)
 			m.Packet[len(m.Packet)-1] ^= 1
 		}), "epoch-refused"},
-		{"of another cluster", answers(t, "a", foreign)[0], "epoch-refused"},
-		{"on trial at another node", answers(t, "a", trial)[0], "epoch-on-trial"},
+		{"of another cluster", responses(t, "a", foreign)[0], "epoch-refused"},
+		{"on trial at another node", responses(t, "a", trial)[0], "epoch-on-trial"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			j := newJoiner("test")
@@ -173,14 +173,14 @@ func TestAJoinerReadsOnlyAnswersToItsQuestions(t *testing.T) {
 			if got := j.receive(second, tc.m); got != tc.drop {
 				t.Errorf("dropped as %q, want %q", got, tc.drop)
 			}
-			if _, answer := j.turn(10*second, []gossip.Member{peerOf("a", tc.m.Fingerprint)}); answer != nil {
-				t.Errorf("it was taken: %v", answer.Epoch.ID)
+			if _, response := j.turn(10*second, []gossip.Member{peerOf("a", tc.m.Fingerprint)}); response != nil {
+				t.Errorf("it was taken: %v", response.Epoch.ID)
 			}
 		})
 	}
 	j := newJoiner("test")
 	j.turn(second, []gossip.Member{peerOf("a", root.Epoch.Root)})
-	if got := j.receive(second+answerMax+1, good); got != "provisional" {
+	if got := j.receive(second+responseTimeout+1, good); got != "provisional" {
 		t.Errorf("an answer that came too late is dropped as %q", got)
 	}
 }
@@ -193,7 +193,7 @@ func TestALongEpochArrivesOverALossyLinkByAskingAgain(t *testing.T) {
 		d.Budgets = append(d.Budgets, b)
 	}
 	root, _ := lineageOf(t, d, contents("test", 200, "a", "b"), "")
-	parts := answers(t, "a", root)
+	parts := responses(t, "a", root)
 	if len(parts) < 3 {
 		t.Fatalf("a body of %d packets tests nothing", len(parts))
 	}
@@ -209,24 +209,24 @@ func TestALongEpochArrivesOverALossyLinkByAskingAgain(t *testing.T) {
 		}
 		now += second
 	}
-	if _, answer := j.turn(now, peers); answer == nil || answer.Epoch.ID != root.Epoch.ID {
+	if _, response := j.turn(now, peers); response == nil || response.Epoch.ID != root.Epoch.ID {
 		t.Error("two halves of two answers do not make one")
 	}
 }
 
-func TestAnAnswerThatNoCoreCanBeBuiltFromIsSaidAndAskedForAgain(t *testing.T) {
+func TestAnUnusableEpochIsReportedAndRequestedAgain(t *testing.T) {
 	root, _ := lineageOf(t, contents("test", 100, "a", "b"), contents("test", 200, "a", "b"), "")
 	peers := []gossip.Member{peerOf("a", root.Epoch.Root)}
 	j := newJoiner("test")
 	j.turn(second, peers)
-	j.receive(second, answers(t, "a", root)[0])
-	_, answer := j.turn(2*second, peers)
-	if answer == nil {
+	j.receive(second, responses(t, "a", root)[0])
+	_, response := j.turn(2*second, peers)
+	if response == nil {
 		t.Fatal("no answer")
 	}
 	j.refuse(errors.New("it does not fit"))
-	if ask, again := j.turn(3*second, peers); ask != "a" || again != nil {
-		t.Errorf("asks %q and has %v", ask, again)
+	if target, again := j.turn(3*second, peers); target != "a" || again != nil {
+		t.Errorf("asks %q and has %v", target, again)
 	}
 	if got := j.reason(); !strings.Contains(got, "it does not fit") {
 		t.Errorf("reason %q", got)
@@ -239,7 +239,7 @@ func FuzzAnswer(f *testing.F) {
 	root, child := lineageOf(f, contents("test", 100, "a", "b"), contents("test", 200, "a", "b", "c"), "")
 	fp := root.Epoch.Root
 	for _, r := range []*epoch.Record{root, child} {
-		for _, m := range answers(f, "a", r) {
+		for _, m := range responses(f, "a", r) {
 			f.Add(m.Packet, fp, uint8(gossip.Direct))
 			f.Add(m.Packet[:len(m.Packet)/2], fp, uint8(gossip.Direct))
 			f.Add(m.Packet, fp+1, uint8(gossip.Sync))
@@ -254,8 +254,8 @@ func FuzzAnswer(f *testing.F) {
 		for range 3 {
 			j.receive(second, gossip.Message{From: "a", Fingerprint: fingerprint, Packet: packet, Via: gossip.Via(via % 3)})
 		}
-		if _, answer := j.turn(2*second, peers); answer != nil {
-			if id := answer.Epoch.ID; id != root.Epoch.ID && id != child.Epoch.ID {
+		if _, response := j.turn(2*second, peers); response != nil {
+			if id := response.Epoch.ID; id != root.Epoch.ID && id != child.Epoch.ID {
 				t.Fatalf("took %v", id)
 			}
 		}

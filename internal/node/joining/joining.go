@@ -3,7 +3,7 @@
 // provisional. It is also the shell of package lineage, which decides when a running process
 // founds, leaves or joins one.
 //
-// The loop owns a [Shell]. Only the requests to the witness run beside it.
+// The loop owns a [Manager]. Only the requests to the witness run beside it.
 package joining
 
 import (
@@ -43,13 +43,13 @@ type Deps struct {
 	Leaving func() bool
 }
 
-// Shell knows whether the node is in a lineage, and takes it into one.
-type Shell struct {
+// Manager knows whether the node is in a lineage, and takes it into one.
+type Manager struct {
 	deps      Deps
 	gossip    *gossip.Gossip // nil until Connect
 	joiner    *joiner        // while the epoch in force is not known, else nil
 	bootstrap lateBootstrap
-	hadMemory bool // a durable state was found that cannot be used
+	hadState  bool // a durable state was found that cannot be used
 
 	agent   *lineage.Agent
 	witness *witnessCalls // nil without a witness
@@ -60,19 +60,19 @@ type Shell struct {
 
 // New returns the shell of a node that has no core yet. Call Start, OpenAgent and Connect, in
 // that order.
-func New(deps Deps) *Shell {
-	return &Shell{deps: deps, bootstrap: lateBootstrap{file: deps.BootstrapFile}}
+func New(deps Deps) *Manager {
+	return &Manager{deps: deps, bootstrap: lateBootstrap{file: deps.BootstrapFile}}
 }
 
 // Provisional reports that the epoch in force is not known.
-func (l *Shell) Provisional() bool { return l.joiner != nil }
+func (l *Manager) Provisional() bool { return l.joiner != nil }
 
 // Start begins the first life. The saved state wins over the file, because the cluster agreed
 // on it. Without saved state the file counts only when the operator bootstraps the cluster.
 // Otherwise the node asks its peers. torn says that there was a state which cannot be read.
-func (l *Shell) Start(stored *ledger.Stored, torn bool) error {
+func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 	cfg := l.deps.Config
-	if l.hadMemory = torn; stored != nil || torn || cfg.Membership.WithoutMajority == config.Witness {
+	if l.hadState = torn; stored != nil || torn || cfg.Membership.WithoutMajority == config.Witness {
 		l.bootstrap.file = ""
 	}
 	if stored != nil {
@@ -84,12 +84,12 @@ func (l *Shell) Start(stored *ledger.Stored, torn bool) error {
 		case errors.Is(err, epoch.ErrNewer):
 			return config.FieldError("cluster.data_dir", err, "start the version that wrote it, or a later one")
 		}
-		l.hadMemory = true
+		l.hadState = true
 		l.deps.Log.Error("starting without memory: the stored epoch cannot be read", "err", err)
 	}
 	// To bootstrap is the operator's word that no memory can be missing. A file that cannot be
 	// read shows that it is wrong: there was a memory.
-	if bootstrap := cfg.Cluster.State == config.New && !l.hadMemory && !cfg.Nodes.Auto() || cfg.Cluster.Single; !bootstrap {
+	if bootstrap := cfg.Cluster.State == config.New && !l.hadState && !cfg.Nodes.Auto() || cfg.Cluster.Single; !bootstrap {
 		return l.beginProvisional()
 	}
 	s, err := rootStart(l.deps.File())
@@ -102,7 +102,7 @@ func (l *Shell) Start(stored *ledger.Stored, torn bool) error {
 
 // beginProvisional leaves the node without an epoch. Its core is only for the status, and for
 // limiters that admit nothing.
-func (l *Shell) beginProvisional() error {
+func (l *Manager) beginProvisional() error {
 	l.joiner = newJoiner(l.deps.Config.Cluster.Name)
 	l.joiner.bootstrapFile = l.bootstrap.file
 	s, err := rootStart(l.deps.File())
@@ -113,7 +113,7 @@ func (l *Shell) beginProvisional() error {
 }
 
 // adopt begins a life in a lineage, which ends the provisional stage.
-func (l *Shell) adopt(s lineage.Start) error {
+func (l *Manager) adopt(s lineage.Start) error {
 	j := l.joiner
 	l.joiner = nil
 	if err := l.deps.Begin(s, false); err != nil {
@@ -140,40 +140,40 @@ func rootStart(doc *epoch.Document) (lineage.Start, error) {
 }
 
 // Connect gives the shell the network.
-func (l *Shell) Connect(g *gossip.Gossip) { l.gossip = g }
+func (l *Manager) Connect(g *gossip.Gossip) { l.gossip = g }
 
 // seekEvery is the time between two looks at the members while provisional, ns.
 const seekEvery = int64(100 * time.Millisecond)
 
 // Turn runs the agent, and asks the peers while the node is provisional. It may replace the
 // core, and returns when to call again.
-func (l *Shell) Turn(now int64) (next int64) {
+func (l *Manager) Turn(now int64) (next int64) {
 	if next = l.runAgent(now); l.joiner == nil {
 		return next
 	}
-	was := l.joiner.standing()
-	l.joiner.duplicate = l.duplicateWords()
-	ask, answer := l.joiner.turn(now, l.acceptable(now))
-	if answer != nil {
-		err := l.agent.Join(now, answer, l.joiner.dir)
+	was := l.joiner.state()
+	l.joiner.duplicate = l.duplicateHint()
+	target, response := l.joiner.turn(now, l.acceptable(now))
+	if response != nil {
+		err := l.agent.Join(now, response, l.joiner.dir)
 		if err == nil {
 			return now
 		}
 		l.joiner.refuse(err)
 	}
-	if ask != "" {
-		if err := l.gossip.SendTo(ask, l.joiner.enc.LineageWanted()); err != nil {
+	if target != "" {
+		if err := l.gossip.SendTo(target, l.joiner.enc.LineageWanted()); err != nil {
 			l.deps.Drops.Count("not-sent")
 		}
 	}
-	if l.joiner.standing() != was {
-		l.deps.Log.Warn(l.stoppedWords(now))
+	if l.joiner.state() != was {
+		l.deps.Log.Warn(l.provisionalReason(now))
 	}
 	return min(next, now+seekEvery)
 }
 
 // Receive takes the packets that are not for the core, and reports whether m was one.
-func (l *Shell) Receive(now int64, m gossip.Message) (taken bool) {
+func (l *Manager) Receive(now int64, m gossip.Message) (taken bool) {
 	drop := ""
 	switch {
 	case m.Via == gossip.Greeting:
@@ -196,7 +196,7 @@ func (l *Shell) Receive(now int64, m gossip.Message) (taken bool) {
 // forCore reports whether the core may see a packet. A provisional peer may only ask
 // for the lineage. Packets of another lineage can still be in the inbox after this node
 // has joined.
-func (l *Shell) forCore(m gossip.Message) bool {
+func (l *Manager) forCore(m gossip.Message) bool {
 	if m.Fingerprint == 0 {
 		h, err := wire.Peek(m.Packet)
 		return err == nil && h.Kind == wire.KindLineageWanted

@@ -12,12 +12,12 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// strangerFor is how long a peer of another lineage counts as present after it was met. Its
+// foreignPeerTTL is how long a peer of another lineage counts as present after it was met. Its
 // greetings and calls renew that.
-const strangerFor = 30 * time.Second
+const foreignPeerTTL = 30 * time.Second
 
 // OpenAgent makes the agent, which may stop the first life at once.
-func (l *Shell) OpenAgent() (err error) {
+func (l *Manager) OpenAgent() (err error) {
 	cfg := l.deps.Config
 	c := lineage.Config{
 		Name: cfg.Node.Name, Term: cfg.Gossip.Term, RemoveAfter: cfg.Membership.RemoveAfter, Single: cfg.Cluster.Single,
@@ -38,7 +38,7 @@ func (l *Shell) OpenAgent() (err error) {
 }
 
 // runAgent runs the agent if that is due, and returns the latest time for the next call.
-func (l *Shell) runAgent(now int64) (next int64) {
+func (l *Manager) runAgent(now int64) (next int64) {
 	interval := int64(l.agent.Interval())
 	slack := interval / 4 // the loop mostly turns within it anyway, and need not wake for the agent
 	if now < l.due {
@@ -46,24 +46,24 @@ func (l *Shell) runAgent(now int64) (next int64) {
 	}
 	l.due = max(l.due+interval, now+interval-slack)
 	g := l.gossip
-	news := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
+	env := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
 	for _, m := range g.Members() {
-		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) || m.Refused != "" && time.Since(m.RefusedAt) < strangerFor {
-			news.Peers = append(news.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, HasAgent: m.Greets})
+		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) || m.Refused != "" && time.Since(m.RefusedAt) < foreignPeerTTL {
+			env.Peers = append(env.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, HasAgent: m.Greets})
 		}
 	}
 	for _, addrs := range g.SeedAddrs() {
 		if len(addrs) > 1 {
-			news.Services = append(news.Services, addrs)
+			env.Services = append(env.Services, addrs)
 		}
 	}
-	l.agent.Turn(now, news)
+	l.agent.Turn(now, env)
 	l.logEvents(now)
 	return l.due + slack
 }
 
 // process is the shell as a [lineage.Process].
-type process struct{ *Shell }
+type process struct{ *Manager }
 
 func (l process) Core() *core.Core {
 	if l.joiner != nil {
@@ -90,12 +90,12 @@ func (l process) Begin(_ int64, s lineage.Start) error { return l.adopt(s) }
 
 func (l process) Send(peer string, packet []byte) { l.gossip.Greet(peer, packet) }
 
-func (l process) ReadWitness(pods bool) { l.witness.look(l.agent, pods) }
+func (l process) ReadWitness(pods bool) { l.witness.read(l.agent, pods) }
 
 func (l process) SwapWitness(version string, record []byte) { l.witness.swap(l.agent, version, record) }
 
 // acceptable returns the members that a provisional node may ask for the epoch.
-func (l *Shell) acceptable(now int64) (members []gossip.Member) {
+func (l *Manager) acceptable(now int64) (members []gossip.Member) {
 	accepts := map[uint64]bool{0: true}
 	for _, m := range l.gossip.Members() {
 		if _, known := accepts[m.Fingerprint]; !known {
@@ -109,7 +109,7 @@ func (l *Shell) acceptable(now int64) (members []gossip.Member) {
 }
 
 // Close ends the requests to the witness. The loop and the doors must have stopped.
-func (l *Shell) Close() {
+func (l *Manager) Close() {
 	if l.witness != nil {
 		l.witness.close(l.agent)
 	}

@@ -38,7 +38,7 @@ func openWitness(deps Deps) (*witnessCalls, error) {
 }
 
 // Witness returns the client of the witness, or nil without one. Call it after OpenAgent.
-func (l *Shell) Witness() *witness.Client {
+func (l *Manager) Witness() *witness.Client {
 	if l.witness == nil {
 		return nil
 	}
@@ -46,14 +46,14 @@ func (l *Shell) Witness() *witness.Client {
 }
 
 // call makes a request, and has the loop run what it returns.
-func (w *witnessCalls) call(request func() (answer func(loop.Turn))) {
+func (w *witnessCalls) call(request func() (response func(loop.Turn))) {
 	w.running.Go(func() { w.deps.Calls.Send(w.ctx, request()) })
 }
 
-func (w *witnessCalls) look(agent *lineage.Agent, pods bool) {
+func (w *witnessCalls) read(agent *lineage.Agent, pods bool) {
 	read := w.client.Read
 	if pods {
-		read = w.client.Look
+		read = w.client.ReadWithPods
 	}
 	w.call(func() func(loop.Turn) {
 		s, err := read(w.ctx)
@@ -87,7 +87,7 @@ func (w *witnessCalls) close(agent *lineage.Agent) {
 	record := agent.Record(now)
 	err := witness.ErrChanged
 	for errors.Is(err, witness.ErrChanged) { // other nodes that stop write the manifest into the same object
-		var s witness.Sight
+		var s witness.State
 		if s, err = w.client.Read(ctx); err == nil && lineage.SameLineage(s.Record, record) {
 			err = w.client.Swap(ctx, s.Version, record)
 		}

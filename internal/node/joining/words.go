@@ -13,11 +13,11 @@ import (
 const (
 	// regroupedFor is how long the alarm for a regrouping lasts.
 	regroupedFor = int64(10 * time.Minute)
-	// witnessPatience is how long the witness may fail before that is an alarm.
-	witnessPatience = time.Minute
+	// witnessAlarmAfter is how long the witness may fail before that is an alarm.
+	witnessAlarmAfter = time.Minute
 )
 
-func (l *Shell) logEvents(now int64) {
+func (l *Manager) logEvents(now int64) {
 	e, log := l.agent.Status(now).Events, l.deps.Log
 	if e.Merges > l.logged.Merges {
 		log.Warn("two clusters of this name have met: this node has left its own, and brought its counts to the other")
@@ -35,10 +35,10 @@ func (l *Shell) logEvents(now int64) {
 }
 
 // Regroups returns how often this process has founded a lineage without a majority. Loop only.
-func (l *Shell) Regroups() int { return l.logged.Regroups }
+func (l *Manager) Regroups() int { return l.logged.Regroups }
 
 // Alarms tells of a second cluster, a recent regrouping and a failing witness.
-func (l *Shell) Alarms(now int64) (list []api.Alarm) {
+func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 	s := l.agent.Status(now)
 	if s.Rivals != nil {
 		list = append(list, api.Alarm{Kind: api.AlarmSplit, Words: fmt.Sprintf(
@@ -53,15 +53,15 @@ func (l *Shell) Alarms(now int64) (list []api.Alarm) {
 		list = append(list, api.Alarm{Kind: api.AlarmRegrouped, Words: fmt.Sprintf(
 			"%s ago %s. If other nodes still run behind a partition, they have a second limit until they are heard again; fix: check that they are gone", status.Seconds(now-s.RegroupedAt), what)})
 	}
-	if s.WitnessErr != nil && s.WitnessFor >= witnessPatience {
+	if s.WitnessErr != nil && s.WitnessFor >= witnessAlarmAfter {
 		list = append(list, api.Alarm{Kind: api.AlarmWitness, Words: fmt.Sprintf(
 			"the witness has failed for %s. The limit holds, but a lost majority cannot be replaced: %v", status.Seconds(int64(s.WitnessFor)), s.WitnessErr)})
 	}
 	return list
 }
 
-// regroupWords says what the nodes without a majority wait for.
-func (l *Shell) regroupWords(now int64) string {
+// regroupReason says what the nodes without a majority wait for.
+func (l *Manager) regroupReason(now int64) string {
 	s := l.agent.Status(now)
 	const begin = "the nodes that hear each other begin anew "
 	switch names := status.Names(s.Obstacle.Names); {
@@ -85,18 +85,18 @@ func (l *Shell) regroupWords(now int64) string {
 	return begin + fmt.Sprintf("when no majority has been heard for %v", l.deps.Config.Membership.RemoveAfter)
 }
 
-// stoppedWords is the reason why a provisional node is not ready.
-func (l *Shell) stoppedWords(now int64) string {
+// provisionalReason is the reason why a provisional node is not ready.
+func (l *Manager) provisionalReason(now int64) string {
 	s, j := l.agent.Status(now), l.joiner
 	switch {
 	case s.Yielded && !s.Pledged:
 		return "no epoch yet: this node has left its cluster for another of the same name, and asks its new peers"
-	case j.stage > unlearned:
+	case j.stage > noLineage:
 		return j.reason()
 	case s.Pledged:
-		return "no epoch yet: no majority runs; " + l.regroupWords(now)
+		return "no epoch yet: no majority runs; " + l.regroupReason(now)
 	case l.deps.Config.Membership.WithoutMajority.Recovers() && !l.founder:
-		return "no epoch yet: no cluster with a majority was found (check gossip.seeds); " + l.regroupWords(now) + j.duplicate
+		return "no epoch yet: no cluster with a majority was found (check gossip.seeds); " + l.regroupReason(now) + j.duplicate
 	case !l.deps.Config.Nodes.Auto():
 		return j.reason()
 	case l.founder && s.MetCluster:
@@ -104,7 +104,7 @@ func (l *Shell) stoppedWords(now int64) string {
 	case l.founder:
 		return "no epoch yet: looking for a running cluster for a few seconds, before founding a new one"
 	}
-	if c := l.deps.Config; c.Cluster.State == config.New && !l.hadMemory && c.Membership.Founder != c.Node.Name {
+	if c := l.deps.Config; c.Cluster.State == config.New && !l.hadState && c.Membership.Founder != c.Node.Name {
 		return fmt.Sprintf("no epoch yet: waiting for %s to found the cluster; if this lasts, check gossip.seeds, and that %[1]s runs with --bootstrap --founder %[1]s", c.Membership.Founder)
 	}
 	const none = "no epoch yet: no running cluster was found; check gossip.seeds. If the cluster is new, or all its nodes are gone, "
@@ -114,9 +114,9 @@ func (l *Shell) stoppedWords(now int64) string {
 	return none + "start one node with --bootstrap --founder NAME, where NAME is its own; or set membership.without_majority: " + string(config.Regroup)
 }
 
-// duplicateWords is what to add to the reason why this node is not ready if its peers know
+// duplicateHint is what to add to the reason why this node is not ready if its peers know
 // its name at another address, and "" otherwise.
-func (l *Shell) duplicateWords() string {
+func (l *Manager) duplicateHint() string {
 	for _, c := range l.gossip.Conflicts() {
 		if c.Name == l.deps.Config.Node.Name && time.Since(c.Last) < 30*time.Second { // every contact with a seed renews it
 			return fmt.Sprintf("; the cluster already knows a node named %s at %s. If that one is dead, this one takes its place in a few seconds; "+
@@ -126,11 +126,11 @@ func (l *Shell) duplicateWords() string {
 	return ""
 }
 
-// Words says what this node waits for, for the status.
-func (l *Shell) Words(now int64) status.Lineage {
-	w := status.Lineage{Regroup: l.regroupWords(now), Duplicate: l.duplicateWords()}
+// Status says what this node waits for, for the status.
+func (l *Manager) Status(now int64) status.Lineage {
+	w := status.Lineage{Regroup: l.regroupReason(now), Duplicate: l.duplicateHint()}
 	if l.joiner != nil {
-		w.Stopped = l.stoppedWords(now)
+		w.Stopped = l.provisionalReason(now)
 	}
 	return w
 }
