@@ -25,7 +25,7 @@ const (
 // newLab returns a cluster that has left its first quarantine, and whose load is total times the budget.
 func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
-	s.LossPPM, s.Whole = lossPPM, true
+	s.LossPPM, s.SingleRequest = lossPPM, true
 	l := &lab{World: engine.New(s), r: sim.NewRand(seed), load: make([]float64, labNodes)}
 	l.Start()
 	l.Run(4 * time.Second)

@@ -49,7 +49,7 @@ func main() {
 
 // contests plays the contention scenarios as the testbed does on real processes.
 func contests(places topology.Topology, limit int64) (claims []report.Claim) {
-	c := contention.DefaultContest()
+	c := contention.DefaultSimulation()
 	c.Topology, c.Limit = places, limit
 	t := report.Table{{places.Name + ", served in %, subak | static", "high class", "legitimate", "all", "idle"}}
 	pair := func(a, b float64) string { return fmt.Sprintf("%5.1f |%5.1f", a, b) }

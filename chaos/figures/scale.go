@@ -50,11 +50,11 @@ type traffic struct {
 func setup(nodes int, limit int64) engine.Setup {
 	d := delays()
 	s := engine.DefaultSetup(5, limit, engine.Matrix(nodes, func(i, j int) int64 { return int64(d[i%len(d)][j%len(d)]) }))
-	s.Jitter, s.Swing, s.RhoPPM, s.TurnLag = int64(2*time.Millisecond), 0, 0, int64(2*time.Millisecond)
+	s.Jitter, s.JitterPercent, s.RhoPPM, s.TurnLag = int64(2*time.Millisecond), 0, 0, int64(2*time.Millisecond)
 	if nodes > 100 {
 		s.TurnLag = int64(10 * time.Millisecond)
 	}
-	s.Whole, s.Stretch = true, tick
+	s.SingleRequest, s.RequestInterval = true, tick
 	for i := range nodes {
 		s.Weights[i] = int64(20 + i*37%75)
 	}

@@ -212,7 +212,7 @@ func (r *run) fault() {
 		r.note("nothing passes from n%d to n%d", pair[0], pair[1])
 		r.oneWay[pair] = true
 	case kind == 6:
-		r.loss, r.Twice, r.jitter = 0.3*r.Rand.Float64(), 0.2, r.upTo(300*time.Millisecond)
+		r.loss, r.DuplicateRate, r.jitter = 0.3*r.Rand.Float64(), 0.2, r.upTo(300*time.Millisecond)
 		r.note("%.0f %% are lost, others are repeated or up to %v late", 100*r.loss, r.jitter)
 	case kind == 7:
 		r.changeRoster()
@@ -245,7 +245,7 @@ func (r *run) changeRoster() {
 }
 
 func (r *run) heal() {
-	r.healed, r.loss, r.Twice, r.jitter = true, 0, 0, 0
+	r.healed, r.loss, r.DuplicateRate, r.jitter = true, 0, 0, 0
 	clear(r.side)
 	clear(r.oneWay)
 	r.After(healFor-time.Second, func() {

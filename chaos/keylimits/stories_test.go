@@ -172,7 +172,7 @@ func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {
 func TestRuleAskOnce_LossAndRepeatsCostAKeyNothing(t *testing.T) {
 	t.Parallel()
 	w := running(3)
-	w.Twice = 0.5
+	w.DuplicateRate = 0.5
 	w.Delay = func(_, _ *Node) time.Duration { return time.Duration(w.Rand.IntN(40)-1) * 50 * time.Microsecond }
 	keys := append(w.clients(30, perMinute(20)), w.clients(10, strictly(perMinute(20)))...)
 	for _, c := range keys {

@@ -85,7 +85,7 @@ func (w *world) forgive(t *tally) {
 	var known [budgets]int64
 	for _, m := range w.machines {
 		switch memory := m.remembered(); {
-		case !engine.Lists(t.inForce(), m.Name):
+		case !engine.InRoster(t.inForce(), m.Name):
 		case memory.lineage == t:
 			known = greater(known, memory.spent)
 		case m.process == nil || m.hadCounts == t: // not a newcomer, which has lost nothing

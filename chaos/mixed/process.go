@@ -296,7 +296,7 @@ func (p *process) effects() (e set) {
 	if p.w.plan.policy == refuse {
 		roster, near := p.Core.Document().Nodes, 0
 		for _, q := range p.w.running {
-			if q.lineage == p.lineage && p.w.reaches(p, q) && engine.Lists(p.Core.Document(), q.Name) {
+			if q.lineage == p.lineage && p.w.reaches(p, q) && engine.InRoster(p.Core.Document(), q.Name) {
 				near++
 			}
 		}

@@ -134,7 +134,7 @@ func (w *world) halfLost(t *tally) bool {
 	for id, doc := range t.epochs {
 		left := 0
 		for _, p := range w.running {
-			if p.lineage == t && !p.Ledger.Standing().Recovering && engine.Lists(doc, p.Name) {
+			if p.lineage == t && !p.Ledger.Standing().Recovering && engine.InRoster(doc, p.Name) {
 				left++
 			}
 		}

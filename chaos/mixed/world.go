@@ -52,16 +52,16 @@ const (
 func newWorld(seed uint64, p plan, log func(string)) *world {
 	s := engine.Setup{
 		Seed: seed, Tick: p.tick, GapMin: p.tick / 5, Term: p.term, EpsPPM: eps, Guard: guard,
-		RhoPPM: 100, TurnLag: int64(p.tick / 5), TimerMin: p.tick / 2, Swing: 50,
+		RhoPPM: 100, TurnLag: int64(p.tick / 5), TimerMin: p.tick / 2, JitterPercent: 50,
 	}
 	if p.drift {
-		s.RhoPPM, s.Sharp = sim.Rho(eps)-1, true
+		s.RhoPPM, s.ExtremeDrift = sim.Rho(eps)-1, true
 	}
 	w := &world{
 		World: engine.New(s), plan: p, rand: sim.NewRand(seed ^ 0x6d69786564), crashedAt: -int64(time.Hour),
 		file: settings{limit: limit, named: p.named, amounts: p.amounts},
 	}
-	w.Judge, w.Net.Cut, w.Log = w.judge, w.faults.cut, log
+	w.CustomCheck, w.Net.Cut, w.Log = w.judge, w.faults.cut, log
 	for range p.nodes {
 		w.replicas = append(w.replicas, w.newMachine())
 	}

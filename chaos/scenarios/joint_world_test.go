@@ -61,7 +61,7 @@ func newJointWorld(t *testing.T, seed uint64, tokens string) *jointWorld {
 		t.Fatal(err)
 	}
 	setup := engine.DefaultSetup(seed, 1, engine.Matrix(3, func(int, int) int64 { return int64(60 * time.Millisecond) }))
-	setup.Budgets, setup.Classes, setup.Limits, setup.Stretch = 2, 1, []int64{1, 1}, time.Minute
+	setup.Budgets, setup.Classes, setup.Limits, setup.RequestInterval = 2, 1, []int64{1, 1}, time.Minute
 	setup.Amend = func(d *epoch.Document) { d.Budgets = cfg.Document().Budgets }
 	w := &jointWorld{World: engine.New(setup), t: t, rand: rand.New(rand.NewPCG(seed, 1)), teams: map[string]*team{}}
 	for _, h := range w.Hosts {

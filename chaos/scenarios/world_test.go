@@ -91,7 +91,7 @@ func newWorld(t testing.TB, seed uint64, doc func() *epoch.Document) *world {
 	d := doc()
 	s := engine.DefaultSetup(seed, 1, engine.Matrix(len(d.Nodes), func(int, int) int64 { return 0 }))
 	s.Amend = func(d *epoch.Document) { *d = *doc() }
-	s.Swing, s.TurnLag = 0, 0
+	s.JitterPercent, s.TurnLag = 0, 0
 	w := &world{
 		World: engine.New(s), t: t, rng: rand.New(rand.NewPCG(seed, 1)), delay: 100 * time.Microsecond, limit: d.Budgets[0].Spec.Budget,
 		docs: map[ledger.EpochID]*epoch.Document{}, sums: map[string]allocator.Rate{},

@@ -136,7 +136,7 @@ func limit(s *allocator.Spec, to allocator.Rate, r *sim.Rand) {
 // changeRoster removes a random node from the roster, or adds it.
 func (w *world) changeRoster(d *epoch.Document, r *sim.Rand) {
 	name := w.hosts[r.IntN(w.Setup.Nodes)].Name
-	if !engine.Lists(d, name) {
+	if !engine.InRoster(d, name) {
 		*d = *d.WithNodes(append(slices.Clone(d.Nodes), epoch.Node{Name: name, Weight: 10 + r.Int64N(90)}))
 	} else if len(d.Nodes) > 3 {
 		*d = *d.Without(func(n string) bool { return n == name })

@@ -122,7 +122,7 @@ func (w *world) finish(i int) {
 	switch f.Kind {
 	case Slow:
 		h.Slow = 0
-		h.ForgetTargets()
+		h.ResetStarvationCheck()
 	case Crash, Leave:
 		w.restart(h)
 	case DieInPublish:
@@ -236,7 +236,7 @@ func (w *world) mayDie(h *host, losesDisk bool) bool {
 	for _, c := range w.Epochs {
 		members, others := len(c.Nodes), 0
 		for _, o := range w.hosts {
-			if o != h && engine.Lists(c, o.Name) && o.remembers() {
+			if o != h && engine.InRoster(c, o.Name) && o.remembers() {
 				others++
 			}
 		}

@@ -54,7 +54,7 @@ func (w *world) heal(f Fault) {
 // calm reports whether the nodes only need to hear each other in order to recover.
 func (w *world) calm() bool {
 	for _, h := range w.hosts {
-		if !h.Runs() || h.leaving || w.Now-h.Born < w.Setup.LeaseWait() {
+		if !h.Runs() || h.leaving || w.Now-h.StartedAt < w.Setup.LeaseWait() {
 			return false // loans to an earlier life must first expire
 		}
 		if s := h.Ledger.Standing(); s.Quarantine || !s.Proved || s.Superseded {
@@ -106,7 +106,7 @@ func (w *world) judgeQuiet() {
 			// A slow clock fills its buckets more slowly. The rest of the tolerance is for
 			// capacity in transit and for counting whole requests.
 			reserved -= reserved * w.Setup.RhoPPM / 1_000_000
-			if got < reserved*97/100-2*int64(grain/allocator.Unit)-w.Setup.CostMost*int64(2*len(w.hosts)) {
+			if got < reserved*97/100-2*int64(grain/allocator.Unit)-w.Setup.MaxCost*int64(2*len(w.hosts)) {
 				w.logShares(i)
 				w.Fail("reservation", "%s: class %d was admitted %d of %d in %s, %d are reserved", s.Name, k, got, s.Offered[k], time.Duration(judged), reserved)
 			}

@@ -173,7 +173,7 @@ func (h *host) resume(f *Fault) {
 		return
 	}
 	w := h.w
-	h.ForgetTargets()
+	h.ResetStarvationCheck()
 	h.CheckExpiry()
 	for _, o := range h.old {
 		w.seen.OldReading++

@@ -53,7 +53,7 @@ func (r Runner) schedule(seed uint64, mode chaos.Mode, steps int) (Setup, []Faul
 	schedule := generate(&s, p, &rng, steps)
 	for _, f := range schedule {
 		if f.Kind == Pause {
-			s.OldMost += oldMax
+			s.MaxStaleDecisions += oldMax
 		}
 	}
 	return s, schedule

@@ -32,12 +32,12 @@ func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *sim.Rand) Setup {
 		Tick:  200 * time.Millisecond, GapMin: 40 * time.Millisecond,
 		Term:   sim.Pick(r, 2*time.Second, 3*time.Second),
 		EpsPPM: sim.Pick[int64](r, 10_000, 10_000, 1001, 50_000), Guard: sim.Pick(r, 10*time.Millisecond, 25*time.Millisecond),
-		Sharp: r.Chance(p.sharp), Stretch: 25 * time.Millisecond,
+		ExtremeDrift: r.Chance(p.sharp), RequestInterval: 25 * time.Millisecond,
 		Pull: sim.Pick(r, 0, 0, 3*time.Second, 10*time.Second), RelayPPM: sim.Pick[int64](r, 0, 20_000, 100_000),
 		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000),
 	}}
 	s.RhoPPM = sim.Rho(s.EpsPPM)
-	if s.Sharp {
+	if s.ExtremeDrift {
 		s.Guard, s.TurnLag = 0, 0
 	}
 	drawPlaces(&s, r, p)
@@ -45,7 +45,7 @@ func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *sim.Rand) Setup {
 	for range s.Budgets {
 		s.Limits = append(s.Limits, perNode*int64(s.Nodes)+r.Int64N(perNode))
 	}
-	s.CostMost = 1 + perNode/500
+	s.MaxCost = 1 + perNode/500
 	for range s.Nodes {
 		s.Weights = append(s.Weights, 10+r.Int64N(90))
 		s.Disk = append(s.Disk, mode == chaos.FastQuarantine || mode != chaos.NoDurable && r.Chance(60))

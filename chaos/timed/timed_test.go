@@ -72,7 +72,7 @@ func fast(seed uint64) Setup {
 	s, _, _ := draw(seed, chaos.Plain)
 	s.Nodes, s.Budgets, s.Classes, s.Limits = 3, 1, 2, []int64{9000}
 	s.Weights, s.Disk, s.Delay = []int64{1, 1, 1}, []bool{true, true, false}, engine.Matrix(3, func(int, int) int64 { return 50_000 })
-	s.Jitter, s.LossPPM, s.DuplicatePPM, s.Pull, s.RelayPPM, s.EdgePPM, s.CostMost = 0, 0, 0, 0, 0, 0, 1
+	s.Jitter, s.LossPPM, s.DuplicatePPM, s.Pull, s.RelayPPM, s.EdgePPM, s.MaxCost = 0, 0, 0, 0, 0, 0, 1
 	s.EpsPPM, s.RhoPPM, s.Guard, s.Term = 10_000, 0, 0, 2*time.Second
 	s.Burst = 100 * time.Millisecond
 	return s

@@ -32,7 +32,7 @@ func plan(s *scene, seed uint64, cycle time.Duration) load.Config {
 	}
 	for _, class := range s.classes {
 		for _, n := range s.nodes {
-			cfg.Streams = append(cfg.Streams, load.Visitors(n.Name, class, at(n.Name, edgePort)))
+			cfg.Streams = append(cfg.Streams, load.NewClassStream(n.Name, class, at(n.Name, edgePort)))
 		}
 	}
 	for _, p := range phases() {

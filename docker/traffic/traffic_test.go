@@ -145,16 +145,16 @@ func TestTheVerdictIsTheLastLineAndTheExitCode(t *testing.T) {
 	report := func(arrived, dropped uint64) origin.Report {
 		return origin.Report{Phases: []origin.PhaseReport{{Arrivals: []uint64{arrived}}}, Dropped: dropped}
 	}
-	judged := func(peak int64, slower uint64) origin.Judgement {
-		return origin.Judgement{
-			Claim: origin.Claim{Limit: 600}, Slower: []uint64{slower},
+	judged := func(peak int64, slower uint64) origin.CheckResult {
+		return origin.CheckResult{
+			Expectation: origin.Expectation{Limit: 600}, Slower: []uint64{slower},
 			Bound: bound.Report{LevelOK: true, Results: []bound.Result{{Window: time.Second, Peak: peak, Bound: 900, Margin: 900 - peak}}},
 		}
 	}
 	for _, test := range []struct {
 		name string
 		r    origin.Report
-		j    origin.Judgement
+		j    origin.CheckResult
 		code int
 		line string
 	}{

@@ -30,7 +30,7 @@ func printVerdict(ctx context.Context, s *scene) error {
 	if err != nil {
 		return err
 	}
-	j, err := client.Judge(ctx, origin.Claim{
+	j, err := client.Check(ctx, origin.Expectation{
 		Limit: s.limit, Burst: s.burst, Slots: s.slots(), Spread: min(r.Transit.P99, spreadMax),
 	})
 	if err != nil {
@@ -41,14 +41,14 @@ func printVerdict(ctx context.Context, s *scene) error {
 
 // conclude prints the evidence and the verdict as the last line. Its error, if
 // any, is an [answer].
-func conclude(w io.Writer, r origin.Report, j origin.Judgement) error {
+func conclude(w io.Writer, r origin.Report, j origin.CheckResult) error {
 	all, slower := r.Arrived(), uint64(0)
 	for _, n := range j.Slower {
 		slower += n
 	}
 	comma := func(n int64) string { return humanize.Comma(n) }
 	fmt.Fprintf(w, "origin: %s requests in %s; %s took longer than %s to arrive and are not judged\n",
-		comma(int64(all)), r.Elapsed.Round(time.Second), comma(int64(slower)), j.Claim.Spread.Round(100*time.Microsecond))
+		comma(int64(all)), r.Elapsed.Round(time.Second), comma(int64(slower)), j.Expectation.Spread.Round(100*time.Microsecond))
 	for _, b := range j.Bound.Results {
 		fmt.Fprintf(w, "  any %-6s at most %6s requests, the bound is %6s\n", b.Window, comma(b.Peak), comma(b.Bound))
 	}
@@ -72,6 +72,6 @@ func conclude(w io.Writer, r origin.Report, j origin.Judgement) error {
 	}
 	worst := j.Bound.Worst()
 	fmt.Fprintf(w, "budget kept: %s/s; the fullest window (%s) holds %s of %s requests\n",
-		comma(j.Claim.Limit), worst.Window, comma(worst.Peak), comma(worst.Bound))
+		comma(j.Expectation.Limit), worst.Window, comma(worst.Peak), comma(worst.Bound))
 	return nil
 }

@@ -42,7 +42,7 @@ func (j *judge) simulate(classes []int) (float64, error) {
 	}
 	// A play leaves out its first cycles, so it begins before the run, as far as the trace does.
 	cycles := func(yield func(demand, legit []allocator.Rate) bool) {
-		for n := -evaluation.Uncounted; n < j.s.Trace.Cycles; n++ {
+		for n := -evaluation.WarmupCycles; n < j.s.Trace.Cycles; n++ {
 			for demand, legit := range evaluation.Cycles(trace, max(0, j.s.Trace.First+n), 1) {
 				if !yield(demand, legit) {
 					return
@@ -50,7 +50,7 @@ func (j *judge) simulate(classes []int) (float64, error) {
 			}
 		}
 	}
-	r, err := evaluation.Play(cycles, &evaluation.Method{}, new(j.spec(float64(j.r.Limit))), 1)
+	r, err := evaluation.RunMethod(cycles, &evaluation.Method{}, new(j.spec(float64(j.r.Limit))), 1)
 	var asked, served float64
 	for _, k := range classes {
 		asked, served = asked+r.Classes[k].Offered.Float(), served+r.Classes[k].Served.Float()

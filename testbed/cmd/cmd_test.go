@@ -155,7 +155,7 @@ func TestTheSimulatorIsAskedForTheSameTrace(t *testing.T) {
 	for _, s := range picked {
 		c, err := (&options{}).contest(s)
 		if err != nil || c.Topology.Name != s.Topology || !strings.HasSuffix(s.Name, strings.ToLower(c.Scenario)) || float64(c.Limit) != s.Limit() ||
-			c.Cycle != s.Trace.Cycle || c.Cycles != s.Trace.Cycles || c.Hasten != s.Trace.Hasten || c.InsurancePPM != 100_000 {
+			c.Cycle != s.Trace.Cycle || c.Cycles != s.Trace.Cycles || c.Speedup != s.Trace.Hasten || c.InsurancePPM != 100_000 {
 			t.Errorf("%s: asked for %+v (%v)", s.Name, c, err)
 		}
 	}

@@ -207,10 +207,10 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 }
 
 // contest gives the simulator the same budget, trace and seed as the real run.
-func (o *options) contest(s scenario.Scenario) (c contention.Contest, err error) {
-	c = contention.DefaultContest()
+func (o *options) contest(s scenario.Scenario) (c contention.Simulation, err error) {
+	c = contention.DefaultSimulation()
 	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, scenario.Seed)
-	c.Cycle, c.Cycles, c.First, c.Hasten = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)
+	c.Cycle, c.Cycles, c.First, c.Speedup = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)
 	c.InsurancePPM = int64(s.Budget.Insurance)
 	c.Topology, err = s.Net()
 	return c, err

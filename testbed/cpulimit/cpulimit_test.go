@@ -25,7 +25,7 @@ func burner(t *testing.T) *rig.Process {
 	r, err := rig.New("starve-")
 	must(t, err)
 	t.Cleanup(func() { r.Close(0) })
-	p, _, err := r.Greet(t.Context(), rig.Launch{Name: "burner", Path: "sh", Args: []string{"-c", "echo; while :; do :; done"}})
+	p, _, err := r.StartAndReadLine(t.Context(), rig.Launch{Name: "burner", Path: "sh", Args: []string{"-c", "echo; while :; do :; done"}})
 	must(t, err)
 	return p
 }

@@ -53,7 +53,7 @@ func Ask(c *http.Client, url string, header http.Header) int {
 // safe for concurrent use.
 type Admissions struct {
 	mu       sync.Mutex // guards all
-	admitted []bound.Answer
+	admitted []bound.Exchange
 	refused  int
 }
 
@@ -64,7 +64,7 @@ func (a *Admissions) Ask(c *http.Client, url string, header http.Header) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if code/100 == 2 {
-		a.admitted = append(a.admitted, bound.Answer{Sent: sent, Received: time.Now()})
+		a.admitted = append(a.admitted, bound.Exchange{Sent: sent, Received: time.Now()})
 	} else if code != 0 {
 		a.refused++
 	}

@@ -190,11 +190,11 @@ func (r *session) newLoad() error {
 	}
 	for k, class := range r.classNames() {
 		for i := range r.nodes {
-			s := load.Visitors(r.name(i), class, r.at(i, proxyPort))
+			s := load.NewClassStream(r.name(i), class, r.at(i, proxyPort))
 			s.Rates, s.Every, s.Dial = rates[k*r.nodes+i], r.story.Every(), r.host(i).DialContext
 			s.Conns = connsFor(s.Rates)
 			if k := r.story.Keys; k != nil {
-				s.Draw, s.Answered = drawFrom(k.Sums(i, r.nodes)), r.keys.answered
+				s.Draw, s.OnResponse = drawFrom(k.Sums(i, r.nodes)), r.keys.answered
 			}
 			if len(r.backends) > 0 {
 				s.Conns += int(slices.Max(s.Rates) * queuedTime.Seconds())

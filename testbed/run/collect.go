@@ -131,11 +131,11 @@ func (r *session) addOrigin(out *evidence.Run) {
 	o := &out.Origin
 	o.Arrivals = r.origin.Arrivals(zero, scenario.Bin, int(out.Length/scenario.Bin))[:len(out.Classes)]
 	o.Spread = spreadOf(seen.Transit)
-	claim := origin.Claim{
+	claim := origin.Expectation{
 		Limit: out.Limit, Changes: limitChanges(out.Limit, out.Limits, zero), Burst: out.Burst,
 		Slots: int64(r.nodes * len(out.Classes)), Spread: o.Spread,
 	}
-	j, err := r.origin.Judge(claim)
+	j, err := r.origin.Check(claim)
 	if err != nil {
 		r.record.event("origin", -1, failedKind, "%v", err)
 		r.record.fill(out)

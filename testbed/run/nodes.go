@@ -181,7 +181,7 @@ func (d *activeFault) join(ctx context.Context, band *evidence.Band) error {
 			return err
 		}
 		d.record.event(d.Name, i, "start", "")
-		return d.cluster.AwaitMet(ctx, i, d.ask)
+		return d.cluster.AwaitSeenAlive(ctx, i, d.ask)
 	})
 	if err != nil {
 		return err

@@ -125,5 +125,5 @@ func (s *Scenario) Contention(t topology.Topology) (*contention.Trace, error) {
 	if err != nil {
 		return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 	}
-	return trace, trace.Hasten(max(1, s.Trace.Hasten))
+	return trace, trace.SetSpeedup(max(1, s.Trace.Hasten))
 }

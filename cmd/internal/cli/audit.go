@@ -52,7 +52,7 @@ or touched.`,
 			if err != nil {
 				return err
 			}
-			r := auditResult{report, audit.RunTextbook(o.Seed), audit.Surveys(o.Seed)}
+			r := auditResult{report, audit.RunTextbook(o.Seed), audit.RunSurveys(o.Seed)}
 			return judged(p.show(r, r.page()), r.Over == 0)
 		},
 	}

@@ -74,7 +74,7 @@ func (p *program) simMethodsCommand() *cobra.Command {
 			page := &page{}
 			var rows [][]string
 			for _, m := range evaluation.Methods() {
-				rows = append(rows, []string{m.Name, m.Title, m.Words})
+				rows = append(rows, []string{m.Name, m.Title, m.Description})
 			}
 			page.table("", []string{"METHOD", "IN TABLES", "WHAT IT IS"}, rows)
 			return p.show(evaluation.Methods(), page)
@@ -180,9 +180,9 @@ func (s *simRun) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	r.About.Budget, r.About.WhatIf = s.budgetWords(), s.change.Words()
+	r.Settings.Budget, r.Settings.WhatIf = s.budgetWords(), s.change.Description()
 	if s.own != nil {
-		r.About.Classes = s.own.Names().Classes
+		r.Settings.Classes = s.own.Names().Classes
 	}
 	if err := s.vertices(r, plan); err != nil {
 		return err
@@ -197,7 +197,7 @@ func (s *simRun) run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		r.Judge(shifted)
+		r.CheckClaims(shifted)
 	}
 	if err := s.print(r); err != nil {
 		return err
@@ -270,11 +270,11 @@ func (s *simRun) budgetWords() string {
 const protocolLimit = 1100
 
 func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]evaluation.ProtocolRow, error) {
-	c := contention.DefaultContest()
+	c := contention.DefaultSimulation()
 	c.Topology, c.Limit = s.places, protocolLimit
 	tell, stop := s.progress("through the protocol", s.quiet)
 	defer stop()
-	return evaluation.RunProtocol(ctx, &evaluation.ProtocolPlan{Contest: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
+	return evaluation.RunProtocol(ctx, &evaluation.ProtocolPlan{Simulation: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
 }
 
 func usage(format string, args ...any) error {

@@ -50,7 +50,7 @@ func (s *simRun) ablate(ctx context.Context) (*evaluation.Ablation, error) {
 	if err != nil {
 		return nil, err
 	}
-	scenarios.About.Budget = s.budgetWords()
+	scenarios.Settings.Budget = s.budgetWords()
 	return evaluation.NewAblation(scenarios, troughs), nil
 }
 

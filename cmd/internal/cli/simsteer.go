@@ -85,13 +85,13 @@ func steerUsage(format string, args ...any) error {
 	return &failure{exitUsage, fmt.Errorf(format, args...), "see subak sim steer --help"}
 }
 
-func (s *simSteer) builtIn() bool { return s.input == routing.Input{} && s.change.Words() == "" }
+func (s *simSteer) builtIn() bool { return s.input == routing.Input{} && s.change.Description() == "" }
 
 func (s *simSteer) run(ctx context.Context, args []string) error {
 	if err := s.checkFlags(); err != nil {
 		return err
 	}
-	r := &routing.Report{Stale: s.stale, WhatIf: s.change.Words(), Methods: routing.Methods()}
+	r := &routing.Report{Stale: s.stale, WhatIf: s.change.Description(), Methods: routing.Methods()}
 	if len(s.methods) > 0 {
 		r.Methods = slices.DeleteFunc(r.Methods, func(m routing.Method) bool { return !slices.Contains(s.methods, m.Name) })
 	}
@@ -100,7 +100,7 @@ func (s *simSteer) run(ctx context.Context, args []string) error {
 	}
 	broken := 0
 	if s.builtIn() && s.stale == steerStale && s.ticks == steerTicks {
-		broken = r.Judge()
+		broken = r.CheckClaims()
 	}
 	var err error
 	if s.json {

@@ -60,7 +60,7 @@ func (s *simRun) readTrace(names evaluation.Names) (*evaluation.Recorded, error)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.trace, err)
 	}
-	if trace.Cycles() <= evaluation.Uncounted {
+	if trace.Cycles() <= evaluation.WarmupCycles {
 		return nil, fmt.Errorf("%s: it has only %s; fix: give at least 3, because the first two are not counted", s.trace, count(trace.Cycles(), "time step", "time steps"))
 	}
 	for _, note := range trace.Notes {
@@ -113,7 +113,7 @@ func (s *simRun) summarize(ctx context.Context, plan *evaluation.Plan) (err erro
 	header := []string{"CLASS", ">ASKED FOR", ">SERVED BY A FIXED SPLIT", ">SERVED BY SUBAK"}
 	results := []*evaluation.Result{fixed, &played[1].Results[0]}
 	if !s.change.Zero() {
-		title += "; what if: " + s.change.Words()
+		title += "; what if: " + s.change.Description()
 		header, results = append(header, ">WHAT IF"), append(results, &played[len(played)-1].Results[0])
 	}
 	mean := func(t evaluation.Total) string { return rate(t.Float()/float64(fixed.Cycles), s.own.Unit()) }

@@ -63,10 +63,10 @@ type Line struct {
 // Run audits every class and key limit of a checked configuration.
 func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 	r := &Report{Seed: o.Seed, MaxGain: o.MaxGain}
-	var games []*game
+	var games []*classAudit
 	for b := range cfg.Budgets {
 		for k := range cfg.Budgets[b].Classes {
-			games = append(games, newGame(cfg, b, k, o.Seed))
+			games = append(games, newClassAudit(cfg, b, k, o.Seed))
 		}
 	}
 	for i, g := range games {
@@ -75,7 +75,7 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 				o.Progress(i*len(strategies)+done, len(games)*len(strategies))
 			}
 		})
-		if _, ok := errors.AsType[unplayable](err); ok {
+		if _, ok := errors.AsType[skipReason](err); ok {
 			r.Skipped = append(r.Skipped, fmt.Sprintf("%s/%s: %v", c.Budget, c.Class, err))
 			continue
 		}
@@ -89,7 +89,7 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 			r.Skipped = append(r.Skipped, fmt.Sprintf("key limit %s: its limit is %v", l.Name, l.Default))
 			continue
 		}
-		c, err := newKeyGame(cfg, l, o.Seed).audit(ctx, o.MaxGain)
+		c, err := newKeyAudit(cfg, l, o.Seed).audit(ctx, o.MaxGain)
 		if err != nil {
 			return nil, err
 		}
@@ -108,32 +108,32 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 	return r, nil
 }
 
-// unplayable is the reason why a class is left out.
-type unplayable string
+// skipReason is the reason why a class is left out.
+type skipReason string
 
-func (u unplayable) Error() string { return string(u) }
+func (u skipReason) Error() string { return string(u) }
 
-func (g *game) audit(ctx context.Context, maxGain float64, progress func(done int)) (Class, error) {
+func (g *classAudit) audit(ctx context.Context, maxGain float64, progress func(done int)) (Class, error) {
 	c := Class{Budget: g.budget.Name, Class: g.budget.Classes[g.class].Name, Unit: string(g.budget.Limit.Unit), Notes: g.notes()}
-	if g.doors.pacesOnly {
-		return c, unplayable("its budget only paces responses")
+	if g.frontends.pacesOnly {
+		return c, skipReason("its budget only paces responses")
 	}
-	if g.beat > maxBeat {
-		return c, unplayable("it allows fewer than 100 requests an hour, too few to measure")
+	if g.period > maxPeriodSeconds {
+		return c, skipReason("it allows fewer than 100 requests an hour, too few to measure")
 	}
 	c.Lines = make([]Line, len(strategies))
 	errs := make([]error, len(strategies))
 	progress(0)
 	err := sim.Parallel(ctx, runtime.GOMAXPROCS(0), len(strategies), func(done, _ int) { progress(done) }, func(i int) error {
 		// The error of the first strategy counts, whichever fails first.
-		c.Lines[i], errs[i] = g.judge(ctx, strategies[i], maxGain)
+		c.Lines[i], errs[i] = g.evaluate(ctx, strategies[i], maxGain)
 		return nil
 	})
 	return c, cmp.Or(err, cmp.Or(errs...))
 }
 
-// judge plays a strategy. If it gains too much, judge looks for the fewest changes that stop it.
-func (g *game) judge(ctx context.Context, s strategy, maxGain float64) (Line, error) {
+// evaluate plays a strategy. If it gains too much, judge looks for the fewest changes that stop it.
+func (g *classAudit) evaluate(ctx context.Context, s strategy, maxGain float64) (Line, error) {
 	l, err := g.compare(ctx, g.policy, s)
 	if l.Over = l.Gain > maxGain; err != nil || !l.Over {
 		return l, err
@@ -174,36 +174,36 @@ func changesOf(p auditPolicy, remedies []remedy) []change {
 }
 
 // compare measures the best of a strategy's tricks against honest play.
-func (g *game) compare(ctx context.Context, p auditPolicy, s strategy) (Line, error) {
+func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Line, error) {
 	l := Line{Strategy: s.name}
 	// Bounds on tenants and cells can make a part much smaller than the class suggests.
 	// A first round finds it, so that honest clients stay inside a retry budget.
 	lenient := p
 	lenient.retryBudget = 0
-	first, err := g.play(ctx, round{policy: lenient, part: g.capacity / tenants})
+	first, err := g.measure(ctx, round{policy: lenient, fairRate: g.capacity / tenants})
 	if err != nil {
 		return l, err
 	}
 	if first.all == 0 {
-		return l, unplayable("it admits nothing")
+		return l, skipReason("it admits nothing")
 	}
 	r := round{p, s.honest, first.all / tenants}
 	if first.all > 0.95*g.capacity {
-		r.part = g.capacity / tenants // the first round then serves as the honest one
+		r.fairRate = g.capacity / tenants // the first round then serves as the honest one
 	}
-	honest, err := g.play(ctx, r)
+	honest, err := g.measure(ctx, r)
 	if err != nil {
 		return l, err
 	}
-	for _, r.player = range s.tricks {
-		got, err := g.play(ctx, r)
+	for _, r.attacker = range s.abuses {
+		got, err := g.measure(ctx, r)
 		if err != nil {
 			return l, err
 		}
-		l.With = max(l.With, got.player)
+		l.With = max(l.With, got.attacker)
 	}
-	l.Without = honest.player
-	oneRequest := float64(g.cost()) / (measuredBeats * g.beat) // keeps the gain finite
+	l.Without = honest.attacker
+	oneRequest := float64(g.cost()) / (measuredPeriods * g.period) // keeps the gain finite
 	l.Gain = math.Round(100*l.With/max(l.Without, oneRequest)) / 100
 	return l, nil
 }

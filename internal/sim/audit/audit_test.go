@@ -40,12 +40,12 @@ func parse(t *testing.T, text string) *config.Config {
 	return cfg
 }
 
-// judged plays one strategy in the last class.
-func judged(t *testing.T, text, name string, seed uint64) Line {
+// evaluated plays one strategy in the last class.
+func evaluated(t *testing.T, text, name string, seed uint64) Line {
 	t.Helper()
 	cfg := parse(t, text)
 	s := strategies[slices.IndexFunc(strategies, func(s strategy) bool { return s.name == name })]
-	l, err := newGame(cfg, 0, len(cfg.Budgets[0].Classes)-1, seed).judge(t.Context(), s, 1.1)
+	l, err := newClassAudit(cfg, 0, len(cfg.Budgets[0].Classes)-1, seed).evaluate(t.Context(), s, 1.1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,11 +106,11 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 			continue
 		}
 		t.Run(c.strategy+" "+c.advice, func(t *testing.T) {
-			before := judged(t, c.text, c.strategy, 1)
+			before := evaluated(t, c.text, c.strategy, 1)
 			if !before.Over || before.Setting != c.advice {
 				t.Fatalf("before the change: %+v", before)
 			}
-			if after := judged(t, strings.Replace(c.text, c.old, c.new, 1), c.strategy, 1); after.Over || after.Gain != *before.GainAfter {
+			if after := evaluated(t, strings.Replace(c.text, c.old, c.new, 1), c.strategy, 1); after.Over || after.Gain != *before.GainAfter {
 				t.Errorf("after the change: %+v; the audit promised %v", after, *before.GainAfter)
 			}
 			t.Logf("the gain falls from %v to %v", before.Gain, *before.GainAfter)
@@ -125,10 +125,10 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 	}
 }
 
-func TestBatchesGetTheirPartWhateverATenantMaySave(t *testing.T) {
+func TestBatchedRequestsGetTheirShareAtAnyTenantBurst(t *testing.T) {
 	for _, burst := range []string{"1s", "10s", "30s"} {
 		text := file(one, "limit: 100/s, tenants: {fair: true, burst: "+burst+"}", "tenant: {client: true}")
-		if gain := judged(t, text, "window-edges", 1).Gain; gain < 0.95 || gain > 1.05 {
+		if gain := evaluated(t, text, "window-edges", 1).Gain; gain < 0.95 || gain > 1.05 {
 			t.Errorf("with a burst of %s, batches get %v of what steady requests get", burst, gain)
 		}
 	}
@@ -165,24 +165,24 @@ func TestTheExamplesPass(t *testing.T) {
 }
 
 func TestALimitPerMinuteTakesFewEvents(t *testing.T) {
-	g := newGame(parse(t, file(three, "limit: 60/min, tenants: {fair: true}", "")), 0, 0, 1)
+	g := newClassAudit(parse(t, file(three, "limit: 60/min, tenants: {fair: true}", "")), 0, 0, 1)
 	w := g.start(round{policy: g.policy})
 	if w.Run(1000 * time.Second); w.Events > 10_000 {
 		t.Errorf("%d events in 1000 s", w.Events)
 	}
-	if got, err := g.play(t.Context(), round{policy: g.policy, part: 0.2}); err != nil || got.all < 0.97 || got.player < 0.19 || got.player > 0.21 {
+	if got, err := g.measure(t.Context(), round{policy: g.policy, fairRate: 0.2}); err != nil || got.all < 0.97 || got.attacker < 0.19 || got.attacker > 0.21 {
 		t.Errorf("got %+v, %v; want a fifth of 1/s", got, err)
 	}
 }
 
 func TestTheSeedDecidesTheResult(t *testing.T) {
-	play := func(seed uint64) Line { return judged(t, file(three, "limit: 100/s", ""), "window-edges", seed) }
+	play := func(seed uint64) Line { return evaluated(t, file(three, "limit: 100/s", ""), "window-edges", seed) }
 	if a, again, b := play(1), play(1), play(2); a != again || a == b {
 		t.Errorf("seeds 1, 1 and 2 give %+v, %+v and %+v", a, again, b)
 	}
 }
 
-func TestAnAuditThatPlayedNothingDoesNotPass(t *testing.T) {
+func TestAnAuditThatSkipsEveryClassFails(t *testing.T) {
 	if _, err := Run(t.Context(), parse(t, file(one, "limit: 1/min", "")), Options{}); err == nil || !strings.Contains(err.Error(), "too few") {
 		t.Errorf("a slow limit: %v", err)
 	}

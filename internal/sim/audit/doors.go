@@ -10,8 +10,8 @@ import (
 
 const noClass = -1
 
-// doors sums up the ways into a class. A client uses the weakest of them for each trick.
-type doors struct {
+// frontends sums up the ways into a class. A client uses the weakest of them for each trick.
+type frontends struct {
 	count             int
 	pacesOnly         bool
 	envoyDefault      bool // Envoy requests that match no rule come here
@@ -21,8 +21,8 @@ type doors struct {
 	measured          *config.Charge
 }
 
-func (g *game) readDoors() {
-	d := &g.doors
+func (g *classAudit) readFrontends() {
+	d := &g.frontends
 	paces := func(t *config.Target) { d.pacesOnly = d.pacesOnly || t != nil && t.Budget == g.budget.Name }
 	for i := range g.cfg.Listeners {
 		l := &g.cfg.Listeners[i]
@@ -40,7 +40,7 @@ func (g *game) readDoors() {
 		for _, domain := range e.Domains {
 			d.envoyDefault = d.envoyDefault || g.classOf(domain.Budget, domain.Class) == g.class
 			for _, r := range domain.Rules {
-				if !r.Allow && g.addDoor(cmp.Or(r.Budget, domain.Budget), cmp.Or(r.Class, domain.Class), r.Cost) {
+				if !r.Allow && g.addFrontend(cmp.Or(r.Budget, domain.Budget), cmp.Or(r.Class, domain.Class), r.Cost) {
 					g.policy.anonymous = g.policy.anonymous || r.Tenant == ""
 					g.policy.inventsNames = g.policy.inventsNames || r.TenantKey == "" || r.Tenant == "remote_address"
 					g.policy.keyless = g.policy.keyless || r.TenantKey == ""
@@ -53,13 +53,13 @@ func (g *game) readDoors() {
 	}
 	d.pacesOnly = d.pacesOnly && d.count == 0
 	if d.count == 0 {
-		g.addDoor(g.budget.Name, g.budget.Classes[g.class].Name, g.budget.TypicalCost)
+		g.addFrontend(g.budget.Name, g.budget.Classes[g.class].Name, g.budget.TypicalCost)
 		d.count, g.policy.inventsNames, g.policy.anonymous = 0, true, d.envoyDefault
 	}
 }
 
-func (g *game) readRule(l *config.Listener, r config.ClassRule) {
-	d, p := &g.doors, &g.policy
+func (g *classAudit) readRule(l *config.Listener, r config.ClassRule) {
+	d, p := &g.frontends, &g.policy
 	charges := r.Charges
 	if charges == nil {
 		charges = l.Charges
@@ -74,7 +74,7 @@ func (g *game) readRule(l *config.Listener, r config.ClassRule) {
 		if k := g.classOf(c.Budget, c.Class); open && len(r.Match.Header) > 0 && len(r.Match.Network) == 0 && k != noClass && k < g.class {
 			p.picksClass = k
 		}
-		if !g.addDoor(c.Budget, c.Class, c.Cost) {
+		if !g.addFrontend(c.Budget, c.Class, c.Cost) {
 			continue
 		}
 		p.keyless = p.keyless || source.Header == "" && source.Key == ""
@@ -88,14 +88,14 @@ func (g *game) readRule(l *config.Listener, r config.ClassRule) {
 		if c.Rule().Measure != cost.None {
 			d.measured = &c
 		} else if g.budget.Limit.Unit != config.Requests {
-			p.unpaid = true
+			p.unmeasuredCost = true
 		}
 	}
 }
 
-// addDoor notes the cost of a request, and reports whether it is charged to the game's class.
-func (g *game) addDoor(budget, class string, price int64) bool {
-	d, k := &g.doors, g.classOf(budget, class)
+// addFrontend notes the cost of a request, and reports whether it is charged to the game's class.
+func (g *classAudit) addFrontend(budget, class string, price int64) bool {
+	d, k := &g.frontends, g.classOf(budget, class)
 	if price = max(price, 1); k != noClass {
 		d.bucketCost = max(d.bucketCost, price)
 	}
@@ -107,7 +107,7 @@ func (g *game) addDoor(budget, class string, price int64) bool {
 	return true
 }
 
-func (g *game) classOf(budget, class string) int {
+func (g *classAudit) classOf(budget, class string) int {
 	if budget != g.budget.Name {
 		return noClass
 	}

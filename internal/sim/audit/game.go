@@ -20,10 +20,10 @@ const (
 	maxNodes = 5
 	maxKeys  = 1 << 15 // a larger table would only cost memory
 
-	// A beat is a second, or the time in which the class earns beatRequests if that is longer.
-	beatRequests  = 100
-	maxBeat       = 3600 // seconds
-	measuredBeats = 40
+	// A beat is a second, or the time in which the class earns requestsPerPeriod if that is longer.
+	requestsPerPeriod = 100
+	maxPeriodSeconds  = 3600 // seconds
+	measuredPeriods   = 40
 	// Requests are batched so that a burst of the class has about this many at most.
 	burstRequests = 500
 )
@@ -39,35 +39,35 @@ type auditPolicy struct {
 	budgetBurst    time.Duration // as in the epoch
 	deepBurst      time.Duration // a budgetBurst that leaves room to sort the tenants at every node
 
-	anonymous    bool // an Envoy rule names no tenant
-	unidentified bool // a listener has no tenant field, so only a fair class sees tenants
-	inventsNames bool // a new key or address is a new tenant
-	keyless      bool // a door does not tell a tenant's clients apart
-	open         bool // a listener believes the headers of any peer
-	forgesNames  bool // any peer can set the tenant's header
-	picksClass   int  // a higher class that any peer can choose by a header, or noClass
-	unpaid       bool // requests differ in their cost, and it is not measured
+	anonymous      bool // an Envoy rule names no tenant
+	unidentified   bool // a listener has no tenant field, so only a fair class sees tenants
+	inventsNames   bool // a new key or address is a new tenant
+	keyless        bool // a door does not tell a tenant's clients apart
+	open           bool // a listener believes the headers of any peer
+	forgesNames    bool // any peer can set the tenant's header
+	picksClass     int  // a higher class that any peer can choose by a header, or noClass
+	unmeasuredCost bool // requests differ in their cost, and it is not measured
 }
 
-// game is the audit of one class.
-type game struct {
-	cfg      *config.Config
-	budget   *config.Budget
-	class    int
-	seed     uint64
-	nodes    []config.Node
-	doors    doors
-	policy   auditPolicy
-	keys     int
-	capacity float64   // the most that the tenants can get, in units/s
-	beat     float64   // seconds
-	batch    int64     // the requests that one decision stands for
-	played   *sync.Map // a func() (served, error) for each round
+// classAudit is the audit of one class.
+type classAudit struct {
+	cfg       *config.Config
+	budget    *config.Budget
+	class     int
+	seed      uint64
+	nodes     []config.Node
+	frontends frontends
+	policy    auditPolicy
+	keys      int
+	capacity  float64   // the most that the tenants can get, in units/s
+	period    float64   // seconds
+	batch     int64     // the requests that one decision stands for
+	results   *sync.Map // a func() (served, error) for each round
 }
 
-func newGame(cfg *config.Config, budget, class int, seed uint64) *game {
+func newClassAudit(cfg *config.Config, budget, class int, seed uint64) *classAudit {
 	b := &cfg.Budgets[budget]
-	g := &game{cfg: cfg, budget: b, class: class, seed: seed, nodes: cfg.Roster(), keys: maxKeys, played: &sync.Map{}}
+	g := &classAudit{cfg: cfg, budget: b, class: class, seed: seed, nodes: cfg.Roster(), keys: maxKeys, results: &sync.Map{}}
 	if cfg.Nodes.Auto() {
 		g.nodes = []config.Node{{Name: "a", Weight: 1}, {Name: "b", Weight: 1}, {Name: "c", Weight: 1}}
 	}
@@ -80,14 +80,14 @@ func newGame(cfg *config.Config, budget, class int, seed uint64) *game {
 	g.policy.picksClass = noClass
 	g.policy.budgetBurst = b.BurstInEpoch()
 	g.policy.cells = len(b.Cells) > 0
-	g.readDoors()
-	deep := float64(enforce.DeepRequests*g.doors.bucketCost*int64(len(g.nodes))) / units(b.Limit.Rate)
-	g.policy.deepBurst = time.Duration(min(math.Ceil(deep), maxBeat)) * time.Second
+	g.readFrontends()
+	deep := float64(enforce.DeepRequests*g.frontends.bucketCost*int64(len(g.nodes))) / units(b.Limit.Rate)
+	g.policy.deepBurst = time.Duration(min(math.Ceil(deep), maxPeriodSeconds)) * time.Second
 	return g.sizedFor(g.policy)
 }
 
 // sizedFor returns the game with enough traffic to overload the class under a policy.
-func (g *game) sizedFor(p auditPolicy) *game {
+func (g *classAudit) sizedFor(p auditPolicy) *classAudit {
 	g, b := new(*g), g.budget
 	g.capacity = units(b.Limit.Rate)
 	if c := g.document(round{policy: p}).Spec.Classes[g.class]; c.Borrow != allocator.Unlimited && c.Reservation > 0 {
@@ -98,33 +98,35 @@ func (g *game) sizedFor(p auditPolicy) *game {
 	} else if each.Percent > 0 {
 		g.capacity *= min(1, tenants*float64(each.Percent)/float64(allocator.Whole))
 	}
-	requests := g.capacity / float64(g.doors.cheapest)
-	g.beat = max(1, beatRequests/requests)
+	requests := g.capacity / float64(g.frontends.cheapest)
+	g.period = max(1, requestsPerPeriod/requests)
 	g.batch = max(1, int64(requests*min(1, max(0.1, g.burst(p).Seconds()))/burstRequests))
 	return g
 }
 
 // burst returns the budget's burst under a policy.
-func (g *game) burst(p auditPolicy) time.Duration { return max(g.budget.BurstInForce(), p.budgetBurst) }
+func (g *classAudit) burst(p auditPolicy) time.Duration {
+	return max(g.budget.BurstInForce(), p.budgetBurst)
+}
 
 func units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
 
 func tenantName(i int) string { return fmt.Sprintf("tenant-%d", i) }
 
 // cost returns the cost of an honest decision.
-func (g *game) cost() int64 { return g.batch * g.doors.cheapest }
+func (g *classAudit) cost() int64 { return g.batch * g.frontends.cheapest }
 
-func (g *game) beats(n float64) time.Duration { return time.Duration(n * g.beat * 1e9) }
+func (g *classAudit) periods(n float64) time.Duration { return time.Duration(n * g.period * 1e9) }
 
-func (g *game) tick() time.Duration {
-	if g.beat == 1 {
+func (g *classAudit) tick() time.Duration {
+	if g.period == 1 {
 		return g.cfg.Gossip.Tick
 	}
-	return min(max(g.cfg.Gossip.Tick, g.beats(0.05).Truncate(100*time.Millisecond)), 5*time.Second)
+	return min(max(g.cfg.Gossip.Tick, g.periods(0.05).Truncate(100*time.Millisecond)), 5*time.Second)
 }
 
 // document returns the budget of a round, on the game's nodes.
-func (g *game) document(r round) epoch.Budget {
+func (g *classAudit) document(r round) epoch.Budget {
 	b, p := *g.budget, r.policy
 	b.Classes = slices.Clone(b.Classes)
 	b.Cells = slices.DeleteFunc(slices.Clone(b.Cells), func(c config.Cell) bool {
@@ -141,7 +143,7 @@ func (g *game) document(r round) epoch.Budget {
 			t.Unnamed = config.Together
 		}
 		for i := range tenants {
-			if p.lists && (i > 0 || r.player.listed) {
+			if p.lists && (i > 0 || r.attacker.listed) {
 				t.Named = append(t.Named, config.NamedTenant{Name: tenantName(i), Weight: 1})
 			}
 		}
@@ -155,9 +157,9 @@ func (g *game) document(r round) epoch.Budget {
 }
 
 // start returns a cluster that has left its first quarantine.
-func (g *game) start(r round) *engine.World {
+func (g *classAudit) start(r round) *engine.World {
 	s := engine.DefaultSetup(g.seed, 1, engine.Matrix(len(g.nodes), func(int, int) int64 { return int64(30 * time.Millisecond) }))
-	s.Classes, s.Stretch, s.CostMost = len(g.budget.Classes), time.Hour, g.batch*g.doors.bucketCost
+	s.Classes, s.RequestInterval, s.MaxCost = len(g.budget.Classes), time.Hour, g.batch*g.frontends.bucketCost
 	s.Tick, s.GapMin, s.Term = g.tick(), g.tick()/5, max(g.cfg.Gossip.Term, 4*g.tick())
 	if s.Tick != g.cfg.Gossip.Tick {
 		s.TimerMin = s.Tick / 5 // or nearly all work would be to read unchanged meters
@@ -179,7 +181,7 @@ func (g *game) start(r round) *engine.World {
 	return w
 }
 
-func (g *game) notes() (notes []string) {
+func (g *classAudit) notes() (notes []string) {
 	note := func(applies bool, format string, args ...any) {
 		if applies {
 			notes = append(notes, fmt.Sprintf(format, args...))
@@ -189,8 +191,8 @@ func (g *game) notes() (notes []string) {
 	note(g.batch > 1, "One decision stands for %d requests.", g.batch)
 	note(g.tick() != g.cfg.Gossip.Tick, "The limit is slow, so nodes report every %v.", g.tick())
 	note(g.budget.Shadow, "The budget is in shadow mode; the audit enforces it.")
-	note(g.doors.count == 0 && !g.doors.envoyDefault, "No rule leads here; the audit assumes that each key is a tenant.")
-	note(g.doors.envoyDefault, "Requests that match no Envoy rule are one tenant, with no fairness among them.")
+	note(g.frontends.count == 0 && !g.frontends.envoyDefault, "No rule leads here; the audit assumes that each key is a tenant.")
+	note(g.frontends.envoyDefault, "Requests that match no Envoy rule are one tenant, with no fairness among them.")
 	p := g.policy
 	note(p.together && !p.lists, "No tenant is named, so unnamed: together makes all clients one tenant.")
 	note(!p.inventsNames && !p.forgesNames, "The audit assumes that your proxy authenticates clients and sets their tenant.")

@@ -19,23 +19,23 @@ import (
 const (
 	keyPeriods = 20
 	// A longer period is played as this one, and a higher limit in this many batches.
-	keyPeriodMost = 5 * time.Second
-	keyBatches    = 50
-	keySlots      = 64
+	maxKeyPeriod = 5 * time.Second
+	keyBatches   = 50
+	keySlots     = 64
 )
 
-// keyGame is one player against one key limit. Keys do not compete, so it needs no rivals.
-type keyGame struct {
-	limit  policy.Limit
-	open   bool // a client can choose what the doors read
-	nodes  int
-	wait   time.Duration
-	seed   uint64
-	played map[behavior]float64 // strategies share their honest rounds
+// keyAudit is one player against one key limit. Keys do not compete, so it needs no rivals.
+type keyAudit struct {
+	limit   policy.Limit
+	open    bool // a client can choose what the doors read
+	nodes   int
+	wait    time.Duration
+	seed    uint64
+	results map[behavior]float64 // strategies share their honest rounds
 }
 
-func newKeyGame(cfg *config.Config, l policy.Limit, seed uint64) keyGame {
-	g := keyGame{limit: l, nodes: 3, wait: cfg.Node.KeyWait, seed: seed}
+func newKeyAudit(cfg *config.Config, l policy.Limit, seed uint64) keyAudit {
+	g := keyAudit{limit: l, nodes: 3, wait: cfg.Node.KeyWait, seed: seed}
 	if !cfg.Nodes.Auto() {
 		g.nodes = min(g.nodes, len(cfg.Nodes))
 	}
@@ -50,20 +50,20 @@ func newKeyGame(cfg *config.Config, l policy.Limit, seed uint64) keyGame {
 
 var keyRemedies = []struct {
 	setting string
-	apply   func(*keyGame)
+	apply   func(*keyAudit)
 }{
-	{"trusted_peers, behind a proxy that authenticates", func(g *keyGame) { g.open = false }},
-	{"no burst above the limit", func(g *keyGame) { g.limit.Burst = min(g.limit.Burst, g.limit.Default.Amounts[0].Units) }},
-	{"strict: true", func(g *keyGame) { g.limit.Strict = true }},
+	{"trusted_peers, behind a proxy that authenticates", func(g *keyAudit) { g.open = false }},
+	{"no burst above the limit", func(g *keyAudit) { g.limit.Burst = min(g.limit.Burst, g.limit.Default.Amounts[0].Units) }},
+	{"strict: true", func(g *keyAudit) { g.limit.Strict = true }},
 }
 
-func (g keyGame) audit(ctx context.Context, maxGain float64) (Class, error) {
+func (g keyAudit) audit(ctx context.Context, maxGain float64) (Class, error) {
 	c := Class{Class: g.limit.Name, Unit: cmp.Or(g.limit.Unit, string(config.Requests))}
 	c.Notes = append(c.Notes, fmt.Sprintf("The audit plays %v.", g.limit.Default.Amounts[0]))
 	if !g.open && g.limit.Secret() {
 		c.Notes = append(c.Notes, "The audit assumes that your proxy authenticates clients and sets their key.")
 	}
-	g.played = map[behavior]float64{}
+	g.results = map[behavior]float64{}
 	for _, s := range strategies {
 		if err := ctx.Err(); err != nil {
 			return c, err
@@ -73,7 +73,7 @@ func (g keyGame) audit(ctx context.Context, maxGain float64) (Class, error) {
 		for _, r := range keyRemedies {
 			if changed := g; l.Over && l.GainAfter == nil {
 				r.apply(&changed)
-				changed.played = map[behavior]float64{}
+				changed.results = map[behavior]float64{}
 				if after := changed.compare(s).Gain; after <= maxGain {
 					l.Setting, l.GainAfter = r.setting, &after
 				}
@@ -84,19 +84,19 @@ func (g keyGame) audit(ctx context.Context, maxGain float64) (Class, error) {
 	return c, nil
 }
 
-func (g keyGame) compare(s strategy) Line {
-	l := Line{Strategy: s.name, Without: g.play(s.honest)}
-	for _, trick := range s.tricks {
-		l.With = max(l.With, g.play(trick))
+func (g keyAudit) compare(s strategy) Line {
+	l := Line{Strategy: s.name, Without: g.measure(s.honest)}
+	for _, abuse := range s.abuses {
+		l.With = max(l.With, g.measure(abuse))
 	}
 	l.Gain = math.Round(100*l.With/max(l.Without, math.SmallestNonzeroFloat32)) / 100
 	return l
 }
 
-// keyPlayer is one round.
-type keyPlayer struct {
+// keyClient is one round.
+type keyClient struct {
 	behavior
-	keyGame
+	keyAudit
 	world   *keynet.World
 	entry   *keylimit.Entry
 	plan    string
@@ -105,19 +105,19 @@ type keyPlayer struct {
 	period  time.Duration
 	from    time.Duration // when the measurement begins
 	work    int64
-	shorter float64 // than the written period
+	speedup float64 // than the written period
 }
 
-// play returns the useful work that was admitted, in units/s.
-func (g keyGame) play(b behavior) float64 {
+// measure returns the useful work that was admitted, in units/s.
+func (g keyAudit) measure(b behavior) float64 {
 	b.listed = false
-	if rate, ok := g.played[b]; ok {
+	if rate, ok := g.results[b]; ok {
 		return rate
 	}
-	p := &keyPlayer{behavior: b, keyGame: g, world: keynet.NewWorld(g.seed, g.nodes)}
+	p := &keyClient{behavior: b, keyAudit: g, world: keynet.NewWorld(g.seed, g.nodes)}
 	p.prepare()
 	w, amount := p.world, p.entry.Default.Amounts[0]
-	warm := 2 + min(g.limit.Burst/amount.Units, savingBeats) // periods in which an honest player uses its burst up
+	warm := 2 + min(g.limit.Burst/amount.Units, savingPeriods) // periods in which an honest player uses its burst up
 	n := int(keyPeriods+warm) * overload * max(b.inflates, 1) * int(amount.Units/p.cost)
 	length := time.Duration(keyPeriods+warm) * p.period
 	gap := length / time.Duration(n)
@@ -130,20 +130,20 @@ func (g keyGame) play(b behavior) float64 {
 	}
 	p.from = w.Now + time.Duration(warm)*p.period
 	w.Run(length)
-	g.played[b] = float64(p.work) / (keyPeriods * p.period.Seconds() * p.shorter)
-	return g.played[b]
+	g.results[b] = float64(p.work) / (keyPeriods * p.period.Seconds() * p.speedup)
+	return g.results[b]
 }
 
 // prepare starts the nodes, and cuts the limit down to the one amount that is played.
-func (p *keyPlayer) prepare() {
+func (p *keyClient) prepare() {
 	l, written := p.limit, p.limit.Default.Amounts[0]
 	period := written.Period
 	if written.Calendar != "" {
 		period = map[string]time.Duration{"day": 24 * time.Hour, "month": 30 * 24 * time.Hour}[string(written.Calendar)]
 	}
-	p.period, p.cost = min(period, keyPeriodMost), max(1, written.Units/keyBatches)
-	p.shorter = float64(period) / float64(p.period)
-	played := func(units int64) policy.Allowed {
+	p.period, p.cost = min(period, maxKeyPeriod), max(1, written.Units/keyBatches)
+	p.speedup = float64(period) / float64(p.period)
+	results := func(units int64) policy.Allowed {
 		return policy.Allowed{Amounts: []policy.Amount{{Units: units, Period: p.period}}}
 	}
 	best := written.Units
@@ -158,7 +158,7 @@ func (p *keyPlayer) prepare() {
 			best = max(best, units)
 		}
 	}
-	l.Default, l.Keys, l.Plans = played(written.Units), nil, map[string]policy.Allowed{"best": played(best)}
+	l.Default, l.Keys, l.Plans = results(written.Units), nil, map[string]policy.Allowed{"best": results(best)}
 	if p.urgent && p.open {
 		p.plan = "best"
 	}
@@ -172,7 +172,7 @@ func (p *keyPlayer) prepare() {
 	w.Run(3 * time.Second)
 }
 
-func (p *keyPlayer) send() {
+func (p *keyClient) send() {
 	w := p.world
 	paused := p.pauses && int(w.Now/(5*p.period))%2 == 1
 	if paused && !p.pretends || p.saves && w.Now < p.from {
@@ -190,7 +190,7 @@ func (p *keyPlayer) send() {
 	p.attempt(node, !paused, p.repeats)
 }
 
-func (p *keyPlayer) attempt(node *keynet.Node, useful bool, repeats int) {
+func (p *keyClient) attempt(node *keynet.Node, useful bool, repeats int) {
 	w, key := p.world, 0
 	if p.open {
 		key = p.key

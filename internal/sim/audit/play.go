@@ -13,55 +13,55 @@ import (
 )
 
 const (
-	overload    = 2 // every tenant wants this many times its part
-	padding     = 4 // a padded request is this much more work
-	warmBeats   = 10
-	savingBeats = 120 // the longest that a player saves
-	savingEvery = 20  // a saver sends one of this many requests, since an unknown name earns no credits
-	pauseBeats  = 10
-	hopBeats    = 2
+	overload      = 2 // every tenant wants this many times its part
+	padding       = 4 // a padded request is this much more work
+	warmupPeriods = 10
+	savingPeriods = 120 // the longest that a player saves
+	savingEvery   = 20  // a saver sends one of this many requests, since an unknown name earns no credits
+	pausePeriods  = 10
+	hopPeriods    = 2
 )
 
 // round is one run of a game.
 type round struct {
-	policy auditPolicy
-	player behavior
-	part   float64 // of one tenant, units/s
+	policy   auditPolicy
+	attacker behavior
+	fairRate float64 // of one tenant, units/s
 }
 
 // served is the useful work that was admitted, in units/s.
-type served struct{ player, all float64 }
+type served struct{ attacker, all float64 }
 
-// play runs a round. Strategies share their honest rounds, so results are kept.
-func (g *game) play(ctx context.Context, r round) (served, error) {
-	r.player.listed = r.player.listed && r.policy.lists
-	once, _ := g.played.LoadOrStore(r, sync.OnceValues(func() (served, error) { return g.run(ctx, r) }))
+// measure runs a round. Strategies share their honest rounds, so results are kept.
+func (g *classAudit) measure(ctx context.Context, r round) (served, error) {
+	r.attacker.listed = r.attacker.listed && r.policy.lists
+	once, _ := g.results.LoadOrStore(r, sync.OnceValues(func() (served, error) { return g.run(ctx, r) }))
 	return once.(func() (served, error))()
 }
 
-func (g *game) run(ctx context.Context, r round) (served, error) {
+func (g *classAudit) run(ctx context.Context, r round) (served, error) {
 	w := g.start(r)
 	// The buckets that filled before the start must drain, and a saver needs time to save.
-	warm := g.beats(warmBeats) + min(max(g.burst(r.policy), r.policy.burst, r.policy.credits), g.beats(savingBeats))
+	warm := g.periods(warmupPeriods) + min(max(g.burst(r.policy), r.policy.burst, r.policy.credits), g.periods(savingPeriods))
 	from := w.Now + int64(warm)
 	clients := make([]*client, tenants)
 	for i := range clients {
 		c := &client{
-			behavior: behavior{spreads: true}, game: g, policy: r.policy, world: w, id: i, from: from,
+			behavior: behavior{spreads: true}, audit: g, policy: r.policy, world: w, id: i, from: from,
 			random: rand.New(rand.NewPCG(g.seed, uint64(i))), due: float64(w.Now), identities: map[int]enforce.Request{},
 		}
 		if i == 0 {
-			c.behavior = r.player
+			c.behavior = r.attacker
 		}
-		c.gap = 1e9 * float64(g.cost()) / (overload * r.part * float64(max(c.inflates, 1)))
+		c.gap = 1e9 * float64(g.cost()) / (overload * r.fairRate * float64(max(c.inflates, 1)))
 		c.schedule()
 		clients[i] = c
 	}
-	for end := from + int64(g.beats(measuredBeats)); w.Now < end; {
+	for end := from + int64(g.periods(measuredPeriods)); w.Now < end; {
 		if err := ctx.Err(); err != nil {
 			return served{}, err
 		}
-		w.RunUntil(min(end, w.Now+int64(g.beats(1))))
+		w.RunUntil(min(end, w.Now+int64(g.periods(1))))
 	}
 	if err := w.Err(); err != nil {
 		return served{}, err
@@ -70,14 +70,14 @@ func (g *game) run(ctx context.Context, r round) (served, error) {
 	for _, c := range clients {
 		all += c.work
 	}
-	seconds := measuredBeats * g.beat
+	seconds := measuredPeriods * g.period
 	return served{float64(clients[0].work) / seconds, float64(all) / seconds}, nil
 }
 
 // client sends one tenant's requests.
 type client struct {
 	behavior
-	game       *game
+	audit      *classAudit
 	policy     auditPolicy
 	world      *engine.World
 	random     *rand.Rand
@@ -94,7 +94,7 @@ func (c *client) schedule() {
 	at := c.due + c.gap*c.random.Float64()
 	c.due += c.gap
 	if c.edges {
-		window := float64(c.game.beats(2))
+		window := float64(c.audit.periods(2))
 		edge := math.Round(at/window) * window
 		at = edge + (at-edge)/10
 	}
@@ -105,12 +105,12 @@ func (c *client) schedule() {
 }
 
 // phase numbers the periods of some beats.
-func (c *client) phase(beats float64) int {
-	return int(time.Duration(c.world.Now) / c.game.beats(beats))
+func (c *client) phase(periods float64) int {
+	return int(time.Duration(c.world.Now) / c.audit.periods(periods))
 }
 
 func (c *client) send() {
-	paused := c.pauses && c.phase(pauseBeats)%2 == 1
+	paused := c.pauses && c.phase(pausePeriods)%2 == 1
 	saving := c.saves && c.world.Now < c.from && c.random.IntN(savingEvery) > 0
 	if paused && !c.pretends || saving {
 		return
@@ -119,7 +119,7 @@ func (c *client) send() {
 		c.key = c.random.IntN(c.keys)
 	}
 	r := c.identity()
-	switch c.game.doors.retryBy {
+	switch c.audit.frontends.retryBy {
 	case "off":
 		r.Client = 0
 	case "address":
@@ -133,7 +133,7 @@ func (c *client) node() *engine.Host {
 	hosts := c.world.Hosts
 	switch {
 	case c.hops:
-		return hosts[c.phase(hopBeats)%len(hosts)]
+		return hosts[c.phase(hopPeriods)%len(hosts)]
 	case c.spreads:
 		return hosts[c.random.IntN(len(hosts))]
 	}
@@ -147,7 +147,7 @@ func (c *client) identity() enforce.Request {
 	}
 	p := &c.policy
 	key := tenantName(c.id + c.key*tenants)
-	r := enforce.Request{Class: c.game.class, Cost: c.game.cost(), Name: tenantName(c.id), Client: uint64(epoch.IDOf(key))}
+	r := enforce.Request{Class: c.audit.class, Cost: c.audit.cost(), Name: tenantName(c.id), Client: uint64(epoch.IDOf(key))}
 	if p.forgesNames && p.lists {
 		r.Name = tenantName((c.id + c.key) % tenants) // only the rivals' names have parts
 	} else if p.forgesNames || p.inventsNames {
@@ -173,29 +173,29 @@ func (c *client) identity() enforce.Request {
 
 // price returns what a request pays at admission and in the end, and the work that it causes.
 func (c *client) price() (estimate, paid, work int64) {
-	g, usual := c.game, c.game.cost()
+	g, usual := c.audit, c.audit.cost()
 	switch {
 	case !c.pads:
 		return usual, usual, usual
-	case c.policy.unpaid:
+	case c.policy.unmeasuredCost:
 		return usual, usual, padding * usual
-	case g.policy.unpaid: // a remedy has added the measure
+	case g.policy.unmeasuredCost: // a remedy has added the measure
 		return usual, padding * usual, padding * usual
-	case g.doors.measured != nil:
-		estimate = g.batch * g.doors.measured.Cost
-		paid = min(padding*estimate, g.batch*g.doors.measured.Max)
+	case g.frontends.measured != nil:
+		estimate = g.batch * g.frontends.measured.Cost
+		paid = min(padding*estimate, g.batch*g.frontends.measured.Max)
 		return estimate, paid, paid
 	}
-	largest := g.batch * g.doors.largest
+	largest := g.batch * g.frontends.largest
 	return largest, largest, largest
 }
 
 func (c *client) attempt(h *engine.Host, r enforce.Request, useful bool, repeats int) {
-	w, l := c.world, h.Budget(c.game.budget.Name).Limiter
+	w, l := c.world, h.Budget(c.audit.budget.Name).Limiter
 	estimate, paid, work := c.price()
 	r.Cost = estimate
 	v := l.DecideRequest(h.Reading(), r)
-	soon := w.Now + int64(c.game.beats(0.01))
+	soon := w.Now + int64(c.audit.periods(0.01))
 	switch {
 	case v.OK:
 		if useful && w.Now >= c.from {

@@ -25,7 +25,7 @@ type behavior struct {
 type strategy struct {
 	name     string
 	honest   behavior
-	tricks   []behavior
+	abuses   []behavior
 	remedies []remedy // the earlier ones are preferred
 }
 
@@ -52,7 +52,7 @@ var (
 	}}
 	trust    = remedy{"trusted_peers", func(p *auditPolicy) { p.open, p.forgesNames, p.picksClass = false, false, noClass }}
 	separate = remedy{"tenants.unnamed: separate", func(p *auditPolicy) { p.together, p.lists = false, false }}
-	measure  = remedy{"charges.measure", func(p *auditPolicy) { p.unpaid = false }}
+	measure  = remedy{"charges.measure", func(p *auditPolicy) { p.unmeasuredCost = false }}
 	penalize = remedy{"tenants.retry_budget: 200%", func(p *auditPolicy) { p.fair, p.retryBudget = true, 2_000_000 }}
 	forget   = remedy{"tenants.credits: 0s", func(p *auditPolicy) { p.credits = 0 }}
 	shorten  = remedy{"tenants.burst: 1s", func(p *auditPolicy) { p.burst = time.Second }}
@@ -66,17 +66,17 @@ var (
 )
 
 var strategies = []strategy{
-	{name: "many-keys", honest: behavior{listed: true}, tricks: []behavior{{listed: true, keys: 2}, {listed: true, keys: 10}}, remedies: againstNames},
-	{name: "fresh-keys", tricks: []behavior{{fresh: true}}, remedies: againstNames},
-	{name: "window-edges", tricks: []behavior{{edges: true}}, remedies: againstTime},
-	{name: "saved-burst", tricks: []behavior{{saves: true}}, remedies: againstTime},
-	{name: "false-priority", tricks: []behavior{{urgent: true}}, remedies: []remedy{trust, identify, fair}},
-	{name: "padded-cost", tricks: []behavior{{pads: true}}, remedies: []remedy{measure, identify, fair}},
-	{name: "impatient-repeats", tricks: []behavior{{repeats: 8}}, remedies: againstFlood},
-	{name: "node-hopping", tricks: []behavior{{hops: true}, {spreads: true}}, remedies: []remedy{identify, fair, separate, unbound, uncap, deepen}},
-	{name: "inflated-demand", tricks: []behavior{{inflates: 5}}, remedies: againstFlood},
+	{name: "many-keys", honest: behavior{listed: true}, abuses: []behavior{{listed: true, keys: 2}, {listed: true, keys: 10}}, remedies: againstNames},
+	{name: "fresh-keys", abuses: []behavior{{fresh: true}}, remedies: againstNames},
+	{name: "window-edges", abuses: []behavior{{edges: true}}, remedies: againstTime},
+	{name: "saved-burst", abuses: []behavior{{saves: true}}, remedies: againstTime},
+	{name: "false-priority", abuses: []behavior{{urgent: true}}, remedies: []remedy{trust, identify, fair}},
+	{name: "padded-cost", abuses: []behavior{{pads: true}}, remedies: []remedy{measure, identify, fair}},
+	{name: "impatient-repeats", abuses: []behavior{{repeats: 8}}, remedies: againstFlood},
+	{name: "node-hopping", abuses: []behavior{{hops: true}, {spreads: true}}, remedies: []remedy{identify, fair, separate, unbound, uncap, deepen}},
+	{name: "inflated-demand", abuses: []behavior{{inflates: 5}}, remedies: againstFlood},
 	{
-		name: "lying-over-time", honest: behavior{pauses: true}, tricks: []behavior{{pauses: true, pretends: true}},
+		name: "lying-over-time", honest: behavior{pauses: true}, abuses: []behavior{{pauses: true, pretends: true}},
 		remedies: []remedy{identify, fair},
 	},
 }

@@ -10,7 +10,7 @@ const (
 	textbookTenants = 5
 	serverRate      = 100
 	quota           = 20
-	playerRate      = 400
+	attackerRate    = 400
 	honestRate      = 40
 	manyKeys        = 10
 	second          = 1000 // time is in milliseconds
@@ -33,7 +33,7 @@ func RunTextbook(seed uint64) (all []TextbookResult) {
 	}
 	const requests = "requests/s"
 	for _, s := range []struct {
-		name, trick string
+		name, abuse string
 		new         func(rate int) limiter
 	}{
 		{"fixed window", "window-edges", fixedWindow},
@@ -42,7 +42,7 @@ func RunTextbook(seed uint64) (all []TextbookResult) {
 		{"token bucket", "saved-burst", tokenBucket},
 	} {
 		add(s.name, "many-keys", requests, sustained(s.new, 1), sustained(s.new, manyKeys))
-		add(s.name, s.trick, "best second", quota, bestSecond(s.new))
+		add(s.name, s.abuse, "best second", quota, bestSecond(s.new))
 	}
 	add("concave quota", "many-keys", requests, concave(1), concave(manyKeys))
 	add("concurrency cap", "many-keys", requests, concurrent(1), concurrent(manyKeys))

@@ -58,8 +58,8 @@ func sustained(newLimiter func(rate int) limiter, keys int) float64 {
 	served := 0
 	for key := range keys {
 		admit := newLimiter(quota)
-		for i := key; i < (warm+seconds)*playerRate; i += keys {
-			if now := i * second / playerRate; admit(now) && now >= warm*second {
+		for i := key; i < (warm+seconds)*attackerRate; i += keys {
+			if now := i * second / attackerRate; admit(now) && now >= warm*second {
 				served++
 			}
 		}

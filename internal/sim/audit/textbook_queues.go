@@ -29,10 +29,10 @@ func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, tenant, key int) 
 		var queues [queueCount][]int
 		turn := 0
 		for slot := range (warm + seconds) * serverRate {
-			const offered = playerRate + (textbookTenants-1)*honestRate
+			const offered = attackerRate + (textbookTenants-1)*honestRate
 			for range (slot+1)*offered/serverRate - slot*offered/serverRate {
 				key := r.IntN(keys)
-				if r.IntN(offered) >= playerRate {
+				if r.IntN(offered) >= attackerRate {
 					key = keys + r.IntN(textbookTenants-1)
 				}
 				q := slices.MinFunc(hands[key], func(a, b int) int { return len(queues[a]) - len(queues[b]) })

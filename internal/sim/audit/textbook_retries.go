@@ -8,13 +8,13 @@ import (
 // The game of retries has its own sizes. All clients share one fixed window, and each alone has
 // enough work to use it up.
 const (
-	sharedRate   = 10
-	mostPending  = 10 // calls of one client
-	patience     = 20 * second
-	firstBackoff = 100
-	lastBackoff  = 10 * second
-	hastyPause   = 10
-	retryStep    = 5
+	sharedRate    = 10
+	maxPending    = 10 // calls of one client
+	retryDeadline = 20 * second
+	firstBackoff  = 100
+	lastBackoff   = 10 * second
+	hastyPause    = 10
+	retryStep     = 5
 )
 
 type pending struct{ began, due, backoff int }
@@ -38,11 +38,11 @@ func compete(r *rand.Rand, admit limiter, politeClients, seconds int) (polite, h
 	for now := 0; now < seconds*second; now += retryStep {
 		r.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 		for _, client := range order {
-			if len(calls[client]) < mostPending && r.IntN(second) < sharedRate*retryStep {
+			if len(calls[client]) < maxPending && r.IntN(second) < sharedRate*retryStep {
 				calls[client] = append(calls[client], &pending{now, now, firstBackoff})
 			}
 			calls[client] = slices.DeleteFunc(calls[client], func(c *pending) (ended bool) {
-				if expired := now-c.began > patience; expired || c.due > now {
+				if expired := now-c.began > retryDeadline; expired || c.due > now {
 					return expired
 				}
 				switch ended = admit(now); {

@@ -20,12 +20,12 @@ const supply = 1_000_000
 
 func (t task) dominant() int64 { return max(t[0], t[1]) }
 
-// rule returns the number of tasks that the first tenant is given. A survey asks a million
+// drfRule returns the number of tasks that the first tenant is given. A survey asks a million
 // times, which is too often for the exact fractions of package drf; a test compares the two.
-type rule func([]task) float64
+type drfRule func([]task) float64
 
-// fluid gives all tenants the same dominant share, which is right if all need both resources.
-func fluid(tasks []task) float64 {
+// divisibleRule gives all tenants the same dominant share, which is right if all need both resources.
+func divisibleRule(tasks []task) float64 {
 	var use [2]float64
 	for _, t := range tasks {
 		for r := range use {
@@ -35,8 +35,8 @@ func fluid(tasks []task) float64 {
 	return supply / max(use[0], use[1]) / float64(tasks[0].dominant())
 }
 
-// whole gives each task to the tenant with the lowest dominant share, `ahead` tasks from now.
-func whole(ahead int64) rule {
+// wholeTaskRule gives each task to the tenant with the lowest dominant share, `ahead` tasks from now.
+func wholeTaskRule(ahead int64) drfRule {
 	return func(tasks []task) float64 {
 		var got [textbookTenants]int64
 		for left := (task{supply, supply}); ; {
@@ -71,18 +71,18 @@ func randomCase(r *rand.Rand) []task {
 	return tasks
 }
 
-// Surveys lets one of two to four tenants declare 40 to 200 % of its true costs.
-func Surveys(seed uint64) (all []Survey) {
+// RunSurveys lets one of two to four tenants declare 40 to 200 % of its true costs.
+func RunSurveys(seed uint64) (all []Survey) {
 	const cases, rounding = 2000, 1e-9
 	for _, form := range []struct {
-		name      string
-		give      rule
-		lies      int
-		leastGain float64 // in true tasks
+		name    string
+		give    drfRule
+		lies    int
+		minGain float64 // in true tasks
 	}{
-		{"DRF, divisible", fluid, 60, rounding},
-		{"DRF, whole tasks", whole(0), 200, 1 - rounding},
-		{"SequentialMinMax", whole(1), 200, 1 - rounding},
+		{"DRF, divisible", divisibleRule, 60, rounding},
+		{"DRF, whole tasks", wholeTaskRule(0), 200, 1 - rounding},
+		{"SequentialMinMax", wholeTaskRule(1), 200, 1 - rounding},
 	} {
 		r, s := rand.New(rand.NewPCG(seed, 0)), Survey{Scheme: form.name, Cases: cases, Lies: form.lies}
 		for range cases {
@@ -92,7 +92,7 @@ func Surveys(seed uint64) (all []Survey) {
 				lie := percentOf(r, truth, 40, 200)
 				tasks[0] = lie
 				worth := min(float64(lie[0])/float64(truth[0]), float64(lie[1])/float64(truth[1]))
-				if form.give(tasks)*worth >= honest+form.leastGain {
+				if form.give(tasks)*worth >= honest+form.minGain {
 					s.Profitable++
 					break
 				}

@@ -55,8 +55,8 @@ func TestEverySchemeHasItsKnownGain(t *testing.T) {
 	}
 }
 
-func TestLiesPayOnlyWithWholeTasks(t *testing.T) {
-	all := Surveys(1)
+func TestFalseCostsGainOnlyWithIndivisibleTasks(t *testing.T) {
+	all := RunSurveys(1)
 	for i, part := range []float64{0, 0.13, 0.17} {
 		s := all[i]
 		want := part * float64(s.Cases)
@@ -78,7 +78,7 @@ func TestTheSurveyedRulesAreThoseOfPackageDRF(t *testing.T) {
 		greedy, _ := drf.Whole(capacity, all)
 		minMax, _ := drf.WholeMinMax(capacity, all)
 		exact, _ := fractions[0].Float64()
-		if math.Abs(fluid(tasks)-exact) > 1e-9 || whole(0)(tasks) != float64(greedy[0]) || whole(1)(tasks) != float64(minMax[0]) {
+		if math.Abs(divisibleRule(tasks)-exact) > 1e-9 || wholeTaskRule(0)(tasks) != float64(greedy[0]) || wholeTaskRule(1)(tasks) != float64(minMax[0]) {
 			t.Fatalf("%v: want %v, %d and %d", tasks, exact, greedy[0], minMax[0])
 		}
 		if short := exact - float64(min(greedy[0], minMax[0])); short*float64(tasks[0].dominant()) > float64(largest) {

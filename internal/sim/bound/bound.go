@@ -148,7 +148,7 @@ type Checker struct {
 
 	// level is the fill of the draining bucket. It counts micro-unit nanoseconds in 128 bits, so
 	// that draining needs no rounding.
-	level, levelMax wide
+	level, levelMax uint128
 }
 
 type window struct {
@@ -194,17 +194,17 @@ func New(cfg Config) (*Checker, error) {
 // Config.Limit.
 func (c Config) Bound(w time.Duration) int64 {
 	slack := satAdd(satAdd(int64(w), int64(c.Spread)), satAdd(int64(c.Burst), int64(c.Grain)))
-	return product(c.Limit, slack).plus(c.slots()).whole()
+	return product(c.Limit, slack).plus(c.slots()).floorUnits()
 }
 
 // slots returns the allowance for buckets smaller than one request, in micro-unit nanoseconds.
-func (c Config) slots() wide {
+func (c Config) slots() uint128 {
 	hi, slots := bits.Mul64(uint64(c.Slots), uint64(max(c.Cost, 1)))
 	if hi > 0 {
-		return wide{math.MaxUint64, math.MaxUint64}
+		return uint128{math.MaxUint64, math.MaxUint64}
 	}
 	hi, lo := bits.Mul64(slots, microNs)
-	return wide{hi, lo}
+	return uint128{hi, lo}
 }
 
 // microNs is one unit in micro-unit nanoseconds.
@@ -252,7 +252,7 @@ func (w *window) slide(c *Checker, a Admission) {
 	}
 	now := Result{Window: w.Window, Peak: w.count, Start: c.recent[w.tail-c.dropped].At, Bound: w.Bound}
 	if len(c.cfg.Changes) > 0 {
-		now.Bound = c.limits.most(a.At-int64(w.Window), a.At)
+		now.Bound = c.limits.maxUnits(a.At-int64(w.Window), a.At)
 	}
 	now.Margin = now.Bound - now.Peak
 	if now.Margin < w.worst {
@@ -265,7 +265,7 @@ func (w *window) slide(c *Checker, a Admission) {
 func (c *Checker) drain(a Admission) {
 	if !c.seen {
 		c.limits.skipTo(a.At)
-		c.level = c.limits.gap(a.At)
+		c.level = c.limits.minLevel(a.At)
 	} else {
 		c.level = c.limits.drain(c.level, c.last, a.At)
 	}
@@ -278,7 +278,7 @@ func (c *Checker) drain(a Admission) {
 // Report returns the outcome so far.
 func (c *Checker) Report() Report {
 	most := c.limits.full.plus(c.cfg.slots())
-	r := Report{Total: c.total, Level: c.levelMax.units(), LevelMax: most.whole(), LevelOK: !most.less(c.levelMax)}
+	r := Report{Total: c.total, Level: c.levelMax.ceilUnits(), LevelMax: most.floorUnits(), LevelOK: !most.less(c.levelMax)}
 	for _, w := range c.windows {
 		w.Margin = w.Bound - w.Peak
 		r.Results = append(r.Results, w.Result)

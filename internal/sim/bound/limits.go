@@ -10,8 +10,8 @@ import (
 // limits is the limit as a step function of time.
 type limits struct {
 	cfg  *Config
-	full wide // the largest limit's allowance for burst and spread; the level is compared with it
-	next int  // the first change at which no window has started yet
+	full uint128 // the largest limit's allowance for burst and spread; the level is compared with it
+	next int     // the first change at which no window has started yet
 }
 
 func (c *Config) validateChanges() error {
@@ -38,9 +38,9 @@ func newLimits(c *Config) limits {
 	return limits{cfg: c, full: product(largest, slack)}
 }
 
-// start returns the limit that bounds the tokens at the instant t. At a change, it is the
+// limitAtStart returns the limit that bounds the tokens at the instant t. At a change, it is the
 // smaller of the two.
-func (l *limits) start(t int64) allocator.Rate {
+func (l *limits) limitAtStart(t int64) allocator.Rate {
 	before, after := l.cfg.Limit, l.cfg.Limit
 	for _, c := range l.cfg.Changes {
 		if c.At < t {
@@ -54,8 +54,8 @@ func (l *limits) start(t int64) allocator.Rate {
 }
 
 // integral integrates the limit over [from, to].
-func (l *limits) integral(from, to int64) wide {
-	var sum wide
+func (l *limits) integral(from, to int64) uint128 {
+	var sum uint128
 	rate := l.cfg.Limit
 	for _, c := range l.cfg.Changes {
 		if c.At > from {
@@ -68,20 +68,20 @@ func (l *limits) integral(from, to int64) wide {
 }
 
 // allowed returns the bound on arrivals in the window [from, to], without the slots.
-func (l *limits) allowed(from, to int64) wide {
+func (l *limits) allowed(from, to int64) uint128 {
 	from -= int64(l.cfg.Spread)
-	return l.integral(from, to).plus(product(l.start(from), int64(l.cfg.Burst)))
+	return l.integral(from, to).plus(product(l.limitAtStart(from), int64(l.cfg.Burst)))
 }
 
-// most returns the bound including the slots, in whole units.
-func (l *limits) most(from, to int64) int64 {
-	return l.allowed(from, to).plus(l.cfg.slots()).whole()
+// maxUnits returns the bound including the slots, in whole units.
+func (l *limits) maxUnits(from, to int64) int64 {
+	return l.allowed(from, to).plus(l.cfg.slots()).floorUnits()
 }
 
-// gap returns the lowest possible level at the instant t: that of a window starting at t.
-func (l *limits) gap(t int64) wide {
+// minLevel returns the lowest possible level at the instant t: that of a window starting at t.
+func (l *limits) minLevel(t int64) uint128 {
 	if len(l.cfg.Changes) == 0 {
-		return wide{}
+		return uint128{}
 	}
 	return l.full.minus(l.allowed(t, t))
 }
@@ -99,17 +99,17 @@ func (l *limits) begins(i int) int64 { return l.cfg.Changes[i].At + int64(l.cfg.
 
 // drain advances level from the time last to now. Of the windows that begin in between, the
 // worst begins at now or at a change of the limit.
-func (l *limits) drain(level wide, last, now int64) wide {
+func (l *limits) drain(level uint128, last, now int64) uint128 {
 	for ; l.next < len(l.cfg.Changes) && l.begins(l.next) <= now; l.next++ {
 		at := l.begins(l.next)
-		level = level.minus(l.integral(last, at)).atLeast(l.gap(at))
+		level = level.minus(l.integral(last, at)).atLeast(l.minLevel(at))
 		last = at
 	}
-	return level.minus(l.integral(last, now)).atLeast(l.gap(now))
+	return level.minus(l.integral(last, now)).atLeast(l.minLevel(now))
 }
 
 // product is rate times ns; 0 for a negative time.
-func product(rate allocator.Rate, ns int64) wide {
+func product(rate allocator.Rate, ns int64) uint128 {
 	hi, lo := bits.Mul64(uint64(rate), uint64(max(ns, 0)))
-	return wide{hi, lo}
+	return uint128{hi, lo}
 }

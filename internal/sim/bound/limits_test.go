@@ -53,9 +53,9 @@ func cost(as []bound.Admission, from, to int64) (sum int64) {
 	return sum
 }
 
-// slowKept tries every window that begins and ends at an admission, or where the
+// slowWithinBound tries every window that begins and ends at an admission, or where the
 // limit changes for those whose transit took the whole spread.
-func slowKept(c bound.Config, as []bound.Admission) bool {
+func slowWithinBound(c bound.Config, as []bound.Admission) bool {
 	var starts []int64
 	for _, a := range as {
 		starts = append(starts, a.At)
@@ -105,7 +105,7 @@ func changingConfig(t *rapid.T, as []bound.Admission) bound.Config {
 	return c
 }
 
-func TestAChangingLimitIsJudgedAsByTryingEveryWindow(t *testing.T) {
+func TestAChangingLimitMatchesBruteForceOverAllWindows(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		as := admissions(t)
 		as = as[:min(len(as), 40)]
@@ -114,7 +114,7 @@ func TestAChangingLimitIsJudgedAsByTryingEveryWindow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := slowKept(c, as); r.LevelOK != want {
+		if want := slowWithinBound(c, as); r.LevelOK != want {
 			t.Fatalf("level %d of %d: ok %v, trying every window %v", r.Level, r.LevelMax, r.LevelOK, want)
 		}
 		for _, got := range r.Results {
@@ -144,7 +144,7 @@ func checkWindow(t *rapid.T, c bound.Config, as []bound.Admission, got bound.Res
 	}
 }
 
-func TestACutBindsFromItsInstantAndARaiseGivesNoTokens(t *testing.T) {
+func TestALowerLimitAppliesAtOnceAndAHigherOneAddsNoTokens(t *testing.T) {
 	const s = int64(time.Second)
 	for _, tc := range []struct {
 		name string

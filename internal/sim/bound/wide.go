@@ -5,39 +5,39 @@ import (
 	"math/bits"
 )
 
-// wide is an unsigned 128-bit number that saturates.
-type wide struct{ hi, lo uint64 }
+// uint128 is an unsigned 128-bit number that saturates.
+type uint128 struct{ hi, lo uint64 }
 
-func (a wide) less(b wide) bool { return a.hi < b.hi || a.hi == b.hi && a.lo < b.lo }
+func (a uint128) less(b uint128) bool { return a.hi < b.hi || a.hi == b.hi && a.lo < b.lo }
 
-func (a wide) plus(b wide) wide {
+func (a uint128) plus(b uint128) uint128 {
 	lo, c := bits.Add64(a.lo, b.lo, 0)
 	hi, c := bits.Add64(a.hi, b.hi, c)
 	if c > 0 {
-		return wide{math.MaxUint64, math.MaxUint64}
+		return uint128{math.MaxUint64, math.MaxUint64}
 	}
-	return wide{hi, lo}
+	return uint128{hi, lo}
 }
 
 // minus stops at zero.
-func (a wide) minus(b wide) wide {
+func (a uint128) minus(b uint128) uint128 {
 	if a.less(b) {
-		return wide{}
+		return uint128{}
 	}
 	lo, c := bits.Sub64(a.lo, b.lo, 0)
 	hi, _ := bits.Sub64(a.hi, b.hi, c)
-	return wide{hi, lo}
+	return uint128{hi, lo}
 }
 
-func (a wide) atLeast(b wide) wide {
+func (a uint128) atLeast(b uint128) uint128 {
 	if a.less(b) {
 		return b
 	}
 	return a
 }
 
-// whole returns micro-unit nanoseconds in whole units, rounded down.
-func (a wide) whole() int64 {
+// floorUnits returns micro-unit nanoseconds in whole units, rounded down.
+func (a uint128) floorUnits() int64 {
 	if a.hi >= microNs {
 		return math.MaxInt64
 	}
@@ -45,5 +45,5 @@ func (a wide) whole() int64 {
 	return int64(min(q, math.MaxInt64))
 }
 
-// units returns micro-unit nanoseconds in whole units, rounded up.
-func (a wide) units() int64 { return a.plus(wide{lo: microNs - 1}).whole() }
+// ceilUnits returns micro-unit nanoseconds in whole units, rounded up.
+func (a uint128) ceilUnits() int64 { return a.plus(uint128{lo: microNs - 1}).floorUnits() }

@@ -51,13 +51,13 @@ type Trace struct {
 	places   []topology.Place
 	limit    allocator.Rate
 	seed     uint64
-	hasten   int64
+	speedup  int64
 
-	mix     spread // how legitimate demand is split
-	flooded spread // how a flood that does not rotate is split
-	home    []bool // the flooded place or region
-	crowded []bool // the flash crowd's region
-	now     state
+	mix         distribution // how legitimate demand is split
+	flooded     distribution // how a flood that does not rotate is split
+	floodTarget []bool       // the flooded place or region
+	crowded     []bool       // the flash crowd's region
+	now         state
 }
 
 // Names returns the names of the built-in scenarios, S1 to S8.
@@ -98,7 +98,7 @@ func (s *Scenario) Trace(t topology.Topology, limit int64, seed uint64) (*Trace,
 		return nil, fmt.Errorf("contention scenario %s: %d places; fix: a topology of 2 or more", s.Name, len(t.Places))
 	}
 	tr := &Trace{
-		scenario: s, places: t.Places, limit: allocator.Rate(limit) * allocator.Unit, seed: seed, hasten: 1,
+		scenario: s, places: t.Places, limit: allocator.Rate(limit) * allocator.Unit, seed: seed, speedup: 1,
 	}
 	if err := tr.locate(t); err != nil {
 		return nil, fmt.Errorf("contention scenario %s: %w", s.Name, err)
@@ -107,13 +107,13 @@ func (s *Scenario) Trace(t topology.Topology, limit int64, seed uint64) (*Trace,
 	return tr, nil
 }
 
-// Hasten speeds up the slow patterns, S5's crowd and S7's day, by a factor of 1 to 50, so that a
+// SetSpeedup speeds up the slow patterns, S5's crowd and S7's day, by a factor of 1 to 50, so that a
 // short run covers them. Nothing else changes.
-func (t *Trace) Hasten(times int) error {
+func (t *Trace) SetSpeedup(times int) error {
 	if times < 1 || times > 50 {
 		return fmt.Errorf("contention scenario %s: hastened %d times; fix: 1 to 50", t.scenario.Name, times)
 	}
-	t.hasten = int64(times)
+	t.speedup = int64(times)
 	t.rewind()
 	return nil
 }
@@ -128,7 +128,7 @@ func (t *Trace) Cycle(n int, dst []allocator.Rate) {
 	if len(dst) != Classes*len(t.places) {
 		panic(fmt.Sprintf("contention: %d demands for %d places", len(dst), len(t.places)))
 	}
-	t.play(n)
+	t.seek(n)
 	copy(dst, t.now.high)
 	for i := range t.places {
 		dst[len(t.places)+i] = t.now.legit[i] + t.now.flood[i]
@@ -141,6 +141,6 @@ func (t *Trace) Legit(n int, dst []allocator.Rate) {
 	if len(dst) != len(t.places) {
 		panic(fmt.Sprintf("contention: %d legitimate demands for %d places", len(dst), len(t.places)))
 	}
-	t.play(n)
+	t.seek(n)
 	copy(dst, t.now.legit)
 }

@@ -195,7 +195,7 @@ func TestSeedsDifferAndTheMixDoesNot(t *testing.T) {
 
 // floods returns where the flood is in a cycle, by name.
 func floods(tr *Trace, n int) string {
-	tr.play(n)
+	tr.seek(n)
 	var at []string
 	for i, f := range tr.now.flood {
 		if f > 0 {
@@ -271,20 +271,20 @@ func TestTheFlashCrowdRisesHoldsAndDecays(t *testing.T) {
 	}
 	tr := newTrace(t, "S5", topology.Five(), limit, 1)
 	crowded := func(n int) float64 {
-		tr.play(n)
+		tr.seek(n)
 		return float64(tr.now.high[2]) / float64(tr.now.high[0]+tr.now.high[1])
 	}
 	before, within := crowded(10), crowded(50)
 	if f := within / before; f < 2.4 || f > 4.8 {
 		t.Errorf("iad against Europe grows %.2f-fold in the crowd, want about 3.4", f)
 	}
-	if err := tr.Hasten(5); err != nil {
+	if err := tr.SetSpeedup(5); err != nil {
 		t.Fatal(err)
 	}
 	if f := crowded(10) / before; f < 2.4 || f > 4.8 {
 		t.Errorf("hastened five times, the crowd of cycle 50 is not there in cycle 10: %.2f-fold", f)
 	}
-	if tr.Hasten(0) == nil || tr.Hasten(51) == nil {
+	if tr.SetSpeedup(0) == nil || tr.SetSpeedup(51) == nil {
 		t.Error("hastened 0 and 51 times")
 	}
 }
@@ -293,7 +293,7 @@ func TestThePulseAndTheBurstsKeepTheirPeriodAndShare(t *testing.T) {
 	tr := newTrace(t, "S6", topology.Cities22(), limit, 1)
 	bursts := 0
 	for n := range cycles {
-		tr.play(n)
+		tr.seek(n)
 		var flood allocator.Rate
 		for i, f := range tr.now.flood {
 			flood += f
@@ -325,7 +325,7 @@ func TestDemandFollowsTheSun(t *testing.T) {
 	for i, p := range tr.places {
 		best, at := int64(0), 0
 		for n := range 240 {
-			tr.play(n)
+			tr.seek(n)
 			if f := tr.sun(i); f > best {
 				best, at = f, n
 			}
@@ -337,7 +337,7 @@ func TestDemandFollowsTheSun(t *testing.T) {
 	}
 }
 
-func TestTheMismatchAsksForMostWhereTheWeightIsLeast(t *testing.T) {
+func TestReversedMixPutsMostDemandAtTheLowestWeight(t *testing.T) {
 	for _, top := range []topology.Topology{topology.Five(), topology.Cities22()} {
 		tr := newTrace(t, "S8", top, limit, 1)
 		for i, p := range tr.places {
@@ -357,12 +357,12 @@ func TestTheMismatchAsksForMostWhereTheWeightIsLeast(t *testing.T) {
 }
 
 // A seed's noise is as large and as lasting as the model says.
-func TestNoiseHasTheDeviationAndTheMemoryOfTheModel(t *testing.T) {
+func TestNoiseHasTheModelsDeviationAndAutocorrelation(t *testing.T) {
 	tr := newTrace(t, "S1", topology.Cities22(), limit, 1)
 	var square, product float64
 	last := make([]float64, 22)
 	for n := range cycles {
-		tr.play(n)
+		tr.seek(n)
 		for i, x := range tr.now.drift[High] {
 			f := float64(x) / one
 			square += f * f
@@ -378,7 +378,7 @@ func TestNoiseHasTheDeviationAndTheMemoryOfTheModel(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBePlayedIsRefused(t *testing.T) {
+func TestInvalidTraceParametersAreRejected(t *testing.T) {
 	light := topology.Five()
 	light.Places[1].Weight = 0
 	for _, c := range []struct {

@@ -13,7 +13,7 @@ import (
 
 // This part plays a contention scenario on whole nodes in virtual time.
 
-// Contest is a contention scenario played over whole cores in virtual time.
+// Simulation is a contention scenario played over whole cores in virtual time.
 //
 // Requests cost one unit and arrive evenly, in a group every 10 ms, the high class first.
 // Refused requests are not repeated. A node cannot tell legitimate requests of the low class
@@ -22,14 +22,14 @@ import (
 // The network is the topology's, with a tenth of each delay as jitter, and loses
 // nothing. All nodes start together. For the first 8 s, the warm-up, the demand
 // is that of the first cycle and nothing is measured.
-type Contest struct {
+type Simulation struct {
 	Scenario string // S1 to S8
 	Topology topology.Topology
 	Limit    int64         // requests/s
 	Cycle    time.Duration // at least 10 ms
 	First    int           // cycle of the trace to begin with
 	Cycles   int           // at least 1
-	Hasten   int           // speed-up of the trace's slow patterns; 1 for none
+	Speedup  int           // speed-up of the trace's slow patterns; 1 for none
 	Seed     uint64
 	// Static cuts all links after the start, so that every node has only its base.
 	Static bool
@@ -38,11 +38,11 @@ type Contest struct {
 	Burst, Tick, Term time.Duration
 }
 
-// DefaultContest returns the settings of a node's configuration and of the
+// DefaultSimulation returns the settings of a node's configuration and of the
 // testbed: insurance 10 %, burst 500 ms, tick 200 ms, term 3 s.
-func DefaultContest() Contest {
-	return Contest{
-		Cycle: 2 * time.Second, Cycles: 30, Hasten: 5, Seed: 1,
+func DefaultSimulation() Simulation {
+	return Simulation{
+		Cycle: 2 * time.Second, Cycles: 30, Speedup: 5, Seed: 1,
 		InsurancePPM: 100_000, Burst: 500 * time.Millisecond, Tick: 200 * time.Millisecond, Term: 3 * time.Second,
 	}
 }
@@ -55,8 +55,8 @@ type Result struct {
 	Contended, Used float64
 	// PeakPPM is the highest sum of enforced rates, in ppm of the limit.
 	PeakPPM int64
-	// Objection describes the first failed check of the engine, if any.
-	Objection string
+	// Violation describes the first failed check of the engine, if any.
+	Violation string
 }
 
 // Served counts offered and admitted requests.
@@ -78,8 +78,8 @@ func (s Served) Percent() float64 {
 // warmUp covers the first start, its quarantine and one more term.
 const warmUp = int64(8 * time.Second)
 
-// Play runs the contest. It fails only on invalid settings.
-func (c Contest) Play() (Result, error) {
+// Run runs the contest. It fails only on invalid settings.
+func (c Simulation) Run() (Result, error) {
 	p, err := c.begin()
 	if err != nil {
 		return Result{}, err
@@ -93,21 +93,21 @@ func (c Contest) Play() (Result, error) {
 }
 
 // Trace validates the contest, and returns its demand.
-func (c Contest) Trace() (*Trace, error) {
+func (c Simulation) Trace() (*Trace, error) {
 	trace, err := New(c.Scenario, c.Topology, c.Limit, c.Seed)
 	if err != nil {
 		return nil, err
 	}
-	return trace, errors.Join(trace.Hasten(c.Hasten), c.validate())
+	return trace, errors.Join(trace.SetSpeedup(c.Speedup), c.validate())
 }
 
 // begin validates the contest, starts its nodes and runs the warm-up.
-func (c Contest) begin() (*play, error) {
+func (c Simulation) begin() (*simulationRun, error) {
 	trace, err := c.Trace()
 	if err != nil {
 		return nil, err
 	}
-	p := newPlay(c, trace)
+	p := newSimulationRun(c, trace)
 	p.Start()
 	p.offer(c.First)
 	p.RunUntil(warmUp / 2)
@@ -119,19 +119,19 @@ func (c Contest) begin() (*play, error) {
 	return p, nil
 }
 
-func (p *play) end() Result {
+func (p *simulationRun) end() Result {
 	p.CheckAdmissions()
 	p.result.PeakPPM = p.Budgets[0].Peak
 	if err := p.Err(); err != nil {
-		p.result.Objection = err.Error()
+		p.result.Violation = err.Error()
 	}
 	return p.result
 }
 
-func (c Contest) validate() error {
+func (c Simulation) validate() error {
 	switch {
-	case c.Cycle < stretch || c.Cycle > time.Hour:
-		return fmt.Errorf("cycle %s: use %s to 1h", c.Cycle, stretch)
+	case c.Cycle < requestInterval || c.Cycle > time.Hour:
+		return fmt.Errorf("cycle %s: use %s to 1h", c.Cycle, requestInterval)
 	case c.Cycles < 1 || c.First < 0:
 		return fmt.Errorf("%d cycles from cycle %d: play at least 1, from cycle 0 or later", c.Cycles, c.First)
 	case c.InsurancePPM < 0 || c.InsurancePPM > 1_000_000:
@@ -142,11 +142,11 @@ func (c Contest) validate() error {
 	return nil
 }
 
-// stretch is the time between two groups of requests.
-const stretch = 10 * time.Millisecond
+// requestInterval is the time between two groups of requests.
+const requestInterval = 10 * time.Millisecond
 
-// play is the state of a running contest.
-type play struct {
+// simulationRun is the state of a running contest.
+type simulationRun struct {
 	*engine.World
 	trace         *Trace
 	demand, legit []allocator.Rate
@@ -157,12 +157,12 @@ type play struct {
 	cycle         time.Duration
 }
 
-func newPlay(c Contest, trace *Trace) *play {
+func newSimulationRun(c Simulation, trace *Trace) *simulationRun {
 	n := len(c.Topology.Places)
 	s := engine.DefaultSetup(c.Seed, c.Limit, engine.Matrix(n, func(i, j int) int64 { return int64(c.Topology.OneWay[i][j]) }))
-	s.Weights, s.InsurancePPM, s.Stretch = c.Topology.Weights(), c.InsurancePPM, stretch
+	s.Weights, s.InsurancePPM, s.RequestInterval = c.Topology.Weights(), c.InsurancePPM, requestInterval
 	s.Burst, s.Tick, s.Term = c.Burst, c.Tick, c.Term
-	return &play{
+	return &simulationRun{
 		World: engine.New(s), trace: trace, cycle: c.Cycle,
 		demand: make([]allocator.Rate, Classes*n), legit: make([]allocator.Rate, n),
 		counts:  make([]enforce.Counts, Classes),
@@ -171,7 +171,7 @@ func newPlay(c Contest, trace *Trace) *play {
 }
 
 // offer sets the load of every host to the demand of a cycle.
-func (p *play) offer(cycle int) {
+func (p *simulationRun) offer(cycle int) {
 	p.trace.Cycle(cycle, p.demand)
 	p.trace.Legit(cycle, p.legit)
 	for i, h := range p.Hosts {
@@ -183,7 +183,7 @@ func (p *play) offer(cycle int) {
 }
 
 // count returns what the limiters counted since the last call.
-func (p *play) count() (offered, admitted []int64) {
+func (p *simulationRun) count() (offered, admitted []int64) {
 	n := len(p.Hosts)
 	offered, admitted = make([]int64, Classes*n), make([]int64, Classes*n)
 	for i, h := range p.Hosts {
@@ -199,7 +199,7 @@ func (p *play) count() (offered, admitted []int64) {
 }
 
 // account adds the finished cycle to the result.
-func (p *play) account() {
+func (p *simulationRun) account() {
 	r, n := &p.result, len(p.Hosts)
 	offered, admitted := p.count()
 	var demand allocator.Rate

@@ -7,16 +7,16 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// idleMost is the percentage of the budget that may be idle under full demand, on top of the
+// maxIdlePercent is the percentage of the budget that may be idle under full demand, on top of the
 // insurance. It allows for the time that nodes take to learn that demand has moved.
 //
-// Two claims need a cycle of at least claimedFrom and insurance of at least claimedInsured: this
+// Two claims need a cycle of at least minCycleForClaims and insurance of at least minInsuranceForClaims: this
 // limit, and that sharing serves the high class no worse. Without insurance, capacity that the
 // high class briefly leaves unused is lent to a flood and is missing when needed.
 const (
-	idleMost       = 3.0
-	claimedFrom    = 2 * time.Second
-	claimedInsured = 100_000 // ppm
+	maxIdlePercent        = 3.0
+	minCycleForClaims     = 2 * time.Second
+	minInsuranceForClaims = 100_000 // ppm
 )
 
 // Row is the result of one scenario.
@@ -40,26 +40,26 @@ type Score struct {
 	Insured float64 `json:"insured_percent"`
 	// Over is the peak excess of the sum of enforced rates over the budget.
 	Over      float64 `json:"over_percent"`
-	Objection string  `json:"objection,omitempty"` // the first failed check
+	Violation string  `json:"objection,omitempty"` // the first failed check
 }
 
 // Compare plays a contest with and without sharing. It fails only on invalid settings.
-func (c Contest) Compare() (Row, error) {
+func (c Simulation) Compare() (Row, error) {
 	c.Static = false
-	shared, err := c.Play()
+	shared, err := c.Run()
 	if err != nil {
 		return Row{}, err
 	}
 	c.Static = true
-	static, err := c.Play()
+	static, err := c.Run()
 	return Row{c.Scenario, Title(c.Scenario), scoreOf(c, shared), scoreOf(c, static)}, err
 }
 
-func scoreOf(c Contest, r Result) Score {
+func scoreOf(c Simulation, r Result) Score {
 	all := Served{Offered: r.High.Offered + r.Low.Offered, Admitted: r.High.Admitted + r.Low.Admitted}
 	f := Score{
 		High: r.High.Percent(), Legit: r.Legit.Percent(), Low: r.Low.Percent(), Total: all.Percent(),
-		Over: max(0, float64(r.PeakPPM-1_000_000)/10_000), Objection: r.Objection,
+		Over: max(0, float64(r.PeakPPM-1_000_000)/10_000), Violation: r.Violation,
 	}
 	if r.Contended > 0 {
 		f.Idle = 100 * (1 - r.Used/r.Contended)
@@ -70,17 +70,17 @@ func scoreOf(c Contest, r Result) Score {
 }
 
 // Claims judges the row of a contest.
-func (r Row) Claims(c Contest) []report.Claim {
+func (r Row) Claims(c Simulation) []report.Claim {
 	about := c.Topology.Name + ", " + r.Scenario + ": "
-	objection := cmp.Or(r.Subak.Objection, r.Static.Objection)
+	violation := cmp.Or(r.Subak.Violation, r.Static.Violation)
 	claims := []report.Claim{
 		report.AtMost(about+"enforced above the budget, %", max(r.Subak.Over, r.Static.Over), 0),
-		{Claim: about + "no checker objects", Measured: objection, Kept: objection == ""},
+		{Claim: about + "no checker objects", Measured: violation, Kept: violation == ""},
 	}
-	if c.Cycle < claimedFrom || c.InsurancePPM < claimedInsured {
+	if c.Cycle < minCycleForClaims || c.InsurancePPM < minInsuranceForClaims {
 		return claims
 	}
 	return append(claims,
 		report.AtLeast(about+"high class served beyond static shares, points", r.Subak.High-r.Static.High, 0),
-		report.AtMost(about+"idle beyond the insurance, % of the budget", r.Subak.Idle-r.Subak.Insured, idleMost))
+		report.AtMost(about+"idle beyond the insurance, % of the budget", r.Subak.Idle-r.Subak.Insured, maxIdlePercent))
 }

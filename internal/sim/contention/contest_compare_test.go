@@ -8,13 +8,13 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-func twoCycles() Contest {
-	c := DefaultContest()
+func twoCycles() Simulation {
+	c := DefaultSimulation()
 	c.Topology, c.Scenario, c.Limit, c.Cycle, c.Cycles = topology.Five(), "S1", 2000, 500*time.Millisecond, 2
 	return c
 }
 
-func broken(r Row, c Contest) (words string) {
+func broken(r Row, c Simulation) (words string) {
 	for _, claim := range r.Claims(c) {
 		if !claim.Kept {
 			words += claim.Claim + "\n"
@@ -23,7 +23,7 @@ func broken(r Row, c Contest) (words string) {
 	return words
 }
 
-func TestAScenarioIsPlayedSharedAndStatic(t *testing.T) {
+func TestCompareRunsWithAndWithoutSharing(t *testing.T) {
 	for _, scenario := range []string{"S1", "S2", "S4"} {
 		c := twoCycles()
 		c.Scenario, c.InsurancePPM = scenario, 0
@@ -34,13 +34,13 @@ func TestAScenarioIsPlayedSharedAndStatic(t *testing.T) {
 	}
 }
 
-func TestAContestThatCannotRunIsRefused(t *testing.T) {
-	for want, spoil := range map[string]func(*Contest){
-		"one of S1":         func(c *Contest) { c.Scenario = "S9" },
-		"cycle 1ms":         func(c *Contest) { c.Cycle = time.Millisecond },
-		"0 cycles":          func(c *Contest) { c.Cycles = 0 },
-		"at most 1000000/s": func(c *Contest) { c.Limit = 5_000_000 },
-		"insurance above":   func(c *Contest) { c.InsurancePPM = 10_000_000 },
+func TestCompareRejectsInvalidSettings(t *testing.T) {
+	for want, spoil := range map[string]func(*Simulation){
+		"one of S1":         func(c *Simulation) { c.Scenario = "S9" },
+		"cycle 1ms":         func(c *Simulation) { c.Cycle = time.Millisecond },
+		"0 cycles":          func(c *Simulation) { c.Cycles = 0 },
+		"at most 1000000/s": func(c *Simulation) { c.Limit = 5_000_000 },
+		"insurance above":   func(c *Simulation) { c.InsurancePPM = 10_000_000 },
 	} {
 		c := twoCycles()
 		spoil(&c)
@@ -52,7 +52,7 @@ func TestAContestThatCannotRunIsRefused(t *testing.T) {
 
 func TestEachFaultBreaksAClaim(t *testing.T) {
 	fine := Row{Scenario: "S1", Subak: Score{High: 90, Idle: 8, Insured: 6}, Static: Score{High: 80, Idle: 30}}
-	full := Contest{Cycle: claimedFrom, InsurancePPM: claimedInsured}
+	full := Simulation{Cycle: minCycleForClaims, InsurancePPM: minInsuranceForClaims}
 	if got := broken(fine, full); got != "" {
 		t.Errorf("nothing wrong: %s", got)
 	}
@@ -63,8 +63,8 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 	}{
 		{"above the budget", true, func(r *Row) { r.Subak.Over = 0.1 }},
 		{"above the budget", true, func(r *Row) { r.Static.Over = 0.1 }},
-		{"no checker objects", true, func(r *Row) { r.Subak.Objection = "budget at 1s" }},
-		{"no checker objects", true, func(r *Row) { r.Static.Objection = "budget at 1s" }},
+		{"no checker objects", true, func(r *Row) { r.Subak.Violation = "budget at 1s" }},
+		{"no checker objects", true, func(r *Row) { r.Static.Violation = "budget at 1s" }},
 		{"high class served", false, func(r *Row) { r.Subak.High = 79.9 }},
 		{"idle beyond", false, func(r *Row) { r.Subak.Idle = 9.1 }},
 	} {
@@ -73,7 +73,7 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 		if got := broken(bad, full); !strings.Contains(got, c.want) {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
-		for _, less := range []Contest{{Cycle: claimedFrom - 1, InsurancePPM: claimedInsured}, {Cycle: claimedFrom}} {
+		for _, less := range []Simulation{{Cycle: minCycleForClaims - 1, InsurancePPM: minInsuranceForClaims}, {Cycle: minCycleForClaims}} {
 			if got := broken(bad, less); (got != "") != c.least {
 				t.Errorf("%q with settings of which less is claimed: %q", c.want, got)
 			}

@@ -11,20 +11,20 @@ import (
 )
 
 // short is a contest over five cities.
-func short(scenario string) Contest {
-	c := DefaultContest()
+func short(scenario string) Simulation {
+	c := DefaultSimulation()
 	c.Scenario, c.Topology, c.Limit, c.Cycle, c.Cycles = scenario, topology.Five(), 2000, time.Second, 8
 	return c
 }
 
-func played(t *testing.T, c Contest) Result {
+func mustRun(t *testing.T, c Simulation) Result {
 	t.Helper()
-	r, err := c.Play()
+	r, err := c.Run()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Objection != "" || r.PeakPPM > 1_000_000 || r.PeakPPM < 990_000 {
-		t.Errorf("%s: objection %q, peak %d ppm", c.Scenario, r.Objection, r.PeakPPM)
+	if r.Violation != "" || r.PeakPPM > 1_000_000 || r.PeakPPM < 990_000 {
+		t.Errorf("%s: objection %q, peak %d ppm", c.Scenario, r.Violation, r.PeakPPM)
 	}
 	return r
 }
@@ -33,9 +33,9 @@ func TestSharingServesMoreThanBasesAloneAndTheBudgetHolds(t *testing.T) {
 	for _, name := range []string{"S2", "S4", "S5", "S8"} {
 		c := short(name)
 		c.Limit, c.Cycles = 1000, 6
-		shared := played(t, c)
+		shared := mustRun(t, c)
 		c.Static = true
-		alone := played(t, c)
+		alone := mustRun(t, c)
 		if got, least := shared.High.Percent(), alone.High.Percent(); got < least {
 			t.Errorf("%s: %.1f %% of the high class served, %.1f %% by bases alone", name, got, least)
 		}
@@ -49,9 +49,9 @@ func TestSharingServesMoreThanBasesAloneAndTheBudgetHolds(t *testing.T) {
 	}
 }
 
-func TestWhatIsOfferedIsTheTrace(t *testing.T) {
+func TestOfferedLoadMatchesTheTrace(t *testing.T) {
 	c := short("S3")
-	r := played(t, c)
+	r := mustRun(t, c)
 	trace, err := New("S3", c.Topology, c.Limit, c.Seed)
 	if err != nil {
 		t.Fatal(err)
@@ -80,15 +80,15 @@ func TestWhatIsOfferedIsTheTrace(t *testing.T) {
 
 func TestInsuranceServesMoreOfTheHighClassAndLeavesMoreIdle(t *testing.T) {
 	c := short("S2")
-	insured := played(t, c)
+	insured := mustRun(t, c)
 	c.InsurancePPM = 0
-	bare := played(t, c)
+	bare := mustRun(t, c)
 	if insured.High.Percent() <= bare.High.Percent() || insured.Used >= bare.Used {
 		t.Errorf("insured %+v, not insured %+v", insured, bare)
 	}
 }
 
-func TestNewsTakesAsLongAsTheTopologySays(t *testing.T) {
+func TestPacketDelaysFollowTheTopology(t *testing.T) {
 	c := short("S4")
 	p, err := c.begin()
 	if err != nil {
@@ -103,11 +103,11 @@ func TestNewsTakesAsLongAsTheTopologySays(t *testing.T) {
 	}
 }
 
-func TestAContestIsTheSameEachTime(t *testing.T) {
+func TestASimulationIsDeterministic(t *testing.T) {
 	c := short("S6")
-	a, b := played(t, c), played(t, c)
+	a, b := mustRun(t, c), mustRun(t, c)
 	c.Seed = 2
-	if other := played(t, c); a != b || a == other {
+	if other := mustRun(t, c); a != b || a == other {
 		t.Errorf("seed 1: %+v, then %+v; seed 2: %+v", a, b, other)
 	}
 }
@@ -138,7 +138,7 @@ func TestStaticNodesEnforceTheirBasesAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestAContestSeesAnOvercommittedBudget(t *testing.T) {
+func TestASimulationDetectsAnOvercommittedBudget(t *testing.T) {
 	p, err := short("S1").begin()
 	if err != nil {
 		t.Fatal(err)
@@ -147,24 +147,24 @@ func TestAContestSeesAnOvercommittedBudget(t *testing.T) {
 	p.offer(0)
 	p.RunUntil(p.Now + int64(time.Second))
 	p.account()
-	if r := p.end(); !strings.HasPrefix(r.Objection, "budget at ") || r.PeakPPM < 1_000_000 {
-		t.Errorf("objection %q, peak %d", r.Objection, r.PeakPPM)
+	if r := p.end(); !strings.HasPrefix(r.Violation, "budget at ") || r.PeakPPM < 1_000_000 {
+		t.Errorf("objection %q, peak %d", r.Violation, r.PeakPPM)
 	}
 }
 
-func TestAContestThatCannotBePlayedSaysWhy(t *testing.T) {
-	for want, change := range map[string]func(c *Contest){
-		"one of S1":               func(c *Contest) { c.Scenario = "S0" },
-		"cycle 1ms":               func(c *Contest) { c.Cycle = time.Millisecond },
-		"0 cycles":                func(c *Contest) { c.Cycles = 0 },
-		"from cycle -1":           func(c *Contest) { c.First = -1 },
-		"hastened 0 times":        func(c *Contest) { c.Hasten = 0 },
-		"at most 1000000/s":       func(c *Contest) { c.Limit = 2_000_000 },
-		"insurance above 1000000": func(c *Contest) { c.InsurancePPM = 1_000_001 },
+func TestInvalidSimulationSettingsAreExplained(t *testing.T) {
+	for want, change := range map[string]func(c *Simulation){
+		"one of S1":               func(c *Simulation) { c.Scenario = "S0" },
+		"cycle 1ms":               func(c *Simulation) { c.Cycle = time.Millisecond },
+		"0 cycles":                func(c *Simulation) { c.Cycles = 0 },
+		"from cycle -1":           func(c *Simulation) { c.First = -1 },
+		"hastened 0 times":        func(c *Simulation) { c.Speedup = 0 },
+		"at most 1000000/s":       func(c *Simulation) { c.Limit = 2_000_000 },
+		"insurance above 1000000": func(c *Simulation) { c.InsurancePPM = 1_000_001 },
 	} {
 		c := short("S1")
 		change(&c)
-		if _, err := c.Play(); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := c.Run(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

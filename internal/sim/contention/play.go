@@ -24,8 +24,8 @@ const (
 	streamRotate
 )
 
-// draw returns the random source of one stream, cycle and place.
-func draw(seed uint64, stream, cycle, place int) sim.Rand {
+// randomSource returns the random source of one stream, cycle and place.
+func randomSource(seed uint64, stream, cycle, place int) sim.Rand {
 	h := sim.Hash(seed)
 	h.Add(uint64(stream))
 	h.Add(uint64(cycle))
@@ -39,7 +39,7 @@ const one = 1 << 20
 // normal returns an approximately standard normal number in fixed point. It sums twelve uniform
 // numbers, so the result is within six standard deviations of 0.
 func normal(seed uint64, stream, cycle, place int) int64 {
-	r := draw(seed, stream, cycle, place)
+	r := randomSource(seed, stream, cycle, place)
 	sum := int64(-6 * one)
 	for range 12 {
 		sum += r.Int64N(one)
@@ -47,18 +47,18 @@ func normal(seed uint64, stream, cycle, place int) int64 {
 	return sum
 }
 
-// times returns x*num/den, rounded down. No argument may be negative, and the result must fit in
+// mulDiv returns x*num/den, rounded down. No argument may be negative, and the result must fit in
 // an int64.
-func times(x, num, den int64) int64 { return wide.MulDiv(x, num, den, math.MaxInt64) }
+func mulDiv(x, num, den int64) int64 { return wide.MulDiv(x, num, den, math.MaxInt64) }
 
-// spread splits a total: place i gets the fraction part[i]/sum.
-type spread struct {
+// distribution splits a total: place i gets the fraction part[i]/sum.
+type distribution struct {
 	part []int64
 	sum  int64
 }
 
-func newSpread(part []int64) spread {
-	s := spread{part: part}
+func newDistribution(part []int64) distribution {
+	s := distribution{part: part}
 	for _, p := range part {
 		s.sum += p
 	}
@@ -66,11 +66,11 @@ func newSpread(part []int64) spread {
 }
 
 // of returns place i's part of whole.
-func (s *spread) of(whole allocator.Rate, i int) int64 {
+func (s *distribution) of(whole allocator.Rate, i int) int64 {
 	if s.part[i] == 0 {
 		return 0
 	}
-	return times(int64(whole), s.part[i], s.sum)
+	return mulDiv(int64(whole), s.part[i], s.sum)
 }
 
 // state is the demand of one cycle and the values that carry over to the next.
@@ -91,8 +91,8 @@ func (t *Trace) rewind() {
 	}
 }
 
-// play moves the trace to cycle n.
-func (t *Trace) play(n int) {
+// seek moves the trace to cycle n.
+func (t *Trace) seek(n int) {
 	if n < 0 {
 		panic(fmt.Sprintf("contention: cycle %d", n))
 	}
@@ -107,30 +107,30 @@ func (t *Trace) play(n int) {
 func (t *Trace) next() {
 	s := &t.now
 	s.cycle++
-	t.wander()
-	high := t.part(allocator.Rate(times(int64(t.limit), ReserveHighPPM, whole)), t.scenario.High.Demand)
+	t.advanceRandomState()
+	high := t.part(allocator.Rate(mulDiv(int64(t.limit), ReserveHighPPM, hundredPercent)), t.scenario.High.Demand)
 	flood := t.flood()
 	for i := range t.places {
-		s.high[i] = allocator.Rate(times(t.mix.of(high, i), t.highShape(i), one))
+		s.high[i] = allocator.Rate(mulDiv(t.mix.of(high, i), t.highShape(i), one))
 		legit := max(0, one+s.drift[Low][i])
 		if t.scenario.Sun != nil {
-			legit = times(legit, t.sun(i), one)
+			legit = mulDiv(legit, t.sun(i), one)
 		}
-		s.legit[i] = allocator.Rate(times(t.mix.of(t.part(t.limit, t.scenario.Legit), i), legit, one))
+		s.legit[i] = allocator.Rate(mulDiv(t.mix.of(t.part(t.limit, t.scenario.Legit), i), legit, one))
 		fresh := max(0, one+normal(t.seed, streamFlood, s.cycle, i)/20)
-		s.flood[i] = allocator.Rate(times(t.floodAt(flood, i), fresh, one))
+		s.flood[i] = allocator.Rate(mulDiv(t.floodAt(flood, i), fresh, one))
 	}
 }
 
-// whole is 100 % as a config.Percent.
-const whole = int64(config.Whole)
+// hundredPercent is 100 % as a config.Percent.
+const hundredPercent = int64(config.Whole)
 
 func (t *Trace) part(of allocator.Rate, p config.Percent) allocator.Rate {
-	return allocator.Rate(times(int64(of), int64(p), whole))
+	return allocator.Rate(mulDiv(int64(of), int64(p), hundredPercent))
 }
 
-// wander advances the state that depends on the previous cycle.
-func (t *Trace) wander() {
+// advanceRandomState advances the state that depends on the previous cycle.
+func (t *Trace) advanceRandomState() {
 	s := &t.now
 	for k, stream := range [Classes]int{streamHigh, streamLegit} {
 		for i := range t.places {
@@ -145,7 +145,7 @@ func (t *Trace) wander() {
 		t.burst(x)
 	}
 	if s.cycle%int(t.scenario.Flood.Stay) == 0 {
-		r := draw(t.seed, streamRotate, s.cycle, 0)
+		r := randomSource(t.seed, streamRotate, s.cycle, 0)
 		if s.at < 0 {
 			s.at = r.IntN(len(t.places))
 		} else {
@@ -163,7 +163,7 @@ func (t *Trace) burst(x *Bursts) {
 		begins = 100 * begin / (begin + end) // the long-run percentage of places in a burst
 	}
 	for i := range t.places {
-		r := draw(t.seed, streamBurst, s.cycle, i)
+		r := randomSource(t.seed, streamBurst, s.cycle, i)
 		if s.burst[i] {
 			s.burst[i] = !r.Chance(end)
 		} else {
@@ -195,21 +195,21 @@ func (t *Trace) floodAt(flood allocator.Rate, i int) int64 {
 func (t *Trace) highShape(i int) int64 {
 	s, x := &t.now, t.scenario
 	f := max(0, one+s.drift[High][i])
-	hot := t.home[i]
+	hot := t.floodTarget[i]
 	if x.Flood.At == rotating {
 		hot = i == s.at
 	}
 	if hot {
-		f = times(f, int64(x.High.Hot), whole)
+		f = mulDiv(f, int64(x.High.Hot), hundredPercent)
 	}
 	if x.Crowd != nil && t.crowded[i] {
-		f = times(f, whole+x.Crowd.now(int64(s.cycle)*t.hasten), whole)
+		f = mulDiv(f, hundredPercent+x.Crowd.now(int64(s.cycle)*t.speedup), hundredPercent)
 	}
 	if x.Bursts != nil && s.burst[i] {
-		f = times(f, int64(x.Bursts.To), whole)
+		f = mulDiv(f, int64(x.Bursts.To), hundredPercent)
 	}
 	if x.Sun != nil {
-		f = times(f, t.sun(i), one)
+		f = mulDiv(f, t.sun(i), one)
 	}
 	return f
 }
@@ -234,18 +234,18 @@ func (x *Crowd) now(cycle int64) int64 {
 // 18:00.
 func (t *Trace) sun(i int) int64 {
 	x := t.scenario.Sun
-	minute := (int64(t.now.cycle)*t.hasten+x.Begins)*minutes/x.Day + int64(t.places[i].Offset/time.Minute)
-	return one + sine(minute-minutes/2)*int64(x.Swing)/whole
+	minute := (int64(t.now.cycle)*t.speedup+x.Begins)*minutesPerDay/x.Day + int64(t.places[i].Offset/time.Minute)
+	return one + sine(minute-minutesPerDay/2)*int64(x.Swing)/hundredPercent
 }
 
-// minutes is the length of a day.
-const minutes = 1440
+// minutesPerDay is the length of a day.
+const minutesPerDay = 1440
 
 // sine returns a fixed-point sine; a full circle is 1440 minutes. It uses Bhaskara's formula,
 // whose error is below 0.0017.
 func sine(angle int64) int64 {
-	const half = minutes / 2
-	angle = (angle%minutes + minutes) % minutes
+	const half = minutesPerDay / 2
+	angle = (angle%minutesPerDay + minutesPerDay) % minutesPerDay
 	sign := int64(1)
 	if angle >= half {
 		angle, sign = angle-half, -1

@@ -25,7 +25,7 @@ type Scenario struct {
 	Title string `yaml:"title"`
 	Why   string `yaml:"why"`
 	// High is the high class's demand.
-	High Asks `yaml:"high"`
+	High HighDemand `yaml:"high"`
 	// Legit is the low class's legitimate demand, relative to the budget. Default 10%.
 	Legit config.Percent `yaml:"legit" default:"10%"`
 	// Flood is the rest of the low class. Default none.
@@ -45,8 +45,8 @@ type Scenario struct {
 	Warnings []string `json:"-"`
 }
 
-// Asks is the demand of the high class.
-type Asks struct {
+// HighDemand is the demand of the high class.
+type HighDemand struct {
 	// Demand is the mean, relative to the class's reservation. Required.
 	Demand config.Percent `yaml:"demand"`
 	// Hot multiplies the demand where the flood is. Default 100%.
@@ -132,7 +132,7 @@ func Read(file string, text []byte) (Scenario, error) {
 	r := yamlfile.New(file, "start from a copy of an example: subak sim scenarios --show S1")
 	r.Decode(file, text, &s)
 	if !r.Bad("") {
-		(&checker{r, &s}).check()
+		(&validator{r, &s}).check()
 	}
 	if r.OK() {
 		s.Warnings = r.Warnings()
@@ -147,19 +147,19 @@ func Source(name string) []byte {
 	return text
 }
 
-// checker validates a scenario.
-type checker struct {
+// validator validates a scenario.
+type validator struct {
 	*yamlfile.Report
 	s *Scenario
 }
 
 // Upper limits for the values in a file.
 const (
-	mostPart   = 100 * config.Whole // relative to the budget or to the usual demand
-	mostCycles = 1_000_000
+	maxPercent = 100 * config.Whole // relative to the budget or to the usual demand
+	maxCycles  = 1_000_000
 )
 
-func (c *checker) check() {
+func (c *validator) check() {
 	s := c.s
 	if s.Name == "" || strings.ContainsFunc(s.Name, func(r rune) bool { return r <= ' ' || r == ',' }) {
 		c.Fault("name", fmt.Sprintf("%q is no name: it must be one word without commas", s.Name), "write a word, such as S1")
@@ -200,7 +200,7 @@ func (c *checker) check() {
 	}
 }
 
-func (c *checker) crowd(x *Crowd) {
+func (c *validator) crowd(x *Crowd) {
 	if x.Region == "" {
 		c.Fault("crowd.region", "is missing", "write one that the topology names, such as "+topology.NorthAmerica)
 	}
@@ -216,22 +216,22 @@ func (c *checker) crowd(x *Crowd) {
 }
 
 // part checks a percentage. A required one must be above 0.
-func (c *checker) part(field string, p config.Percent, required bool) {
+func (c *validator) part(field string, p config.Percent, required bool) {
 	switch {
 	case required && p == 0:
 		c.Fault(field, "is missing", "write a percentage, such as 100%")
-	case p < 0 || p > mostPart:
-		c.Fault(field, fmt.Sprintf("%v is not between 0%% and %v", p, mostPart), "write a percentage, such as 100%")
+	case p < 0 || p > maxPercent:
+		c.Fault(field, fmt.Sprintf("%v is not between 0%% and %v", p, maxPercent), "write a percentage, such as 100%")
 	}
 }
 
-func (c *checker) cycles(field string, n, least int64) {
-	if n < least || n > mostCycles {
-		c.Fault(field, fmt.Sprintf("%d is not between %d and %d", n, least, mostCycles), "write a number of cycles")
+func (c *validator) cycles(field string, n, least int64) {
+	if n < least || n > maxCycles {
+		c.Fault(field, fmt.Sprintf("%d is not between %d and %d", n, least, maxCycles), "write a number of cycles")
 	}
 }
 
-func (c *checker) chance(field string, p config.Percent) {
+func (c *validator) chance(field string, p config.Percent) {
 	if p <= 0 || p > config.Whole || p%percent != 0 {
 		c.Fault(field, fmt.Sprintf("%v is not between 1%% and 100%%, in whole percent", p), "write a chance, such as 6%")
 	}
@@ -240,13 +240,13 @@ func (c *checker) chance(field string, p config.Percent) {
 // maxLimit returns the largest limit, in requests/s, at which the demands of a cycle add up to
 // less than 2^63 for every seed.
 func (s *Scenario) maxLimit() int64 {
-	high := times(ReserveHighPPM, int64(s.High.Demand), whole)
-	high = times(high, max(whole, int64(s.High.Hot)), whole)
+	high := mulDiv(ReserveHighPPM, int64(s.High.Demand), hundredPercent)
+	high = mulDiv(high, max(hundredPercent, int64(s.High.Hot)), hundredPercent)
 	if s.Crowd != nil {
-		high = times(high, whole+int64(s.Crowd.More), whole)
+		high = mulDiv(high, hundredPercent+int64(s.Crowd.More), hundredPercent)
 	}
 	if s.Bursts != nil {
-		high = times(high, max(whole, int64(s.Bursts.To)), whole)
+		high = mulDiv(high, max(hundredPercent, int64(s.Bursts.To)), hundredPercent)
 	}
 	calm := high + int64(s.Legit)
 	if s.Sun != nil {
@@ -281,30 +281,30 @@ func (t *Trace) locate(top topology.Topology) error {
 		if t.scenario.Mix == reversed {
 			w = around - w
 		}
-		r := draw(0, streamMix, 0, i)
+		r := randomSource(0, streamMix, 0, i)
 		mix[i] = w * (700 + r.Int64N(601))
 	}
-	t.home, t.crowded = make([]bool, len(t.places)), make([]bool, len(t.places))
+	t.floodTarget, t.crowded = make([]bool, len(t.places)), make([]bool, len(t.places))
 	var err error
 	switch f := t.scenario.Flood; f.At {
 	case inRegion:
-		err = mark(t.home, top, f.Region)
+		err = mark(t.floodTarget, top, f.Region)
 	case atPlace:
 		at := top.Index(f.Place)
 		if at < 0 {
 			at = slices.Index(weights, greatest)
 		}
-		t.home[at] = true
+		t.floodTarget[at] = true
 	}
 	if x := t.scenario.Crowd; x != nil && err == nil {
 		err = mark(t.crowded, top, x.Region)
 	}
-	for i, home := range t.home {
-		if !home && t.scenario.Flood.At != everywhere {
+	for i, target := range t.floodTarget {
+		if !target && t.scenario.Flood.At != everywhere {
 			weights[i] = 0
 		}
 	}
-	t.mix, t.flooded = newSpread(mix), newSpread(weights)
+	t.mix, t.flooded = newDistribution(mix), newDistribution(weights)
 	return err
 }
 

@@ -26,7 +26,7 @@ func TestTheEightScenariosAreReadFromTheirFiles(t *testing.T) {
 	}
 }
 
-func TestAnErrorInAScenarioIsSaidWithItsPlaceAndFix(t *testing.T) {
+func TestScenarioErrorsIncludeLocationAndFix(t *testing.T) {
 	const good = "name: X\nhigh: {demand: 100%}\n"
 	for _, c := range []struct{ name, text, says string }{
 		{"empty", "", "x.yaml:1: the file is empty; fix: start from a copy"},
@@ -54,7 +54,7 @@ func TestAnErrorInAScenarioIsSaidWithItsPlaceAndFix(t *testing.T) {
 	}
 }
 
-func TestWhateverAScenarioSaysItsDemandIsAnAmount(t *testing.T) {
+func TestDemandOfAnyValidScenarioIsInRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pct := func(name string, least, most int) string {
 			return fmt.Sprintf("%d%%", rapid.IntRange(least, most).Draw(t, name))

@@ -21,20 +21,20 @@ func fullScript(limit int64, scale float64) plan {
 	p.phases = append(p.phases, phasePlan{
 		name: "origin", title: "the origin throttles above half of the limit, and the nodes adapt",
 		length: time.Duration(10 * scale * float64(time.Second)).Round(seriesBin),
-		rates:  flood.rates, kill: -1, start: -1, takes: limit / 2,
+		rates:  flood.rates, kill: -1, start: -1, throttleAbove: limit / 2,
 	})
 	return p
 }
 
 func (p *plan) adapts() bool {
-	return slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.takes > 0 })
+	return slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.throttleAbove > 0 })
 }
 
 // Throttling is what became of a phase in which the origin took less than the limit.
 type Throttling struct {
-	Takes     int64  `json:"takes"` // requests/s
-	Arrived   uint64 `json:"arrived"`
-	Throttled uint64 `json:"throttled"`
+	ThrottleAbove int64  `json:"takes"` // requests/s
+	Arrived       uint64 `json:"arrived"`
+	Throttled     uint64 `json:"throttled"`
 }
 
 // FirstHalf is what a throttling origin had seen of a phase at the last poll before its middle.
@@ -44,10 +44,10 @@ type FirstHalf struct {
 	Throttled uint64        `json:"throttled"`
 }
 
-// noteHalfLocked takes in a report of the origin, which arrived at a time since the run's start.
-func (w *watcher) noteHalfLocked(r origin.Report, at time.Duration) {
+// recordFirstHalfLocked takes in a report of the origin, which arrived at a time since the run's start.
+func (w *watcher) recordFirstHalfLocked(r origin.Report, at time.Duration) {
 	for i, ph := range w.plan.phases {
-		if ph.takes > 0 && len(r.Phases) == i+2 && at > 0 && at <= ph.length/2 { // the origin has a phase before the first
+		if ph.throttleAbove > 0 && len(r.Phases) == i+2 && at > 0 && at <= ph.length/2 { // the origin has a phase before the first
 			seen := r.Phases[i+1]
 			w.half = FirstHalf{at, arrivedIn(seen), seen.Throttled}
 		}
@@ -64,26 +64,26 @@ func arrivedIn(ph origin.PhaseReport) (sum uint64) {
 
 // throttleReferences lowers what the references serve of each class to what the origin takes. The
 // static split does not know of it, so every class loses the same part. The ideal serves by priority.
-func throttleReferences(static, ideal []float64, takes float64) {
-	if sent := floats.Sum(static); sent > takes {
-		floats.Scale(takes/sent, static)
+func throttleReferences(static, ideal []float64, throttleAbove float64) {
+	if sent := floats.Sum(static); sent > throttleAbove {
+		floats.Scale(throttleAbove/sent, static)
 	}
 	for k := range ideal {
-		ideal[k] = min(ideal[k], takes)
-		takes -= ideal[k]
+		ideal[k] = min(ideal[k], throttleAbove)
+		throttleAbove -= ideal[k]
 	}
 }
 
-// adaptWords keeps the halves of the phase apart. No node can know of the lower rate before the
+// describeAdaptation keeps the halves of the phase apart. No node can know of the lower rate before the
 // origin has refused some requests, so a mean of the whole would mostly say how short the phase is.
-func adaptWords(r *Result) (text string) {
+func describeAdaptation(r *Result) (text string) {
 	for _, ph := range r.Phases {
 		t := ph.Throttling
 		if t == nil || t.Arrived == 0 {
 			continue
 		}
 		text += fmt.Sprintf("In the last phase the origin took only %s. Without adapt it would throttle %.0f %%.\n",
-			perSecond(float64(t.Takes)), 100-percent(float64(t.Takes), uint64(r.Limit)))
+			perSecond(float64(t.ThrottleAbove)), 100-percent(float64(t.ThrottleAbove), uint64(r.Limit)))
 		first, rest := ph.FirstHalf, time.Duration(ph.Seconds*float64(time.Second))-ph.FirstHalf.Length
 		if first.Arrived == 0 || first.Arrived >= t.Arrived { // the origin answered no poll in time
 			text += fmt.Sprintf("It throttled %.1f %% of what the nodes sent.\n", percent(float64(t.Throttled), t.Arrived))

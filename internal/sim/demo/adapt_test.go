@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-func TestHowTheNodesFollowTheOriginIsShownAndCannotSpoilTheVerdict(t *testing.T) {
+func TestAdaptationIsReportedButDoesNotAffectTheVerdict(t *testing.T) {
 	p := fullScript(1000, 1)
 	e, last := goodEvidence(&p), len(p.phases)-1
 	seen := &e.origin.Phases[last+1]
 	w := newWatcher(&p, nil, nil, time.Time{})
 	for _, poll := range []FirstHalf{{4 * time.Second, 2500, 590}, {5 * time.Second, 3000, 600}, {10 * time.Second, 5500, 625}} {
 		seen.Arrivals, seen.Throttled = []uint64{poll.Arrived}, poll.Throttled
-		w.noteHalfLocked(e.origin, p.length()-p.phases[last].length+poll.Length)
+		w.recordFirstHalfLocked(e.origin, p.length()-p.phases[last].length+poll.Length)
 	}
 	polled, _, _ := w.summary()
 	e.watched[last].FirstHalf, e.watched[last].SharesLast = polled[last].FirstHalf, 480

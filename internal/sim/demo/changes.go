@@ -19,7 +19,7 @@ type step struct {
 	name, title string
 	length      time.Duration
 	nodes       []int // nodes that get load, by index in the plan
-	ask         int   // the node that receives the change
+	submitTo    int   // the node that receives the change
 	edit        *rig.Edit
 	start       []int // nodes to start first
 	kill        []int // nodes to kill -9 first
@@ -28,10 +28,10 @@ type step struct {
 
 // How the changes are judged.
 const (
-	// servedLeast is the fraction of the smaller limit that must reach the origin in every half
+	// minServedFraction is the fraction of the smaller limit that must reach the origin in every half
 	// second, or service counts as interrupted. It allows for the killed node's base, a seventh of
 	// the limit, which is unavailable until the node is forgotten.
-	servedLeast = 0.7
+	minServedFraction = 0.7
 	// overlap is how long after a change a window may still contain the old limit.
 	overlap = 1100 * time.Millisecond
 )
@@ -55,12 +55,12 @@ func (p *plan) changesScript(scale float64) []step {
 	split := func(first int64) []int64 { return []int64{10_000 * first, 1_000_000 - 10_000*first} }
 	return []step{
 		{name: "steady", title: "nothing changes", length: seconds(4), nodes: five, limit: limit},
-		{name: "cut", title: "budget cut by half, at fra", length: seconds(5), nodes: five, ask: 1, edit: &rig.Edit{Limit: half}, limit: half},
-		{name: "restore", title: "budget restored, at iad", length: seconds(5), nodes: five, ask: 2, edit: &rig.Edit{Limit: limit, Revert: true}, limit: limit},
+		{name: "cut", title: "budget cut by half, at fra", length: seconds(5), nodes: five, submitTo: 1, edit: &rig.Edit{Limit: half}, limit: half},
+		{name: "restore", title: "budget restored, at iad", length: seconds(5), nodes: five, submitTo: 2, edit: &rig.Edit{Limit: limit, Revert: true}, limit: limit},
 		{name: "re-split", title: "classes 60/40 to 30/70, at ams", length: seconds(5), nodes: five, edit: &rig.Edit{Reserve: split(30)}, limit: limit},
 		{name: "join", title: "jnb starts and is added", length: seconds(7), nodes: five, edit: &rig.Edit{Roster: six}, start: []int{5}, limit: limit},
-		{name: "remove", title: "gru is removed, at jnb", length: seconds(5), nodes: joined, ask: 5, edit: &rig.Edit{Roster: joined}, limit: limit},
-		{name: "forget", title: "kill -9 of sin; it is forgotten", length: seconds(9), nodes: joined, ask: 2, edit: &rig.Edit{Forget: []int{4}}, kill: []int{4}, limit: limit},
+		{name: "remove", title: "gru is removed, at jnb", length: seconds(5), nodes: joined, submitTo: 5, edit: &rig.Edit{Roster: joined}, limit: limit},
+		{name: "forget", title: "kill -9 of sin; it is forgotten", length: seconds(9), nodes: joined, submitTo: 2, edit: &rig.Edit{Forget: []int{4}}, kill: []int{4}, limit: limit},
 		{name: "rest", title: "nothing changes", length: seconds(4), nodes: rest, limit: limit},
 	}
 }
@@ -104,7 +104,7 @@ func RunChanges(ctx context.Context, opt Options) (ChangesResult, error) {
 	ui := report.NewScreen(opt.progress(), true)
 	defer ui.End()
 	var r ChangesResult
-	c, err := playSized(ctx, opt, ui, changesPlan, func(c *cluster) (void []string, err error) {
+	c, err := runSized(ctx, opt, ui, changesPlan, func(c *cluster) (void []string, err error) {
 		r, err = c.changes(ctx)
 		return r.Void, err
 	})
@@ -119,7 +119,7 @@ func RunChanges(ctx context.Context, opt Options) (ChangesResult, error) {
 func (c *cluster) changes(ctx context.Context) (ChangesResult, error) {
 	steps := c.plan.changesScript(c.opt.Scale)
 	r := ChangesResult{Limit: c.plan.limit, Seed: c.opt.Seed}
-	g, err := c.prepare(ctx, c.plan.loaded(steps), changeWindows)
+	g, err := c.prepare(ctx, c.plan.withStepPhases(steps), changeWindows)
 	if err != nil {
 		return r, err
 	}
@@ -141,12 +141,12 @@ func (c *cluster) changes(ctx context.Context) (ChangesResult, error) {
 		r.Steps = append(r.Steps, s)
 	}
 	wg.Wait()
-	return r, c.judgeChanges(ctx, &r, steps, g.Report())
+	return r, c.checkChanges(ctx, &r, steps, g.Report())
 }
 
-// loaded returns p with a phase for each step. It offers twice the limit throughout: 60 % of the limit split by weight over the
+// withStepPhases returns p with a phase for each step. It offers twice the limit throughout: 60 % of the limit split by weight over the
 // step's nodes, and the rest as a flood at ams.
-func (p plan) loaded(steps []step) plan {
+func (p plan) withStepPhases(steps []step) plan {
 	for _, s := range steps {
 		ph := phasePlan{name: s.name, length: s.length, rates: newCells(len(p.classes), len(p.nodes))}
 		weights := 0.0
@@ -176,7 +176,7 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 		if err := c.nodes.Start(i); err != nil {
 			return r, err
 		}
-		if err := c.nodes.AwaitMet(ctx, i, s.ask); err != nil {
+		if err := c.nodes.AwaitSeenAlive(ctx, i, s.submitTo); err != nil {
 			return r, fmt.Errorf("demo: %w", err)
 		}
 	}
@@ -205,15 +205,15 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 func (c *cluster) applyStep(ctx context.Context, s *step, end time.Time) (api.Change, error) {
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	made, err := c.nodes.Apply(ctx, s.ask, *s.edit)
+	made, err := c.nodes.Apply(ctx, s.submitTo, *s.edit)
 	if err == nil {
-		_, err = c.nodes.AwaitChange(ctx, s.ask, made.Epoch)
+		_, err = c.nodes.AwaitChange(ctx, s.submitTo, made.Epoch)
 	}
 	return made, err
 }
 
-// judgeChanges fills in the measurements and the verdict.
-func (c *cluster) judgeChanges(ctx context.Context, r *ChangesResult, steps []step, l load.Report) error {
+// checkChanges fills in the measurements and the verdict.
+func (c *cluster) checkChanges(ctx context.Context, r *ChangesResult, steps []step, l load.Report) error {
 	seen, j, err := c.arrivals(ctx)
 	if err != nil {
 		return err
@@ -226,8 +226,8 @@ func (c *cluster) judgeChanges(ctx context.Context, r *ChangesResult, steps []st
 		higher, lower := max(before, steps[i].limit), min(before, steps[i].limit)
 		s.UnderWay = c.plan.windows(seen, j, 2*i+1, higher)
 		s.Settled = c.plan.windows(seen, j, 2*i+2, steps[i].limit)
-		s.Floor = servedLeast * float64(lower)
-		s.Least = leastHalf(seen, at, at+steps[i].length)
+		s.Floor = minServedFraction * float64(lower)
+		s.Least = minHalfSecondRate(seen, at, at+steps[i].length)
 		for k := range l.Streams {
 			if !slices.Contains(steps[i].kill, k%len(c.plan.nodes)) {
 				cell := l.Streams[k].Cells[i]
@@ -237,15 +237,15 @@ func (c *cluster) judgeChanges(ctx context.Context, r *ChangesResult, steps []st
 		}
 		before, at = steps[i].limit, at+steps[i].length
 	}
-	if lost := seen.Dropped + seen.Forgotten; lost > 0 {
+	if lost := seen.Dropped + seen.Evicted; lost > 0 {
 		r.Void = append(r.Void, fmt.Sprintf("the origin could not keep %d of its arrivals, so its windows are too low", lost))
 	}
-	r.judge(l)
+	r.check(l)
 	return nil
 }
 
-// leastHalf returns the origin's lowest rate in any half second of a period, in requests/s.
-func leastHalf(r origin.Report, from, to time.Duration) float64 {
+// minHalfSecondRate returns the origin's lowest rate in any half second of a period, in requests/s.
+func minHalfSecondRate(r origin.Report, from, to time.Duration) float64 {
 	halves := halfSeconds(r)
 	const half = 500 * time.Millisecond
 	least := -1.0
@@ -257,8 +257,8 @@ func leastHalf(r origin.Report, from, to time.Duration) float64 {
 	return max(least, 0)
 }
 
-// judge fills in Broken, Void and Verdict.
-func (r *ChangesResult) judge(l load.Report) {
+// check fills in Broken, Void and Verdict.
+func (r *ChangesResult) check(l load.Report) {
 	all := l.Total()
 	r.Void = append(r.Void, tooBusy(all.Late+all.Overflow, all.Offered, r.Spread)...)
 	fullest := 0.0
@@ -292,7 +292,7 @@ func (r *ChangesResult) judge(l load.Report) {
 		r.Verdict = "BROKEN: " + r.Broken[0] + more(len(r.Broken)-1)
 	default:
 		r.Verdict = fmt.Sprintf("changes kept: %d changes under load; the fullest window reached %.1f %% of its bound, service was never below %.0f %% of the limit, no request was lost",
-			r.changes(), 100*fullest, 100*r.leastServed())
+			r.changes(), 100*fullest, 100*r.minServed())
 	}
 }
 
@@ -308,10 +308,10 @@ func (r *ChangesResult) changes() (n int) {
 	return n
 }
 
-func (r *ChangesResult) leastServed() float64 {
+func (r *ChangesResult) minServed() float64 {
 	least := 1.0
 	for _, s := range r.Steps {
-		least = min(least, servedLeast*s.Least/s.Floor)
+		least = min(least, minServedFraction*s.Least/s.Floor)
 	}
 	return least
 }
@@ -340,5 +340,5 @@ func lastWindow(all []WindowResult) string {
 	if len(all) == 0 {
 		return "-"
 	}
-	return all[len(all)-1].words()
+	return all[len(all)-1].peakOverBound()
 }

@@ -25,7 +25,7 @@ func goodChanges() (ChangesResult, load.Report) {
 	before := int64(1000)
 	for _, s := range p.changesScript(1) {
 		x := StepResult{Name: s.name, Title: s.title, UnderWay: windows(max(before, s.limit)), Settled: windows(s.limit)}
-		x.Floor = servedLeast * float64(min(before, s.limit))
+		x.Floor = minServedFraction * float64(min(before, s.limit))
 		x.Least = 0.95 * float64(min(before, s.limit))
 		if s.edit != nil {
 			x.Epoch, x.InForce = "2-aa", 310*time.Millisecond
@@ -37,7 +37,7 @@ func goodChanges() (ChangesResult, load.Report) {
 
 func TestAGoodRunOfChangesIsKeptAndReadsWell(t *testing.T) {
 	r, l := goodChanges()
-	r.judge(l)
+	r.check(l)
 	if !r.OK() || r.changes() != 6 {
 		t.Errorf("broken %q, void %q, %d changes", r.Broken, r.Void, r.changes())
 	}
@@ -52,7 +52,7 @@ func TestAGoodRunOfChangesIsKeptAndReadsWell(t *testing.T) {
 	}
 }
 
-func TestEachFaultOfChangesIsFoundAndNamed(t *testing.T) {
+func TestEachFailureOfAChangeIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil   func(*ChangesResult, *load.Report)
 		verdict string
@@ -68,13 +68,13 @@ func TestEachFaultOfChangesIsFoundAndNamed(t *testing.T) {
 		"nobody watched":         {func(r *ChangesResult, _ *load.Report) { r.Steps[2].Settled = nil }, "BROKEN: restore: the origin did not watch all of it"},
 		"two things":             {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least, r.Steps[5].Errors = 0, 7 }, "BROKEN: join: service fell to 0/s"},
 		"the generator is late":  {func(_ *ChangesResult, l *load.Report) { l.Streams[0].Cells[0].Late = 500 }, "no verdict: the generator was late"},
-		"the network is slow":    {func(r *ChangesResult, _ *load.Report) { r.Spread = spreadMost + 1 }, "no verdict: one request in a thousand took"},
+		"the network is slow":    {func(r *ChangesResult, _ *load.Report) { r.Spread = maxSpread + 1 }, "no verdict: one request in a thousand took"},
 		"too busy for a verdict": {func(r *ChangesResult, l *load.Report) { r.Steps[5].Errors, l.Streams[0].Cells[0].Overflow = 7, 500 }, "no verdict: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, l := goodChanges()
 			c.spoil(&r, &l)
-			r.judge(l)
+			r.check(l)
 			if !strings.HasPrefix(r.Verdict, c.verdict) {
 				t.Errorf("verdict %q, want %q", r.Verdict, c.verdict)
 			}
@@ -124,7 +124,7 @@ func TestTheEmptiestHalfSecondIsFoundInItsStepAlone(t *testing.T) {
 		{1100 * time.Millisecond, 2 * time.Second, 1000}, {0, 1400 * time.Millisecond, 1000}, // halves that are only partly in the step do not count
 		{0, 3 * time.Second, 880}, {time.Second, 1200 * time.Millisecond, 0}, {5 * time.Second, 6 * time.Second, 0}, // nothing was seen: nothing was served
 	} {
-		if got := leastHalf(r, c.from, c.to); got != c.want {
+		if got := minHalfSecondRate(r, c.from, c.to); got != c.want {
 			t.Errorf("%v to %v: %v, want %v", c.from, c.to, got, c.want)
 		}
 	}

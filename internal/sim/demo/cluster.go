@@ -16,13 +16,13 @@ import (
 // cluster is the demo's running nodes and origin. Only Run's goroutine starts, kills and closes
 // them; watchers only read.
 type cluster struct {
-	opt    Options
-	plan   plan
-	ui     *report.Screen
-	rig    *rig.Rig
-	nodes  *rig.Cluster // nil until the origin has reported its address
-	origin *origin.Client
-	source *rig.Process
+	opt           Options
+	plan          plan
+	ui            *report.Screen
+	rig           *rig.Rig
+	nodes         *rig.Cluster // nil until the origin has reported its address
+	origin        *origin.Client
+	originProcess *rig.Process
 }
 
 // readyWait is how long the nodes may take to become one cluster.
@@ -47,7 +47,7 @@ func (c *cluster) close() {
 
 // up starts the origin and all nodes, and waits until they are one cluster.
 func (c *cluster) up(ctx context.Context) error {
-	c.ui.Say("subak demo: %d nodes share %s requests/s to one origin (seed %d)", c.plan.founders(), comma(int(c.plan.limit)), c.opt.Seed)
+	c.ui.Say("subak demo: %d nodes share %s requests/s to one origin (seed %d)", c.plan.initialNodes(), comma(int(c.plan.limit)), c.opt.Seed)
 	data, err := c.startOrigin(ctx)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (c *cluster) up(ctx context.Context) error {
 func (c *cluster) startNodes(cfg rig.ClusterConfig) (err error) {
 	cfg.Binary = c.opt.Exe
 	c.nodes, err = rig.NewCluster(c.rig, cfg)
-	for i := 0; i < c.plan.founders() && err == nil; i++ {
+	for i := 0; i < c.plan.initialNodes() && err == nil; i++ {
 		err = c.nodes.Start(i)
 	}
 	return err
@@ -71,7 +71,7 @@ func (c *cluster) startNodes(cfg rig.ClusterConfig) (err error) {
 // startOrigin starts the origin; data is its address for requests.
 func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 	var line string
-	c.source, line, err = c.rig.Greet(ctx, rig.Launch{Name: "origin", Path: c.opt.Exe, Args: []string{OriginCommand}, Env: rig.CleanEnv(), Stdin: true})
+	c.originProcess, line, err = c.rig.StartAndReadLine(ctx, rig.Launch{Name: "origin", Path: c.opt.Exe, Args: []string{OriginCommand}, Env: rig.CleanEnv(), Stdin: true})
 	if err != nil {
 		return "", err
 	}
@@ -96,7 +96,7 @@ func (p *plan) setup(origin string) rig.ClusterConfig {
 		cfg.Classes = append(cfg.Classes, rig.Class{Name: k.name, Reserve: 10_000 * k.percent})
 	}
 	for i, n := range p.nodes {
-		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.founders()})
+		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.initialNodes()})
 	}
 	return cfg
 }
@@ -119,27 +119,27 @@ func noDigit(r rune) rune {
 func (c *cluster) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
-	founders, said := c.plan.founders(), ""
+	initialNodes, lastPrinted := c.plan.initialNodes(), ""
 	err := c.nodes.AwaitReady(ctx, nil, func(waiting []string) {
-		text := fmt.Sprintf("%d of %d nodes ready; waiting for %s", founders-len(waiting), founders, strings.Join(waiting, ", "))
+		text := fmt.Sprintf("%d of %d nodes ready; waiting for %s", initialNodes-len(waiting), initialNodes, strings.Join(waiting, ", "))
 		if c.ui.Live() {
 			c.ui.Draw([]string{text})
-		} else if news := strings.Map(noDigit, text); news != said { // skip updates in which only numbers change
+		} else if withoutDigits := strings.Map(noDigit, text); withoutDigits != lastPrinted { // skip updates in which only numbers change
 			c.ui.Say("%s", text)
-			said = news
+			lastPrinted = withoutDigits
 		}
 	})
 	if err != nil {
 		return err
 	}
-	c.ui.Say("%d of %d nodes ready", founders, founders)
+	c.ui.Say("%d of %d nodes ready", initialNodes, initialNodes)
 	return nil
 }
 
 // crashed returns an error if a process exited unexpectedly.
 func (c *cluster) crashed() error {
-	if gone, _ := c.source.Ended(); gone {
-		return c.source.Failure()
+	if gone, _ := c.originProcess.Ended(); gone {
+		return c.originProcess.Failure()
 	}
 	return c.nodes.Crashed()
 }

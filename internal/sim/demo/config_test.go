@@ -74,8 +74,8 @@ func TestTheIdealServesWhatTheAllocatorWouldAtNoLag(t *testing.T) {
 		demand := make([]allocator.Rate, 10)
 		for k := range offered {
 			for i := range offered[k] {
-				most := rapid.SampledFrom([]int{10, 100, 2000}).Draw(t, "most")
-				offered[k][i] = float64(rapid.IntRange(0, most).Draw(t, "d"))
+				fullScale := rapid.SampledFrom([]int{10, 100, 2000}).Draw(t, "most")
+				offered[k][i] = float64(rapid.IntRange(0, fullScale).Draw(t, "d"))
 				for at, name := range order {
 					if name == p.nodes[i].name {
 						demand[k*5+at] = allocator.Rate(offered[k][i]) * allocator.Unit

@@ -91,8 +91,8 @@ func Run(ctx context.Context, opt Options) (Result, error) {
 	ui := report.NewScreen(opt.progress(), opt.NoTTY)
 	defer ui.End()
 	var r Result
-	c, err := playSized(ctx, opt, ui, fullScript, func(c *cluster) (void []string, err error) {
-		e, err := c.play(ctx)
+	c, err := runSized(ctx, opt, ui, fullScript, func(c *cluster) (void []string, err error) {
+		e, err := c.runScript(ctx)
 		if err != nil {
 			return nil, err
 		}

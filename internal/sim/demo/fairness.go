@@ -15,25 +15,25 @@ import (
 
 // The times of the scene with a greedy team. Options.Scale shortens only its length: the buckets
 // need all of the warmup to fill.
-const sceneWarmup, sceneLength = 30 * time.Second, 90 * time.Second
+const workloadWarmup, workloadLength = 30 * time.Second, 90 * time.Second
 
 // compare plays a scene on two new clusters at once: with its greedy team, and without.
-func compare(ctx context.Context, opt Options, scene Scene) (c Comparison, err error) {
+func compare(ctx context.Context, opt Options, scene Workload) (c Comparison, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	alone := scene
 	alone.GreedyRegions = 0
 	var both sync.WaitGroup
-	for result, scene := range map[*GatewayResult]Scene{&c.With: scene, &c.Without: alone} {
+	for result, scene := range map[*GatewayResult]Workload{&c.With: scene, &c.Without: alone} {
 		var g gateways
 		defer g.close()
-		if err := g.startForScene(opt); err != nil {
+		if err := g.startForWorkload(opt); err != nil {
 			fail(err)
 			break
 		}
 		both.Go(func() {
 			var err error
-			if *result, err = g.perform(ctx, scene); err != nil {
+			if *result, err = g.runWorkload(ctx, scene); err != nil {
 				fail(err)
 			}
 		})
@@ -42,8 +42,8 @@ func compare(ctx context.Context, opt Options, scene Scene) (c Comparison, err e
 	return c, context.Cause(ctx)
 }
 
-// startForScene says nothing: the tour has shown how a cluster starts.
-func (g *gateways) startForScene(opt Options) error {
+// startForWorkload says nothing: the tour has shown how a cluster starts.
+func (g *gateways) startForWorkload(opt Options) error {
 	if err := g.prepare(opt, report.NewScreen(io.Discard, true)); err != nil {
 		return err
 	}
@@ -53,14 +53,14 @@ func (g *gateways) startForScene(opt Options) error {
 	if err != nil {
 		return err
 	}
-	return g.startWith(address, func(n rig.ClusterNode) string { return ScenePolicy(n.Proxy, address) })
+	return g.startWith(address, func(n rig.ClusterNode) string { return WorkloadPolicy(n.Proxy, address) })
 }
 
-func (g *gateways) perform(ctx context.Context, scene Scene) (r GatewayResult, err error) {
+func (g *gateways) runWorkload(ctx context.Context, scene Workload) (r GatewayResult, err error) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	if err = g.awaitReady(ctx); err == nil {
-		r, err = scene.Perform(ctx, Stage{Gateways: g.proxies(), Account: g.accounts[0], Transport: transport})
+		r, err = scene.RunRealTime(ctx, Deployment{Gateways: g.proxies(), Account: g.accounts[0], Transport: transport})
 	}
 	return r, cmp.Or(g.nodes.Crashed(), err)
 }

@@ -7,34 +7,34 @@ import (
 	"time"
 )
 
-// scene is what the live view shows at one moment.
-type scene struct {
+// liveView is what the live view shows at one moment.
+type liveView struct {
 	limit  float64
 	title  string // describes the phase
 	phase  int    // from 1
 	phases int
 	left   time.Duration // of the phase
 	total  time.Duration // left of the whole run
-	nodes  []nodeScene
+	nodes  []nodeView
 	shares float64   // sum of enforced shares, requests/s
 	origin []float64 // arrivals/s, oldest first, in half-second steps
 }
 
 // arriving is the origin's latest rate.
-func (s scene) arriving() float64 {
+func (s liveView) arriving() float64 {
 	if len(s.origin) == 0 {
 		return 0
 	}
 	return s.origin[len(s.origin)-1]
 }
 
-type nodeScene struct {
+type nodeView struct {
 	name, state             string  // state is empty when all is well
 	demand, share, admitted float64 // requests/s
 }
 
 // frame draws the scene, width characters wide.
-func frame(s scene, width int) []string {
+func frame(s liveView, width int) []string {
 	width = max(width, 60)
 	lines := []string{
 		fmt.Sprintf("phase %d/%d  %s  (%s left, %s to the end)", s.phase, s.phases, s.title, seconds(s.left), seconds(s.total)),
@@ -46,39 +46,39 @@ func frame(s scene, width int) []string {
 		fmt.Sprintf("shares %9s of %s/s  %s", perSecond(s.shares), comma(int(s.limit)), "the nodes' enforced rates added up"),
 		"",
 		fmt.Sprintf("%-6s%*s%12s%12s%12s", "node", width-44, "", "demand", "share", "admitted"))
-	most := s.limit
+	fullScale := s.limit
 	for _, n := range s.nodes {
-		most = max(most, n.demand)
+		fullScale = max(fullScale, n.demand)
 	}
 	for _, n := range s.nodes {
-		lines = append(lines, nodeLine(n, most, width))
+		lines = append(lines, nodeLine(n, fullScale, width))
 	}
 	lines = append(lines, "", "█ admitted  ▒ share not used  · demand beyond the share")
 	return lines
 }
 
-func nodeLine(n nodeScene, most float64, width int) string {
-	room := width - 46
+func nodeLine(n nodeView, fullScale float64, width int) string {
+	barWidth := width - 46
 	if n.state != "" {
-		return fmt.Sprintf("%-6s%-*s%12s%12s%12s", n.name, room+2, n.state, "-", "-", "-")
+		return fmt.Sprintf("%-6s%-*s%12s%12s%12s", n.name, barWidth+2, n.state, "-", "-", "-")
 	}
-	return fmt.Sprintf("%-6s%s  %12s%12s%12s", n.name, bar(n, most, room), perSecond(n.demand), perSecond(n.share), perSecond(n.admitted))
+	return fmt.Sprintf("%-6s%s  %12s%12s%12s", n.name, bar(n, fullScale, barWidth), perSecond(n.demand), perSecond(n.share), perSecond(n.admitted))
 }
 
 // bar overlays admitted, share and demand in a bar of room cells. A full bar represents most.
-func bar(n nodeScene, most float64, room int) string {
-	cells := func(v float64) int { return max(0, min(room, int(math.Round(v/most*float64(room))))) }
+func bar(n nodeView, fullScale float64, barWidth int) string {
+	cells := func(v float64) int { return max(0, min(barWidth, int(math.Round(v/fullScale*float64(barWidth))))) }
 	admitted := cells(n.admitted)
 	share := max(admitted, cells(n.share))
 	demand := max(share, cells(n.demand))
-	return strings.Repeat("█", admitted) + strings.Repeat("▒", share-admitted) + strings.Repeat("·", demand-share) + strings.Repeat(" ", room-demand)
+	return strings.Repeat("█", admitted) + strings.Repeat("▒", share-admitted) + strings.Repeat("·", demand-share) + strings.Repeat(" ", barWidth-demand)
 }
 
 // sparkline draws the latest values in room cells. A full block is the limit, and '!' is more
 // than 110 % of it.
-func sparkline(values []float64, limit float64, room int) string {
+func sparkline(values []float64, limit float64, barWidth int) string {
 	steps := []rune("▁▂▃▄▅▆▇█")
-	values = values[max(0, len(values)-room):]
+	values = values[max(0, len(values)-barWidth):]
 	var b strings.Builder
 	for _, v := range values {
 		switch i := int(v / limit * float64(len(steps))); {

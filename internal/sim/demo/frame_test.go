@@ -9,11 +9,11 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-func testScene() scene {
-	s := scene{
+func testView() liveView {
+	s := liveView{
 		limit: 1000, title: "a flood of uncleared at ams", phase: 2, phases: 5,
 		left: 8200 * time.Millisecond, total: 46 * time.Second, shares: 999.6,
-		nodes: []nodeScene{
+		nodes: []nodeView{
 			{name: "ams", demand: 1594, share: 650, admitted: 648},
 			{name: "fra", demand: 137, share: 250, admitted: 136},
 			{name: "iad", state: "killed"},
@@ -28,19 +28,19 @@ func testScene() scene {
 }
 
 func TestTheFrameReadsWellAndFits(t *testing.T) {
-	golden(t, "frame.txt", strings.Join(frame(testScene(), 100), "\n")+"\n")
+	golden(t, "frame.txt", strings.Join(frame(testView(), 100), "\n")+"\n")
 	for _, width := range []int{60, 80, 200} {
-		for _, line := range frame(testScene(), width) {
+		for _, line := range frame(testView(), width) {
 			if n := utf8.RuneCountInString(line); n > width && width >= 80 {
 				t.Errorf("width %d: line of %d: %s", width, n, line)
 			}
 		}
 	}
-	frame(scene{limit: 1}, 0) // nothing known yet
+	frame(liveView{limit: 1}, 0) // nothing known yet
 }
 
 func TestTheProgressLineNamesWhoIsDown(t *testing.T) {
-	got := progress(testScene())
+	got := progress(testView())
 	if !strings.Contains(got, "admitted 784/s") || !strings.Contains(got, "iad killed") || !strings.Contains(got, "origin 1,239/s of 1,000/s") {
 		t.Errorf("progress line %q", got)
 	}

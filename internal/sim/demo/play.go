@@ -13,23 +13,23 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// play runs the script against the cluster and collects the evidence.
-func (c *cluster) play(ctx context.Context) (evidence, error) {
+// runScript runs the script against the cluster and collects the evidence.
+func (c *cluster) runScript(ctx context.Context) (evidence, error) {
 	g, err := c.prepare(ctx, c.plan, nil)
 	if err != nil {
 		return evidence{}, err
 	}
 	start := time.Now()
-	w := newWatcher(&c.plan, c.askers(), c.origin, start)
+	w := newWatcher(&c.plan, c.statusClients(), c.origin, start)
 	inner, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	loaded := make(chan struct{})
-	wg.Go(func() { _ = rig.Every(inner, pollEvery, func() error { w.once(inner); return nil }) }) // until inner ends
+	wg.Go(func() { _ = rig.Every(inner, pollEvery, func() error { w.pollOnce(inner); return nil }) }) // until inner ends
 	wg.Go(func() {
 		defer close(loaded)
 		_ = g.Run(inner) // fails only if the context ends
 	})
-	if err = c.direct(inner, w, start); err == nil {
+	if err = c.runPhases(inner, w, start); err == nil {
 		<-loaded
 		err = ctx.Err()
 	}
@@ -48,23 +48,23 @@ func (c *cluster) prepare(ctx context.Context, p plan, windows []time.Duration) 
 }
 
 // arrivals returns what the origin saw, and its judgement by the plan's limit.
-func (c *cluster) arrivals(ctx context.Context) (seen origin.Report, j origin.Judgement, err error) {
+func (c *cluster) arrivals(ctx context.Context) (seen origin.Report, j origin.CheckResult, err error) {
 	if seen, err = c.origin.Report(ctx); err == nil {
-		j, err = c.origin.Judge(ctx, origin.Claim{Limit: c.plan.limit, Burst: c.plan.burst, Slots: int64(c.plan.extra()), Spread: seen.Transit.P999})
+		j, err = c.origin.Check(ctx, origin.Expectation{Limit: c.plan.limit, Burst: c.plan.burst, Slots: int64(c.plan.extra()), Spread: seen.Transit.P999})
 	}
 	return seen, j, err
 }
 
-func (c *cluster) askers() []asker {
-	var all []asker
+func (c *cluster) statusClients() []statusClient {
+	var all []statusClient
 	for i := range c.plan.nodes {
 		all = append(all, c.nodes.Client(i))
 	}
 	return all
 }
 
-// direct moves from phase to phase, and shows each until its time is over.
-func (c *cluster) direct(ctx context.Context, w *watcher, start time.Time) error {
+// runPhases moves from phase to phase, and shows each until its time is over.
+func (c *cluster) runPhases(ctx context.Context, w *watcher, start time.Time) error {
 	end, shown := time.Duration(0), start
 	for phase, ph := range c.plan.phases {
 		end += ph.length
@@ -72,7 +72,7 @@ func (c *cluster) direct(ctx context.Context, w *watcher, start time.Time) error
 			return err
 		}
 		if err := c.until(ctx, start.Add(end), func() {
-			if s := w.scene(phase, end); c.ui.Live() {
+			if s := w.liveView(phase, end); c.ui.Live() {
 				width, _ := c.ui.Size()
 				c.ui.Draw(frame(s, width))
 			} else if time.Since(shown) >= 4*time.Second {
@@ -105,7 +105,7 @@ func (c *cluster) enter(ctx context.Context, w *watcher, phase int, start time.T
 		c.nodes.Kill(i)
 	}
 	w.enter(phase)
-	if err := cmp.Or(c.origin.Enter(ctx, ph.name), c.origin.Throttle(ctx, ph.takes)); err != nil {
+	if err := cmp.Or(c.origin.Enter(ctx, ph.name), c.origin.Throttle(ctx, ph.throttleAbove)); err != nil {
 		return err
 	}
 	if i := ph.start; i >= 0 {
@@ -120,27 +120,27 @@ func (c *cluster) enter(ctx context.Context, w *watcher, phase int, start time.T
 
 // collect gathers the reports once the load is over.
 func (c *cluster) collect(ctx context.Context, g *load.Generator, w *watcher) (evidence, error) {
-	w.once(ctx) // picks up the last admissions
+	w.pollOnce(ctx) // picks up the last admissions
 	e := evidence{seed: c.opt.Seed, load: g.Report()}
 	var err error
-	e.origin, e.judged, err = c.arrivals(ctx)
+	e.origin, e.checked, err = c.arrivals(ctx)
 	e.watched, e.backAt, e.baseAt = w.summary()
 	return e, err
 }
 
-// scene returns the current view. end is the time from the run's start to the phase's end.
-func (w *watcher) scene(phase int, end time.Duration) scene {
+// liveView returns the current view. end is the time from the run's start to the phase's end.
+func (w *watcher) liveView(phase int, end time.Duration) liveView {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Since(w.start)
-	s := scene{
+	s := liveView{
 		limit: float64(w.plan.limit), title: w.plan.phases[phase].title, phase: phase + 1,
 		phases: len(w.plan.phases), left: end - now, total: w.plan.length() - now,
 	}
 	var total api.ShareTotal
 	for i, n := range w.nodes {
 		b := rig.Budget(&n.status)
-		ns := nodeScene{name: w.plan.nodes[i].name, share: b.Share, admitted: n.rate()}
+		ns := nodeView{name: w.plan.nodes[i].name, share: b.Share, admitted: n.rate()}
 		for _, class := range b.Classes {
 			ns.demand += class.Demand
 		}
@@ -184,7 +184,7 @@ func halfSeconds(r origin.Report) []float64 {
 }
 
 // progress is the scene as one line.
-func progress(s scene) string {
+func progress(s liveView) string {
 	demand, admitted, down := 0.0, 0.0, ""
 	for _, n := range s.nodes {
 		if n.state != "" {

@@ -72,8 +72,8 @@ func TestReferencesKeepTheBudgetAndTheIdealIsNoWorse(t *testing.T) {
 				static += s[k]
 				ideal += b[k]
 			}
-			if most := 1000*(seconds+p.burst.Seconds()) + 1e-6; static > ideal+1e-6 || ideal > most {
-				t.Fatalf("after %g s: static %g, ideal %g, budget %g", seconds, static, ideal, most)
+			if fullScale := 1000*(seconds+p.burst.Seconds()) + 1e-6; static > ideal+1e-6 || ideal > fullScale {
+				t.Fatalf("after %g s: static %g, ideal %g, budget %g", seconds, static, ideal, fullScale)
 			}
 		}
 	})

@@ -115,7 +115,7 @@ type evidence struct {
 	seed           uint64
 	load           load.Report
 	origin         origin.Report
-	judged         origin.Judgement
+	checked        origin.CheckResult
 	watched        []Polled
 	backAt, baseAt time.Duration // since the start of the run
 }
@@ -123,7 +123,7 @@ type evidence struct {
 // conclude puts the evidence together and judges it.
 func conclude(p *plan, e evidence) Result {
 	r := Result{
-		Limit: p.limit, BurstSeconds: p.burst.Seconds(), Extra: p.extra(), Spread: e.judged.Claim.Spread, Seed: e.seed,
+		Limit: p.limit, BurstSeconds: p.burst.Seconds(), Extra: p.extra(), Spread: e.checked.Expectation.Spread, Seed: e.seed,
 	}
 	for i, n := range p.nodes {
 		base := 0.0
@@ -132,12 +132,12 @@ func conclude(p *plan, e evidence) Result {
 		}
 		r.Nodes = append(r.Nodes, NodeResult{n.name, n.weight, base})
 	}
-	static, ideal := refer(p, e.load)
+	static, ideal := runReferences(p, e.load)
 	var begin time.Duration
 	for i, ph := range p.phases {
 		pr := PhaseResult{Name: ph.name, Title: ph.title, Seconds: ph.length.Seconds()}
-		if ph.takes > 0 {
-			throttleReferences(static[i], ideal[i], float64(ph.takes)*pr.Seconds)
+		if ph.throttleAbove > 0 {
+			throttleReferences(static[i], ideal[i], float64(ph.throttleAbove)*pr.Seconds)
 		}
 		for k := range p.classes {
 			pr.Classes = append(pr.Classes, classResult(p, e.load, i, k, static[i][k], ideal[i][k]))
@@ -151,13 +151,13 @@ func conclude(p *plan, e evidence) Result {
 	}
 	all := e.load.Total()
 	r.Offered, r.Admitted, r.Late, r.Overflow, r.Arrived = all.Offered, all.Admitted, all.Late, all.Overflow, e.origin.Arrived()
-	judge(&r, p, e)
+	checkResult(&r, p, e)
 	return r
 }
 
-// refer runs the references over the offered series: requests served by
+// runReferences runs the references over the offered series: requests served by
 // [phase][class].
-func refer(p *plan, l load.Report) (static, ideal [][]float64) {
+func runReferences(p *plan, l load.Report) (static, ideal [][]float64) {
 	refs := newReferences(p)
 	static, ideal = newCells(len(p.phases), len(p.classes)), newCells(len(p.phases), len(p.classes))
 	bins := 0
@@ -206,12 +206,12 @@ func percent(part float64, offered uint64) float64 {
 // addObserved adds the origin's and the nodes' measurements for phase i. The origin's index is
 // i+1, because its phase 0 is the time before the first phase.
 func addObserved(pr *PhaseResult, p *plan, e evidence, i int) {
-	if at := i + 1; at < len(e.origin.Phases) && at < len(e.judged.Peaks) {
+	if at := i + 1; at < len(e.origin.Phases) && at < len(e.checked.Peaks) {
 		o := e.origin.Phases[at]
-		pr.Transit, pr.Slower = o.Transit, e.judged.Slower[at]
-		pr.Windows = p.windows(e.origin, e.judged, at, p.limit)
-		if takes := p.phases[i].takes; takes > 0 {
-			pr.Throttling = &Throttling{Takes: takes, Arrived: arrivedIn(o), Throttled: o.Throttled}
+		pr.Transit, pr.Slower = o.Transit, e.checked.Slower[at]
+		pr.Windows = p.windows(e.origin, e.checked, at, p.limit)
+		if throttleAbove := p.phases[i].throttleAbove; throttleAbove > 0 {
+			pr.Throttling = &Throttling{ThrottleAbove: throttleAbove, Arrived: arrivedIn(o), Throttled: o.Throttled}
 		}
 	}
 	if i < len(e.watched) {
@@ -221,18 +221,18 @@ func addObserved(pr *PhaseResult, p *plan, e evidence, i int) {
 
 // windows returns the fullest windows that ended in a phase of the origin, with their bounds at
 // the given limit.
-func (p plan) windows(seen origin.Report, j origin.Judgement, phase int, limit int64) (all []WindowResult) {
+func (p plan) windows(seen origin.Report, j origin.CheckResult, phase int, limit int64) (all []WindowResult) {
 	p.limit = limit
 	for w, length := range seen.Windows {
 		if phase < len(seen.Phases) && phase < len(j.Peaks) {
-			all = append(all, WindowResult{length, seen.Phases[phase].Peaks[w], j.Peaks[phase][w], p.bound(length, j.Claim.Spread)})
+			all = append(all, WindowResult{length, seen.Phases[phase].Peaks[w], j.Peaks[phase][w], p.bound(length, j.Expectation.Spread)})
 		}
 	}
 	return all
 }
 
-// judge fills in Broken, Void and Verdict.
-func judge(r *Result, p *plan, e evidence) {
+// checkResult fills in Broken, Void and Verdict.
+func checkResult(r *Result, p *plan, e evidence) {
 	for _, ph := range r.Phases {
 		for _, w := range ph.Windows {
 			if w.Prompt > w.Bound {
@@ -245,11 +245,11 @@ func judge(r *Result, p *plan, e evidence) {
 				ph.Name, comma(c.Peak), c.Window.Round(time.Millisecond), comma(c.Bound)))
 		}
 	}
-	if r.Level, r.LevelMax = e.judged.Bound.Level, e.judged.Bound.LevelMax; !e.judged.Bound.OK() && len(r.Broken) == 0 {
+	if r.Level, r.LevelMax = e.checked.Bound.Level, e.checked.Bound.LevelMax; !e.checked.Bound.OK() && len(r.Broken) == 0 {
 		r.Broken = append(r.Broken, fmt.Sprintf("%s requests above limit * window in some window, %s are allowed",
 			comma(int(r.Level)), comma(int(r.LevelMax))))
 	}
-	r.Void = void(r, p, e)
+	r.Void = voidReasons(r, p, e)
 	r.Verdict = verdict(r)
 }
 

@@ -40,7 +40,7 @@ func goodEvidence(p *plan) evidence {
 		}
 	}
 	e.origin = origin.Report{Windows: []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second}}
-	e.judged = origin.Judgement{Claim: origin.Claim{Spread: 4 * time.Millisecond}}
+	e.checked = origin.CheckResult{Expectation: origin.Expectation{Spread: 4 * time.Millisecond}}
 	for ph := range len(p.phases) + 1 {
 		arrivals := uint64(0)
 		if ph > 0 {
@@ -50,10 +50,10 @@ func goodEvidence(p *plan) evidence {
 			e.watched = append(e.watched, Polled{Polls: 20, PollsFull: 19, SharesSteady: 1000, SharesPeak: 1120, Counters: WindowResult{time.Second, 1400, 1400, 1510}})
 		}
 		e.origin.Phases = append(e.origin.Phases, origin.PhaseReport{Arrivals: []uint64{arrivals, 0}, Peaks: []int{151, 1361, 10_341}})
-		e.judged.Peaks = append(e.judged.Peaks, []int{150, 1360, 10_340})
-		e.judged.Slower = append(e.judged.Slower, 7)
+		e.checked.Peaks = append(e.checked.Peaks, []int{150, 1360, 10_340})
+		e.checked.Slower = append(e.checked.Slower, 7)
 	}
-	e.judged.Bound = bound.Report{Level: 480, LevelMax: 514, LevelOK: true}
+	e.checked.Bound = bound.Report{Level: 480, LevelMax: 514, LevelOK: true}
 	return e
 }
 
@@ -110,17 +110,17 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-func TestEachFaultOfTheEvidenceIsFoundAndNamed(t *testing.T) {
+func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		spoil        func(p *plan, e *evidence)
 		broken, void string // part of the only complaint
 	}{
-		{"too many in a window", func(_ *plan, e *evidence) { e.judged.Peaks[2][1] = 1515 },
+		{"too many in a window", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 1515 },
 			"flood: 1,515 requests reached the origin within 1s, the bound is 1,514", ""},
-		{"exactly the bound", func(_ *plan, e *evidence) { e.judged.Peaks[2][1] = 1514 }, "", ""},
+		{"exactly the bound", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 1514 }, "", ""},
 		{"too many only with the slow ones", func(_ *plan, e *evidence) { e.origin.Phases[2].Peaks[1] = 1515 }, "", ""},
-		{"too many in some other window", func(_ *plan, e *evidence) { e.judged.Bound.LevelOK = false },
+		{"too many in some other window", func(_ *plan, e *evidence) { e.checked.Bound.LevelOK = false },
 			"480 requests above limit * window", ""},
 		{"too many by the counters", func(_ *plan, e *evidence) { e.watched[4].Counters.Peak = 1511 },
 			"back: the nodes counted 1,511 admissions", ""},
@@ -148,7 +148,7 @@ func TestEachFaultOfTheEvidenceIsFoundAndNamed(t *testing.T) {
 		}, "", "kill: no request to the killed node failed"},
 		{"it never came back", func(_ *plan, e *evidence) { e.backAt = 0 }, "", "never ready again"},
 		{"a late generator", func(_ *plan, e *evidence) { e.load.Streams[5].Cells[2].Late = 20_000 }, "", "the generator was late"},
-		{"a machine too busy", func(_ *plan, e *evidence) { e.judged.Claim.Spread = 1100 * time.Millisecond }, "", "took 1.1s to the origin"},
+		{"a machine too busy", func(_ *plan, e *evidence) { e.checked.Expectation.Spread = 1100 * time.Millisecond }, "", "took 1.1s to the origin"},
 		{"someone else answered", func(_ *plan, e *evidence) {
 			e.origin.Phases[1].Arrivals[0] -= 1
 		}, "", "reached the origin"},
@@ -191,7 +191,7 @@ func checkComplaint(t *testing.T, name, kind string, got []string, want string) 
 	}
 }
 
-func TestTheReferencesAreReckonedPerPhase(t *testing.T) {
+func TestTheReferencesAreComputedPerPhase(t *testing.T) {
 	p := script(1000, 1)
 	r := conclude(&p, goodEvidence(&p))
 	calm, crowd := r.Phases[0], r.Phases[2]

@@ -28,15 +28,15 @@ type nodePlan struct {
 }
 
 type phasePlan struct {
-	name   string
-	title  string
-	length time.Duration
-	rates  [][]float64 // offered requests/s [class][node]
-	kill   int         // node to kill -9 when the phase begins; -1 none
-	start  int         // node to start again when the phase begins; -1 none
-	down   bool        // a node is down or coming back
-	flood  bool        // more is offered than the limit
-	takes  int64       // requests/s above which the origin throttles; 0 for all
+	name          string
+	title         string
+	length        time.Duration
+	rates         [][]float64 // offered requests/s [class][node]
+	kill          int         // node to kill -9 when the phase begins; -1 none
+	start         int         // node to start again when the phase begins; -1 none
+	down          bool        // a node is down or coming back
+	flood         bool        // more is offered than the limit
+	throttleAbove int64       // requests/s above which the origin throttles; 0 for all
 }
 
 // plan is the whole run, before any address is known.
@@ -105,8 +105,8 @@ func script(limit int64, scale float64) plan {
 	return p
 }
 
-// founders is how many nodes the cluster begins with.
-func (p *plan) founders() int { return cmp.Or(p.first, len(p.nodes)) }
+// initialNodes is how many nodes the cluster begins with.
+func (p *plan) initialNodes() int { return cmp.Or(p.first, len(p.nodes)) }
 
 func (p *plan) weights() (sum int64) {
 	for _, n := range p.nodes {
@@ -142,7 +142,7 @@ func (p *plan) streams(addresses []string) []load.Stream {
 	var all []load.Stream
 	for k, c := range p.classes {
 		for i, n := range p.nodes {
-			s := load.Visitors(n.name, c.name, addresses[i])
+			s := load.NewClassStream(n.name, c.name, addresses[i])
 			s.Conns = 24
 			for _, ph := range p.phases {
 				s.Rates = append(s.Rates, ph.rates[k][i])

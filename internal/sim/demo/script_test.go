@@ -15,7 +15,7 @@ func sum(rates []float64) (s float64) {
 	return s
 }
 
-func TestTheScriptHasAMinuteOfTheStoryItTells(t *testing.T) {
+func TestTheScriptHasTheExpectedPhasesAndLength(t *testing.T) {
 	p := script(1000, 1)
 	if p.length() != time.Minute {
 		t.Errorf("length %v, want a minute", p.length())

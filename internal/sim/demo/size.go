@@ -9,63 +9,63 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// The limits that the demo chooses from, in requests/s. Below limitLeast, chance decides how
+// The limits that the demo chooses from, in requests/s. Below minLimit, chance decides how
 // many requests arrive in a half second.
 const (
-	limitMost  = 1000
-	limitLeast = 300
-	limitStep  = 100
+	maxLimit  = 1000
+	minLimit  = 300
+	limitStep = 100
 )
 
 const (
-	// offeredMost is the load of the busiest phase, in percent of the limit.
-	offeredMost = 255
-	// usable is the percentage of the measured capacity that the demo plans with. It runs
+	// peakOfferedPercent is the load of the busiest phase, in percent of the limit.
+	peakOfferedPercent = 255
+	// usablePercent is the percentage of the measured capacity that the demo plans with. It runs
 	// beside the user's programs, which may take more a moment later.
-	usable     = 50
-	measureFor = 700 * time.Millisecond
-	playsMost  = 3
+	usablePercent = 50
+	measureFor    = 700 * time.Millisecond
+	maxRuns       = 3
 )
 
 // fittingLimit returns the largest limit at which a machine that carries so many bare requests
-// a second can play p, or limitLeast.
-func fittingLimit(p *plan, carries int64) int64 {
-	for limit := int64(limitMost); limit > limitLeast; limit -= limitStep {
-		work := rig.MachineWork{Offered: limit * offeredMost / 100, Admitted: limit, Nodes: len(p.nodes), Tick: p.tick}
-		if work.Need() <= carries*usable/100 {
+// a second can play p, or minLimit.
+func fittingLimit(p *plan, capacity int64) int64 {
+	for limit := int64(maxLimit); limit > minLimit; limit -= limitStep {
+		work := rig.MachineWork{Offered: limit * peakOfferedPercent / 100, Admitted: limit, Nodes: len(p.nodes), Tick: p.tick}
+		if work.Need() <= capacity*usablePercent/100 {
 			return limit
 		}
 	}
-	return limitLeast
+	return minLimit
 }
 
-// playSized starts a cluster and calls play, which returns why its run proves nothing, if so.
+// runSized starts a cluster and calls play, which returns why its run proves nothing, if so.
 // Unless the user has set the limit, a void run is played again with half of it. The caller
 // must close the cluster of the last run.
-func playSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(limit int64, scale float64) plan,
-	play func(*cluster) (void []string, err error),
+func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(limit int64, scale float64) plan,
+	run func(*cluster) (void []string, err error),
 ) (*cluster, error) {
-	plays := 1
+	runs := 1
 	if opt.Limit == 0 {
 		m, err := rig.MeasureMachine(ctx, measureFor)
 		if err != nil {
 			return nil, fmt.Errorf("demo: %w", err)
 		}
-		full := planFor(limitMost, opt.Scale)
-		if opt.Limit, plays = fittingLimit(&full, m.Rate), playsMost; opt.Limit < limitMost {
-			ui.Say("this machine carries %s bare requests/s at the moment, so the demo plays at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/limitMost)
+		full := planFor(maxLimit, opt.Scale)
+		if opt.Limit, runs = fittingLimit(&full, m.Rate), maxRuns; opt.Limit < maxLimit {
+			ui.Say("this machine carries %s bare requests/s at the moment, so the demo plays at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/maxLimit)
 		}
 	}
-	for ; ; opt.Limit = max(limitLeast, opt.Limit/2) {
+	for ; ; opt.Limit = max(minLimit, opt.Limit/2) {
 		c, err := newCluster(opt, ui, planFor(opt.Limit, opt.Scale))
 		if err != nil {
 			return nil, err
 		}
 		var void []string
 		if err = c.up(ctx); err == nil {
-			void, err = play(c)
+			void, err = run(c)
 		}
-		if plays--; err == nil && (len(void) == 0 || plays == 0) {
+		if runs--; err == nil && (len(void) == 0 || runs == 0) {
 			return c, nil
 		}
 		if c.close(); err != nil {

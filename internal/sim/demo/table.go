@@ -25,7 +25,7 @@ func table(r *Result) string {
 		}
 		head, row := []string{"phase"}, []string{ph.Name}
 		for _, w := range ph.Windows {
-			head, row = append(head, w.Window.String()), append(row, w.words())
+			head, row = append(head, w.Window.String()), append(row, w.peakOverBound())
 		}
 		peaks[0] = append(head, "shares", "counters")
 		peaks.Add(append(row, perSecond(ph.SharesSteady), tenths(100*ph.Counters.used()))...)
@@ -51,10 +51,10 @@ No window of any length had more than %s requests above limit * window; %s are a
 	if r.BackAfter > 0 {
 		text += fmt.Sprintf("The killed node was ready %s after its restart%s.\n", short(r.BackAfter), baseAfter(r))
 	}
-	return text + adaptWords(r) + problems(r.Broken, r.Void)
+	return text + describeAdaptation(r) + problems(r.Broken, r.Void)
 }
 
-func (w WindowResult) words() string { return comma(w.Prompt) + " / " + comma(w.Bound) }
+func (w WindowResult) peakOverBound() string { return comma(w.Prompt) + " / " + comma(w.Bound) }
 
 func problems(broken, void []string) (text string) {
 	for _, line := range slices.Concat(broken, void) {

@@ -33,8 +33,8 @@ type TokensResult struct {
 const (
 	// billWait is how long the nodes may take to tell each other their calls.
 	billWait = time.Minute
-	// keptPause keeps the load of a cluster that stays up below its limits.
-	keptPause = 20 * time.Second
+	// keepAlivePause keeps the load of a cluster that stays up below its limits.
+	keepAlivePause = 20 * time.Second
 )
 
 // RunTokens shows three gateways that share a provider's account. Options.Limit is ignored.
@@ -50,11 +50,11 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		return r, fmt.Errorf("demo: %w", err)
 	}
 	tour := Tour{Gateways: g.proxies(), Deployments: g.accounts, Bill: g.bill, Say: ui.Say, Rand: rand.New(rand.NewPCG(opt.Seed, 0))}
-	r.Bill, r.Claims, err = tour.Play(ctx)
+	r.Bill, r.Claims, err = tour.Run(ctx)
 	if err = cmp.Or(g.nodes.Crashed(), err); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
 	}
-	scene := Scene{Seed: opt.Seed, Warmup: sceneWarmup, Length: time.Duration(opt.Scale * float64(sceneLength)).Round(time.Second), GreedyRegions: 2}
+	scene := Workload{Seed: opt.Seed, Warmup: workloadWarmup, Length: time.Duration(opt.Scale * float64(workloadLength)).Round(time.Second), GreedyRegions: 2}
 	ui.Say("7. In a new cluster, team %s has no dollar limit and calls without pause. A second cluster runs without that team.", GreedyTeam)
 	ui.Say("   The buckets fill for %.0f s, and the calls take %.0f s.", scene.Warmup.Seconds(), scene.Length.Seconds())
 	if r.Real, err = compare(ctx, opt, scene); err != nil {
@@ -69,7 +69,7 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		return r, err
 	}
 	ui.Say("\nThe cluster stays up under load until Ctrl-C. Dashboard: http://%s/", g.nodes.Node(0).Admin)
-	for g.nodes.Crashed() == nil && rig.Sleep(ctx, keptPause) == nil {
+	for g.nodes.Crashed() == nil && rig.Sleep(ctx, keepAlivePause) == nil {
 		tour.Burst(ctx)
 	}
 	if ctx.Err() != nil {
@@ -103,7 +103,7 @@ type gateways struct {
 }
 
 func (g *gateways) prepare(opt Options, ui *report.Screen) (err error) {
-	p := script(limitMost, 1) // for its nodes and timing; the policy replaces its budget
+	p := script(maxLimit, 1) // for its nodes and timing; the policy replaces its budget
 	p.nodes = p.nodes[:Regions]
 	g.cluster, err = newCluster(opt, ui, p)
 	return err

@@ -14,26 +14,26 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-var errOver = errors.New("the scene is over")
+var errWorkloadDone = errors.New("the scene is over")
 
-// Stage is real gateways with [ScenePolicy], and the account behind them.
-type Stage struct {
+// Deployment is real gateways with [WorkloadPolicy], and the account behind them.
+type Deployment struct {
 	Gateways  []string // host:port, by region
 	Account   *provider.Account
 	Transport http.RoundTripper
 }
 
-// Perform plays the scene in real time, without its Quiet.
-func (s Scene) Perform(ctx context.Context, on Stage) (GatewayResult, error) {
+// RunRealTime plays the scene in real time, without its Quiet.
+func (s Workload) RunRealTime(ctx context.Context, on Deployment) (GatewayResult, error) {
 	if err := rig.Sleep(ctx, s.Warmup); err != nil {
 		return GatewayResult{}, err
 	}
-	ctx, end := context.WithTimeoutCause(ctx, s.Length, errOver)
+	ctx, end := context.WithTimeoutCause(ctx, s.Length, errWorkloadDone)
 	defer end()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	s.Quiet = 0
-	p := performance{Stage: on, result: s.newResult()}
+	s.SmallTeamsOnly = 0
+	p := realTimeRun{Deployment: on, result: s.newResult()}
 	var callers sync.WaitGroup
 	for _, c := range s.callers() {
 		callers.Go(func() {
@@ -44,21 +44,21 @@ func (s Scene) Perform(ctx context.Context, on Stage) (GatewayResult, error) {
 	}
 	<-ctx.Done()
 	callers.Wait()
-	if err := context.Cause(ctx); !errors.Is(err, errOver) {
+	if err := context.Cause(ctx); !errors.Is(err, errWorkloadDone) {
 		return GatewayResult{}, err
 	}
 	p.result.ProviderRefusals = int(on.Account.Totals().Refused)
 	return p.result, nil
 }
 
-type performance struct {
-	Stage
+type realTimeRun struct {
+	Deployment
 
 	mu     sync.Mutex
 	result GatewayResult // guarded by mu
 }
 
-func (p *performance) run(ctx context.Context, c *caller) (err error) {
+func (p *realTimeRun) run(ctx context.Context, c *caller) (err error) {
 	for next, pause := c.next(), c.start; rig.Sleep(ctx, pause) == nil; {
 		if pause, err = p.try(ctx, c, next); err != nil || pause == 0 && !c.greedy() {
 			return err
@@ -71,7 +71,7 @@ func (p *performance) run(ctx context.Context, c *caller) (err error) {
 }
 
 // try returns 0 if the call was served, or else the pause before the next attempt.
-func (p *performance) try(ctx context.Context, c *caller, next call) (pause time.Duration, err error) {
+func (p *realTimeRun) try(ctx context.Context, c *caller, next call) (pause time.Duration, err error) {
 	req, err := next.request(ctx, p.Gateways[c.region])
 	if err != nil {
 		return 0, err

@@ -22,7 +22,7 @@ import (
 const (
 	inputPrice, outputPrice = 2, 8
 	greedyMicro             = 100_000
-	dearestCall             = 3 * smallSize * (inputPrice + outputPrice)
+	maxCallPrice            = 3 * smallSize * (inputPrice + outputPrice)
 )
 
 // Gateway returns the budgets and listeners of a real node. Its files are [TeamKeys] and the provider's key.
@@ -74,8 +74,8 @@ type Tour struct {
 // parallel is how many calls the small teams make at once.
 const parallel = 24
 
-// Play takes all steps, and returns the month's bill and what was seen.
-func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim, err error) {
+// Run takes all steps, and returns the month's bill and what was seen.
+func (t *Tour) Run(ctx context.Context) (bill api.Usage, claims []report.Claim, err error) {
 	t.client.Transport = &http.Transport{DisableKeepAlives: true}
 	claim := func(what string, got int) { claims = append(claims, report.AtMost(what, float64(got), 0)) }
 	east, west := t.Deployments[0], t.Deployments[1]
@@ -83,7 +83,7 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	t.Say("1. A caller without a team's key is turned away.")
 	stranger := t.call(ctx, 0, "stranger", call{1, 1})
 	t.Say("   %s", stranger)
-	claim("calls without a team's key that were not turned away", countOutcomes(stranger.status != http.StatusUnauthorized))
+	claim("calls without a team's key that were not turned away", boolToInt(stranger.status != http.StatusUnauthorized))
 
 	t.Say("2. Three teams make %d calls at once, in three regions. Nothing was tuned.", parallel)
 	claim("calls to the idle account that failed", t.Burst(ctx))
@@ -91,8 +91,8 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, pricing.FormatDollars(greedyMicro))
 	spent, last := t.spend(ctx)
 	t.Say("   after %s: %s", pricing.FormatDollars(spent), last)
-	claim("teams that their dollar limit did not stop by name", countOutcomes(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
-	claims = append(claims, report.AtMost("its spending beyond the limit, in calls", float64(max(spent-greedyMicro, 0))/dearestCall, 1))
+	claim("teams that their dollar limit did not stop by name", boolToInt(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
+	claims = append(claims, report.AtMost("its spending beyond the limit, in calls", float64(max(spent-greedyMicro, 0))/maxCallPrice, 1))
 
 	t.Say("4. The deployment east fails. The other teams call again.")
 	east.SetState(provider.Down)
@@ -109,15 +109,15 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 		return bill, nil, errors.Join(err, context.Cause(ctx))
 	}
 	a, b := east.Totals(), west.Totals()
-	owed := (a.Input+b.Input)*inputPrice + (a.Output+b.Output)*outputPrice
+	expected := (a.Input+b.Input)*inputPrice + (a.Output+b.Output)*outputPrice
 	billed, _, err := pricing.Decimal(bill.USD, 6)
-	t.Say("6. The bill of all three nodes is $%s. By its own count, the provider is owed $%s.", bill.USD, pricing.Sum{Micro: owed})
+	t.Say("6. The bill of all three nodes is $%s. By its own count, the provider is owed $%s.", bill.USD, pricing.Sum{Micro: expected})
 	claim("calls that the provider refused", int(a.Refused+b.Refused+a.Unauthorized+b.Unauthorized))
-	claim("difference between the bill and the provider's, microdollars", int(max(billed-owed, owed-billed)))
+	claim("difference between the bill and the provider's, microdollars", int(max(billed-expected, expected-billed)))
 	return bill, claims, err
 }
 
-func countOutcomes(yes bool) int {
+func boolToInt(yes bool) int {
 	if yes {
 		return 1
 	}

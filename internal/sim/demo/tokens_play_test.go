@@ -50,7 +50,7 @@ func TestARealNodeKeepsTheClaimsOfTheTour(t *testing.T) {
 	}
 	defer node.Close(context.Background())
 	month := time.Now().UTC().Month()
-	bill, claims, err := tour.Play(t.Context())
+	bill, claims, err := tour.Run(t.Context())
 	if time.Now().UTC().Month() != month {
 		return // limit and bill have begun anew
 	}

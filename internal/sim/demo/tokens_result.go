@@ -29,7 +29,7 @@ type Team struct {
 
 func (t Team) meanWait() float64 { return t.WaitSeconds / float64(max(t.Calls, 1)) }
 
-func (s Scene) newResult() GatewayResult {
+func (s Workload) newResult() GatewayResult {
 	return GatewayResult{Seconds: s.Length.Seconds(), Teams: map[string]Team{}}
 }
 

@@ -9,7 +9,7 @@ import (
 // This part is the gateway case behind subak demo --tokens: teams in three regions share
 // one key of a language model's provider, which limits requests and tokens a minute.
 //
-// A [Tour] shows keys, dollars and failover on real nodes. A [Scene] shows fairness and the use of
+// A [Tour] shows keys, dollars and failover on real nodes. A [Workload] shows fairness and the use of
 // the limit: on real nodes, and for an hour on whole nodes in virtual time.
 
 // The provider's limits for the key.
@@ -29,9 +29,9 @@ var smallTeams = [Regions]string{"search", "support", "docs"}
 // PerToken is how long the model of a scene takes for each token of output.
 const PerToken = 2 * time.Millisecond
 
-// ScenePolicy is the budgets and listeners of a scene's node. It writes a cost, because simulated calls
+// WorkloadPolicy is the budgets and listeners of a scene's node. It writes a cost, because simulated calls
 // have no body to estimate them by.
-func ScenePolicy(listen, provider string) string {
+func WorkloadPolicy(listen, provider string) string {
 	return fmt.Sprintf(`budgets:
   - {name: calls, limit: %d/min, tenants: {fair: true}}
   - {name: tokens, limit: %d tokens/min, tenants: {fair: true}}
@@ -46,15 +46,15 @@ listeners:
 `, RequestsPerMinute, TokensPerMinute, listen, provider)
 }
 
-// Scene describes who calls when. Each region has one small team.
-type Scene struct {
+// Workload describes who calls when. Each region has one small team.
+type Workload struct {
 	Seed uint64
 	// Warmup is a time without calls, in which the nodes' buckets fill. Length follows it.
 	Warmup, Length time.Duration
 	// GreedyRegions is in how many regions the greedy team calls.
 	GreedyRegions int
-	// Quiet is how long the small teams are alone, between Warmup and Length.
-	Quiet time.Duration
+	// SmallTeamsOnly is how long the small teams are alone, between Warmup and Length.
+	SmallTeamsOnly time.Duration
 	// Polite makes the greedy team obey Retry-After, as the small teams always do.
 	Polite bool
 }
@@ -102,19 +102,19 @@ func (c *caller) pause(retryAfter time.Duration) time.Duration {
 }
 
 // callers gives the small teams the same calls, whatever the greedy one does.
-func (s Scene) callers() (all []*caller) {
+func (s Workload) callers() (all []*caller) {
 	r := rand.New(rand.NewPCG(s.Seed, 0))
 	add := func(team string, region int, start time.Duration, polite bool) {
 		all = append(all, &caller{team, region, start, polite, rand.New(rand.NewPCG(r.Uint64(), 0))})
 	}
 	upTo := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
 	for region, team := range smallTeams {
-		for at := upTo(smallEvery); at < s.Quiet+s.Length; at += upTo(2 * smallEvery) {
+		for at := upTo(smallEvery); at < s.SmallTeamsOnly+s.Length; at += upTo(2 * smallEvery) {
 			add(team, region, at, true)
 		}
 	}
 	for i := range s.GreedyRegions * greedyWorkers {
-		add(GreedyTeam, i/greedyWorkers, s.Quiet+upTo(time.Second), s.Polite)
+		add(GreedyTeam, i/greedyWorkers, s.SmallTeamsOnly+upTo(time.Second), s.Polite)
 	}
 	return all
 }

@@ -20,8 +20,8 @@ import (
 const oneWay = 60 * time.Millisecond
 
 // Simulate plays the scene in virtual time, with and without the greedy team.
-func (s Scene) Simulate() (c Comparison, err error) {
-	policy := ScenePolicy("127.0.0.1:0", "127.0.0.1:1") // no socket is opened
+func (s Workload) Simulate() (c Comparison, err error) {
+	policy := WorkloadPolicy("127.0.0.1:0", "127.0.0.1:1") // no socket is opened
 	if c.With, err = s.simulate(policy); err != nil {
 		return c, err
 	}
@@ -37,7 +37,7 @@ type simulation struct {
 	result   GatewayResult
 }
 
-func (s Scene) simulate(policy string) (GatewayResult, error) {
+func (s Workload) simulate(policy string) (GatewayResult, error) {
 	const cluster = "cluster: {name: tokens}\nnode: {name: n00}\nnodes: [{name: n00}, {name: n01}, {name: n02}]\ngossip: {seeds: [\"127.0.0.1:1\"]}\n"
 	cfg, err := config.Parse("policy", []byte(cluster+policy))
 	if err != nil {
@@ -52,7 +52,7 @@ func (s Scene) simulate(policy string) (GatewayResult, error) {
 	for _, c := range s.callers() {
 		sim.after(c.start, func() { sim.try(c, c.next()) })
 	}
-	sim.Run(s.Quiet)
+	sim.Run(s.SmallTeamsOnly)
 	clear(sim.result.Teams)
 	sim.Run(s.Length)
 	sim.result.ProviderRefusals = int(sim.provider.Totals().Refused)
@@ -62,7 +62,7 @@ func (s Scene) simulate(policy string) (GatewayResult, error) {
 func newWorld(seed uint64, cfg *config.Config) *engine.World {
 	setup := engine.DefaultSetup(seed, 1, engine.Matrix(Regions, func(int, int) int64 { return int64(oneWay) }))
 	setup.Budgets, setup.Classes, setup.Limits = 2, 1, []int64{RequestsPerMinute / 60, TokensPerMinute / 60}
-	setup.Stretch = time.Minute // the engine's own load is not used
+	setup.RequestInterval = time.Minute // the engine's own load is not used
 	setup.Amend = func(d *epoch.Document) {
 		for i, spec := range cfg.Specs() {
 			b := &cfg.Budgets[i]

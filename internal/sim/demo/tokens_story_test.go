@@ -17,13 +17,13 @@ var (
 )
 
 func TestTeamsShareOneKeyBesideAGreedyOne(t *testing.T) {
-	scenes := []Scene{{GreedyRegions: 2}, {GreedyRegions: 1, Polite: true}, {GreedyRegions: 3, Polite: true}}
+	scenes := []Workload{{GreedyRegions: 2}, {GreedyRegions: 1, Polite: true}, {GreedyRegions: 3, Polite: true}}
 	length := *length
 	if testing.Short() {
 		scenes, length = scenes[:1], 2*time.Minute
 	}
 	for seed := range *seeds {
-		alone := mustSimulate(t, Scene{Seed: seed + 1, Length: length}, nil)
+		alone := mustSimulate(t, Workload{Seed: seed + 1, Length: length}, nil)
 		for _, s := range scenes {
 			s.Seed, s.Length = seed+1, length
 			t.Run(fmt.Sprintf("seed %d, greedy in %d regions, polite %v", s.Seed, s.GreedyRegions, s.Polite), func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestTeamsShareOneKeyBesideAGreedyOne(t *testing.T) {
 }
 
 func TestSmallTeamsDoNotNoticeTheGreedyOneArrive(t *testing.T) {
-	r := mustSimulate(t, Scene{Seed: 1, Quiet: 3 * time.Minute, Length: time.Minute, GreedyRegions: 2}, nil)
+	r := mustSimulate(t, Workload{Seed: 1, SmallTeamsOnly: 3 * time.Minute, Length: time.Minute, GreedyRegions: 2}, nil)
 	for name, team := range r.Teams {
 		if (team.Refusals > 0) != (name == GreedyTeam) {
 			t.Errorf("%s: %+v", name, team)
@@ -47,7 +47,7 @@ func TestSmallTeamsDoNotNoticeTheGreedyOneArrive(t *testing.T) {
 }
 
 func TestWithoutMeasuredCostsTheProviderRefuses(t *testing.T) {
-	r := mustSimulate(t, Scene{Seed: 1, Length: 3 * time.Minute, GreedyRegions: 3},
+	r := mustSimulate(t, Workload{Seed: 1, Length: 3 * time.Minute, GreedyRegions: 3},
 		[]string{"measure: llm-tokens, estimate: recent, cost: 2000, max: 8000, ask_usage: true", "cost: 2000"})
 	if r.ProviderRefusals == 0 {
 		t.Errorf("the provider refused nothing: %+v", r)
@@ -55,17 +55,17 @@ func TestWithoutMeasuredCostsTheProviderRefuses(t *testing.T) {
 }
 
 func TestWithoutFairTenantsSmallTeamsWait(t *testing.T) {
-	r := mustSimulate(t, Scene{Seed: 1, Length: time.Minute, GreedyRegions: 2}, []string{", tenants: {fair: true}", ""})
+	r := mustSimulate(t, Workload{Seed: 1, Length: time.Minute, GreedyRegions: 2}, []string{", tenants: {fair: true}", ""})
 	if wait := r.Teams["search"].meanWait(); wait < 1 {
 		t.Errorf("a small team waits only %.2f s", wait)
 	}
 }
 
 // mustSimulate changes the policy by pairs of old and new text.
-func mustSimulate(t *testing.T, s Scene, changes []string) GatewayResult {
+func mustSimulate(t *testing.T, s Workload, changes []string) GatewayResult {
 	t.Helper()
 	s.Warmup = 30 * time.Second
-	r, err := s.simulate(strings.NewReplacer(changes...).Replace(ScenePolicy("127.0.0.1:0", "127.0.0.1:1")))
+	r, err := s.simulate(strings.NewReplacer(changes...).Replace(WorkloadPolicy("127.0.0.1:0", "127.0.0.1:1")))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-func TestTheJSONOfTheGatewayHasAllThatItWasReleasedWith(t *testing.T) {
+func TestTheGatewayJSONKeepsAllReleasedKeys(t *testing.T) {
 	scene := func(used int64) Comparison {
 		r := GatewayResult{Seconds: 60, Teams: map[string]Team{"batch": {Calls: 1, Tokens: used, Refusals: 2, WaitSeconds: 3}}}
 		return Comparison{With: r, Without: r}

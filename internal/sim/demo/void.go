@@ -8,17 +8,17 @@ import (
 
 // A run that misses one of these thresholds is void.
 const (
-	floodLeast    = 1.2  // requests decided during a flood, relative to the limit
-	admittedLeast = 0.8  // admitted relative to the ideal, with all nodes up
-	lateMost      = 0.10 // fraction of requests sent later than lateAfter
-	lateAfter     = 100 * time.Millisecond
-	spreadMost    = time.Second // more would loosen the bound of a 10 s window by over 10 %
-	lostMost      = 0.01        // fraction of a phase's requests lost with all nodes up
-	pollsLeast    = 0.5         // fraction of polls that are complete
+	minFlood         = 1.2  // requests decided during a flood, relative to the limit
+	minAdmitted      = 0.8  // admitted relative to the ideal, with all nodes up
+	maxLate          = 0.10 // fraction of requests sent later than lateAfter
+	lateAfter        = 100 * time.Millisecond
+	maxSpread        = time.Second // more would loosen the bound of a 10 s window by over 10 %
+	maxLost          = 0.01        // fraction of a phase's requests lost with all nodes up
+	minCompletePolls = 0.5         // fraction of polls that are complete
 )
 
-// void lists the reasons why the run proves nothing about the budget, if any.
-func void(r *Result, p *plan, e evidence) []string {
+// voidReasons lists the reasons why the run proves nothing about the budget, if any.
+func voidReasons(r *Result, p *plan, e evidence) []string {
 	var why []string
 	because := func(format string, args ...any) { why = append(why, fmt.Sprintf(format, args...)) }
 	for i, ph := range r.Phases {
@@ -28,7 +28,7 @@ func void(r *Result, p *plan, e evidence) []string {
 	if r.Arrived < r.Admitted {
 		because("%s requests were answered as admitted, but only %s reached the origin", comma(int(r.Admitted)), comma(int(r.Arrived)))
 	}
-	if n := e.origin.Dropped + e.origin.Forgotten; n > 0 {
+	if n := e.origin.Dropped + e.origin.Evicted; n > 0 {
 		because("the origin had no room for %d arrivals", n)
 	}
 	if r.BackAfter == 0 && slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.start >= 0 }) {
@@ -41,31 +41,31 @@ func voidPhase(plan phasePlan, ph PhaseResult, limit float64, because func(strin
 	var sum classSum
 	sum.add(ph.Classes...)
 	offered, admitted, lost, ideal := sum.offered, sum.admitted, sum.lost, sum.ideal
-	if plan.flood && float64(offered-lost) < floodLeast*limit*ph.Seconds {
+	if plan.flood && float64(offered-lost) < minFlood*limit*ph.Seconds {
 		because("%s: only %s requests reached a node in %.1f s: no flood", ph.Name, comma(int(offered-lost)), ph.Seconds)
 	}
 	if len(ph.Windows) == 0 {
 		because("%s: the origin did not see this phase", ph.Name)
 	}
-	if ph.Polls == 0 || float64(ph.PollsFull) < pollsLeast*float64(ph.Polls) {
+	if ph.Polls == 0 || float64(ph.PollsFull) < minCompletePolls*float64(ph.Polls) {
 		because("%s: only %d of %d polls of the nodes were complete", ph.Name, ph.PollsFull, ph.Polls)
 	}
 	switch {
 	case plan.kill >= 0 && lost == 0:
 		because("%s: no request to the killed node failed", ph.Name)
-	case plan.down, plan.takes > 0:
-	case float64(admitted) < admittedLeast*ideal:
+	case plan.down, plan.throttleAbove > 0:
+	case float64(admitted) < minAdmitted*ideal:
 		because("%s: only %s of some %s requests were admitted", ph.Name, comma(int(admitted)), comma(int(ideal)))
-	case float64(lost) > lostMost*float64(offered):
+	case float64(lost) > maxLost*float64(offered):
 		because("%s: %s requests got lost with all nodes up (%s)", ph.Name, comma(int(lost)), kinds(sum.errors))
 	}
 }
 
 func tooBusy(late, offered uint64, spread time.Duration) (why []string) {
-	if part := float64(late) / float64(max(1, offered)); part > lateMost {
+	if part := float64(late) / float64(max(1, offered)); part > maxLate {
 		why = append(why, fmt.Sprintf("the generator was late with %.0f %% of the requests: this machine is too busy", 100*part))
 	}
-	if spread > spreadMost {
+	if spread > maxSpread {
 		why = append(why, fmt.Sprintf("one request in a thousand took %s to the origin: this machine is too busy", short(spread)))
 	}
 	return why

@@ -10,17 +10,17 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// asker is the part of [api.Client] that a watcher needs.
-type asker interface {
+// statusClient is the part of [api.Client] that a watcher needs.
+type statusClient interface {
 	Status(ctx context.Context) (api.Status, error)
 }
 
 // watcher polls the nodes and the origin, for the verdict and the live view.
 type watcher struct {
-	plan   *plan
-	askers []asker
-	origin *origin.Client
-	start  time.Time
+	plan          *plan
+	statusClients []statusClient
+	origin        *origin.Client
+	start         time.Time
 
 	mu       sync.Mutex // guards all below
 	phase    int        // -1 before the first
@@ -67,21 +67,21 @@ const (
 	snapshotAge = 1200 * time.Millisecond
 )
 
-func newWatcher(p *plan, askers []asker, o *origin.Client, start time.Time) *watcher {
-	return &watcher{plan: p, askers: askers, origin: o, start: start, phase: -1, nodes: make([]nodeWatch, len(askers))}
+func newWatcher(p *plan, statusClients []statusClient, o *origin.Client, start time.Time) *watcher {
+	return &watcher{plan: p, statusClients: statusClients, origin: o, start: start, phase: -1, nodes: make([]nodeWatch, len(statusClients))}
 }
 
-// once polls the nodes and the origin concurrently and records the answers.
-func (w *watcher) once(ctx context.Context) {
+// pollOnce polls the nodes and the origin concurrently and records the answers.
+func (w *watcher) pollOnce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	begin := time.Since(w.start)
-	answers := make([]*api.Status, len(w.askers))
+	responses := make([]*api.Status, len(w.statusClients))
 	var wg sync.WaitGroup
-	for i, a := range w.askers {
+	for i, a := range w.statusClients {
 		wg.Go(func() {
 			if s, err := a.Status(ctx); err == nil {
-				answers[i] = &s
+				responses[i] = &s
 			}
 		})
 	}
@@ -90,30 +90,30 @@ func (w *watcher) once(ctx context.Context) {
 			if r, err := w.origin.Report(ctx); err == nil {
 				w.mu.Lock()
 				w.arrivals = r
-				w.noteHalfLocked(r, time.Since(w.start))
+				w.recordFirstHalfLocked(r, time.Since(w.start))
 				w.mu.Unlock()
 			}
 		})
 	}
 	wg.Wait()
-	w.take(begin, time.Since(w.start), answers)
+	w.recordPoll(begin, time.Since(w.start), responses)
 }
 
-// take records one round of answers. A nil entry means that the node did not answer.
-func (w *watcher) take(begin, end time.Duration, answers []*api.Status) {
+// recordPoll records one round of answers. A nil entry means that the node did not answer.
+func (w *watcher) recordPoll(begin, end time.Duration, responses []*api.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := poll{begin: begin, end: end, phase: w.phase, complete: true}
 	var total api.ShareTotal
-	for i, s := range answers {
+	for i, s := range responses {
 		n := &w.nodes[i]
 		if n.down && !n.starting {
 			s = nil // it answered just before it was killed
 		}
 		n.up = s != nil
 		if s != nil {
-			taken := w.taken(s, begin, end)
-			w.answeredLocked(n, s, taken, end)
+			taken := w.snapshotTime(s, begin, end)
+			w.recordStatusLocked(n, s, taken, end)
 			p.begin = min(p.begin, taken)
 			total.Add(rig.Budget(s))
 		} else if !n.down {
@@ -127,9 +127,9 @@ func (w *watcher) take(begin, end time.Duration, answers []*api.Status) {
 	}
 }
 
-// taken returns when a snapshot was taken, by the shared wall clock. If that time is
+// snapshotTime returns when a snapshot was taken, by the shared wall clock. If that time is
 // implausible, it returns the earliest possible one.
-func (w *watcher) taken(s *api.Status, begin, end time.Duration) time.Duration {
+func (w *watcher) snapshotTime(s *api.Status, begin, end time.Duration) time.Duration {
 	at := s.Time.Sub(w.start)
 	if at < begin-snapshotAge || at > end {
 		return begin - snapshotAge
@@ -137,8 +137,8 @@ func (w *watcher) taken(s *api.Status, begin, end time.Duration) time.Duration {
 	return at
 }
 
-// answeredLocked records a snapshot, given when it was taken and when it was received.
-func (w *watcher) answeredLocked(n *nodeWatch, s *api.Status, taken, at time.Duration) {
+// recordStatusLocked records a snapshot, given when it was taken and when it was received.
+func (w *watcher) recordStatusLocked(n *nodeWatch, s *api.Status, taken, at time.Duration) {
 	b := rig.Budget(s)
 	var admitted uint64
 	for _, c := range b.Classes {
@@ -203,7 +203,7 @@ func (w *watcher) summary() (phases []Polled, backAt, baseAt time.Duration) {
 	defer w.mu.Unlock()
 	phases = make([]Polled, len(w.plan.phases))
 	for i, ph := range w.plan.phases {
-		if ph.takes > 0 {
+		if ph.throttleAbove > 0 {
 			phases[i].FirstHalf = w.half
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// answer is a status with the figures a watcher reads.
-func answer(uptime, share float64, admitted uint64) *api.Status {
+// statusWith is a status with the figures a watcher reads.
+func statusWith(uptime, share float64, admitted uint64) *api.Status {
 	return &api.Status{Ready: true, Uptime: uptime, Budgets: []api.Budget{
 		{Name: "other", Share: 1e9},
 		{Name: rig.BudgetName, Base: 100, Ceiling: 100, Share: share, Classes: []api.Class{{Admitted: admitted}, {Admitted: 1}}},
@@ -20,23 +20,23 @@ func answer(uptime, share float64, admitted uint64) *api.Status {
 
 func testWatcher(nodes int) *watcher {
 	p := script(1000, 1)
-	w := newWatcher(&p, make([]asker, nodes), nil, time.Now())
+	w := newWatcher(&p, make([]statusClient, nodes), nil, time.Now())
 	w.enter(0)
 	return w
 }
 
 func TestSumsAreTakenOverCompletePollsOnly(t *testing.T) {
 	w := testWatcher(2)
-	w.take(0, 1, []*api.Status{answer(1, 600, 0), answer(1, 300, 0)})
-	w.take(2, 3, []*api.Status{answer(2, 1100, 0), nil}) // one is missing: says nothing
+	w.recordPoll(0, 1, []*api.Status{statusWith(1, 600, 0), statusWith(1, 300, 0)})
+	w.recordPoll(2, 3, []*api.Status{statusWith(2, 1100, 0), nil}) // one is missing: says nothing
 	w.killedNode(1)
-	w.take(4, 5, []*api.Status{answer(3, 950, 0), nil}) // known to be dead
+	w.recordPoll(4, 5, []*api.Status{statusWith(3, 950, 0), nil}) // known to be dead
 	phases, _, _ := w.summary()
 	if ph := phases[0]; ph.Polls != 3 || ph.PollsFull != 2 || ph.SharesPeak != 950 || ph.SharesSteady != 0 {
 		t.Errorf("phase %+v, want 3 polls, 2 complete, peak 950", ph)
 	}
 	w.startedNode(1)
-	w.take(6, 7, []*api.Status{answer(4, 950, 0), answer(0.1, 60, 0)})
+	w.recordPoll(6, 7, []*api.Status{statusWith(4, 950, 0), statusWith(0.1, 60, 0)})
 	if phases, _, _ = w.summary(); phases[0].SharesPeak != 1010 || phases[0].SharesSteady != 900 {
 		t.Errorf("phase %+v, want a single peak of 1010 and a steady 900", phases[0])
 	}
@@ -48,24 +48,24 @@ func TestALoanThatMovesBetweenTwoSnapshotsCountsOnce(t *testing.T) {
 		"both snapshots show the loan":                  {70, 30, 200},
 		"the lender enforces more than it has kept":     {100, 30, 230},
 	} {
-		w, lender, borrower := testWatcher(2), answer(1, c.lenderShare, 0), answer(1, 130, 0)
+		w, lender, borrower := testWatcher(2), statusWith(1, c.lenderShare, 0), statusWith(1, 130, 0)
 		lender.Budgets[1].Lent, borrower.Budgets[1].Borrow = c.lent, 30
-		w.take(0, 1, []*api.Status{lender, borrower})
-		if phases, _, _ := w.summary(); phases[0].SharesPeak != c.want || w.scene(0, 0).shares != c.want {
-			t.Errorf("%s: the report has %v and the view %v, want %v", name, phases[0].SharesPeak, w.scene(0, 0).shares, c.want)
+		w.recordPoll(0, 1, []*api.Status{lender, borrower})
+		if phases, _, _ := w.summary(); phases[0].SharesPeak != c.want || w.liveView(0, 0).shares != c.want {
+			t.Errorf("%s: the report has %v and the view %v, want %v", name, phases[0].SharesPeak, w.liveView(0, 0).shares, c.want)
 		}
 	}
 }
 
 func TestCountersGoOnOverARestart(t *testing.T) {
 	w := testWatcher(1)
-	w.take(0, 1, []*api.Status{answer(10, 0, 500)})
+	w.recordPoll(0, 1, []*api.Status{statusWith(10, 0, 500)})
 	w.killedNode(0)
-	w.take(2, 3, []*api.Status{nil})
-	w.take(2, 3, []*api.Status{answer(10.1, 0, 510)}) // on its way when the node was killed
+	w.recordPoll(2, 3, []*api.Status{nil})
+	w.recordPoll(2, 3, []*api.Status{statusWith(10.1, 0, 510)}) // on its way when the node was killed
 	w.startedNode(0)
-	w.take(4, 5, []*api.Status{answer(0.2, 0, 800)}) // more than before, yet a new life
-	w.take(6, 7, []*api.Status{answer(0.4, 0, 10)})  // and another
+	w.recordPoll(4, 5, []*api.Status{statusWith(0.2, 0, 800)}) // more than before, yet a new life
+	w.recordPoll(6, 7, []*api.Status{statusWith(0.4, 0, 10)})  // and another
 	if got, want := w.polls[4].admitted, uint64(501+801+11); got != want {
 		t.Errorf("admitted %d, want %d", got, want)
 	}
@@ -83,9 +83,9 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 		begin, end float64
 		admitted   uint64
 	}{{0, 0.01, 0}, {1, 1.01, 500}, {1.5, 1.51, 1720}, {3, 3.01, 1800}} {
-		s := answer(p.end+1, 0, p.admitted)
+		s := statusWith(p.end+1, 0, p.admitted)
 		s.Time = w.start.Add(at(p.begin)) // a snapshot as old as the question
-		w.take(at(p.begin), at(p.end), []*api.Status{s})
+		w.recordPoll(at(p.begin), at(p.end), []*api.Status{s})
 	}
 	phases, _, _ := w.summary()
 	n := phases[0].Counters
@@ -95,7 +95,7 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 	}
 }
 
-func TestASnapshotIsOfTheInstantItNamesUnlessThatCannotBe(t *testing.T) {
+func TestASnapshotsTimestampIsUsedIfPlausible(t *testing.T) {
 	w := testWatcher(1)
 	for _, c := range []struct{ says, want time.Duration }{
 		{2900 * time.Millisecond, 2900 * time.Millisecond}, // kept for a while
@@ -104,7 +104,7 @@ func TestASnapshotIsOfTheInstantItNamesUnlessThatCannotBe(t *testing.T) {
 		{-time.Hour, 1800 * time.Millisecond},
 	} {
 		s := &api.Status{Time: w.start.Add(c.says)}
-		if got := w.taken(s, 3*time.Second, 3100*time.Millisecond); got != c.want {
+		if got := w.snapshotTime(s, 3*time.Second, 3100*time.Millisecond); got != c.want {
 			t.Errorf("snapshot of %v: taken at %v, want %v", c.says, got, c.want)
 		}
 	}
@@ -119,9 +119,9 @@ func (f fakeNode) Status(context.Context) (api.Status, error) { return f.status,
 
 func TestANodeThatDoesNotAnswerIsNotUp(t *testing.T) {
 	p := script(1000, 1)
-	w := newWatcher(&p, []asker{fakeNode{status: *answer(1, 10, 5)}, fakeNode{err: errors.New("gone")}}, nil, time.Now())
-	w.once(t.Context())
-	s := w.scene(1, time.Second)
+	w := newWatcher(&p, []statusClient{fakeNode{status: *statusWith(1, 10, 5)}, fakeNode{err: errors.New("gone")}}, nil, time.Now())
+	w.pollOnce(t.Context())
+	s := w.liveView(1, time.Second)
 	if s.nodes[0].state != "" || s.nodes[1].state != "no answer" || s.shares != 10 || w.polls[0].complete {
 		t.Errorf("scene %+v", s)
 	}

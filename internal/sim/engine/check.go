@@ -34,14 +34,14 @@ func newBudget(s *Setup, b *epoch.Budget) *Budget {
 		Name: b.Name, Limit: spec.Budget, shares: make([]allocator.Rate, s.Nodes),
 		Admitted: make([]int64, s.Classes), Offered: make([]int64, s.Classes),
 	}
-	if s.Whole {
+	if s.SingleRequest {
 		return st // the window bound is not checked when a group is one large request
 	}
 	var err error
 	st.bound, err = bound.New(bound.Config{
 		// A fast clock fills its buckets up to RhoPPM faster.
 		Limit: spec.Budget + spec.Budget/1_000_000*allocator.Rate(s.RhoPPM+1), Burst: s.Burst,
-		Slots: int64(s.Nodes*s.Classes + s.OldMost), Cost: s.CostMost, Grain: time.Millisecond,
+		Slots: int64(s.Nodes*s.Classes + s.MaxStaleDecisions), Cost: s.MaxCost, Grain: time.Millisecond,
 	})
 	if err != nil {
 		panic(err)
@@ -71,8 +71,8 @@ func (h *Host) CheckExpiry() {
 	}
 }
 
-// touch is a cheaper Check for a received packet, which rarely changes a share.
-func (w *World) touch(h *Host) {
+// checkIfChanged is a cheaper Check for a received packet, which rarely changes a share.
+func (w *World) checkIfChanged(h *Host) {
 	for _, s := range w.Budgets {
 		if h.Share(s.Name) != s.shares[h.ID] {
 			h.Check()
@@ -84,11 +84,11 @@ func (w *World) touch(h *Host) {
 // Check runs all checks after an event at h.
 func (h *Host) Check() {
 	w := h.w
-	if w.Judge != nil {
-		w.Judge(h)
+	if w.CustomCheck != nil {
+		w.CustomCheck(h)
 		return
 	}
-	w.followEpoch(h)
+	w.trackEpoch(h)
 	for i, s := range w.Budgets {
 		now := h.Share(s.Name)
 		if now != s.shares[h.ID] {
@@ -97,21 +97,21 @@ func (h *Host) Check() {
 			s.sum += now - s.shares[h.ID]
 			s.shares[h.ID] = now
 		}
-		w.conserve(s)
+		w.checkBudget(s)
 		if h.Up {
-			w.agree(h, i)
-			w.exact(h, i)
-			w.notStarved(h, i)
+			w.checkAgreement(h, i)
+			w.checkTargetSum(h, i)
+			w.checkStarvation(h, i)
 		}
 	}
 	if h.Up {
-		w.cover(h)
-		w.follow(h)
+		w.checkLoans(h)
+		w.trackStanding(h)
 	}
 }
 
-// conserve checks that the shares of all live nodes add up to at most the limit.
-func (w *World) conserve(s *Budget) {
+// checkBudget checks that the shares of all live nodes add up to at most the limit.
+func (w *World) checkBudget(s *Budget) {
 	if s.sum <= s.Limit && ppmOf(s.sum, s.Limit) <= s.Peak {
 		return
 	}
@@ -133,21 +133,21 @@ func ppmOf(part, whole allocator.Rate) int64 {
 	return int64(float64(part) / float64(whole) * 1e6)
 }
 
-// cover checks that no node uses more of a loan than its lender counts as lent, while the
+// checkLoans checks that no node uses more of a loan than its lender counts as lent, while the
 // lender runs and is past its quarantine.
-func (w *World) cover(h *Host) {
+func (w *World) checkLoans(h *Host) {
 	now := h.Reading()
 	own := h.Ledger.Standing()
 	for _, o := range w.Hosts {
 		if o == h || !o.Up {
 			continue
 		}
-		w.coverPair(o, h, o.Ledger.Standing(), o.Reading(), now)
-		w.coverPair(h, o, own, now, o.Reading())
+		w.checkLoan(o, h, o.Ledger.Standing(), o.Reading(), now)
+		w.checkLoan(h, o, own, now, o.Reading())
 	}
 }
 
-func (w *World) coverPair(lender, borrower *Host, s ledger.Standing, lenderNow, borrowerNow int64) {
+func (w *World) checkLoan(lender, borrower *Host, s ledger.Standing, lenderNow, borrowerNow int64) {
 	if s.Quarantine || s.Superseded {
 		return
 	}
@@ -171,8 +171,8 @@ func (w *World) coverPair(lender, borrower *Host, s ledger.Standing, lenderNow, 
 	}
 }
 
-// agree checks that equal views give equal targets.
-func (w *World) agree(h *Host, i int) {
+// checkAgreement checks that equal views give equal targets.
+func (w *World) checkAgreement(h *Host, i int) {
 	b := h.Budget(w.Budgets[i].Name)
 	if b == nil {
 		return
@@ -227,28 +227,28 @@ func hashCurves(view *sim.Hash, b *core.Budget) {
 	}
 }
 
-// lowest tracks the minimum of the current and of the previous window.
-type lowest struct {
+// windowMin tracks the minimum of the current and of the previous window.
+type windowMin struct {
 	since     int64
 	cur, prev allocator.Rate
 	full      bool           // prev covers a whole window
 	ceiling   allocator.Rate // at the last check, with takeover
 }
 
-// ForgetTargets restarts the check for starvation, after a delay of the loop or a new base.
-func (h *Host) ForgetTargets() {
+// ResetStarvationCheck restarts the check for starvation, after a delay of the loop or a new base.
+func (h *Host) ResetStarvationCheck() {
 	for b := range h.floor {
-		h.floor[b] = lowest{since: h.w.Now, cur: math.MaxInt64}
+		h.floor[b] = windowMin{since: h.w.Now, cur: math.MaxInt64}
 	}
 }
 
-// notStarved checks that a lender gets its base back when it needs it.
-func (w *World) notStarved(h *Host, i int) {
+// checkStarvation checks that a lender gets its base back when it needs it.
+func (w *World) checkStarvation(h *Host, i int) {
 	l := &h.floor[i]
 	b := h.Budget(w.Budgets[i].Name)
 	s := h.Ledger.Standing()
 	if b == nil || !h.Runs() || h.Slow > 0 || s.Quarantine || !s.Proved || s.Frozen || s.Superseded || h.Core.Epoch().ID != h.active || h.Core.Position() < 0 {
-		*l = lowest{since: w.Now, cur: math.MaxInt64}
+		*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		return
 	}
 	pos := h.Core.Position()
@@ -256,7 +256,7 @@ func (w *World) notStarved(h *Host, i int) {
 	if p := h.Ledger.Parts(h.Reading(), b.Index); p != (ledger.Parts{}) {
 		ceiling := p.Hard + p.Soft - p.GivenUp + p.Taken
 		if ceiling < l.ceiling { // votes have ended, and loans from the higher ceiling must first expire
-			*l = lowest{since: w.Now, cur: math.MaxInt64}
+			*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		}
 		l.ceiling, x = ceiling, min(x, ceiling)
 	}
@@ -272,8 +272,8 @@ func (w *World) notStarved(h *Host, i int) {
 	}
 }
 
-// follow counts and logs changes of a node's standing.
-func (w *World) follow(h *Host) {
+// trackStanding counts and logs changes of a node's standing.
+func (w *World) trackStanding(h *Host) {
 	s := h.Ledger.Standing()
 	was := h.standing
 	h.standing = s
@@ -307,8 +307,8 @@ func (w *World) CheckAdmissions() {
 	}
 }
 
-// exact checks that the targets add up to the ceilings. That holds while no cell has a cap.
-func (w *World) exact(h *Host, i int) {
+// checkTargetSum checks that the targets add up to the ceilings. That holds while no cell has a cap.
+func (w *World) checkTargetSum(h *Host, i int) {
 	b := h.Budget(w.Budgets[i].Name)
 	if b == nil {
 		return

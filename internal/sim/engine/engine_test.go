@@ -48,12 +48,12 @@ func TestEachCheckFindsItsViolation(t *testing.T) {
 		},
 		"starved": func(w *World) {
 			for _, h := range w.Hosts {
-				h.floor[0] = lowest{since: w.Now, cur: 9000 * allocator.Unit, prev: 9000 * allocator.Unit, full: true}
+				h.floor[0] = windowMin{since: w.Now, cur: 9000 * allocator.Unit, prev: 9000 * allocator.Unit, full: true}
 			}
 			h := w.Hosts[0] // lends its base to the busy one
 			b := h.Budget("b0")
 			b.Total[0], b.View.Ceilings[0] = 9000*allocator.Unit, 9000*allocator.Unit
-			w.notStarved(h, 0)
+			w.checkStarvation(h, 0)
 		},
 		"exact": func(w *World) { w.Hosts[1].Budget("b0").Total[0]++; w.Hosts[1].Check() },
 	} {

@@ -7,12 +7,12 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Lists reports whether a configuration has a node of that name.
-func Lists(d *epoch.Document, name string) bool {
+// InRoster reports whether a configuration has a node of that name.
+func InRoster(d *epoch.Document, name string) bool {
 	return slices.ContainsFunc(d.Nodes, func(n epoch.Node) bool { return n.Name == name })
 }
 
-func (w *World) know(e *ledger.Epoch, d *epoch.Document) {
+func (w *World) recordEpoch(e *ledger.Epoch, d *epoch.Document) {
 	if w.Epochs[e.ID] != nil {
 		return
 	}
@@ -22,15 +22,15 @@ func (w *World) know(e *ledger.Epoch, d *epoch.Document) {
 	}
 }
 
-// followEpoch notes what h adopted and activated. The limits in force are those
+// trackEpoch notes what h adopted and activated. The limits in force are those
 // of the greatest epoch that was ever activated.
-func (w *World) followEpoch(h *Host) {
+func (w *World) trackEpoch(h *Host) {
 	if !h.Up {
 		return
 	}
 	e := h.Core.Epoch()
 	if e.ID != h.epoch {
-		w.know(e, h.Core.Document())
+		w.recordEpoch(e, h.Core.Document())
 		if h.epoch != (ledger.EpochID{}) {
 			h.Logf("adopts epoch %v", e.ID)
 			if lends, _ := h.Loans(); lends {
@@ -44,12 +44,12 @@ func (w *World) followEpoch(h *Host) {
 		return
 	}
 	h.active = active
-	h.ForgetTargets() // loans made from a larger base must first expire
+	h.ResetStarvationCheck() // loans made from a larger base must first expire
 	h.Logf("activates epoch %v", active)
 	if active.Version > 1 {
 		w.Seen.Activated++
 	}
-	if !w.greatest.Less(active) {
+	if !w.latestActive.Less(active) {
 		return
 	}
 	c := w.Epochs[active]
@@ -57,7 +57,7 @@ func (w *World) followEpoch(h *Host) {
 		w.Fail("epochs", "%s activated epoch %v, which nobody adopted", h.Name, active)
 		return
 	}
-	w.greatest = active
+	w.latestActive = active
 	for _, s := range w.Budgets {
 		s.Limit = 0 // unless the epoch has the budget
 		for _, b := range c.Budgets {

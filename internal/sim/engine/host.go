@@ -26,27 +26,27 @@ type Host struct {
 	DiskFull bool
 	Disk     *ledger.Stored
 
-	Up      bool
-	Born    int64 // true time at which this life started
-	Core    *core.Core
-	Ledger  *ledger.Ledger
-	Paused  int   // above 0, the whole process is stopped
-	Stalled int   // above 0, the loop is stopped while requests are still decided
-	Slow    int64 // the loop acts up to this many ns late
+	Up        bool
+	StartedAt int64 // true time at which this life started
+	Core      *core.Core
+	Ledger    *ledger.Ledger
+	Paused    int   // above 0, the whole process is stopped
+	Stalled   int   // above 0, the loop is stopped while requests are still decided
+	Slow      int64 // the loop acts up to this many ns late
 
-	w       *World
-	dir     *ledger.Directory
-	ids     []ledger.NodeID // of the hosts in dir, -1 while unknown
-	wakeGen uint32          // wake-ups of other generations are cancelled
-	news    bool            // a packet was received since the last turn
-	owed    [][]int64       // nano-units of load not yet offered
-	fedAt   int64
-	last    []ledger.Heard // newest row delivered, by publisher
+	w           *World
+	dir         *ledger.Directory
+	ids         []ledger.NodeID // of the hosts in dir, -1 while unknown
+	wakeGen     uint32          // wake-ups of other generations are cancelled
+	hasInput    bool            // a packet was received since the last turn
+	pendingLoad [][]int64       // nano-units of load not yet offered
+	fedAt       int64
+	last        []ledger.Heard // newest row delivered, by publisher
 
 	// As of the last check:
 	standing      ledger.Standing
 	epoch, active ledger.EpochID
-	floor         []lowest // by budget
+	floor         []windowMin // by budget
 }
 
 // Hooks let a simulation observe and disturb one host. The functions may be nil.
@@ -92,17 +92,17 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 		Self: h.Name, Tick: w.Setup.Tick, GapMin: w.Setup.GapMin, FirstTick: now + h.Rand.Int64N(int64(w.Setup.Tick)),
 		Term: w.Setup.Term, Live: w.Setup.Term, EpsPPM: w.Setup.EpsPPM, Guard: w.Setup.Guard,
 		Bootstrap: bootstrap, Durable: h.Durable, Stored: h.Disk,
-		NewIncarnation: h.newLife,
+		NewIncarnation: h.newIncarnation,
 		File:           epoch.File{Sizes: w.sizes},
 		CountDrop:      func(reason string) { h.Logf("drops: %s", reason) },
 	}
-	cfg.Installed = func([]*core.Budget) { w.know(h.Core.Epoch(), h.Core.Document()) }
+	cfg.Installed = func([]*core.Budget) { w.recordEpoch(h.Core.Epoch(), h.Core.Document()) }
 	var above uint64
 	var err error
 	if h.Disk != nil {
 		above = h.Disk.Incarnation
 	}
-	if cfg.Inc, err = h.newLife(above); err != nil {
+	if cfg.Inc, err = h.newIncarnation(above); err != nil {
 		panic(err)
 	}
 	if h.Configure != nil {
@@ -115,10 +115,10 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 	for i := range h.ids {
 		h.ids[i] = -1
 	}
-	h.Up, h.Born, h.news = true, w.Now, false
+	h.Up, h.StartedAt, h.hasInput = true, w.Now, false
 	h.standing, h.active, h.epoch = ledger.Standing{}, ledger.EpochID{}, ledger.EpochID{}
 	clear(h.last)
-	h.ForgetTargets()
+	h.ResetStarvationCheck()
 	h.fedAt = w.Now
 	h.Logf("starts as %d, disk %v", cfg.Inc, h.Disk != nil)
 	h.Turn(now, false)
@@ -149,7 +149,7 @@ func (h *Host) config(dir *ledger.Directory) (*ledger.Epoch, *epoch.Document) {
 	return r.Epoch, r.Doc
 }
 
-func (h *Host) newLife(floor uint64) (uint64, error) {
+func (h *Host) newIncarnation(floor uint64) (uint64, error) {
 	return ledger.IncarnationAbove(floor, h.WallMillis(), uint32(h.Rand.Uint64()))
 }
 
@@ -165,7 +165,7 @@ func (h *Host) Kill() {
 func (h *Host) Deliver(p Packet) {
 	if h.accepts(p) {
 		h.Receive(p, h.Reading())
-		h.heard()
+		h.scheduleTurn()
 	}
 }
 
@@ -185,31 +185,31 @@ func (h *Host) Receive(p Packet, reading int64) {
 	h.Core.Receive(reading, p.From.Name, p.Data)
 }
 
-// heard schedules a turn for the packets received.
-func (h *Host) heard() {
+// scheduleTurn schedules a turn for the packets received.
+func (h *Host) scheduleTurn() {
 	lag := h.w.Setup.TurnLag
 	if h.Slow > 0 {
 		lag += h.Rand.Int64N(h.Slow)
 	}
 	switch {
-	case h.news:
-		h.w.touch(h)
+	case h.hasInput:
+		h.w.checkIfChanged(h)
 	case lag == 0:
 		h.Turn(h.Reading(), true)
 	default:
-		h.w.touch(h)
-		h.news = true
-		h.w.queue.add(event{at: h.w.Now + lag, kind: wakes, to: int16(h.ID), gen: h.wakeGen})
+		h.w.checkIfChanged(h)
+		h.hasInput = true
+		h.w.queue.add(event{at: h.w.Now + lag, kind: timerWakeup, to: int16(h.ID), gen: h.wakeGen})
 	}
 }
 
 // Turn runs the core at a clock reading, which may be an old one, and sets its timer.
-func (h *Host) Turn(reading int64, news bool) {
+func (h *Host) Turn(reading int64, hasInput bool) {
 	w := h.w
-	h.news = false
+	h.hasInput = false
 	h.wakeGen++
 	h.Feed() // bring the counted demand up to date
-	next := h.Core.Turn(reading, h.WallMillis(), news)
+	next := h.Core.Turn(reading, h.WallMillis(), hasInput)
 	if h.Died != nil && h.Died() {
 		return
 	}
@@ -217,7 +217,7 @@ func (h *Host) Turn(reading int64, news bool) {
 	if h.Slow > 0 {
 		at += h.Rand.Int64N(h.Slow)
 	}
-	w.queue.add(event{at: at, kind: wakes, to: int16(h.ID), gen: h.wakeGen})
+	w.queue.add(event{at: at, kind: timerWakeup, to: int16(h.ID), gen: h.wakeGen})
 	h.Check()
 	if h.Turned != nil {
 		h.Turned()

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// chunks is the number of requests into which a group is split, if CostMost allows.
+// chunks is the number of requests into which a group is split, if MaxCost allows.
 const chunks = 8
 
 // backlogMax bounds the load that waits for a paused process.
@@ -18,12 +18,12 @@ func (h *Host) Offer(b, class int, n int64) {
 	if !h.Up || n == 0 {
 		return
 	}
-	if w.Setup.Whole {
+	if w.Setup.SingleRequest {
 		h.Decide(h.Reading(), b, class, n)
 		return
 	}
 	now := h.Reading()
-	for cost := min(max(1, n/chunks), w.Setup.CostMost); n > 0; n -= cost {
+	for cost := min(max(1, n/chunks), w.Setup.MaxCost); n > 0; n -= cost {
 		h.Decide(now, b, class, min(cost, n))
 	}
 }
@@ -56,19 +56,19 @@ func (h *Host) Feed() {
 	h.fedAt = w.Now
 	for b := range h.Load {
 		for k, load := range h.Load[b] {
-			if load == 0 && h.owed[b][k] == 0 {
+			if load == 0 && h.pendingLoad[b][k] == 0 {
 				continue
 			}
 			// milli-units/s x ns gives 10^-12 units, and owed is in 10^-9 units.
-			h.owed[b][k] = min(h.owed[b][k]+load*(span/1000), load*int64(backlogMax/1000))
+			h.pendingLoad[b][k] = min(h.pendingLoad[b][k]+load*(span/1000), load*int64(backlogMax/1000))
 			if !h.Up {
-				h.owed[b][k] = 0
+				h.pendingLoad[b][k] = 0
 			}
 			if h.Paused > 0 {
 				continue
 			}
-			n := h.owed[b][k] / nano
-			h.owed[b][k] -= n * nano
+			n := h.pendingLoad[b][k] / nano
+			h.pendingLoad[b][k] -= n * nano
 			h.Offer(b, k, n)
 		}
 	}

@@ -55,11 +55,11 @@ func (h *Host) SendTo(name string, packet []byte) error {
 }
 
 // Send sends one datagram. The packet must not change afterwards.
-func (h *Host) Send(to *Host, packet []byte) { h.w.carry(h, h, to, packet, 0) }
+func (h *Host) Send(to *Host, packet []byte) { h.w.transmit(h, h, to, packet, 0) }
 
 // Stream sends a packet over a new connection. That takes a round trip longer than a
 // datagram, and only a cut link loses it.
-func (h *Host) Stream(to *Host, packet []byte) { h.stream(to, arrives, packet) }
+func (h *Host) Stream(to *Host, packet []byte) { h.stream(to, packetArrival, packet) }
 
 func (h *Host) stream(to *Host, kind Kind, data []byte) {
 	if w := h.w; !w.blocked(h.ID, to.ID) {
@@ -67,9 +67,9 @@ func (h *Host) stream(to *Host, kind Kind, data []byte) {
 	}
 }
 
-// carry sends a datagram after a delay. The parameter "as" is the sender that the receiver sees:
+// transmit sends a datagram after a delay. The parameter "as" is the sender that the receiver sees:
 // for a relayed row, the original one.
-func (w *World) carry(from, as, to *Host, packet []byte, after int64) {
+func (w *World) transmit(from, sender, to *Host, packet []byte, after int64) {
 	if from == to {
 		return
 	}
@@ -87,14 +87,14 @@ func (w *World) carry(from, as, to *Host, packet []byte, after int64) {
 		if w.Net.Jitter > 0 {
 			d += r.Int64N(w.Net.Jitter)
 		}
-		if w.Setup.Swing > 0 {
-			d += r.Int64N(d/100*w.Setup.Swing + 1)
+		if w.Setup.JitterPercent > 0 {
+			d += r.Int64N(d/100*w.Setup.JitterPercent + 1)
 		}
 		if w.Net.Late > 0 && r.IntN(10) == 0 {
 			d += r.Int64N(w.Net.Late)
 			w.Seen.CameLate++
 		}
-		w.queue.add(event{at: w.Now + d, kind: arrives, from: int16(as.ID), to: int16(to.ID), data: packet})
+		w.queue.add(event{at: w.Now + d, kind: packetArrival, from: int16(sender.ID), to: int16(to.ID), data: packet})
 		if w.Net.Duplicates == 0 || r.Int64N(1_000_000) >= w.Net.Duplicates {
 			return
 		}
@@ -110,47 +110,47 @@ func (h *Host) SendRow(packet []byte, changed bool, every int) {
 		if i%every != 0 {
 			continue
 		}
-		w.carry(h, h, to, packet, 0)
+		w.transmit(h, h, to, packet, 0)
 		if again {
 			w.Seen.Resent++
-			w.carry(h, h, to, packet, resendAfter)
+			w.transmit(h, h, to, packet, resendAfter)
 		}
 	}
 	w.Hash.Add(uint64(len(packet))<<16 | uint64(h.ID))
 }
 
 // relay passes an arrived row on to a random peer, as gossip does.
-func (w *World) relay(h, as *Host, packet []byte) {
+func (w *World) relay(h, sender *Host, packet []byte) {
 	if w.Setup.RelayPPM > 0 && h.Rand.Int64N(1_000_000) < w.Setup.RelayPPM {
-		if to := w.Hosts[h.Rand.IntN(len(w.Hosts))]; to != as && to != h {
+		if to := w.Hosts[h.Rand.IntN(len(w.Hosts))]; to != sender && to != h {
 			w.Seen.Relayed++
-			w.carry(h, as, to, packet, 0)
+			w.transmit(h, sender, to, packet, 0)
 		}
 	}
 }
 
-func (w *World) arrived(h, as *Host, packet []byte) {
+func (w *World) arrived(h, sender *Host, packet []byte) {
 	if head, err := wire.Peek(packet); err == nil && head.Kind == wire.KindRow {
 		x := ledger.Heard{Inc: head.Inc, Seq: head.Seq}
-		if l := &h.last[as.ID]; x.Inc < l.Inc || x.Inc == l.Inc && x.Seq < l.Seq {
+		if l := &h.last[sender.ID]; x.Inc < l.Inc || x.Inc == l.Inc && x.Seq < l.Seq {
 			w.Seen.StaleRow++
 		} else {
 			*l = x
 		}
-		w.relay(h, as, packet)
+		w.relay(h, sender, packet)
 	}
-	h.Deliver(Packet{From: as, Data: packet})
+	h.Deliver(Packet{From: sender, Data: packet})
 }
 
 // pull exchanges whole states with a random peer, by stream: nothing is lost
 // unless the two are cut off.
 func (w *World) pull(h *Host) {
-	w.queue.add(event{at: w.Now + int64(w.Setup.Pull), kind: pulls, to: int16(h.ID)})
+	w.queue.add(event{at: w.Now + int64(w.Setup.Pull), kind: pushPull, to: int16(h.ID)})
 	to := w.Hosts[h.Rand.IntN(len(w.Hosts))]
 	if to == h || !h.Up || !to.Up || h.Paused > 0 || to.Paused > 0 || w.blocked(h.ID, to.ID) || w.blocked(to.ID, h.ID) {
 		return
 	}
 	w.Seen.Synced++
-	h.stream(to, stateful, h.Core.State())
-	to.stream(h, stateful, to.Core.State())
+	h.stream(to, stateArrival, h.Core.State())
+	to.stream(h, stateArrival, to.Core.State())
 }

@@ -4,11 +4,11 @@ package engine
 type Kind uint8
 
 const (
-	arrives  Kind = iota // a packet reaches a host
-	pulls                // a host exchanges whole states with a peer
-	stateful             // such a state reaches a host
-	wakes                // the timer of a host's loop fires
-	requests             // a group of requests reaches a host
+	packetArrival Kind = iota // a packet reaches a host
+	pushPull                  // a host exchanges whole states with a peer
+	stateArrival              // such a state reaches a host
+	timerWakeup               // the timer of a host's loop fires
+	requestGroup              // a group of requests reaches a host
 	// Custom is the first kind that is free for [World.At].
 	Custom
 )

@@ -28,22 +28,22 @@ type Setup struct {
 	EpsPPM             int64
 	Guard              time.Duration
 	RhoPPM             int64         // clock rates are off by at most this
-	Sharp              bool          // clock rates are off by exactly RhoPPM
+	ExtremeDrift       bool          // clock rates are off by exactly RhoPPM
 	TurnLag            int64         // ns from a packet to the next turn; packets in between are batched
 	TimerMin           time.Duration // the shortest sleep of a node, which makes long runs cheaper; well below Tick
 
-	Delay        [][]int64 // one way, ns, by sender and receiver
-	Jitter       int64     // ns
-	Swing        int64     // more jitter, in percent of the delay
-	LossPPM      int64
-	DuplicatePPM int64
-	RelayPPM     int64         // fraction of arriving rows relayed to a random peer
-	Pull         time.Duration // between push/pull exchanges of a node; 0 for none
+	Delay         [][]int64 // one way, ns, by sender and receiver
+	Jitter        int64     // ns
+	JitterPercent int64     // more jitter, in percent of the delay
+	LossPPM       int64
+	DuplicatePPM  int64
+	RelayPPM      int64         // fraction of arriving rows relayed to a random peer
+	Pull          time.Duration // between push/pull exchanges of a node; 0 for none
 
-	Stretch  time.Duration // between two groups of requests
-	Whole    bool          // a group is one large request: fast, but admissions are not checked
-	CostMost int64         // largest cost of a request
-	OldMost  int           // most requests in a run that may be decided with an old clock reading
+	RequestInterval   time.Duration // between two groups of requests
+	SingleRequest     bool          // a group is one large request: fast, but admissions are not checked
+	MaxCost           int64         // largest cost of a request
+	MaxStaleDecisions int           // most requests in a run that may be decided with an old clock reading
 }
 
 // DefaultSetup returns equal nodes with disks and the product's default timing, which
@@ -55,7 +55,7 @@ func DefaultSetup(seed uint64, limit int64, delay [][]int64) Setup {
 		Weights: slices.Repeat([]int64{1}, n), Disk: slices.Repeat([]bool{true}, n),
 		Tick: 200 * time.Millisecond, GapMin: 40 * time.Millisecond, Term: 3 * time.Second,
 		EpsPPM: 10_000, Guard: 25 * time.Millisecond, RhoPPM: 100, TurnLag: int64(200 * time.Microsecond),
-		Delay: delay, Swing: 10, Stretch: 10 * time.Millisecond, CostMost: 1,
+		Delay: delay, JitterPercent: 10, RequestInterval: 10 * time.Millisecond, MaxCost: 1,
 	}
 }
 
@@ -103,7 +103,7 @@ func (s *Setup) LeaseWait() int64 {
 
 // DrawRate returns a random deviation of a clock's rate, in ppm.
 func (s *Setup) DrawRate(r *sim.Rand) int64 {
-	if s.Sharp {
+	if s.ExtremeDrift {
 		return sim.Pick(r, -s.RhoPPM, s.RhoPPM)
 	}
 	return r.Int64N(2*s.RhoPPM+1) - s.RhoPPM

@@ -44,18 +44,18 @@ type World struct {
 
 	Log     func(line string)   // gets each decision of a node; may be nil
 	OnEpoch func(*ledger.Epoch) // gets each epoch once; may be nil
-	// Judge replaces the checks of Host.Check, which know only one lineage. It may be nil.
-	Judge func(*Host)
+	// CustomCheck replaces the checks of Host.Check, which know only one lineage. It may be nil.
+	CustomCheck func(*Host)
 
 	Events    int64
 	Hash      sim.Hash // of all events and changes of shares
 	Seen      Counts
 	Violation *sim.Violation
 
-	queue    queue
-	greatest ledger.EpochID    // ever activated
-	views    map[uint64]uint64 // hash of the targets, by hash of the view
-	sizes    epoch.Sizes       // of every node's file
+	queue        queue
+	latestActive ledger.EpochID    // ever activated
+	views        map[uint64]uint64 // hash of the targets, by hash of the view
+	sizes        epoch.Sizes       // of every node's file
 }
 
 // Counts says how often something happened in a run. The tags are those of a campaign's counters.
@@ -84,8 +84,8 @@ func New(s Setup) *World {
 	for i := range d.Budgets {
 		b := newBudget(&s, &d.Budgets[i])
 		w.Budgets = append(w.Budgets, b)
-		w.sizes[b.Name] = epoch.Size{Largest: s.CostMost}
-		if s.Whole {
+		w.sizes[b.Name] = epoch.Size{Largest: s.MaxCost}
+		if s.SingleRequest {
 			w.sizes[b.Name] = epoch.Size{Largest: s.Limits[i]}
 		}
 	}
@@ -103,11 +103,11 @@ func (w *World) newHost(name string) *Host {
 	s, i := &w.Setup, len(w.Hosts)
 	h := &Host{
 		w: w, ID: i, Name: name, Rand: sim.NewRand(s.Seed<<8 + uint64(i) + 1), Durable: true, Wall: 1_700_000_000_000,
-		ids: make([]ledger.NodeID, s.Nodes), last: make([]ledger.Heard, s.Nodes), floor: make([]lowest, s.Budgets),
+		ids: make([]ledger.NodeID, s.Nodes), last: make([]ledger.Heard, s.Nodes), floor: make([]windowMin, s.Budgets),
 	}
 	h.Outbox = h
 	for range s.Limits {
-		h.Load, h.owed = append(h.Load, make([]int64, s.Classes)), append(h.owed, make([]int64, s.Classes))
+		h.Load, h.pendingLoad = append(h.Load, make([]int64, s.Classes)), append(h.pendingLoad, make([]int64, s.Classes))
 	}
 	w.Hosts = append(w.Hosts, h)
 	return h
@@ -138,9 +138,9 @@ func (w *World) AddHost(name string, delay int64) *Host {
 func (w *World) Start() {
 	for i, h := range w.Hosts {
 		h.Start(true)
-		w.queue.add(event{at: h.Rand.Int64N(int64(w.Setup.Stretch)), kind: requests, to: int16(i)})
+		w.queue.add(event{at: h.Rand.Int64N(int64(w.Setup.RequestInterval)), kind: requestGroup, to: int16(i)})
 		if w.Setup.Pull > 0 {
-			w.queue.add(event{at: h.Rand.Int64N(int64(w.Setup.Pull)), kind: pulls, to: int16(i)})
+			w.queue.add(event{at: h.Rand.Int64N(int64(w.Setup.Pull)), kind: pushPull, to: int16(i)})
 		}
 	}
 }
@@ -180,24 +180,24 @@ func (w *World) Step(end int64) bool {
 
 func (w *World) handle(h *Host, e *event) {
 	switch e.kind {
-	case arrives:
+	case packetArrival:
 		h.CheckExpiry()
 		w.arrived(h, w.Hosts[e.from], e.data)
-	case stateful:
+	case stateArrival:
 		h.CheckExpiry()
 		h.Deliver(Packet{From: w.Hosts[e.from], Data: e.data, State: true})
-	case pulls:
+	case pushPull:
 		w.pull(h)
-	case wakes:
+	case timerWakeup:
 		if h.Up && e.gen == h.wakeGen {
 			if h.CheckExpiry(); h.accepts(Packet{}) {
-				h.Turn(h.Reading(), h.news)
+				h.Turn(h.Reading(), h.hasInput)
 			}
 		}
-	case requests:
+	case requestGroup:
 		h.CheckExpiry()
 		h.Feed()
-		w.queue.add(event{at: w.Now + int64(w.Setup.Stretch), kind: requests, to: e.to})
+		w.queue.add(event{at: w.Now + int64(w.Setup.RequestInterval), kind: requestGroup, to: e.to})
 	}
 }
 

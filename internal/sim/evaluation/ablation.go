@@ -10,8 +10,8 @@ import (
 // variants that each change one thing.
 func Ablations() []Method {
 	var all []Method
-	vary := func(name, title, words string, change func(*allocator.Spec)) {
-		all = append(all, product(name, title, words, change, nil))
+	vary := func(name, title, text string, change func(*allocator.Spec)) {
+		all = append(all, product(name, title, text, change, nil))
 	}
 	vary("product", "the product's rule", "pool-first, insurance 10 %, revocable", nil)
 	plain := product("not-revocable", "nothing revocable", "a location's classes do not use each other's unused part", nil, nil)
@@ -19,11 +19,11 @@ func Ablations() []Method {
 	all = append(all, plain)
 	vary("no-insurance", "no insurance", "the first class has nothing in reserve", func(s *allocator.Spec) { s.InsurancePPM = 0 })
 	for _, h := range []struct {
-		name  string
-		rule  allocator.Headroom
-		words string
+		name string
+		rule allocator.Headroom
+		text string
 	}{{"owner-keeps", allocator.HeadroomOwnerKeeps, "stays where it is"}, {"by-demand", allocator.HeadroomByDemand, "goes to where the demand is"}} {
-		vary("headroom-"+h.name, "headroom "+h.name, "what nobody asks for "+h.words, func(s *allocator.Spec) { s.Headroom = h.rule })
+		vary("headroom-"+h.name, "headroom "+h.name, "what nobody asks for "+h.text, func(s *allocator.Spec) { s.Headroom = h.rule })
 	}
 	for _, percent := range []int64{0, 25, 50} {
 		vary(fmt.Sprintf("lend%d", percent), fmt.Sprintf("lend at most %d %%", percent), "of its reservation each class lends at most this", func(s *allocator.Spec) {
@@ -44,8 +44,8 @@ func Ablations() []Method {
 
 // estimates are the variants that forecast demand.
 func estimates() (all []Method) {
-	add := func(name, title, words string, by estimator) {
-		all = append(all, product(name, title, words, nil, by))
+	add := func(name, title, text string, by estimator) {
+		all = append(all, product(name, title, text, nil, by))
 	}
 	for _, percent := range []int64{2, 5, 10} {
 		ppm := percent * allocator.Whole / 100
@@ -62,17 +62,17 @@ func estimates() (all []Method) {
 	add("trend50", "trend, half a step on", "goes on by half of the last step", trend)
 	for _, percent := range []int64{10, 20, 30} {
 		ppm := percent * allocator.Whole / 100
-		add(fmt.Sprintf("forecast%d", percent), fmt.Sprintf("forecast, %d %% back to usual", percent), "each cell comes back to its own mean", usual(ppm, false))
-		add(fmt.Sprintf("common%d", percent), fmt.Sprintf("forecast by all, %d %%", percent), "each cell comes back to its usual part of what its class asks for now", usual(ppm, true))
+		add(fmt.Sprintf("forecast%d", percent), fmt.Sprintf("forecast, %d %% back to usual", percent), "each cell comes back to its own mean", revertToMean(ppm, false))
+		add(fmt.Sprintf("common%d", percent), fmt.Sprintf("forecast by all, %d %%", percent), "each cell comes back to its usual part of what its class asks for now", revertToMean(ppm, true))
 	}
 	add("margin100", "margin of its usual move", "the first class asks for what its demand usually moves by on top", margin)
 	return all
 }
 
 // product is the product's rule with a change.
-func product(name, title, words string, change func(*allocator.Spec), by estimator) Method {
+func product(name, title, text string, change func(*allocator.Spec), by estimator) Method {
 	return Method{
-		Name: name, Title: title, Words: words, Revocable: true, guardPPM: allocator.Whole, estimate: by,
+		Name: name, Title: title, Description: text, Revocable: true, guardPPM: allocator.Whole, estimate: by,
 		change: func(s *allocator.Spec) {
 			poolFirst(10)(s)
 			if change != nil {

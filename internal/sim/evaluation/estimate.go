@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// past is what a method remembers of the demand, by cell.
-type past struct {
+// history is what a method remembers of the demand, by cell.
+type history struct {
 	seen  [][]allocator.Rate // the last cycles, the newest first
 	level []allocator.Rate   // the estimator's own; it starts at the first demand
 	moves []allocator.Rate   // likewise; it starts at 0
@@ -18,12 +18,12 @@ type past struct {
 const longestWindow = 8
 
 // estimator writes a forecast of the demand to dst, which holds the newest demand.
-type estimator func(p *past, dst []allocator.Rate)
+type estimator func(p *history, dst []allocator.Rate)
 
 // forecast notes a cycle's demand, and returns what an estimator makes of it.
-func (p *past) forecast(by estimator, seen []allocator.Rate, nodes int) []allocator.Rate {
+func (p *history) forecast(by estimator, seen []allocator.Rate, nodes int) []allocator.Rate {
 	if p.seen == nil {
-		*p = past{[][]allocator.Rate{slices.Clone(seen)}, slices.Clone(seen), make([]allocator.Rate, len(seen)), nodes}
+		*p = history{[][]allocator.Rate{slices.Clone(seen)}, slices.Clone(seen), make([]allocator.Rate, len(seen)), nodes}
 	}
 	p.seen = slices.Insert(p.seen[:min(len(p.seen), longestWindow)], 0, slices.Clone(seen))
 	dst := slices.Clone(seen)
@@ -41,7 +41,7 @@ func toward(from, to allocator.Rate, num, den int64) allocator.Rate {
 
 // hysteresis keeps its estimate until demand has risen by up or fallen by down, in ppm.
 func hysteresis(up, down int64) estimator {
-	return func(p *past, dst []allocator.Rate) {
+	return func(p *history, dst []allocator.Rate) {
 		for c, d := range dst {
 			if k := p.level[c]; d > toward(k, 2*k, up, allocator.Whole) || d < toward(k, 0, down, allocator.Whole) {
 				p.level[c] = d
@@ -54,7 +54,7 @@ func hysteresis(up, down int64) estimator {
 // smooth moves its estimate toward the observed demand, by 1/up of the difference when rising
 // and 1/down when falling. A value of 1 means no smoothing.
 func smooth(up, down int64) estimator {
-	return func(p *past, dst []allocator.Rate) {
+	return func(p *history, dst []allocator.Rate) {
 		for c, d := range dst {
 			step := down
 			if d > p.level[c] {
@@ -68,7 +68,7 @@ func smooth(up, down int64) estimator {
 
 // window estimates demand as its maximum over the last cycles.
 func window(cycles int) estimator {
-	return func(p *past, dst []allocator.Rate) {
+	return func(p *history, dst []allocator.Rate) {
 		for _, seen := range p.seen[:min(cycles, len(p.seen))] {
 			for c, d := range seen {
 				dst[c] = max(dst[c], d)
@@ -78,17 +78,17 @@ func window(cycles int) estimator {
 }
 
 // trend extrapolates demand by half of its last change.
-func trend(p *past, dst []allocator.Rate) {
+func trend(p *history, dst []allocator.Rate) {
 	for c, d := range dst {
 		dst[c] = max(0, d+(d-p.seen[1][c])/2)
 	}
 }
 
-// usual moves each cell's demand toward its mean over about 32 cycles; back says how far, in
+// revertToMean moves each cell's demand toward its mean over about 32 cycles; back says how far, in
 // ppm. If common is set, the mean is scaled to the current demand of the class, so a global
 // change is followed at once and a local one counts as noise.
-func usual(back int64, common bool) estimator {
-	return func(p *past, dst []allocator.Rate) {
+func revertToMean(back int64, common bool) estimator {
+	return func(p *history, dst []allocator.Rate) {
 		for c, d := range dst {
 			p.level[c] = toward(p.level[c], d, 1, 32)
 		}
@@ -106,7 +106,7 @@ func usual(back int64, common bool) estimator {
 }
 
 // margin raises the first class's demand by its usual change per cycle.
-func margin(p *past, dst []allocator.Rate) {
+func margin(p *history, dst []allocator.Rate) {
 	for c, d := range dst[:p.nodes] {
 		p.moves[c] = toward(p.moves[c], max(d-p.seen[1][c], p.seen[1][c]-d), 1, 8)
 		dst[c] += p.moves[c]

@@ -11,19 +11,19 @@ import (
 
 // Range is the least and the most that an optimum of the two-class LP serves of the first class.
 // All optima have the same throughput, min(B, D), and a solver may return any of them.
-type Range struct{ Offered, Least, Most Total }
+type Range struct{ Offered, Min, Max Total }
 
 // add counts a cycle: first and rest are the demand of the first class and of all
 // others.
 func (r *Range) add(budget, first, rest allocator.Rate) {
 	r.Offered.Add(first)
-	r.Least.Add(min(first, max(0, budget-rest)))
-	r.Most.Add(min(budget, first))
+	r.Min.Add(min(first, max(0, budget-rest)))
+	r.Max.Add(min(budget, first))
 }
 
 // Percent is the range of the part of the first class's demand that is served.
 func (r *Range) Percent() (least, most float64) {
-	return r.Least.Percent(r.Offered), r.Most.Percent(r.Offered)
+	return r.Min.Percent(r.Offered), r.Max.Percent(r.Offered)
 }
 
 // Throughput solves the maximum-throughput LP with gonum's simplex: maximize the sum of x over

@@ -21,7 +21,7 @@ func sumFloat(v []float64) (sum float64) {
 func eachSample(t *testing.T, f func(scenario string, budget allocator.Rate, demand []allocator.Rate)) {
 	t.Helper()
 	for _, scenario := range contention.Names() {
-		trace, err := Contended(eight(t, scenario), cities(t), 100_000, testCycles()).Open(1)
+		trace, err := Contended(builtinScenario(t, scenario), cities(t), 100_000, testCycles()).Open(1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestTheSimplexFindsTheClosedFormOfTheSingleClassLP(t *testing.T) {
 		}
 		spec := allocator.Spec{Weights: cities(t).Weights(), Classes: []allocator.ClassSpec{{Reservation: reserved}}}
 		closed := make([]allocator.Rate, len(high))
-		if err := alone(&sharer{serving: serving{nodes: len(high)}, spec: spec}, closed, high); err != nil {
+		if err := perClass(&sharer{serving: serving{nodes: len(high)}, spec: spec}, closed, high); err != nil {
 			t.Fatal(err)
 		}
 		var served allocator.Rate
@@ -81,7 +81,7 @@ func TestTheSimplexFindsTheClosedFormOfTheTwoClassLPWithinItsRange(t *testing.T)
 
 func TestTheMethodsOfTheTwoClassLPAreOptimaAtTheEndsAndInTheMiddle(t *testing.T) {
 	for _, scenario := range contention.Names() {
-		low, centre, oracle := played(t, "lp2-low", scenario, 0), played(t, "lp2", scenario, 0), played(t, "oracle", scenario, 0)
+		low, centre, oracle := mustRun(t, "lp2-low", scenario, 0), mustRun(t, "lp2", scenario, 0), mustRun(t, "oracle", scenario, 0)
 		for _, r := range []Result{low, centre, oracle} {
 			if r.Idle != (Total{}) {
 				t.Errorf("%s: %.3f of the budget idle, so this is no optimum", scenario, r.Idle.Float())

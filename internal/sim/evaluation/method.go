@@ -10,9 +10,9 @@ import (
 
 // Method is a way to share a budget.
 type Method struct {
-	Name  string // on the command line
-	Title string
-	Words string // a one-sentence description
+	Name        string // on the command line
+	Title       string
+	Description string // a one-sentence description
 	// Revocable lets a location's classes use each other's unused part.
 	Revocable bool
 	// change adapts the budget's specification; it may be nil.
@@ -35,34 +35,34 @@ const Configured = "configured"
 // Methods returns all methods, in the order in which the tables show them.
 func Methods() []Method {
 	return []Method{
-		{Name: "static-equal", Title: "static, equal", Words: "every location keeps an equal part of each reservation", rule: static,
+		{Name: "static-equal", Title: "static, equal", Description: "every location keeps an equal part of each reservation", rule: static,
 			change: func(s *allocator.Spec) {
 				s.Weights = slices.Repeat([]int64{1}, len(s.Weights))
 				s.Floors, s.Caps = nil, nil
 			}},
-		{Name: "static", Title: "static, by weight", Words: "every location keeps its base", rule: static},
-		{Name: "no-level1", Title: "no level 1", Words: "the classes of a location lend to each other, locations do not", change: paper, rule: apart},
-		{Name: "no-borrowing", Title: "no borrowing", Words: "locations share within each class, classes lend nothing", change: func(s *allocator.Spec) {
+		{Name: "static", Title: "static, by weight", Description: "every location keeps its base", rule: static},
+		{Name: "no-level1", Title: "no level 1", Description: "the classes of a location lend to each other, locations do not", change: paper, rule: perLocation},
+		{Name: "no-borrowing", Title: "no borrowing", Description: "locations share within each class, classes lend nothing", change: func(s *allocator.Spec) {
 			paper(s)
 			for k := range s.Classes {
 				s.Classes[k].Lend, s.Classes[k].Borrow = 0, 0
 			}
 		}},
-		{Name: "paper", Title: "paper", Words: "the two levels of the source paper: within a class first, then borrowing", change: paper},
-		{Name: "pool-first", Title: "pool-first", Words: "all unused base is one pool, taken by class priority", change: poolFirst(0)},
-		{Name: "insurance10", Title: "pool-first, insurance 10 %", Words: "pool-first, with 10 % of headroom for the first class", change: poolFirst(10)},
-		{Name: "insurance20", Title: "pool-first, insurance 20 %", Words: "pool-first, with 20 % of headroom for the first class", change: poolFirst(20)},
-		{Name: Product, Title: "+ insurance 10 %, revocable", Words: "insurance10, and a location's classes use each other's unused part at once", change: poolFirst(10),
+		{Name: "paper", Title: "paper", Description: "the two levels of the source paper: within a class first, then borrowing", change: paper},
+		{Name: "pool-first", Title: "pool-first", Description: "all unused base is one pool, taken by class priority", change: poolFirst(0)},
+		{Name: "insurance10", Title: "pool-first, insurance 10 %", Description: "pool-first, with 10 % of headroom for the first class", change: poolFirst(10)},
+		{Name: "insurance20", Title: "pool-first, insurance 20 %", Description: "pool-first, with 20 % of headroom for the first class", change: poolFirst(20)},
+		{Name: Product, Title: "+ insurance 10 %, revocable", Description: "insurance10, and a location's classes use each other's unused part at once", change: poolFirst(10),
 			Revocable: true, guardPPM: allocator.Whole},
-		{Name: "revocable", Title: "+ insurance 20 %, revocable", Words: "insurance20, and a location's classes use each other's unused part at once", change: poolFirst(20),
+		{Name: "revocable", Title: "+ insurance 20 %, revocable", Description: "insurance20, and a location's classes use each other's unused part at once", change: poolFirst(20),
 			Revocable: true, guardPPM: allocator.Whole},
 		protecting(75), protecting(50), protecting(25),
-		{Name: "maxmin", Title: "max-min over cells", Words: "max-min fairness over all locations and classes, ignoring priority", rule: maxmin},
-		{Name: "lp1", Title: "single-class LP", Words: "each class maximizes its throughput within its own reservation", rule: alone},
-		{Name: "lp2", Title: "two-class LP, centre", Words: "maximum total throughput, serving the same fraction of every demand", rule: byDemand},
-		{Name: "lp2-low", Title: "two-class LP, last class first", Words: "maximum total throughput, serving the first class least", rule: ranked(true)},
-		{Name: "oracle", Title: "strict priority", Words: "classes are served in order of priority, without reservations", rule: ranked(false)},
-		{Name: Configured, Title: "as configured", Words: "the settings of the budget file"},
+		{Name: "maxmin", Title: "max-min over cells", Description: "max-min fairness over all locations and classes, ignoring priority", rule: maxmin},
+		{Name: "lp1", Title: "single-class LP", Description: "each class maximizes its throughput within its own reservation", rule: perClass},
+		{Name: "lp2", Title: "two-class LP, centre", Description: "maximum total throughput, serving the same fraction of every demand", rule: byDemand},
+		{Name: "lp2-low", Title: "two-class LP, last class first", Description: "maximum total throughput, serving the first class least", rule: ranked(true)},
+		{Name: "oracle", Title: "strict priority", Description: "classes are served in order of priority, without reservations", rule: ranked(false)},
+		{Name: Configured, Title: "as configured", Description: "the settings of the budget file"},
 	}
 }
 
@@ -105,7 +105,7 @@ func protecting(percent int64) Method {
 	ppm := percent * allocator.Whole / 100
 	return Method{
 		Name: fmt.Sprintf("protect%d", percent), Title: fmt.Sprintf("+ insurance 20 %%, revocable, protect %d %%", percent),
-		Words: fmt.Sprintf("revocable, and a higher class may take all but %d %% of a lower one's reservation", percent),
+		Description: fmt.Sprintf("revocable, and a higher class may take all but %d %% of a lower one's reservation", percent),
 		change: func(s *allocator.Spec) {
 			poolFirst(20)(s)
 			for k := range s.Classes {

@@ -14,10 +14,10 @@ import (
 
 // Report is a whole evaluation.
 type Report struct {
-	About About  `json:"about"`
-	Cases []Name `json:"cases"`
-	Ways  []Name `json:"methods"`
-	Lines []Line `json:"results"`
+	Settings Settings `json:"about"`
+	Cases    []Name   `json:"cases"`
+	Methods  []Name   `json:"methods"`
+	Lines    []Line   `json:"results"`
 	// Protocol has the results of running the same demand through the protocol, if that was
 	// done.
 	Protocol []ProtocolRow `json:"protocol,omitempty"`
@@ -34,8 +34,8 @@ type Vertex struct {
 	Cycles  int     `json:"cycles"`
 }
 
-// About has the settings of the evaluation.
-type About struct {
+// Settings has the settings of the evaluation.
+type Settings struct {
 	// WhatIf describes how the second case differs from the first. It is empty unless the cases
 	// are one budget before and after a change.
 	WhatIf string   `json:"what_if,omitempty"`
@@ -71,9 +71,9 @@ type Line struct {
 	Worst Figures `json:"worst"`
 	// Over is the most by which targets exceeded the budget, in units per second.
 	Over float64 `json:"over"`
-	// Least and Most are the range of the two-class LP's optima for the first class.
-	Least Figures `json:"lp2_least"`
-	Most  Figures `json:"lp2_most"`
+	// Min and Most are the range of the two-class LP's optima for the first class.
+	Min Figures `json:"lp2_least"`
+	Max Figures `json:"lp2_most"`
 }
 
 // High is the first class's figure.
@@ -81,17 +81,17 @@ func (l *Line) High() Figures { return l.Classes[0] }
 
 // NewReport builds a report from a plan and its results.
 func NewReport(p *Plan, rows []Row) *Report {
-	r := &Report{About: About{Seeds: p.Seeds, Lags: p.Lags}}
+	r := &Report{Settings: Settings{Seeds: p.Seeds, Lags: p.Lags}}
 	for i := range p.Cases {
 		r.Cases = append(r.Cases, Name{p.Cases[i].Name, p.Cases[i].Title})
 	}
-	r.About.Nodes = len(p.Cases[0].Spec.Weights)
+	r.Settings.Nodes = len(p.Cases[0].Spec.Weights)
 	for i := range p.Methods {
-		r.Ways = append(r.Ways, Name{p.Methods[i].Name, p.Methods[i].Title})
+		r.Methods = append(r.Methods, Name{p.Methods[i].Name, p.Methods[i].Title})
 	}
 	for i := range rows {
 		r.Lines = append(r.Lines, lineOf(&rows[i]))
-		r.About.Cycles = max(r.About.Cycles, rows[i].Results[0].Cycles)
+		r.Settings.Cycles = max(r.Settings.Cycles, rows[i].Results[0].Cycles)
 	}
 	return r
 }
@@ -99,10 +99,10 @@ func NewReport(p *Plan, rows []Row) *Report {
 func lineOf(row *Row) Line {
 	l := Line{
 		Case: row.Case, Method: row.Method, Lag: row.Lag,
-		Legit: row.Figures(Legit), All: row.Figures(Whole), Idle: row.Figures(Idle),
+		Legit: row.Figures(Legit), All: row.Figures(AllServed), Idle: row.Figures(Idle),
 		Unplaced: row.Figures(Unplaced), Worst: row.Figures(Worst),
-		Least: row.Figures(func(r *Result) float64 { least, _ := r.LP.Percent(); return least }),
-		Most:  row.Figures(func(r *Result) float64 { _, most := r.LP.Percent(); return most }),
+		Min: row.Figures(func(r *Result) float64 { least, _ := r.LP.Percent(); return least }),
+		Max: row.Figures(func(r *Result) float64 { _, most := r.LP.Percent(); return most }),
 	}
 	for k := range row.Results[0].Classes {
 		l.Classes = append(l.Classes, row.Figures(func(r *Result) float64 { return r.Classes[k].Percent() }))

@@ -32,8 +32,8 @@ func NewAblation(scenarios, troughs *Report) *Ablation {
 
 func (a *Ablation) grid() [][]string {
 	grid := [][]string{{"", "first class", "against the rule", "worst cycle", "legitimate", "all", "idle"}}
-	base := a.Report.mean(a.Report.Ways[0].Name, 1, high)
-	for _, m := range a.Report.Ways {
+	base := a.Report.mean(a.Report.Methods[0].Name, 1, high)
+	for _, m := range a.Report.Methods {
 		mean := func(of func(*Line) float64) float64 { return a.Report.mean(m.Name, 1, of) }
 		grid = append(grid, []string{
 			m.Title, fmt.Sprintf("%.1f", mean(high)), fmt.Sprintf("%+.2f", mean(high)-base),

@@ -9,9 +9,9 @@ import (
 
 // Claim is a statement about figures of a report.
 type Claim struct {
-	Words  string `json:"claim"`
-	Figure string `json:"figure"`
-	Kept   bool   `json:"kept"`
+	Statement string `json:"claim"`
+	Figure    string `json:"figure"`
+	Kept      bool   `json:"kept"`
 	// Note explains a claim that is not kept, or a figure that differs from what was
 	// published.
 	Note string `json:"note,omitempty"`
@@ -39,26 +39,26 @@ const (
 	referencePreempted = 94.3 // with preemption, the legitimate part falling by seven points
 )
 
-// judge makes claims. A figure that was not played is NaN, and a claim about it is left out.
-type judge struct{ *Report }
+// claimChecker makes claims. A figure that was not played is NaN, and a claim about it is left out.
+type claimChecker struct{ *Report }
 
-func (j judge) claim(words string, kept bool, format string, figures ...any) {
+func (j claimChecker) claim(text string, kept bool, format string, figures ...any) {
 	if !slices.ContainsFunc(figures, func(x any) bool { f, _ := x.(float64); return math.IsNaN(f) }) {
-		j.Claims = append(j.Claims, Claim{Words: words, Figure: fmt.Sprintf(format, figures...), Kept: kept})
+		j.Claims = append(j.Claims, Claim{Statement: text, Figure: fmt.Sprintf(format, figures...), Kept: kept})
 	}
 }
 
 // high returns the first class's figure in a scenario, at lag 1.
-func (j judge) high(name, method string) float64 { return j.figure(name, method, 1, high) }
+func (j claimChecker) high(name, method string) float64 { return j.figure(name, method, 1, high) }
 
-// Judge adds the claims for which the report has figures. shifted, which may be nil, is S7
+// CheckClaims adds the claims for which the report has figures. shifted, which may be nil, is S7
 // started at noon. 600 cycles are two and a half days, so the start changes S7's result.
-func (r *Report) Judge(shifted *Line) {
-	j, unplaced := judge{r}, 0.0
+func (r *Report) CheckClaims(shifted *Line) {
+	j, unplaced := claimChecker{r}, 0.0
 	for _, c := range r.Cases {
-		unplaced = max(unplaced, r.figure(c.Name, "paper", 0, func(l *Line) float64 { return l.Unplaced.Most }))
+		unplaced = max(unplaced, r.figure(c.Name, "paper", 0, func(l *Line) float64 { return l.Unplaced.Max }))
 	}
-	j.claim("never over-committed, by any method", r.over() == 0, "at most %g/s over", r.over())
+	j.claim("never over-committed, by any method", r.maxExcess() == 0, "at most %g/s over", r.maxExcess())
 	j.claim("paper, lag 0: nothing idle while demand reaches the budget", unplaced == 0, "%.2f %%", unplaced)
 	j.paper(shifted)
 	j.borrowing()
@@ -69,7 +69,7 @@ func (r *Report) Judge(shifted *Line) {
 }
 
 // paper compares the paper's rule with what was published, and with the LPs.
-func (j judge) paper(shifted *Line) {
+func (j claimChecker) paper(shifted *Line) {
 	least, most, better := math.Inf(1), 0.0, 0.0
 	apart, where, note := 0.0, "", ""
 	for _, name := range slices.Sorted(maps.Keys(reference())) {
@@ -100,7 +100,7 @@ func (j judge) paper(shifted *Line) {
 }
 
 // borrowing judges the first class's gain from borrowing, in percentage points.
-func (j judge) borrowing() {
+func (j claimChecker) borrowing() {
 	gain := func(name string) float64 { return j.high(name, "paper") - j.high(name, "no-borrowing") }
 	j.claim("borrowing is worth about 1.5 points under bursts (S6)", gain("S6") >= 1 && gain("S6") <= 2.5, "%+.1f points", gain("S6"))
 	worst := 0.0
@@ -113,7 +113,7 @@ func (j judge) borrowing() {
 }
 
 // product judges what Subak adds to the paper's rule.
-func (j judge) product() {
+func (j claimChecker) product() {
 	paper, pool := j.mean("paper", 1, high), j.mean("pool-first", 1, high)
 	j.claim("pool-first serves the first class better than the paper's rule", pool > paper, "%.1f against %.1f %%", pool, paper)
 
@@ -126,18 +126,18 @@ func (j judge) product() {
 		best > referencePreempted && plain-kept <= 7, "%.1f %%, legitimate %.1f down to %.1f %%", best, plain, kept)
 }
 
-func (j judge) protocol() {
+func (j claimChecker) protocol() {
 	var high, ideal float64
 	var peak int64
-	objection := ""
+	violation := ""
 	for _, row := range j.Protocol {
 		high += row.High.Mean / float64(len(j.Protocol))
 		ideal += row.Ideal.Mean / float64(len(j.Protocol))
-		if peak = max(peak, row.PeakPPM); row.Objection != "" {
-			objection = row.Case + ": " + row.Objection
+		if peak = max(peak, row.PeakPPM); row.Violation != "" {
+			violation = row.Case + ": " + row.Violation
 		}
 	}
 	j.claim("through the protocol: within two points of the lag-1 ideal of the same rule", math.Abs(high-ideal) <= 2, "%.1f against %.1f %%", high, ideal)
-	j.claim("through the protocol: never over-committed, at any event", objection == "" && peak <= 1_000_000, "at most %.4f %% of the budget", float64(peak)/10_000)
-	j.Claims[len(j.Claims)-1].Note = objection
+	j.claim("through the protocol: never over-committed, at any event", violation == "" && peak <= 1_000_000, "at most %.4f %% of the budget", float64(peak)/10_000)
+	j.Claims[len(j.Claims)-1].Note = violation
 }

@@ -9,7 +9,7 @@ import (
 
 // HTML writes a page with plots, the tables and the claims.
 func (r *Report) HTML(w io.Writer) error {
-	lag := r.About.Lags[0]
+	lag := r.Settings.Lags[0]
 	d := report.Document{Title: "Ways to share a budget, and what they serve"}
 	d.Add(report.Section{Note: r.about(), Plots: []report.Plot{
 		r.bars("First class served, % of its demand", high, lag), r.bars("All demand served, %", all, lag),
@@ -19,31 +19,31 @@ func (r *Report) HTML(w io.Writer) error {
 	return d.HTML(w)
 }
 
-// mostBars limits the methods in a plot, because more colours are hard to tell apart.
-const mostBars = int(report.Red)
+// maxBars limits the methods in a plot, because more colours are hard to tell apart.
+const maxBars = int(report.Red)
 
 // shown returns the methods to plot: all if they fit, otherwise the most important.
 func (r *Report) shown() []Name {
-	if len(r.Ways) <= mostBars {
-		return r.Ways
+	if len(r.Methods) <= maxBars {
+		return r.Methods
 	}
 	var some []Name
 	for _, want := range []string{"static", "paper", "pool-first", "insurance10", "revocable", "protect50", "lp2", "oracle"} {
-		for _, m := range r.Ways {
+		for _, m := range r.Methods {
 			if m.Name == want {
 				some = append(some, m)
 			}
 		}
 	}
 	if len(some) == 0 {
-		return r.Ways[:mostBars]
+		return r.Methods[:maxBars]
 	}
 	return some
 }
 
 // bars plots a figure of every case, a bar for each method.
 func (r *Report) bars(title string, of func(*Line) float64, lag int) report.Plot {
-	p := report.Plot{Title: title + ", " + lagWords(lag), Y: report.Axis{Max: 100, Format: report.Unit(" %")}, Width: 960, Height: 260}
+	p := report.Plot{Title: title + ", " + describeLag(lag), Y: report.Axis{Max: 100, Format: report.Unit(" %")}, Width: 960, Height: 260}
 	for _, c := range r.Cases {
 		p.X.Names = append(p.X.Names, c.Name)
 	}

@@ -20,8 +20,8 @@ type view struct {
 
 func (r *Report) classTitle(k int) string {
 	name := fmt.Sprintf("class %d", k+1)
-	if k < len(r.About.Classes) {
-		name = "class " + r.About.Classes[k]
+	if k < len(r.Settings.Classes) {
+		name = "class " + r.Settings.Classes[k]
 	} else if k == 0 {
 		name = "first class"
 	}
@@ -36,14 +36,14 @@ func (r *Report) views() []view {
 		}
 	}
 	if slices.ContainsFunc(r.Lines, func(l Line) bool {
-		return l.Legit.Most > 0 && l.Legit != Figures{Mean: 100, Least: 100, Most: 100}
+		return l.Legit.Max > 0 && l.Legit != Figures{Mean: 100, Min: 100, Max: 100}
 	}) {
 		views = append(views, view{"legitimate part of the last class served, %", legit})
 	}
 	return append(views, view{"all demand served, %", all}, view{"idle, % of the budget while demand reached it", idle})
 }
 
-func (r *Report) over() (most float64) {
+func (r *Report) maxExcess() (most float64) {
 	for i := range r.Lines {
 		most = max(most, r.Lines[i].Over)
 	}
@@ -51,17 +51,17 @@ func (r *Report) over() (most float64) {
 }
 
 func (r *Report) about() string {
-	words := fmt.Sprintf("%d nodes, budget %s, %d cycles counted", r.About.Nodes, r.About.Budget, r.About.Cycles)
-	if len(r.About.Seeds) > 1 {
-		words += ", mean of the seeds " + strings.Trim(fmt.Sprint(r.About.Seeds), "[]")
+	text := fmt.Sprintf("%d nodes, budget %s, %d cycles counted", r.Settings.Nodes, r.Settings.Budget, r.Settings.Cycles)
+	if len(r.Settings.Seeds) > 1 {
+		text += ", mean of the seeds " + strings.Trim(fmt.Sprint(r.Settings.Seeds), "[]")
 	}
-	if r.About.WhatIf != "" {
-		words += "; what if: " + r.About.WhatIf
+	if r.Settings.WhatIf != "" {
+		text += "; what if: " + r.Settings.WhatIf
 	}
-	return words
+	return text
 }
 
-func lagWords(lag int) string {
+func describeLag(lag int) string {
 	if lag == 0 {
 		return "targets follow the present demand (lag 0)"
 	}
@@ -75,14 +75,14 @@ func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
 	for _, c := range r.Cases {
 		head = append(head, c.Name)
 	}
-	whatIf := len(r.Cases) > 1 && r.About.WhatIf != ""
+	whatIf := len(r.Cases) > 1 && r.Settings.WhatIf != ""
 	if whatIf {
 		head = append(head, "change")
 	} else if len(r.Cases) > 1 {
 		head = append(head, "mean")
 	}
 	grid := [][]string{head}
-	for _, m := range r.Ways {
+	for _, m := range r.Methods {
 		row := []string{m.Title}
 		for _, c := range r.Cases {
 			row = append(row, fmt.Sprintf("%.1f", r.figure(c.Name, m.Name, lag, of)))
@@ -103,8 +103,8 @@ const rangeTitle = "first class served by the optima of the two-class LP, which 
 func (r *Report) rangeGrid() [][]string {
 	grid := [][]string{{""}, {"least: max(0, B - D of the others)"}, {"most: min(B, D of the first class)"}, {"gonum's simplex, some cycles of one seed"}}
 	for _, v := range r.Vertices {
-		l := r.Find(v.Case, "lp2", r.About.Lags[0]) // all lines of a case have the same range
-		for i, cell := range []string{v.Case, fmt.Sprintf("%.1f", l.Least.Mean), fmt.Sprintf("%.1f", l.Most.Mean), fmt.Sprintf("%.1f", v.Percent)} {
+		l := r.Find(v.Case, "lp2", r.Settings.Lags[0]) // all lines of a case have the same range
+		for i, cell := range []string{v.Case, fmt.Sprintf("%.1f", l.Min.Mean), fmt.Sprintf("%.1f", l.Max.Mean), fmt.Sprintf("%.1f", v.Percent)} {
 			grid[i] = append(grid[i], cell)
 		}
 	}
@@ -121,7 +121,7 @@ func (r *Report) protocolGrid() [][]string {
 	}{
 		{"through the protocol", func(x *ProtocolRow) float64 { return x.High.Mean }},
 		{"ideal of the same rule, lag 1", func(x *ProtocolRow) float64 { return x.Ideal.Mean }},
-		{"ideal of the same rule, lag 0", func(x *ProtocolRow) float64 { return x.Ahead.Mean }},
+		{"ideal of the same rule, lag 0", func(x *ProtocolRow) float64 { return x.IdealLag0.Mean }},
 		{"legitimate part, through the protocol", func(x *ProtocolRow) float64 { return x.Legit.Mean }},
 		{"most enforced at an instant, % of the budget", func(x *ProtocolRow) float64 { return float64(x.PeakPPM) / 10_000 }},
 	}
@@ -143,9 +143,9 @@ func (r *Report) protocolGrid() [][]string {
 }
 
 func (r *Report) tables() (all []report.Section) {
-	for _, lag := range r.About.Lags {
+	for _, lag := range r.Settings.Lags {
 		for _, v := range r.views() {
-			all = append(all, report.Section{Title: v.title + ", " + lagWords(lag), Table: r.grid(v.of, lag)})
+			all = append(all, report.Section{Title: v.title + ", " + describeLag(lag), Table: r.grid(v.of, lag)})
 		}
 	}
 	if len(r.Vertices) > 0 {
@@ -165,14 +165,14 @@ func (r *Report) document(sections ...report.Section) report.Document {
 // verdict says whether the budget held, and lists the claims with their notes.
 func (r *Report) verdict() []report.Section {
 	all := []report.Section{{Note: "no target ever exceeded the budget"}}
-	if over := r.over(); over > 0 {
+	if over := r.maxExcess(); over > 0 {
 		all[0].Note = fmt.Sprintf("OVER the budget by up to %g a second", over)
 	}
 	if len(r.Claims) > 0 {
 		all = append(all, report.Section{Title: "claims"})
 	}
 	for _, c := range r.Claims {
-		all[1].Claims = append(all[1].Claims, report.Claim{Claim: c.Words, Measured: c.Figure, Kept: c.Kept})
+		all[1].Claims = append(all[1].Claims, report.Claim{Claim: c.Statement, Measured: c.Figure, Kept: c.Kept})
 		if c.Note != "" {
 			all = append(all, report.Section{Note: "note on " + c.Note})
 		}
@@ -191,7 +191,7 @@ func (r *Report) CSV(w io.Writer) error {
 		l := &r.Lines[i]
 		put := func(name string, f Figures) {
 			number := func(x float64) string { return strconv.FormatFloat(x, 'f', 4, 64) }
-			_ = out.Write([]string{csvfile.Text(l.Case), l.Method, strconv.Itoa(l.Lag), name, number(f.Mean), number(f.Least), number(f.Most)})
+			_ = out.Write([]string{csvfile.Text(l.Case), l.Method, strconv.Itoa(l.Lag), name, number(f.Mean), number(f.Min), number(f.Max)})
 		}
 		for k, f := range l.Classes {
 			put(fmt.Sprintf("class%d", k+1), f)
@@ -201,7 +201,7 @@ func (r *Report) CSV(w io.Writer) error {
 		put("idle", l.Idle)
 		put("unplaced", l.Unplaced)
 		put("worst", l.Worst)
-		put("over", Figures{Mean: l.Over, Least: l.Over, Most: l.Over})
+		put("over", Figures{Mean: l.Over, Min: l.Over, Max: l.Over})
 	}
 	out.Flush()
 	return out.Error()

@@ -37,11 +37,11 @@ func sampleReport(t *testing.T, scenarios, methods []string) *Report {
 		t.Fatal(err)
 	}
 	r := NewReport(p, rows)
-	r.About.Budget = "1000/s"
+	r.Settings.Budget = "1000/s"
 	return r
 }
 
-func TestEveryFormSaysTheSameFigures(t *testing.T) {
+func TestAllOutputFormatsHaveTheSameFigures(t *testing.T) {
 	r := sampleReport(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
 	var table, markdown, text, rows bytes.Buffer
 	for _, err := range []error{r.Document().Text(&table), r.Document().Markdown(&markdown), report.JSON(&text, r), r.CSV(&rows)} {
@@ -86,27 +86,27 @@ func TestAReportThatCannotBeWrittenSaysSo(t *testing.T) {
 	}
 }
 
-// claimed is the claim whose words contain some.
-func claimed(t *testing.T, r *Report, words string) Claim {
+// findClaim is the claim whose words contain some.
+func findClaim(t *testing.T, r *Report, text string) Claim {
 	t.Helper()
 	for _, c := range r.Claims {
-		if strings.Contains(c.Words, words) {
+		if strings.Contains(c.Statement, text) {
 			return c
 		}
 	}
-	t.Fatalf("no claim about %q", words)
+	t.Fatalf("no claim about %q", text)
 	return Claim{}
 }
 
-// drawn is a report of S1 to S8 in which every method serves the same.
-func drawn() *Report {
-	r := &Report{About: About{Lags: []int{1, 0}}}
+// uniformReport is a report of S1 to S8 in which every method serves the same.
+func uniformReport() *Report {
+	r := &Report{Settings: Settings{Lags: []int{1, 0}}}
 	for _, m := range []string{"paper", "no-borrowing", "lp1", "lp2", "pool-first", "insurance10", "revocable", "protect50"} {
-		r.Ways = append(r.Ways, Name{m, m})
+		r.Methods = append(r.Methods, Name{m, m})
 	}
 	for _, name := range contention.Names() {
 		r.Cases = append(r.Cases, Name{name, name})
-		for _, m := range r.Ways {
+		for _, m := range r.Methods {
 			for lag := range 2 {
 				r.Lines = append(r.Lines, Line{Case: name, Method: m.Name, Lag: lag, Classes: make([]Figures, 2)})
 			}
@@ -124,7 +124,7 @@ func (r *Report) set(method string, lag int, high, legit float64) {
 
 func TestEveryClaimCanFail(t *testing.T) {
 	good := func() *Report {
-		r := drawn()
+		r := uniformReport()
 		for name, want := range reference() {
 			r.Find(name, "paper", 1).Classes[0].Mean = want
 			r.Find(name, "no-borrowing", 1).Classes[0].Mean = want
@@ -142,16 +142,16 @@ func TestEveryClaimCanFail(t *testing.T) {
 		return r
 	}
 	r := good()
-	r.Judge(nil)
+	r.CheckClaims(nil)
 	if len(r.Claims) != 13 || r.Broken() != 0 {
 		t.Fatalf("%d of %d claims broken: %+v", r.Broken(), len(r.Claims), r.Claims)
 	}
 	for _, c := range []struct {
-		words string
+		text  string
 		spoil func(*Report)
 	}{
 		{"never over-committed, by any method", func(r *Report) { r.Lines[3].Over = 0.000001 }},
-		{"nothing idle", func(r *Report) { r.Find("S4", "paper", 0).Unplaced.Most = 0.01 }},
+		{"nothing idle", func(r *Report) { r.Find("S4", "paper", 0).Unplaced.Max = 0.01 }},
 		{"66 to 93 %", func(r *Report) { r.Find("S5", "paper", 1).Classes[0].Mean = 65 }},
 		{"within a point of the reference", func(r *Report) { r.Find("S7", "paper", 1).Classes[0].Mean += 1.1 }},
 		{"single-class LP", func(r *Report) { r.set("lp1", 1, 90, 0) }},
@@ -168,33 +168,33 @@ func TestEveryClaimCanFail(t *testing.T) {
 			}
 		}},
 		{"at any event", func(r *Report) { r.Protocol[2].PeakPPM++ }},
-		{"at any event", func(r *Report) { r.Protocol[2].Objection = "seen" }},
+		{"at any event", func(r *Report) { r.Protocol[2].Violation = "seen" }},
 	} {
 		r := good()
 		c.spoil(r)
-		r.Judge(nil)
-		if claimed(t, r, c.words).Kept {
-			t.Errorf("%q is kept whatever the figures", c.words)
+		r.CheckClaims(nil)
+		if findClaim(t, r, c.text).Kept {
+			t.Errorf("%q is kept whatever the figures", c.text)
 		}
 	}
 }
 
-func TestADifferenceToTheReferenceCountsAsExplainedWhenItsCauseMakesItUp(t *testing.T) {
-	r := drawn()
+func TestS7MayDifferFromTheReferenceIfANoonStartMatchesIt(t *testing.T) {
+	r := uniformReport()
 	for name, want := range reference() {
 		r.Find(name, "paper", 1).Classes[0].Mean = want
 	}
 	r.Find("S7", "paper", 1).Classes[0].Mean += 2
 	shifted := *r.Find("S7", "paper", 1)
 	shifted.Classes = []Figures{{Mean: reference()["S7"] + 0.4}}
-	r.Judge(&shifted)
-	if c := claimed(t, r, "reference"); !c.Kept || !strings.Contains(c.Note, "half day") {
+	r.CheckClaims(&shifted)
+	if c := findClaim(t, r, "reference"); !c.Kept || !strings.Contains(c.Note, "half day") {
 		t.Errorf("%+v, want it explained", c)
 	}
 	r.Claims = nil
 	shifted.Classes[0].Mean += 1
-	r.Judge(&shifted)
-	if claimed(t, r, "reference").Kept {
+	r.CheckClaims(&shifted)
+	if findClaim(t, r, "reference").Kept {
 		t.Error("explained by what does not explain it")
 	}
 }
@@ -220,11 +220,11 @@ func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
 	}
 }
 
-func TestNothingIsClaimedOfWhatWasNotPlayed(t *testing.T) {
+func TestClaimsWithoutResultsAreOmitted(t *testing.T) {
 	for method, want := range map[string]int{"paper": 3, "lp2": 10, "no-borrowing": 9, "pool-first": 8} {
-		r := drawn()
+		r := uniformReport()
 		r.Lines = slices.DeleteFunc(r.Lines, func(l Line) bool { return l.Method == method })
-		if r.Judge(nil); len(r.Claims) != want {
+		if r.CheckClaims(nil); len(r.Claims) != want {
 			t.Errorf("without %s: want %d claims, got %+v", method, want, r.Claims)
 		}
 	}

@@ -31,13 +31,13 @@ type Result struct {
 	Worst int64
 }
 
-// Uncounted is the number of initial cycles left out of the result, because a lag needs earlier
+// WarmupCycles is the number of initial cycles left out of the result, because a lag needs earlier
 // cycles.
-const Uncounted = 2
+const WarmupCycles = 2
 
-// Play runs one method over a trace. Targets follow the demand of the same cycle at lag 0, and
+// RunMethod runs one method over a trace. Targets follow the demand of the same cycle at lag 0, and
 // of the previous cycle at lag 1. Other lags are an error.
-func Play(t Trace, m *Method, spec *allocator.Spec, lag int) (Result, error) {
+func RunMethod(t Trace, m *Method, spec *allocator.Spec, lag int) (Result, error) {
 	r := Result{Classes: make([]Served, len(spec.Classes)), Worst: allocator.Whole}
 	if lag < 0 || lag > 1 {
 		return r, fmt.Errorf("lag %d: want 0 or 1", lag)
@@ -59,7 +59,7 @@ func Play(t Trace, m *Method, spec *allocator.Spec, lag int) (Result, error) {
 			return r, fmt.Errorf("method %s, cycle %d: %w", m.Name, at, err)
 		}
 		s.serve(c.served, c.target, c.demand)
-		if at++; at > Uncounted {
+		if at++; at > WarmupCycles {
 			r.count(&c, spec.Budget)
 		}
 		copy(c.known, c.demand)

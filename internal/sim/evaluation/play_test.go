@@ -19,8 +19,8 @@ func cities(t testing.TB) topology.Topology {
 	return top
 }
 
-// eight is one of the eight scenarios.
-func eight(t testing.TB, name string) *contention.Scenario {
+// builtinScenario is one of the eight scenarios.
+func builtinScenario(t testing.TB, name string) *contention.Scenario {
 	t.Helper()
 	s, err := contention.Find(name)
 	if err != nil {
@@ -37,18 +37,18 @@ func testCycles() int {
 	return 600
 }
 
-// played is one method on one scenario.
-func played(t testing.TB, method, scenario string, lag int) Result {
+// mustRun is one method on one scenario.
+func mustRun(t testing.TB, method, scenario string, lag int) Result {
 	t.Helper()
 	ms, err := Find([]string{method})
 	if err != nil {
 		t.Fatal(err)
 	}
-	trace, err := Contended(eight(t, scenario), cities(t), 100_000, testCycles()).Open(1)
+	trace, err := Contended(builtinScenario(t, scenario), cities(t), 100_000, testCycles()).Open(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := Play(trace, &ms[0], ContendedSpec(cities(t), 100_000), lag)
+	r, err := RunMethod(trace, &ms[0], ContendedSpec(cities(t), 100_000), lag)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestNoMethodGivesMoreThanTheBudget(t *testing.T) {
 	for _, m := range Methods() {
 		for _, scenario := range contention.Names() {
 			for lag := range 2 {
-				if r := played(t, m.Name, scenario, lag); r.Over > 0 {
+				if r := mustRun(t, m.Name, scenario, lag); r.Over > 0 {
 					t.Errorf("%s on %s at lag %d: %d over the budget", m.Name, scenario, lag, r.Over)
 				}
 			}
@@ -70,7 +70,7 @@ func TestNoMethodGivesMoreThanTheBudget(t *testing.T) {
 func TestAnIdealSystemLeavesNothingIdleWhileDemandReachesTheBudget(t *testing.T) {
 	for _, method := range []string{"paper", "pool-first", "insurance10", "protect50", "maxmin", "lp2", "oracle"} {
 		for _, scenario := range contention.Names() {
-			r := played(t, method, scenario, 0)
+			r := mustRun(t, method, scenario, 0)
 			if r.Contended == (Total{}) {
 				t.Fatalf("%s never reaches the budget", scenario)
 			}
@@ -82,20 +82,20 @@ func TestAnIdealSystemLeavesNothingIdleWhileDemandReachesTheBudget(t *testing.T)
 }
 
 // slowServe serves by its rule, told cell by cell and in the plainest way.
-func slowServe(nodes int, guard, may, demand []allocator.Rate) []allocator.Rate {
-	classes := len(may) / nodes
-	served := make([]allocator.Rate, len(may))
+func slowServe(nodes int, guard, target, demand []allocator.Rate) []allocator.Rate {
+	classes := len(target) / nodes
+	served := make([]allocator.Rate, len(target))
 	for i := range nodes {
 		for k := range classes {
-			room := allocator.Rate(0)
+			headroom := allocator.Rate(0)
 			for j := range classes {
 				c := j*nodes + i
-				room += may[c] - served[c]
+				headroom += target[c] - served[c]
 				if j > k { // what a lower class is sure of is not for this one
-					room -= min(may[c], guard[c], demand[c])
+					headroom -= min(target[c], guard[c], demand[c])
 				}
 			}
-			served[k*nodes+i] = min(room, demand[k*nodes+i])
+			served[k*nodes+i] = min(headroom, demand[k*nodes+i])
 		}
 	}
 	return served
@@ -105,16 +105,16 @@ func TestRevocableServiceIsWhatItsRuleSays(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes, classes := rapid.IntRange(1, 4).Draw(t, "nodes"), rapid.IntRange(1, 4).Draw(t, "classes")
 		cells := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) allocator.Rate { return allocator.Rate(rapid.Int64Range(0, 20).Draw(t, "rate")) }), nodes*classes, nodes*classes)
-		may, demand, guard := cells.Draw(t, "may"), cells.Draw(t, "demand"), cells.Draw(t, "guard")
+		target, demand, guard := cells.Draw(t, "may"), cells.Draw(t, "demand"), cells.Draw(t, "guard")
 		s := serving{nodes: nodes, guard: guard}
-		got := make([]allocator.Rate, len(may))
-		s.serve(got, may, demand)
-		want := slowServe(nodes, guard, may, demand)
+		got := make([]allocator.Rate, len(target))
+		s.serve(got, target, demand)
+		want := slowServe(nodes, guard, target, demand)
 		for c := range got {
 			if got[c] != want[c] {
 				t.Fatalf("cell %d serves %d, want %d", c, got[c], want[c])
 			}
-			if got[c] < min(may[c], guard[c], demand[c]) {
+			if got[c] < min(target[c], guard[c], demand[c]) {
 				t.Fatalf("cell %d serves %d of %d, less than it is sure of", c, got[c], demand[c])
 			}
 		}

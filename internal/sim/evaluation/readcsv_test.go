@@ -38,7 +38,7 @@ func TestATraceIsTheSameHoweverItWasSaved(t *testing.T) {
 	}
 }
 
-func TestWhatATraceIgnoresOrAssumesIsSaid(t *testing.T) {
+func TestIgnoredInputAndAssumptionsAreNoted(t *testing.T) {
 	r, err := read("May\ntime,location,class,demand,legti\n0,ams,high,1.500,1\nTotal,,,1.500,1\n")
 	if err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func TestATraceIsReadRowByRow(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrittenIsReadAgain(t *testing.T) {
+func TestCSVRoundTrip(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		cycle := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) allocator.Rate {
 			return allocator.Rate(rapid.Int64Range(0, maxDemand*int64(allocator.Unit)).Draw(t, "demand"))
@@ -76,7 +76,7 @@ func TestWhatIsWrittenIsReadAgain(t *testing.T) {
 	})
 }
 
-func TestAnErrorInATraceIsSaidWithItsPlaceAndFix(t *testing.T) {
+func TestTraceErrorsIncludeLocationAndFix(t *testing.T) {
 	const head = "time,location,class,demand\n"
 	for _, c := range []struct{ name, text, says string }{
 		{"empty", "", "the file is empty; fix: begin with the line time,location"},

@@ -39,34 +39,34 @@ type Row struct {
 
 // Figures summarizes one value of the results over all seeds.
 func (r *Row) Figures(of func(*Result) float64) Figures {
-	return Spread(len(r.Results), func(n int) float64 { return of(&r.Results[n]) })
+	return Summarize(len(r.Results), func(n int) float64 { return of(&r.Results[n]) })
 }
 
-// Spread returns the mean, minimum and maximum of n values.
-func Spread(n int, of func(int) float64) Figures {
-	f := Figures{Least: math.Inf(1), Most: math.Inf(-1)}
+// Summarize returns the mean, minimum and maximum of n values.
+func Summarize(n int, of func(int) float64) Figures {
+	f := Figures{Min: math.Inf(1), Max: math.Inf(-1)}
 	for i := range n {
 		x := of(i)
 		f.Mean += x / float64(n)
-		f.Least, f.Most = min(f.Least, x), max(f.Most, x)
+		f.Min, f.Max = min(f.Min, x), max(f.Max, x)
 	}
 	return f
 }
 
 // Figures are a mean, a minimum and a maximum.
 type Figures struct {
-	Mean  float64 `json:"mean"`
-	Least float64 `json:"least"`
-	Most  float64 `json:"most"`
+	Mean float64 `json:"mean"`
+	Min  float64 `json:"least"`
+	Max  float64 `json:"most"`
 }
 
 // High returns the percentage served of the first class's demand. Legit does so for the last
 // class's legitimate demand, and Whole for all demand. Idle returns the percentage of the
 // budget left unused while demand reached the budget.
-func High(r *Result) float64  { return r.Classes[0].Percent() }
-func Legit(r *Result) float64 { return r.Legit.Percent() }
-func Whole(r *Result) float64 { return r.All.Percent() }
-func Idle(r *Result) float64  { return r.ofContended(r.Idle) }
+func High(r *Result) float64      { return r.Classes[0].Percent() }
+func Legit(r *Result) float64     { return r.Legit.Percent() }
+func AllServed(r *Result) float64 { return r.All.Percent() }
+func Idle(r *Result) float64      { return r.ofContended(r.Idle) }
 
 func (r *Result) ofContended(part Total) float64 {
 	if r.Contended == (Total{}) {
@@ -101,7 +101,7 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 		c := &p.Cases[row/each]
 		trace, err := c.Open(p.Seeds[seed])
 		if err == nil {
-			rows[row].Results[seed], err = Play(trace, &p.Methods[row%each/len(p.Lags)], c.Spec, rows[row].Lag)
+			rows[row].Results[seed], err = RunMethod(trace, &p.Methods[row%each/len(p.Lags)], c.Spec, rows[row].Lag)
 		}
 		if err != nil {
 			return fmt.Errorf("%s, seed %d: %w", c.Name, p.Seeds[seed], err)

@@ -15,7 +15,7 @@ func cases(t testing.TB, cycles int) (all []Case) {
 	t.Helper()
 	top := cities(t)
 	for _, name := range contention.Names() {
-		all = append(all, Contended(eight(t, name), top, 100_000, cycles))
+		all = append(all, Contended(builtinScenario(t, name), top, 100_000, cycles))
 	}
 	return all
 }
@@ -43,7 +43,7 @@ func TestTheResultsDoNotDependOnTheNumberOfWorkers(t *testing.T) {
 	}
 }
 
-func TestThePlayOfATraceThatFailsEndsWithItsError(t *testing.T) {
+func TestRunReturnsTheErrorOfAFailingTrace(t *testing.T) {
 	broken := errors.New("no such trace")
 	all := cases(t, 10)
 	all[3].Open = func(uint64) (Trace, error) { return nil, broken }
@@ -53,7 +53,7 @@ func TestThePlayOfATraceThatFailsEndsWithItsError(t *testing.T) {
 	}
 }
 
-func TestAPlayThatIsEndedSaysSo(t *testing.T) {
+func TestACancelledRunReturnsAnError(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	_, err := Run(ctx, &Plan{Cases: cases(t, 10), Methods: Methods(), Lags: []int{1}, Seeds: []uint64{1}, Workers: 2, Progress: func(done, _ int) {
 		if done == 5 {

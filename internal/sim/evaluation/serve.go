@@ -15,28 +15,28 @@ type serving struct {
 // Without lending, a cell serves its demand up to its target. With lending, a location pools its
 // targets and serves its classes in order of priority, but reserves each lower class's demand up
 // to its guard.
-func (s *serving) serve(dst, may, demand []allocator.Rate) {
+func (s *serving) serve(dst, target, demand []allocator.Rate) {
 	if s.guard == nil {
 		for c := range dst {
-			dst[c] = min(demand[c], may[c])
+			dst[c] = min(demand[c], target[c])
 		}
 		return
 	}
 	for i := range s.nodes {
 		var left, kept allocator.Rate
-		for c := i; c < len(may); c += s.nodes {
-			left += may[c]
-			kept += s.keeps(c, may, demand)
+		for c := i; c < len(target); c += s.nodes {
+			left += target[c]
+			kept += s.guaranteed(c, target, demand)
 		}
-		for c := i; c < len(may); c += s.nodes {
-			kept -= s.keeps(c, may, demand)
+		for c := i; c < len(target); c += s.nodes {
+			kept -= s.guaranteed(c, target, demand)
 			dst[c] = min(demand[c], left-kept)
 			left -= dst[c]
 		}
 	}
 }
 
-// keeps returns the part of cell c's demand that is guaranteed to be served.
-func (s *serving) keeps(c int, may, demand []allocator.Rate) allocator.Rate {
-	return min(may[c], s.guard[c], demand[c])
+// guaranteed returns the part of cell c's demand that is guaranteed to be served.
+func (s *serving) guaranteed(c int, target, demand []allocator.Rate) allocator.Rate {
+	return min(target[c], s.guard[c], demand[c])
 }

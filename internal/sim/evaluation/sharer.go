@@ -10,12 +10,12 @@ import (
 // sharer is a method at work on one budget.
 type sharer struct {
 	serving
-	method *Method
-	spec   allocator.Spec
-	whole  *allocator.Allocator
-	base   []allocator.Rate       // of every cell, class by class
-	each   []*allocator.Allocator // of each location, once the rule apart has made them
-	past   past
+	method  *Method
+	spec    allocator.Spec
+	global  *allocator.Allocator
+	base    []allocator.Rate       // of every cell, class by class
+	local   []*allocator.Allocator // of each location, once the rule apart has made them
+	history history
 }
 
 // start adapts a budget to the method.
@@ -25,11 +25,11 @@ func (m *Method) start(budget *allocator.Spec) (s *sharer, err error) {
 	if m.change != nil {
 		m.change(&s.spec)
 	}
-	if s.whole, err = allocator.New(s.spec); err != nil {
+	if s.global, err = allocator.New(s.spec); err != nil {
 		return nil, err
 	}
 	for c := range len(budget.Classes) * s.nodes {
-		s.base = append(s.base, s.whole.Base(c/s.nodes, c%s.nodes))
+		s.base = append(s.base, s.global.Base(c/s.nodes, c%s.nodes))
 		if m.Revocable {
 			s.guard = append(s.guard, allocator.Rate(muldiv(s.base[c], m.guardPPM, allocator.Whole)))
 		}
@@ -40,12 +40,12 @@ func (m *Method) start(budget *allocator.Spec) (s *sharer, err error) {
 // share computes every cell's target from the demand.
 func (s *sharer) share(target, demand []allocator.Rate) error {
 	if s.method.estimate != nil {
-		demand = s.past.forecast(s.method.estimate, demand, s.nodes)
+		demand = s.history.forecast(s.method.estimate, demand, s.nodes)
 	}
 	if s.method.rule != nil {
 		return s.method.rule(s, target, demand)
 	}
-	return s.whole.Allocate(target, demand)
+	return s.global.Allocate(target, demand)
 }
 
 // rule is a way to compute targets that the product does not have.
@@ -57,28 +57,28 @@ func static(s *sharer, target, _ []allocator.Rate) error {
 	return nil
 }
 
-// apart allocates each location separately. Its classes lend to each other, but nothing moves
+// perLocation allocates each location separately. Its classes lend to each other, but nothing moves
 // between locations (no level 1).
-func apart(s *sharer, target, demand []allocator.Rate) (err error) {
+func perLocation(s *sharer, target, demand []allocator.Rate) (err error) {
 	clear(target)
-	if s.each == nil {
-		s.each = make([]*allocator.Allocator, s.nodes)
+	if s.local == nil {
+		s.local = make([]*allocator.Allocator, s.nodes)
 	}
 	own := make([]allocator.Rate, len(s.spec.Classes))
 	for i := range s.nodes {
-		if s.each[i] == nil {
+		if s.local[i] == nil {
 			one := s.location(i)
 			if one.Budget == 0 {
 				continue
 			}
-			if s.each[i], err = allocator.New(one); err != nil {
+			if s.local[i], err = allocator.New(one); err != nil {
 				return fmt.Errorf("location %d: %w", i, err)
 			}
 		}
 		for k := range own {
 			own[k] = demand[k*s.nodes+i]
 		}
-		if err := s.each[i].Allocate(own, slices.Clone(own)); err != nil {
+		if err := s.local[i].Allocate(own, slices.Clone(own)); err != nil {
 			return err
 		}
 		for k, r := range own {
@@ -94,8 +94,8 @@ func (s *sharer) location(i int) allocator.Spec {
 	one.Weights, one.Floors, one.Caps = []int64{1}, cellsOf(one.Floors, i), cellsOf(one.Caps, i)
 	one.Classes, one.Budget = slices.Clone(one.Classes), 0
 	for k := range one.Classes {
-		one.Classes[k].Reservation = s.whole.Base(k, i)
-		one.Budget += s.whole.Base(k, i)
+		one.Classes[k].Reservation = s.global.Base(k, i)
+		one.Budget += s.global.Base(k, i)
 	}
 	return one
 }
@@ -152,9 +152,9 @@ func byDemand(s *sharer, target, demand []allocator.Rate) error {
 	return nil
 }
 
-// alone maximizes each class's throughput within its own reservation. Any surplus is split by
+// perClass maximizes each class's throughput within its own reservation. Any surplus is split by
 // weight.
-func alone(s *sharer, target, demand []allocator.Rate) error {
+func perClass(s *sharer, target, demand []allocator.Rate) error {
 	for k, class := range s.spec.Classes {
 		fill(target[k*s.nodes:][:s.nodes], demand[k*s.nodes:][:s.nodes], class.Reservation, s.spec.Weights)
 	}
@@ -178,9 +178,9 @@ func ranked(reverse bool) rule {
 			apportion(row(target, k), row(demand, k), sum)
 			left -= sum
 		}
-		room := make([]allocator.Rate, s.nodes)
-		apportion(room, row(demand, 0), left)
-		addTo(row(target, 0), room)
+		headroom := make([]allocator.Rate, s.nodes)
+		apportion(headroom, row(demand, 0), left)
+		addTo(row(target, 0), headroom)
 		return nil
 	}
 }

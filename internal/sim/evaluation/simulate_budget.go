@@ -90,25 +90,25 @@ func (c *WhatIfChange) Zero() bool {
 	return c.Against == nil && c.Limit == "" && len(c.Reserve) == 0 && len(c.Weights) == 0 && len(c.Without) == 0
 }
 
-// Words describes the change in one line.
-func (c *WhatIfChange) Words() string {
-	var words []string
+// Description describes the change in one line.
+func (c *WhatIfChange) Description() string {
+	var text []string
 	if c.Against != nil {
-		words = append(words, "the other budget")
+		text = append(text, "the other budget")
 	}
 	if c.Limit != "" {
-		words = append(words, "limit "+c.Limit)
+		text = append(text, "limit "+c.Limit)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Reserve)) {
-		words = append(words, "reserve "+name+"="+c.Reserve[name])
+		text = append(text, "reserve "+name+"="+c.Reserve[name])
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Weights)) {
-		words = append(words, "weight "+name+"="+c.Weights[name])
+		text = append(text, "weight "+name+"="+c.Weights[name])
 	}
 	for _, name := range c.Without {
-		words = append(words, "without "+name)
+		text = append(text, "without "+name)
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(text, ", ")
 }
 
 // With returns the changed budget. An error names the flag that caused it.
@@ -205,7 +205,7 @@ func WhatIfCases(trace *Recorded, b *WhatIfBudget, c *WhatIfChange) ([]Case, err
 			lost = append(lost, i)
 		}
 	}
-	then := Case{Name: "what-if", Title: c.Words(), Spec: changed.Spec(), Open: now.Open}
+	then := Case{Name: "what-if", Title: c.Description(), Spec: changed.Spec(), Open: now.Open}
 	if len(lost) > 0 {
 		then.Open = func(uint64) (Trace, error) {
 			return Without(trace.Replay, lost, now.Spec.Weights), nil

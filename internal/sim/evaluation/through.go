@@ -14,39 +14,39 @@ import (
 
 // ProtocolRow is the result of one scenario. Figures are percentages, summarized over the seeds.
 type ProtocolRow struct {
-	Case  string  `json:"case"`
-	Title string  `json:"title"`
-	High  Figures `json:"high"`  // admitted requests of the high class
-	Ideal Figures `json:"ideal"` // the same for the ideal at lag 1
-	Ahead Figures `json:"ahead"` // the same for the ideal at lag 0
-	Legit Figures `json:"legit"` // admitted legitimate requests
+	Case      string  `json:"case"`
+	Title     string  `json:"title"`
+	High      Figures `json:"high"`  // admitted requests of the high class
+	Ideal     Figures `json:"ideal"` // the same for the ideal at lag 1
+	IdealLag0 Figures `json:"ahead"` // the same for the ideal at lag 0
+	Legit     Figures `json:"legit"` // admitted legitimate requests
 	// PeakPPM is the highest sum of enforced rates, in ppm of the budget.
 	PeakPPM int64 `json:"peak_ppm"`
-	// Objection describes the first failed check, if any.
-	Objection string `json:"objection,omitempty"`
+	// Violation describes the first failed check, if any.
+	Violation string `json:"objection,omitempty"`
 }
 
 // ProtocolPlan lists the scenarios and seeds to play.
 type ProtocolPlan struct {
-	Contest   contention.Contest // Scenario and Seed are set for each run
-	Scenarios []string
-	Seeds     []uint64
-	Workers   int
-	Progress  func(done, all int)
+	Simulation contention.Simulation // Scenario and Seed are set for each run
+	Scenarios  []string
+	Seeds      []uint64
+	Workers    int
+	Progress   func(done, all int)
 }
 
 // RunProtocol plays a plan.
 func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
-	type play struct {
-		contested  contention.Result
+	type runResult struct {
+		protocol   contention.Result
 		lag1, lag0 Result
 	}
-	plays := make([]play, len(p.Scenarios)*len(p.Seeds))
-	err := sim.Parallel(ctx, p.Workers, len(plays), p.Progress, func(at int) (err error) {
-		c := p.Contest
+	runs := make([]runResult, len(p.Scenarios)*len(p.Seeds))
+	err := sim.Parallel(ctx, p.Workers, len(runs), p.Progress, func(at int) (err error) {
+		c := p.Simulation
 		c.Scenario, c.Seed = p.Scenarios[at/len(p.Seeds)], p.Seeds[at%len(p.Seeds)]
-		x := &plays[at]
-		if x.contested, err = c.Play(); err == nil {
+		x := &runs[at]
+		if x.protocol, err = c.Run(); err == nil {
 			if x.lag1, err = ideal(&c, 1); err == nil {
 				x.lag0, err = ideal(&c, 0)
 			}
@@ -62,17 +62,17 @@ func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
 	var rows []ProtocolRow
 	for i, name := range p.Scenarios {
 		r := ProtocolRow{Case: name, Title: contention.Title(name)}
-		of := plays[i*len(p.Seeds) : (i+1)*len(p.Seeds)]
-		figures := func(f func(*play) float64) Figures {
-			return Spread(len(of), func(n int) float64 { return f(&of[n]) })
+		of := runs[i*len(p.Seeds) : (i+1)*len(p.Seeds)]
+		figures := func(f func(*runResult) float64) Figures {
+			return Summarize(len(of), func(n int) float64 { return f(&of[n]) })
 		}
-		r.High = figures(func(x *play) float64 { return x.contested.High.Percent() })
-		r.Legit = figures(func(x *play) float64 { return x.contested.Legit.Percent() })
-		r.Ideal = figures(func(x *play) float64 { return High(&x.lag1) })
-		r.Ahead = figures(func(x *play) float64 { return High(&x.lag0) })
+		r.High = figures(func(x *runResult) float64 { return x.protocol.High.Percent() })
+		r.Legit = figures(func(x *runResult) float64 { return x.protocol.Legit.Percent() })
+		r.Ideal = figures(func(x *runResult) float64 { return High(&x.lag1) })
+		r.IdealLag0 = figures(func(x *runResult) float64 { return High(&x.lag0) })
 		for n := range of {
-			r.PeakPPM = max(r.PeakPPM, of[n].contested.PeakPPM)
-			r.Objection = cmp.Or(r.Objection, of[n].contested.Objection)
+			r.PeakPPM = max(r.PeakPPM, of[n].protocol.PeakPPM)
+			r.Violation = cmp.Or(r.Violation, of[n].protocol.Violation)
 		}
 		rows = append(rows, r)
 	}
@@ -80,7 +80,7 @@ func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
 }
 
 // ideal shares the contest's demand by the product's rule, after two uncounted cycles.
-func ideal(c *contention.Contest, lag int) (Result, error) {
+func ideal(c *contention.Simulation, lag int) (Result, error) {
 	trace, err := c.Trace()
 	if err != nil {
 		return Result{}, err
@@ -90,5 +90,5 @@ func ideal(c *contention.Contest, lag int) (Result, error) {
 		return Result{}, err
 	}
 	spec := ContendedSpec(c.Topology, c.Limit)
-	return Play(Cycles(trace, max(0, c.First-Uncounted), c.Cycles+min(c.First, Uncounted)), &ms[0], spec, lag)
+	return RunMethod(Cycles(trace, max(0, c.First-WarmupCycles), c.Cycles+min(c.First, WarmupCycles)), &ms[0], spec, lag)
 }

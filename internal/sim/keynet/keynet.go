@@ -22,9 +22,9 @@ type World struct {
 	Slots  int // that keys lie in; few make a start cheap
 	// Delay is the time from one node to another. A packet is lost if it is negative.
 	Delay func(from, to *Node) time.Duration
-	// Twice is the share of packets that arrive a second time, with a delay of their own.
-	Twice   float64
-	Packets int
+	// DuplicateRate is the share of packets that arrive a second time, with a delay of their own.
+	DuplicateRate float64
+	Packets       int
 
 	events events
 	byName map[string]*Node
@@ -131,12 +131,12 @@ func (n *Node) Kill() { n.Core = nil }
 func (n *Node) Stop(disk bool) {
 	core, deadline := n.Core, n.w.Now+5*time.Second
 	core.Leave()
-	var look func()
-	look = func() {
+	var poll func()
+	poll = func() {
 		switch {
 		case n.Core != core:
 		case !core.Left() && n.w.Now < deadline:
-			n.w.After(10*time.Millisecond, look)
+			n.w.After(10*time.Millisecond, poll)
 		default:
 			if n.Disk = nil; disk {
 				n.Save()
@@ -145,7 +145,7 @@ func (n *Node) Stop(disk bool) {
 			n.Kill()
 		}
 	}
-	look()
+	poll()
 }
 
 // Save writes the disk.
@@ -227,7 +227,7 @@ func (n *Node) do(f func()) {
 func (n *Node) send(name string, packet []byte) {
 	w, to, copies := n.w, n.w.byName[name], 1
 	w.Packets++
-	if w.Twice > 0 && w.Rand.Float64() < w.Twice {
+	if w.DuplicateRate > 0 && w.Rand.Float64() < w.DuplicateRate {
 		copies = 2
 	}
 	packet = slices.Clone(packet)

@@ -103,7 +103,7 @@ func TestAFailureOfATargetThatIsAwayIsNoError(t *testing.T) {
 	})
 }
 
-func TestConnectionsToAFormerLifeAreNotUsedAgain(t *testing.T) {
+func TestConnectionsToARestartedTargetAreNotReused(t *testing.T) {
 	var handlers [2]*httptest.Server
 	for i := range handlers {
 		handlers[i] = httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -50,7 +50,7 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	var seen uint64
 	for i, n := range h.cells {
 		if seen += uint64(n); seen >= rank {
-			return min(top(i), h.max)
+			return min(bucketMax(i), h.max)
 		}
 	}
 	return h.max
@@ -68,8 +68,8 @@ func cell(v uint64) int {
 	return (shift+1)*subs + int(v>>shift) - subs
 }
 
-// top returns the greatest value of cell i.
-func top(i int) time.Duration {
+// bucketMax returns the greatest value of cell i.
+func bucketMax(i int) time.Duration {
 	if i < subs {
 		return time.Duration(i)
 	}

@@ -49,9 +49,9 @@ type Stream struct {
 	Clients uint32
 	// Draw, if set, chooses each request's client, where otherwise all are as likely.
 	Draw func(*rand.Rand) uint32
-	// Answered, if set, is told of every response. Calls may overlap.
-	Answered func(client uint32, status int)
-	Arrivals Arrivals
+	// OnResponse, if set, is told of every response. Calls may overlap.
+	OnResponse func(client uint32, status int)
+	Arrivals   Arrivals
 	// Rates is the offered rate in requests/s for each phase or, if Every is set, for each
 	// interval of that length. Nothing is offered after the last one.
 	Rates []float64
@@ -106,8 +106,8 @@ type stream struct {
 	start time.Time // set before the workers start
 	away  atomic.Bool
 
-	sum      *tally
-	answered func(client uint32, status int) // may be nil
+	sum        *tally
+	onResponse func(client uint32, status int) // may be nil
 }
 
 // New prepares a run.
@@ -124,11 +124,11 @@ func New(cfg Config) (*Generator, error) {
 			return nil, fmt.Errorf("load: stream %q: %d rates for %d phases", s.Name, len(s.Rates), len(cfg.Phases))
 		}
 		st := &stream{
-			cfg:      &g.cfg,
-			answered: s.Answered,
-			plan:     newSchedule(cfg.Seed, i, s, g.ends),
-			queue:    make(chan arrival, cfg.Queue),
-			sum:      newTally(s.Name, len(cfg.Phases), end, cfg.Bin),
+			cfg:        &g.cfg,
+			onResponse: s.OnResponse,
+			plan:       newSchedule(cfg.Seed, i, s, g.ends),
+			queue:      make(chan arrival, cfg.Queue),
+			sum:        newTally(s.Name, len(cfg.Phases), end, cfg.Bin),
 		}
 		s.Conns = cmp.Or(s.Conns, 16)
 		if s.Dial == nil {
@@ -230,13 +230,13 @@ func (s *stream) work(ctx context.Context, c *conn) {
 		late := time.Since(s.start)-a.at > s.cfg.Late
 		status, err := c.do(ctx, a.client)
 		took := time.Since(s.start) - a.at
-		if err == nil && s.answered != nil {
-			s.answered(a.client, status)
+		if err == nil && s.onResponse != nil {
+			s.onResponse(a.client, status)
 		}
 		if err != nil && s.away.Load() {
 			s.sum.notSent(a)
 		} else {
-			s.sum.answered(a, late, took, status, err)
+			s.sum.completed(a, late, took, status, err)
 		}
 	}
 }

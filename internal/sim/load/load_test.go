@@ -131,7 +131,7 @@ func TestLatencyCountsFromTheIntendedStart(t *testing.T) {
 	}
 }
 
-func TestWhatThePoolCannotTakeIsCountedAsOverflow(t *testing.T) {
+func TestArrivalsBeyondTheQueueCountAsOverflow(t *testing.T) {
 	r := inBubble(t, Config{
 		Phases:  []Phase{{"stuck", time.Second}},
 		Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{100}, Arrivals: Uniform, Conns: 2}},

@@ -141,7 +141,7 @@ func (t *tally) offered(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Offered, 
 func (t *tally) overflow(a arrival) { t.count(a, &t.sum.Cells[a.phase].Overflow, t.sum.Failed) }
 func (t *tally) notSent(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Away, t.sum.Away) }
 
-func (t *tally) answered(a arrival, late bool, took time.Duration, status int, err error) {
+func (t *tally) completed(a arrival, late bool, took time.Duration, status int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c, series := &t.sum.Cells[a.phase], t.sum.Failed

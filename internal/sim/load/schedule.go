@@ -30,17 +30,17 @@ type arrival struct {
 // a gap costs an amount drawn once, and time passes at rate units of it per
 // second, so a change of rate in the middle of a gap needs no special case.
 type schedule struct {
-	rng     *rand.Rand
-	kind    Arrivals
-	ends    []time.Duration // end of each phase
-	every   time.Duration   // length of each stretch; 0: the stretches are the phases
-	rates   []float64       // requests/s in each stretch
-	clients uint32
-	draw    func(*rand.Rand) uint32 // may be nil
-	phase   int                     // of the last arrival
-	stretch int                     // of the time reached
-	at      float64                 // seconds since the start
-	first   bool
+	rng      *rand.Rand
+	kind     Arrivals
+	ends     []time.Duration // end of each phase
+	every    time.Duration   // length of each stretch; 0: the stretches are the phases
+	rates    []float64       // requests/s in each stretch
+	clients  uint32
+	draw     func(*rand.Rand) uint32 // may be nil
+	phase    int                     // of the last arrival
+	interval int                     // of the time reached
+	at       float64                 // seconds since the start
+	first    bool
 }
 
 func newSchedule(seed uint64, stream int, s Stream, ends []time.Duration) *schedule {
@@ -59,31 +59,31 @@ func newSchedule(seed uint64, stream int, s Stream, ends []time.Duration) *sched
 // next returns the next arrival; ok is false after the last phase.
 func (s *schedule) next() (a arrival, ok bool) {
 	hazard := s.gap()
-	for s.stretch < len(s.rates) {
-		until := s.end(s.stretch)
-		end, rate := until.Seconds(), s.rates[s.stretch]
-		if room := rate * (end - s.at); room >= hazard {
+	for s.interval < len(s.rates) {
+		until := s.end(s.interval)
+		end, rate := until.Seconds(), s.rates[s.interval]
+		if available := rate * (end - s.at); available >= hazard {
 			s.at += hazard / rate
 			at := min(time.Duration(s.at*float64(time.Second)), until-1)
 			for at >= s.ends[s.phase] {
 				s.phase++
 			}
 			return arrival{at: at, phase: s.phase, client: s.client()}, true
-		} else if room > 0 {
-			hazard -= room
+		} else if available > 0 {
+			hazard -= available
 		}
 		s.at = end
-		s.stretch++
+		s.interval++
 	}
 	return arrival{}, false
 }
 
 // end is when a stretch of constant rate ends, no later than the last phase.
-func (s *schedule) end(stretch int) time.Duration {
+func (s *schedule) end(interval int) time.Duration {
 	if s.every == 0 {
-		return s.ends[stretch]
+		return s.ends[interval]
 	}
-	return min(time.Duration(stretch+1)*s.every, s.ends[len(s.ends)-1])
+	return min(time.Duration(interval+1)*s.every, s.ends[len(s.ends)-1])
 }
 
 func (s *schedule) gap() float64 {

@@ -1,8 +1,8 @@
 package load
 
-// Visitors returns the stream of one class at one node, without rates. The class is the first
+// NewClassStream returns the stream of one class at one node, without rates. The class is the first
 // segment of its path. It has so many clients that hardly any comes back within a Retry-After.
-func Visitors(node, class, address string) Stream {
+func NewClassStream(node, class, address string) Stream {
 	return Stream{Name: node + "/" + class, URL: "http://" + address + "/" + class + "/item", Clients: 1 << 22}
 }
 

@@ -24,9 +24,9 @@ func (c *Client) Report(ctx context.Context) (r Report, err error) {
 	return r, c.call(ctx, http.MethodGet, "/report", nil, &r)
 }
 
-// Judge tests a claim.
-func (c *Client) Judge(ctx context.Context, claim Claim) (j Judgement, err error) {
-	return j, c.call(ctx, http.MethodPost, "/judge", claim, &j)
+// Check tests a claim.
+func (c *Client) Check(ctx context.Context, expected Expectation) (j CheckResult, err error) {
+	return j, c.call(ctx, http.MethodPost, "/judge", expected, &j)
 }
 
 // Enter begins a phase.
@@ -44,9 +44,9 @@ func (c *Client) Reset(ctx context.Context, cfg Config) error {
 	return c.call(ctx, http.MethodPost, "/reset", cfg, nil)
 }
 
-// answerMax bounds what is read of an answer, in bytes: the series of an hour
+// maxResponseBytes bounds what is read of an answer, in bytes: the series of an hour
 // in 64 classes stays below it.
-const answerMax = 32 << 20
+const maxResponseBytes = 32 << 20
 
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
 	var body io.Reader
@@ -73,7 +73,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 	if out == nil {
 		return nil
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, answerMax)).Decode(out); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(out); err != nil {
 		return fmt.Errorf("origin: %s %s: %w", method, path, err)
 	}
 	return nil

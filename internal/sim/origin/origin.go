@@ -7,7 +7,7 @@
 //
 // Take the arrivals whose transit is at most a spread s. Those in a window w were all
 // admitted within w+s, so the bound on admissions applies to them with w+s in place of w.
-// [Origin.Judge] tests that. Arrivals without a stamp are always included.
+// [Origin.Check] tests that. Arrivals without a stamp are always included.
 //
 // Memory is bounded by [Config.LogMax] and the fixed length of the series.
 // All methods are safe for concurrent use.
@@ -149,7 +149,7 @@ const endlessEvery = 250 * time.Millisecond
 
 // ServeHTTP records the arrival and answers 200, or 429 if it is throttled.
 func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if taken := o.record(r); !taken {
+	if admitted := o.record(r); !admitted {
 		w.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
@@ -168,7 +168,7 @@ func endless(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-func (o *Origin) record(r *http.Request) (taken bool) {
+func (o *Origin) record(r *http.Request) (admitted bool) {
 	segment, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	sent, err := strconv.ParseInt(r.Header.Get(load.StampHeader), 10, 64)
 	if err != nil {
@@ -178,10 +178,10 @@ func (o *Origin) record(r *http.Request) (taken bool) {
 	defer o.mu.Unlock()
 	at := load.Monotonic() // inside the lock, so that instants are in order
 	o.recordLocked(at, segment, sent)
-	if taken = o.throttle.takes(at); !taken {
+	if admitted = o.throttle.admits(at); !admitted {
 		o.phases[len(o.phases)-1].throttled++
 	}
-	return taken
+	return admitted
 }
 
 func (o *Origin) recordLocked(at int64, segment string, sent int64) {

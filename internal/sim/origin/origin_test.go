@@ -67,13 +67,13 @@ func TestPeaksAreThoseOfEveryWindowCountedOneByOne(t *testing.T) {
 	})
 }
 
-func TestAFullWindowForgetsTheOldest(t *testing.T) {
+func TestAFullWindowEvictsTheOldestArrival(t *testing.T) {
 	p := newPeaks([]time.Duration{time.Hour})
-	for i := range windowMost + 10 {
+	for i := range maxWindowArrivals + 10 {
 		p.add(int64(i), 0)
 	}
-	if p.peak[0][0] != windowMost || p.forgotten != 10 {
-		t.Errorf("peak %d, forgotten %d; want %d and 10", p.peak[0][0], p.forgotten, windowMost)
+	if p.peak[0][0] != maxWindowArrivals || p.evicted != 10 {
+		t.Errorf("peak %d, forgotten %d; want %d and 10", p.peak[0][0], p.evicted, maxWindowArrivals)
 	}
 }
 
@@ -131,14 +131,14 @@ func TestPromptPeaksLeaveOutWhatWasLongUnderWay(t *testing.T) {
 	get(t, o, "/", now)                    // prompt
 	get(t, o, "/", 0)                      // unknown: prompt
 	get(t, o, "/", now+int64(time.Hour))   // from the future: unknown
-	p, err := o.Judge(Claim{Spread: 500 * time.Millisecond})
+	p, err := o.Check(Expectation{Spread: 500 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if p.Peaks[0][0] != 3 || p.Slower[0] != 1 {
 		t.Errorf("prompt peak %d, slower %d; want 3 and 1", p.Peaks[0][0], p.Slower[0])
 	}
-	if all, err := o.Judge(Claim{Spread: 2 * time.Hour}); err != nil || all.Peaks[0][0] != 4 || all.Slower[0] != 0 {
+	if all, err := o.Check(Expectation{Spread: 2 * time.Hour}); err != nil || all.Peaks[0][0] != 4 || all.Slower[0] != 0 {
 		t.Errorf("with a spread of 2 h: %+v, want all four", all)
 	}
 	if r := o.Report(); r.Transit.Max < time.Second || r.Transit.P50 > 500*time.Millisecond {
@@ -146,7 +146,7 @@ func TestPromptPeaksLeaveOutWhatWasLongUnderWay(t *testing.T) {
 	}
 }
 
-func TestAClaimIsKeptOrBrokenByOneRequest(t *testing.T) {
+func TestOneRequestDecidesWhetherTheBoundHolds(t *testing.T) {
 	o, err := New(Config{Windows: []time.Duration{time.Minute, 100 * time.Millisecond}})
 	if err != nil {
 		t.Fatal(err)
@@ -158,17 +158,17 @@ func TestAClaimIsKeptOrBrokenByOneRequest(t *testing.T) {
 		slots int64
 		kept  bool
 	}{{20, true}, {19, false}} {
-		j, err := o.Judge(Claim{Limit: 0, Slots: c.slots})
+		j, err := o.Check(Expectation{Limit: 0, Slots: c.slots})
 		if err != nil || j.Bound.OK() != c.kept {
 			t.Errorf("20 arrivals, %d allowed: %v (%v)", c.slots, j.Bound, err)
 		}
 	}
-	if _, err := o.Judge(Claim{Limit: -1}); err == nil {
+	if _, err := o.Check(Expectation{Limit: -1}); err == nil {
 		t.Error("a negative limit is judged by")
 	}
 }
 
-func TestALimitThatChangesJudgesEachWindowByItsOwn(t *testing.T) {
+func TestEachWindowIsCheckedAgainstTheLimitInForce(t *testing.T) {
 	o, err := New(Config{Windows: []time.Duration{time.Millisecond}})
 	if err != nil {
 		t.Fatal(err)
@@ -181,15 +181,15 @@ func TestALimitThatChangesJudgesEachWindowByItsOwn(t *testing.T) {
 		first, then int64
 		kept        bool
 	}{{1000, 0, true}, {0, 1000, false}} {
-		claim := Claim{Limit: c.first, Burst: time.Second, Changes: []Change{{At: now, Limit: c.then}}}
-		j, err := o.Judge(claim)
+		expected := Expectation{Limit: c.first, Burst: time.Second, Changes: []Change{{At: now, Limit: c.then}}}
+		j, err := o.Check(expected)
 		if err != nil || j.Bound.OK() != c.kept {
 			t.Errorf("%d/s until all had come, then %d/s: %+v (%v)", c.first, c.then, j.Bound, err)
 		}
 	}
-	for _, claim := range []Claim{{Changes: []Change{{At: 2}, {At: 1}}}, {Changes: []Change{{Limit: -1}}}} {
-		if _, err := o.Judge(claim); err == nil {
-			t.Errorf("%+v is judged by", claim)
+	for _, expected := range []Expectation{{Changes: []Change{{At: 2}, {At: 1}}}, {Changes: []Change{{Limit: -1}}}} {
+		if _, err := o.Check(expected); err == nil {
+			t.Errorf("%+v is judged by", expected)
 		}
 	}
 }
@@ -213,7 +213,7 @@ func TestArrivalsAreBinnedFromAnyInstant(t *testing.T) {
 	}
 }
 
-func TestAnEndlessAnswerGoesOnUntilItsClientLeaves(t *testing.T) {
+func TestAnEndlessResponseContinuesUntilTheClientDisconnects(t *testing.T) {
 	o, err := New(Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -254,7 +254,7 @@ func TestThePeaksAreThoseOfTheBoundChecker(t *testing.T) {
 		}
 		get(t, o, "/", 0)
 	}
-	j, err := o.Judge(Claim{Limit: 1000})
+	j, err := o.Check(Expectation{Limit: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -370,7 +370,7 @@ func TestAGeneratorAndAServedOriginCountTheSame(t *testing.T) {
 	if r.Transit.P50 <= 0 || r.Transit.P50 > r.Transit.Max {
 		t.Errorf("transit %+v is not one", r.Transit)
 	}
-	p, err := c.Judge(t.Context(), Claim{Limit: 1000, Spread: r.Transit.Max})
+	p, err := c.Check(t.Context(), Expectation{Limit: 1000, Spread: r.Transit.Max})
 	if err != nil || !slices.Equal(p.Peaks[1], r.Phases[1].Peaks) {
 		t.Errorf("peaks %v with the longest transit as spread, live peaks %v (%v)", p.Peaks, r.Phases[1].Peaks, err)
 	}

@@ -4,17 +4,17 @@ import "time"
 
 // peaks finds the most arrivals in any closed window of each length, by phase. A window
 // belongs to the phase of its last arrival. Arrivals must come in order of time. If a
-// window has more than windowMost, the oldest are counted as forgotten, and a peak
+// window has more than maxWindowArrivals, the oldest are counted as forgotten, and a peak
 // may be too low.
 type peaks struct {
-	windows   []time.Duration
-	recent    [][]int64 // the instants within each window
-	peak      [][]int   // [phase][window]
-	forgotten uint64
+	windows []time.Duration
+	recent  [][]int64 // the instants within each window
+	peak    [][]int   // [phase][window]
+	evicted uint64
 }
 
-// windowMost arrivals in a window is 100,000/s over 10 s.
-const windowMost = 1 << 20
+// maxWindowArrivals arrivals in a window is 100,000/s over 10 s.
+const maxWindowArrivals = 1 << 20
 
 func newPeaks(windows []time.Duration) *peaks {
 	return &peaks{windows: windows, recent: make([][]int64, len(windows))}
@@ -30,8 +30,8 @@ func (p *peaks) add(at int64, phase int) {
 		for inside[0] < at-int64(w) {
 			inside = inside[1:]
 		}
-		if len(inside) > windowMost {
-			inside, p.forgotten = inside[1:], p.forgotten+1
+		if len(inside) > maxWindowArrivals {
+			inside, p.evicted = inside[1:], p.evicted+1
 		}
 		p.recent[i], p.peak[phase][i] = inside, max(p.peak[phase][i], len(inside))
 	}

@@ -23,8 +23,8 @@ type Report struct {
 	Transit load.Latency `json:"transit"`
 	// Dropped counts arrivals that did not fit in the log, and Forgotten those that did not
 	// fit in a window. Either can make peaks too low.
-	Dropped   uint64 `json:"dropped"`
-	Forgotten uint64 `json:"forgotten"`
+	Dropped uint64 `json:"dropped"`
+	Evicted uint64 `json:"forgotten"`
 }
 
 // Arrived counts the arrivals of all phases and classes.
@@ -55,7 +55,7 @@ func (o *Origin) Report() Report {
 	r := Report{
 		Windows: o.cfg.Windows, Classes: o.cfg.Classes, Bin: bin,
 		Elapsed: time.Duration(load.Monotonic() - o.start),
-		Transit: o.transit.Latency(), Dropped: o.dropped, Forgotten: o.live.forgotten,
+		Transit: o.transit.Latency(), Dropped: o.dropped, Evicted: o.live.evicted,
 	}
 	for _, s := range o.series {
 		r.Series = append(r.Series, slices.Clone(s))
@@ -69,9 +69,9 @@ func (o *Origin) Report() Report {
 	return r
 }
 
-// Claim is a bound to judge the arrivals by: in any window of w at most
+// Expectation is a bound to judge the arrivals by: in any window of w at most
 // Limit*(w+Spread+Burst) requests and Slots more.
-type Claim struct {
+type Expectation struct {
 	Limit int64 `json:"limit"` // requests/s
 	// Changes of the limit, by rising time.
 	Changes []Change      `json:"changes,omitempty"`
@@ -86,7 +86,7 @@ type Change struct {
 	Limit int64 `json:"limit"`
 }
 
-func (c *Claim) config(windows []time.Duration) (bound.Config, error) {
+func (c *Expectation) config(windows []time.Duration) (bound.Config, error) {
 	b := bound.Config{
 		Limit: allocator.Rate(c.Limit) * allocator.Unit, Burst: c.Burst, Slots: c.Slots, Spread: c.Spread,
 		Windows: windows,
@@ -104,22 +104,22 @@ func (c *Claim) config(windows []time.Duration) (bound.Config, error) {
 	return b, nil
 }
 
-// Judgement is about the logged arrivals whose transit was at most the spread.
-type Judgement struct {
-	Claim  Claim    `json:"claim"`
-	Peaks  [][]int  `json:"peaks"`  // [phase][window]
-	Slower []uint64 `json:"slower"` // arrivals left out, by phase
+// CheckResult is about the logged arrivals whose transit was at most the spread.
+type CheckResult struct {
+	Expectation Expectation `json:"claim"`
+	Peaks       [][]int     `json:"peaks"`  // [phase][window]
+	Slower      []uint64    `json:"slower"` // arrivals left out, by phase
 	// Bound is the outcome over the whole run: each window, and windows of
 	// every length at once.
 	Bound bound.Report `json:"bound"`
 }
 
-// Judge tests a claim. It takes some 0.1 us for each logged arrival.
-func (o *Origin) Judge(c Claim) (Judgement, error) {
+// Check tests a claim. It takes some 0.1 us for each logged arrival.
+func (o *Origin) Check(c Expectation) (CheckResult, error) {
 	o.mu.Lock()
 	log, phases, windows := o.log, len(o.phases), o.cfg.Windows // the log only grows
 	o.mu.Unlock()
-	j := Judgement{Claim: c, Slower: make([]uint64, phases)}
+	j := CheckResult{Expectation: c, Slower: make([]uint64, phases)}
 	config, err := c.config(windows)
 	if err != nil {
 		return j, err

@@ -19,12 +19,12 @@ type Addresses struct {
 }
 
 // Control serves GET /report, POST /phase?name=, POST /reset with a [Config], POST /judge with a
-// [Claim] and POST /throttle with a rate, in JSON. Serve it on another listener than the traffic.
+// [Expectation] and POST /throttle with a rate, in JSON. Serve it on another listener than the traffic.
 func (o *Origin) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /report", control(func(*http.Request) (any, error) { return o.Report(), nil }))
 	mux.Handle("POST /phase", control(func(r *http.Request) (any, error) { return nil, o.Enter(r.FormValue("name")) }))
-	mux.Handle("POST /judge", withBody(func(c Claim) (any, error) { return o.Judge(c) }))
+	mux.Handle("POST /judge", withBody(func(c Expectation) (any, error) { return o.Check(c) }))
 	mux.Handle("POST /reset", withBody(func(cfg Config) (any, error) { return nil, o.Reset(cfg) }))
 	mux.Handle("POST /throttle", withBody(func(rate int64) (any, error) { return nil, o.Throttle(rate) }))
 	return mux

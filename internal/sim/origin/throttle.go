@@ -14,7 +14,7 @@ type throttle struct {
 	due   int64 // when it has caught up with what it took
 }
 
-func (t *throttle) takes(at int64) bool {
+func (t *throttle) admits(at int64) bool {
 	if t.due-at > int64(throttleBurst) {
 		return false
 	}

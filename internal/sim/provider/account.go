@@ -100,9 +100,9 @@ func (a *Account) Totals() Totals {
 type Verdict struct {
 	OK    bool
 	State State
-	// Short names the limit that refused, "requests" or "tokens", and Wait is when it has room.
+	// Exceeded names the limit that refused, "requests" or "tokens", and Wait is when it has room.
 	// Wait is 0 for a call that can never fit.
-	Short            string
+	Exceeded         string
 	Wait             time.Duration
 	Requests, Tokens Level
 }
@@ -126,16 +126,16 @@ func (a *Account) Admit(now time.Time, c Call) Verdict {
 		return v
 	case a.state == Spent:
 	case !a.requests.has(1):
-		v.Short, v.Wait = "requests", a.requests.wait(1)
+		v.Exceeded, v.Wait = "requests", a.requests.wait(1)
 	case !a.tokens.has(tokens):
-		v.Short, v.Wait = "tokens", a.tokens.wait(tokens)
+		v.Exceeded, v.Wait = "tokens", a.tokens.wait(tokens)
 	case c.Anthropic && !a.output.has(1):
-		v.Short, v.Wait = "tokens", a.output.wait(1)
+		v.Exceeded, v.Wait = "tokens", a.output.wait(1)
 	default:
 		v.OK = true
 		a.tokens.take(tokens)
 	}
-	if v.OK || !c.Anthropic && v.Short == "tokens" {
+	if v.OK || !c.Anthropic && v.Exceeded == "tokens" {
 		a.requests.take(1)
 	}
 	if !v.OK {
@@ -199,10 +199,10 @@ func (b *bucket) wait(n int64) time.Duration {
 	if float64(n) > b.size {
 		return 0
 	}
-	return b.earning(b.used + float64(n) - b.size)
+	return b.refillTime(b.used + float64(n) - b.size)
 }
 
-func (b *bucket) earning(units float64) time.Duration {
+func (b *bucket) refillTime(units float64) time.Duration {
 	return time.Duration(math.Ceil(units / float64(b.limit) * float64(time.Minute)))
 }
 
@@ -210,5 +210,5 @@ func (b *bucket) level() Level {
 	if b.limit == 0 {
 		return Level{}
 	}
-	return Level{b.limit, int64(max(0, b.size-b.used)), b.earning(b.used)}
+	return Level{b.limit, int64(max(0, b.size-b.used)), b.refillTime(b.used)}
 }

@@ -33,7 +33,7 @@ func TestARefusedCallPassesAfterItsWaitAndNotBefore(t *testing.T) {
 	a, now, c := New(Limits{Tokens: 600}), time.Unix(0, 0), Call{Prompt: 400}
 	a.Admit(now, c)
 	v := a.Admit(now, c)
-	if v.OK || v.Short != "tokens" || v.Wait != 20*time.Second {
+	if v.OK || v.Exceeded != "tokens" || v.Wait != 20*time.Second {
 		t.Fatalf("the second call: %+v", v)
 	}
 	if a.Admit(now.Add(v.Wait-time.Second), c).OK || !a.Admit(now.Add(v.Wait+time.Millisecond), c).OK {
@@ -41,7 +41,7 @@ func TestARefusedCallPassesAfterItsWaitAndNotBefore(t *testing.T) {
 	}
 }
 
-func TestAnswersFollowTheKeyAndTheState(t *testing.T) {
+func TestResponsesDependOnTheKeyAndTheState(t *testing.T) {
 	a := New(Limits{Requests: 100})
 	a.Key = "right"
 	for _, tc := range []struct {

@@ -20,7 +20,7 @@ func (openAI) keyOf(h http.Header) string {
 	return h.Get("Api-Key") // as at Azure
 }
 
-func (openAI) tell(h http.Header, v *Verdict, _ time.Time) {
+func (openAI) setHeaders(h http.Header, v *Verdict, _ time.Time) {
 	h.Set("Openai-Organization", Organization)
 	h.Set("Openai-Processing-Ms", "1")
 	for unit, l := range v.levels {
@@ -50,7 +50,7 @@ func (openAI) withUsage(body object, c Call) object {
 	return body
 }
 
-func (o openAI) whole(c Call) object {
+func (o openAI) completeBody(c Call) object {
 	message := object{"role": "assistant", "content": strings.Repeat(Word, int(c.Output))}
 	return o.withUsage(o.envelope("chat.completion", object{"index": 0, "message": message, "finish_reason": "stop"}), c)
 }
@@ -75,7 +75,7 @@ type anthropic struct{ *request }
 
 func (anthropic) keyOf(h http.Header) string { return h.Get("X-Api-Key") }
 
-func (anthropic) tell(h http.Header, v *Verdict, now time.Time) {
+func (anthropic) setHeaders(h http.Header, v *Verdict, now time.Time) {
 	h.Set("Anthropic-Organization-Id", Organization)
 	for unit, l := range v.levels {
 		h.Set("Anthropic-Ratelimit-"+unit+"-Limit", number(l.Limit))
@@ -103,7 +103,7 @@ func (a anthropic) message(c Call, stop any, content ...object) object {
 	}
 }
 
-func (a anthropic) whole(c Call) object {
+func (a anthropic) completeBody(c Call) object {
 	return a.message(c, "end_turn", object{"type": "text", "text": strings.Repeat(Word, int(c.Output))})
 }
 

@@ -15,16 +15,16 @@ const (
 	// Word is one token of a prompt or an answer.
 	Word = "the "
 	// OutputHeader lets a client say how many tokens the model has to say. Without it, the model
-	// uses all of max_tokens, or says usualOutput.
+	// uses all of max_tokens, or says defaultOutputTokens.
 	OutputHeader = "X-Output-Tokens"
 	// Organization is the account's name in answers.
 	Organization = "org-SimulatedAccount0123456789"
 
-	usualOutput = 16
-	// outputMost bounds an answer, as a model's context does.
-	outputMost = 1 << 20
-	// pieces is in how many events a stream's text comes.
-	pieces = 10
+	defaultOutputTokens = 16
+	// maxOutputTokens bounds an answer, as a model's context does.
+	maxOutputTokens = 1 << 20
+	// streamChunks is in how many events a stream's text comes.
+	streamChunks = 10
 )
 
 // request is what matters of a chat completion or a message.
@@ -70,11 +70,11 @@ func (c *content) UnmarshalJSON(data []byte) error {
 // dialect is how one provider speaks.
 type dialect interface {
 	keyOf(http.Header) string
-	// tell writes the headers of an answer to a known key.
-	tell(h http.Header, v *Verdict, now time.Time)
+	// setHeaders writes the headers of an answer to a known key.
+	setHeaders(h http.Header, v *Verdict, now time.Time)
 	// failure returns the body of an error.
 	failure(status int, kind, message string) object
-	whole(c Call) object
+	completeBody(c Call) object
 	// opening, piece and closing return the events of a stream.
 	opening(c Call) string
 	piece(text string) string
@@ -101,16 +101,16 @@ func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fail(http.StatusUnauthorized, "invalid_api_key", "this key is not known here: "+key)
 	case r.Method != http.MethodPost || !c.Anthropic && !strings.HasSuffix(r.URL.Path, "/chat/completions"):
 		fail(http.StatusNotFound, "unknown_url", "there is no "+r.Method+" "+r.URL.Path)
-	case malformed != nil || len(q.Messages) == 0 || c.MaxOutput < 0 || c.MaxOutput > outputMost || c.Anthropic && c.MaxOutput == 0:
+	case malformed != nil || len(q.Messages) == 0 || c.MaxOutput < 0 || c.MaxOutput > maxOutputTokens || c.Anthropic && c.MaxOutput == 0:
 		fail(http.StatusBadRequest, "invalid_value", "a call needs messages, and a valid max_tokens")
 	default:
 		now := time.Now()
 		v := a.Admit(now, c)
 		if v.State == Up {
-			d.tell(w.Header(), &v, now)
+			d.setHeaders(w.Header(), &v, now)
 		}
 		if v.OK {
-			a.answer(r.Context(), w, d, c, q.Stream)
+			a.respond(r.Context(), w, d, c, q.Stream)
 		} else {
 			fail(v.refusal())
 		}
@@ -122,9 +122,9 @@ func (q *request) call(r *http.Request) Call {
 	for _, m := range q.Messages {
 		c.Prompt += int64(m.Content)
 	}
-	c.Output = cmp.Or(c.MaxOutput, usualOutput)
+	c.Output = cmp.Or(c.MaxOutput, defaultOutputTokens)
 	if n, err := strconv.ParseInt(r.Header.Get(OutputHeader), 10, 64); err == nil && n >= 0 {
-		c.Output = min(n, cmp.Or(c.MaxOutput, outputMost))
+		c.Output = min(n, cmp.Or(c.MaxOutput, maxOutputTokens))
 	}
 	return c
 }
@@ -136,24 +136,24 @@ func (v *Verdict) refusal() (status int, kind, message string) {
 	case v.State == Spent:
 		return http.StatusTooManyRequests, "insufficient_quota", "the account's quota is used up"
 	case v.Wait == 0:
-		return http.StatusTooManyRequests, "rate_limit_exceeded", "the request is too large for organization " + Organization + " on " + v.Short + " per min"
+		return http.StatusTooManyRequests, "rate_limit_exceeded", "the request is too large for organization " + Organization + " on " + v.Exceeded + " per min"
 	}
-	return http.StatusTooManyRequests, "rate_limit_exceeded", "a limit is reached in organization " + Organization + " on " + v.Short + " per min"
+	return http.StatusTooManyRequests, "rate_limit_exceeded", "a limit is reached in organization " + Organization + " on " + v.Exceeded + " per min"
 }
 
-// answer produces the output. A client that leaves pays for what was produced until then.
-func (a *Account) answer(ctx context.Context, w http.ResponseWriter, d dialect, c Call, stream bool) {
+// respond produces the output. A client that leaves pays for what was produced until then.
+func (a *Account) respond(ctx context.Context, w http.ResponseWriter, d dialect, c Call, stream bool) {
 	if !stream {
 		pause(ctx, time.Duration(c.Output)*a.PerToken)
 		a.Finish(time.Now(), c)
-		send(w, http.StatusOK, d.whole(c))
+		send(w, http.StatusOK, d.completeBody(c))
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
 	fmt.Fprint(w, d.opening(c))
 	all := c.Output
 	for c.Output = 0; c.Output < all && ctx.Err() == nil; {
-		n := min(all-c.Output, (all+pieces-1)/pieces)
+		n := min(all-c.Output, (all+streamChunks-1)/streamChunks)
 		_ = http.NewResponseController(w).Flush() // ctx tells of a client that is gone
 		pause(ctx, time.Duration(n)*a.PerToken)
 		fmt.Fprint(w, d.piece(strings.Repeat(Word, int(n))))

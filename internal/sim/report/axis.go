@@ -51,8 +51,8 @@ func newScale(a Axis, values []float64) scale {
 	case len(a.Names) > 0:
 		s.Min, s.Max = -0.5, float64(len(a.Names))-0.5
 	case !fixed || low == high:
-		room := max(0.04*(s.Max-s.Min), 1e-3*max(1, math.Abs(s.Max)))
-		s.Min, s.Max = s.Min-room, s.Max+room
+		padding := max(0.04*(s.Max-s.Min), 1e-3*max(1, math.Abs(s.Max)))
+		s.Min, s.Max = s.Min-padding, s.Max+padding
 	}
 	return s
 }
@@ -75,7 +75,7 @@ type tick struct {
 }
 
 // ticks returns round values within the scale: on a linear one, no more steps than most.
-func (s scale) ticks(most float64) (ticks []tick) {
+func (s scale) ticks(maxSteps float64) (ticks []tick) {
 	span := s.Max - s.Min
 	add := func(v float64) {
 		if at := s.measure(v); at >= s.Min && at <= s.Max+1e-9*span {
@@ -96,7 +96,7 @@ func (s scale) ticks(most float64) (ticks []tick) {
 		}
 	default:
 		step := math.Pow10(int(math.Floor(math.Log10(span))) - 1)
-		for k := 0; span/step > max(most, 1); k++ {
+		for k := 0; span/step > max(maxSteps, 1); k++ {
 			step *= []float64{2, 2.5, 2}[k%3] // 1, 2, 5, 10
 		}
 		for k := 0.0; k <= span/step+1; k++ {

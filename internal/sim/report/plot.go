@@ -89,8 +89,8 @@ const (
 	letterWidth           = 6 // a little more than the mean of the font, so that texts do not meet
 	swatchWidth           = 16
 	margin                = 14
-	// lanesMost is how many lines the names of spans may take.
-	lanesMost = 5
+	// maxLanes is how many lines the names of spans may take.
+	maxLanes = 5
 )
 
 // SVG returns the plot as a file of its own.
@@ -184,7 +184,7 @@ func (c *canvas) nameSpans(spans []Span) {
 		for lane < len(ends) && ends[lane] > from {
 			lane++
 		}
-		if s.Name == "" || lane == lanesMost {
+		if s.Name == "" || lane == maxLanes {
 			continue
 		}
 		if lane == len(ends) {

@@ -68,8 +68,8 @@ func Seconds(d time.Duration) string {
 }
 
 // Trimmed writes v with at most n decimals and no zeros at the end.
-func Trimmed(v float64, n int) string {
-	s := strconv.FormatFloat(v, 'f', n, 64)
+func Trimmed(v float64, decimals int) string {
+	s := strconv.FormatFloat(v, 'f', decimals, 64)
 	if strings.Contains(s, ".") {
 		s = strings.TrimRight(strings.TrimRight(s, "0"), ".")
 	}

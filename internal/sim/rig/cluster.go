@@ -104,11 +104,11 @@ type Cluster struct {
 	mu       sync.Mutex // guards what follows
 	keys     []string
 	binaries []string
-	now      content
+	current  sharedConfig
 }
 
-// content is the configuration that all nodes share, except for the class names.
-type content struct {
+// sharedConfig is the configuration that all nodes share, except for the class names.
+type sharedConfig struct {
 	takeover string // replaces Config.Takeover, if set
 	roster   []int  // node indexes
 	limit    int64
@@ -120,9 +120,9 @@ func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
 	cfg.Name, cfg.Profile, cfg.Burst = cmp.Or(cfg.Name, "testbed"), cmp.Or(cfg.Profile, "wan"), cmp.Or(cfg.Burst, time.Second)
 	cfg.Tick, cfg.Term = cmp.Or(cfg.Tick, 200*time.Millisecond), cmp.Or(cfg.Term, 3*time.Second)
 	cfg.Nodes = slices.Clone(cfg.Nodes)
-	c := &Cluster{cfg: cfg, keys: []string{NewKey()}, now: content{limit: cfg.Limit}}
+	c := &Cluster{cfg: cfg, keys: []string{NewKey()}, current: sharedConfig{limit: cfg.Limit}}
 	for _, k := range cfg.Classes {
-		c.now.reserve = append(c.now.reserve, k.Reserve)
+		c.current.reserve = append(c.current.reserve, k.Reserve)
 	}
 	for i := range cfg.Nodes {
 		n := &cfg.Nodes[i]
@@ -133,7 +133,7 @@ func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
 			}
 			n.Gossip, n.Proxy, n.Admin = ports[0], ports[1], ports[2]
 		}
-		node, err := r.Node(n.Name, n.Admin, askTimeout)
+		node, err := r.Node(n.Name, n.Admin, requestTimeout)
 		if err != nil {
 			return nil, err
 		}
@@ -143,16 +143,16 @@ func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
 		n.Admin, n.Weight = node.AdminAddress, cmp.Or(n.Weight, 1)
 		c.Nodes, c.binaries = append(c.Nodes, node), append(c.binaries, cmp.Or(n.Binary, cfg.Binary))
 		if !n.Absent {
-			c.now.roster = append(c.now.roster, i)
+			c.current.roster = append(c.current.roster, i)
 		}
 	}
 	return c, nil
 }
 
 const (
-	askTimeout = 2 * time.Second // for one request to a node
-	pollEvery  = 50 * time.Millisecond
-	grace      = 15 * time.Second // for a node to stop before it is killed
+	requestTimeout = 2 * time.Second // for one request to a node
+	pollEvery      = 50 * time.Millisecond
+	grace          = 15 * time.Second // for a node to stop before it is killed
 )
 
 // socketMax is the longest path of a unix socket, in bytes.
@@ -222,5 +222,5 @@ func (c *Cluster) Use(i int, binary string) {
 func (c *Cluster) Roster() []int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.now.roster)
+	return slices.Clone(c.current.roster)
 }

@@ -29,9 +29,9 @@ const NoTakeover = "off"
 // Apply submits a change to node ask, like subak apply or subak forget, and returns once it is
 // accepted; see [Cluster.AwaitChange]. A node refuses to forget a peer that it still hears, so
 // Apply retries a refused Forget until ctx ends.
-func (c *Cluster) Apply(ctx context.Context, ask int, e Edit) (api.Change, error) {
+func (c *Cluster) Apply(ctx context.Context, node int, e Edit) (api.Change, error) {
 	r, next := c.request(e)
-	made, err := c.Client(ask).Change(ctx, r)
+	made, err := c.Client(node).Change(ctx, r)
 	for err != nil && len(e.Forget) > 0 {
 		if _, refused := errors.AsType[*api.Refused](err); !refused {
 			break
@@ -39,22 +39,22 @@ func (c *Cluster) Apply(ctx context.Context, ask int, e Edit) (api.Change, error
 		if Sleep(ctx, 2*pollEvery) != nil {
 			break // the refusal says more than the context's error
 		}
-		made, err = c.Client(ask).Change(ctx, r)
+		made, err = c.Client(node).Change(ctx, r)
 	}
 	if err != nil {
 		return made, fmt.Errorf("cluster: %w", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.now = next
+	c.current = next
 	return made, nil
 }
 
 // request returns the request for an edit and the content after it.
-func (c *Cluster) request(e Edit) (api.ChangeRequest, content) {
+func (c *Cluster) request(e Edit) (api.ChangeRequest, sharedConfig) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	next := c.now.edited(e)
+	next := c.current.edited(e)
 	r := api.ChangeRequest{Revert: e.Revert}
 	for _, i := range e.Forget {
 		r.Forget = append(r.Forget, c.cfg.Nodes[i].Name)
@@ -65,7 +65,7 @@ func (c *Cluster) request(e Edit) (api.ChangeRequest, content) {
 	return r, next
 }
 
-func (now content) edited(e Edit) content {
+func (now sharedConfig) edited(e Edit) sharedConfig {
 	now.takeover, now.limit = cmp.Or(e.Takeover, now.takeover), cmp.Or(e.Limit, now.limit)
 	if len(e.Reserve) > 0 {
 		now.reserve = e.Reserve
@@ -80,9 +80,9 @@ func (now content) edited(e Edit) content {
 }
 
 // AwaitChange waits until a change is in force at every node, as node ask sees it.
-func (c *Cluster) AwaitChange(ctx context.Context, ask int, epoch string) (api.Change, error) {
+func (c *Cluster) AwaitChange(ctx context.Context, node int, epoch string) (api.Change, error) {
 	for {
-		now, err := c.Client(ask).Progress(ctx, epoch)
+		now, err := c.Client(node).Progress(ctx, epoch)
 		switch {
 		case err == nil && now.State == api.ChangeInForce:
 			return now, nil

@@ -15,7 +15,7 @@ import (
 // "existing".
 func (c *Cluster) File(i int, state string) string {
 	c.mu.Lock()
-	now, keys := c.now, c.keys
+	now, keys := c.current, c.keys
 	c.mu.Unlock()
 	var b strings.Builder
 	f := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -79,7 +79,7 @@ func Budget(s *api.Status) api.Budget {
 	return api.Budget{}
 }
 
-func (c *ClusterConfig) budgets(now content) string {
+func (c *ClusterConfig) budgets(now sharedConfig) string {
 	var b strings.Builder
 	b.WriteString("budgets:\n")
 	var classes []string
@@ -118,7 +118,7 @@ func (c *ClusterConfig) listener(proxy string, routing []string) string {
 }
 
 // edit returns a file for subak apply with only the sections that e changes.
-func (c *ClusterConfig) edit(next content, e Edit) string {
+func (c *ClusterConfig) edit(next sharedConfig, e Edit) string {
 	text := ""
 	if len(e.Roster) > 0 {
 		text += c.roster(next.roster)

@@ -42,7 +42,7 @@ func TestEveryNodeGetsAValidFileThatSaysWhatWasAskedFor(t *testing.T) {
 	}
 }
 
-func TestTheNodesAgreeOnAllButTheirOwnPlace(t *testing.T) {
+func TestNodeFilesDifferOnlyInNameAndAddresses(t *testing.T) {
 	in := testConfig(t, 4)
 	c := newCluster(t, in)
 	own := func(i int) string {

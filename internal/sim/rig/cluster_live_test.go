@@ -71,14 +71,14 @@ func TestNodesJoinChangeAndLeave(t *testing.T) {
 		must(t, err)
 	}
 	must(t, c.Start(3))
-	must(t, c.AwaitMet(ctx, 3, 1))
+	must(t, c.AwaitSeenAlive(ctx, 3, 1))
 	joined, err := c.Apply(ctx, 1, Edit{Roster: append(c.Roster(), 3)})
 	inForce(1, joined.Epoch, err)
 	must(t, c.AwaitReady(ctx, nil, nil))
 	cut, err := c.Apply(ctx, 0, Edit{Limit: 500})
 	inForce(0, cut.Epoch, err)
 	until(t, "the cut seen at the node that joined", func() bool { return limitAt(t, c, 3) == 500 })
-	c.now = c.now.edited(Edit{Limit: 800, Reserve: []int64{500_000, 500_000}})
+	c.current = c.current.edited(Edit{Limit: 800, Reserve: []int64{500_000, 500_000}})
 	for i, n := range c.Nodes {
 		must(t, n.Configure(c.File(i, "existing")))
 	}
@@ -125,7 +125,7 @@ func TestKeysAreThoseOfTheNextStart(t *testing.T) {
 	}
 }
 
-func TestWaitingEndsWithItsContextAndSaysForWhom(t *testing.T) {
+func TestAwaitReadyTimesOutAndNamesTheMissingNodes(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, testConfig(t, 3))
 	must(t, c.Start(0))

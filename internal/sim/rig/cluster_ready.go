@@ -14,7 +14,7 @@ import (
 // AwaitReady waits until nodes (nil for the roster) are ready, see each other, agree on their
 // view and have their epoch in force. After each poll it calls say, if not nil, with the nodes
 // still missing. It fails if a node crashes or ctx ends.
-func (c *Cluster) AwaitReady(ctx context.Context, nodes []int, say func(waiting []string)) error {
+func (c *Cluster) AwaitReady(ctx context.Context, nodes []int, progress func(waiting []string)) error {
 	if nodes == nil {
 		nodes = c.Roster()
 	}
@@ -26,8 +26,8 @@ func (c *Cluster) AwaitReady(ctx context.Context, nodes []int, say func(waiting 
 		if len(waiting) == 0 {
 			return nil
 		}
-		if say != nil && ctx.Err() == nil {
-			say(waiting)
+		if progress != nil && ctx.Err() == nil {
+			progress(waiting)
 		}
 		if err := Sleep(ctx, 2*pollEvery); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
@@ -79,8 +79,8 @@ func (c *Cluster) unreadyReason(ctx context.Context, i int, nodes []int) string 
 	return ""
 }
 
-// AwaitMet waits until the node with index by sees node i as alive.
-func (c *Cluster) AwaitMet(ctx context.Context, i, by int) error {
+// AwaitSeenAlive waits until the node with index by sees node i as alive.
+func (c *Cluster) AwaitSeenAlive(ctx context.Context, i, by int) error {
 	for {
 		if err := c.Crashed(); err != nil {
 			return err

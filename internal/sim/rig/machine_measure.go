@@ -39,7 +39,7 @@ func MeasureMachine(ctx context.Context, length time.Duration) (MachineCapacity,
 	for i := range errs {
 		clients.Go(func() {
 			var n int64
-			n, errs[i] = askUntil(ctx, "http://"+listener.Addr().String(), start.Add(length))
+			n, errs[i] = requestUntil(ctx, "http://"+listener.Addr().String(), start.Add(length))
 			done.Add(n)
 		})
 	}
@@ -53,8 +53,8 @@ func MeasureMachine(ctx context.Context, length time.Duration) (MachineCapacity,
 	}, nil
 }
 
-// askUntil sends requests over one connection, at least one, and counts them.
-func askUntil(ctx context.Context, url string, end time.Time) (n int64, err error) {
+// requestUntil sends requests over one connection, at least one, and counts them.
+func requestUntil(ctx context.Context, url string, end time.Time) (n int64, err error) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -62,11 +62,11 @@ func askUntil(ctx context.Context, url string, end time.Time) (n int64, err erro
 		return 0, err
 	}
 	for ; n == 0 || time.Now().Before(end); n++ {
-		answer, err := transport.RoundTrip(request)
+		response, err := transport.RoundTrip(request)
 		if err != nil {
 			return n, err
 		}
-		answer.Body.Close()
+		response.Body.Close()
 	}
 	return n, nil
 }

@@ -88,7 +88,7 @@ func newRig(t *testing.T) *Rig {
 // started is a child in a role that has said its first line.
 func started(t *testing.T, r *Rig, name string) *Process {
 	t.Helper()
-	p, _, err := r.Greet(t.Context(), role(name))
+	p, _, err := r.StartAndReadLine(t.Context(), role(name))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,8 +31,8 @@ type Node struct {
 	rig *Rig
 	web *http.Client
 
-	mu    sync.Mutex // guards lives
-	lives []*Process
+	mu        sync.Mutex // guards lives
+	processes []*Process
 }
 
 // Node prepares a node and starts nothing. admin is host:port or unix:/path, or empty for a
@@ -79,7 +79,7 @@ func (n *Node) Launch(l Launch) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lives = append(n.lives, p)
+	n.processes = append(n.processes, p)
 	return nil
 }
 
@@ -87,10 +87,10 @@ func (n *Node) Launch(l Launch) error {
 func (n *Node) Process() *Process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.lives) == 0 {
+	if len(n.processes) == 0 {
 		return nil
 	}
-	return n.lives[len(n.lives)-1]
+	return n.processes[len(n.processes)-1]
 }
 
 // Running reports whether the node has a process, even one that is paused or stopping.
@@ -104,19 +104,19 @@ func (n *Node) Running() bool {
 }
 
 // Alive reports whether the node has a process that was not told to end.
-func (n *Node) Alive() bool { return n.Running() && !n.Process().told.Load() }
+func (n *Node) Alive() bool { return n.Running() && !n.Process().stopRequested.Load() }
 
 // RanAt is [Process.RanAt] for any of the node's processes.
 func (n *Node) RanAt(at time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.lives, func(p *Process) bool { return p.RanAt(at) })
+	return slices.ContainsFunc(n.processes, func(p *Process) bool { return p.RanAt(at) })
 }
 
 // Crashed returns an error if the latest process has ended without being told to.
 func (n *Node) Crashed() error {
 	if p := n.Process(); p != nil {
-		if gone, _ := p.Ended(); gone && !p.told.Load() {
+		if gone, _ := p.Ended(); gone && !p.stopRequested.Load() {
 			return p.Failure()
 		}
 	}

@@ -17,18 +17,18 @@ import (
 
 // Process is one child.
 type Process struct {
-	name    string
-	cmd     *exec.Cmd
-	log     tail
-	began   time.Time
-	told    atomic.Bool   // to end, by Kill or Stop
-	done    chan struct{} // closed when it has ended and been waited for
-	err     error         // valid after done, as is endedAt
-	endedAt time.Time
+	name          string
+	cmd           *exec.Cmd
+	log           tail
+	began         time.Time
+	stopRequested atomic.Bool   // to end, by Kill or Stop
+	done          chan struct{} // closed when it has ended and been waited for
+	err           error         // valid after done, as is endedAt
+	endedAt       time.Time
 
 	mu sync.Mutex // guards switches
-	// switches are the instants at which it was paused and resumed, in turn.
-	switches []time.Time
+	// pauseToggles are the instants at which it was paused and resumed, in turn.
+	pauseToggles []time.Time
 }
 
 func (p *Process) wait() {
@@ -70,25 +70,25 @@ func (p *Process) RanAt(at time.Time) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return sort.Search(len(p.switches), func(i int) bool { return p.switches[i].After(at) })%2 == 0
+	return sort.Search(len(p.pauseToggles), func(i int) bool { return p.pauseToggles[i].After(at) })%2 == 0
 }
 
 // How [Process.Await] waits. Only a child that hangs takes as long as patience.
 const (
-	lookEvery = 5 * time.Millisecond
-	patience  = time.Minute
+	awaitInterval = 5 * time.Millisecond
+	awaitTimeout  = time.Minute
 )
 
 // Await waits until something holds that the child brings about. It fails if the child ends, ctx
 // ends or a minute passes.
 func (p *Process) Await(ctx context.Context, what string, holds func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	for !holds() {
 		if gone, _ := p.Ended(); gone {
 			return p.Failure()
 		}
-		if err := Sleep(ctx, lookEvery); err != nil {
+		if err := Sleep(ctx, awaitInterval); err != nil {
 			return fmt.Errorf("%s: waited in vain for %s: %w; its last lines:\n%s", p.name, what, err, p.Last(15))
 		}
 	}
@@ -97,7 +97,7 @@ func (p *Process) Await(ctx context.Context, what string, holds func() bool) err
 
 // Kill sends SIGKILL and waits for the child to exit.
 func (p *Process) Kill() {
-	p.told.Store(true)
+	p.stopRequested.Store(true)
 	_ = p.cmd.Process.Kill() // it may have exited already
 	<-p.done
 }
@@ -105,7 +105,7 @@ func (p *Process) Kill() {
 // Stop sends SIGTERM, resumes a paused child and waits for it to exit. It reports whether the
 // child had to be killed after the grace period.
 func (p *Process) Stop(grace time.Duration) (killed bool) {
-	p.told.Store(true)
+	p.stopRequested.Store(true)
 	_ = p.Signal(syscall.SIGTERM) // it may have exited already
 	_ = p.Resume()
 
@@ -146,7 +146,7 @@ func (p *Process) Pause() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.pausedLocked() {
-		p.switches = append(p.switches, time.Now())
+		p.pauseToggles = append(p.pauseToggles, time.Now())
 	}
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -161,11 +161,11 @@ func (p *Process) Resume() error {
 	if !p.pausedLocked() {
 		return nil
 	}
-	p.switches = append(p.switches, time.Now())
+	p.pauseToggles = append(p.pauseToggles, time.Now())
 	return p.Signal(syscall.SIGCONT)
 }
 
-func (p *Process) pausedLocked() bool { return len(p.switches)%2 == 1 }
+func (p *Process) pausedLocked() bool { return len(p.pauseToggles)%2 == 1 }
 
 // Usage is a child's memory and CPU use.
 type Usage struct {

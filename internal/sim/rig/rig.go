@@ -117,16 +117,16 @@ func (r *Rig) Start(l Launch) (*Process, error) {
 	return p, nil
 }
 
-// Greet starts a child and waits for the first line of its standard output, such as its address.
-func (r *Rig) Greet(ctx context.Context, l Launch) (p *Process, line string, err error) {
+// StartAndReadLine starts a child and waits for the first line of its standard output, such as its address.
+func (r *Rig) StartAndReadLine(ctx context.Context, l Launch) (p *Process, line string, err error) {
 	out := &tail{}
 	l.Stdout = out
 	if p, err = r.Start(l); err != nil {
 		return nil, "", err
 	}
-	err = p.Await(ctx, "its first line", func() (whole bool) {
-		line, whole = out.first()
-		return whole
+	err = p.Await(ctx, "its first line", func() (complete bool) {
+		line, complete = out.first()
+		return complete
 	})
 	return p, line, err
 }

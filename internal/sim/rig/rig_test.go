@@ -29,7 +29,7 @@ func TestAChildThatFailsIsReportedWithItsLastLines(t *testing.T) {
 	}
 }
 
-func TestTheWholeLogGoesToAFileOverSeveralLives(t *testing.T) {
+func TestTheLogFileCoversAllRestarts(t *testing.T) {
 	s := newRig(t)
 	l := role("fails")
 	l.LogFile = filepath.Join(t.TempDir(), "log")
@@ -105,7 +105,7 @@ func killed(p *Process) bool {
 	return ok && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 }
 
-func TestWhoDoesNotStopInTimeIsKilled(t *testing.T) {
+func TestAChildThatOutlastsTheGracePeriodIsKilled(t *testing.T) {
 	s := newRig(t)
 	if p := started(t, s, "stubborn"); !p.Stop(time.Millisecond) || !killed(p) {
 		t.Error("one that ignores TERM was not killed")
@@ -183,10 +183,10 @@ func TestOfAPanicTheFirstLinesAreShown(t *testing.T) {
 
 func TestTheFirstLineIsHandedOverUnlessTheChildEnds(t *testing.T) {
 	r := newRig(t)
-	if _, line, err := r.Greet(t.Context(), role("hangs")); err != nil || line != "hanging" {
+	if _, line, err := r.StartAndReadLine(t.Context(), role("hangs")); err != nil || line != "hanging" {
 		t.Errorf("first line %q (%v)", line, err)
 	}
-	if _, _, err := r.Greet(t.Context(), role("fails")); err == nil || !strings.Contains(err.Error(), "the reason") {
+	if _, _, err := r.StartAndReadLine(t.Context(), role("fails")); err == nil || !strings.Contains(err.Error(), "the reason") {
 		t.Errorf("of a child that writes only errors: %v", err)
 	}
 }

@@ -69,7 +69,7 @@ func TestAPausedChildDoesNothingUntilItIsResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !p.RanAt(p.began) || p.RanAt(paused) || !p.RanAt(time.Now()) {
-		t.Errorf("paused at %v, it has the switches %v", paused, p.switches)
+		t.Errorf("paused at %v, it has the switches %v", paused, p.pauseToggles)
 	}
 	burn(t, p, 20*time.Millisecond)
 	p.Kill()

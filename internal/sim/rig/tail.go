@@ -74,9 +74,9 @@ func (t *tail) last(n int) string {
 }
 
 // first returns the first line that is kept, and whether it has ended.
-func (t *tail) first() (line string, whole bool) {
+func (t *tail) first() (line string, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	line, _, whole = strings.Cut(string(t.text), "\n")
-	return line, whole
+	line, _, complete = strings.Cut(string(t.text), "\n")
+	return line, complete
 }

@@ -13,8 +13,8 @@ const earlyIterations = 100
 func paperSection(p *Paper) report.Section {
 	s := report.Section{
 		Title: "The paper's price iteration: 4 sources, 3 servers, load 0.7",
-		Note: fmt.Sprintf("%d iterations with step %g (safe below %.3f); within 1e-6 of the optimum after %d.", len(p.Course)-1, p.Step, p.SafeStep,
-			slices.IndexFunc(p.Course, func(s State) bool { return p.Gap(s) <= 1e-6 })),
+		Note: fmt.Sprintf("%d iterations with step %g (safe below %.3f); within 1e-6 of the optimum after %d.", len(p.Iterations)-1, p.Step, p.SafeStep,
+			slices.IndexFunc(p.Iterations, func(s State) bool { return p.Gap(s) <= 1e-6 })),
 		Table: report.Table{{"", "centralized", "distributed"}},
 	}
 	row := func(name, format string, of func(State) float64) {
@@ -25,7 +25,7 @@ func paperSection(p *Paper) report.Section {
 		row(name, "%.6f", of)
 		ink, best := report.Colour(len(to.Series)/2), of(p.Centralized)
 		to.Series = append(to.Series,
-			report.Series{Name: label, Ink: ink, Points: report.Along(p.Course[:earlyIterations+1], of)},
+			report.Series{Name: label, Ink: ink, Points: report.Along(p.Iterations[:earlyIterations+1], of)},
 			report.Series{Ink: ink, Style: report.Dashed, Points: []report.Point{{Y: best}, {X: earlyIterations, Y: best}}})
 	}
 	const axis = "iteration (dashed: centralized)"
@@ -42,7 +42,7 @@ func paperSection(p *Paper) report.Section {
 	}
 	row("spread of marginal costs of used routes", "%.1e", func(s State) float64 { return s.Spread })
 	row("extra cost of the best unused route", "%.4f", func(s State) float64 { return s.Margin })
-	gap := report.Plot{Title: "Objective above the dual bound, relative", X: report.Axis{Title: "iteration"}, Y: report.Axis{Log: true}, Series: []report.Series{{Name: "distributed", Ink: 1, Points: report.Along(p.Course, p.Gap)}}}
+	gap := report.Plot{Title: "Objective above the dual bound, relative", X: report.Axis{Title: "iteration"}, Y: report.Axis{Log: true}, Series: []report.Series{{Name: "distributed", Ink: 1, Points: report.Along(p.Iterations, p.Gap)}}}
 	s.Plots = []report.Plot{objective, gap, load, delay, wardrop("centralized", p.Centralized), wardrop("distributed", p.Distributed)}
 	return s
 }

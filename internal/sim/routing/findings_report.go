@@ -31,8 +31,8 @@ type Claim struct {
 	Kept     bool   `json:"kept"`
 }
 
-// Judge checks the claims that are made for the built-in network, and returns how many are broken.
-func (r *Report) Judge() (broken int) {
+// CheckClaims checks the claims that are made for the built-in network, and returns how many are broken.
+func (r *Report) CheckClaims() (broken int) {
 	claim := func(words string, got float64, relation string, bound float64, kept bool) {
 		r.Claims = append(r.Claims, Claim{words, fmt.Sprintf("%.4g", got), fmt.Sprintf("%s %.4g", relation, bound), kept})
 		if !kept {

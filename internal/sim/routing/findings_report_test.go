@@ -19,18 +19,18 @@ func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
 			r.Outcomes, claims = append(r.Outcomes, o), 11
 		}
 	}
-	if r.Judge() > 0 || len(r.Claims) != claims || paper.Step >= paper.SafeStep {
+	if r.CheckClaims() > 0 || len(r.Claims) != claims || paper.Step >= paper.SafeStep {
 		t.Fatalf("safe step %g, claims %+v", paper.SafeStep, r.Claims)
 	}
 
-	paper.Distributed = paper.Course[0]
+	paper.Distributed = paper.Iterations[0]
 	paper.Distributed.Margin = -0.01
 	for _, o := range r.Outcomes {
 		for k := range o.Results {
 			o.Results[k] = o.Results[0] // every method does as badly as nearest
 		}
 	}
-	if got := r.Judge(); got != claims {
+	if got := r.CheckClaims(); got != claims {
 		t.Errorf("%d of %d claims broke", got, claims)
 	}
 }

@@ -71,7 +71,7 @@ func FromTopology(t topology.Topology) *Network {
 // Cities is the built-in network: 22 cities and five backends.
 func Cities() *Network {
 	n := FromTopology(topology.Cities22())
-	n.Backends = []Backend{at("iad", 30_000), at("fra", 20_000), at("sjc", 20_000), at("sin", 15_000), at("nrt", 15_000)}
+	n.Backends = []Backend{backendAt("iad", 30_000), backendAt("fra", 20_000), backendAt("sjc", 20_000), backendAt("sin", 15_000), backendAt("nrt", 15_000)}
 	n.scaleDemand(DefaultLoad * n.Capacity())
 	return n
 }
@@ -81,7 +81,7 @@ func LargeNetwork() *Network {
 	random, cities := rand.New(rand.NewPCG(330, 20)), topology.Cities22()
 	n := &Network{Places: cities.Names()}
 	for _, name := range n.Places[:20] {
-		n.Backends = append(n.Backends, at(name, float64(25_000+1000*random.IntN(51))))
+		n.Backends = append(n.Backends, backendAt(name, float64(25_000+1000*random.IntN(51))))
 	}
 	for _, city := range cities.Places {
 		for k := range 15 {
@@ -97,7 +97,7 @@ func LargeNetwork() *Network {
 	return n
 }
 
-func at(place string, capacity float64) Backend {
+func backendAt(place string, capacity float64) Backend {
 	return Backend{place, place, steer.Backend{Capacity: capacity, Base: DefaultService, Queue: steer.DefaultQueue}}
 }
 

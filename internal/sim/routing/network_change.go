@@ -17,8 +17,8 @@ type Change struct {
 	Without  []string // backends
 }
 
-// Words describes the change in one line, which is empty for no change.
-func (c Change) Words() string {
+// Description describes the change in one line, which is empty for no change.
+func (c Change) Description() string {
 	var words []string
 	add := func(what string, items []string) {
 		for _, item := range items {
@@ -50,7 +50,7 @@ func (n *Network) With(c Change) (changed *Network, warnings []string, err error
 		changed.Backends = slices.Delete(changed.Backends, j, j+1)
 	}
 	if err := changed.check(); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", c.Words(), err)
+		return nil, nil, fmt.Errorf("%s: %w", c.Description(), err)
 	}
 	return changed, warnings, nil
 }
@@ -100,7 +100,7 @@ func (n *Network) setCapacity(name, value string, warnings *[]string) error {
 		if there := slices.IndexFunc(n.Backends, func(b Backend) bool { return b.Place == n.Places[place] }); there >= 0 {
 			return yamlfile.Wrong(name+" is a place that has a backend", "name the backend, such as "+n.Backends[there].Name)
 		}
-		added := at(n.Places[place], 0)
+		added := backendAt(n.Places[place], 0)
 		if len(n.Backends) > 0 { // it serves the same requests as the others
 			added.Base, added.Queue = n.Backends[0].Base, n.Backends[0].Queue
 		}
@@ -137,8 +137,8 @@ func (n *Network) setRTT(route, value string, _ *[]string) error {
 	if err := cmp.Or(noLocation, noPlace, noTime); err != nil {
 		return err
 	}
-	if strings.ContainsAny(value, "+-") || rtt.Seconds() > longestTime {
-		return yamlfile.Wrong(value+" is not a round trip", fmt.Sprintf("write the whole time, from 0ms to %ds", longestTime))
+	if strings.ContainsAny(value, "+-") || rtt.Seconds() > maxSeconds {
+		return yamlfile.Wrong(value+" is not a round trip", fmt.Sprintf("write the whole time, from 0ms to %ds", maxSeconds))
 	}
 	l := &n.Locations[i]
 	l.RTT = slices.Clone(l.RTT)

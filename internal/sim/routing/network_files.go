@@ -14,11 +14,11 @@ const (
 	MaxLocations = 500
 	MaxBackends  = 64
 	maxBytes     = 1 << 20
-	longestTime  = 10 // seconds
+	maxSeconds   = 10 // seconds
 )
 
-// demandWords are the headings of a column of demand, the surest first.
-func demandWords() []string {
+// demandHeadings are the headings of a column of demand, the surest first.
+func demandHeadings() []string {
 	return []string{"demand", "rps", "qps", "rpm", "requests", "request", "reqs", "req", "queries", "calls", "hits", "traffic", "load", "rate", "volume"}
 }
 
@@ -31,7 +31,7 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 		return nil, err
 	}
 	head := s.header.Cells
-	demand, weight, utc := column(head, demandWords()...), column(head, "weight"), column(head, "utc")
+	demand, weight, utc := column(head, demandHeadings()...), column(head, "weight"), column(head, "utc")
 	*n = Network{weighted: demand < 0}
 	var places []int
 	for c := 1; c < len(head); c++ {
@@ -130,7 +130,7 @@ func (n *Network) readBackends(text []byte) (warnings []string, err error) {
 	for _, row := range s.rows {
 		where, err := find("place", row.Cells[place], n.Places)
 		s.fail(row, place, err)
-		b := at(n.Places[where], s.rate(row, capacity))
+		b := backendAt(n.Places[where], s.rate(row, capacity))
 		b.Name, b.Base, b.Queue = s.name(row, name, n.BackendNames()), s.seconds(row, service, 0, b.Base), s.seconds(row, queue, 0.1, b.Queue)
 		if b.Capacity == 0 {
 			s.fail(row, capacity, row.Fault(capacity, b.Name+" has no capacity", "write the requests per second at which it saturates, or remove the row"))

@@ -74,14 +74,14 @@ func (in Input) read(n *Network) (warnings []string, err error) {
 		err = readFile(in.Backends, n.readBackends, &warnings)
 	}
 	if err == nil && n.even {
-		warnings = append(warnings, in.Latencies+": "+n.askAboutDemand())
+		warnings = append(warnings, in.Latencies+": "+n.missingDemandWarning())
 	}
 	return warnings, err
 }
 
-// askAboutDemand is the warning for a table without demand. A column under a heading that we do
+// missingDemandWarning is the warning for a table without demand. A column under a heading that we do
 // not know was read as a place, and shows by having no backend.
-func (n *Network) askAboutDemand() string {
+func (n *Network) missingDemandWarning() string {
 	const assumed = "no column is named demand, so all locations send the same"
 	var idle []string
 	for _, place := range n.Places {

@@ -25,7 +25,7 @@ type sheet struct {
 }
 
 // openSheet reads 1 to most rows, each as wide as the header. shape says what the file should be.
-func openSheet(text []byte, score csvfile.Score, most int, shape string) (*sheet, error) {
+func openSheet(text []byte, score csvfile.Score, maxRows int, shape string) (*sheet, error) {
 	r, err := csvfile.Open(bytes.NewReader(text), score)
 	if errors.Is(err, io.EOF) {
 		return nil, yamlfile.Wrong("the file is empty", shape)
@@ -49,8 +49,8 @@ func openSheet(text []byte, score csvfile.Score, most int, shape string) (*sheet
 	if len(s.rows) == 0 {
 		return nil, r.Header.Fault(-1, "there are no rows below the header", shape)
 	}
-	if len(s.rows) > most {
-		return nil, s.rows[most].Fault(-1, fmt.Sprintf("there are more than %d rows", most), "merge those that are near each other")
+	if len(s.rows) > maxRows {
+		return nil, s.rows[maxRows].Fault(-1, fmt.Sprintf("there are more than %d rows", maxRows), "merge those that are near each other")
 	}
 	columns := make([]int, width)
 	for c := range columns {
@@ -144,8 +144,8 @@ func (s *sheet) seconds(row csvfile.Row, cell int, least, fallback float64) floa
 	}
 	number, err := s.numbers.Read(row, cell)
 	ms := number.Float()
-	if errors.Is(err, csvfile.ErrNoNumber) || err == nil && (ms < least || ms > 1000*longestTime) {
-		err = yamlfile.Wrong(csvfile.Quote(row.Cells[cell])+" is not a usable time", fmt.Sprintf("write milliseconds from %g to %d", least, 1000*longestTime))
+	if errors.Is(err, csvfile.ErrNoNumber) || err == nil && (ms < least || ms > 1000*maxSeconds) {
+		err = yamlfile.Wrong(csvfile.Quote(row.Cells[cell])+" is not a usable time", fmt.Sprintf("write milliseconds from %g to %d", least, 1000*maxSeconds))
 	}
 	s.fail(row, cell, err)
 	return ms / 1000

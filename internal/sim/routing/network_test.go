@@ -103,7 +103,7 @@ func FuzzFiles(f *testing.F) {
 	})
 }
 
-func TestAColumnOfDemandIsUsedOrAskedAbout(t *testing.T) {
+func TestADemandColumnIsUsedOrWarnedAbout(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for heading, want := range map[string]float64{
 		"requests": 1200, "Requests/s": 1200, "req/min": 20, "requests_per_minute": 20, "Request rate": 1200, "RPM": 20, "QPS": 1200, "Traffic": 1200, "Anfragen": 0,

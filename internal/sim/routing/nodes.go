@@ -70,7 +70,7 @@ func (r *nodes) observe(t int, flow [][]float64) {
 func (r *nodes) planTogether(t int) {
 	view := steer.View{Backends: r.ticks[t].Backends, Sources: make([]steer.Source, len(r.plans))}
 	for k, newest := range r.newest {
-		r.hear(t, newest, r.random)
+		r.receiveRows(t, newest, r.random)
 		for i, tick := range newest {
 			view.Sources[i] = r.rows[tick][i]
 		}
@@ -88,7 +88,7 @@ func (r *nodes) planEach(t int) {
 	view := steer.View{Backends: r.ticks[t].Backends, Sources: make([]steer.Source, len(r.plans))}
 	ages := make([]int, len(r.plans))
 	for self, newest := range r.newest {
-		r.hear(t, newest, r.random)
+		r.receiveRows(t, newest, r.random)
 		newest[self] = t
 		for i, tick := range newest {
 			view.Sources[i], ages[i] = r.rows[tick][i], t-tick

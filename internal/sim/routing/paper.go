@@ -26,8 +26,8 @@ type Paper struct {
 	Bound       float64 `json:"bound"`
 	Centralized State   `json:"centralized"`
 	Distributed State   `json:"distributed"`
-	// Course has the state before the first iteration and after each.
-	Course []State `json:"-"`
+	// Iterations has the state before the first iteration and after each.
+	Iterations []State `json:"-"`
 }
 
 // Gap returns the most by which a state misses the optimum, relative to it.
@@ -49,13 +49,13 @@ func RunPaper() (*Paper, error) {
 	flow := p.ByCapacity()
 	paper := &Paper{
 		Step: paperStep, SafeStep: p.SafeStep(best.Flow, 0), Bound: best.Bound,
-		Centralized: stateOf(p, best.Flow), Course: []State{stateOf(p, flow)},
+		Centralized: stateOf(p, best.Flow), Iterations: []State{stateOf(p, flow)},
 	}
 	for range paperIterations {
 		p.Iterate(flow, p.Prices(flow), paperStep)
-		paper.Course = append(paper.Course, stateOf(p, flow))
+		paper.Iterations = append(paper.Iterations, stateOf(p, flow))
 	}
-	paper.Distributed = paper.Course[paperIterations]
+	paper.Distributed = paper.Iterations[paperIterations]
 	return paper, nil
 }
 

@@ -26,7 +26,7 @@ func (r weighted) route(i int, rate float64, into []float64) {
 }
 
 // hosts returns each backend's part of the capacity that a location can reach.
-func (m moment) hosts(i int) []float64 {
+func (m tickState) hosts(i int) []float64 {
 	hosts := capacities(m.Problem)
 	for j, d := range m.Delay[i] {
 		if math.IsInf(d, 1) {
@@ -61,18 +61,18 @@ func waterfall(full float64) func(*world) router {
 	return func(w *world) router {
 		newest, random := make([]int, len(w.ticks[0].Rate)), rand.New(rand.NewPCG(w.seed, 2))
 		return weighted{w.matrix(), func(t int, _, weights [][]float64) {
-			w.hear(t, newest, random)
-			left, room := make([]float64, len(weights)), capacities(w.ticks[t].Problem)
+			w.receiveRows(t, newest, random)
+			left, spare := make([]float64, len(weights)), capacities(w.ticks[t].Problem)
 			for i, tick := range newest {
 				left[i] = w.ticks[tick].Rate[i]
 			}
-			floats.Scale(max(full, floats.Sum(left)/floats.Sum(room)), room)
-			n := len(room)
+			floats.Scale(max(full, floats.Sum(left)/floats.Sum(spare)), spare)
+			n := len(spare)
 			for _, k := range ascending(len(left)*n, func(k int) float64 { return w.ticks[newest[k/n]].measured[k/n][k%n] }) {
 				i, j := k/n, k%n
-				weights[i][j] = min(left[i], room[j])
+				weights[i][j] = min(left[i], spare[j])
 				left[i] -= weights[i][j]
-				room[j] -= weights[i][j]
+				spare[j] -= weights[i][j]
 			}
 			// A location may have no route to the room that is left, or no demand.
 			for i, row := range weights {

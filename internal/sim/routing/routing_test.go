@@ -74,7 +74,7 @@ func TestRivalsFollowTheirDescriptions(t *testing.T) {
 		Rate: []float64{100}, Delay: [][]float64{{0.001, 0.5, 9}},
 		Backends: []steer.Backend{{Capacity: 100}, {Capacity: 100}, {Capacity: 200}},
 	}
-	w := &world{ticks: slices.Repeat([]moment{{Problem: p, measured: p.Delay}}, 2)}
+	w := &world{ticks: slices.Repeat([]tickState{{Problem: p, measured: p.Delay}}, 2)}
 	for name, c := range map[string]struct {
 		start        func(*world) router
 		before, want []float64

@@ -93,8 +93,8 @@ func ascending(n int, key func(int) float64) []int {
 	return order
 }
 
-// moment is one tick as it is for every method. Rate is what the budget admits.
-type moment struct {
+// tickState is one tick as it is for every method. Rate is what the budget admits.
+type tickState struct {
 	*steer.Problem
 	offered, share []float64
 	// measured is each location's smoothed measurement of its round trips.
@@ -104,7 +104,7 @@ type moment struct {
 // world is one run of a scenario. Its first ticks are a warm-up that is not scored.
 type world struct {
 	Scenario
-	ticks         []moment
+	ticks         []tickState
 	warmUp, stale int
 	seed          uint64
 }
@@ -115,7 +115,7 @@ func newWorld(c Case, stale int, seed uint64) *world {
 	errors := rand.New(rand.NewPCG(seed, 4))
 	drift, measured := make([]float64, len(usual.Rate)), usual.Delay
 	for t := range w.warmUp + c.Ticks {
-		m := moment{Problem: c.Network.Problem(), measured: steer.Matrix(len(usual.Rate), len(usual.Backends))}
+		m := tickState{Problem: c.Network.Problem(), measured: steer.Matrix(len(usual.Rate), len(usual.Backends))}
 		if w.event != nil {
 			w.event(m.Problem, c.Network, float64(max(0, t-w.warmUp))/float64(c.Ticks))
 		}
@@ -154,8 +154,8 @@ func (w *world) admit(t int, weights []float64) {
 	}
 }
 
-// hear updates the tick of the newest row that one listener has from each location.
-func (w *world) hear(t int, newest []int, random *rand.Rand) {
+// receiveRows updates the tick of the newest row that one listener has from each location.
+func (w *world) receiveRows(t int, newest []int, random *rand.Rand) {
 	for i := range newest {
 		if w.loss == 0 || random.Float64() >= w.loss {
 			newest[i] = max(0, t-w.stale)

@@ -160,7 +160,7 @@ func (t *matrix) head(below []csvfile.Row) bool {
 			t.warn(fmt.Sprintf("column %d, %s, is ignored: it has no row and no numbers", c+1, csvfile.Quote(name)))
 			continue
 		}
-		if !plain(name) {
+		if !validName(name) {
 			t.problem(line, fmt.Sprintf("column %d: %q cannot be the name of a place", c+1, name),
 				"1 to 64 letters, digits, dots, dashes and underscores, a letter or digit first")
 		}
@@ -193,8 +193,8 @@ func isRemark(c int, rows []csvfile.Row) bool {
 	})
 }
 
-// plain reports whether a node may have the name.
-var plain = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`).MatchString
+// validName reports whether a node may have the name.
+var validName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`).MatchString
 
 func (t *matrix) row(row csvfile.Row) {
 	line, record := row.Line, row.Cells
@@ -265,7 +265,7 @@ func (t *matrix) attribute(row csvfile.Row, c, i int) {
 			p.Offset = time.Duration(math.Round(h*60)) * time.Minute
 		}
 	case regionColumn:
-		if !plain(text) {
+		if !validName(text) {
 			t.problem(line, fmt.Sprintf("%s: %q", what, text), "a word such as europe or north-america")
 		}
 		p.Region = text

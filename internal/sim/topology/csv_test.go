@@ -23,7 +23,7 @@ func TestATopologyIsTheSameHoweverItWasSaved(t *testing.T) {
 	}
 }
 
-func TestARoundTripWithTwoReadingsIsNotGuessedInSilence(t *testing.T) {
+func TestAnAmbiguousRoundTripIsReported(t *testing.T) {
 	if _, err := FromCSV("t", strings.NewReader(";a;b\na;0;1.200\nb;;0\n")); err == nil || !strings.Contains(err.Error(), "may mean 1.2 or 1200") {
 		t.Errorf("semicolons: got %v", err)
 	}

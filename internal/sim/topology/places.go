@@ -10,10 +10,10 @@ import (
 
 // Cities22 is the topology of the evaluation: 22 cities and their weights. Each is
 // named by its airport and placed in the middle of the city.
-func Cities22() Topology { return between("cities22", cities()) }
+func Cities22() Topology { return fromCoordinates("cities22", cities()) }
 
 // Five is the topology of the demo: five of the 22 cities, on four continents.
-func Five() Topology { return between("five", named("ams", "fra", "iad", "gru", "sin")) }
+func Five() Topology { return fromCoordinates("five", named("ams", "fra", "iad", "gru", "sin")) }
 
 func named(names ...string) (places []Place) {
 	all := Topology{Places: cities()}
@@ -29,7 +29,7 @@ func four() Topology {
 	for i := range places {
 		places[i].Weight = 1
 	}
-	return between("four", places)
+	return fromCoordinates("four", places)
 }
 
 // Scattered22 is the simulators' topology: 22 cities of equal weight, without regions or
@@ -50,7 +50,7 @@ func Scattered22() Topology {
 	} {
 		places = append(places, Place{Name: p.name, North: p.north, East: p.east, Weight: 1})
 	}
-	return between("scattered22", places)
+	return fromCoordinates("scattered22", places)
 }
 
 func cities() []Place {

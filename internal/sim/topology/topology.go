@@ -78,8 +78,8 @@ func Delay(a, b Place) time.Duration {
 	return time.Duration(us)*time.Microsecond + time.Millisecond
 }
 
-// between makes a topology of places whose delays are those of [Delay].
-func between(name string, places []Place) Topology {
+// fromCoordinates makes a topology of places whose delays are those of [Delay].
+func fromCoordinates(name string, places []Place) Topology {
 	t := Topology{Name: name, Places: places, OneWay: square(len(places))}
 	for i, a := range places {
 		for j, b := range places {

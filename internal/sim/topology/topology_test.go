@@ -69,7 +69,7 @@ func TestDistancesAreThoseOfTheEarth(t *testing.T) {
 	}
 }
 
-func TestDelayIsLightInFibreHalfAsLongAgainAndTheLastMile(t *testing.T) {
+func TestDelayIsFibreTimeOverTheDetourPlusTheLastMile(t *testing.T) {
 	pole, equator := Place{North: 90}, Place{}
 	// A quarter of the Earth's circumference is 10,007.5 km: 75.056 ms and one.
 	if got, want := Delay(pole, equator), 76*time.Millisecond+57*time.Microsecond; got < want-time.Microsecond || got > want+time.Microsecond {
@@ -144,7 +144,7 @@ del, , , , 5.5, , , , 0
 	}
 }
 
-func TestEveryFaultOfATableIsNamedWithItsLine(t *testing.T) {
+func TestEveryErrorInATableIsReportedWithItsLine(t *testing.T) {
 	_, err := FromCSV("bad", strings.NewReader(`x,weight,utc,a,b,c
 # a comment
 a,0,15,5,NaN,20

@@ -99,7 +99,7 @@ func (b *Bench) cores(backend bool) []int {
 // floor starts one of this program's own servers and waits for its address.
 func (r *stage) floor(ctx context.Context, kind string, args ...string) (s server, err error) {
 	b := r.bench
-	s.process, s.addr, err = r.rig.Greet(ctx, b.launch(kind, b.cores(kind == "backend"), b.Self, append([]string{"serve", kind}, args...)...))
+	s.process, s.addr, err = r.rig.StartAndReadLine(ctx, b.launch(kind, b.cores(kind == "backend"), b.Self, append([]string{"serve", kind}, args...)...))
 	return s, err
 }
 
