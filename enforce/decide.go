@@ -168,7 +168,7 @@ func newTickets(n int) []admit.Ticket {
 	return make([]admit.Ticket, n)
 }
 
-// tickets fills in the tickets of some charges. verdicts is nil before the decision.
+// tickets converts charges into the tickets ts. verdicts is nil before the decision.
 func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ticket {
 	for i := range charges {
 		c, t := &charges[i], &ts[i]

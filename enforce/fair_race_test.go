@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// used sums what Collect reports, by name.
+// used sums the units that Collect reports, by tenant name.
 type used map[string]int64
 
 func (sums used) collect(l *enforce.Limiter) {

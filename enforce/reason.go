@@ -10,7 +10,7 @@ const (
 	Admitted      = Reason(cause.None)         // not refused
 	ClassEmpty    = Reason(cause.Class)        // the class's share is spent, or kept for other tenants
 	BudgetEmpty   = Reason(cause.Budget)       // the node's share is spent
-	CostOverBurst = Reason(cause.TooLarge)     // the cost is above what the bucket can ever hold
+	CostOverBurst = Reason(cause.TooLarge)     // the cost exceeds the bucket's size
 	NoShare       = Reason(cause.NoShare)      // the share is 0
 	UnknownClass  = Reason(cause.UnknownClass) // no such class
 	BadCost       = Reason(cause.BadCost)      // cost under 1

@@ -114,7 +114,7 @@ func TestTenantBucketMatchesTheReferenceModel(t *testing.T) {
 					if have.Cmp(cost) < 0 {
 						t.Fatalf("%+v: %v, and only %s tokens there", r, v, have.FloatString(6))
 					}
-					m.tokens = new(big.Rat).Set(have) // what was above the cap is gone
+					m.tokens = new(big.Rat).Set(have) // tokens above the bucket's size are lost
 					if v.OK {
 						m.tokens.Sub(m.tokens, cost)
 					}

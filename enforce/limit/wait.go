@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Errors of Wait, besides those of its context.
+// Errors that Wait can return, in addition to the context's error.
 var (
 	// ErrDeadline means that the current share cannot supply the tokens before the
 	// context's deadline. It wraps context.DeadlineExceeded.

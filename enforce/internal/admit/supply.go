@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// AppendSupplies appends upper bounds on what the ticket's limits admit from now on.
+// AppendSupplies appends an upper bound on the future admissions of each of the ticket's limits.
 func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	l, class := t.Limiter, t.Request.Class
 	if !t.valid() || l.shadow {

@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// AppendSupplies appends upper bounds on what the tenant's own limits admit from now on.
+// AppendSupplies appends an upper bound on the future admissions of each of the tenant's own
+// limits.
 func (t *Tenant) AppendSupplies(to []queue.Supply, v bucket.View) []queue.Supply {
 	if t.bounded {
 		to = t.table.tenantRate.AppendSupply(to, t.table.bounds.Level(t.key, t.table.tenantRate.Terms(v, t.cost)))

@@ -26,7 +26,7 @@ func (c *charged) adapts() bool { return c.class != nil && c.class.Adapts() }
 // because their clients control how long they last.
 func (c *charged) report(ctx context.Context, method string, fields metadata.MD, run func() error) error {
 	if from := addressOf(ctx); c.call.Tenant == "" && c.call.Key == "" && from.IsValid() {
-		c.call.Key = from.String() // so that one client's errors do not slow the others
+		c.call.Key = from.String() // so that one client's errors do not lower the rate for all clients
 	}
 	var answer limit.Answer
 	header := make(http.Header, len(fields))

@@ -13,7 +13,7 @@ import (
 
 // serveReporting runs the handler, and reports its status and latency for rate adaptation.
 func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, class *limit.Class, call limit.Call) {
-	if call.Tenant == "" && call.Key == "" { // so that one client's errors do not slow the others
+	if call.Tenant == "" && call.Key == "" { // so that one client's errors do not lower the rate for all clients
 		call.Key, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
 	rep := &reporter{ResponseWriter: w, began: time.Now()}

@@ -65,7 +65,7 @@ type forecast struct {
 	needed   needs // the sum over all calls in the lane
 }
 
-// needs is the sum of some calls' needs, by limit.
+// needs is the total units that a set of calls will be charged, by limit.
 type needs map[uint64]int64
 
 func (n needs) add(w *waiter, sign int64) {
