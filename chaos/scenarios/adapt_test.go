@@ -87,7 +87,7 @@ func TestTheClusterDoesNotInheritTheFactorOfACanaryThatGaveWayAlone(t *testing.T
 	w.run(3 * time.Second)
 	h.apply(core.Change{Document: h.edit(sized(adaptSize)), Canary: canary.Name})
 	w.until(15*time.Second, "the canary has half of its due", func() bool { return canary.adapted().Factor < adapt.One/5 })
-	if got := canary.seenSum(status.NewBoard(nil)).Share; got < 600 || got > 800 {
+	if got := canary.seenSum(status.NewReporter(nil)).Share; got < 600 || got > 800 {
 		t.Errorf("two nodes have their whole shares, and the canary says that all enforce %.0f/s", got)
 	}
 	if _, err := h.Core.Promote(w.Now, 1); err != nil {

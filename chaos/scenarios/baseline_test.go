@@ -114,7 +114,7 @@ func TestBaselineNaiveSeesItsExcessInTheTurnThatMakesIt(t *testing.T) {
 	w.lenient = true
 	w.start()
 	w.run(5 * time.Second)
-	busy, board, seen := w.hosts[2], status.NewBoard(nil), 0
+	busy, board, seen := w.hosts[2], status.NewReporter(nil), 0
 	busy.load[1] = 20_000
 	w.during = func() {
 		if busy.share() <= busy.base() {

@@ -12,7 +12,7 @@ import (
 )
 
 // seenSum is the first budget's sum in the host's status.
-func (h *host) seenSum(board *status.Board) api.Sum {
+func (h *host) seenSum(board *status.Reporter) api.Sum {
 	return board.Sums(loop.Turn{Now: h.Reading(), Core: h.Core})[0]
 }
 
@@ -27,7 +27,7 @@ func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
 		})
 		w.delay, w.jitter, w.loss, w.poisson = 20*time.Millisecond, 60*time.Millisecond, 0.1, true
 		w.start()
-		board, looks, full := status.NewBoard(nil), 0, 0
+		board, looks, full := status.NewReporter(nil), 0, 0
 		w.during = func() {
 			for _, h := range w.hosts {
 				if !h.Up || h.Core.Active() != h.Core.Epoch().ID {

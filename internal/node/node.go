@@ -133,13 +133,13 @@ type Node struct {
 	durable      *durable.Driver
 	mux          peer.Mux
 	keyAdmin     keyAdmin
-	incidents    *status.Mishaps
+	incidents    *status.Incidents
 	drops        status.Drops
 	watchdog     watchdog
 
 	// Owned by the loop.
 	core         *core.Core
-	board        *status.Board
+	board        *status.Reporter
 	loadedConfig *config.Config // the last file whose rules are in force
 	reloading    bool           // the doors are about to get other rules
 	keysFrom     keysSource

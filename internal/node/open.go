@@ -36,7 +36,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, loadedConfig: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
-		calls: make(loop.Calls), board: status.NewBoard(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
+		calls: make(loop.Calls), board: status.NewReporter(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
 	}
 	if err := n.openParts(secrets); err != nil {
 		return nil, errors.Join(err, n.close())
@@ -47,7 +47,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 // wire makes the parts that hold no resources yet. tenant names tenants for all doors.
 func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
-	n.incidents = status.NewMishaps(n.clock.Now)
+	n.incidents = status.NewIncidents(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.durable = n.newDriver()
 	n.keys = n.newKeys(secrets)

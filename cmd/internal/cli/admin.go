@@ -18,8 +18,8 @@ import (
 
 const defaultAdmin = "127.0.0.1:7947"
 
-// asker is the common part of the commands that query a running node.
-type asker struct {
+// nodeCommand is the common part of the commands that query a running node.
+type nodeCommand struct {
 	*program
 	address, tokenFile string
 	timeout            time.Duration
@@ -27,7 +27,7 @@ type asker struct {
 }
 
 // withFlags adds the flags that locate the node to cmd, and --json.
-func (a *asker) withFlags(cmd *cobra.Command) *cobra.Command {
+func (a *nodeCommand) withFlags(cmd *cobra.Command) *cobra.Command {
 	a.withConfig(cmd)
 	a.withAddress(cmd)
 	a.withToken(cmd)
@@ -35,11 +35,11 @@ func (a *asker) withFlags(cmd *cobra.Command) *cobra.Command {
 	return a.withJSON(cmd)
 }
 
-func (a *asker) withAddress(cmd *cobra.Command) {
+func (a *nodeCommand) withAddress(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin `ADDRESS`, HOST:PORT or unix:/PATH (env %s; default admin.listen of --config, or %s)", config.EnvAdmin, defaultAdmin))
 }
 
-func (a *asker) withToken(cmd *cobra.Command) {
+func (a *nodeCommand) withToken(cmd *cobra.Command) {
 	a.sendsToken = true
 	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("`FILE` with the node's admin token (env %s; default admin.token_file of --config)", config.EnvTokenFile))
 }
@@ -51,7 +51,7 @@ func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {
 
 // token is that of the flag's file, or else of the environment's, or else of the file given;
 // "" without any.
-func (a *asker) token(otherwise string) (string, error) {
+func (a *nodeCommand) token(otherwise string) (string, error) {
 	if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile), otherwise); file != "" {
 		return config.ReadToken(file)
 	}
@@ -60,7 +60,7 @@ func (a *asker) token(otherwise string) (string, error) {
 
 // locate returns the node's address and token. Flags win over the environment, and an address
 // over a file that names one.
-func (a *asker) locate() (address, token string, err error) {
+func (a *nodeCommand) locate() (address, token string, err error) {
 	address, named := a.address, len(a.configs) > 0
 	if !named {
 		address = cmp.Or(address, a.getenv(config.EnvAdmin))
@@ -84,7 +84,7 @@ func (a *asker) locate() (address, token string, err error) {
 	return address, token, err
 }
 
-func (a *asker) ask(ctx context.Context, question func(context.Context, *api.Client) error) error {
+func (a *nodeCommand) withClient(ctx context.Context, call func(context.Context, *api.Client) error) error {
 	address, token, err := a.locate()
 	if err != nil {
 		return err
@@ -94,13 +94,13 @@ func (a *asker) ask(ctx context.Context, question func(context.Context, *api.Cli
 		return &failure{exitUsage, err, "write --admin 127.0.0.1:7947 or --admin unix:/run/subak.sock"}
 	}
 	defer c.Close()
-	return question(ctx, c)
+	return call(ctx, c)
 }
 
-// asking is ask as the body of a command.
-func (a *asker) asking(question func(ctx context.Context, c *api.Client, args []string) error) func(*cobra.Command, []string) error {
+// runWithClient is ask as the body of a command.
+func (a *nodeCommand) runWithClient(call func(ctx context.Context, c *api.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error { return question(ctx, c, args) })
+		return a.withClient(cmd.Context(), func(ctx context.Context, c *api.Client) error { return call(ctx, c, args) })
 	}
 }
 

@@ -19,29 +19,31 @@ import (
 )
 
 const (
-	followEvery = 200 * time.Millisecond
-	followShort = 10 * time.Second // without --wait
-	fileMax     = 1 << 20
+	followEvery       = 200 * time.Millisecond
+	followWithoutWait = 10 * time.Second // without --wait
+	maxFileBytes      = 1 << 20
 )
 
-// changer is the common part of the commands that change the cluster and show progress.
-type changer struct {
-	*asker
+// changeRunner is the common part of the commands that change the cluster and show progress.
+type changeRunner struct {
+	*nodeCommand
 	wait    bool
 	waitMax time.Duration
 	trial   time.Duration // of the canary, if one was asked for
 }
 
-func (p *program) newChanger() *changer { return &changer{asker: &asker{program: p}} }
+func (p *program) newChangeRunner() *changeRunner {
+	return &changeRunner{nodeCommand: &nodeCommand{program: p}}
+}
 
-func (c *changer) withFlags(cmd *cobra.Command) *cobra.Command {
+func (c *changeRunner) withFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait until the change is in force on every reachable node; fail after --wait-max")
 	cmd.Flags().DurationVar(&c.waitMax, "wait-max", 2*time.Minute, "time limit of --wait, not counting a canary's trial")
-	return c.asker.withFlags(cmd)
+	return c.nodeCommand.withFlags(cmd)
 }
 
 func (p *program) applyCommand() *cobra.Command {
-	c := p.newChanger()
+	c := p.newChangeRunner()
 	var r api.ChangeRequest
 	var file string
 	var trial time.Duration
@@ -98,7 +100,7 @@ cannot be applied by accident.`,
 }
 
 func (p *program) forgetCommand() *cobra.Command {
-	c := p.newChanger()
+	c := p.newChangeRunner()
 	var r api.ChangeRequest
 	cmd := &cobra.Command{
 		Use:   "forget NODE...",
@@ -124,12 +126,12 @@ add it back with "subak apply".`,
 }
 
 func (p *program) changeCommand() *cobra.Command {
-	c := p.newChanger()
+	c := p.newChangeRunner()
 	cmd := &cobra.Command{
 		Use:   "change [EPOCH]",
 		Short: "Show the progress of the latest change, or of the given epoch",
 		Args:  cobra.MaximumNArgs(1),
-		RunE: c.asking(func(ctx context.Context, client *api.Client, args []string) error {
+		RunE: c.runWithClient(func(ctx context.Context, client *api.Client, args []string) error {
 			now, err := client.Progress(ctx, strings.Join(args, ""))
 			if err != nil {
 				return refusedChange(err)
@@ -147,10 +149,10 @@ func (p *program) changeCommand() *cobra.Command {
 }
 
 func (p *program) endTrialCommand(name, short string, end func(*api.Client, context.Context) (api.Change, error)) *cobra.Command {
-	c := p.newChanger()
+	c := p.newChangeRunner()
 	cmd := &cobra.Command{
 		Use: name, Short: short, Args: cobra.NoArgs,
-		RunE: c.asking(func(ctx context.Context, client *api.Client, _ []string) error {
+		RunE: c.runWithClient(func(ctx context.Context, client *api.Client, _ []string) error {
 			now, err := end(client, ctx)
 			if err != nil {
 				return refusedChange(err)
@@ -175,7 +177,7 @@ func readChange(file string, in io.Reader) (name, text string, err error) {
 		defer f.Close()
 		name, in = file, f
 	}
-	data, err := textfile.Read(in, fileMax)
+	data, err := textfile.Read(in, maxFileBytes)
 	if bad, ok := errors.AsType[*textfile.Error](err); ok {
 		return "", "", &failure{exitBroken, fmt.Errorf("%s: %s", name, bad.What), bad.Fix}
 	}
@@ -189,11 +191,11 @@ func readChange(file string, in io.Reader) (name, text string, err error) {
 }
 
 // change asks for a change, prints its plan and follows it.
-func (c *changer) change(ctx context.Context, r api.ChangeRequest) (err error) {
+func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err error) {
 	if r.Values, err = config.ValuesOf(cmp.Or(r.Name, "the change"), []byte(r.File), c.env); err != nil {
 		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
 	}
-	return c.ask(ctx, func(ctx context.Context, client *api.Client) error {
+	return c.withClient(ctx, func(ctx context.Context, client *api.Client) error {
 		made, err := client.Change(ctx, r)
 		if err != nil {
 			return refusedChange(err)
@@ -230,21 +232,21 @@ func refusedChange(err error) error {
 }
 
 func planPage(c *api.Change) *page {
-	p := lineOf("plan, from epoch %s:", cmp.Or(c.Parent, c.Epoch))
+	p := newPage("plan, from epoch %s:", cmp.Or(c.Parent, c.Epoch))
 	if len(c.Plan) == 0 {
 		p.line("  nothing changes")
 	}
-	p.each("  ", c.Plan)
-	return p.each("warning: ", c.Warnings)
+	p.lines("  ", c.Plan)
+	return p.lines("warning: ", c.Warnings)
 }
 
 // follow prints the progress of a change until it is done or the time is up. It keeps
 // trying while the node does not answer.
-func (c *changer) follow(ctx context.Context, client *api.Client, now *api.Change) error {
+func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.Change) error {
 	began, printed, kept := time.Now(), "", *now
 	for {
 		if key := progressKey(now); key != printed {
-			if err := c.printLine("%6s  %s", span(time.Since(began).Seconds()), progressWords(now)); err != nil {
+			if err := c.printLine("%6s  %s", formatSeconds(time.Since(began).Seconds()), progressWords(now)); err != nil {
 				return err
 			}
 			printed = key
@@ -258,7 +260,7 @@ func (c *changer) follow(ctx context.Context, client *api.Client, now *api.Chang
 		}
 		limit := c.waitMax + c.trial
 		if !c.wait {
-			limit = followShort
+			limit = followWithoutWait
 		}
 		if time.Since(began) > limit {
 			return c.unfinished(now)
@@ -294,9 +296,9 @@ func progressKey(c *api.Change) string {
 func progressWords(c *api.Change) string {
 	var adopted, acked, force int
 	for _, n := range c.Nodes {
-		adopted += one(n.Adopted)
-		acked += one(n.Acked)
-		force += one(n.InForce)
+		adopted += boolToInt(n.Adopted)
+		acked += boolToInt(n.Acked)
+		force += boolToInt(n.InForce)
 	}
 	switch c.State {
 	case api.ChangeCanary:
@@ -321,7 +323,7 @@ func progressWords(c *api.Change) string {
 	return words
 }
 
-func one(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}
@@ -329,7 +331,7 @@ func one(b bool) int {
 }
 
 // finish prints the outcome of a change.
-func (c *changer) finish(now *api.Change) error {
+func (c *changeRunner) finish(now *api.Change) error {
 	if err := c.show(now, &page{}); err != nil {
 		return err
 	}
@@ -341,7 +343,7 @@ func (c *changer) finish(now *api.Change) error {
 	case api.ChangePlanned:
 		return c.printLine("nothing was changed (dry run)")
 	case api.ChangeSuperseded:
-		if err := c.print(new(page).each("  ", now.Plan)); err != nil {
+		if err := c.print(new(page).lines("  ", now.Plan)); err != nil {
 			return err
 		}
 		return &failure{exitRefused, fmt.Errorf("epoch %s was superseded by another change: %s", now.Epoch, now.Reason), "check the current state with subak change, then apply your change again if you still need it"}
@@ -350,7 +352,7 @@ func (c *changer) finish(now *api.Change) error {
 }
 
 // unfinished reports a change that is still in progress when the command ends.
-func (c *changer) unfinished(now *api.Change) error {
+func (c *changeRunner) unfinished(now *api.Change) error {
 	if err := c.show(now, &page{}); err != nil {
 		return err
 	}
@@ -362,21 +364,21 @@ func (c *changer) unfinished(now *api.Change) error {
 }
 
 // print prints a page, unless the output is JSON.
-func (c *changer) print(p *page) error {
+func (c *changeRunner) print(p *page) error {
 	if c.json {
 		return nil
 	}
 	return p.writeTo(c.out)
 }
 
-func (c *changer) printLine(format string, args ...any) error {
-	return c.print(lineOf(format, args...))
+func (c *changeRunner) printLine(format string, args ...any) error {
+	return c.print(newPage(format, args...))
 }
 
 // statePage shows the state of a change that is not followed.
 func statePage(now *api.Change) *page {
-	p := lineOf("%s", progressWords(now))
-	p.fact("state", string(now.State), now.Reason)
+	p := newPage("%s", progressWords(now))
+	p.labelled("state", string(now.State), now.Reason)
 	var rows [][]string
 	for _, n := range now.Nodes {
 		rows = append(rows, []string{n.Name, yesNo(n.Adopted), yesNo(n.Acked), yesNo(n.InForce), millis(n.AgeMillis), n.Waits})

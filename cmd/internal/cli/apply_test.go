@@ -13,9 +13,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// changing serves the routes of a change: the answer to apply, then one answer
+// serveChange serves the routes of a change: the answer to apply, then one answer
 // after the other to questions for the progress.
-func changing(t *testing.T, status int, made any, then ...api.Change) (address string, asked *api.ChangeRequest) {
+func serveChange(t *testing.T, status int, made any, then ...api.Change) (address string, asked *api.ChangeRequest) {
 	t.Helper()
 	asked = &api.ChangeRequest{}
 	mux := http.NewServeMux()
@@ -74,7 +74,7 @@ func spreading(acked int) api.Change {
 }
 
 func TestApplyShowsThePlanAndFollowsTheChangeIntoForce(t *testing.T) {
-	address, asked := changing(t, 200, spreading(1), spreading(2), spreading(2), spreading(3))
+	address, asked := serveChange(t, 200, spreading(1), spreading(2), spreading(2), spreading(3))
 	got := subak(t, nil, "apply", "-f", file(t, "budgets: []\n"), "--canary", "fra", "--trial", "1m", "--wait", "--admin", address)
 	if got.code != exitOK || got.err != "" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
@@ -90,7 +90,7 @@ func TestApplyShowsThePlanAndFollowsTheChangeIntoForce(t *testing.T) {
 	if asked.Canary != "fra" || asked.CanarySeconds != 60 || asked.File != "budgets: []\n" || !strings.HasSuffix(asked.Name, "budgets.yaml") {
 		t.Errorf("the node was asked for %+v", asked)
 	}
-	address, _ = changing(t, 200, spreading(1), spreading(3))
+	address, _ = serveChange(t, 200, spreading(1), spreading(3))
 	got = subak(t, nil, "apply", "-f", file(t, "budgets: []\n"), "--wait", "--json", "--admin", address)
 	var c api.Change
 	if err := json.Unmarshal([]byte(got.out), &c); err != nil || c.State != api.ChangeInForce || len(c.Plan) != 2 || len(c.Warnings) != 1 {
@@ -99,15 +99,15 @@ func TestApplyShowsThePlanAndFollowsTheChangeIntoForce(t *testing.T) {
 }
 
 func TestForgetStatesThatNodesAreDead(t *testing.T) {
-	address, asked := changing(t, 200, spreading(3))
+	address, asked := serveChange(t, 200, spreading(3))
 	got := subak(t, nil, "forget", "sin", "lon", "--admin", address)
 	if got.code != exitOK || fmt.Sprint(asked.Forget) != "[sin lon]" || asked.File != "" {
 		t.Errorf("%+v, asked %+v", got, asked)
 	}
 }
 
-func TestChangeSaysForWhomItWaits(t *testing.T) {
-	address, _ := changing(t, 200, nil, spreading(1))
+func TestChangeNamesTheNodesThatItWaitsFor(t *testing.T) {
+	address, _ := serveChange(t, 200, nil, spreading(1))
 	got := subak(t, nil, "change", "--admin", address)
 	if got.code != exitOK || got.err != "" {
 		t.Errorf("%+v", got)
@@ -134,7 +134,7 @@ func TestAChangeThatDoesNotComeIntoForceFailsWithTheReason(t *testing.T) {
 		"nothing to do": {200, none, none, exitOK, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			address, _ := changing(t, tc.status, tc.made, tc.then)
+			address, _ := serveChange(t, tc.status, tc.made, tc.then)
 			args := []string{"apply", "-f", file(t, "budgets: []\n"), "--wait", "--admin", address}
 			if !tc.then.State.Done() { // a change that ends must not race the limit
 				args = append(args, "--wait-max", "1ms")
@@ -162,7 +162,7 @@ func TestApplyNeedsAFileThatCanBeRead(t *testing.T) {
 		"absent":   {[]string{"-f", "/nonexistent"}, exitBroken, "/nonexistent"},
 		"empty":    {[]string{"-f", file(t, "")}, exitBroken, "is empty"},
 		"UTF-16":   {[]string{"-f", file(t, "\xff\xfea\x00")}, exitBroken, "the file is UTF-16"},
-		"too long": {[]string{"-f", file(t, strings.Repeat("#", fileMax+1))}, exitBroken, "larger than 1 MiB"},
+		"too long": {[]string{"-f", file(t, strings.Repeat("#", maxFileBytes+1))}, exitBroken, "larger than 1 MiB"},
 	} {
 		got := subak(t, nil, append([]string{"apply"}, tc.args...)...)
 		if got.code != tc.code || !strings.Contains(got.err, tc.says) || !strings.Contains(got.err, "fix: ") {
@@ -171,10 +171,10 @@ func TestApplyNeedsAFileThatCanBeRead(t *testing.T) {
 	}
 }
 
-func TestApplySaysThatTheDoorsOfAWholeFileNeedAReload(t *testing.T) {
+func TestApplyNotesThatFrontendsNeedAReload(t *testing.T) {
 	const whole, doors = "cluster: {name: shop}\nbudgets: []\n", "listeners: [{name: web, listen: '${env:UNSET}'}]\n"
 	for text, want := range map[string]bool{whole: false, whole + doors: true, whole + "envoy: [{name: e}]\n": true} {
-		address, _ := changing(t, 200, api.Change{Epoch: "3-0000000000000099", State: api.ChangeNone})
+		address, _ := serveChange(t, 200, api.Change{Epoch: "3-0000000000000099", State: api.ChangeNone})
 		got := subak(t, nil, "apply", "-f", file(t, text), "--admin", address)
 		if got.code != exitOK || strings.Contains(got.out, "SIGHUP") != want {
 			t.Errorf("%s: exit code %d\n%s%s", text, got.code, got.out, got.err)

@@ -53,12 +53,12 @@ or touched.`,
 				return err
 			}
 			r := auditResult{report, audit.RunTextbook(o.Seed), audit.RunSurveys(o.Seed)}
-			return judged(p.show(r, r.page()), r.Over == 0)
+			return failUnless(p.show(r, r.page()), r.Over == 0)
 		},
 	}
 	p.withConfig(cmd)
 	cmd.Flags().StringVar(&policy, "policy", "", "the same as --config")
-	fold(cmd, "policy")
+	hideInShortHelp(cmd, "policy")
 	cmd.Flags().BoolVar(&quiet, "quiet", false, "do not show progress")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed of the simulated traffic")
 	cmd.Flags().Float64Var(&o.MaxGain, "max-gain", 1.1, "highest gain that passes")
@@ -93,10 +93,10 @@ func (r auditResult) page() *page {
 			page.line("\nBudget %s, class %s", c.Budget, c.Class)
 		}
 		page.table("  ", []string{"STRATEGY", "WITHOUT", "WITH", "GAIN", "RESULT", "SETTING AGAINST IT"}, rows)
-		page.each("  ", c.Notes)
+		page.lines("  ", c.Notes)
 	}
 	page.line("")
-	page.each("Not audited: ", r.Skipped)
+	page.lines("Not audited: ", r.Skipped)
 	if r.Over > 0 {
 		page.line("Failed: %s above %v.", count(r.Over, "gain is", "gains are"), r.MaxGain)
 	} else {

@@ -23,12 +23,12 @@ func TestConnectionsToASlowBackendLeaveFileDescriptorsForProbes(t *testing.T) {
 		p.must(err)
 		defer clients[i].Close()
 	}
-	p.await(p.crowding(door, p.log), `out of file descriptors`)
+	p.await(p.withExtraConnection(door, p.log), `out of file descriptors`)
 	for _, c := range clients {
 		fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	}
 	p.await(p.log, `too many open files`)
-	if got := p.ask("health", "--live"); !strings.HasPrefix(got, "exit 0") {
+	if got := p.run("health", "--live"); !strings.HasPrefix(got, "exit 0") {
 		t.Error(got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTheBaselineBuildSaysSo(t *testing.T) {
+func TestTheBaselineBuildIsMarked(t *testing.T) {
 	if got := subak(t, nil, "version"); !strings.Contains(got.out, "+baseline") {
 		t.Errorf("the version says %q", got.out)
 	}

@@ -18,7 +18,7 @@ import (
 
 // chartHookCommand is what the Jobs of the Helm chart run; make chart-test tests it.
 func (p *program) chartHookCommand() *cobra.Command {
-	c := p.newChanger()
+	c := p.newChangeRunner()
 	cmd := &cobra.Command{
 		Use: "chart-hook check|shrink|apply FILE", Hidden: true, Args: cobra.ExactArgs(2),
 		Short: "Run one step of a Helm installation or upgrade",
@@ -55,9 +55,9 @@ func (p *program) chartHookCommand() *cobra.Command {
 
 // shrinkRoster removes nodes from the roster while their pods still run to acknowledge it.
 // It refuses a roster that grows too fast.
-func (c *changer) shrinkRoster(ctx context.Context, nodes []config.Node) error {
+func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) error {
 	var status api.Status
-	err := c.ask(ctx, func(ctx context.Context, client *api.Client) (err error) {
+	err := c.withClient(ctx, func(ctx context.Context, client *api.Client) (err error) {
 		for range 5 { // a new pod's network may take a moment
 			if status, err = client.Status(ctx); err == nil {
 				break
@@ -94,7 +94,7 @@ func (c *changer) shrinkRoster(ctx context.Context, nodes []config.Node) error {
 // applyWithRetries puts a file in force, also an older one. During a rolling restart
 // the pod that answers may be unable to make or follow the change. Without replace it waits
 // for a change under way.
-func (c *changer) applyWithRetries(ctx context.Context, file string, replace bool) error {
+func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
 	for deadline := time.Now().Add(c.waitMax); ; time.Sleep(time.Second) {
 		err := c.change(ctx, api.ChangeRequest{File: file, Revert: true, Replace: replace})
 		if err != nil && ctx.Err() == nil && time.Now().Before(deadline) {

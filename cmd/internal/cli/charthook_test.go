@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTheChartsCheckMissesAReadTokenBeforeThePodsDo(t *testing.T) {
+func TestChartHookCheckReportsAMissingReadToken(t *testing.T) {
 	config := file(t, "cluster: {name: c, single: true}\nnodes: [{name: a}]\nbudgets: [{name: b, limit: 1/s}]\n"+
 		"admin: {token_file: "+file(t, "0123456789abcdef")+"}")
 	check := func(readToken string) result {

@@ -23,18 +23,18 @@ func (p *program) configCommand() *cobra.Command {
 	return cmd
 }
 
-// checked is the JSON output of config check.
-type checked struct {
+// checkResult is the JSON output of config check.
+type checkResult struct {
 	OK       bool            `json:"ok"`
 	Faults   config.Faults   `json:"faults"`
 	Warnings []string        `json:"warnings"`
 	Summary  *config.Summary `json:"summary,omitempty"`
 	// Domains are those of envoyproxy/ratelimit's files.
-	Domains []checkedDomain `json:"ratelimit_domains,omitempty"`
+	Domains []domainSummary `json:"ratelimit_domains,omitempty"`
 }
 
 func (p *program) configCheckCommand() *cobra.Command {
-	var theirs source.Dir
+	var rateLimitDir source.Dir
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Report every error in a configuration",
@@ -47,24 +47,24 @@ them. So is the ratelimit.dir of a door, if it exists on this machine.`,
 		Args: p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files := p.files(args)
-			result := checked{Faults: config.Faults{}, Warnings: []string{}}
+			result := checkResult{Faults: config.Faults{}, Warnings: []string{}}
 			if isRateLimit(files[0]) {
-				result.addRateLimit(theirs, files)
+				result.addRateLimit(rateLimitDir, files)
 			} else if err := result.addConfig(config.LoadShared(files, p.env, cmd.Flags())); err != nil {
 				return err
 			}
 			result.OK = len(result.Faults) == 0
-			return judged(p.show(result, result.page(strings.Join(files, " "))), result.OK)
+			return failUnless(p.show(result, result.page(strings.Join(files, " "))), result.OK)
 		},
 	}
 	p.withFields(cmd, "node")
-	cmd.Flags().BoolVar(&theirs.Merge, "merge-domains", false, "for envoyproxy/ratelimit's files: several may have one domain, as with MERGE_DOMAIN_CONFIG")
-	cmd.Flags().BoolVar(&theirs.IgnoreDotFiles, "ignore-dot-files", false, "for envoyproxy/ratelimit's files: skip names that begin with a dot, as with RUNTIME_IGNOREDOTFILES")
+	cmd.Flags().BoolVar(&rateLimitDir.Merge, "merge-domains", false, "for envoyproxy/ratelimit's files: several may have one domain, as with MERGE_DOMAIN_CONFIG")
+	cmd.Flags().BoolVar(&rateLimitDir.IgnoreDotFiles, "ignore-dot-files", false, "for envoyproxy/ratelimit's files: skip names that begin with a dot, as with RUNTIME_IGNOREDOTFILES")
 	return p.withJSON(cmd)
 }
 
 // addConfig takes the result of loading a configuration. It returns an error that is no fault of it.
-func (c *checked) addConfig(cfg *config.Config, err error) error {
+func (c *checkResult) addConfig(cfg *config.Config, err error) error {
 	if faults, ok := errors.AsType[config.Faults](err); ok {
 		c.Faults = faults
 		return nil
@@ -73,22 +73,22 @@ func (c *checked) addConfig(cfg *config.Config, err error) error {
 		return err
 	}
 	c.Warnings, c.Summary = append(c.Warnings, cfg.Warnings()...), cfg.Summary()
-	c.addDoors(cfg.Envoy)
+	c.addEnvoyFrontends(cfg.Envoy)
 	return nil
 }
 
-func (c *checked) page(files string) *page {
+func (c *checkResult) page(files string) *page {
 	if c.OK {
-		p := lineOf("%s: OK", files)
+		p := newPage("%s: OK", files)
 		if c.Summary != nil {
 			summaryPart(p, c.Summary)
 		} else {
 			p.line("")
 		}
 		domainsPart(p, c.Domains)
-		return p.each("warning: ", c.Warnings)
+		return p.lines("warning: ", c.Warnings)
 	}
-	return lineOf("%v\n%s: %s", c.Faults, files, count(len(c.Faults), "error", "errors"))
+	return newPage("%v\n%s: %s", c.Faults, files, count(len(c.Faults), "error", "errors"))
 }
 
 func rosterPart(p *page, s *config.Summary) {
@@ -141,13 +141,13 @@ func summaryPart(p *page, s *config.Summary) {
 	for _, b := range s.Budgets {
 		unit := api.InPeriod(b.Unit, b.PeriodSeconds)
 		p.line("")
-		p.line("budget %s: %s, burst %s, %s", b.Name, rate(b.Limit, unit), span(b.BurstSeconds), b.Mode)
+		p.line("budget %s: %s, burst %s, %s", b.Name, rate(b.Limit, unit), formatSeconds(b.BurstSeconds), b.Mode)
 		var rows [][]string
 		for _, c := range b.Classes {
 			rows = append(rows, []string{c.Name, rate(c.Reservation, unit), percent(c.Reservation, b.Limit), c.Level1, c.Lend, c.Borrow})
 		}
 		p.table("  ", []string{"CLASS", ">RESERVED", ">OF LIMIT", "LEVEL1", ">LENDS", ">BORROWS"}, rows)
-		p.each("  ", b.Details)
+		p.lines("  ", b.Details)
 	}
 	if s.Prices != "" {
 		p.line("\nprices: %s", s.Prices)
@@ -157,13 +157,13 @@ func summaryPart(p *page, s *config.Summary) {
 		p.line("key limit %s: %s, over all nodes", l.Name, l.Limit)
 		p.line("  for each: %s", l.Per)
 		p.line("  applies to: %s", l.Match)
-		p.each("  ", l.Details)
+		p.lines("  ", l.Details)
 	}
 	for _, l := range s.Listeners {
 		p.line("")
 		p.line("listener %s on %s: %s, %s", l.Name, l.Listen, l.Serves, count(l.Rules, "rule", "rules"))
 		p.line("  no rule matches: %s", l.Unknown)
-		p.each("  ", l.Details)
+		p.lines("  ", l.Details)
 	}
 	if len(s.Budgets)+len(s.KeyLimits)+len(s.Listeners) > 0 {
 		p.line("")

@@ -15,13 +15,13 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// checkedDomain is what config check says of a domain in envoyproxy/ratelimit's files.
-type checkedDomain struct {
+// domainSummary is what config check says of a domain in envoyproxy/ratelimit's files.
+type domainSummary struct {
 	Name   string         `json:"name"`
-	Limits []checkedLimit `json:"limits"`
+	Limits []limitSummary `json:"limits"`
 }
 
-type checkedLimit struct {
+type limitSummary struct {
 	Descriptor string `json:"descriptor"`
 	Limit      string `json:"limit"`
 }
@@ -36,10 +36,10 @@ func isRateLimit(path string) bool {
 	return err == nil && tree.Recognize(text)
 }
 
-// addDoors checks the directories that doors name. A file is often checked far from
+// addEnvoyFrontends checks the directories that doors name. A file is often checked far from
 // where it will run, so a missing directory is no fault.
-func (c *checked) addDoors(doors []config.Envoy) {
-	for _, e := range doors {
+func (c *checkResult) addEnvoyFrontends(frontends []config.Envoy) {
+	for _, e := range frontends {
 		r := e.RateLimit
 		if r == nil || r.Dir == "" {
 			continue
@@ -52,7 +52,7 @@ func (c *checked) addDoors(doors []config.Envoy) {
 	}
 }
 
-func (c *checked) addRateLimit(how source.Dir, paths []string) {
+func (c *checkResult) addRateLimit(how source.Dir, paths []string) {
 	t, err := source.LoadAllDirs(how, paths)
 	if err != nil {
 		c.addFaults(err, paths[0])
@@ -63,16 +63,16 @@ func (c *checked) addRateLimit(how source.Dir, paths []string) {
 	}
 	c.Warnings = append(c.Warnings, t.Warnings()...)
 	for _, name := range t.Domains() {
-		d := checkedDomain{Name: name, Limits: []checkedLimit{}}
+		d := domainSummary{Name: name, Limits: []limitSummary{}}
 		for path, l := range t.Limits(name) {
-			d.Limits = append(d.Limits, checkedLimit{strings.TrimPrefix(path, name+"."), limitWords(l)})
+			d.Limits = append(d.Limits, limitSummary{strings.TrimPrefix(path, name+"."), limitWords(l)})
 		}
 		c.Domains = append(c.Domains, d)
 	}
 }
 
 // addFaults takes an error apart. One that names no line is put down to path.
-func (c *checked) addFaults(err error, path string) {
+func (c *checkResult) addFaults(err error, path string) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
 		for _, err := range joined.Unwrap() {
@@ -108,7 +108,7 @@ func limitWords(l *tree.Limit) string {
 // limitsShown is how many limits of a domain are printed for people.
 const limitsShown = 12
 
-func domainsPart(p *page, domains []checkedDomain) {
+func domainsPart(p *page, domains []domainSummary) {
 	for _, d := range domains {
 		p.line("rate limit domain %s: %s", d.Name, count(len(d.Limits), "limit", "limits"))
 		var rows [][]string

@@ -52,7 +52,7 @@ func TestConfigCheckReadsTheFilesOfRatelimit(t *testing.T) {
 			t.Errorf("%s: got %+v, want code %d and %q", c.args, got, c.code, c.want)
 		}
 	}
-	var said checked
+	var said checkResult
 	out := subak(t, nil, "config", "check", "--json", "twice").out
 	if json.Unmarshal([]byte(out), &said) != nil || len(said.Faults) != 1 || said.Faults[0].File != "twice/b.yaml" || said.Faults[0].Line != 2 {
 		t.Errorf("got %s", out)

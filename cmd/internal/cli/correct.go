@@ -9,7 +9,7 @@ import (
 )
 
 func (p *program) correctCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var correction api.Correction
 	cmd := &cobra.Command{
 		Use: "correct", Short: "Set how much of an allowance is used",
@@ -17,12 +17,12 @@ func (p *program) correctCommand() *cobra.Command {
 Ask any node. The usage files keep what was reported.`,
 		Example: "  subak correct --tenant acme --used 1200\n  subak correct --budget api --per month --used 0",
 		Args:    cobra.NoArgs,
-		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			done, err := c.Correct(ctx, correction)
 			if err != nil {
 				return err
 			}
-			page := lineOf("corrected: %s of %s are used this %s in budget %s; it was %s", api.AmountWords(done.Used, done.Unit),
+			page := newPage("corrected: %s of %s are used this %s in budget %s; it was %s", api.AmountWords(done.Used, done.Unit),
 				api.AmountWords(done.Amount, done.Unit), done.Per, done.Budget, api.AmountWords(done.Before, done.Unit))
 			if !done.Confirmed {
 				page.line("no majority has confirmed it yet; keep this node running, and check with subak top on another")

@@ -45,13 +45,13 @@ The demo picks free ports and leaves no processes or files behind.`,
 				switch {
 				case tokens:
 					r, err := demo.RunTokens(ctx, o)
-					return judged(err, err == nil && r.OK)
+					return failUnless(err, err == nil && r.OK)
 				case changes:
 					r, err := demo.RunChanges(ctx, o)
-					return judged(err, err == nil && r.OK())
+					return failUnless(err, err == nil && r.OK())
 				}
 				v, err := demo.Run(ctx, o)
-				return judged(err, err == nil && v.OK())
+				return failUnless(err, err == nil && v.OK())
 			})
 		},
 	}

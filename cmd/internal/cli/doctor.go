@@ -10,14 +10,14 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// examined is the JSON output of doctor.
-type examined struct {
+// doctorResult is the JSON output of doctor.
+type doctorResult struct {
 	OK     bool           `json:"ok"`
 	Checks []doctor.Check `json:"checks"`
 }
 
 func (p *program) doctorCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE...]",
 		Short: "Diagnose a node's configuration, machine and network",
@@ -55,7 +55,7 @@ before the first start, or if a running node has not received any request.`,
 }
 
 // printChecks prints the findings and turns them into an exit code.
-func (a *asker) printChecks(checks []doctor.Check) error {
+func (a *nodeCommand) printChecks(checks []doctor.Check) error {
 	counts := map[doctor.Verdict]int{}
 	page := &page{}
 	for _, c := range checks {
@@ -67,5 +67,5 @@ func (a *asker) printChecks(checks []doctor.Check) error {
 	}
 	passed := counts[doctor.Fail] == 0
 	page.line("doctor: %d FAIL, %d warn, %d ok", counts[doctor.Fail], counts[doctor.Warn], counts[doctor.OK])
-	return judged(a.show(examined{passed, checks}, page), passed)
+	return failUnless(a.show(doctorResult{passed, checks}, page), passed)
 }

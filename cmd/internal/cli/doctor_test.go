@@ -26,7 +26,7 @@ func TestDoctorReportsEachProblemWithItsFix(t *testing.T) {
 			t.Errorf("want %q in\n%s", want, got.out)
 		}
 	}
-	var said examined
+	var said doctorResult
 	asJSON := subak(t, nil, append(args, "--json", "--cluster-data-dir", file)...) // not a directory
 	if err := json.Unmarshal([]byte(asJSON.out), &said); err != nil || said.OK || len(said.Checks) < 5 || asJSON.code != exitBroken {
 		t.Errorf("got %+v, %v, code %d", said, err, asJSON.code)

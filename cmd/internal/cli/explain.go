@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) explainCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var steering bool
 	cmd := &cobra.Command{
 		Use:   "explain BUDGET [CLASS [NODE]]",
@@ -30,7 +30,7 @@ requests to a backend, and what would change that.`,
 			}
 			return nil
 		},
-		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			args = append(args, "", "")
 			if !steering {
 				if err := a.explainShare(ctx, c, args[0], args[1], args[2]); err == nil || !namesListener(ctx, c, args[0]) {
@@ -45,7 +45,7 @@ requests to a backend, and what would change that.`,
 	return a.withFlags(cmd)
 }
 
-func (a *asker) explainShare(ctx context.Context, c *api.Client, budget, class, node string) error {
+func (a *nodeCommand) explainShare(ctx context.Context, c *api.Client, budget, class, node string) error {
 	class, err := classOf(ctx, c, budget, class)
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func unitOf(s *api.Status, budget string) string {
 }
 
 func explainPage(e *api.Explanation, unit string) *page {
-	p := lineOf("%s / %s on %s", e.Budget, e.Class, e.Node)
+	p := newPage("%s / %s on %s", e.Budget, e.Class, e.Node)
 	var rows [][]string
 	for _, row := range []struct {
 		label, note string
@@ -119,5 +119,5 @@ func explainPage(e *api.Explanation, unit string) *page {
 		}
 	}
 	p.table("  ", []string{"", ">", ""}, rows)
-	return p.each("  ", e.Words)
+	return p.lines("  ", e.Words)
 }

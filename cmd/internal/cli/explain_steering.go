@@ -31,8 +31,8 @@ type explainedRoute struct {
 	Cost    float64 `json:"cost_ms"`
 }
 
-// inUse is the least fraction of a node's requests that is more than exploration.
-const inUse = 0.02
+// minUsedFraction is the least fraction of a node's requests that is more than exploration.
+const minUsedFraction = 0.02
 
 // namesListener reports whether the node has a steered listener of that name, and no such budget.
 func namesListener(ctx context.Context, c *api.Client, name string) bool {
@@ -41,7 +41,7 @@ func namesListener(ctx context.Context, c *api.Client, name string) bool {
 		slices.ContainsFunc(s.Steering, func(l api.SteeredListener) bool { return l.Name == name })
 }
 
-func (a *asker) explainSteering(ctx context.Context, c *api.Client, listener, backend, node string) error {
+func (a *nodeCommand) explainSteering(ctx context.Context, c *api.Client, listener, backend, node string) error {
 	s, err := c.Steering(ctx)
 	if err != nil {
 		return err
@@ -92,22 +92,22 @@ func explainRoutes(l *api.SteeredListener, from *api.SteeringNode, j int) *route
 	e.compare(l, j)
 	for _, b := range l.Backends {
 		if b.Problem != "" {
-			e.say("Backend %s %s.", b.Name, b.Problem)
+			e.addLine("Backend %s %s.", b.Name, b.Problem)
 		}
 		if b.Reports {
-			e.say("The price of %s follows the utilization that it reports.", b.Name)
+			e.addLine("The price of %s follows the utilization that it reports.", b.Name)
 		}
 		if b.PenaltyMillis > 0 {
-			e.say("The latency of %s includes its penalty of %s.", b.Name, millis(b.PenaltyMillis))
+			e.addLine("The latency of %s includes its penalty of %s.", b.Name, millis(b.PenaltyMillis))
 		}
 	}
 	if l.Reachable < 1 {
-		e.say("%s of each backend is reserved for nodes that are not live.", percent(1-l.Reachable, 1))
+		e.addLine("%s of each backend is reserved for nodes that are not live.", percent(1-l.Reachable, 1))
 	}
 	return e
 }
 
-func (e *routesExplanation) say(format string, args ...any) {
+func (e *routesExplanation) addLine(format string, args ...any) {
 	e.Words = append(e.Words, fmt.Sprintf(format, args...))
 }
 
@@ -121,30 +121,30 @@ func (e *routesExplanation) compare(l *api.SteeredListener, j int) {
 	}
 	switch {
 	case r.Cost < 0:
-		e.say("%s sends nothing to %s, which is down or failing as seen from there.", e.Node, r.Backend)
+		e.addLine("%s sends nothing to %s, which is down or failing as seen from there.", e.Node, r.Backend)
 		return
 	case k < 0:
-		e.say("%s is the only backend that %s can use.", r.Backend, e.Node)
+		e.addLine("%s is the only backend that %s can use.", r.Backend, e.Node)
 		return
 	case e.Rate == 0:
-		e.say("%s has no traffic. Its next request will take the route with the lowest cost.", e.Node)
+		e.addLine("%s has no traffic. Its next request will take the route with the lowest cost.", e.Node)
 		return
 	}
 	other, sends := e.Routes[k], fmt.Sprintf("%s sends %s to %s", e.Node, percent(r.Load, e.Rate), r.Backend)
 	switch gap := r.Cost - other.Cost; {
-	case r.Load < inUse*e.Rate && gap > 0:
-		e.say("%s, only to measure the route: it costs %s more than %s.", sends, millis(gap), other.Backend)
-		e.say("It would send more if %s were that much closer, or %s.", r.Backend, tippingPoint(&l.Backends[k], gap))
-	case other.Load < inUse*e.Rate && gap < 0:
-		e.say("%s, which costs %s less than the next best, %s.", sends, millis(-gap), other.Backend)
-		e.say("It would send less if %s were that much closer, or %s.", other.Backend, tippingPoint(&l.Backends[j], -gap))
+	case r.Load < minUsedFraction*e.Rate && gap > 0:
+		e.addLine("%s, only to measure the route: it costs %s more than %s.", sends, millis(gap), other.Backend)
+		e.addLine("It would send more if %s were that much closer, or %s.", r.Backend, tippingPoint(&l.Backends[k], gap))
+	case other.Load < minUsedFraction*e.Rate && gap < 0:
+		e.addLine("%s, which costs %s less than the next best, %s.", sends, millis(-gap), other.Backend)
+		e.addLine("It would send less if %s were that much closer, or %s.", other.Backend, tippingPoint(&l.Backends[j], -gap))
 	default:
 		if r.Latency > other.Latency {
 			r, other, j = other, r, k
 		}
-		e.say("%s. %s is %s closer than %s, but at %s utilization its price is %s, against %s.", sends,
+		e.addLine("%s. %s is %s closer than %s, but at %s utilization its price is %s, against %s.", sends,
 			r.Backend, millis(other.Latency-r.Latency), other.Backend, percent(l.Backends[j].Utilization, 1), millis(r.Price), millis(other.Price))
-		e.say("Traffic moves until both routes cost the same. More capacity or less load at %s would move it there.", r.Backend)
+		e.addLine("Traffic moves until both routes cost the same. More capacity or less load at %s would move it there.", r.Backend)
 	}
 }
 
@@ -156,13 +156,13 @@ func tippingPoint(b *api.SteeredBackend, rise float64) string {
 }
 
 func (e *routesExplanation) page(l *api.SteeredListener) *page {
-	p := lineOf("%s on %s: %s, steered by %s", e.Listener, e.Node, rate(e.Rate, "/s"), l.Method)
+	p := newPage("%s on %s: %s, steered by %s", e.Listener, e.Node, rate(e.Rate, "/s"), l.Method)
 	var rows [][]string
 	for j, r := range e.Routes {
 		rows = append(rows, append(backendCells(&l.Backends[j]), millis(r.Latency), millis(r.Cost), percent(r.Load, e.Rate)))
 	}
 	p.table("  ", []string{"backend", ">load", ">capacity", ">used", ">price", ">+ latency", ">= cost", ">gets"}, rows)
-	p.each("  ", e.Words)
+	p.lines("  ", e.Words)
 	p.line("  A price is the delay that one more request adds to all requests at that backend.")
 	return p
 }

@@ -29,7 +29,7 @@ func (p *program) withFields(cmd *cobra.Command, shown ...string) {
 	cmd.Flags().AddFlagSet(fields)
 	fields.VisitAll(func(f *pflag.Flag) {
 		if !slices.Contains(shown, f.Name) {
-			fold(cmd, f.Name)
+			hideInShortHelp(cmd, f.Name)
 		}
 	})
 	// These are the fields that people set by flag, so their names alone are too little.

@@ -129,8 +129,8 @@ func TestProgressReachesALogAlsoDuringOneLongStep(t *testing.T) {
 	}
 	defer log.Close()
 	synctest.Test(t, func(*testing.T) {
-		tell, stop := (&program{err: log}).progress("steps", false)
-		tell(1, 4)
+		onProgress, stop := (&program{err: log}).progress("steps", false)
+		onProgress(1, 4)
 		time.Sleep(2*progressInLog + time.Second)
 		stop()
 	})

@@ -9,7 +9,7 @@ import (
 )
 
 func (p *program) freezeCommand() *cobra.Command {
-	return p.freezing("freeze", true, "Stop a node from borrowing and lending",
+	return p.newFreezeCommand("freeze", true, "Stop a node from borrowing and lending",
 		`The kill switch for sharing. The node returns the capacity that it borrowed,
 recalls the capacity that it lent, and keeps serving on its own base. This needs no
 peer, and lasts until "subak unfreeze" or a restart.`,
@@ -17,20 +17,20 @@ peer, and lasts until "subak unfreeze" or a restart.`,
 }
 
 func (p *program) unfreezeCommand() *cobra.Command {
-	return p.freezing("unfreeze", false, "Let a frozen node borrow and lend again",
+	return p.newFreezeCommand("unfreeze", false, "Let a frozen node borrow and lend again",
 		"Undo freeze: the node borrows and lends again.",
 		"unfrozen: the node borrows and lends again")
 }
 
-func (p *program) freezing(name string, on bool, short, long, done string) *cobra.Command {
-	a := &asker{program: p}
+func (p *program) newFreezeCommand(name string, on bool, short, long, done string) *cobra.Command {
+	a := &nodeCommand{program: p}
 	cmd := &cobra.Command{
 		Use: name, Short: short, Long: long, Args: cobra.NoArgs,
-		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if err := c.Freeze(ctx, on); err != nil {
 				return err
 			}
-			return p.show(api.Frozen{Frozen: on}, lineOf("%s", done))
+			return p.show(api.Frozen{Frozen: on}, newPage("%s", done))
 		}),
 	}
 	return a.withFlags(cmd)

@@ -21,7 +21,7 @@ const healthPoll = 200 * time.Millisecond
 
 // healthCommand is the probe for images that have no HTTP client.
 func (p *program) healthCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var live, wait bool
 	var waitMax time.Duration
 	cmd := &cobra.Command{
@@ -41,7 +41,7 @@ The node's address is the first of: --admin, admin.listen in the --config file,
   HEALTHCHECK --start-period=10s CMD ["subak", "health", "--live"]     in a Dockerfile`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *api.Client) error {
 				if wait {
 					awaitHealth(ctx, c, live, waitMax)
 				}
@@ -60,15 +60,15 @@ The node's address is the first of: --admin, admin.listen in the --config file,
 }
 
 // awaitHealth returns when the node passes the check, or the time is over.
-func awaitHealth(ctx context.Context, c *api.Client, live bool, most time.Duration) {
-	ask := c.Ready
+func awaitHealth(ctx context.Context, c *api.Client, live bool, timeout time.Duration) {
+	check := c.Ready
 	if live {
-		ask = c.Live
+		check = c.Live
 	}
-	ctx, cancel := context.WithTimeout(ctx, most)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for ctx.Err() == nil {
-		if ok, _, _ := ask(ctx); ok {
+		if ok, _, _ := check(ctx); ok {
 			return
 		}
 		select {
@@ -80,12 +80,12 @@ func awaitHealth(ctx context.Context, c *api.Client, live bool, most time.Durati
 
 // probe prints the node's answer. Every failure exits with 1, the only failure code
 // that container engines accept.
-func (a *asker) probe(ctx context.Context, c *api.Client, live bool) error {
-	ask, yes, no := c.Ready, "ready", "not ready"
+func (a *nodeCommand) probe(ctx context.Context, c *api.Client, live bool) error {
+	check, yes, no := c.Ready, "ready", "not ready"
 	if live {
-		ask, yes, no = c.Live, "live", "not live"
+		check, yes, no = c.Live, "live", "not live"
 	}
-	ok, reason, err := ask(ctx)
+	ok, reason, err := check(ctx)
 	if err != nil {
 		f := a.failure(nil, err)
 		f.code = exitBroken
@@ -94,5 +94,5 @@ func (a *asker) probe(ctx context.Context, c *api.Client, live bool) error {
 	if !ok && !a.json {
 		return &failure{exitBroken, errors.New(no + ": " + reason), ""}
 	}
-	return judged(a.show(map[string]any{"ok": ok, "reason": reason}, lineOf("%s: %s", yes, reason)), ok)
+	return failUnless(a.show(map[string]any{"ok": ok, "reason": reason}, newPage("%s: %s", yes, reason)), ok)
 }

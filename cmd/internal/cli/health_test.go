@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// probed serves the probes of a live node that answers as told whether it is
+// serveProbes serves the probes of a live node that answers as told whether it is
 // ready.
-func probed(t *testing.T, network, address string, readyStatus int, ready string) net.Listener {
+func serveProbes(t *testing.T, network, address string, readyStatus int, ready string) net.Listener {
 	t.Helper()
 	listener, err := net.Listen(network, address)
 	if err != nil {
@@ -33,10 +33,10 @@ func probed(t *testing.T, network, address string, readyStatus int, ready string
 	return listener
 }
 
-func TestHealthExitsWith0OnlyWhenTheNodeSaysSo(t *testing.T) {
-	well := probed(t, "tcp", "127.0.0.1:0", 200, "ok: in the cluster").Addr().String()
+func TestHealthExitsWith0OnlyIfTheProbePasses(t *testing.T) {
+	well := serveProbes(t, "tcp", "127.0.0.1:0", 200, "ok: in the cluster").Addr().String()
 	socket := "unix:" + filepath.Join(t.TempDir(), "s")
-	probed(t, "unix", strings.TrimPrefix(socket, "unix:"), 503, "not ok: quarantine")
+	serveProbes(t, "unix", strings.TrimPrefix(socket, "unix:"), 503, "not ok: quarantine")
 	gone := "unix:" + filepath.Join(t.TempDir(), "none")
 	cases := []struct {
 		name, admin string
@@ -72,7 +72,7 @@ func TestHealthGivesUpOnANodeThatHangs(t *testing.T) {
 }
 
 func TestHealthFindsTheNodeByItsConfiguration(t *testing.T) {
-	_, port, err := net.SplitHostPort(probed(t, "tcp", "127.0.0.1:0", 200, "ok: in the cluster").Addr().String())
+	_, port, err := net.SplitHostPort(serveProbes(t, "tcp", "127.0.0.1:0", 200, "ok: in the cluster").Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,23 +9,23 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// folded is the annotation of a flag that --help leaves out. Unlike a hidden flag, it is in the
+// helpAllOnly is the annotation of a flag that --help leaves out. Unlike a hidden flag, it is in the
 // manual pages, the reference and the completions.
-const folded = "folded"
+const helpAllOnly = "folded"
 
 const helpAll = "help-all"
 
-// fold leaves a flag to --help-all.
-func fold(cmd *cobra.Command, name string) {
+// hideInShortHelp leaves a flag to --help-all.
+func hideInShortHelp(cmd *cobra.Command, name string) {
 	flags := cmd.Flags()
-	flags.Lookup(name).Annotations = map[string][]string{folded: nil}
+	flags.Lookup(name).Annotations = map[string][]string{helpAllOnly: nil}
 	if flags.Lookup(helpAll) == nil {
 		flags.BoolFunc(helpAll, "help with all flags", func(string) error { return flags.Set("help", "true") })
 	}
 }
 
-// switchValue is how the library shows that a flag which needs no value may have one.
-var switchValue = regexp.MustCompile(`\[=true\|false\]| string\[="true"\]`)
+// optionalValueHint is how the library shows that a flag which needs no value may have one.
+var optionalValueHint = regexp.MustCompile(`\[=true\|false\]| string\[="true"\]`)
 
 // shortenHelp makes the help of all commands leave out the folded flags.
 func shortenHelp(root *cobra.Command) {
@@ -34,7 +34,7 @@ func shortenHelp(root *cobra.Command) {
 		if all := cmd.Flags().Lookup(helpAll); all != nil && !all.Changed {
 			left := 0
 			cmd.Flags().VisitAll(func(f *pflag.Flag) {
-				if _, ok := f.Annotations[folded]; ok {
+				if _, ok := f.Annotations[helpAllOnly]; ok {
 					f.Hidden = true
 					left++
 				}
@@ -46,7 +46,7 @@ func shortenHelp(root *cobra.Command) {
 		cmd.SetOut(&text)
 		whole(cmd, args)
 		cmd.SetOut(out)
-		fmt.Fprint(out, switchValue.ReplaceAllStringFunc(text.String(), func(s string) string { return strings.Repeat(" ", len(s)) }))
+		fmt.Fprint(out, optionalValueHint.ReplaceAllStringFunc(text.String(), func(s string) string { return strings.Repeat(" ", len(s)) }))
 	})
 }
 

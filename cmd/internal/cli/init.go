@@ -22,15 +22,15 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// initer is one `subak init`.
-type initer struct {
+// initRun is one `subak init`.
+type initRun struct {
 	*program
 	scaffold.Options
 	force, yes bool
 }
 
-// initialized is the JSON output of init.
-type initialized struct {
+// initResult is the JSON output of init.
+type initResult struct {
 	Written  []string        `json:"written"`
 	Kept     []string        `json:"kept"`
 	Warnings []string        `json:"warnings"`
@@ -38,7 +38,7 @@ type initialized struct {
 }
 
 func (p *program) initCommand() *cobra.Command {
-	n := &initer{program: p, Options: scaffold.Options{Answers: scaffold.Answers{}, Free: canListen}}
+	n := &initRun{program: p, Options: scaffold.Options{Answers: scaffold.Answers{}, Free: canListen}}
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Write a first configuration, and print the commands that run it",
@@ -60,7 +60,7 @@ It replaces no file without --force, and never a key. The jobs are:
 				}
 			}
 			err := n.run()
-			if m, ok := errors.AsType[*scaffold.Mistake](err); ok {
+			if m, ok := errors.AsType[*scaffold.AnswerError](err); ok {
 				return &failure{exitUsage, fmt.Errorf("--%s: %s", m.Question, m.What), m.Fix}
 			}
 			return err
@@ -96,7 +96,7 @@ func canListen(a netip.AddrPort) bool {
 	return err == nil && u.Close() == nil
 }
 
-func (n *initer) run() error {
+func (n *initRun) run() error {
 	if n.in != nil && !n.yes && !n.json {
 		// Nobody should answer questions in vain.
 		if err := n.mayWrite(scaffold.SharedFile); err != nil {
@@ -118,19 +118,19 @@ func (n *initer) run() error {
 		return printJSON(n.out, done)
 	}
 	n.warn(done.Warnings...)
-	page := lineOf("Wrote %s.", strings.Join(done.Written, ", "))
+	page := newPage("Wrote %s.", strings.Join(done.Written, ", "))
 	if len(done.Kept) > 0 {
 		page.line("Kept %s.", strings.Join(done.Kept, ", "))
 	}
 	for _, step := range done.Steps {
 		page.line("\n%s:\n", step.Purpose)
-		page.each("  ", step.Commands)
+		page.lines("  ", step.Commands)
 	}
 	return page.writeTo(n.out)
 }
 
 // interview asks each open question until its answer can be used.
-func (n *initer) interview() error {
+func (n *initRun) interview() error {
 	lines, flags := bufio.NewScanner(n.in), maps.Clone(n.Answers)
 	for _, q := range scaffold.Questions() {
 		if _, given := flags[q.Name]; given || q.Prompt == "" || !n.Answers.Applies(q.Name) {
@@ -147,7 +147,7 @@ func (n *initer) interview() error {
 			}
 			n.Answers[q.Name] = answerTo(q, strings.TrimSpace(lines.Text()))
 			_, err := scaffold.New(n.Options)
-			m, ok := errors.AsType[*scaffold.Mistake](err)
+			m, ok := errors.AsType[*scaffold.AnswerError](err)
 			if !ok || m.Question != q.Name {
 				break // a later answer may mend another mistake
 			}
@@ -174,15 +174,15 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (n *initer) mayWrite(name string) error {
+func (n *initRun) mayWrite(name string) error {
 	if !n.force && exists(name) {
 		return &failure{exitBroken, fmt.Errorf("%s exists already, so nothing was written", name), "run subak init in an empty directory, or replace the file with --force"}
 	}
 	return nil
 }
 
-func (n *initer) write(start *scaffold.Start) (*initialized, error) {
-	done := &initialized{Kept: []string{}, Warnings: []string{}, Steps: start.Steps}
+func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
+	done := &initResult{Kept: []string{}, Warnings: []string{}, Steps: start.Steps}
 	files := append(slices.Clone(start.Files), scaffold.File{Name: scaffold.SchemaFile, Text: schemas.Config()})
 	for _, f := range files {
 		if err := n.mayWrite(f.Name); err != nil {
@@ -212,7 +212,7 @@ func (n *initer) write(start *scaffold.Start) (*initialized, error) {
 }
 
 // secretFiles returns the files that hold random keys.
-func secretFiles(start *scaffold.Start) (files []scaffold.File) {
+func secretFiles(start *scaffold.Setup) (files []scaffold.File) {
 	for _, name := range start.Secrets {
 		files = append(files, scaffold.File{Name: name, Text: newKey() + "\n"})
 	}
@@ -227,7 +227,7 @@ func secretFiles(start *scaffold.Start) (files []scaffold.File) {
 }
 
 // warnings are what the first node will say when it starts, and what is left of an earlier cluster.
-func (n *initer) warnings(start *scaffold.Start) []string {
+func (n *initRun) warnings(start *scaffold.Setup) []string {
 	names := []string{start.Files[0].Name}
 	if len(start.Files) > 1 {
 		names = append(names, start.Files[1].Name)

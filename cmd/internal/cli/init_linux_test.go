@@ -81,11 +81,11 @@ func followInit(t terminal, flag string) {
 			t.Errorf("$ %s\n%s", m[1], out)
 		}
 	}
-	doors := regexp.MustCompile(`LISTEN=(\S+)`).FindAllStringSubmatch(printed, -1)
-	if len(doors) != 3 {
+	listeners := regexp.MustCompile(`LISTEN=(\S+)`).FindAllStringSubmatch(printed, -1)
+	if len(listeners) != 3 {
 		t.Fatalf("init prints\n%s", printed)
 	}
-	for i := range doors {
+	for i := range listeners {
 		t.enter(fmt.Sprintf("subak health --wait -c n%d.yaml", i+1))
 	}
 
@@ -95,10 +95,10 @@ func followInit(t terminal, flag string) {
 		if time.Since(began) > time.Minute {
 			t.Fatalf("%d requests arrived, and the answers were %v", arrived.Load(), seen)
 		}
-		for _, door := range doors {
-			for code := range strings.FieldsSeq(t.enter(`curl -s -o /dev/null -w '%{http_code} ' '` + door[1] + `/?n=[1-40]'`)) {
+		for _, listener := range listeners {
+			for code := range strings.FieldsSeq(t.enter(`curl -s -o /dev/null -w '%{http_code} ' '` + listener[1] + `/?n=[1-40]'`)) {
 				if code == "200" || code == "429" {
-					seen[door[1]+" "+code] = true
+					seen[listener[1]+" "+code] = true
 				}
 			}
 		}

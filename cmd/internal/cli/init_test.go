@@ -18,8 +18,8 @@ func contentOf(t *testing.T, name string) string {
 
 const machines = "a.example,b.example,c.example"
 
-// answering runs a command at a terminal at which somebody types the text.
-func answering(t *testing.T, typed string, args ...string) result {
+// runInteractive runs a command at a terminal at which somebody types the text.
+func runInteractive(t *testing.T, typed string, args ...string) result {
 	var out, errs bytes.Buffer
 	code := (&program{in: strings.NewReader(typed), out: &out, err: &errs}).main(t.Context(), args)
 	return result{code, out.String(), errs.String()}
@@ -27,10 +27,10 @@ func answering(t *testing.T, typed string, args ...string) result {
 
 func TestInitAsksWhatTheFlagsLeaveOpenAndAgainAfterAMistake(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if got := answering(t, "2\n", "init", "--nodes", machines); got.code != exitUsage || exists("subak.yaml") || exists("gossip.keys") {
+	if got := runInteractive(t, "2\n", "init", "--nodes", machines); got.code != exitUsage || exists("subak.yaml") || exists("gossip.keys") {
 		t.Fatalf("after half of the answers: %+v", got)
 	}
-	got := answering(t, "2\n600\n600/min\r\n\nlocalhost:3000\n", "init", "--nodes", machines)
+	got := runInteractive(t, "2\n600\n600/min\r\n\nlocalhost:3000\n", "init", "--nodes", machines)
 	if got.code != exitOK || strings.Count(got.err, "The limit of all nodes") != 2 || strings.Contains(got.err, "How many") || strings.Contains(got.err, "The header") {
 		t.Fatalf("got %+v", got)
 	}
@@ -41,7 +41,7 @@ func TestInitAsksWhatTheFlagsLeaveOpenAndAgainAfterAMistake(t *testing.T) {
 	}
 }
 
-func TestInitReplacesNoFileUnaskedAndNeverAKey(t *testing.T) {
+func TestInitOverwritesFilesOnlyWithForceAndNeverAKey(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if got := subak(t, nil, "init", "--nodes", machines); got.code != exitOK || got.err != "" {
 		t.Fatalf("got %+v", got)

@@ -21,8 +21,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// keyBytesMost is above the longest key that a door accepts.
-const keyBytesMost = 80 << 10
+// maxKeyBytes is above the longest key that a door accepts.
+const maxKeyBytes = 80 << 10
 
 const keyArguments = `NAME is that of an entry of key_limits. KEY is one of:
 
@@ -67,7 +67,7 @@ func (p *program) keyCommand() *cobra.Command {
 }
 
 func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.Command {
-	a, use, long := &asker{program: p}, "NAME KEY", short+"."
+	a, use, long := &nodeCommand{program: p}, "NAME KEY", short+"."
 	if action == api.KeySet {
 		use, long = use+" AMOUNT...", long+keySetHelp
 	}
@@ -84,7 +84,7 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 			}
 			return nil
 		},
-		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			r.Name, r.Limit, r.Seconds = args[0], args[2:], int64(lasts/time.Second)
 			p.warn(config.KeyAmountWarnings(r.Limit)...)
 			if err := p.readKey(&r, args[1]); err != nil {
@@ -112,7 +112,7 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 		cmd.Flags().BoolVar(&r.Keep, "keep", false, "keep the key's amounts for the periods that are not named")
 	}
 	if action == api.KeySet || action == api.KeyBlock {
-		cmd.Flags().Var((*withDays)(&lasts), "for", "end it after this time, such as 30m, 24h or 7d (default: when it is unset)")
+		cmd.Flags().Var((*durationWithDays)(&lasts), "for", "end it after this time, such as 30m, 24h or 7d (default: when it is unset)")
 	}
 	if action != api.KeyShow && action != api.KeyUnset {
 		cmd.Flags().StringVar(&r.Note, "note", "", "a `TEXT` for subak key list, such as a ticket; no secret")
@@ -120,19 +120,21 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 	return a.withFlags(cmd)
 }
 
-// withDays is a flag for a duration that may also be whole days.
-type withDays time.Duration
+// durationWithDays is a flag for a duration that may also be whole days.
+type durationWithDays time.Duration
 
-func (d *withDays) Type() string   { return "duration" }
-func (d *withDays) String() string { return strings.TrimPrefix(time.Duration(*d).String(), "0s") }
+func (d *durationWithDays) Type() string { return "duration" }
+func (d *durationWithDays) String() string {
+	return strings.TrimPrefix(time.Duration(*d).String(), "0s")
+}
 
-func (d *withDays) Set(text string) error {
+func (d *durationWithDays) Set(text string) error {
 	number, inDays := strings.CutSuffix(text, "d")
 	if days, err := strconv.ParseUint(number, 10, 16); inDays && err == nil {
 		text = fmt.Sprint(24*days, "h")
 	}
 	span, err := time.ParseDuration(text)
-	*d = withDays(span)
+	*d = durationWithDays(span)
 	return err
 }
 
@@ -148,13 +150,13 @@ func (p *program) readKey(r *api.KeyRequest, argument string) error {
 		fmt.Fprint(p.err, "key: ")
 		r.Key, _ = bufio.NewReader(p.in).ReadString('\n') // an error leaves it empty
 	case p.piped != nil:
-		text, err := io.ReadAll(io.LimitReader(p.piped, keyBytesMost+1))
+		text, err := io.ReadAll(io.LimitReader(p.piped, maxKeyBytes+1))
 		if err != nil {
 			return fmt.Errorf("read the key: %w", err)
 		}
 		r.Key = strings.TrimPrefix(string(text), "\ufeff")
 	}
-	if len(r.Key) > keyBytesMost {
+	if len(r.Key) > maxKeyBytes {
 		return &failure{exitUsage, errors.New("the key is longer than any that a request can have"), "give one key"}
 	}
 	switch r.Key = strings.TrimSpace(r.Key); {
@@ -208,9 +210,9 @@ func keyFailure(err error, action api.KeyAction) error {
 
 func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page {
 	if !done.Changed {
-		return lineOf("nothing changed: the key has no override").key(&done.Key, plan)
+		return newPage("nothing changed: the key has no override").key(&done.Key, plan)
 	}
-	p := lineOf("%s: in force at %s", map[api.KeyAction]string{api.KeySet: "set", api.KeyBlock: "blocked", api.KeyUnset: "unset", api.KeyReset: "reset"}[action], count(done.Nodes, "node", "nodes"))
+	p := newPage("%s: in force at %s", map[api.KeyAction]string{api.KeySet: "set", api.KeyBlock: "blocked", api.KeyUnset: "unset", api.KeyReset: "reset"}[action], count(done.Nodes, "node", "nodes"))
 	if done.Replaced != "" {
 		p.line("this ends its earlier override (%s), which will not come back by itself", done.Replaced)
 	}
@@ -229,7 +231,7 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 		p.line("not on this node's disk: it is lost if all nodes stop and none has saved it")
 	}
 	if p.key(&done.Key, plan); done.Key.Unused {
-		p.fact("note", "this key had no count; if it should be in use, compare its spelling or its fingerprint with subak top")
+		p.labelled("note", "this key had no count; if it should be in use, compare its spelling or its fingerprint with subak top")
 	}
 	return p
 }
@@ -239,19 +241,19 @@ func (p *page) key(k *api.Key, plan string) *page {
 	if k.ID != "" { // an older node does not send it
 		name += ", key_id " + k.ID
 	}
-	p.fact("key", name)
+	p.labelled("key", name)
 	if k.Source == "" { // the limit is gone
 		return p
 	}
 	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "plan": "by the plan " + plan, "default": "the default"}[k.Source]
-	p.fact("limit", k.Limit+", "+from)
+	p.labelled("limit", k.Limit+", "+from)
 	if len(k.Plans) > 0 && plan != "" && plan != "default" {
-		p.fact("", fmt.Sprintf("%s is no plan; there are %s", plan, list(k.Plans)))
+		p.labelled("", fmt.Sprintf("%s is no plan; there are %s", plan, list(k.Plans)))
 	} else if len(k.Plans) > 0 && plan == "" {
-		p.fact("", fmt.Sprintf("if its requests name a plan, add --plan: %s", list(k.Plans)))
+		p.labelled("", fmt.Sprintf("if its requests name a plan, add --plan: %s", list(k.Plans)))
 	}
 	if k.Shadow {
-		p.fact("", "in shadow mode: nothing is refused")
+		p.labelled("", "in shadow mode: nothing is refused")
 	}
 	var left []string
 	for _, a := range k.Amounts {
@@ -260,21 +262,21 @@ func (p *page) key(k *api.Key, plan string) *page {
 	if len(left) > 0 && k.Unreached > 0 {
 		left = append(left, "this node does not reach "+count(k.Unreached, "member", "members")+", so less may be left")
 	}
-	p.fact("left", left...)
+	p.labelled("left", left...)
 	for _, o := range k.Overrides {
-		label, words := "override", "since "+moment(o.Since)
+		label, words := "override", "since "+formatTime(o.Since)
 		if o.Limit == "reset" {
-			label, words = "reset", moment(o.Since)
+			label, words = "reset", formatTime(o.Since)
 		}
 		if !o.Until.IsZero() {
-			words += ", until " + moment(o.Until)
+			words += ", until " + formatTime(o.Until)
 		}
-		p.fact(label, words, o.Note)
+		p.labelled(label, words, o.Note)
 	}
 	return p
 }
 
-func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }
 
 func leftWords(a *api.KeyAmount) string {
 	if a.Left < 0 {
@@ -292,24 +294,24 @@ func leftWords(a *api.KeyAmount) string {
 	case a.Left >= a.Most:
 		return words
 	case a.Kind == "window":
-		words += ", renews in " + span(a.RenewsSeconds)
+		words += ", renews in " + formatSeconds(a.RenewsSeconds)
 	default:
-		words += ", all is back in " + span(a.RenewsSeconds)
+		words += ", all is back in " + formatSeconds(a.RenewsSeconds)
 	}
-	if a.Left == 0 && span(a.RetrySeconds) != span(a.RenewsSeconds) {
-		words += "; the next request passes in " + span(a.RetrySeconds)
+	if a.Left == 0 && formatSeconds(a.RetrySeconds) != formatSeconds(a.RenewsSeconds) {
+		words += "; the next request passes in " + formatSeconds(a.RetrySeconds)
 	}
 	return words
 }
 
 func (p *program) keyListCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	return a.withFlags(&cobra.Command{
 		Use: "list [NAME]", Short: "List the keys that were set, blocked or reset",
 		Long:    "List the overrides of one key limit, or of all. A key that may be a secret is shown by its fingerprint.",
 		Example: "  subak key list\n  subak key list login --json",
 		Args:    cobra.MaximumNArgs(1),
-		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			all, err := c.Overrides(ctx, append(args, "")[0])
 			if err != nil {
 				return keyFailure(err, api.KeyShow)
@@ -326,12 +328,12 @@ func overridesPage(all *api.Overrides) *page {
 	for _, o := range all.Overrides {
 		until, note := "-", o.Note
 		if !o.Until.IsZero() {
-			until = moment(o.Until)
+			until = formatTime(o.Until)
 		}
 		if o.Void != "" {
 			note = "NO EFFECT: " + o.Void + ". " + note
 		}
-		rows = append(rows, []string{o.Name, o.Fingerprint, cmp.Or(o.Address, "-"), o.Limit, moment(o.Since), until, note})
+		rows = append(rows, []string{o.Name, o.Fingerprint, cmp.Or(o.Address, "-"), o.Limit, formatTime(o.Since), until, note})
 	}
 	if len(rows) > 0 {
 		p.table("", []string{"NAME", "FINGERPRINT", "ADDRESS", "OVERRIDE", "SINCE", "UNTIL", "NOTE"}, rows)

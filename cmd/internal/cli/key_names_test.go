@@ -38,7 +38,7 @@ listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 // prints runs a command once, and returns the groups of a pattern that its output must match.
 func (p *process) prints(pattern string, args ...string) []string {
 	p.t.Helper()
-	got := p.ask(args...)
+	got := p.run(args...)
 	found := regexp.MustCompile("(?s)" + pattern).FindStringSubmatch(got)
 	if found == nil {
 		p.t.Errorf("subak %q printed\n%s\nwant %q", args, got, pattern)
@@ -196,20 +196,20 @@ func TestTopKeyAndTheAccessLogCoverTheLimitsOfReplicas(t *testing.T) {
 		r.admin = r.await(r.log, `admin=(\S+) `)[1]
 		r.await(r.page(r.debug+"/metrics", ""), `budget_key_live_members 2\n`)
 	}
-	show := func(r replicaProcess) string { return r.ask("key", "show", "shop.user", "ada") }
+	show := func(r replicaProcess) string { return r.run("key", "show", "shop.user", "ada") }
 	a.await(func() string { return fmt.Sprint(show(a) == show(b), " ", show(a)) }, `^true exit 0`) // they share the secret
 	a.await(a.hit("1000001"), `^429`)
-	fingerprint := b.await(func() string { return b.ask("top") }, `key limit shop.user, 1000000/365d per descriptor user: refused [1-9].* (fp:\w+)\n.*SUBAK_USAGE_NAMES`)[1]
+	fingerprint := b.await(func() string { return b.run("top") }, `key limit shop.user, 1000000/365d per descriptor user: refused [1-9].* (fp:\w+)\n.*SUBAK_USAGE_NAMES`)[1]
 	line := a.await(readerOf(file), `^[^\n]*"key_limit":"shop.user","key_id":"(\w+)"[^\n]*`+fingerprint+`","key_amount":"1000000/365d"[^\n]*\n`)
 	if strings.Contains(line[0], `"ada"`) {
 		t.Errorf("the log has a value that may be a secret: %s", line[0])
 	}
 	for _, key := range [][2]string{{"shop.user", line[1]}, {"shop.user", fingerprint}, {"shop.user", "ada"}, {"shop", "user=ada"}} {
-		a.await(func() string { return a.ask("key", "show", key[0], key[1]) }, `^exit 0.*`+fingerprint+`.* 0 of 1000000/365d`)
+		a.await(func() string { return a.run("key", "show", key[0], key[1]) }, `^exit 0.*`+fingerprint+`.* 0 of 1000000/365d`)
 	}
 	b.prints(`^exit 5.*matches no limit`, "key", "block", "shop", "customer=ada")
 	b.prints(`^exit 5.*one amount`, "key", "set", "shop.user", "ada", "5/7s")
-	b.await(func() string { return b.ask("key", "reset", "shop.user", "ada") }, `(?s)^exit 0.*not on this node's disk`)
+	b.await(func() string { return b.run("key", "reset", "shop.user", "ada") }, `(?s)^exit 0.*not on this node's disk`)
 	a.await(a.hit("0"), `^200.*"limitRemaining": ?1000000`)
 	b.prints(`^exit 0\nblocked`, "key", "block", "shop.user", fingerprint)
 	a.await(a.hit("1"), `^429`)

@@ -33,19 +33,19 @@ func (p *process) pipe(input string, args ...string) string {
 	return fmt.Sprintf("exit %d\n%s", code, &out)
 }
 
-func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
+func TestKeyCommandsWorkAtAnyOfThreeProcesses(t *testing.T) {
 	t.Parallel()
 	for range 4 {
-		if staffStory(t) {
+		if keyAdminScenario(t) {
 			return
 		}
 	}
 	t.Error("no try had the right counts")
 }
 
-// staffStory returns false if a count was wrong after a process was seen to pause, as on a busy
+// keyAdminScenario returns false if a count was wrong after a process was seen to pause, as on a busy
 // machine. Two nodes may count a key then.
-func staffStory(t *testing.T) (undisturbed bool) {
+func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	const key = "sk-secret"
 	ports, err := rig.FreePorts("127.0.0.1", 3)
 	if err != nil {
@@ -73,8 +73,8 @@ func staffStory(t *testing.T) (undisturbed bool) {
 			_ = nodes[i].cmd.Wait()
 		}
 	}
-	// staff repeats a command until it prints the pattern.
-	staff := func(i int, command, pattern string) []string {
+	// awaitOutput repeats a command until it prints the pattern.
+	awaitOutput := func(i int, command, pattern string) []string {
 		t.Helper()
 		found := nodes[i].await(func() string { return nodes[i].pipe("\ufeff"+key+"\r\n", strings.Fields(command)...) }, "^(?:"+pattern+").*")
 		seen += found[0]
@@ -111,19 +111,19 @@ func staffStory(t *testing.T) (undisturbed bool) {
 		return got == want
 	}
 	start("--bootstrap", 0, 1, 2)
-	staff(0, "key show per-key -", `exit 0.*3/hour, the default\nleft +3 of 3/hour\n$`)
+	awaitOutput(0, "key show per-key -", `exit 0.*3/hour, the default\nleft +3 of 3/hour\n$`)
 	if everywhere("3/hour, the default"); !admitted(3) {
 		return false
 	}
-	staff(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
-	fingerprint := staff(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +- +(fp:\w{16})\n.*at 3 nodes`)[1]
-	staff(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\n.*key +`+fingerprint+`.*by an override`)
+	awaitOutput(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
+	fingerprint := awaitOutput(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +- +(fp:\w{16})\n.*at 3 nodes`)[1]
+	awaitOutput(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\n.*key +`+fingerprint+`.*by an override`)
 	if !admitted(2) {
 		return false
 	}
-	staff(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
+	awaitOutput(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
 	// Only the first try ends that override, and a node may confirm it late.
-	staff(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
+	awaitOutput(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
 	if everywhere("blocked, by an override"); !admitted(0) {
 		return false
 	}
@@ -131,20 +131,20 @@ func staffStory(t *testing.T) (undisturbed bool) {
 	kill(0, 1, 2)
 	nodes[0].must(os.RemoveAll(dir + "/1"))
 	start("", 0, 1, 2)
-	staff(1, "key list", `exit 0.*`+fingerprint+` +- +reset.*`+fingerprint+` +- +blocked.*2 overrides`)
+	awaitOutput(1, "key list", `exit 0.*`+fingerprint+` +- +reset.*`+fingerprint+` +- +blocked.*2 overrides`)
 	if everywhere("blocked, by an override"); !admitted(0) {
 		return false
 	}
-	staff(1, "key unset per-key -", `exit 0.*the default`)
-	staff(0, "key show per-key "+fingerprint, `exit 0.*3 of 3/hour`)
-	staff(0, "top per-key --json", `exit 0.*"limits": \[\s*{\s*"name": "per-key"`)
+	awaitOutput(1, "key unset per-key -", `exit 0.*the default`)
+	awaitOutput(0, "key show per-key "+fingerprint, `exit 0.*3 of 3/hour`)
+	awaitOutput(0, "top per-key --json", `exit 0.*"limits": \[\s*{\s*"name": "per-key"`)
 	for command, want := range map[string]string{
 		"key show nope -": "exit 5.*by-address, per-key", "key list nope": "exit 5", "top nope": "exit 5", "key set per-key - 5": "exit 5.*fix", "key set per-key -": "exit 2",
 		"key block per-key - 5/min": "exit 2", "key block per-key - --for 0s": "exit 2", "key block by-address " + fingerprint: "exit 5.*another key limit",
 	} {
-		staff(0, command, want)
+		awaitOutput(0, command, want)
 	}
-	for _, input := range []string{"", " \n", "a\nb\n", "\xff\xfea\x00", strings.Repeat("k", keyBytesMost+1)} {
+	for _, input := range []string{"", " \n", "a\nb\n", "\xff\xfea\x00", strings.Repeat("k", maxKeyBytes+1)} {
 		nodes[0].await(func() string { return nodes[0].pipe(input, "key", "block", "per-key", "-") }, "^exit 2")
 	}
 	nodes[0].await(func() string { return nodes[0].pipe(strings.Repeat("<", 60_000), "key", "block", "per-key", "-") }, "^exit 0")

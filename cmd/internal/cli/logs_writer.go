@@ -11,9 +11,9 @@ import (
 // terminal is paused, a pipe is full or a disk hangs. Lines that do not fit in the
 // queue are lost, and are reported when the reader resumes.
 
-// queued is how many lines wait for the reader at most, each of up to a few
+// logQueueSize is how many lines wait for the reader at most, each of up to a few
 // hundred bytes.
-const queued = 4096
+const logQueueSize = 4096
 
 // asyncLogWriter is an [io.Writer] for whole lines that never blocks and never fails. It
 // may be used from several goroutines. Make it with [newAsyncLogWriter].
@@ -32,7 +32,7 @@ type asyncLogWriter struct {
 // Close, or with the process if w never takes another byte. When the reader resumes
 // after lines were lost, report gets their number; it may log.
 func newAsyncLogWriter(w io.Writer, report func(lost int)) *asyncLogWriter {
-	l := &asyncLogWriter{to: w, report: report, lines: make(chan []byte, queued), done: make(chan struct{})}
+	l := &asyncLogWriter{to: w, report: report, lines: make(chan []byte, logQueueSize), done: make(chan struct{})}
 	go l.serve()
 	return l
 }

@@ -27,11 +27,11 @@ func TestLinesArriveInOrderAndCloseWaitsForThem(t *testing.T) {
 	}
 }
 
-func TestAReaderThatStandsStillHoldsNobodyUp(t *testing.T) {
+func TestAStalledLogReaderBlocksNoWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe() // takes a byte only when somebody reads
 		l := newAsyncLogWriter(w, func(int) {})
-		for range 2 * queued {
+		for range 2 * logQueueSize {
 			fmt.Fprintln(l, "a line")
 		}
 		synctest.Wait()
@@ -44,14 +44,14 @@ func TestAReaderThatStandsStillHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-func TestWhatWasLostIsSaid(t *testing.T) {
+func TestDroppedLogLinesAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
 		lost := 0
 		l := newAsyncLogWriter(w, func(n int) { lost += n })
 		fmt.Fprintln(l, "first")
 		synctest.Wait() // it waits for the reader, with an empty queue
-		for range queued + 7 {
+		for range logQueueSize + 7 {
 			fmt.Fprintln(l, "a line")
 		}
 		all := make(chan string)
@@ -59,18 +59,18 @@ func TestWhatWasLostIsSaid(t *testing.T) {
 		l.Close(time.Minute)
 		_ = w.Close()
 		got := <-all
-		if lost != 7 || !strings.HasPrefix(got, "first\na line\n") || strings.Count(got, "a line\n") != queued {
+		if lost != 7 || !strings.HasPrefix(got, "first\na line\n") || strings.Count(got, "a line\n") != logQueueSize {
 			t.Errorf("%d lost, %d lines, beginning %.40q", lost, strings.Count(got, "\n"), got)
 		}
 	})
 }
 
-type gone struct{ tries int }
+type brokenWriter struct{ tries int }
 
-func (g *gone) Write([]byte) (int, error) { g.tries++; return 0, errors.New("broken pipe") }
+func (g *brokenWriter) Write([]byte) (int, error) { g.tries++; return 0, errors.New("broken pipe") }
 
-func TestAReaderThatIsGoneCostsLinesOnly(t *testing.T) {
-	g := &gone{}
+func TestAClosedLogReaderOnlyLosesLines(t *testing.T) {
+	g := &brokenWriter{}
 	l := newAsyncLogWriter(g, nil)
 	fmt.Fprintln(l, "one")
 	fmt.Fprintln(l, "two")

@@ -25,10 +25,10 @@ counts would have ended anyway, or you accept the loss. Ask any node.`,
 }
 
 func (p *program) lossListCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	return a.withFlags(&cobra.Command{
 		Use: "list", Short: "Show what may have been lost, and why", Example: "  subak loss list", Args: cobra.NoArgs,
-		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			found, err := c.Losses(ctx)
 			if err != nil {
 				return err
@@ -39,7 +39,7 @@ func (p *program) lossListCommand() *cobra.Command {
 }
 
 func (p *program) lossAcceptCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var request api.AcceptLosses
 	cmd := &cobra.Command{
 		Use: "accept [ID...]", Short: "Accept that the missing data will not come back",
@@ -53,7 +53,7 @@ that lacks calls stays marked as incomplete.`,
 			}
 			return nil
 		},
-		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			accepted, err := c.AcceptLosses(ctx, request)
 			if err != nil {
 				return err
@@ -67,7 +67,7 @@ that lacks calls stays marked as incomplete.`,
 
 func lossPage(found api.Losses, none string) *page {
 	if len(found.Losses) == 0 {
-		return lineOf("%s", none)
+		return newPage("%s", none)
 	}
 	const moment = time.DateTime + " MST"
 	text := &page{}

@@ -96,8 +96,8 @@ func (f *failure) Error() string {
 	return f.what.Error()
 }
 
-// judged ends a command that has printed its verdict, unless err came first.
-func judged(err error, ok bool) error {
+// failUnless ends a command that has printed its verdict, unless err came first.
+func failUnless(err error, ok bool) error {
 	if err == nil && !ok {
 		return &failure{code: exitBroken}
 	}
@@ -123,7 +123,7 @@ func (p *program) failure(ran *cobra.Command, err error) *failure {
 		return &failure{exitUnreachable, err, "is the node running? give its file with --config, or its admin address with --admin HOST:PORT, --admin unix:/PATH or " + config.EnvAdmin}
 	}
 	if refused, ok := errors.AsType[*api.Refused](err); ok {
-		return refusal(refused)
+		return refusalFailure(refused)
 	}
 	if _, ok := errors.AsType[*api.Garbled](err); ok {
 		return &failure{exitUnreachable, err, "use the node's admin address (admin.listen), not a listener's address"}
@@ -131,7 +131,7 @@ func (p *program) failure(ran *cobra.Command, err error) *failure {
 	return &failure{exitBroken, err, ""}
 }
 
-func refusal(err *api.Refused) *failure {
+func refusalFailure(err *api.Refused) *failure {
 	f := &failure{exitRefused, err, ""}
 	switch err.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:

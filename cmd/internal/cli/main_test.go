@@ -123,8 +123,8 @@ func joining() api.Status {
 	return s
 }
 
-// strayed is a node whose file is not what is in force.
-func strayed() api.Status {
+// fileDiffers is a node whose file is not what is in force.
+func fileDiffers() api.Status {
 	s := healthy()
 	s.FileDiffers = []string{"node ams: weight 55 in the cluster, 60 in the file", "node fra (weight 80) is in the cluster but not in the file", "3", "4", "5", "6", "7"}
 	s.Members = append(s.Members, api.Member{Name: "lhr", Address: "10.0.0.4:7946", Gossip: "alive", AgeMillis: -1, RTTMillis: 12, Provisional: true})
@@ -200,7 +200,7 @@ func serve(t *testing.T, status func() api.Status) (address string, asked *[]str
 	return server.Listener.Addr().String(), asked
 }
 
-func TestWhatOperatorsRead(t *testing.T) {
+func TestCommandOutputMatchesTheGoldenFiles(t *testing.T) {
 	over := func() api.Status {
 		s := healthy()
 		s.Budgets[0].SumShare = 20500
@@ -217,9 +217,9 @@ func TestWhatOperatorsRead(t *testing.T) {
 		{"status-idle", shortOfPeers, []string{"status"}, exitOK},
 		{"status-over", over, []string{"status"}, exitBroken},
 		{"status-joining", joining, []string{"status"}, exitNotReady},
-		{"status-strayed", strayed, []string{"status"}, exitOK},
+		{"status-strayed", fileDiffers, []string{"status"}, exitOK},
 		{"status-change", underWay, []string{"status"}, exitOK},
-		{"members-strayed", strayed, []string{"members"}, exitOK},
+		{"members-strayed", fileDiffers, []string{"members"}, exitOK},
 		{"members-idle", shortOfPeers, []string{"members"}, exitOK},
 		{"members-healthy", healthy, []string{"members"}, exitOK},
 		{"members-troubled", troubled, []string{"members"}, exitOK},
@@ -251,7 +251,7 @@ func TestControlCharactersOfANodeDoNotReachTheTerminal(t *testing.T) {
 	}
 }
 
-func TestFailuresHaveACodeAndAreSaidOnceWithAFix(t *testing.T) {
+func TestFailuresHaveAnExitCodeAndArePrintedOnceWithAFix(t *testing.T) {
 	address, _ := serve(t, healthy)
 	gone := httptest.NewServer(nil)
 	gone.Close()
@@ -341,7 +341,7 @@ func TestConfigCommands(t *testing.T) {
 	if example.code+check.code+print.code != 0 || bad.code != exitBroken || example.err+check.err+print.err+bad.err != "" {
 		t.Errorf("codes %d %d %d %d", example.code, check.code, print.code, bad.code)
 	}
-	var said checked
+	var said checkResult
 	asJSON := subak(t, nil, "config", "check", "--json", file, "--node=xyz")
 	if err := json.Unmarshal([]byte(asJSON.out), &said); err != nil || said.OK || len(said.Faults) != 1 || said.Faults[0].Field != "node.name" || asJSON.code != exitBroken {
 		t.Errorf("got %+v, %v, code %d", said, err, asJSON.code)
@@ -406,7 +406,7 @@ func TestFiguresAreShortAndPlain(t *testing.T) {
 	cases := []struct{ got, want string }{
 		{rate(19999.7, "/s"), "20,000/s"}, {rate(6.25, "/s"), "6.2/s"}, {rate(0.3, "/s"), "0.3/s"}, {rate(0, "/s"), "0/s"}, {rate(1.2e-5, "/s"), "<0.001/s"},
 		{rate(-1, "/s"), "-"}, {rate(12.5e6, "B/s"), "12.5 MB/s"}, {rate(0.3, "B/s"), "0.3 B/s"}, {rate(math.Inf(1), "/s"), "?"},
-		{span(0.25), "250ms"}, {span(1), "1s"}, {span(75), "1m15s"}, {span(11520), "3h12m"}, {span(1e6), "11d13h"}, {span(-1), "?"},
+		{formatSeconds(0.25), "250ms"}, {formatSeconds(1), "1s"}, {formatSeconds(75), "1m15s"}, {formatSeconds(11520), "3h12m"}, {formatSeconds(1e6), "11d13h"}, {formatSeconds(-1), "?"},
 		{millis(-1), "-"}, {millis(6.53), "6.5ms"}, {millis(162), "162ms"}, {millis(93000), "1m33s"},
 		{percent(1, 0), "-"}, {percent(1, 3), "33.3%"},
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) membersCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	cmd := &cobra.Command{
 		Use:   "members",
 		Short: "List the nodes as one node sees them",
@@ -25,7 +25,7 @@ func (p *program) membersCommand() *cobra.Command {
 
 Below the table, the IDs of gossip keys and admin tokens show how far a rotation has come.`,
 		Args: cobra.NoArgs,
-		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			members, err := c.Members(ctx)
 			if err != nil {
 				return err
@@ -61,5 +61,5 @@ func membersPage(members []api.Member) *page {
 	}
 	p := &page{}
 	p.table("", []string{"NODE", "ADDRESS", "GOSSIP", "LIVE", ">AGE", ">RTT", ">WEIGHT", "VIEW", "NOTE"}, rows)
-	return p.each("", secretsWords(members))
+	return p.lines("", secretRotationLines(members))
 }

@@ -10,20 +10,20 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// secretsWords says which nodes have which gossip keys and admin tokens, so that an operator
+// secretRotationLines says which nodes have which gossip keys and admin tokens, so that an operator
 // sees when a step of a rotation has reached all of them.
-func secretsWords(members []api.Member) []string {
+func secretRotationLines(members []api.Member) []string {
 	keys := func(m *api.Member) string {
 		if len(m.Keys) < 2 {
 			return strings.Join(m.Keys, "")
 		}
 		return m.Keys[0] + " encrypts, " + strings.Join(slices.Sorted(slices.Values(m.Keys[1:])), " and ") + " also accepted"
 	}
-	return slices.Concat(whoHas("gossip keys", members, keys), whoHas("admin tokens", members, func(m *api.Member) string { return m.Tokens }))
+	return slices.Concat(groupBySecret("gossip keys", members, keys), groupBySecret("admin tokens", members, func(m *api.Member) string { return m.Tokens }))
 }
 
-// whoHas groups the members by a secret. It says nothing if none has one.
-func whoHas(what string, members []api.Member, secret func(*api.Member) string) []string {
+// groupBySecret groups the members by a secret. It says nothing if none has one.
+func groupBySecret(what string, members []api.Member, secret func(*api.Member) string) []string {
 	groups, some := map[string][]string{}, false
 	for i := range members {
 		m := &members[i]

@@ -30,11 +30,11 @@ func (p *program) versionCommand() *cobra.Command {
 			} else if revision == "" && b.Checksum != "" {
 				revision = "not recorded by go install; it is the commit of the tag"
 			}
-			page.fact("subak", b.Version)
-			page.fact("revision", revision)
-			page.fact("checksum", b.Checksum)
-			page.fact("go", b.Go)
-			page.fact("platform", b.Platform)
+			page.labelled("subak", b.Version)
+			page.labelled("revision", revision)
+			page.labelled("checksum", b.Checksum)
+			page.labelled("go", b.Go)
+			page.labelled("platform", b.Platform)
 			return p.show(b, page)
 		},
 	}
@@ -51,7 +51,7 @@ token for admin.token_file.`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			text := newKey()
-			return p.show(map[string]string{"key": text}, lineOf("%s", text))
+			return p.show(map[string]string{"key": text}, newPage("%s", text))
 		},
 	}
 	return p.withJSON(cmd)

@@ -39,23 +39,23 @@ func dropPages() {
 		return
 	}
 	defer maps.Close()
-	for _, m := range ownPages(maps, self) {
+	for _, m := range readOnlyMappings(maps, self) {
 		// This is only a hint: if it fails, the pages stay.
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, m.from, m.to-m.from, unix.MADV_DONTNEED)
 	}
 }
 
-type pages struct{ from, to uintptr }
+type addressRange struct{ from, to uintptr }
 
-// ownPages returns the read-only mappings of file in /proc/PID/maps.
-func ownPages(maps io.Reader, file string) (all []pages) {
+// readOnlyMappings returns the read-only mappings of file in /proc/PID/maps.
+func readOnlyMappings(maps io.Reader, file string) (all []addressRange) {
 	lines := bufio.NewScanner(maps)
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
 		if len(fields) < 6 || strings.Join(fields[5:], " ") != file || !strings.HasPrefix(fields[1], "r") || fields[1][1] != '-' {
 			continue
 		}
-		var m pages
+		var m addressRange
 		if n, err := fmt.Sscanf(fields[0], "%x-%x", &m.from, &m.to); n == 2 && err == nil && m.from < m.to {
 			all = append(all, m)
 		}

@@ -15,8 +15,8 @@ func TestOnlyPagesThatNobodyWritesToAreDropped(t *testing.T) {
 zz-yy r--p 00000000 fd:00 1052 /usr/bin/subak
 short
 `
-	got := ownPages(strings.NewReader(maps), "/usr/bin/subak")
-	if want := []pages{{0x400000, 0xc5b000}, {0xc5b000, 0x1a00000}}; !slices.Equal(got, want) {
+	got := readOnlyMappings(strings.NewReader(maps), "/usr/bin/subak")
+	if want := []addressRange{{0x400000, 0xc5b000}, {0xc5b000, 0x1a00000}}; !slices.Equal(got, want) {
 		t.Errorf("%x, want %x", got, want)
 	}
 }

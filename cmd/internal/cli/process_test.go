@@ -92,13 +92,13 @@ func (p *process) log() string {
 	return string(text)
 }
 
-// ask runs a command against the node and returns its exit code and output.
-func (p *process) ask(args ...string) string {
+// run runs a command against the node and returns its exit code and output.
+func (p *process) run(args ...string) string {
 	r := subak(p.t, nil, append(args, "--admin", p.admin, "--timeout", "20s")...)
 	return fmt.Sprintf("exit %d\n%s%s", r.code, r.out, r.err)
 }
 
-func (p *process) status() string  { return p.ask("status") }
+func (p *process) status() string  { return p.run("status") }
 func (p *process) metrics() string { return p.scrape("localhost") }
 
 func (p *process) scrape(host string) string {
@@ -140,7 +140,7 @@ func TestAFailedReloadShowsUntilOneSucceeds(t *testing.T) {
 	p.await(p.metrics, `\nbudget_config_last_reload_successful 1.*\nbudget_config_restart_needed 1`)
 }
 
-func TestARestoredFileIsPutInForceButOneThatLagsIsNot(t *testing.T) {
+func TestReloadAppliesARestoredFileButNotAnOutdatedOne(t *testing.T) {
 	t.Parallel()
 	p := launch(t, loneNode)
 	for _, limit := range []string{"200/s", "100/s"} {
@@ -149,10 +149,10 @@ func TestARestoredFileIsPutInForceButOneThatLagsIsNot(t *testing.T) {
 	}
 	other := filepath.Join(p.dir, "other.yaml")
 	p.must(os.WriteFile(other, []byte(limited("300/s")), 0o600))
-	p.ask("apply", "-f", other, "--wait")
+	p.run("apply", "-f", other, "--wait")
 	p.hangUp(loneNode)
 	command := p.await(p.status, `^exit 1.*go back to it: subak ([^\n]*).*BUDGET origin: 300/s`)[1]
-	p.ask(strings.Fields(command)...)
+	p.run(strings.Fields(command)...)
 	p.await(p.status, `^exit 0.*BUDGET origin: 100/s`)
 }
 
@@ -180,11 +180,11 @@ func TestAScraperMayUseTheNamesInAdminHosts(t *testing.T) {
 	}
 }
 
-// crowding opens one more connection to the door before each read. It takes the place of a
+// withExtraConnection opens one more connection to the door before each read. It takes the place of a
 // descriptor that was freed late, such as that of an earlier status request.
-func (p *process) crowding(door string, read func() string) func() string {
+func (p *process) withExtraConnection(listener string, read func() string) func() string {
 	return func() string {
-		c, err := net.Dial("tcp", door)
+		c, err := net.Dial("tcp", listener)
 		p.must(err)
 		p.t.Cleanup(func() { c.Close() })
 		return read()
@@ -194,14 +194,14 @@ func (p *process) crowding(door string, read func() string) func() string {
 func TestANodeWithoutFileDescriptorsSaysSoAndStaysLive(t *testing.T) {
 	t.Parallel()
 	p := launch(t, strings.Replace(withListener, "check:", "limits: {header_timeout: 1h}, check:", 1))
-	door := p.await(p.log, `listener=edge address=(\S+)`)[1]
+	listener := p.await(p.log, `listener=edge address=(\S+)`)[1]
 	for range 100 {
-		c, err := net.Dial("tcp", door)
+		c, err := net.Dial("tcp", listener)
 		p.must(err)
 		defer c.Close()
 	}
-	p.await(p.crowding(door, p.log), `out of file descriptors \(the limit is 64\)`)
-	if got := p.ask("health", "--live"); !strings.HasPrefix(got, "exit 0") {
+	p.await(p.withExtraConnection(listener, p.log), `out of file descriptors \(the limit is 64\)`)
+	if got := p.run("health", "--live"); !strings.HasPrefix(got, "exit 0") {
 		t.Fatal(got)
 	}
 	p.await(p.status, `ALARM +out of file descriptors`)

@@ -24,27 +24,27 @@ func isTerminal(stream any) bool {
 }
 
 // progress shows a counter on standard error, until stop is called. tell is nil if nobody reads it.
-func (p *program) progress(what string, quiet bool) (tell func(done, all int), stop func()) {
+func (p *program) progress(what string, quiet bool) (onProgress func(done, all int), stop func()) {
 	return progressAs(p, what+": %d of %d, %s", quiet)
 }
 
 // progressAs is progress with a format, whose arguments are the two counts and the time taken.
-func progressAs(p *program, format string, quiet bool) (tell func(done, all int), stop func()) {
+func progressAs(p *program, format string, quiet bool) (onProgress func(done, all int), stop func()) {
 	if _, ok := p.err.(*os.File); quiet || !ok {
 		return nil, func() {}
 	}
 	if !isTerminal(p.err) {
-		return countAloud(p.err, format+"\n", progressInLog)
+		return printPeriodically(p.err, format+"\n", progressInLog)
 	}
-	tell, end := countAloud(p.err, "\r"+format+" ", progressOnTerminal)
-	return tell, func() {
+	onProgress, end := printPeriodically(p.err, "\r"+format+" ", progressOnTerminal)
+	return onProgress, func() {
 		end()
 		fmt.Fprint(p.err, "\r\x1b[K")
 	}
 }
 
-// countAloud prints by the clock and not by the count, so that one long step is not silent.
-func countAloud(w io.Writer, format string, every time.Duration) (tell func(done, all int), stop func()) {
+// printPeriodically prints by the clock and not by the count, so that one long step is not silent.
+func printPeriodically(w io.Writer, format string, every time.Duration) (onProgress func(done, all int), stop func()) {
 	var latest atomic.Pointer[[2]int]
 	var printer sync.WaitGroup
 	started, ticker, ended := time.Now(), time.NewTicker(every), make(chan struct{})

@@ -59,8 +59,8 @@ Replicas share their counts over port 7946, TCP and UDP. These variables are new
 	}
 }
 
-// companion runs beside a node. It is closed even if the node does not start.
-type companion interface {
+// sidecar runs beside a node. It is closed even if the node does not start.
+type sidecar interface {
 	Start(*node.Node, *slog.Logger)
 	Close()
 }

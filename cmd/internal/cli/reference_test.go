@@ -23,7 +23,7 @@ func TestApplyReadsReferencesWhereItRuns(t *testing.T) {
 	p := launch(t, loneNode)
 	file := filepath.Join(p.dir, "change.yaml")
 	p.must(os.WriteFile(file, []byte(limited("${env:LIMIT}")+"admin: {token_file: ${env:ONLY_AT_THE_NODES}}\n"), 0o600))
-	if got := p.ask("apply", "-f", file); !strings.Contains(got, "change.yaml:7: budgets[0].limit: the environment variable LIMIT is not set") {
+	if got := p.run("apply", "-f", file); !strings.Contains(got, "change.yaml:7: budgets[0].limit: the environment variable LIMIT is not set") {
 		t.Errorf("without the variable: %s", got)
 	}
 	subak(t, []string{"LIMIT=300/s"}, "apply", "-f", file, "--wait", "--admin", p.admin, "--timeout", "20s")

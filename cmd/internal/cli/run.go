@@ -48,7 +48,7 @@ environment, which overrides the file. "subak config example" explains each fiel
 	p.withFields(cmd, "node", "bootstrap", "watch")
 	baseline = addBaseline(cmd.Flags())
 	cmd.Flags().StringVar(&bootstrapFile, "bootstrap-file", "", "like --bootstrap, but only once this file contains \"true\" and the peers confirm that the cluster is new")
-	fold(cmd, "bootstrap-file")
+	hideInShortHelp(cmd, "bootstrap-file")
 	return cmd
 }
 

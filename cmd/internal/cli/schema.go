@@ -9,7 +9,7 @@ import (
 )
 
 func (p *program) configSchemaCommand() *cobra.Command {
-	return p.printing(schemas.Config, &cobra.Command{
+	return p.withJSONText(schemas.Config, &cobra.Command{
 		Use:   "schema",
 		Short: "Print the JSON Schema of the configuration, for editors",
 		Long: `Print a JSON Schema with which an editor completes, explains and checks fields.
@@ -24,15 +24,15 @@ kinds of values; "subak config check" also knows how they must fit together.`,
 }
 
 func (p *program) openAPICommand() *cobra.Command {
-	return p.printing(schemas.OpenAPI, &cobra.Command{
+	return p.withJSONText(schemas.OpenAPI, &cobra.Command{
 		Use:     "openapi",
 		Short:   "Print the OpenAPI description of the admin API",
 		Example: "  subak openapi > openapi.json",
 	})
 }
 
-// printing makes cmd print a text that is JSON, with or without --json.
-func (p *program) printing(text func() string, cmd *cobra.Command) *cobra.Command {
+// withJSONText makes cmd print a text that is JSON, with or without --json.
+func (p *program) withJSONText(text func() string, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(*cobra.Command, []string) error {
 		_, err := io.WriteString(p.out, text())

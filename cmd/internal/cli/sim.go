@@ -98,8 +98,8 @@ type simRun struct {
 	report                    string // file
 	decimal                   string
 	tables                    bool
-	places                    topology.Topology        // of the scenarios, once they are read
-	own                       *evaluation.WhatIfBudget // the budget of a trace, once it is read
+	topo                      topology.Topology        // of the scenarios, once they are read
+	traceBudget               *evaluation.WhatIfBudget // the budget of a trace, once it is read
 }
 
 func (p *program) simRunCommand() *cobra.Command {
@@ -145,7 +145,7 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 	p.withConfig(cmd)
 	f.StringVar(&s.budget, "budget", "", "the budget's `NAME`, if --config has several; without --config, the file")
 	f.StringVar(&s.budgetName, "budget-name", "", "the budget's name, if --budget is the file")
-	fold(cmd, "budget-name")
+	hideInShortHelp(cmd, "budget-name")
 	f.StringVar(&s.against, "against", "", "another file with a budget for the same nodes and classes, to compare with")
 	f.StringVar(&s.change.Limit, "set-limit", "", "what if the limit were this, such as 12000/s")
 	f.StringToStringVar(&s.change.Reserve, "set-reserve", nil, "what if classes had these reservations, such as high=70%,low=30%")
@@ -169,20 +169,20 @@ func (s *simRun) withFlags(cmd *cobra.Command) *cobra.Command {
 }
 
 func (s *simRun) run(ctx context.Context, args []string) error {
-	plan, judged, err := s.plan(args)
+	plan, checkable, err := s.plan(args)
 	if err != nil {
 		return err
 	}
-	if s.own != nil && !s.tables {
+	if s.traceBudget != nil && !s.tables {
 		return s.summarize(ctx, plan)
 	}
-	r, err := s.play(ctx, plan, "plays")
+	r, err := s.runPlan(ctx, plan, "plays")
 	if err != nil {
 		return err
 	}
 	r.Settings.Budget, r.Settings.WhatIf = s.budgetWords(), s.change.Description()
-	if s.own != nil {
-		r.Settings.Classes = s.own.Names().Classes
+	if s.traceBudget != nil {
+		r.Settings.Classes = s.traceBudget.Names().Classes
 	}
 	if err := s.vertices(r, plan); err != nil {
 		return err
@@ -192,7 +192,7 @@ func (s *simRun) run(ctx context.Context, args []string) error {
 			return err
 		}
 	}
-	if judged {
+	if checkable {
 		shifted, err := s.fromNoon(ctx, plan)
 		if err != nil {
 			return err
@@ -202,10 +202,10 @@ func (s *simRun) run(ctx context.Context, args []string) error {
 	if err := s.print(r); err != nil {
 		return err
 	}
-	return claimsKept(r.Broken(), len(r.Claims))
+	return claimsError(r.Broken(), len(r.Claims))
 }
 
-func claimsKept(broken, all int) error {
+func claimsError(broken, all int) error {
 	if broken > 0 {
 		return &failure{exitBroken, fmt.Errorf("%s of %d not kept", count(broken, "claim", "claims"), all), ""}
 	}
@@ -223,7 +223,7 @@ func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*evaluati
 	if err != nil {
 		return nil, err
 	}
-	noon := &evaluation.Plan{Cases: []evaluation.Case{evaluation.Contended(&one, s.places, s.limit, s.cycles)}, Methods: methods, Lags: []int{1}, Seeds: plan.Seeds, Workers: plan.Workers}
+	noon := &evaluation.Plan{Cases: []evaluation.Case{evaluation.Contended(&one, s.topo, s.limit, s.cycles)}, Methods: methods, Lags: []int{1}, Seeds: plan.Seeds, Workers: plan.Workers}
 	rows, err := evaluation.Run(ctx, noon)
 	if err != nil {
 		return nil, err
@@ -259,8 +259,8 @@ func (s *simRun) vertices(r *evaluation.Report, plan *evaluation.Plan) error {
 }
 
 func (s *simRun) budgetWords() string {
-	if s.own != nil {
-		return s.own.Limit()
+	if s.traceBudget != nil {
+		return s.traceBudget.Limit()
 	}
 	return fmt.Sprintf("%d/s", s.limit)
 }
@@ -271,46 +271,46 @@ const protocolLimit = 1100
 
 func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]evaluation.ProtocolRow, error) {
 	c := contention.DefaultSimulation()
-	c.Topology, c.Limit = s.places, protocolLimit
-	tell, stop := s.progress("through the protocol", s.quiet)
+	c.Topology, c.Limit = s.topo, protocolLimit
+	onProgress, stop := s.progress("through the protocol", s.quiet)
 	defer stop()
-	return evaluation.RunProtocol(ctx, &evaluation.ProtocolPlan{Simulation: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
+	return evaluation.RunProtocol(ctx, &evaluation.ProtocolPlan{Simulation: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: onProgress})
 }
 
-func usage(format string, args ...any) error {
+func simUsageError(format string, args ...any) error {
 	return &failure{exitUsage, fmt.Errorf(format, args...), "see subak sim run --help"}
 }
 
 // plan turns the command line into what is played, and says whether the claims about
 // the eight scenarios can be judged by it.
-func (s *simRun) plan(args []string) (plan *evaluation.Plan, judged bool, err error) {
+func (s *simRun) plan(args []string) (plan *evaluation.Plan, checkable bool, err error) {
 	plan = &evaluation.Plan{Workers: s.workers}
 	if plan.Workers <= 0 {
 		plan.Workers = runtime.GOMAXPROCS(0)
 	}
-	if plan.Methods, err = s.chosen(); err != nil {
+	if plan.Methods, err = s.selectMethods(); err != nil {
 		return nil, false, err
 	}
 	for _, text := range strings.Split(s.lags, ",") {
 		lag, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil || lag < 0 || lag > 1 || slices.Contains(plan.Lags, lag) {
-			return nil, false, usage("--lag %s: write 0, 1 or 1,0", s.lags)
+			return nil, false, simUsageError("--lag %s: write 0, 1 or 1,0", s.lags)
 		}
 		plan.Lags = append(plan.Lags, lag)
 	}
 	if s.trace != "" || s.budget != "" {
 		if len(args) > 0 || s.trace == "" || s.budget == "" {
-			return nil, false, usage("a trace is played by --trace FILE.csv with --config FILE.yaml, and without scenarios")
+			return nil, false, simUsageError("a trace is played by --trace FILE.csv with --config FILE.yaml, and without scenarios")
 		}
 		plan.Seeds = []uint64{0}
-		plan.Cases, err = s.recorded()
+		plan.Cases, err = s.traceCases()
 		return plan, false, err
 	}
 	if !s.change.Zero() || s.against != "" {
-		return nil, false, usage("--against, --set-limit, --set-reserve, --set-weight and --without change the budget of a --trace")
+		return nil, false, simUsageError("--against, --set-limit, --set-reserve, --set-weight and --without change the budget of a --trace")
 	}
 	if s.seeds < 1 || s.seeds > 1000 || s.cycles < 3 || s.cycles > 1_000_000 {
-		return nil, false, usage("%d seeds of %d cycles: write 1 to 1000 seeds, and 3 to 1000000 cycles", s.seeds, s.cycles)
+		return nil, false, simUsageError("%d seeds of %d cycles: write 1 to 1000 seeds, and 3 to 1000000 cycles", s.seeds, s.cycles)
 	}
 	for n := range s.seeds {
 		plan.Seeds = append(plan.Seeds, uint64(n+1))
@@ -320,8 +320,8 @@ func (s *simRun) plan(args []string) (plan *evaluation.Plan, judged bool, err er
 	return plan, published && slices.Equal(args, []string{"all"}), err
 }
 
-// chosen returns the methods asked for. "configured" needs a budget file.
-func (s *simRun) chosen() ([]evaluation.Method, error) {
+// selectMethods returns the methods asked for. "configured" needs a budget file.
+func (s *simRun) selectMethods() ([]evaluation.Method, error) {
 	if s.methods != "" {
 		return evaluation.Find(strings.Split(s.methods, ","))
 	}
@@ -335,13 +335,13 @@ func (s *simRun) chosen() ([]evaluation.Method, error) {
 // scenarios are the cases of names and files.
 func (s *simRun) scenarios(args []string) ([]evaluation.Case, error) {
 	if len(args) == 0 {
-		return nil, usage("name scenarios, files of your own, or all")
+		return nil, simUsageError("name scenarios, files of your own, or all")
 	}
 	top, err := topology.Find(s.topology)
 	if err != nil {
 		return nil, err
 	}
-	s.places = top
+	s.topo = top
 	s.warn(top.Warnings...)
 	if len(args) == 1 && args[0] == "all" {
 		args = contention.Names()
@@ -356,7 +356,7 @@ func (s *simRun) scenarios(args []string) ([]evaluation.Case, error) {
 			return nil, err
 		}
 		if slices.ContainsFunc(cases, func(c evaluation.Case) bool { return c.Name == one.Name }) {
-			return nil, usage("two scenarios are called %s", one.Name)
+			return nil, simUsageError("two scenarios are called %s", one.Name)
 		}
 		cases = append(cases, evaluation.Contended(&one, top, s.limit, s.cycles))
 	}

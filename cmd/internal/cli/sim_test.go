@@ -39,7 +39,7 @@ const simTrace = `time,location,class,demand
 3,ams,low,90
 `
 
-func TestAUsersTraceIsPlayedUnderTheUsersBudgetAsItIsAndAsItMightBe(t *testing.T) {
+func TestATraceIsSimulatedWithTheGivenAndTheChangedBudget(t *testing.T) {
 	dir := write(t, map[string]string{"my.csv": simTrace, "my.yaml": simBudget})
 	args := []string{"sim", "run", "--trace", filepath.Join(dir, "my.csv"), "--budget", filepath.Join(dir, "my.yaml"), "--method", "static,configured", "--lag", "1", "--set-limit", "200/s", "--json"}
 	got := subak(t, nil, args...)
@@ -88,7 +88,7 @@ func TestTwoBudgetsAreComparedOverOneTrace(t *testing.T) {
 	}
 }
 
-func TestAScenarioCanBeCopiedChangedAndPlayed(t *testing.T) {
+func TestAScenarioCanBeCopiedChangedAndRun(t *testing.T) {
 	shown := subak(t, nil, "sim", "scenarios", "--show", "S2")
 	if shown.code != exitOK {
 		t.Fatal(shown.err)
@@ -108,7 +108,7 @@ func TestAScenarioCanBeCopiedChangedAndPlayed(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeSimulatedIsSaidWithItsPlaceAndFix(t *testing.T) {
+func TestInvalidSimInputIsReportedWithItsLocationAndFix(t *testing.T) {
 	dir := write(t, map[string]string{
 		"my.csv": simTrace, "my.yaml": simBudget, "short.csv": "time,location,class,demand\n0,fra,high,80\n",
 		"bad.csv": simTrace + "4,lhr,high,1\n", "bad.yaml": "name: X\nhigh: {demand: 5}\n", "bad-budget.yaml": strings.Replace(simBudget, "60%", "70%", 1),
@@ -145,7 +145,7 @@ func TestWhatCannotBeSimulatedIsSaidWithItsPlaceAndFix(t *testing.T) {
 	}
 }
 
-func TestTheListsOfScenariosAndMethodsAreWhole(t *testing.T) {
+func TestTheListsOfScenariosAndMethodsAreComplete(t *testing.T) {
 	if got := subak(t, nil, "sim", "scenarios"); got.code != exitOK || strings.Count(got.out, "\nS") != 7 {
 		t.Errorf("code %d:\n%s", got.code, got.out)
 	}

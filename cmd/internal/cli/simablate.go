@@ -36,7 +36,7 @@ func (s *simRun) ablate(ctx context.Context) (*evaluation.Ablation, error) {
 		return nil, err
 	}
 	plan.Methods = evaluation.Ablations()
-	scenarios, err := s.play(ctx, plan, "ablations")
+	scenarios, err := s.runPlan(ctx, plan, "ablations")
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (s *simRun) ablate(ctx context.Context) (*evaluation.Ablation, error) {
 	if plan.Cases, err = s.troughs(); err != nil {
 		return nil, err
 	}
-	troughs, err := s.play(ctx, plan, "troughs")
+	troughs, err := s.runPlan(ctx, plan, "troughs")
 	if err != nil {
 		return nil, err
 	}
@@ -63,13 +63,13 @@ func (s *simRun) troughs() (cases []evaluation.Case, err error) {
 		}
 		one.Pulse.Low = percent * config.Whole / 100
 		one.Name, one.Title = one.Pulse.Low.String(), one.Pulse.Low.String()
-		cases = append(cases, evaluation.Contended(&one, s.places, s.limit, s.cycles))
+		cases = append(cases, evaluation.Contended(&one, s.topo, s.limit, s.cycles))
 	}
 	return cases, nil
 }
 
-// play plays a plan with progress.
-func (s *simRun) play(ctx context.Context, plan *evaluation.Plan, what string) (*evaluation.Report, error) {
+// runPlan plays a plan with progress.
+func (s *simRun) runPlan(ctx context.Context, plan *evaluation.Plan, what string) (*evaluation.Report, error) {
 	var stop func()
 	plan.Progress, stop = s.progress(what, s.quiet)
 	rows, err := evaluation.Run(ctx, plan)

@@ -81,7 +81,7 @@ func steerMethodNames() (names []string) {
 	return names
 }
 
-func steerUsage(format string, args ...any) error {
+func steerUsageError(format string, args ...any) error {
 	return &failure{exitUsage, fmt.Errorf(format, args...), "see subak sim steer --help"}
 }
 
@@ -111,7 +111,7 @@ func (s *simSteer) run(ctx context.Context, args []string) error {
 	if err == nil && s.report != "" {
 		err = atomicfile.Publish(s.report, r.Document().HTML)
 	}
-	return cmp.Or(err, claimsKept(broken, len(r.Claims)))
+	return cmp.Or(err, claimsError(broken, len(r.Claims)))
 }
 
 func (s *simSteer) checkFlags() error {
@@ -120,19 +120,19 @@ func (s *simSteer) checkFlags() error {
 		value, least, most int
 	}{{"stale", s.stale, 0, 15}, {"ticks", s.ticks, 20, 3000}, {"seeds", s.seeds, 1, 100}} {
 		if f.value < f.least || f.value > f.most {
-			return steerUsage("--%s %d: write %d to %d", f.name, f.value, f.least, f.most)
+			return steerUsageError("--%s %d: write %d to %d", f.name, f.value, f.least, f.most)
 		}
 	}
 	for _, name := range s.methods {
 		if known := steerMethodNames(); !slices.Contains(known, name) {
-			return steerUsage("there is no method %q; %s", name, yamlfile.Suggestion(name, known))
+			return steerUsageError("there is no method %q; %s", name, yamlfile.Suggestion(name, known))
 		}
 	}
 	return nil
 }
 
-// chosen returns the names of the scenarios to run.
-func (s *simSteer) chosen(args []string) ([]string, error) {
+// selectScenarios returns the names of the scenarios to run.
+func (s *simSteer) selectScenarios(args []string) ([]string, error) {
 	var timed []string
 	for _, one := range routing.Scenarios() {
 		timed = append(timed, one.Name)
@@ -145,9 +145,9 @@ func (s *simSteer) chosen(args []string) ([]string, error) {
 		switch {
 		case slices.Contains(known, arg):
 		case arg == "paper" || arg == "large":
-			return nil, steerUsage("the scenario %s has a fixed network; run it without your own and without what-ifs", arg)
+			return nil, steerUsageError("the scenario %s has a fixed network; run it without your own and without what-ifs", arg)
 		default:
-			return nil, steerUsage("there is no scenario %q; %s", arg, yamlfile.Suggestion(arg, known))
+			return nil, steerUsageError("there is no scenario %q; %s", arg, yamlfile.Suggestion(arg, known))
 		}
 	}
 	switch {
@@ -170,7 +170,7 @@ func (s *simSteer) simulate(ctx context.Context, r *routing.Report, args []strin
 	if err != nil {
 		return err
 	}
-	names, err := s.chosen(args)
+	names, err := s.selectScenarios(args)
 	if err != nil {
 		return err
 	}
@@ -204,11 +204,11 @@ func (s *simSteer) compare(ctx context.Context, r *routing.Report, names []strin
 		large.Ticks = min(large.Ticks, s.ticks)
 		cases = append(cases, large)
 	}
-	tell, stop := s.progress("scenarios", s.quiet)
+	onProgress, stop := s.progress("scenarios", s.quiet)
 	defer stop()
 	for done, c := range cases {
-		if tell != nil {
-			tell(done, len(cases))
+		if onProgress != nil {
+			onProgress(done, len(cases))
 		}
 		outcome, err := routing.Run(ctx, c, r.Methods, s.stale)
 		if err != nil {

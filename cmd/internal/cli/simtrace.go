@@ -29,7 +29,7 @@ func (s *simRun) findBudget() error {
 	case 1:
 		s.budget, s.budgetName = files[0], cmp.Or(s.budgetName, s.budget)
 	default:
-		return usage("--config: give the one file that has the nodes and budgets")
+		return simUsageError("--config: give the one file that has the nodes and budgets")
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func (s *simRun) readBudget(name string) (*evaluation.WhatIfBudget, error) {
 func (s *simRun) readTrace(names evaluation.Names) (*evaluation.Recorded, error) {
 	mark, ok := map[string]byte{"": 0, "point": '.', "comma": ','}[s.decimal]
 	if !ok {
-		return nil, usage("--decimal %s: write point or comma", s.decimal)
+		return nil, simUsageError("--decimal %s: write point or comma", s.decimal)
 	}
 	f, err := os.Open(s.trace)
 	if err != nil {
@@ -72,20 +72,20 @@ func (s *simRun) readTrace(names evaluation.Names) (*evaluation.Recorded, error)
 	return trace, nil
 }
 
-// recorded are the cases of a user's trace: as it is, and as changed.
-func (s *simRun) recorded() (cases []evaluation.Case, err error) {
-	s.own, err = s.readBudget(s.budget)
+// traceCases are the cases of a user's trace: as it is, and as changed.
+func (s *simRun) traceCases() (cases []evaluation.Case, err error) {
+	s.traceBudget, err = s.readBudget(s.budget)
 	if err == nil && s.against != "" {
 		s.change.Against, err = s.readBudget(s.against)
 	}
 	if err != nil {
 		return nil, err
 	}
-	trace, err := s.readTrace(s.own.Names())
+	trace, err := s.readTrace(s.traceBudget.Names())
 	if err != nil {
 		return nil, err
 	}
-	if cases, err = evaluation.WhatIfCases(trace, s.own, &s.change); err != nil {
+	if cases, err = evaluation.WhatIfCases(trace, s.traceBudget, &s.change); err != nil {
 		return nil, err
 	}
 	if w := yamlfile.NumberWarning(s.change.Limit); w != "" {
@@ -103,20 +103,20 @@ func (s *simRun) summarize(ctx context.Context, plan *evaluation.Plan) (err erro
 	plan.Lags = []int{1}
 	var stop func()
 	plan.Progress, stop = s.progress("plays", s.quiet)
-	played, err := evaluation.Run(ctx, plan)
+	outcomes, err := evaluation.Run(ctx, plan)
 	stop()
 	if err != nil {
 		return err
 	}
-	names, fixed := s.own.Names(), &played[0].Results[0]
-	title := fmt.Sprintf("limit %s over %s, mean of %s", s.own.Limit(), count(len(names.Nodes), "node", "nodes"), count(fixed.Cycles, "time step", "time steps"))
+	names, fixed := s.traceBudget.Names(), &outcomes[0].Results[0]
+	title := fmt.Sprintf("limit %s over %s, mean of %s", s.traceBudget.Limit(), count(len(names.Nodes), "node", "nodes"), count(fixed.Cycles, "time step", "time steps"))
 	header := []string{"CLASS", ">ASKED FOR", ">SERVED BY A FIXED SPLIT", ">SERVED BY SUBAK"}
-	results := []*evaluation.Result{fixed, &played[1].Results[0]}
+	results := []*evaluation.Result{fixed, &outcomes[1].Results[0]}
 	if !s.change.Zero() {
 		title += "; what if: " + s.change.Description()
-		header, results = append(header, ">WHAT IF"), append(results, &played[len(played)-1].Results[0])
+		header, results = append(header, ">WHAT IF"), append(results, &outcomes[len(outcomes)-1].Results[0])
 	}
-	mean := func(t evaluation.Total) string { return rate(t.Float()/float64(fixed.Cycles), s.own.Unit()) }
+	mean := func(t evaluation.Total) string { return rate(t.Float()/float64(fixed.Cycles), s.traceBudget.Unit()) }
 	var rows [][]string
 	for k, class := range names.Classes {
 		row := []string{class, mean(fixed.Classes[k].Offered)}
@@ -129,7 +129,7 @@ func (s *simRun) summarize(ctx context.Context, plan *evaluation.Plan) (err erro
 		}
 		rows = append(rows, row)
 	}
-	page := lineOf("%s", title)
+	page := newPage("%s", title)
 	page.table("  ", header, rows)
 	page.line("Shares follow demand one time step late. Add --tables to compare all methods.")
 	return page.writeTo(s.out)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func playTrace(t *testing.T, trace, budget string, flags ...string) string {
+func simulateTrace(t *testing.T, trace, budget string, flags ...string) string {
 	t.Helper()
 	dir := write(t, map[string]string{"my.csv": trace, "my.yaml": budget})
 	got := subak(t, nil, append([]string{"sim", "run", "--trace", filepath.Join(dir, "my.csv"), "--budget", filepath.Join(dir, "my.yaml")}, flags...)...)
@@ -24,20 +24,20 @@ func TestATraceGivesFiveLinesAndTablesOnRequest(t *testing.T) {
   low         90/s              20/s  22.2%      20/s  22.2%   90/s 100.0%
 Shares follow demand one time step late. Add --tables to compare all methods.
 `
-	if got := playTrace(t, simTrace, simBudget, "--set-limit", "200/s"); got != want {
+	if got := simulateTrace(t, simTrace, simBudget, "--set-limit", "200/s"); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	if got := playTrace(t, simTrace, simBudget, "--tables"); !strings.Contains(got, "class low served") || !strings.Contains(got, "strict priority") {
+	if got := simulateTrace(t, simTrace, simBudget, "--tables"); !strings.Contains(got, "class low served") || !strings.Contains(got, "strict priority") {
 		t.Errorf("--tables:\n%s", got)
 	}
 }
 
 func TestATraceOfABudgetWithoutClassesNeedsNoClassColumn(t *testing.T) {
 	const trace, budget = "time;location;demand\n0;a;1.000\n1;a;1.000\n2;a;1.000\n", "nodes: [{name: a}, {name: b}]\nbudgets: [{name: api, limit: 500/s}]"
-	if got := playTrace(t, trace, budget, "--decimal", "comma", "--set-limit", "800/s"); !strings.Contains(got, "250/s  25.0%     500/s  50.0%  800/s  80.0%") {
+	if got := simulateTrace(t, trace, budget, "--decimal", "comma", "--set-limit", "800/s"); !strings.Contains(got, "250/s  25.0%     500/s  50.0%  800/s  80.0%") {
 		t.Errorf("got\n%s", got)
 	}
-	if got := playTrace(t, trace, budget, "--decimal", "point", "--tables"); !strings.Contains(got, "class default served") {
+	if got := simulateTrace(t, trace, budget, "--decimal", "point", "--tables"); !strings.Contains(got, "class default served") {
 		t.Errorf("--tables:\n%s", got)
 	}
 }

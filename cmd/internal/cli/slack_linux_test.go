@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestEveryThreadGetsTheSlack(t *testing.T) {
+func TestEveryThreadGetsTheTimerSlack(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("SKIPPED: only root may set the timer slack of all threads")
 	}

@@ -54,7 +54,7 @@ func oneFile(_ *cobra.Command, args []string) error {
 }
 
 // withTransferFlags is withFlags for a command that may take long.
-func withTransferFlags(a *asker, cmd *cobra.Command) *cobra.Command {
+func withTransferFlags(a *nodeCommand, cmd *cobra.Command) *cobra.Command {
 	timeout := a.withFlags(cmd).Flags().Lookup("timeout")
 	a.timeout, timeout.DefValue = snapshotTimeout, snapshotTimeout.String()
 	cmd.Long += "\n\n--timeout bounds the time without any progress, and not the whole transfer."
@@ -71,7 +71,7 @@ type savedSnapshot struct {
 }
 
 func saveCommand(p *program) *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	return withTransferFlags(a, &cobra.Command{
 		Use: "save FILE", Short: "Write a snapshot of the whole cluster, while it serves",
 		Long: `Write a snapshot of the whole cluster, while it serves. FILE gets mode 0600, and is
@@ -81,7 +81,7 @@ If nodes are missing whose state nobody else has, the snapshot is incomplete, an
 exit code is 1. If FILE exists, it is then left alone, and FILE.incomplete is written.`,
 		Example: "  subak snapshot save backup.snap",
 		Args:    oneFile,
-		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // to remove the temporary file
 			defer stop()
 			save, report := saveToFile, *p
@@ -94,21 +94,21 @@ exit code is 1. If FILE exists, it is then left alone, and FILE.incomplete is wr
 			} else if err != nil {
 				return snapshotFailure(err)
 			}
-			text := lineOf("saved %s", saved.File)
+			text := newPage("saved %s", saved.File)
 			if saved.Kept != "" {
 				text.line("kept %s, %s", saved.Kept, saved.why)
 			}
-			return judged(report.show(saved, snapshotPage(text, &saved.Snapshot)), saved.Complete)
+			return failUnless(report.show(saved, snapshotPage(text, &saved.Snapshot)), saved.Complete)
 		}),
 	})
 }
 
 // fetchSnapshot copies a snapshot from the node to out, and verifies it on the way.
 func fetchSnapshot(ctx context.Context, p *program, c *api.Client, out io.Writer) (info snapshot.Info, err error) {
-	tell, stop := progressAs(p, "saving: %[1]d KiB, %[3]s", false)
+	onProgress, stop := progressAs(p, "saving: %[1]d KiB, %[3]s", false)
 	defer stop()
 	err = c.SaveSnapshot(ctx, func(in io.Reader) (err error) {
-		info, err = snapshot.Inspect(io.TeeReader(&progressReader{in: in, tell: tell}, out))
+		info, err = snapshot.Inspect(io.TeeReader(&progressReader{in: in, onProgress: onProgress}, out))
 		return err
 	})
 	return info, err
@@ -197,7 +197,7 @@ func inspectCommand(p *program) *cobra.Command {
 				return err
 			}
 			found := info.Describe()
-			return judged(p.show(found, snapshotPage(lineOf("%s is intact", name), &found)), found.Complete)
+			return failUnless(p.show(found, snapshotPage(newPage("%s is intact", name), &found)), found.Complete)
 		},
 	})
 }
@@ -214,7 +214,7 @@ func inspectSnapshot(p *program, name string, in io.Reader, size int64) (info sn
 }
 
 func restoreCommand(p *program) *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var oldOverrides string
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Merge a snapshot into the running cluster",
@@ -231,12 +231,12 @@ directory. It names the nodes that do not, and the exit code is then 1.`,
 			}
 			return oneFile(cmd, args)
 		},
-		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			restored, err := restoreFile(ctx, p, c, args[0], oldOverrides)
 			if err != nil {
 				return snapshotFailure(err)
 			}
-			return judged(p.show(restored, restoredPage(args[0], &restored)), restored.Complete)
+			return failUnless(p.show(restored, restoredPage(args[0], &restored)), restored.Complete)
 		}),
 	}
 	cmd.Flags().StringVar(&oldOverrides, "old-overrides", "", "`CHOICE` for a snapshot that is 30 days old or more, and could revive removed overrides: restore or skip")
@@ -289,34 +289,34 @@ func readWithProgress(p *program, what string, in io.Reader, size int64, read fu
 	if size == 0 {
 		format = what + ": %[1]d KiB, %[3]s"
 	}
-	tell, stop := progressAs(p, format, false)
+	onProgress, stop := progressAs(p, format, false)
 	defer stop()
-	return read(&progressReader{in: in, size: size, tell: tell})
+	return read(&progressReader{in: in, size: size, onProgress: onProgress})
 }
 
 // progressReader tells how many KiB have been read. tell may be nil.
 type progressReader struct {
 	in         io.Reader
 	read, size int64
-	tell       func(done, all int)
+	onProgress func(done, all int)
 }
 
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.in.Read(p)
-	if r.read += int64(n); r.tell != nil {
-		r.tell(int(r.read>>10), int(r.size>>10))
+	if r.read += int64(n); r.onProgress != nil {
+		r.onProgress(int(r.read>>10), int(r.size>>10))
 	}
 	return n, err
 }
 
 func snapshotPage(text *page, s *api.Snapshot) *page {
-	text.fact("cluster", s.Cluster)
-	text.fact("taken", fmt.Sprintf("%s at %s, release %s", s.Taken.UTC().Format(time.RFC3339), s.Node, s.Release))
-	text.fact("file", fmt.Sprintf("format %d, %s, checksum %.16s", s.Format, humanize.IBytes(uint64(s.Bytes)), s.Checksum))
-	text.fact("nodes", list(s.Nodes))
-	text.fact("absent", problemLines(s.Absent)...)
-	text.fact("complete", yesNo(s.Complete))
-	text.fact("lacks", problemLines(s.Lacks)...)
+	text.labelled("cluster", s.Cluster)
+	text.labelled("taken", fmt.Sprintf("%s at %s, release %s", s.Taken.UTC().Format(time.RFC3339), s.Node, s.Release))
+	text.labelled("file", fmt.Sprintf("format %d, %s, checksum %.16s", s.Format, humanize.IBytes(uint64(s.Bytes)), s.Checksum))
+	text.labelled("nodes", list(s.Nodes))
+	text.labelled("absent", problemLines(s.Absent)...)
+	text.labelled("complete", yesNo(s.Complete))
+	text.labelled("lacks", problemLines(s.Lacks)...)
 	var rows [][]string
 	for _, k := range s.Kinds {
 		rows = append(rows, []string{k.Kind, humanize.Comma(k.Items), humanize.IBytes(uint64(k.Bytes))})
@@ -334,17 +334,17 @@ func restoredPage(path string, r *api.Restored) *page {
 	if !r.Complete {
 		verdict = "partly restored"
 	}
-	text := lineOf("%s %s, taken %s", verdict, path, r.Snapshot.Taken.UTC().Format(time.RFC3339))
-	text.fact("nodes", list(r.Nodes))
-	text.fact("missed", problemLines(r.Missed)...)
-	text.fact("skipped", list(r.Skipped))
-	text.fact("lacks", problemLines(r.Snapshot.Lacks)...)
+	text := newPage("%s %s, taken %s", verdict, path, r.Snapshot.Taken.UTC().Format(time.RFC3339))
+	text.labelled("nodes", list(r.Nodes))
+	text.labelled("missed", problemLines(r.Missed)...)
+	text.labelled("skipped", list(r.Skipped))
+	text.labelled("lacks", problemLines(r.Snapshot.Lacks)...)
 	if len(r.Losses) > 0 {
-		text.fact("loss", "the cluster lost its state after this snapshot, and what happened in between is missing",
+		text.labelled("loss", "the cluster lost its state after this snapshot, and what happened in between is missing",
 			"subak loss list shows that, and subak loss accept ends its alarm")
 	}
 	if !r.Complete {
-		text.fact("fix", "remove the causes, and restore again")
+		text.labelled("fix", "remove the causes, and restore again")
 	}
 	return text
 }

@@ -77,7 +77,7 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Door, "door", "", "`NAME` of the listener or Envoy door, if several fit")
+	f.StringVar(&o.Frontend, "door", "", "`NAME` of the listener or Envoy door, if several fit")
 	f.StringVar(&o.Domain, "domain", "", "`NAME` of Envoy's domain, if the door has several")
 	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the door (default: where it listens)")
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is gone: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")

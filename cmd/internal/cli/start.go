@@ -16,7 +16,7 @@ import (
 
 // startNode runs a node until ctx ends. SIGHUP makes it read its configuration
 // again, by opts.Load.
-func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Options, beside ...companion) error {
+func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Options, beside ...sidecar) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)

@@ -17,7 +17,7 @@ import (
 )
 
 func (p *program) statusCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var watch time.Duration
 	var q statusQuery
 	cmd := &cobra.Command{
@@ -35,25 +35,25 @@ Of more than 20 budgets, it sums up all and lists a page; name one to see it in 
   subak status --watch=10s --json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q.budget, q.whole = append(args, "")[0], a.json
+			q.budget, q.allBudgets = append(args, "")[0], a.json
 			if cmd.Flags().Changed("page") && (q.page < 1 || q.page > pageMax || q.budget != "") {
 				return &failure{exitUsage, fmt.Errorf("--page %d cannot be shown", q.page), "give a page from 1 on, or the name of a budget, but not both"}
 			}
 			if watch != 0 && (watch < watchMin || watch > watchMax) {
 				return &failure{exitUsage, fmt.Errorf("--watch %v is not between %v and %v", watch, watchMin, watchMax), "write --watch for every second, or --watch=5s"}
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *api.Client) error {
 				if watch != 0 {
 					return a.watchStatus(ctx, c, q, watch)
 				}
-				s, err := q.ask(ctx, c)
+				s, err := q.fetch(ctx, c)
 				if err == nil {
 					err = a.printStatus(&s)
 				}
 				if err != nil {
 					return err
 				}
-				return verdict(&s)
+				return statusExitError(&s)
 			})
 		},
 	}
@@ -73,7 +73,7 @@ const (
 const clearScreen = "\x1b[H\x1b[2J"
 
 // watchStatus prints the status, or the reason why there is none, until ctx ends.
-func (a *asker) watchStatus(ctx context.Context, c *api.Client, q statusQuery, every time.Duration) error {
+func (a *nodeCommand) watchStatus(ctx context.Context, c *api.Client, q statusQuery, every time.Duration) error {
 	before := ""
 	if f, ok := a.out.(*os.File); ok && term.IsTerminal(int(f.Fd())) && !a.json {
 		before = clearScreen
@@ -81,7 +81,7 @@ func (a *asker) watchStatus(ctx context.Context, c *api.Client, q statusQuery, e
 	ticks := time.NewTicker(every)
 	defer ticks.Stop()
 	for {
-		s, err := q.ask(ctx, c)
+		s, err := q.fetch(ctx, c)
 		fmt.Fprint(a.out, before)
 		switch {
 		case ctx.Err() != nil:
@@ -102,15 +102,15 @@ func (a *asker) watchStatus(ctx context.Context, c *api.Client, q statusQuery, e
 	}
 }
 
-func (a *asker) printStatus(s *api.Status) error {
+func (a *nodeCommand) printStatus(s *api.Status) error {
 	if a.json {
 		return printJSON(a.out, s)
 	}
 	return statusPage(s).writeTo(a.out)
 }
 
-// verdict turns a status into an exit code. The page has already given the reason.
-func verdict(s *api.Status) error {
+// statusExitError turns a status into an exit code. The page has already given the reason.
+func statusExitError(s *api.Status) error {
 	switch {
 	case s.Epoch.Active && summaryOf(s).Over.Count > 0:
 		return &failure{code: exitBroken}
@@ -118,42 +118,42 @@ func verdict(s *api.Status) error {
 		return &failure{code: exitNotReady}
 	}
 	lost := slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss })
-	return judged(nil, len(s.Reload.Problems) == 0 && !lost)
+	return failUnless(nil, len(s.Reload.Problems) == 0 && !lost)
 }
 
 func statusPage(s *api.Status) *page {
 	s.Describe(s.Term())
 	p := &page{}
-	p.fact("node", fmt.Sprintf("%s of cluster %s, up %s, version %s", s.Node, s.Cluster, span(s.Uptime), cmp.Or(s.Version, "unknown")))
+	p.labelled("node", fmt.Sprintf("%s of cluster %s, up %s, version %s", s.Node, s.Cluster, formatSeconds(s.Uptime), cmp.Or(s.Version, "unknown")))
 	if s.Baseline != "" {
-		p.fact("BASELINE", s.Baseline+": this node is for comparisons; the budget is not protected")
+		p.labelled("BASELINE", s.Baseline+": this node is for comparisons; the budget is not protected")
 	}
-	once := remedyOnce(s)
-	p.fact("ready", once(readyWords(s))...)
-	p.fact("ALARM", alarmWords(s.Alarms)...)
-	p.fact("RELOAD", s.Reload.Problems...)
-	p.fact("TAKEOVER", takeoverWords(s)...)
-	p.fact("IDLE", once(idleWords(s))...)
-	p.fact("LOWERED", loweredWords(s)...)
-	p.fact("budget", keptWords(s)...)
-	p.fact("views", viewWords(s)...)
+	once := dedupeRemedy(s)
+	p.labelled("ready", once(readyWords(s))...)
+	p.labelled("ALARM", alarmWords(s.Alarms)...)
+	p.labelled("RELOAD", s.Reload.Problems...)
+	p.labelled("TAKEOVER", takeoverWords(s)...)
+	p.labelled("IDLE", once(idleWords(s))...)
+	p.labelled("LOWERED", loweredWords(s)...)
+	p.labelled("budget", budgetSummaryLines(s)...)
+	p.labelled("views", viewWords(s)...)
 	if s.Membership != nil {
-		p.fact("roster", once(s.Membership.Words)...)
+		p.labelled("roster", once(s.Membership.Words)...)
 	}
-	p.fact("config", configWords(s)...)
-	p.fact("domains", domainWords(s.RateLimitDomains))
-	p.fact("change", s.Change)
-	p.fact("frozen", frozenWords(s))
-	p.fact("gossip", s.DroppedWords...)
+	p.labelled("config", configWords(s)...)
+	p.labelled("domains", domainWords(s.RateLimitDomains))
+	p.labelled("change", s.Change)
+	p.labelled("frozen", frozenWords(s))
+	p.labelled("gossip", s.DroppedWords...)
 	budgetsPart(p, s)
 	keyCounterPart(p, s.Keys)
 	steeringPart(p, s.Steering)
 	return p
 }
 
-// remedyOnce returns a filter that lets the remedy for silent nodes through the first time, and
+// dedupeRemedy returns a filter that lets the remedy for silent nodes through the first time, and
 // refers to it after that. Several facts end with it, and it can take five lines.
-func remedyOnce(s *api.Status) func([]string) []string {
+func dedupeRemedy(s *api.Status) func([]string) []string {
 	const again = "If they are gone, see above"
 	remedy, said := "", false
 	for _, words := range append([]string{s.Reason}, cmp.Or(s.Membership, &api.Membership{}).Words...) {
@@ -192,7 +192,7 @@ func readyWords(s *api.Status) []string {
 		words = append(words, "configured as a single node")
 	}
 	if s.Quarantine > 0 && !strings.HasPrefix(s.Reason, "quarantine") {
-		words = append(words, fmt.Sprintf("in quarantine for another %s, until any capacity that it lent before its start is free again", span(s.Quarantine)))
+		words = append(words, fmt.Sprintf("in quarantine for another %s, until any capacity that it lent before its start is free again", formatSeconds(s.Quarantine)))
 	}
 	if !s.Proved && s.Join != api.Alone {
 		words = append(words, "too few peers have confirmed its start, so it may not use its own part of the limit yet")
@@ -230,7 +230,7 @@ func viewWords(s *api.Status) []string {
 	if s.Digests > 1 {
 		head = fmt.Sprintf("DIFFER: %d views of the demand, normal for a moment; %d of %d nodes live", s.Digests, live, listed)
 	}
-	return append([]string{head, labelled("nodes with a different view", differ)}, api.Abbreviate(notes, 8)...)
+	return append([]string{head, labelledList("nodes with a different view", differ)}, api.Abbreviate(notes, 8)...)
 }
 
 // idleWords lists idle capacity. A dead node affects every budget, so each fix is
@@ -252,8 +252,8 @@ func idleWords(s *api.Status) []string {
 	return append(api.Abbreviate(words, 8), fixes...)
 }
 
-// labelled is empty without names.
-func labelled(label string, names []string) string {
+// labelledList is empty without names.
+func labelledList(label string, names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
@@ -262,7 +262,7 @@ func labelled(label string, names []string) string {
 
 // configWords describes the epoch and how the node's file differs from it.
 func configWords(s *api.Status) []string {
-	words := []string{epochWords(s), reloadWords(s), labelled("these changes need a restart", s.Reload.NeedRestart)}
+	words := []string{epochWords(s), reloadWords(s), labelledList("these changes need a restart", s.Reload.NeedRestart)}
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
@@ -289,7 +289,7 @@ func epochWords(s *api.Status) string {
 		return "this node has not learned the cluster's configuration yet"
 	}
 	e := &s.Epoch
-	words := fmt.Sprintf("epoch %d %s, ", e.Version, short(e.Hash))
+	words := fmt.Sprintf("epoch %d %s, ", e.Version, shortHash(e.Hash))
 	switch {
 	case e.Active:
 		return words + "in force"
@@ -299,7 +299,7 @@ func epochWords(s *api.Status) string {
 	return words + "not acknowledged yet"
 }
 
-func short(hash string) string { return hash[:min(8, len(hash))] }
+func shortHash(hash string) string { return hash[:min(8, len(hash))] }
 
 func frozenWords(s *api.Status) string {
 	if s.Frozen {
@@ -322,7 +322,7 @@ func budgetPart(p *page, b *api.Budget) {
 	if b.Title != "" {
 		notes += "; " + b.Name + " in metrics and subak explain"
 	}
-	p.line("BUDGET %s: %s, burst %s, %s", b.ShownName(), rate(b.Limit, unit), span(b.BurstSeconds), notes)
+	p.line("BUDGET %s: %s, burst %s, %s", b.ShownName(), rate(b.Limit, unit), formatSeconds(b.BurstSeconds), notes)
 	if b.RefusesMore {
 		refused = "or more " + refused + " (ask the busy nodes for exact figures)"
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-func TestALoweredLimitIsNeitherJustKeptNorBrokenNorBlamedOnSteering(t *testing.T) {
+func TestStatusAttributesALoweredLimitToAdapt(t *testing.T) {
 	s := &api.Status{Epoch: api.Epoch{Active: true}, Budgets: []api.Budget{
 		{Name: "api", Unit: "/s", Limit: 1000, SumShare: 400, ShedTo: 400, Adapt: &api.Adapt{Factor: 0.4, Rate: 400, Words: "lowered since noon", Seen: "it throttles"}},
 		{Name: "web", Unit: "/s", Limit: 10, SumShare: 10, Adapt: &api.Adapt{Factor: 1, Rate: 10, Words: "the whole limit is in force"}},

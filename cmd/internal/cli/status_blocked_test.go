@@ -15,7 +15,7 @@ func TestABlockedTenantIsNotShownAsATinyLimit(t *testing.T) {
 	} {
 		var p page
 		budgetsPart(&p, s)
-		if text := p.text.String() + strings.Join(keptWords(s), "\n"); strings.Contains(text, "0.001") || !strings.Contains(text, "blocked") {
+		if text := p.text.String() + strings.Join(budgetSummaryLines(s), "\n"); strings.Contains(text, "0.001") || !strings.Contains(text, "blocked") {
 			t.Error(text)
 		}
 	}

@@ -15,12 +15,12 @@ const pageMax = 1 << 20
 
 // statusQuery is the arguments of subak status.
 type statusQuery struct {
-	budget string
-	page   int  // from 1; 0 if none was asked for
-	whole  bool // scripts get every budget unless they ask for less
+	budget     string
+	page       int  // from 1; 0 if none was asked for
+	allBudgets bool // scripts get every budget unless they ask for less
 }
 
-func (q statusQuery) ask(ctx context.Context, c *api.Client) (api.Status, error) {
+func (q statusQuery) fetch(ctx context.Context, c *api.Client) (api.Status, error) {
 	switch {
 	case q.budget != "":
 		s, err := c.Page(ctx, api.PageQuery{Budget: q.budget})
@@ -28,7 +28,7 @@ func (q statusQuery) ask(ctx context.Context, c *api.Client) (api.Status, error)
 			err = &failure{exitRefused, fmt.Errorf("there is no budget %q", q.budget), "see subak status for the names"}
 		}
 		return s, err
-	case q.whole && q.page == 0:
+	case q.allBudgets && q.page == 0:
 		return c.Status(ctx)
 	}
 	s, err := c.Page(ctx, api.PageQuery{Urgent: true, Offset: max(q.page-1, 0) * budgetsPerPage, Limit: budgetsPerPage})
@@ -47,8 +47,8 @@ func summaryOf(s *api.Status) *api.Summary {
 	return s.Summary
 }
 
-// keptWords says whether any budget is over its limit, by the shares in the node's view.
-func keptWords(s *api.Status) []string {
+// budgetSummaryLines says whether any budget is over its limit, by the shares in the node's view.
+func budgetSummaryLines(s *api.Status) []string {
 	sum := summaryOf(s)
 	figures := func(names ...string) (words []string) {
 		for _, name := range names {

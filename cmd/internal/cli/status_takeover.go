@@ -25,7 +25,7 @@ func takeoverPart(p *page, b *api.Budget) {
 	}
 	keeps, tie := rate(t.Hard, b.ShownUnit())+" when cut off", ""
 	if t.HardFor > 0 && t.Hard > 0 {
-		keeps += ", and nothing after " + span(t.HardFor)
+		keeps += ", and nothing after " + formatSeconds(t.HardFor)
 	}
 	if t.TieBreaker != "" {
 		tie = " (" + t.TieBreaker + " has two)"

@@ -20,7 +20,7 @@ func TestOnlyUnderSystemdABadFileHasItsOwnExitCode(t *testing.T) {
 	}
 }
 
-func TestSystemdRetriesErrorsThatMayPass(t *testing.T) {
+func TestSystemdRetriesTransientErrors(t *testing.T) {
 	for err, want := range map[error]bool{
 		syscall.EADDRNOTAVAIL:           false,
 		syscall.ENOSPC:                  false,

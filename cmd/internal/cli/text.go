@@ -16,21 +16,21 @@ type page struct{ text strings.Builder }
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
 
-// each writes a line for each of the texts.
-func (p *page) each(prefix string, texts []string) *page {
+// lines writes a line for each of the texts.
+func (p *page) lines(prefix string, texts []string) *page {
 	for _, text := range texts {
 		p.line("%s%s", prefix, text)
 	}
 	return p
 }
 
-// lineOf begins a page.
-func lineOf(format string, args ...any) *page {
-	return new(page).each("", []string{fmt.Sprintf(format, args...)})
+// newPage begins a page.
+func newPage(format string, args ...any) *page {
+	return new(page).lines("", []string{fmt.Sprintf(format, args...)})
 }
 
-// fact writes the non-empty lines, with the label beside the first.
-func (p *page) fact(label string, lines ...string) {
+// labelled writes the non-empty lines, with the label beside the first.
+func (p *page) labelled(label string, lines ...string) {
 	for _, text := range lines {
 		if text != "" {
 			p.line("%-9s %s", label, text)
@@ -69,8 +69,8 @@ func percent(part, whole float64) string {
 	return fmt.Sprintf("%.1f%%", 100*part/whole)
 }
 
-// span writes a time in seconds in the two largest units.
-func span(seconds float64) string {
+// formatSeconds writes a time in seconds in the two largest units.
+func formatSeconds(seconds float64) string {
 	if math.IsNaN(seconds) || seconds < 0 || seconds > 1e9 {
 		return "?"
 	}
@@ -96,7 +96,7 @@ func millis(ms float64) string {
 	case math.IsNaN(ms) || ms < 0:
 		return "-"
 	case ms >= 10_000:
-		return span(ms / 1000)
+		return formatSeconds(ms / 1000)
 	case ms >= 10:
 		return fmt.Sprintf("%.0fms", ms)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func (p *program) topCommand() *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var q api.TenantQuery
 	orders := strings.Join(api.TenantOrders(), ", ")
 	cmd := &cobra.Command{
@@ -58,10 +58,10 @@ The limits of ratelimit are listed in the same way, under names such as shop.use
 }
 
 // showTenants tries otherIDs in turn if the node does not know q.ID.
-func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []string, otherIDs ...string) error {
+func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args []string, otherIDs ...string) error {
 	args = append(args, "", "")
 	q.Budget, q.Class = args[0], args[1]
-	return a.ask(ctx, func(ctx context.Context, c *api.Client) error {
+	return a.withClient(ctx, func(ctx context.Context, c *api.Client) error {
 		t, err := c.Tenants(ctx, q)
 		for _, id := range otherIDs {
 			if other := q; err == nil && len(t.Classes) == 0 {
@@ -81,7 +81,7 @@ func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []strin
 
 // explainTenants adds --tenant and --tenant-id to the explain command. Only the id is sent
 // to the node.
-func explainTenants(cmd *cobra.Command, a *asker) {
+func explainTenants(cmd *cobra.Command, a *nodeCommand) {
 	flags, cellArgs, cellRun := cmd.Flags(), cmd.Args, cmd.RunE
 	name := flags.String("tenant", "", "explain the tenant with this name instead; BUDGET and CLASS are then optional")
 	id := flags.String("tenant-id", "", "likewise, by the id that subak top shows")
@@ -124,7 +124,7 @@ func tenantPage(all *api.Tenants) *page {
 	for _, c := range all.Classes {
 		for _, t := range c.Tenants {
 			p.line("tenant %s in %s / %s", cmp.Or(t.Name, t.ID), c.Budget, c.Class)
-			p.each("  ", t.Words)
+			p.lines("  ", t.Words)
 		}
 	}
 	return p

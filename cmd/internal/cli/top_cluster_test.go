@@ -29,7 +29,7 @@ listeners: [{name: edge, listen: %q, check: {enabled: true}, default: {budget: a
 type tenantLoad struct {
 	name      string
 	perSecond int // at each door
-	doors     []string
+	listeners []string
 }
 
 // offer counts what each tenant is admitted after a warm-up.
@@ -38,11 +38,11 @@ func offer(t *testing.T, warm, counted time.Duration, loads ...tenantLoad) map[s
 	var senders sync.WaitGroup
 	got, start := map[string]float64{}, time.Now()
 	for _, l := range loads {
-		for _, door := range l.doors {
+		for _, listener := range l.listeners {
 			senders.Go(func() {
 				transport := &http.Transport{}
 				defer transport.CloseIdleConnections()
-				r, _ := http.NewRequest(http.MethodGet, "http://"+door+"/v1/check", nil)
+				r, _ := http.NewRequest(http.MethodGet, "http://"+listener+"/v1/check", nil)
 				r.Header.Set("X-Key", l.name)
 				for due := start; time.Since(start) < warm+counted; due = due.Add(time.Second / time.Duration(l.perSecond)) {
 					if time.Sleep(time.Until(due)); time.Since(due) > 2*time.Second {
@@ -73,11 +73,11 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, doors, nodes := t.TempDir(), ports[5:], make([]*process, 5)
+	dir, listeners, nodes := t.TempDir(), ports[5:], make([]*process, 5)
 	start := func(flags ...string) {
 		var all sync.WaitGroup
 		for i := range nodes {
-			text := fmt.Sprintf(tenantNode, fmt.Sprint(dir, "/", i), ports[i], `"`+strings.Join(ports[:5], `","`)+`"`, doors[i])
+			text := fmt.Sprintf(tenantNode, fmt.Sprint(dir, "/", i), ports[i], `"`+strings.Join(ports[:5], `","`)+`"`, listeners[i])
 			all.Go(func() { nodes[i] = launch(t, text, append([]string{"--node", fmt.Sprint("n", i)}, flags...)...) })
 		}
 		if all.Wait(); t.Failed() {
@@ -87,9 +87,9 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 	start("--bootstrap")
 	t.Log("dashboard: http://" + nodes[0].admin)
 	got := offer(t, 10*time.Second, 30*time.Second,
-		tenantLoad{"spread", 100, doors}, tenantLoad{"b", 200, doors[:1]}, tenantLoad{"loud", 400, doors[:1]},
-		tenantLoad{"d", 100, doors[:2]}, tenantLoad{"e", 200, doors[4:]}, tenantLoad{"limited", 20, doors})
-	t.Log(nodes[0].ask("top"), nodes[0].ask("explain", "--tenant", "spread"), nodes[0].ask("explain", "api"))
+		tenantLoad{"spread", 100, listeners}, tenantLoad{"b", 200, listeners[:1]}, tenantLoad{"loud", 400, listeners[:1]},
+		tenantLoad{"d", 100, listeners[:2]}, tenantLoad{"e", 200, listeners[4:]}, tenantLoad{"limited", 20, listeners})
+	t.Log(nodes[0].run("top"), nodes[0].run("explain", "--tenant", "spread"), nodes[0].run("explain", "api"))
 	sum := got["spread"] + got["b"] + got["loud"] + got["d"] + got["e"]
 	for _, name := range []string{"spread", "b", "loud", "d", "e"} {
 		if t.Logf("%s: %.2f %% of %.1f/s", name, 100*got[name]/sum, sum/30); math.Abs(got[name]/sum-0.2) > 0.01 || sum < 0.97*500*30 {
@@ -100,15 +100,15 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 		t.Fail()
 	}
 
-	before := offer(t, 0, 4*time.Second, tenantLoad{"trial", 60, doors})["trial"]
+	before := offer(t, 0, 4*time.Second, tenantLoad{"trial", 60, listeners})["trial"]
 	for _, p := range nodes {
 		p.must(p.cmd.Process.Kill())
 		_ = p.cmd.Wait()
 	}
 	start()
-	after := offer(t, 0, 15*time.Second, tenantLoad{"trial", 300, doors[:1]})["trial"]
+	after := offer(t, 0, 15*time.Second, tenantLoad{"trial", 300, listeners[:1]})["trial"]
 	if t.Logf("of 3000 a month: %v before all nodes were killed, %v after", before, after); before+after > 3000 || before+after < 2000 {
 		t.Fail()
 	}
-	t.Log(nodes[0].ask("explain", "--tenant", "trial"))
+	t.Log(nodes[0].run("explain", "--tenant", "trial"))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// top is what subak top shows. Without key limits its JSON is that of the tenants.
-type top struct {
+// topResult is what subak top shows. Without key limits its JSON is that of the tenants.
+type topResult struct {
 	*api.Tenants
 	Keys *api.RefusedKeys `json:"keys,omitempty"`
 }
@@ -22,11 +22,11 @@ func notFound(err error) bool {
 }
 
 // showTop shows the tenants and the keys. One name may be that of a budget, a key limit, or both.
-func (a *asker) showTop(ctx context.Context, q api.TenantQuery, args []string) error {
+func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []string) error {
 	args = append(args, "", "")
 	q.Budget, q.Class = args[0], args[1]
-	return a.ask(ctx, func(ctx context.Context, c *api.Client) error {
-		var all top
+	return a.withClient(ctx, func(ctx context.Context, c *api.Client) error {
+		var all topResult
 		if q.Class == "" {
 			// A released node does not know the route.
 			if keys, err := c.RefusedKeys(ctx, q.Budget, min(q.Top, api.RefusedKeysMax)); err == nil && len(keys.Limits) > 0 {

@@ -26,8 +26,8 @@ listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}, default:
 
 // call sends one request of a tenant and reports whether it was admitted.
 func (p *process) call(tenant string) bool {
-	door := p.await(p.log, `listener=edge[^\n]*?(127\.0\.0\.1:\d+)`)[1]
-	r, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+door+"/v1/check", nil)
+	listener := p.await(p.log, `listener=edge[^\n]*?(127\.0\.0\.1:\d+)`)[1]
+	r, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+listener+"/v1/check", nil)
 	p.must(err)
 	r.Header.Set("X-Key", tenant)
 	resp, err := http.DefaultClient.Do(r)
@@ -49,7 +49,7 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 		if p.call("sk-secret") {
 			admitted++
 		}
-		return fmt.Sprint(admitted, " ", p.ask("top"))
+		return fmt.Sprint(admitted, " ", p.run("top"))
 	}
 	file := func() string {
 		data, _ := os.ReadFile(filepath.Join(dir, "usage", time.Now().UTC().Format("2006-01")+".csv"))
@@ -61,12 +61,12 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	p.await(file, `,ams,api,default,`+id+`,,10,10,`)
 
 	p = launch(t, text)
-	p.await(func() string { return p.ask("top") }, ` 500/s +10 +10 [^\n]*`+id+`.*40/month +10 `)
+	p.await(func() string { return p.run("top") }, ` 500/s +10 +10 [^\n]*`+id+`.*40/month +10 `)
 	p.await(spend, `^20 `)
 	p.await(file, id+`,,20,20,`)
 	p.await(p.metrics, `budget_tenant_requests_total{[^}]*`+id+`"} 20\n`)
-	explained := p.await(func() string { return p.ask("explain", "--tenant", "sk-secret") }, `^exit 0.*500/s.*admitted 20 of.*`)[0]
-	if all := explained + p.ask("top", "--json") + p.ask("status", "--json") + p.metrics() + p.log() + file(); strings.Contains(all, "secret") {
+	explained := p.await(func() string { return p.run("explain", "--tenant", "sk-secret") }, `^exit 0.*500/s.*admitted 20 of.*`)[0]
+	if all := explained + p.run("top", "--json") + p.run("status", "--json") + p.metrics() + p.log() + file(); strings.Contains(all, "secret") {
 		t.Errorf("the tenant's name is shown:\n%s", all)
 	}
 	p.must(p.cmd.Process.Kill())
@@ -76,19 +76,19 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	if p.await(spend, `sk-secret +40/month +40 .*spent`); admitted > 40 || p.call("sk-secret") {
 		t.Errorf("%d of 40 were admitted, or one more", admitted)
 	}
-	p.await(func() string { return fmt.Sprint(p.call("=A1,\xff"), p.ask("top", "--by", "cost")) }, `^true.*%3DA1,%FF`)
+	p.await(func() string { return fmt.Sprint(p.call("=A1,\xff"), p.run("top", "--by", "cost")) }, `^true.*%3DA1,%FF`)
 	for args, want := range map[string]string{
 		"top nope": "exit 5", "top api nope": "exit 5", "top --by size": "exit 2", "top -n 0": "exit 2",
 		"explain --tenant %3DA1,%FF": "exit 0",
 		"explain --tenant nobody":    "exit 5", "explain --tenant-id acme": "exit 2", "explain api --tenant-id " + id: "exit 0",
 	} {
-		p.await(func() string { return p.ask(strings.Fields(args)...) }, "^"+want)
+		p.await(func() string { return p.run(strings.Fields(args)...) }, "^"+want)
 	}
 }
 
 func TestTenantsRatesAreShownInThePeriodOfTheLimit(t *testing.T) {
 	t.Parallel()
 	p := launch(t, strings.ReplaceAll(fmt.Sprintf(billedNode, t.TempDir()), "00/s", "40/min"))
-	p.await(func() string { return p.ask("top") }, ` 0/min +0/min .* 540/min `)
-	p.await(func() string { return p.ask("explain", "--tenant", "sk-secret") }, `over all nodes is 540/min`)
+	p.await(func() string { return p.run("top") }, ` 0/min +0/min .* 540/min `)
+	p.await(func() string { return p.run("explain", "--tenant", "sk-secret") }, `over all nodes is 540/min`)
 }

@@ -30,19 +30,19 @@ func (p *program) traceCommand() *cobra.Command {
 
 // recording is one `subak trace record`.
 type recording struct {
-	*asker
-	budget, out string
-	every, last time.Duration
+	*nodeCommand
+	budget, out     string
+	every, duration time.Duration
 }
 
 // How often demand may be read: a node makes four snapshots a second at most.
 const (
-	recordLeast = 250 * time.Millisecond
-	recordMost  = time.Hour
+	minRecordInterval = 250 * time.Millisecond
+	maxRecordInterval = time.Hour
 )
 
 func (p *program) traceRecordCommand() *cobra.Command {
-	r := &recording{asker: &asker{program: p}}
+	r := &recording{nodeCommand: &nodeCommand{program: p}}
 	cmd := &cobra.Command{
 		Use:   "record --out FILE.csv",
 		Short: "Write the demand of every location and class to a file, until Ctrl-C",
@@ -56,26 +56,26 @@ file appear. A location has no rows while the node does not hear it.`,
 			switch {
 			case r.out == "":
 				return &failure{exitUsage, errors.New("--out is missing"), "write --out FILE.csv"}
-			case r.every < recordLeast || r.every > recordMost:
-				return &failure{exitUsage, fmt.Errorf("--every %v is not between %v and %v", r.every, recordLeast, recordMost), "write --every 1s"}
-			case r.last < 0:
-				return &failure{exitUsage, fmt.Errorf("--for %v is negative", r.last), "write --for 10m, or leave it out"}
+			case r.every < minRecordInterval || r.every > maxRecordInterval:
+				return &failure{exitUsage, fmt.Errorf("--every %v is not between %v and %v", r.every, minRecordInterval, maxRecordInterval), "write --every 1s"}
+			case r.duration < 0:
+				return &failure{exitUsage, fmt.Errorf("--for %v is negative", r.duration), "write --for 10m, or leave it out"}
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			return r.ask(ctx, r.record)
+			return r.withClient(ctx, r.record)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.budget, "budget", "", "budget to record, if there are several")
 	f.StringVar(&r.out, "out", "", "the file to write")
 	f.DurationVar(&r.every, "every", time.Second, "time between two readings")
-	f.DurationVar(&r.last, "for", 0, "how long to record; until Ctrl-C by default")
+	f.DurationVar(&r.duration, "for", 0, "how long to record; until Ctrl-C by default")
 	return r.withFlags(cmd)
 }
 
-// recorded summarizes a recording.
-type recorded struct {
+// recordSummary summarizes a recording.
+type recordSummary struct {
 	File    string `json:"file"`
 	Budget  string `json:"budget"`
 	Times   int    `json:"times"`
@@ -88,7 +88,7 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	b, err := r.chosen(&s)
+	b, err := r.selectBudget(&s)
 	if err != nil {
 		return err
 	}
@@ -99,12 +99,12 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 	for _, cell := range b.Cells {
 		names.Nodes = append(names.Nodes, cell.Node)
 	}
-	if r.last > 0 {
+	if r.duration > 0 {
 		var stop context.CancelFunc
-		ctx, stop = context.WithTimeout(ctx, r.last)
+		ctx, stop = context.WithTimeout(ctx, r.duration)
 		defer stop()
 	}
-	sum := recorded{File: r.out, Budget: b.Name}
+	sum := recordSummary{File: r.out, Budget: b.Name}
 	err = atomicfile.Publish(r.out, func(w io.Writer) error {
 		trace, err := evaluation.NewCSVWriter(w, names)
 		if err != nil {
@@ -115,15 +115,15 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	page := lineOf("%s: budget %s, %s of %s and %s", r.out, sum.Budget, count(sum.Times, "time", "times"), count(len(names.Nodes), "location", "locations"), count(len(names.Classes), "class", "classes"))
+	page := newPage("%s: budget %s, %s of %s and %s", r.out, sum.Budget, count(sum.Times, "time", "times"), count(len(names.Nodes), "location", "locations"), count(len(names.Classes), "class", "classes"))
 	if sum.Missed+sum.Unheard > 0 {
 		page.line("%s without an answer, %s not heard", count(sum.Missed, "reading", "readings"), count(sum.Unheard, "location", "locations"))
 	}
 	return r.show(sum, page)
 }
 
-// chosen is the budget to record.
-func (r *recording) chosen(s *api.Status) (*api.Budget, error) {
+// selectBudget is the budget to record.
+func (r *recording) selectBudget(s *api.Status) (*api.Budget, error) {
 	var names []string
 	for i := range s.Budgets {
 		if s.Budgets[i].Name == r.budget || r.budget == "" && len(s.Budgets) == 1 {
@@ -140,7 +140,7 @@ func (r *recording) chosen(s *api.Status) (*api.Budget, error) {
 
 // read writes a cycle for every reading until ctx ends. A change of nodes or classes
 // ends it with an error: a trace is of one budget.
-func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.CSVWriter, names evaluation.Names, s *api.Status, sum *recorded) error {
+func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.CSVWriter, names evaluation.Names, s *api.Status, sum *recordSummary) error {
 	ticks := time.NewTicker(r.every)
 	defer ticks.Stop()
 	demand := make([]allocator.Rate, len(names.Nodes)*len(names.Classes))
@@ -148,7 +148,7 @@ func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.C
 	for {
 		if s != nil && s.Time.After(before) {
 			before = s.Time
-			unheard, err := demands(demand, s, sum.Budget, names)
+			unheard, err := fillDemand(demand, s, sum.Budget, names)
 			if err == nil {
 				err = trace.Write(s.Time.UTC().Format("2006-01-02T15:04:05.000Z"), demand)
 			}
@@ -177,8 +177,8 @@ func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.C
 	}
 }
 
-// demands fills dst, class by class, with -1 where a location is not heard.
-func demands(dst []allocator.Rate, s *api.Status, budget string, names evaluation.Names) (unheard int, err error) {
+// fillDemand fills dst, class by class, with -1 where a location is not heard.
+func fillDemand(dst []allocator.Rate, s *api.Status, budget string, names evaluation.Names) (unheard int, err error) {
 	b := s.Budget(budget)
 	if b == nil || len(b.Cells) != len(names.Nodes) || len(b.Classes) != len(names.Classes) {
 		return 0, fmt.Errorf("the budget %s or its nodes have changed; fix: start a new recording", budget)

@@ -11,9 +11,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation"
 )
 
-// asking is a cluster of two locations whose demand goes up by one with every
+// risingDemand is a cluster of two locations whose demand goes up by one with every
 // answer; fra is not heard the second time.
-func asking() func() api.Status {
+func risingDemand() func() api.Status {
 	asked := 0
 	return func() api.Status {
 		asked++
@@ -31,8 +31,8 @@ func asking() func() api.Status {
 	}
 }
 
-func TestARecordingIsATraceThatTheSimulationPlays(t *testing.T) {
-	address, _ := serve(t, asking())
+func TestARecordedTraceCanBeSimulated(t *testing.T) {
+	address, _ := serve(t, risingDemand())
 	file := filepath.Join(t.TempDir(), "my.csv")
 	got := subak(t, nil, "trace", "record", "--admin", address, "--every", "250ms", "--for", "1s", "--out", file)
 	if got.code != exitOK || !strings.Contains(got.out, "budget origin") {
@@ -59,7 +59,7 @@ func TestARecordingIsATraceThatTheSimulationPlays(t *testing.T) {
 }
 
 func TestARecordingThatFailsLeavesNoFile(t *testing.T) {
-	first := asking()
+	first := risingDemand()
 	asked := 0
 	address, _ := serve(t, func() api.Status {
 		s := first()
@@ -78,8 +78,8 @@ func TestARecordingThatFailsLeavesNoFile(t *testing.T) {
 	}
 }
 
-func TestWhatARecordingCannotDoIsSaidFirst(t *testing.T) {
-	address, _ := serve(t, asking())
+func TestTraceRecordRejectsBadArgumentsBeforeRecording(t *testing.T) {
+	address, _ := serve(t, risingDemand())
 	for _, c := range []struct {
 		args []string
 		code int

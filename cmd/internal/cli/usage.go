@@ -19,7 +19,7 @@ import (
 const thisMonth = "now"
 
 func usageCommand(p *program) *cobra.Command {
-	a := &asker{program: p}
+	a := &nodeCommand{program: p}
 	var month string
 	var asCSV, onlyTenants bool
 	cmd := &cobra.Command{
@@ -50,7 +50,7 @@ With fair classes, a second table has what their heaviest tenants have used at a
 			}
 			return nil
 		},
-		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			bill, err := c.Usage(ctx, month)
 			switch {
 			case notFound(err):
@@ -79,7 +79,7 @@ With fair classes, a second table has what their heaviest tenants have used at a
 }
 
 func (p *program) writeCSV(rows, warnings []string) error {
-	return errors.Join(new(page).each("", rows).writeTo(p.out), new(page).each("warning: ", warnings).writeTo(p.err))
+	return errors.Join(new(page).lines("", rows).writeTo(p.out), new(page).lines("warning: ", warnings).writeTo(p.err))
 }
 
 // usageRow is a row of the table, in which similar kinds of token share a column.
@@ -150,7 +150,7 @@ func billPage(bill *api.Usage) *page {
 	if len(rows) == 0 {
 		p.line("No call to a model is counted in %s. Months with calls: %s.", bill.Month, cmp.Or(list(bill.Months), "none"))
 	} else {
-		p.line("%s, from the first call at %s\n", bill.Month, moment(bill.Since))
+		p.line("%s, from the first call at %s\n", bill.Month, formatTime(bill.Since))
 		p.table("", []string{"TEAM", "MODEL", ">CALLS", ">INPUT", ">CACHED", ">CACHE WRITE", ">OUTPUT", ">COST"}, append(rows, total.cells("(all)", "(all)")))
 		p.line("")
 	}
@@ -177,5 +177,5 @@ func (p *page) countedAt(nodes []api.UsageNode, gaps []string) *page {
 		words += fmt.Sprintf(", of which %d stopped as planned", stopped)
 	}
 	p.line("%s.", words)
-	return p.each("INCOMPLETE: ", gaps)
+	return p.lines("INCOMPLETE: ", gaps)
 }

@@ -12,7 +12,7 @@ import (
 const tenantsShown = 20
 
 // tenantUsage adds a table with the first tenants of each class, and the sum of all.
-func (p *page) tenantUsage(month string, u *api.TenantUsage, most int) *page {
+func (p *page) tenantUsage(month string, u *api.TenantUsage, maxPerClass int) *page {
 	if len(u.Lines) == 0 {
 		p.line("No request of a tenant is counted in %s. Months with requests: %s.", month, cmp.Or(list(u.Months), "none"))
 		return p.countedAt(u.Nodes, u.Gaps)
@@ -25,7 +25,7 @@ func (p *page) tenantUsage(month string, u *api.TenantUsage, most int) *page {
 	inClass, hidden := 0, 0
 	for i := range u.Lines {
 		l := &u.Lines[i]
-		if inClass++; inClass <= most {
+		if inClass++; inClass <= maxPerClass {
 			row(l, cmp.Or(l.Name, l.Tenant), l.Total)
 		} else {
 			hidden++

@@ -34,7 +34,7 @@ func TestAWatchedStatusGoesOnUntilItIsEnded(t *testing.T) {
 	}
 }
 
-func TestAWatchIsNotQuickerThanANode(t *testing.T) {
+func TestTooShortAWatchIntervalIsRejected(t *testing.T) {
 	got := subak(t, nil, "status", "--watch=1ms")
 	if got.code != exitUsage || !strings.Contains(got.err, "--watch 1ms is not between 100ms") {
 		t.Errorf("code %d: %s", got.code, got.err)

@@ -44,8 +44,8 @@ func (s *apiSchema) operation(op web.Operation) object {
 	asJSON := func(t reflect.Type) object { return object{"application/json": object{"schema": s.value(t)}} }
 	content := object{op.Text: object{"schema": object{"type": "string"}}}
 	file := object{api.SnapshotMediaType: object{"schema": object{"type": "string", "format": "binary"}}}
-	if op.Answer != nil {
-		content = asJSON(op.Answer)
+	if op.Response != nil {
+		content = asJSON(op.Response)
 	} else if op.Text == api.SnapshotMediaType {
 		content = file
 	}

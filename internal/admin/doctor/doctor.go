@@ -157,8 +157,8 @@ func (x *examination) checkNetwork(ctx context.Context) {
 	case errors.As(err, &unreachable):
 		x.ok("node", "is not running (nothing answers at %s); doctor uses its ports for the checks below", x.opts.Admin)
 		x.stopped = true
-		x.checkDoors(ctx)
-		x.visit(ctx)
+		x.checkFrontends(ctx)
+		x.checkFromTemporaryMember(ctx)
 	case err != nil:
 		x.fail("node", "pass the node's admin address with --admin and its token with --token-file", "%v", err)
 	case s.Node != x.cfg.Node.Name || s.Cluster != x.cfg.Cluster.Name:
@@ -170,7 +170,7 @@ func (x *examination) checkNetwork(ctx context.Context) {
 			x.fail("network", "try again; see the node's log", "%v", err)
 			return
 		}
-		x.judgeReach(&r)
+		x.reportReach(&r)
 	}
 }
 

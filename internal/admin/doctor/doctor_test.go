@@ -94,7 +94,7 @@ func says(t *testing.T, checks []Check, name string, words ...string) {
 
 const nobody = "unix:/nonexistent/s" // no node runs there
 
-func TestAVisitorFindsThatAllIsWell(t *testing.T) {
+func TestChecksPassForAHealthyStoppedNode(t *testing.T) {
 	seeds := peers(t)
 	cfg := parsed(t, fmt.Sprintf("listen: 127.0.0.63:0, seeds: [%q, %q], keys: [%q], profile: local", seeds[0], seeds[1], testKey), nobody, t.TempDir())
 	checks := Examine(t.Context(), cfg, Options{})
@@ -123,7 +123,7 @@ func TestAnAddressThatNobodyReachesIsFound(t *testing.T) {
 	says(t, checks, "from b", "cannot reach", "by UDP or TCP", "gossip.advertise")
 }
 
-func TestAPortThatAnotherHasIsNamed(t *testing.T) {
+func TestAPortInUseIsReported(t *testing.T) {
 	seeds := peers(t)
 	cfg := parsed(t, fmt.Sprintf("listen: %q, seeds: [%q], keys: [%q], profile: local", seeds[1], seeds[0], testKey), nobody, t.TempDir())
 	checks := Examine(t.Context(), cfg, Options{})
@@ -134,7 +134,7 @@ func TestAPortThatAnotherHasIsNamed(t *testing.T) {
 }
 
 // A node that runs has its port, so it is the one that is asked.
-func TestARunningNodeIsAsked(t *testing.T) {
+func TestARunningNodePerformsTheNetworkChecks(t *testing.T) {
 	status := api.Status{Node: "a", Cluster: "test", Ready: true, Reason: "in the cluster"}
 	reach := api.Reach{Advertised: "192.0.2.1:7946", Peers: []api.PeerReach{{Peer: "b", Address: "192.0.2.2:7946", UDP: true, Error: "refused"}}}
 	code := http.StatusOK
@@ -223,7 +223,7 @@ func TestTheDataDirectoryIsTried(t *testing.T) {
 	}
 }
 
-func TestSeedsThatAreDownAreNoFaultWhileOthersAnswer(t *testing.T) {
+func TestADownSeedIsOnlyAWarningWhileOthersRespond(t *testing.T) {
 	well := api.SeedReach{Seed: "w:1", Addresses: []string{"192.0.2.2:1"}, RTTMillis: 3}
 	down := api.SeedReach{Seed: "d:1", UDPError: "no answer", TCPError: "connection refused", Hint: "is it up?"}
 	gone := api.SeedReach{Seed: "g:1", ResolveError: "no such host"}
@@ -245,7 +245,7 @@ func TestSeedsThatAreDownAreNoFaultWhileOthersAnswer(t *testing.T) {
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			x := &examination{cfg: parsed(t, `seeds: ["127.0.0.1:1"]`, nobody, "")}
-			x.judgeReach(&tc.r)
+			x.reportReach(&tc.r)
 			if got := fmt.Sprint(verdicts(x.checks, true)); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
@@ -258,7 +258,7 @@ func TestSeedsThatAreDownAreNoFaultWhileOthersAnswer(t *testing.T) {
 	}
 }
 
-func TestFaultsOfTheFileAreFindings(t *testing.T) {
+func TestConfigErrorsAreFindings(t *testing.T) {
 	_, err := config.Parse("bad.yaml", []byte("cluster: {name: test}\nnodes: [{name: a}]\n"))
 	checks := Faults(err)
 	if len(checks) < 2 {

@@ -12,27 +12,27 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// door is one address that the node opens for requests.
-type door struct {
+// frontend is one address that the node opens for requests.
+type frontend struct {
 	field, listen string
 	tls           *tlsfiles.Config // nil without TLS
 }
 
-func doors(cfg *config.Config) (all []door) {
+func frontends(cfg *config.Config) (all []frontend) {
 	for i := range cfg.Listeners {
 		l := &cfg.Listeners[i]
-		all = append(all, door{fmt.Sprintf("listeners[%d]", i), l.Listen.String(), l.TLS.Files()})
+		all = append(all, frontend{fmt.Sprintf("listeners[%d]", i), l.Listen.String(), l.TLS.Files()})
 	}
 	for i := range cfg.Envoy {
 		e := &cfg.Envoy[i]
-		all = append(all, door{fmt.Sprintf("envoy[%d]", i), e.Listen.String(), e.TLS.Files()})
+		all = append(all, frontend{fmt.Sprintf("envoy[%d]", i), e.Listen.String(), e.TLS.Files()})
 	}
 	return all
 }
 
 // checkTLS reads the certificates and keys as the node would.
 func (x *examination) checkTLS() {
-	for _, e := range doors(x.cfg) {
+	for _, e := range frontends(x.cfg) {
 		if e.tls == nil {
 			continue
 		}
@@ -86,9 +86,9 @@ func decidedByKeyLimits(s *api.Status) (n int64) {
 	return n
 }
 
-// checkDoors checks that the addresses of a stopped node are free.
-func (x *examination) checkDoors(ctx context.Context) {
-	for _, e := range doors(x.cfg) {
+// checkFrontends checks that the addresses of a stopped node are free.
+func (x *examination) checkFrontends(ctx context.Context) {
+	for _, e := range frontends(x.cfg) {
 		x.checkFree(ctx, e.field+".listen", e.listen)
 	}
 	for i := range x.cfg.Envoy {

@@ -11,7 +11,7 @@ import (
 )
 
 // What keeps a door from opening is found before the node starts.
-func TestDoorsThatCannotOpenAreFound(t *testing.T) {
+func TestFrontendsThatCannotStartAreReported(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -33,7 +33,7 @@ func TestANodeThatGetsNoRequestIsNoticed(t *testing.T) {
 	}
 }
 
-func TestCallsAtADoorWithRateLimitAreRequests(t *testing.T) {
+func TestCallsToARateLimitFrontendCountAsTraffic(t *testing.T) {
 	x := &examination{cfg: parsed(t, `seeds: ["127.0.0.1:1"]`, nobody, "")}
 	x.checkNode(&api.Status{Ready: true, Uptime: 90, RateLimitCalls: 7})
 	says(t, x.checks, "traffic", "requests arrive", "7 calls")

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// filesMin is the recommended limit of open files. A node needs two per request in
+// minOpenFiles is the recommended limit of open files. A node needs two per request in
 // progress and a few hundred for itself.
-const filesMin = 4096
+const minOpenFiles = 4096
 
 // checkDataDir does not create a missing directory, because the node's user must own
 // it.
@@ -83,8 +83,8 @@ func (x *examination) checkFiles() {
 		return
 	}
 	// The Go runtime raises the soft limit to the hard one at start.
-	if limit.Max < filesMin {
-		x.warn(name, fmt.Sprintf("raise it to %d or more: LimitNOFILE= in systemd, ulimit -Hn in a shell", filesMin),
+	if limit.Max < minOpenFiles {
+		x.warn(name, fmt.Sprintf("raise it to %d or more: LimitNOFILE= in systemd, ulimit -Hn in a shell", minOpenFiles),
 			"the limit of open files is %d, and each request in progress needs two", limit.Max)
 		return
 	}

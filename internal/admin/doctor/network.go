@@ -66,11 +66,11 @@ func (x *examination) checkEncryption(adv netip.Addr) {
 
 func port(a netip.AddrPort) string { return strconv.Itoa(int(a.Port())) }
 
-// shared is the address block of carrier-grade NAT, RFC 6598.
-var shared = netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64, 0, 0}), 10)
+// carrierNAT is the address block of carrier-grade NAT, RFC 6598.
+var carrierNAT = netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64, 0, 0}), 10)
 
 func private(a netip.Addr) bool {
-	return a.IsPrivate() || a.IsLinkLocalUnicast() || shared.Contains(a)
+	return a.IsPrivate() || a.IsLinkLocalUnicast() || carrierNAT.Contains(a)
 }
 
 func public(a netip.Addr) bool {
@@ -113,8 +113,8 @@ func ownAddress(a netip.Addr) bool {
 	return false
 }
 
-// visit joins the cluster in place of the stopped node for a few seconds.
-func (x *examination) visit(ctx context.Context) {
+// checkFromTemporaryMember joins the cluster in place of the stopped node for a few seconds.
+func (x *examination) checkFromTemporaryMember(ctx context.Context) {
 	g := &x.cfg.Gossip
 	profile, err := gossip.ParseProfile(string(g.Profile))
 	if err != nil {
@@ -123,7 +123,7 @@ func (x *examination) visit(ctx context.Context) {
 	}
 	const suffix = ".doctor"
 	name := x.cfg.Node.Name
-	visitor, err := gossip.New(gossip.Config{
+	member, err := gossip.New(gossip.Config{
 		Cluster: x.cfg.Cluster.Name, Name: name[:min(len(name), gossip.MaxName-len(suffix))] + suffix,
 		Listen: g.Listen.String(), Advertise: g.Advertise, Seeds: g.Seeds, Keys: x.secrets.Keys, Profile: profile,
 		Key: func([]byte) (string, [2]uint64, bool) { return "", [2]uint64{}, false },
@@ -136,22 +136,22 @@ func (x *examination) visit(ctx context.Context) {
 		x.fail("network", "see gossip.listen", "%v", err)
 		return
 	}
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
-	go func() { _ = visitor.Run(life); close(done) }() // it fails only when misused
-	r, err := visitor.Reach(ctx)
+	go func() { _ = member.Run(runCtx); close(done) }() // it fails only when misused
+	r, err := member.Reach(ctx)
 	if err == nil {
 		found := status.ReachOf(r)
-		x.judgeReach(&found)
+		x.reportReach(&found)
 	} else {
 		x.fail("network", "try again", "%v", err)
 	}
-	_ = visitor.Leave(time.Second) // peers that miss the message time out
+	_ = member.Leave(time.Second) // peers that miss the message time out
 	end()
 	<-done
 }
 
-func (x *examination) judgeReach(r *api.Reach) {
+func (x *examination) reportReach(r *api.Reach) {
 	others, streams := 0, 0
 	first := x.stopped // and no seed is up: some node has to start first
 	for _, s := range r.Seeds {
@@ -164,7 +164,7 @@ func (x *examination) judgeReach(r *api.Reach) {
 		}
 	}
 	for i := range r.Seeds {
-		x.judgeSeed(&r.Seeds[i], r.Advertised, streams > 0 || first)
+		x.reportSeed(&r.Seeds[i], r.Advertised, streams > 0 || first)
 	}
 	if x.cfg.Cluster.Single {
 		return
@@ -178,9 +178,9 @@ func (x *examination) judgeReach(r *api.Reach) {
 	} else if len(r.Peers) == 0 {
 		x.warn("peers", "start another node, then run this again", "there is no other node to ask whether this one can be reached")
 	}
-	whole := slices.ContainsFunc(r.Peers, func(p api.PeerReach) bool { return p.UDP && p.TCP })
+	anyPeerReaches := slices.ContainsFunc(r.Peers, func(p api.PeerReach) bool { return p.UDP && p.TCP })
 	for i := range r.Peers {
-		x.judgePeer(&r.Peers[i], r.Advertised, whole)
+		x.reportPeer(&r.Peers[i], r.Advertised, anyPeerReaches)
 	}
 }
 
@@ -190,9 +190,9 @@ func down(s *api.SeedReach) bool {
 	return s.ResolveError != "" || s.UDPError != "" && (s.TCPError == s.UDPError || strings.Contains(s.TCPError, "dial tcp"))
 }
 
-// judgeSeed reports on one seed. A seed that is down is only a warning while others
+// reportSeed reports on one seed. A seed that is down is only a warning while others
 // answer, or before the first start.
-func (x *examination) judgeSeed(s *api.SeedReach, advertised string, mayBeDown bool) {
+func (x *examination) reportSeed(s *api.SeedReach, advertised string, mayBeDown bool) {
 	name := "seed " + s.Seed
 	bad := x.fail
 	if mayBeDown {
@@ -215,8 +215,8 @@ func (x *examination) judgeSeed(s *api.SeedReach, advertised string, mayBeDown b
 	}
 }
 
-// judgePeer reports whether a peer could connect to the advertised address.
-func (x *examination) judgePeer(p *api.PeerReach, advertised string, others bool) {
+// reportPeer reports whether a peer could connect to the advertised address.
+func (x *examination) reportPeer(p *api.PeerReach, advertised string, others bool) {
 	name := "from " + p.Peer
 	bad := x.fail
 	if others {

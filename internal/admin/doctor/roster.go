@@ -26,20 +26,20 @@ func (x *examination) checkRoster() {
 	}
 	// The first node of the largest weight also breaks ties.
 	largest := slices.MaxFunc(nodes, func(a, b config.Node) int { return cmp.Compare(a.Weight, b.Weight) })
-	most, least, found := slices.Max(soft), slices.Min(soft), len(x.checks)
+	maxTakeover, minTakeover, found := slices.Max(soft), slices.Min(soft), len(x.checks)
 	switch {
-	case most == 0:
+	case maxTakeover == 0:
 	case len(nodes) == 2:
 		x.warn("takeover", "add a third node, even one without listeners, or remove takeover",
-			"of two nodes only %s can take over: if it fails, the other gives up %v of its own base too", largest.Name, most)
+			"of two nodes only %s can take over: if it fails, the other gives up %v of its own base too", largest.Name, maxTakeover)
 	case len(nodes)%2 == 0:
 		x.warn("takeover", "use an odd number of nodes, or keep fewer than half of them in any one place",
-			"%d nodes can split evenly: if the half with %s fails, the other half takes nothing over and gives up %v of its bases", len(nodes), largest.Name, most)
+			"%d nodes can split evenly: if the half with %s fails, the other half takes nothing over and gives up %v of its bases", len(nodes), largest.Name, maxTakeover)
 	}
 	if part := 100 * float64(largest.Weight) / float64(weights); part > 50 {
 		x.warn("takeover", "run several nodes in its place, or give it less weight and let it borrow",
 			"%s has %.0f%% of the weight, but votes go by node: if it fails, %.0f%% of the limit stays idle; if it is cut off, it gives up %v of its base",
-			largest.Name, part, part*float64(config.Whole-least)/float64(config.Whole), most)
+			largest.Name, part, part*float64(config.Whole-minTakeover)/float64(config.Whole), maxTakeover)
 	}
 	if len(x.checks) == found {
 		x.ok("takeover", "a majority remains if up to %d of the %d nodes fail", (len(nodes)-1)/2, len(nodes))

@@ -28,7 +28,7 @@ func TestRostersThatStrandCapacity(t *testing.T) {
 
 func TestADeadPeerIsNotBlamedOnThisNodesAddress(t *testing.T) {
 	var x examination
-	x.judgePeer(&api.PeerReach{Peer: "b"}, "192.0.2.1:7946", true)
+	x.reportPeer(&api.PeerReach{Peer: "b"}, "192.0.2.1:7946", true)
 	says(t, x.checks, "from b", "check that b is running")
 }
 

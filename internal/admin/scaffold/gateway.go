@@ -11,8 +11,8 @@ import (
 
 const (
 	gatewayJob = "gateway"
-	// gatewayLines is the most that a gateway's file has.
-	gatewayLines = 15
+	// maxGatewayLines is the most that a gateway's file has.
+	maxGatewayLines = 15
 )
 
 func gateway() Job {
@@ -69,10 +69,10 @@ func (p *plan) planGateway() error {
 		for _, known := range providers() {
 			names = append(names, known.name)
 		}
-		return &Mistake{Provider, "there is no provider " + quote(name), "write " + yamlfile.OneOf(names) + "; for any other that speaks the API of OpenAI, write openai, and its URL as --" + Backend}
+		return &AnswerError{Provider, "there is no provider " + quote(name), "write " + yamlfile.OneOf(names) + "; for any other that speaks the API of OpenAI, write openai, and its URL as --" + Backend}
 	}
 	if p.answers.get(Backend) == "" {
-		return &Mistake{Backend, "is missing", "write the provider's URL, such as https://NAME.openai.azure.com"}
+		return &AnswerError{Backend, "is missing", "write the provider's URL, such as https://NAME.openai.azure.com"}
 	}
 	const fix = "write names of letters, digits and dashes, such as search,support"
 	names := p.answers.get(Teams)
@@ -85,15 +85,15 @@ func (p *plan) planGateway() error {
 			continue
 		}
 		if name = strings.Join(words, " "); len(words) > 1 {
-			return &Mistake{Teams, quote(name) + " has a space, which a team's name cannot have", "write " + strings.Join(words, "-") + ", or a comma between two teams"}
+			return &AnswerError{Teams, quote(name) + " has a space, which a team's name cannot have", "write " + strings.Join(words, "-") + ", or a comma between two teams"}
 		}
 		if list, err := teams.Parse(name + " sk-any"); err != nil || !list.Has(name) {
-			return &Mistake{Teams, quote(name) + " cannot be a team's name", fix}
+			return &AnswerError{Teams, quote(name) + " cannot be a team's name", fix}
 		}
 		p.teams = append(p.teams, name)
 	}
 	if len(p.teams) == 0 {
-		return &Mistake{Teams, "names no team", fix}
+		return &AnswerError{Teams, "names no team", fix}
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (p *plan) addGateway(v values) {
 		value = "Bearer " + value
 	}
 	v["credential"], v["team"], v["body"] = to.header+": "+quote(value), p.teams[0], to.body
-	v["call"] = word("http://" + dial(p.nodes[0].door) + "/" + to.path)
+	v["call"] = shellQuote("http://" + dial(p.nodes[0].frontend) + "/" + to.path)
 	v[Backend], v[Tokens] = scalar(providerURL(p.answers.get(Backend))), scalar(inTokens(p.answers.get(Tokens)))
 }
 
@@ -146,7 +146,7 @@ func (p *plan) withAnyKey(file string) string {
 
 // withSchema adds the comment for editors, unless that would make a gateway too long.
 func (p *plan) withSchema(file string) string {
-	if p.job.gateway && strings.Count(file, "\n") >= gatewayLines {
+	if p.job.gateway && strings.Count(file, "\n") >= maxGatewayLines {
 		return file
 	}
 	return schemaComment + file

@@ -33,19 +33,19 @@ func Jobs() []Job {
 			budget(", tenants: {fair: true}")+listener+"\n    tenant: {header: {{.header}}}", Limit, Header),
 		withQuotas("nginx", "nginx decides, from quotas that the node assigns", "subak.conf"),
 		withQuotas("haproxy", "HAProxy decides, from quotas that the node assigns", "subak.cfg"),
-		beside("caddy", "Caddy asks the node about each request", checkDoor, "subak.caddy"),
-		beside("traefik", "Traefik asks the node about each request", checkDoor, "traefik-subak.yaml"),
-		beside("envoy", "Envoy asks the node about each request", envoyDoor, "envoy-subak.yaml"),
+		externalProxy("caddy", "Caddy asks the node about each request", checkListener, "subak.caddy"),
+		externalProxy("traefik", "Traefik asks the node about each request", checkListener, "traefik-subak.yaml"),
+		externalProxy("envoy", "Envoy asks the node about each request", envoyFrontend, "envoy-subak.yaml"),
 		gateway(),
 	}
 }
 
 const (
-	bareListener = "listeners:\n  - name: web\n    listen: {{.listen}}"
-	listener     = bareListener + "\n    budget: api"
-	quotaDoor    = listener + "\n    quota: {enabled: true}"
-	checkDoor    = listener + "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
-	envoyDoor    = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
+	bareListener  = "listeners:\n  - name: web\n    listen: {{.listen}}"
+	listener      = bareListener + "\n    budget: api"
+	quotaListener = listener + "\n    quota: {enabled: true}"
+	checkListener = listener + "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
+	envoyFrontend = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
 )
 
 func budget(more string) string { return "budgets:\n  - {name: api, limit: {{.limit}}" + more + "}\n" }
@@ -71,10 +71,10 @@ func proxy(name, about, file string, asks ...string) Job {
 	}
 }
 
-// beside is a job in which the node decides for the proxy of that name.
-func beside(name, about, door, output string) Job {
+// externalProxy is a job in which the node decides for the proxy of that name.
+func externalProxy(name, about, frontend, output string) Job {
 	return Job{
-		Name: name, About: about, Asks: []string{Limit}, file: budget("") + door, port: 8081,
+		Name: name, About: about, Asks: []string{Limit}, file: budget("") + frontend, port: 8081,
 		purpose: "Write the proxy's side. Its first lines say how to include it",
 		command: "subak snippet " + name + " -c " + SharedFile + " > " + output,
 	}
@@ -82,7 +82,7 @@ func beside(name, about, door, output string) Job {
 
 // withQuotas is a job for a proxy that loads a Lua module. Without a package, none is installed.
 func withQuotas(name, about, output string) Job {
-	job, module := beside(name, about, quotaDoor, output), "subak-"+name+".lua"
+	job, module := externalProxy(name, about, quotaListener, output), "subak-"+name+".lua"
 	job.purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +
 		"The first lines of " + output + " say how to include it"
 	job.command = "subak snippet " + name + " --lua > " + module + "\n" +
@@ -98,5 +98,5 @@ func findJob(name string) (Job, error) {
 	if i := slices.Index(names, name); i >= 0 {
 		return Jobs()[i], nil
 	}
-	return Job{}, &Mistake{JobName, "there is no job " + quote(name), yamlfile.Suggestion(name, names)}
+	return Job{}, &AnswerError{JobName, "there is no job " + quote(name), yamlfile.Suggestion(name, names)}
 }

@@ -16,15 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// localMost bounds the nodes on one machine, each of which is a command to type.
-const localMost = 9
+// maxLocalNodes bounds the nodes on one machine, each of which is a command to type.
+const maxLocalNodes = 9
 
 // node is where one node runs.
 type node struct {
 	name string
 	// host is its machine, and empty for this one.
-	host                string
-	door, gossip, admin netip.AddrPort
+	host                    string
+	frontend, gossip, admin netip.AddrPort
 }
 
 // seed is the address at which peers reach the node.
@@ -46,8 +46,8 @@ var hostName = regexp.MustCompile(`^[A-Za-z][\w.-]*$|^\d[\w.-]*[A-Za-z][\w.-]*$`
 func readNodes(text string) (nodes []node, err error) {
 	const fix = "write a number of nodes for this machine, such as 3, or list machines, such as ams=10.0.0.1,fra=10.0.0.2,sin=10.0.0.3"
 	if count, err := strconv.Atoi(text); err == nil || text == "" {
-		if count < 1 || count > localMost {
-			return nil, &Mistake{Nodes, fmt.Sprintf("%q is not between 1 and %d", text, localMost), fix}
+		if count < 1 || count > maxLocalNodes {
+			return nil, &AnswerError{Nodes, fmt.Sprintf("%q is not between 1 and %d", text, maxLocalNodes), fix}
 		}
 		for i := range count {
 			nodes = append(nodes, node{name: fmt.Sprintf("n%d", i+1)})
@@ -55,7 +55,7 @@ func readNodes(text string) (nodes []node, err error) {
 		return nodes, nil
 	}
 	if strings.EqualFold(text, "auto") {
-		return nil, &Mistake{Nodes, "auto says nothing about the first nodes", "give their number or their machines, and add --auto"}
+		return nil, &AnswerError{Nodes, "auto says nothing about the first nodes", "give their number or their machines, and add --auto"}
 	}
 	for i, entry := range strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text)) {
 		name, host, named := strings.Cut(entry, "=")
@@ -68,18 +68,18 @@ func readNodes(text string) (nodes []node, err error) {
 		}
 		switch {
 		case err != nil && !hostName.MatchString(host), ip.Zone() != "":
-			return nil, &Mistake{Nodes, quote(host) + " is not a host name or an IP address without a port", fix}
+			return nil, &AnswerError{Nodes, quote(host) + " is not a host name or an IP address without a port", fix}
 		case host == "localhost" || ip.IsLoopback() || ip.IsUnspecified():
-			return nil, &Mistake{Nodes, "other machines cannot reach " + host, fix}
+			return nil, &AnswerError{Nodes, "other machines cannot reach " + host, fix}
 		case slices.ContainsFunc(nodes, func(n node) bool { return n.host == host }):
-			return nil, &Mistake{Nodes, host + " is there twice", "list each machine once"}
+			return nil, &AnswerError{Nodes, host + " is there twice", "list each machine once"}
 		case !named && err == nil:
 			name = fmt.Sprintf("n%d", i+1)
 		}
 		nodes = append(nodes, node{name: name, host: host})
 	}
 	if len(nodes) == 0 {
-		return nil, &Mistake{Nodes, quote(text) + " names no machine", fix}
+		return nil, &AnswerError{Nodes, quote(text) + " names no machine", fix}
 	}
 	return nodes, nil
 }
@@ -90,13 +90,13 @@ type ports struct {
 	taken []uint16
 }
 
-// searchMost is how many ports are tried. If all fail, the address is to blame, and the node says so.
-const searchMost = 200
+// maxPortsTried is how many ports are tried. If all fail, the address is to blame, and the node says so.
+const maxPortsTried = 200
 
 // next returns the first free address from a port on.
 func (p *ports) next(from netip.AddrPort) netip.AddrPort {
 	var unused []netip.AddrPort
-	for port := int(from.Port()); port <= math.MaxUint16 && len(unused) < searchMost; port++ {
+	for port := int(from.Port()); port <= math.MaxUint16 && len(unused) < maxPortsTried; port++ {
 		if !slices.Contains(p.taken, uint16(port)) {
 			unused = append(unused, netip.AddrPortFrom(from.Addr(), uint16(port)))
 		}
@@ -115,27 +115,27 @@ func (p *ports) choose(address *netip.AddrPort, question, text string) error {
 	}
 	a, err := yamlfile.ParseAddrPort(text)
 	if wrong, ok := errors.AsType[*yamlfile.ValueError](err); ok {
-		return &Mistake{question, wrong.What, wrong.Fix}
+		return &AnswerError{question, wrong.What, wrong.Fix}
 	}
 	switch {
 	case a.Port() == 0 || a.Addr().Zone() != "":
-		return &Mistake{question, text + " is no address that a command can name", "write one such as " + address.String()}
+		return &AnswerError{question, text + " is no address that a command can name", "write one such as " + address.String()}
 	case slices.Contains(p.taken, a.Port()):
-		return &Mistake{question, fmt.Sprintf("port %d is that of your service, or of another flag", a.Port()), "choose another port"}
+		return &AnswerError{question, fmt.Sprintf("port %d is that of your service, or of another flag", a.Port()), "choose another port"}
 	}
 	*address, p.taken = a, append(p.taken, a.Port())
 	return nil
 }
 
-// place gives every node its addresses. On this machine they are free ones; machines of their
+// assignAddresses gives every node its addresses. On this machine they are free ones; machines of their
 // own all have the same.
-func (p *plan) place(free func(netip.AddrPort) bool) error {
+func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	defaults, loopback := config.Default(), netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	door, gossip := netip.AddrPortFrom(loopback, p.job.port), defaults.Gossip.Listen
+	frontend, gossip := netip.AddrPortFrom(loopback, p.job.port), defaults.Gossip.Listen
 	if !p.local() {
 		free = func(netip.AddrPort) bool { return true }
 		if p.job.public {
-			door = netip.AddrPortFrom(netip.IPv4Unspecified(), p.job.port)
+			frontend = netip.AddrPortFrom(netip.IPv4Unspecified(), p.job.port)
 		}
 		if slices.ContainsFunc(p.nodes, func(n node) bool { return strings.Contains(n.host, ":") }) {
 			gossip = netip.AddrPortFrom(netip.IPv6Unspecified(), gossip.Port())
@@ -145,14 +145,14 @@ func (p *plan) place(free func(netip.AddrPort) bool) error {
 		gossip = netip.AddrPortFrom(loopback, gossip.Port())
 	}
 	first := &p.nodes[0]
-	first.door, first.gossip, first.admin = door, gossip, netip.MustParseAddrPort(defaults.Admin.Listen.Address)
+	first.frontend, first.gossip, first.admin = frontend, gossip, netip.MustParseAddrPort(defaults.Admin.Listen.Address)
 	// The service may not be running yet, so its port can look free.
 	here := &ports{free, []uint16{p.servicePort()}}
 	var open []*netip.AddrPort
 	for _, a := range []struct {
 		question string
 		address  *netip.AddrPort
-	}{{Listen, &first.door}, {Admin, &first.admin}, {Gossip, &first.gossip}} {
+	}{{Listen, &first.frontend}, {Admin, &first.admin}, {Gossip, &first.gossip}} {
 		if p.answers.get(a.question) == "" {
 			open = append(open, a.address)
 		} else if err := here.choose(a.address, a.question, p.answers.get(a.question)); err != nil {
@@ -164,8 +164,8 @@ func (p *plan) place(free func(netip.AddrPort) bool) error {
 	}
 	for i := 1; i < len(p.nodes); i++ {
 		n := &p.nodes[i]
-		if n.door, n.gossip, n.admin = first.door, first.gossip, first.admin; p.local() {
-			n.door, n.gossip, n.admin = here.next(n.door), here.next(n.gossip), here.next(n.admin)
+		if n.frontend, n.gossip, n.admin = first.frontend, first.gossip, first.admin; p.local() {
+			n.frontend, n.gossip, n.admin = here.next(n.frontend), here.next(n.gossip), here.next(n.admin)
 		}
 	}
 	return nil

@@ -90,10 +90,12 @@ func (a Answers) Applies(question string) bool {
 	return asks(job) || !slices.ContainsFunc(Jobs(), asks)
 }
 
-// Mistake is an answer that cannot be used.
-type Mistake struct{ Question, What, Fix string }
+// AnswerError is an answer that cannot be used.
+type AnswerError struct{ Question, What, Fix string }
 
-func (m *Mistake) Error() string { return fmt.Sprintf("--%s: %s; fix: %s", m.Question, m.What, m.Fix) }
+func (m *AnswerError) Error() string {
+	return fmt.Sprintf("--%s: %s; fix: %s", m.Question, m.What, m.Fix)
+}
 
 // questionOf returns the question whose answer is at a path of the configuration.
 func questionOf(path string) string {

@@ -38,8 +38,8 @@ type Options struct {
 	Free func(netip.AddrPort) bool
 }
 
-// Start is a first cluster, not yet written.
-type Start struct {
+// Setup is a first cluster, not yet written.
+type Setup struct {
 	// Files are the configuration. The first is the one that all nodes read.
 	Files []File
 	// Secrets name the files that must each have a random key.
@@ -71,8 +71,8 @@ type plan struct {
 	teams   []string // of a gateway
 }
 
-// New makes a cluster. The error has a [*Mistake] if an answer is to blame.
-func New(o Options) (*Start, error) {
+// New makes a cluster. The error has a [*AnswerError] if an answer is to blame.
+func New(o Options) (*Setup, error) {
 	p := &plan{answers: o.Answers, auto: o.Auto}
 	var err error
 	if p.job, err = findJob(o.Answers.get(JobName)); err != nil {
@@ -82,48 +82,48 @@ func New(o Options) (*Start, error) {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
 			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
 			if q.Name == Limit { // most jobs have it, so the user meant the limit of this one
-				return nil, &Mistake{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
+				return nil, &AnswerError{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
 			}
-			return nil, &Mistake{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
+			return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
 		}
 	}
 	if p.nodes, err = readNodes(o.Answers.get(Nodes)); err != nil {
 		return nil, err
 	}
 	if p.auto && len(p.nodes) == 1 {
-		return nil, &Mistake{Nodes, "one node is too few for --auto, which needs a majority", "start with three, or leave out --auto"}
+		return nil, &AnswerError{Nodes, "one node is too few for --auto, which needs a majority", "start with three, or leave out --auto"}
 	}
 	if err := p.planGateway(); err != nil {
 		return nil, err
 	}
-	if err := p.place(o.Free); err != nil {
+	if err := p.assignAddresses(o.Free); err != nil {
 		return nil, err
 	}
 	// The check is of the first node's view, and knows no environment.
-	if _, err := config.Parse(SharedFile, []byte(p.withAnyKey(p.shared(quote(p.nodes[0].door.String()))))); err != nil {
-		return nil, blame(err)
+	if _, err := config.Parse(SharedFile, []byte(p.withAnyKey(p.sharedFile(quote(p.nodes[0].frontend.String()))))); err != nil {
+		return nil, toAnswerError(err)
 	}
 	for _, n := range p.nodes { // with auto, the file does not name them
 		if err := config.CheckNodeName(n.name); err != nil {
-			return nil, &Mistake{Nodes, quote(n.name) + " cannot be a node's name", "write NAME=HOST, with a name of letters, digits, dots and dashes"}
+			return nil, &AnswerError{Nodes, quote(n.name) + " cannot be a node's name", "write NAME=HOST, with a name of letters, digits, dots and dashes"}
 		}
 	}
-	return &Start{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables()}, nil
+	return &Setup{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables()}, nil
 }
 
-// blame names the answer behind the first error of a file.
-func blame(err error) error {
+// toAnswerError names the answer behind the first error of a file.
+func toAnswerError(err error) error {
 	faults, ok := errors.AsType[config.Faults](err)
 	if !ok {
 		return err
 	}
-	return &Mistake{questionOf(faults[0].Field), faults[0].What, faults[0].Fix}
+	return &AnswerError{questionOf(faults[0].Field), faults[0].What, faults[0].Fix}
 }
 
 func (p *plan) local() bool { return p.nodes[0].host == "" }
 
-// crowded reports whether several nodes share this machine, and so need a file each.
-func (p *plan) crowded() bool { return p.local() && len(p.nodes) > 1 }
+// severalLocalNodes reports whether several nodes share this machine, and so need a file each.
+func (p *plan) severalLocalNodes() bool { return p.local() && len(p.nodes) > 1 }
 
 func (p *plan) needsToken() bool { return !p.nodes[0].admin.Addr().IsLoopback() }
 
@@ -142,11 +142,11 @@ func (p *plan) secrets() []string {
 const schemaComment = "# yaml-language-server: $schema=" + SchemaFile + "\n"
 
 func (p *plan) files() []File {
-	door := p.nodes[0].door.String()
-	if !p.crowded() {
-		return []File{{SharedFile, p.withSchema(p.shared(quote(door)))}}
+	frontend := p.nodes[0].frontend.String()
+	if !p.severalLocalNodes() {
+		return []File{{SharedFile, p.withSchema(p.sharedFile(quote(frontend)))}}
 	}
-	files := []File{{SharedFile, p.withSchema(p.shared(quote("${env:" + listenVariable + ":-" + door + "}")))}}
+	files := []File{{SharedFile, p.withSchema(p.sharedFile(quote("${env:" + listenVariable + ":-" + frontend + "}")))}}
 	for _, n := range p.nodes {
 		files = append(files, File{n.name + ".yaml", fmt.Sprintf("node: {name: %s}\ncluster: {data_dir: %s/%[1]s}\ngossip: {listen: %[3]q}\naccess_log: {file: %[1]s-refused.log}\n%[4]s",
 			n.name, DataDir, n.gossip, p.adminSection(n))})
@@ -161,8 +161,8 @@ func (p *plan) adminSection(n node) string {
 	return fmt.Sprintf("admin: {listen: %q}\n", n.admin)
 }
 
-// shared writes the file that all nodes read.
-func (p *plan) shared(door string) string {
+// sharedFile writes the file that all nodes read.
+func (p *plan) sharedFile(frontend string) string {
 	var b strings.Builder
 	first, name := p.nodes[0], scalar(p.answers.get(Cluster))
 	var roster, seeds []string
@@ -186,7 +186,7 @@ func (p *plan) shared(door string) string {
 	default:
 		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip:\n  %s\n", name, DataDir, strings.Join(gossip, "\n  "))
 	}
-	if !p.crowded() && !p.usualAdmin() {
+	if !p.severalLocalNodes() && !p.usualAdmin() {
 		b.WriteString(p.adminSection(first))
 	}
 	if p.auto {
@@ -195,20 +195,20 @@ func (p *plan) shared(door string) string {
 		fmt.Fprintf(&b, "nodes: [%s]\n", strings.Join(roster, ", "))
 	}
 	b.WriteString("access_log: {requests: refused}\n")
-	return b.String() + p.fill(p.job.file, door) + "\n"
+	return b.String() + p.fill(p.job.file, frontend) + "\n"
 }
 
 // values are what a job's templates can use: each answer as YAML, the first node's url, and
 // a sample of a key's header for a shell.
 type values map[string]string
 
-func (p *plan) fill(text, door string) string {
+func (p *plan) fill(text, frontend string) string {
 	v := values{}
 	for _, q := range Questions() {
 		v[q.Name] = scalar(p.answers.get(q.Name))
 	}
-	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), door
-	v["url"] = word("http://" + dial(p.nodes[0].door) + "/")
+	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), frontend
+	v["url"] = shellQuote("http://" + dial(p.nodes[0].frontend) + "/")
 	v["sample"] = "'" + strings.ReplaceAll(p.answers.get(KeyHeader), "'", `'\''`) + ": test'"
 	p.addGateway(v)
 	var b strings.Builder
@@ -220,7 +220,7 @@ func (p *plan) fill(text, door string) string {
 
 func (p *plan) steps() []Step {
 	find := ""
-	if p.crowded() {
+	if p.severalLocalNodes() {
 		find = " -c " + p.nodes[0].name + ".yaml"
 	} else if !p.usualAdmin() {
 		find = " -c " + SharedFile
@@ -256,20 +256,20 @@ func (p *plan) startSteps() []Step {
 	if p.local() {
 		start := Step{Purpose: "Start the nodes. " + once}
 		for _, n := range p.nodes {
-			start.Commands = append(start.Commands, fmt.Sprintf("%s=%s %s -c %s.yaml%s 2>%[4]s.log &", listenVariable, word(n.door.String()), run, n.name, firstStart))
+			start.Commands = append(start.Commands, fmt.Sprintf("%s=%s %s -c %s.yaml%s 2>%[4]s.log &", listenVariable, shellQuote(n.frontend.String()), run, n.name, firstStart))
 		}
 		return []Step{start}
 	}
 	start := Step{Purpose: fmt.Sprintf("%s each machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
 	for _, n := range p.nodes {
 		// Without advertise, a machine with several addresses may tell its peers the wrong one.
-		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, word(n.seed()), firstStart))
+		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, shellQuote(n.seed()), firstStart))
 	}
 	return []Step{start}
 }
 
-// word quotes an IPv6 address, whose brackets are a pattern to a shell.
-func word(text string) string {
+// shellQuote quotes an IPv6 address, whose brackets are a pattern to a shell.
+func shellQuote(text string) string {
 	if strings.Contains(text, "[") {
 		return "'" + text + "'"
 	}

@@ -142,7 +142,7 @@ func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 	} {
 		for _, a := range answers {
 			_, err := New(Options{a, false, allFree})
-			if m, ok := errors.AsType[*Mistake](err); !ok || m.Question != question || m.Fix == "" {
+			if m, ok := errors.AsType[*AnswerError](err); !ok || m.Question != question || m.Fix == "" {
 				t.Errorf("%v: got %v, want a mistake of %s", a, err, question)
 			}
 		}

@@ -39,7 +39,7 @@ func inline(v any) string {
 }
 
 func (w *writer) envoy() (*envoyPlan, error) {
-	e, err := choose(w.cfg.Envoy, "envoy door", "--door", w.Door, func(e *config.Envoy) (string, string) { return e.Name, "" })
+	e, err := choose(w.cfg.Envoy, "envoy door", "--door", w.Frontend, func(e *config.Envoy) (string, string) { return e.Name, "" })
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 		return fmt.Sprintf("{pipe: {path: %s}}", inline(e.Listen.Address)), nil
 	}
 	listen, _ := netip.ParseAddrPort(e.Listen.Address) // reach does not use that of a unix socket
-	at, err := w.reach(listen, e.TLS)
+	at, err := w.frontendAddress(listen, e.TLS)
 	return fmt.Sprintf("{socket_address: {address: %q, port_value: %d}}", at.Addr(), at.Port()), err
 }
 

@@ -23,9 +23,9 @@ const (
 func (b *bucket) id() int64 { return int64(b.Number) * ticketSpacing }
 
 // Word quotes an argument for HAProxy.
-func (*plan) Word(text string) string { return word(text) }
+func (*plan) Word(text string) string { return haproxyQuote(text) }
 
-func word(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+func haproxyQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // headerArgument escapes a header's name inside the brackets of a fetch.
 func headerArgument(name string) string { return strings.ReplaceAll(name, "'", `\'`) }
@@ -64,10 +64,10 @@ func (f *frontend) anyOf(sample string, values []string) string {
 	return " " + name
 }
 
-func words[T any](prefix string, list []T) (quoted []string) {
+func haproxyQuoteAll[T any](prefix string, list []T) (quoted []string) {
 	for _, x := range list {
-		if text := fmt.Sprint(x); oneLine(text) {
-			quoted = append(quoted, word(prefix+text))
+		if text := fmt.Sprint(x); validTenantName(text) {
+			quoted = append(quoted, haproxyQuote(prefix+text))
 		}
 	}
 	return quoted
@@ -79,7 +79,7 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " in this frontend and its backends. Use another counter there.")
 	f.declareOverridden()
 	f.classify()
-	f.ask()
+	f.delegateToNode()
 	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload.")
 	f.do("lua.subak_wait", " { stopping } || !{ int(9999999999) -m int -f "+tickets+" }")
 	f.tenants()
@@ -134,7 +134,7 @@ func (f *frontend) classify() {
 	if f.matchesPaths() { // HAProxy does not resolve them, so they would avoid the rules
 		malformed += "|" + dotSegment
 	}
-	f.do("deny deny_status 400", " { path -m reg -i "+word(malformed)+" }")
+	f.do("deny deny_status 400", " { path -m reg -i "+haproxyQuote(malformed)+" }")
 	f.comment("The request's bucket: the last line that matches decides.")
 	anyTenant := false
 	for _, r := range slices.Backward(f.routes) {
@@ -164,23 +164,23 @@ func (f *frontend) classify() {
 func (f *frontend) condition(r route) (text string) {
 	m := r.match
 	if len(m.Method) > 0 {
-		text += f.anyOf("method --", words("", m.Method))
+		text += f.anyOf("method --", haproxyQuoteAll("", m.Method))
 		if r.exempt {
 			text += " !" + overriddenACL
 		}
 	}
 	if m.Path != "" {
-		text += " { path,url_dec -m reg " + word(r.pathPattern()) + " }"
+		text += " { path,url_dec -m reg " + haproxyQuote(r.pathPattern()) + " }"
 		if r.exempt {
-			text += " !{ path -m reg -i " + word(ambiguousPath) + " }"
+			text += " !{ path -m reg -i " + haproxyQuote(ambiguousPath) + " }"
 		}
 	}
 	for _, h := range headerPatterns(m) { // every value must match
-		values := word("req.fhdr(" + headerArgument(h[0]) + ")")
-		text += " { " + values + " -m found } !{ " + values + " -m reg " + word("^(?!"+h[1]+")") + " }"
+		values := haproxyQuote("req.fhdr(" + headerArgument(h[0]) + ")")
+		text += " { " + values + " -m found } !{ " + values + " -m reg " + haproxyQuote("^(?!"+h[1]+")") + " }"
 	}
 	if len(m.Network) > 0 {
-		text += f.anyOf("src", words("", m.Network))
+		text += f.anyOf("src", haproxyQuoteAll("", m.Network))
 	}
 	return text
 }
@@ -190,7 +190,7 @@ func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
 	action := "return status 429"
 	for _, h := range headers {
 		if h[1] != "" {
-			action += " hdr " + word(h[0]) + " " + word(marks.Replace(h[1]))
+			action += " hdr " + haproxyQuote(h[0]) + " " + haproxyQuote(marks.Replace(h[1]))
 		}
 	}
 	f.do(action, condition)

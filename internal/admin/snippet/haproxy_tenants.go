@@ -17,7 +17,7 @@ import (
 
 // The tags of an entry. The module reads the first.
 const (
-	tagMade = iota // when the entry was made
+	tagCreated = iota // when the entry was made
 	tagBase
 	tagStep
 	tagLimit // a checksum of the limit; with another, the tenant is new
@@ -28,8 +28,8 @@ const (
 const (
 	// ticksMax is the most ticks in a full bucket.
 	ticksMax = 1 << 27
-	// wrapped is how many full buckets a time can be ahead before it is taken for one in the past.
-	wrapped = 8
+	// wrapBuckets is how many full buckets a time can be ahead before it is taken for one in the past.
+	wrapBuckets = 8
 	// lagMax is how many milliseconds the clock of one thread may be behind that of another.
 	lagMax = 10_000
 	// listedTenantsMax bounds a table that the Lua task reads whole, once a second.
@@ -42,7 +42,7 @@ const (
 	tenantName = "var(txn.subak_tenant)"
 )
 
-// terms are a limit's numbers for one bucket, by the names in termNames:
+// limitParams are a limit's numbers for one bucket, by the names in paramNames:
 //
 //	tick      microseconds; the next four are in ticks
 //	step      earns a request
@@ -50,23 +50,23 @@ const (
 //	fresh     how far it is ahead for a new tenant
 //	most      how far it can be ahead at all
 //	checksum  for tagLimit
-type terms map[string]string
+type limitParams map[string]string
 
-func termNames() []string {
+func paramNames() []string {
 	return []string{"tick", "step", "room", "fresh", "most", "checksum", "policy"}
 }
 
-func (l *tenantLimit) terms(b *bucket) terms {
+func (l *tenantLimit) params(b *bucket) limitParams {
 	start, depth := l.sizes(b)
 	tick := math.Ceil(depth / l.rate * 1e6 / ticksMax)
 	step := math.Ceil(float64(b.Cost) / l.rate * 1e6 / tick)
 	ticks := func(units float64) int64 { return int64(math.Ceil(units * step / float64(b.Cost))) }
-	t := terms{}
+	t := limitParams{}
 	for i, value := range []any{
-		int64(tick), int64(step), ticks(depth - float64(b.Cost)), ticks(depth - start), min(wrapped*ticks(depth), math.MaxInt32),
+		int64(tick), int64(step), ticks(depth - float64(b.Cost)), ticks(depth - start), min(wrapBuckets*ticks(depth), math.MaxInt32),
 		crc32.ChecksumIEEE(fmt.Append(nil, l.rate, depth))>>1 | 1, l.policy,
 	} {
-		t[termNames()[i]] = fmt.Sprint(value)
+		t[paramNames()[i]] = fmt.Sprint(value)
 	}
 	return t
 }
@@ -95,18 +95,18 @@ func (f *frontend) nameTenant(source, condition string) {
 	case "host":
 		sample = "req.fhdr(host),field(1,:),rtrim(.),lower"
 	}
-	f.do("set-var-fmt(txn.subak_tenant) "+word("=%["+sample+"]"), condition)
+	f.do("set-var-fmt(txn.subak_tenant) "+haproxyQuote("=%["+sample+"]"), condition)
 	if source == byClient { // the rules of clientaddr.Unwrap
 		for _, embedded := range [][2]string{
 			{"bytes(12,4),be2dec(.,1)", " { src 64:ff9b::/96 64:ff9b:1::/48 } { src,bytes(8,4),hex -m str 00000000 }"},
 			{"bytes(2,4),be2dec(.,1)", " { src 2002::/16 }"},
 			{"bytes(12,4),hex,hex2i,xor(4294967295),ipmask(32)", " { src 2001::/32 }"},
 		} {
-			f.do("set-var-fmt(txn.subak_tenant) "+word("=%[src,"+embedded[0]+"]"), condition+embedded[1])
+			f.do("set-var-fmt(txn.subak_tenant) "+haproxyQuote("=%[src,"+embedded[0]+"]"), condition+embedded[1])
 		}
 	}
 	if source != byClient && source != "host" { // a repeated header names nobody
-		f.set("tenant", "str(=)", condition+" { "+word("req.fhdr_cnt("+headerArgument(source)+")")+" gt 1 }")
+		f.set("tenant", "str(=)", condition+" { "+haproxyQuote("req.fhdr_cnt("+headerArgument(source)+")")+" gt 1 }")
 	}
 }
 
@@ -131,7 +131,7 @@ func (f *frontend) tenants() {
 			limited := f.limit(b, here)
 			f.do("set-var(txn.subak) var(txn.subak),neg", limited+" { var(txn.subak_wait) -m int gt 0 }"+enforced)
 		}
-		if names := words("=", b.blocked); len(names) > 0 {
+		if names := haproxyQuoteAll("=", b.blocked); len(names) > 0 {
 			f.set("blocked", "int(1)", here+f.anyOf(tenantName+" -m str", names)+enforced)
 			blocked := here + " { var(txn.subak_blocked) -m found }"
 			f.set("policy", "str("+b.name()+"/tenant)", blocked)
@@ -139,31 +139,31 @@ func (f *frontend) tenants() {
 		}
 	}
 	sc := f.counters.tenant
-	f.do(fmt.Sprintf("sc-set-gpt(%d,%d) date(0,ms),and(4294967295)", tagMade, sc), fmt.Sprintf(" { sc_get_gpt(%d,%d) eq 0 }", tagMade, sc))
+	f.do(fmt.Sprintf("sc-set-gpt(%d,%d) date(0,ms),and(4294967295)", tagCreated, sc), fmt.Sprintf(" { sc_get_gpt(%d,%d) eq 0 }", tagCreated, sc))
 	f.do(fmt.Sprintf("sc-inc-gpc1(%d)", sc), overLimit)
 }
 
 // choose finds the limit of the request's tenant. It returns its terms, as numbers or as names of
 // variables, and the condition that there is one.
-func (f *frontend) choose(b *bucket, here string) (t terms, limited string) {
+func (f *frontend) choose(b *bucket, here string) (t limitParams, limited string) {
 	if len(b.named) == 0 {
-		t = b.each.terms(b)
+		t = b.each.params(b)
 		f.set("policy", "str("+t["policy"]+")", here)
 		return t, here
 	}
 	for _, l := range b.limits() {
 		var values []string
-		for _, name := range termNames() {
-			values = append(values, l.terms(b)[name])
+		for _, name := range paramNames() {
+			values = append(values, l.params(b)[name])
 		}
 		if text := "str(" + strings.Join(values, ":") + ")"; l == b.each {
 			f.set("terms", text, here)
-		} else if names := words("=", l.names); len(names) > 0 {
+		} else if names := haproxyQuoteAll("=", l.names); len(names) > 0 {
 			f.set("terms", text, here+f.anyOf(tenantName+" -m str", names))
 		}
 	}
-	t, limited = terms{}, here+" { var(txn.subak_terms) -m found }"
-	for i, name := range termNames() {
+	t, limited = limitParams{}, here+" { var(txn.subak_terms) -m found }"
+	for i, name := range paramNames() {
 		f.set(name, fmt.Sprintf("var(txn.subak_terms),field(%d,:)", i+1), limited)
 		t[name] = "txn.subak_" + name
 	}

@@ -36,18 +36,18 @@ func usersLines(f File) (lines []string, err error) {
 		case text == blockEnd && begun > 0:
 			begun = 0
 		case text == blockBegin:
-			return nil, unended(f, begun)
+			return nil, unterminatedBlock(f, begun)
 		case begun == 0:
 			lines = append(lines, line)
 		}
 	}
 	if begun > 0 {
-		return nil, unended(f, begun)
+		return nil, unterminatedBlock(f, begun)
 	}
 	return lines, nil
 }
 
-func unended(f File, line int) error {
+func unterminatedBlock(f File, line int) error {
 	return fmt.Errorf("%s:%d: the lines of an earlier run have no end; put %q after the last of them", f.Path, line, blockEnd)
 }
 

@@ -12,9 +12,9 @@ import (
 // exemptID is HAProxy's txn.subak for requests that nothing limits. Its tickets pass like those of 0.
 const exemptID = 1
 
-// asksOf returns which requests the proxy asks about. Without its node it refuses those of a strict
+// proxyPlan returns which requests the proxy asks about. Without its node it refuses those of a strict
 // limit, and all of them if the operator has asked for that.
-func (w *writer) asksOf() (p policy.ProxyPlan, digest string) {
+func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 	p = policy.PlanForProxy(w.cfg.KeyPolicy())
 	digest = p.Digest()
 	if f, given := w.fallback[""]; given && f == (fallback{}) {
@@ -26,16 +26,16 @@ func (w *writer) asksOf() (p policy.ProxyPlan, digest string) {
 }
 
 // Asks reports whether the proxy asks about any request.
-func (p *plan) Asks() bool { return len(p.asks.When) > 0 || p.chargesByMethod() }
+func (p *plan) Asks() bool { return len(p.delegated.When) > 0 || p.chargesByMethod() }
 
 // LuaKeys returns the settings of a module for key limits.
 func (p *plan) LuaKeys() string {
-	names := make([]string, len(p.asks.Headers))
-	for i, name := range p.asks.Headers {
+	names := make([]string, len(p.delegated.Headers))
+	for i, name := range p.delegated.Headers {
 		names[i] = fmt.Sprintf("%q", name)
 	}
 	return fmt.Sprintf("{ digest = %q, headers = { %s }, path = %t, query = %t, client = %t }",
-		p.digest, strings.Join(names, ", "), p.asks.Path, p.asks.Query, p.asks.Client)
+		p.digest, strings.Join(names, ", "), p.delegated.Path, p.delegated.Query, p.delegated.Client)
 }
 
 // wordPattern finds a word in a path, and all that could hide it.
@@ -44,13 +44,13 @@ func wordPattern(word string) string { return word + `|%(?!20)|[^\x00-\x7f]` }
 // NginxAsks returns the body of the Lua function that says whether to ask about a request.
 func (p *plan) NginxAsks() (lines []string) {
 	despiteExemption := ""
-	if p.chargesByMethod() || slices.ContainsFunc(p.asks.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 }) {
+	if p.chargesByMethod() || slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 }) {
 		lines = append(lines, "local overridden = "+luaOverridden())
 	}
 	if p.chargesByMethod() {
 		despiteExemption = ", overridden"
 	}
-	for _, when := range slices.Backward(p.asks.When) {
+	for _, when := range slices.Backward(p.delegated.When) {
 		var all []string
 		if len(when.Methods) > 0 {
 			own := luaAny(when.Methods, func(m string) string { return fmt.Sprintf("var.request_method == %q", strings.ToUpper(m)) })
@@ -71,8 +71,8 @@ func (p *plan) NginxAsks() (lines []string) {
 	return lines
 }
 
-// ask has the node decide the requests that a key limit may match. They then need no ticket.
-func (f *frontend) ask() {
+// delegateToNode has the node decide the requests that a key limit may match. They then need no ticket.
+func (f *frontend) delegateToNode() {
 	if !f.Asks() {
 		return
 	}
@@ -80,13 +80,13 @@ func (f *frontend) ask() {
 	if f.chargesByMethod() {
 		f.set("ask", "str(lenient)", " "+overriddenACL)
 	}
-	for _, when := range f.asks.When {
+	for _, when := range f.delegated.When {
 		condition := fmt.Sprintf(" !{ var(txn.subak) -m int eq %d }", exemptID)
 		if when.Word != "" {
-			condition += " { path -m reg -i " + word(wordPattern(when.Word)) + " }"
+			condition += " { path -m reg -i " + haproxyQuote(wordPattern(when.Word)) + " }"
 		}
 		if len(when.Methods) > 0 {
-			condition += f.anyOf("method -i --", words("", when.Methods)) + " ||" + condition + " " + overriddenACL
+			condition += f.anyOf("method -i --", haproxyQuoteAll("", when.Methods)) + " ||" + condition + " " + overriddenACL
 		}
 		f.set("ask", map[bool]string{false: "str(lenient)", true: "str(strict)"}[when.Strict], condition)
 	}

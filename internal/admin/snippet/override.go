@@ -22,7 +22,7 @@ func (p *plan) chargesByMethod() bool {
 // readsMethod reports whether any rule or key limit depends on the method.
 func (p *plan) readsMethod() bool {
 	return slices.ContainsFunc(p.routes, func(r route) bool { return len(r.match.Method) > 0 }) ||
-		slices.ContainsFunc(p.asks.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 })
+		slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 })
 }
 
 // luaOverridden returns nginx's condition. Its variables for headers make no difference between - and _.
@@ -43,6 +43,6 @@ func (f *frontend) declareOverridden() {
 	pattern := "(^|,)(" + strings.ReplaceAll(strings.Join(names[:], "|"), "-", "[-_]") + ")(,|$)"
 	f.comment("The request asks the backend to use another method.")
 	f.lines = append(f.lines,
-		"acl "+overriddenACL+" req.hdr_names -m reg -i "+word(pattern),
-		"acl "+overriddenACL+" query -m reg "+word(methodoverride.QueryPattern))
+		"acl "+overriddenACL+" req.hdr_names -m reg -i "+haproxyQuote(pattern),
+		"acl "+overriddenACL+" query -m reg "+haproxyQuote(methodoverride.QueryPattern))
 }

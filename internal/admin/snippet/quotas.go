@@ -16,12 +16,12 @@ import (
 // plan is a listener as nginx and HAProxy enforce it.
 type plan struct {
 	*config.Listener
-	Module  string
-	Buckets []*bucket
-	node    netip.AddrPort
-	routes  []route // the first that matches decides; the last matches everything
-	asks    policy.ProxyPlan
-	digest  string // of asks
+	Module    string
+	Buckets   []*bucket
+	node      netip.AddrPort
+	routes    []route // the first that matches decides; the last matches everything
+	delegated policy.ProxyPlan
+	digest    string // of asks
 
 	counters counters // of HAProxy
 	into     string   // the path of HAProxy's file, if it is known
@@ -70,7 +70,7 @@ func (w *writer) quotas() (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Listener: l, Module: w.Module, node: at, counters: counters{tenant: 1, bucket: 2}, into: w.Into.Path}
-	p.asks, p.digest = w.asksOf()
+	p.delegated, p.digest = w.proxyPlan()
 	if l.FreePreflights {
 		p.routes = append(p.routes, route{exempt: true, match: config.Match{
 			Method: []string{"OPTIONS"}, Header: map[string]string{"Origin": "*", "Access-Control-Request-Method": "*"},

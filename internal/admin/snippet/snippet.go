@@ -25,7 +25,7 @@ func Proxies() []string { return []string{"nginx", "haproxy", "caddy", "traefik"
 
 // Options are what the node's configuration does not say. Empty fields have defaults.
 type Options struct {
-	Door     string   // name of the listener or door for Envoy
+	Frontend string   // name of the listener or door for Envoy
 	Domain   string   // of a door for Envoy
 	Address  string   // IP:PORT at which the proxy reaches the door
 	Module   string   // path of the Lua module; required for nginx and HAProxy
@@ -101,11 +101,11 @@ func (w *writer) warn(format string, args ...any) {
 
 // choose returns the entry with the wanted name, or the only one that fits. judge returns an
 // entry's name and what it lacks.
-func choose[T any](list []T, kind, flag, want string, judge func(*T) (name, lacks string)) (*T, error) {
+func choose[T any](list []T, kind, flag, want string, inspect func(*T) (name, lacks string)) (*T, error) {
 	var all, fitting, problems []string
 	var chosen *T
 	for i := range list {
-		name, lacks := judge(&list[i])
+		name, lacks := inspect(&list[i])
 		all = append(all, name)
 		switch {
 		case want != "" && name != want:
@@ -128,8 +128,8 @@ func choose[T any](list []T, kind, flag, want string, judge func(*T) (name, lack
 	return nil, fmt.Errorf("the configuration has no %s; add one as in subak config example", kind)
 }
 
-// reach returns the address at which the proxy finds a door.
-func (w *writer) reach(listen netip.AddrPort, tls config.TLS) (netip.AddrPort, error) {
+// frontendAddress returns the address at which the proxy finds a door.
+func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.AddrPort, error) {
 	switch {
 	case tls.CertFile != "":
 		return listen, errors.New("the door uses TLS, which snippets do not set up; add a door without TLS on a loopback or private address")
@@ -149,11 +149,11 @@ func (w *writer) reach(listen netip.AddrPort, tls config.TLS) (netip.AddrPort, e
 
 // listener chooses a listener that lacks nothing.
 func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener, netip.AddrPort, error) {
-	l, err := choose(w.cfg.Listeners, "listener", "--door", w.Door, func(l *config.Listener) (string, string) { return l.Name, lacks(l) })
+	l, err := choose(w.cfg.Listeners, "listener", "--door", w.Frontend, func(l *config.Listener) (string, string) { return l.Name, lacks(l) })
 	if err != nil {
 		return nil, netip.AddrPort{}, err
 	}
-	at, err := w.reach(l.Listen, l.TLS)
+	at, err := w.frontendAddress(l.Listen, l.TLS)
 	trusted := func(p netip.Prefix) bool { return p.Contains(at.Addr()) }
 	if at.Addr().IsLoopback() && len(l.TrustedPeers) > 0 && !slices.ContainsFunc(l.TrustedPeers, trusted) {
 		w.warn("%v is not in trusted_peers of listener %s; add it, or pass the node's address with --address", at.Addr(), l.Name)

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-func write(proxy, doors string, o Options) (Snippet, error) {
+func write(proxy, frontends string, o Options) (Snippet, error) {
 	cfg, err := config.Parse("test", []byte(`
 cluster: {name: c, single: true}
 node: {name: a}
@@ -16,7 +16,7 @@ nodes: [{name: a}]
 budgets:
   - {name: b, limit: 100/s}
   - {name: t, limit: 100/s, classes: [{name: c, reserve: 100%, tenants: {each: 10%}}]}
-`+doors))
+`+frontends))
 	if err != nil {
 		return Snippet{}, err
 	}
@@ -31,8 +31,8 @@ func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
 		before = "listeners: [{name: x, listen: '127.0.0.1:1', budget: t, tenant: {client: true}, quota: {enabled: true}}]"
 		after  = "listeners: [{name: x, listen: '127.0.0.1:1', budget: b, quota: {enabled: true}}]"
 	)
-	run := func(doors, text string) string {
-		s, err := write("haproxy", doors, into(text))
+	run := func(frontends, text string) string {
+		s, err := write("haproxy", frontends, into(text))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,9 +70,9 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 	)
 	open := strings.Replace(quota, "127.0.0.1", "0.0.0.0", 1)
 	for _, tc := range []struct {
-		proxy, doors string
-		o            Options
-		want         string
+		proxy, frontends string
+		o                Options
+		want             string
 	}{
 		{"nginx", "", Options{}, "has no listener"},
 		{"envoy", plain, Options{}, "has no envoy door"},
@@ -81,8 +81,8 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"nginx", plain, Options{}, "listener x needs quota: {enabled: true}"},
 		{"caddy", plain, Options{}, "refusal_status: 429} and trusted_hops: 1"},
 		{"nginx", two, Options{}, "choose with --door x|y"},
-		{"nginx", two, Options{Door: "z"}, `no listener "z"`},
-		{"nginx", two, Options{Door: "y"}, `host = "[::1]", port = 2`},
+		{"nginx", two, Options{Frontend: "z"}, `no listener "z"`},
+		{"nginx", two, Options{Frontend: "y"}, `host = "[::1]", port = 2`},
 		{"nginx", open, Options{}, "list your proxies in trusted_peers"},
 		{"nginx", open + "  trusted_peers: [10.0.0.0/8]\n", Options{}, "127.0.0.1 is not in trusted_peers"},
 		{"nginx", quota + "  backends: [{url: 'http://o'}]\n", Options{}, "add a listener without backends"},
@@ -107,7 +107,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"haproxy", quota, into("frontend f\n# subak\n" + "a track-sc0 b\na track-sc1 b\na track-sc2 b\n"), "your rules leave 0"},
 		{"traefik", plain + "  trusted_hops: 1\n  check: {refusal_status: 429}\n", Options{Fallback: []string{"5/s"}}, "can only refuse or pass"},
 	} {
-		s, err := write(tc.proxy, tc.doors, tc.o)
+		s, err := write(tc.proxy, tc.frontends, tc.o)
 		got := s.Text + strings.Join(s.Warnings, "\n")
 		if err != nil {
 			got = err.Error()

@@ -135,5 +135,5 @@ func (b *bucket) NginxLimits() (lines []string) {
 	return lines
 }
 
-// oneLine reports whether a name can be that of a request's tenant.
-func oneLine(name string) bool { return !strings.ContainsAny(name, "\x00\r\n") }
+// validTenantName reports whether a name can be that of a request's tenant.
+func validTenantName(name string) bool { return !strings.ContainsAny(name, "\x00\r\n") }

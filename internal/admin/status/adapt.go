@@ -47,7 +47,7 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 	if s.Reason == adapt.Paused {
 		a.Until = v.wallTime(s.Until)
 		a.Words = fmt.Sprintf("nothing is admitted for another %v s, because %s; lowered since %s",
-			math.Ceil(max(time.Duration(s.Until-v.Now), 1).Seconds()), s.Reason.Words(), since) + v.unloweredWords(b)
+			math.Ceil(max(time.Duration(s.Until-v.Now), 1).Seconds()), s.Reason.Words(), since) + v.nonAdaptingWords(b)
 		return a
 	}
 	least := ""
@@ -55,15 +55,15 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 		least = ", which is adapt.min"
 	}
 	a.Words = fmt.Sprintf("lowered to %s (%s of the limit%s) since %s, because %s", api.RateWords(a.Rate, unit), percentWords(s.Factor), least, since, s.Reason.Words()) +
-		v.unloweredWords(b)
+		v.nonAdaptingWords(b)
 	if a.Seen == "" {
 		a.Seen = "no door has lately seen the origin serve or throttle a request"
 	}
 	return a
 }
 
-// unlowered returns the positions of the live peers that ignore the factor of a lowered budget.
-func (v *view) unlowered(b *core.Budget) (older, otherEpoch []int) {
+// nonAdaptingPeers returns the positions of the live peers that ignore the factor of a lowered budget.
+func (v *view) nonAdaptingPeers(b *core.Budget) (older, otherEpoch []int) {
 	if s, _ := v.Core.Adapting().State(b); s.Factor >= adapt.One {
 		return nil, nil
 	}
@@ -93,7 +93,7 @@ func (v *view) olderPeers() (names []string) {
 	return names
 }
 
-func (v *view) unloweredWords(b *core.Budget) (words string) {
+func (v *view) nonAdaptingWords(b *core.Budget) (words string) {
 	say := func(positions []int, why string) {
 		var names []string
 		for _, i := range positions {
@@ -103,7 +103,7 @@ func (v *view) unloweredWords(b *core.Budget) (words string) {
 			words += fmt.Sprintf("; nothing is lowered at %s (%s), so the other nodes give way further", Names(names), why)
 		}
 	}
-	older, otherEpoch := v.unlowered(b)
+	older, otherEpoch := v.nonAdaptingPeers(b)
 	say(older, "an older version")
 	say(otherEpoch, "no adapt during this change")
 	return words
@@ -111,7 +111,7 @@ func (v *view) unloweredWords(b *core.Budget) (words string) {
 
 // logLowered says when adapt takes a budget below nine tenths, and when the whole limit is back.
 // A factor that wavers just under 1 would otherwise fill the log.
-func (b *Board) logLowered(v *view) {
+func (b *Reporter) logLowered(v *view) {
 	was := b.lowered
 	b.lowered = nil
 	for _, budget := range v.Core.Budgets() {
@@ -190,7 +190,7 @@ func (v *view) originWords(b *core.Budget, k, i int, node string) (words []strin
 	if s.ShedBySteering() {
 		words = append(words, fmt.Sprintf("The healthy backends can take only %s, so %s enforces at most %s over all classes.",
 			api.RateWords(s.ShedTo, unit), node, api.RateWords(Units(b.ShedTarget(i)), unit)))
-	} else if s.ShedTo > 0 && !slices.Contains(slices.Concat(v.unlowered(b)), i) {
+	} else if s.ShedTo > 0 && !slices.Contains(slices.Concat(v.nonAdaptingPeers(b)), i) {
 		words = append(words, fmt.Sprintf("So %s enforces at most %s over all classes, whatever its target.", node, api.RateWords(Units(b.ShedTarget(i)), unit)))
 		if b.Classes() > 1 && !b.Paused() {
 			words = append(words, fmt.Sprintf("The lowest class gives way first, which leaves this one about %s.", api.RateWords(Units(b.ShedTargets()[k*len(b.Total)+i]), unit)))

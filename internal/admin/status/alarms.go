@@ -20,20 +20,20 @@ import (
 const alarmEvery = int64(time.Minute)
 
 type alarmKey struct {
-	kind  api.AlarmKind
-	peer  string
-	worse bool // this process gave way to its twin
+	kind    api.AlarmKind
+	peer    string
+	yielded bool // this process gave way to its twin
 }
 
 // alarms lists the active alarms.
 func (v *view) alarms() (list []api.Alarm) {
-	list = []api.Alarm{{Kind: api.AlarmDuplicateNode, Words: v.twinWords()}, {Kind: api.AlarmStaleState, Words: v.memoryWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
+	list = []api.Alarm{{Kind: api.AlarmDuplicateNode, Words: v.duplicateWords()}, {Kind: api.AlarmStaleState, Words: v.staleStateWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
 	list = slices.DeleteFunc(list, func(a api.Alarm) bool { return a.Words == "" })
 	return slices.Concat(list, v.Alarms, v.clockAlarms(), v.throttledAlarms())
 }
 
-// twinWords says that another process uses this node's name.
-func (v *view) twinWords() string {
+// duplicateWords says that another process uses this node's name.
+func (v *view) duplicateWords() string {
 	t := v.Core.Duplicate()
 	if !t.Yielded && !t.Recent(v.Now) {
 		return ""
@@ -52,8 +52,8 @@ func (v *view) twinWords() string {
 	return seen + ". This one has taken the name over; fix: stop one of the two, or give it another node.name"
 }
 
-// memoryWords says that the data directory held an old copy.
-func (v *view) memoryWords() string {
+// staleStateWords says that the data directory held an old copy.
+func (v *view) staleStateWords() string {
 	if !v.Core.StateOutdated(v.Now) {
 		return ""
 	}
@@ -114,8 +114,8 @@ func DiskWords(c *core.Core, cfg *config.Config) string {
 func (v *view) diskWords() string { return DiskWords(v.Core, v.Config) }
 
 // logAlarms logs new, continuing and ended alarms.
-func (b *Board) logAlarms(v *view) {
-	stands := map[alarmKey]int64{} // when it was logged last
+func (b *Reporter) logAlarms(v *view) {
+	active := map[alarmKey]int64{} // when it was logged last
 	for _, a := range v.alarms() {
 		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
 			continue // the outbox does, with the system's error; and so does the watch of the replicas
@@ -126,16 +126,16 @@ func (b *Board) logAlarms(v *view) {
 			at = v.Now
 			b.log.Error("alarm", "kind", string(a.Kind), "peer", a.Peer, "what", a.Words)
 		}
-		stands[key] = at
+		active[key] = at
 	}
 	for key := range b.alarmed {
 		other := key
-		other.worse = !key.worse
-		_, same := stands[key]
-		_, turned := stands[other]
+		other.yielded = !key.yielded
+		_, same := active[key]
+		_, turned := active[other]
 		if !same && !turned {
 			b.log.Info("alarm is over", "kind", string(key.kind), "peer", key.peer)
 		}
 	}
-	b.alarmed = stands
+	b.alarmed = active
 }

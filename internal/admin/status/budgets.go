@@ -113,7 +113,7 @@ func repeats(v *ledger.View, class, position int) allocator.Rate {
 // cells adds up the traffic of all roster nodes, by the rows seen. If keep, it also lists each
 // node's figures and the loans.
 func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
-	unlowered := slices.Concat(v.unlowered(b))
+	unlowered := slices.Concat(v.nonAdaptingPeers(b))
 	shares := v.shares(b, unlowered)
 	nodes, classes := len(b.Total), b.Classes()
 	kept := 1

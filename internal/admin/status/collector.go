@@ -62,8 +62,8 @@ func (c *Collector[T]) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// only is a value for [Each] that leaves the series out unless ok.
-func only(ok bool, value float64) float64 {
+// valueIf is a value for [Each] that leaves the series out unless ok.
+func valueIf(ok bool, value float64) float64 {
 	if ok {
 		return value
 	}

@@ -13,7 +13,7 @@ import (
 
 // Explain says why the cell of a class at a node ("" for this one) has its target, by this
 // node's view.
-func (b *Board) Explain(f Facts, budget, class, node string) (api.Explanation, error) {
+func (b *Reporter) Explain(f Facts, budget, class, node string) (api.Explanation, error) {
 	return b.view(f).explain(budget, class, node)
 }
 

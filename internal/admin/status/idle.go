@@ -17,8 +17,8 @@ type absence struct {
 	since time.Time
 }
 
-// notBrought is how much of its base the node at roster position i does not bring to the pool.
-func (v *view) notBrought(b *core.Budget, i int) allocator.Rate {
+// missingBase is how much of its base the node at roster position i does not bring to the pool.
+func (v *view) missingBase(b *core.Budget, i int) allocator.Rate {
 	base := v.Core.Epoch().Budgets[b.Index].Base[i]
 	switch m := &v.ledger.Members[i]; {
 	case m.Self: // not by the view, which leaves a frozen node out
@@ -48,7 +48,7 @@ func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]abse
 		if seen.Members == nil {
 			v.members(&seen)
 		}
-		a := absence{cmp.Or(seen.Members[i].Absence(v.Config.LiveFor()), v.whyShort(i)), time.Now()}
+		a := absence{cmp.Or(seen.Members[i].Absence(v.Config.LiveFor()), v.missingBaseCause(i)), time.Now()}
 		switch {
 		case before[m.Node].cause == a.cause:
 			a.since = before[m.Node].since
@@ -60,8 +60,8 @@ func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]abse
 	return absent
 }
 
-// whyShort says why the live node at position i brings less than its base.
-func (v *view) whyShort(i int) api.Cause {
+// missingBaseCause says why the live node at position i brings less than its base.
+func (v *view) missingBaseCause(i int) api.Cause {
 	m := &v.ledger.Members[i]
 	bringsSome := slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.View.Ceilings[i] > 0 })
 	added := v.ledger.Active != v.ledger.Epoch && v.ledger.Epoch.Version > 1 && !slices.Contains(v.Core.Epoch().ParentRoster, m.Node)

@@ -32,7 +32,7 @@ func (v *view) members(s *api.Status) {
 		x.Agrees = m.Self || m.Live && v.Core.Agrees(v.Now, m.Node)
 		if m.Self {
 			x.Gossip, x.Address, x.RTTMillis = "alive", v.Gossip.Addr(), 0
-			holds(&x, v.Gossip.Held())
+			setSecretIDs(&x, v.Gossip.Held())
 		}
 		if g, ok := known[name]; ok {
 			v.fromGossip(&x, g)
@@ -55,13 +55,13 @@ func (v *view) members(s *api.Status) {
 
 func (v *view) fromGossip(x *api.Member, g gossip.Member) {
 	x.Gossip, x.Address, x.Refused, x.Provisional = g.State.String(), g.Addr, g.Refused, g.Provisional
-	holds(x, g.Held)
+	setSecretIDs(x, g.Held)
 	if ms, ok := v.Gossip.RTTMillis(g.Name); ok {
 		x.RTTMillis = ms
 	}
 }
 
-func holds(x *api.Member, h gossip.Held) { x.Keys, x.Tokens = strings.Fields(h.Keys), h.Stamp }
+func setSecretIDs(x *api.Member, h gossip.Held) { x.Keys, x.Tokens = strings.Fields(h.Keys), h.Stamp }
 
 // describeMembership adds an automatic roster to a status that has its members.
 func (v *view) describeMembership(s *api.Status) {

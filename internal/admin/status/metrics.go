@@ -25,7 +25,7 @@ func NewCollector(read func() *Scrape) prometheus.Collector {
 	return &Collector[Scrape]{read, slices.Concat(nodeFamilies(), memberFamilies(), budgetFamilies(), adaptFamilies(), steeringFamilies())}
 }
 
-func one(name, help string, value func(*Scrape) float64) Family[Scrape] {
+func nodeMetric(name, help string, value func(*Scrape) float64) Family[Scrape] {
 	return Each(func(s *Scrape, f func(*Scrape, ...string)) { f(s) })(name, help, value)
 }
 
@@ -37,18 +37,18 @@ func nodeFamilies() []Family[Scrape] {
 				add(1, s.Baseline)
 			}
 		}, "baseline"),
-		one("node_ready", "1 if the node should get traffic.", func(s *Scrape) float64 { return bit(s.Ready) }),
-		one("node_frozen", "1 while the kill switch is on.", func(s *Scrape) float64 { return bit(s.Frozen) }),
+		nodeMetric("node_ready", "1 if the node should get traffic.", func(s *Scrape) float64 { return bit(s.Ready) }),
+		nodeMetric("node_frozen", "1 while the kill switch is on.", func(s *Scrape) float64 { return bit(s.Frozen) }),
 		NewFamily("node_join_state", "1 for the node's current join state, 0 for the others.", func(s *Scrape, add Add) {
 			for _, j := range []api.JoinState{api.NeverJoined, api.Joined, api.LostPeers, api.Alone} {
 				add(bit(s.Join == j), string(j))
 			}
 		}, "state"),
 		NewFamily("node_epoch_active", "1 if the adopted config epoch is in force.", func(s *Scrape, add Add) { add(bit(s.Epoch.Active), s.Epoch.Hash) }, "version"),
-		one("node_loop_stalls_total", "Stalls of the decision loop.", func(s *Scrape) float64 { return float64(s.Stalls) }),
-		one("node_loop_silent_seconds", "Time since the decision loop last ran.", func(s *Scrape) float64 { return s.Silent.Seconds() }),
-		one("node_clock_suspended_seconds_total", "Time that the machine has spent suspended since the node started.", func(s *Scrape) float64 { return s.Suspended.Seconds() }),
-		one("node_own_name_seen_total", "Times a peer reported another process with this node's name.", func(s *Scrape) float64 { return float64(s.Dropped["own_name_higher"]) }),
+		nodeMetric("node_loop_stalls_total", "Stalls of the decision loop.", func(s *Scrape) float64 { return float64(s.Stalls) }),
+		nodeMetric("node_loop_silent_seconds", "Time since the decision loop last ran.", func(s *Scrape) float64 { return s.Silent.Seconds() }),
+		nodeMetric("node_clock_suspended_seconds_total", "Time that the machine has spent suspended since the node started.", func(s *Scrape) float64 { return s.Suspended.Seconds() }),
+		nodeMetric("node_own_name_seen_total", "Times a peer reported another process with this node's name.", func(s *Scrape) float64 { return float64(s.Dropped["own_name_higher"]) }),
 		NewFamily("node_dropped_total", "Packets that the decision loop dropped and actions that it could not complete, by reason. None of them can exceed the limit.", func(s *Scrape, add Add) {
 			for reason, n := range s.Dropped {
 				add(float64(n), reason)
@@ -59,9 +59,9 @@ func nodeFamilies() []Family[Scrape] {
 			add(float64(s.Reload.Succeeded), "success")
 			add(float64(s.Reload.Failed), "failure")
 		}, "result"),
-		one("config_last_reload_successful", "0 while the file, a part of it, or the limits of a door with ratelimit are refused, and the last good one stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
-		one("config_restart_needed", "1 if a reload found changed settings that need a restart.", func(s *Scrape) float64 { return bit(len(s.Reload.NeedRestart) > 0) }),
-		one("config_file_differs", "1 if the nodes and budgets of this node's file are not those in force.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
+		nodeMetric("config_last_reload_successful", "0 while the file, a part of it, or the limits of a door with ratelimit are refused, and the last good one stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
+		nodeMetric("config_restart_needed", "1 if a reload found changed settings that need a restart.", func(s *Scrape) float64 { return bit(len(s.Reload.NeedRestart) > 0) }),
+		nodeMetric("config_file_differs", "1 if the nodes and budgets of this node's file are not those in force.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
 	}
 }
 
@@ -103,10 +103,10 @@ func memberFamilies() []Family[Scrape] {
 		f(cmp.Or(s.Membership, &api.Membership{Majority: true}))
 	})
 	return []Family[Scrape]{
-		one("node_view_digests", "Distinct view digests among live peers and this node. 1 means that all agree.", func(s *Scrape) float64 { return float64(s.Digests) }),
-		one("node_live_members", "Members that have recently exchanged rows with this node, including itself.",
+		nodeMetric("node_view_digests", "Distinct view digests among live peers and this node. 1 means that all agree.", func(s *Scrape) float64 { return float64(s.Digests) }),
+		nodeMetric("node_live_members", "Members that have recently exchanged rows with this node, including itself.",
 			func(s *Scrape) float64 { return count(s, func(m *api.Member) bool { return m.Live }) }),
-		one("node_roster_members", "Nodes in the roster of the adopted epoch.",
+		nodeMetric("node_roster_members", "Nodes in the roster of the adopted epoch.",
 			func(s *Scrape) float64 {
 				return count(s, func(m *api.Member) bool { return m.Listed && !s.Provisional })
 			}),
@@ -198,9 +198,9 @@ func steeringFamilies() []Family[Scrape] {
 		backend("steering_backend_load_rate", "Requests per second from all live nodes.", func(b *api.SteeredBackend) float64 { return b.Load }),
 		backend("steering_backend_utilization_ratio", "Utilization as the backend reports it, or else load over capacity.", func(b *api.SteeredBackend) float64 { return b.Utilization }),
 		backend("steering_backend_price_seconds", "Delay that one more request adds to all requests at the backend.",
-			func(b *api.SteeredBackend) float64 { return only(b.Up, b.PriceMillis/1000) }),
+			func(b *api.SteeredBackend) float64 { return valueIf(b.Up, b.PriceMillis/1000) }),
 		backend("steering_route_latency_seconds", "Latency from this node without load, including the penalty.",
-			func(b *api.SteeredBackend) float64 { return only(b.Up, b.LatencyMillis/1000) }),
+			func(b *api.SteeredBackend) float64 { return valueIf(b.Up, b.LatencyMillis/1000) }),
 		backend("steering_route_weight_ratio", "Fraction of this node's requests planned for the backend.", func(b *api.SteeredBackend) float64 { return b.Weight }),
 		backend("steering_route_allotment_rate", "Most requests per second that this node may send to the backend.", func(b *api.SteeredBackend) float64 { return b.Allotment }),
 		backend("steering_route_requests_total", "Requests that this node's proxy steered to the backend.", func(b *api.SteeredBackend) float64 { return float64(b.Sent) }),

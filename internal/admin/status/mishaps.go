@@ -13,42 +13,42 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// cutFor is how long the alarm outlasts a report that was cut.
-const cutFor = 5 * time.Minute
+// reportAlarmDuration is how long the alarm outlasts a report that was cut.
+const reportAlarmDuration = 5 * time.Minute
 
-// shortFor is how long the alarm for file descriptors outlasts the shortage: at the
+// descriptorAlarmDuration is how long the alarm for file descriptors outlasts the shortage: at the
 // limit some are free now and then, and that is one incident.
-const shortFor = 30 * time.Second
+const descriptorAlarmDuration = 30 * time.Second
 
-const mishapsMax = 16
+const maxIncidents = 16
 
-// Mishaps keeps an alarm raised for a while after an event. It is safe for concurrent use.
-type Mishaps struct {
+// Incidents keeps an alarm raised for a while after an event. It is safe for concurrent use.
+type Incidents struct {
 	now func() int64
 
 	mu   sync.Mutex
-	list []mishap
+	list []incident
 }
 
-type mishap struct {
+type incident struct {
 	kind         api.AlarmKind
 	about, words string // a later one about the same replaces it
 	until        int64
 }
 
-// NewMishaps takes the lease clock.
-func NewMishaps(now func() int64) *Mishaps { return &Mishaps{now: now} }
+// NewIncidents takes the lease clock.
+func NewIncidents(now func() int64) *Incidents { return &Incidents{now: now} }
 
-func (m *Mishaps) note(kind api.AlarmKind, about, words string, lasts time.Duration) {
-	x := mishap{kind, about, words, m.now() + int64(lasts)}
+func (m *Incidents) note(kind api.AlarmKind, about, words string, lasts time.Duration) {
+	x := incident{kind, about, words, m.now() + int64(lasts)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.list = slices.DeleteFunc(m.list, func(y mishap) bool { return y.kind == x.kind && y.about == x.about })
-	m.list = append(m.list[max(0, len(m.list)-mishapsMax):], x)
+	m.list = slices.DeleteFunc(m.list, func(y incident) bool { return y.kind == x.kind && y.about == x.about })
+	m.list = append(m.list[max(0, len(m.list)-maxIncidents):], x)
 }
 
 // Alarms lists those that still stand.
-func (m *Mishaps) Alarms(now int64) (list []api.Alarm) {
+func (m *Incidents) Alarms(now int64) (list []api.Alarm) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, kind := range []api.AlarmKind{api.AlarmReport, api.AlarmDescriptors} {
@@ -64,17 +64,17 @@ func (m *Mishaps) Alarms(now int64) (list []api.Alarm) {
 }
 
 // Cut says that a proxy's usage report was not believed.
-func (m *Mishaps) Cut(c quota.Cut) {
+func (m *Incidents) Cut(c quota.Cut) {
 	class := c.Budget + "/" + c.Class
 	m.note(api.AlarmReport, class, fmt.Sprintf("the proxy %+q reported %d admitted units of %s, but its quotas allowed %d, and only those are counted; "+
-		"fix: correct that proxy's reports", c.Holder, c.Reported, class, c.Believed), cutFor)
+		"fix: correct that proxy's reports", c.Holder, c.Reported, class, c.Believed), reportAlarmDuration)
 }
 
 // Shortage says that no file descriptor is free.
-func (m *Mishaps) Shortage() {
+func (m *Incidents) Shortage() {
 	m.note(api.AlarmDescriptors, "", fmt.Sprintf(
 		"out of file descriptors (the limit is %d): new client connections are closed, and new backend connections may fail. "+
-			"Raise the limit (LimitNOFILE= in systemd, --ulimit nofile= in Docker), or set limits.connections on the listeners", fdlimit.Limit()), shortFor)
+			"Raise the limit (LimitNOFILE= in systemd, --ulimit nofile= in Docker), or set limits.connections on the listeners", fdlimit.Limit()), descriptorAlarmDuration)
 }
 
 // Drops counts what the core refused or could not do, by reason. Reasons are words of our

@@ -7,7 +7,7 @@ import (
 )
 
 // logPeers names each member that stops taking part, and each that returns or leaves the roster.
-func (b *Board) logPeers(v *view) {
+func (b *Reporter) logPeers(v *view) {
 	if v.Provisional || v.Leaving {
 		return
 	}
@@ -37,7 +37,7 @@ func (b *Board) logPeers(v *view) {
 	b.live = live
 }
 
-func (b *Board) logLoss(peer string, cause api.Cause, silent time.Duration) {
+func (b *Reporter) logLoss(peer string, cause api.Cause, silent time.Duration) {
 	if cause == api.CauseStopped {
 		b.log.Info("a peer has stopped", "peer", peer)
 		return

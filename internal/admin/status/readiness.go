@@ -43,7 +43,7 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 	case core.CountsMissing:
 		return "waiting for the members to confirm what is left of the allowances; if this lasts, check that all members run and have the same date"
 	case core.Yielded:
-		return v.twinWords()
+		return v.duplicateWords()
 	case core.Superseded:
 		return "another process of this name was seen; this one is joining the cluster again"
 	case core.Aside:
@@ -53,7 +53,7 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 	case core.Outside:
 		return v.outsideWords()
 	case core.StateOutdated:
-		return v.memoryWords()
+		return v.staleStateWords()
 	case core.Quarantined:
 		if v.diskWords() != "" {
 			return "quarantine after the start, until the state is saved: " + v.diskWords()
@@ -74,39 +74,39 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 }
 
 func (v *view) unprovedWords() string {
-	const not = "restart not confirmed: "
+	const prefix = "restart not confirmed: "
 	switch {
 	case v.diskWords() != "":
-		return not + v.diskWords()
+		return prefix + v.diskWords()
 	case !v.ledger.Recovering && len(v.ledger.Members) == 2 && v.ledger.Active == v.ledger.Epoch:
-		return not + "one node of two waits four terms for the other, in case its state is an old copy" + v.silentWords() + v.Lineage.Duplicate
+		return prefix + "one node of two waits four terms for the other, in case its state is an old copy" + v.silentWords() + v.Lineage.Duplicate
 	case v.ledger.Recovering:
-		return not + "this node has no saved state, so more than half of all nodes must hear of it first, and other nodes without state do not count" +
+		return prefix + "this node has no saved state, so more than half of all nodes must hear of it first, and other nodes without state do not count" +
 			v.silentWords() + v.Lineage.Duplicate
 	}
-	return not + "about half of the other nodes must hear of it first" + v.silentWords() + v.Lineage.Duplicate
+	return prefix + "about half of the other nodes must hear of it first" + v.silentWords() + v.Lineage.Duplicate
 }
 
 // outsideWords says why this node is no member.
 func (v *view) outsideWords() string {
-	const not = "not a member yet: "
+	const prefix = "not a member yet: "
 	if !v.Automatic() {
-		return not + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE"
+		return prefix + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE"
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
 	switch _, remedy := v.silent(); {
 	case remedy == core.Return:
-		return not + "too few members answer" + v.silentWords()
+		return prefix + "too few members answer" + v.silentWords()
 	case remedy != core.NobodySilent:
-		return not + "all members must first answer or be removed" + v.silentWords()
+		return prefix + "all members must first answer or be removed" + v.silentWords()
 	case v.Core.Position() < 0 && nodes >= v.Core.Document().Auto.MaxNodes:
-		return not + fmt.Sprintf("the cluster has %d nodes; raise membership.max_nodes, or stop another node", nodes)
+		return prefix + fmt.Sprintf("the cluster has %d nodes; raise membership.max_nodes, or stop another node", nodes)
 	case v.Core.Progress(v.Now).Canary != "":
-		return not + "nobody joins during a trial, and " + v.Change.Words
+		return prefix + "nobody joins during a trial, and " + v.Change.Words
 	case v.diskWords() != "":
-		return not + v.diskWords()
+		return prefix + v.diskWords()
 	case state.Unready != nil:
-		return not + "these members must first have their bases, so see subak health there: " + Names(state.Unready)
+		return prefix + "these members must first have their bases, so see subak health there: " + Names(state.Unready)
 	}
 	return "joining: all members answer, and add this node after its quarantine"
 }

@@ -3,13 +3,13 @@
 //
 // # Model
 //
-// It decides nothing. The loop gathers [Facts], and a [Board] derives an [api.Status] from
+// It decides nothing. The loop gathers [Facts], and a [Reporter] derives an [api.Status] from
 // them. The board remembers only since when nodes are absent and what it has logged. Metrics
 // are read from a finished status, so all views agree.
 //
 // # Concurrency
 //
-// A Board belongs to the loop. [Mishaps], [Drops] and the collectors are safe for concurrent use.
+// A Board belongs to the loop. [Incidents], [Drops] and the collectors are safe for concurrent use.
 package status
 
 import (
@@ -40,9 +40,9 @@ type Facts struct {
 	Change  Change
 	// Alarms are those that the node's other parts raise.
 	Alarms []api.Alarm
-	// Given has the fields of the status that need no words: Version, Baseline, Uptime,
+	// Prefilled has the fields of the status that need no words: Version, Baseline, Uptime,
 	// Dropped, FileDiffers, Reload, Tenants and Keys.
-	Given api.Status
+	Prefilled api.Status
 }
 
 // Lineage is what a node without an epoch or a majority waits for, in words.
@@ -59,21 +59,21 @@ type Change struct {
 	Awaited []string // the nodes that it waits for
 }
 
-// Board turns facts into answers. Only the loop may use it.
-type Board struct {
-	log     *slog.Logger
-	ledger  ledger.Status // scratch
-	absent  map[ledger.NodeID]absence
-	alarmed map[alarmKey]int64 // when each active alarm was logged last, lease clock
-	live    map[string]bool    // the peers that were ever live, and whether they are
-	lowered []string           // the budgets of which the log has said that adapt lowers them
-	older   []string           // see olderPeers; as of the last Watch, because Sums cannot ask gossip
-	periods Periods
-	said    *bool // the readiness logged last
+// Reporter turns facts into answers. Only the loop may use it.
+type Reporter struct {
+	log         *slog.Logger
+	ledger      ledger.Status // scratch
+	absent      map[ledger.NodeID]absence
+	alarmed     map[alarmKey]int64 // when each active alarm was logged last, lease clock
+	live        map[string]bool    // the peers that were ever live, and whether they are
+	lowered     []string           // the budgets of which the log has said that adapt lowers them
+	older       []string           // see olderPeers; as of the last Watch, because Sums cannot ask gossip
+	periods     Periods
+	loggedReady *bool // the readiness logged last
 }
 
-// NewBoard returns a board that logs the changes of readiness, alarms and peers.
-func NewBoard(log *slog.Logger) *Board { return &Board{log: log} }
+// NewReporter returns a board that logs the changes of readiness, alarms and peers.
+func NewReporter(log *slog.Logger) *Reporter { return &Reporter{log: log} }
 
 // view is the facts of one turn, with what most answers derive from them. Its methods change nothing.
 type view struct {
@@ -87,7 +87,7 @@ type view struct {
 	loans  [][]ledger.LoanStatus // by budget; see loansOf
 }
 
-func (b *Board) view(f Facts) *view {
+func (b *Reporter) view(f Facts) *view {
 	f.Core.Ledger().Status(f.Now, &b.ledger)
 	v := &view{Facts: f, ledger: &b.ledger, periods: &b.periods, older: b.older}
 	v.silent = sync.OnceValues(func() ([]string, core.Remedy) { return f.Core.Silent(f.Now) })
@@ -98,10 +98,10 @@ func (b *Board) view(f Facts) *view {
 
 // Watch logs what has changed. Call it about once a second, so that the times since when
 // nodes are absent are right whenever somebody asks.
-func (b *Board) Watch(f Facts) {
+func (b *Reporter) Watch(f Facts) {
 	v := b.view(f)
-	if ready, reason := v.readiness(v.join()); b.said == nil || *b.said != ready {
-		b.said = &ready
+	if ready, reason := v.readiness(v.join()); b.loggedReady == nil || *b.loggedReady != ready {
+		b.loggedReady = &ready
 		b.log.Info("readiness", "ready", ready, "reason", reason)
 	}
 	b.logAlarms(v)
@@ -114,8 +114,8 @@ func (b *Board) Watch(f Facts) {
 const AllBudgets = "\x00"
 
 // Status returns a snapshot that the caller may keep. Only some budgets have cells and loans.
-func (b *Board) Status(f Facts, withCells func(budget string) bool) *api.Status {
-	v, c, s := b.view(f), f.Core, new(f.Given)
+func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Status {
+	v, c, s := b.view(f), f.Core, new(f.Prefilled)
 	s.Time, s.Node, s.Cluster = time.Now(), f.Config.Node.Name, f.Config.Cluster.Name
 	s.TickMillis, s.TermMillis = Millis(f.Config.Gossip.Tick), Millis(f.Config.Gossip.Term)
 	s.Join, s.Frozen, s.Change = v.join(), c.Frozen(), f.Change.Words
@@ -133,7 +133,7 @@ func (b *Board) Status(f Facts, withCells func(budget string) bool) *api.Status 
 	v.members(s)
 	v.describeMembership(s)
 	v.describeReplicas(s)
-	v.noteUnheard(s)
+	v.markUnreachable(s)
 	s.Describe(f.Config.LiveFor())
 	for _, budget := range c.Budgets() {
 		s.Budgets = append(s.Budgets, v.budgetStatus(budget, withCells(budget.Name)))
@@ -143,7 +143,7 @@ func (b *Board) Status(f Facts, withCells func(budget string) bool) *api.Status 
 }
 
 // Sums returns what Status says of whole budgets, without its cells. It is cheap.
-func (b *Board) Sums(t loop.Turn) []api.Sum {
+func (b *Reporter) Sums(t loop.Turn) []api.Sum {
 	t.Core.Ledger().Status(t.Now, &b.ledger)
 	v := view{Facts: Facts{Turn: t}, ledger: &b.ledger, older: b.older}
 	sums := make([]api.Sum, 0, len(b.ledger.Budgets))

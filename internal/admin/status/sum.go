@@ -17,32 +17,32 @@ import (
 // The sum exceeds the limit if a node has more than its base, lends more than it has, or if this
 // node's limiter is above its books. One row proves that, so no waiting is needed.
 
-// claim is the capacity that comes from one node: what it uses of its own, and what it lends.
-type claim struct {
+// contribution is the capacity that comes from one node: what it uses of its own, and what it lends.
+type contribution struct {
 	ceiling allocator.Rate // as far as it is claimed
-	beyond  allocator.Rate // what exceeds the ceiling
+	excess  allocator.Rate // what exceeds the ceiling
 }
 
-func claimOf(total, ceiling allocator.Rate) claim {
-	return claim{min(total, ceiling), max(total-ceiling, 0)}
+func contributionOf(total, ceiling allocator.Rate) contribution {
+	return contribution{min(total, ceiling), max(total-ceiling, 0)}
 }
 
-// claim reads the newest row of the live node at roster position i, or this node's own figures.
-func (v *view) claim(b *core.Budget, i int) claim {
+// contribution reads the newest row of the live node at roster position i, or this node's own figures.
+func (v *view) contribution(b *core.Budget, i int) contribution {
 	m := &v.ledger.Members[i]
 	if m.Self {
 		own := &v.ledger.Budgets[b.Index]
-		return claimOf(max(b.Limiter.ShareWithCarved(v.Now, nil)-own.Borrowed, 0)+own.Lent, max(own.Ceiling, own.Lent))
+		return contributionOf(max(b.Limiter.ShareWithCarved(v.Now, nil)-own.Borrowed, 0)+own.Lent, max(own.Ceiling, own.Lent))
 	}
 	if m.Epoch != v.ledger.Epoch { // its sections may be in another order
-		return claim{ceiling: b.View.Ceilings[i]}
+		return contribution{ceiling: b.View.Ceilings[i]}
 	}
 	section := &v.Core.Ledger().PeerRow(m.Node).Sections[b.Index]
 	var lent allocator.Rate
 	for _, loan := range section.Loans {
 		lent += loan.Amount
 	}
-	return claimOf(max(lent, section.Ceiling), section.Ceiling)
+	return contributionOf(max(lent, section.Ceiling), section.Ceiling)
 }
 
 // enforced returns what the live nodes enforce of a budget together.
@@ -52,9 +52,9 @@ func (v *view) enforced(b *core.Budget) allocator.Rate {
 	limit := b.Doc.Spec.Budget
 	for i := range v.ledger.Members {
 		if m := &v.ledger.Members[i]; m.Live || m.Self {
-			c := v.claim(b, i)
+			c := v.contribution(b, i)
 			add(&ceilings, min(c.ceiling, limit))
-			add(&beyond, c.beyond)
+			add(&beyond, c.excess)
 			add(&beyond, max(c.ceiling-limit, 0))
 		}
 	}
@@ -63,14 +63,14 @@ func (v *view) enforced(b *core.Budget) allocator.Rate {
 	if b.Doc.TakeoverPPM != nil {
 		ceilings = min(ceilings, limit)
 	}
-	if most := b.ShedTo(); most > 0 || b.Paused() {
+	if loweredLimit := b.ShedTo(); loweredLimit > 0 || b.Paused() {
 		if b.Paused() {
-			most = 0
+			loweredLimit = 0
 		}
-		for _, i := range slices.Concat(v.unlowered(b)) {
-			add(&most, max(b.Total[i]-b.ShedTarget(i), 0))
+		for _, i := range slices.Concat(v.nonAdaptingPeers(b)) {
+			add(&loweredLimit, max(b.Total[i]-b.ShedTarget(i), 0))
 		}
-		ceilings = min(ceilings, most)
+		ceilings = min(ceilings, loweredLimit)
 	}
 	return ceilings + beyond
 }

@@ -68,8 +68,8 @@ func (v *view) inMinority() bool {
 	return 2*live <= len(v.ledger.Members) && (v.Automatic() || v.Core.Epoch().HasTakeover())
 }
 
-// noteUnheard keeps a node that is cut off from calling all others down.
-func (v *view) noteUnheard(s *api.Status) {
+// markUnreachable keeps a node that is cut off from calling all others down.
+func (v *view) markUnreachable(s *api.Status) {
 	if !v.inMinority() {
 		return
 	}
@@ -100,7 +100,7 @@ func (v *view) adviseOnAbsence(b *core.Budget, idle *api.Idle) {
 // outOfPool is how much of the base at roster position i neither that node nor others
 // bring to the pool.
 func (v *view) outOfPool(b *core.Budget, i int) allocator.Rate {
-	out := v.notBrought(b, i)
+	out := v.missingBase(b, i)
 	if out == 0 {
 		return 0
 	}

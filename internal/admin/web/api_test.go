@@ -139,7 +139,7 @@ func TestEveryRouteButProbesAndThePageNeedsTheToken(t *testing.T) {
 	}
 }
 
-func TestSharesAreReadByThoseWhoMayRead(t *testing.T) {
+func TestSharesNeedReadPermission(t *testing.T) {
 	open := serve(t, Config{}, &scripted{scene: fiveCities()})
 	if resp, body := call(t, open, "GET", "/v1/shares"); resp.StatusCode != 200 || !strings.Contains(body, `"total":`) {
 		t.Errorf("shares: %d %s", resp.StatusCode, body)
@@ -149,7 +149,7 @@ func TestSharesAreReadByThoseWhoMayRead(t *testing.T) {
 	}
 }
 
-func TestReachIsAskedByPostAndSaysWhenItIsBusy(t *testing.T) {
+func TestReachNeedsPostAndReportsWhenBusy(t *testing.T) {
 	s := serve(t, Config{}, &scripted{scene: fiveCities()})
 	if resp, body := call(t, s, "POST", "/v1/reach"); resp.StatusCode != 200 || !strings.Contains(body, `"advertised":"192.0.2.1:7946"`) {
 		t.Errorf("reach: %d %s", resp.StatusCode, body)
@@ -266,7 +266,7 @@ func TestExplainAnswersOrSaysWhyNot(t *testing.T) {
 	}
 }
 
-func TestFreezeReachesTheNodeAndItsFaultTheCaller(t *testing.T) {
+func TestFreezeCallsTheNodeAndReturnsItsError(t *testing.T) {
 	backend := &scripted{scene: fiveCities()}
 	s := serve(t, Config{}, backend)
 	for _, c := range []struct {
@@ -305,7 +305,7 @@ func TestProbesTellReadinessApartFromHealth(t *testing.T) {
 	}
 }
 
-func TestEveryAnswerIsHardenedAndEveryRefusalIsJSON(t *testing.T) {
+func TestEveryResponseHasSecurityHeadersAndEveryErrorIsJSON(t *testing.T) {
 	s := serve(t, Config{}, &scripted{scene: fiveCities()})
 	for _, c := range []struct {
 		method, path string

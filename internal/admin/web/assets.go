@@ -20,7 +20,7 @@ func serveFile(name string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		data, err := files.ReadFile(path.Join("ui", path.Base(name)))
 		if err != nil {
-			serveNothing(w, r)
+			serveNotFound(w, r)
 			return
 		}
 		w.Header().Set("Content-Type", contentType(name))

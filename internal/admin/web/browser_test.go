@@ -18,9 +18,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience bounds each step in the browser. It only keeps a broken page from
+// stepTimeout bounds each step in the browser. It only keeps a broken page from
 // hanging the tests; their total time depends on the machine and has no bound.
-const patience = 2 * time.Minute
+const stepTimeout = 2 * time.Minute
 
 // programPath finds a program by one of its names, or skips; where
 // CI=true a skip is a failure.
@@ -49,7 +49,7 @@ func startBrowser(t *testing.T) *browser {
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("no-first-run", true), chromedp.Flag("disable-background-networking", true), chromedp.Flag("disable-sync", true),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"),
-		chromedp.WSURLReadTimeout(patience))
+		chromedp.WSURLReadTimeout(stepTimeout))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stop)
 	b := &browser{}
@@ -69,7 +69,7 @@ type browser struct {
 	url string // of the dashboard
 
 	mu         sync.Mutex
-	complaints []string
+	pageErrors []string
 }
 
 // blank gives a test the tab as if it were new. A new one would cost a second of CPU time.
@@ -80,7 +80,7 @@ func (b *browser) blank(t *testing.T) *browser {
 	b.scheme("")
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.complaints = nil
+	b.pageErrors = nil
 	return b
 }
 
@@ -106,17 +106,17 @@ func (b *browser) listen(event any) {
 	if text != "" {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.complaints = append(b.complaints, text)
+		b.pageErrors = append(b.pageErrors, text)
 	}
 }
 
-// quiet fails if the page complained of anything but what the test expects.
-func (b *browser) quiet(expected ...string) {
+// expectNoErrors fails if the page complained of anything but what the test expects.
+func (b *browser) expectNoErrors(expected ...string) {
 	b.t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 next:
-	for _, c := range b.complaints {
+	for _, c := range b.pageErrors {
 		for _, e := range expected {
 			if strings.Contains(c, e) {
 				continue next
@@ -124,12 +124,12 @@ next:
 		}
 		b.t.Errorf("the page complained: %s", c)
 	}
-	b.complaints = nil
+	b.pageErrors = nil
 }
 
 func (b *browser) do(steps ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, stepTimeout)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
 		b.t.Fatal(err)
@@ -160,14 +160,14 @@ func (b *browser) scheme(value string) {
 // an element that is not there yet.
 func (b *browser) wait(expression string) {
 	b.t.Helper()
-	if _, err := chromedp.Run(b.ctx, chromedp.Poll[bool]("(() => { try { return !!("+expression+"); } catch { return false; } })()", chromedp.WithPollingInterval(25*time.Millisecond), chromedp.WithPollingTimeout(patience))); err != nil {
+	if _, err := chromedp.Run(b.ctx, chromedp.Poll[bool]("(() => { try { return !!("+expression+"); } catch { return false; } })()", chromedp.WithPollingInterval(25*time.Millisecond), chromedp.WithPollingTimeout(stepTimeout))); err != nil {
 		page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.innerText"))
 		b.t.Fatalf("waiting for %s: %v\nthe page reads:\n%s", expression, err, page)
 	}
 }
 
-// reads waits until the first element that selector finds has want in its text.
-func (b *browser) reads(selector, want string) {
+// waitForText waits until the first element that selector finds has want in its text.
+func (b *browser) waitForText(selector, want string) {
 	b.t.Helper()
 	b.wait(fmt.Sprintf("(%s).includes(%q)", textOf(selector), want))
 }
@@ -182,8 +182,8 @@ func (b *browser) text(selector string) string {
 	return evaluate[string](b, textOf(selector))
 }
 
-// shoot writes a picture of the whole page to $SUBAK_SCREENSHOTS, if set.
-func (b *browser) shoot(name string) {
+// screenshot writes a picture of the whole page to $SUBAK_SCREENSHOTS, if set.
+func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("SUBAK_SCREENSHOTS")
 	if dir == "" {

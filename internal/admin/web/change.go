@@ -15,7 +15,7 @@ const applyPath = "/v1/apply"
 
 // serveChange takes few files at once, because parsing one takes many times its size.
 func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) {
-	inTurn(s.changing, w, r, s.takeChange)
+	withSlot(s.changing, w, r, s.takeChange)
 }
 
 func (s *Server) takeChange(w http.ResponseWriter, r *http.Request) {
@@ -40,18 +40,18 @@ func (s *Server) takeChange(w http.ResponseWriter, r *http.Request) {
 	change, err := s.backend.Change(*request)
 	if err == nil && !request.DryRun && change.State != api.ChangeNone {
 		s.log.Warn("change of the cluster", "epoch", change.Epoch, "state", change.State, "from", r.RemoteAddr)
-		s.hub.nudge()
+		s.hub.sampleSoon()
 	}
-	answer(w, change, err, http.StatusServiceUnavailable)
+	writeResult(w, change, err, http.StatusServiceUnavailable)
 }
 
 func (s *Server) serveProgress(w http.ResponseWriter, r *http.Request) {
 	var epoch string
-	if !name(w, r, "epoch", &epoch) {
+	if !queryName(w, r, "epoch", &epoch) {
 		return
 	}
 	change, err := s.backend.Progress(epoch)
-	answer(w, change, err, http.StatusServiceUnavailable)
+	writeResult(w, change, err, http.StatusServiceUnavailable)
 }
 
 func (s *Server) serveEndTrial(promote bool) http.HandlerFunc {
@@ -59,9 +59,9 @@ func (s *Server) serveEndTrial(promote bool) http.HandlerFunc {
 		change, err := s.backend.EndTrial(promote)
 		if err == nil {
 			s.log.Warn("trial of a change ended", "epoch", change.Epoch, "promoted", promote, "from", r.RemoteAddr)
-			s.hub.nudge()
+			s.hub.sampleSoon()
 		}
-		answer(w, change, err, http.StatusServiceUnavailable)
+		writeResult(w, change, err, http.StatusServiceUnavailable)
 	}
 }
 
@@ -78,5 +78,5 @@ func (s *Server) serveCorrect(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, strings.TrimPrefix(err.Error(), ErrInvalid.Error()+": "))
 		return
 	}
-	answer(w, done, err, http.StatusInternalServerError)
+	writeResult(w, done, err, http.StatusInternalServerError)
 }

@@ -73,7 +73,7 @@ func TestABodyThatIsNoChangeIsRefusedAndChangesNothing(t *testing.T) {
 	}
 }
 
-func TestTheAnswerToAChangeSaysWhatTheCallerCanDo(t *testing.T) {
+func TestChangeErrorsMapToHTTPStatuses(t *testing.T) {
 	for _, tc := range []struct {
 		err    error
 		status int

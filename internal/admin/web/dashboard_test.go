@@ -47,9 +47,9 @@ func runUntil(t *testing.T, s *Server) (stop func()) {
 	}
 }
 
-// stage is a server with five minutes of history and a browser on its page. The
+// setUpDashboard is a server with five minutes of history and a browser on its page. The
 // script stands still, so that figures can be read.
-func stage(t *testing.T, b *browser, sc scene, cfg Config, edit func(*api.Status)) *scripted {
+func setUpDashboard(t *testing.T, b *browser, sc scene, cfg Config, edit func(*api.Status)) *scripted {
 	t.Helper()
 	backend := &scripted{scene: sc, sec: 300, paused: true, ready: true, edit: edit}
 	cfg.Listen = "127.0.0.1:0"
@@ -67,8 +67,8 @@ func stage(t *testing.T, b *browser, sc scene, cfg Config, edit func(*api.Status
 func TestDashboard(t *testing.T) {
 	b := startBrowser(t)
 	for _, c := range []struct {
-		claim string
-		test  func(*testing.T, *browser)
+		name string
+		test func(*testing.T, *browser)
 	}{
 		{"the dashboard shows the cluster", testTheDashboardShowsTheCluster},
 		{"refused keys are listed", testRefusedKeysAreListed},
@@ -84,7 +84,7 @@ func TestDashboard(t *testing.T) {
 		{"notices are in the words of the node", testNoticesAreInTheWordsOfTheNode},
 		{"it works under a path behind nginx", testTheDashboardWorksUnderAPathBehindNginx},
 		{"a change under way is reported", testAChangeUnderWayIsReported},
-		{"the silence of the node shows", testTheSilenceOfTheNodeShows},
+		{"the silence of the node shows", testALostConnectionIsShown},
 		{"the dashboard works with a token", testTheDashboardWorksWithAToken},
 		{"a phone needs no sideways scrolling", testAPhoneNeedsNoSidewaysScrolling},
 		{"many nodes and budgets stay usable", testManyNodesAndBudgetsStayUsable},
@@ -92,16 +92,16 @@ func TestDashboard(t *testing.T) {
 		{"labels do not overprint, and views have no hashes", testLabelsAreApartAndViewsHaveNoHashes},
 		{"figures read well", testFiguresReadWell},
 	} {
-		t.Run(c.claim, func(t *testing.T) { c.test(t, b.blank(t)) })
+		t.Run(c.name, func(t *testing.T) { c.test(t, b.blank(t)) })
 	}
 }
 
 func testTheDashboardShowsTheCluster(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, nil)
+	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
 	b.wait(`document.querySelector('.line-demand').getAttribute('d').length > 2000`) // the history
 
-	for _, c := range []struct{ claim, selector, want string }{
+	for _, c := range []struct{ name, selector, want string }{
 		{"admitted and refused come first", "#verdict-line", "19,763/s admitted, limit 20,000/s; 6,784/s refused (25\u00a0%)"},
 		{"overload is named", "#say", "Budget kept, but requests are refused"},
 		{"the sums stand against the limit", "#tiles [data-key=budget]", "shares 20,000/s of 20,000/s"},
@@ -116,8 +116,8 @@ func testTheDashboardShowsTheCluster(t *testing.T, b *browser) {
 		{"members have an age", "#members", "151\u00a0ms"},
 		{"this node's share is explained", "#node-share", "base in force"},
 	} {
-		t.Log(c.claim)
-		b.reads(c.selector, c.want)
+		t.Log(c.name)
+		b.waitForText(c.selector, c.want)
 	}
 	if got := b.text("#heat tbody tr:last-child th"); got != hostileName {
 		t.Errorf("a hostile name reads %q, want it shown as the text it is", got)
@@ -126,11 +126,11 @@ func testTheDashboardShowsTheCluster(t *testing.T, b *browser) {
 		t.Errorf("a hostile name became %d elements", n)
 	}
 	b.wait(`document.title === '! ams · Subak'`)
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testACellExplainsItself(t *testing.T, b *browser) {
-	backend := stage(t, b, fiveCities(), Config{}, nil)
+	backend := setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
 	b.clickCell("lon", "uncleared")
 	b.wait(`document.querySelectorAll('#explain-body .words li').length === 3`)
@@ -146,22 +146,22 @@ func testACellExplainsItself(t *testing.T, b *browser) {
 		}
 	})
 	b.scheme("light")
-	b.shoot("web-light")
+	b.screenshot("web-light")
 	b.scheme("dark")
-	b.shoot("web-dark")
+	b.screenshot("web-dark")
 	b.size(360, 740, true)
 	b.wait(`document.querySelector('#flow svg').getBoundingClientRect().width < 360 && document.querySelector('#plot svg').getBoundingClientRect().width < 360`)
-	b.shoot("web-phone")
+	b.screenshot("web-phone")
 
 	b.do(chromedp.KeyEvent(kb.Escape))
 	b.wait(`document.querySelector('#explain-body').innerText.startsWith('Choose a cell')`)
 	b.clickCell(hostileName, "confirmed")
 	b.wait(`document.querySelector('#explain-title').innerText.includes('onerror')`)
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testFiguresShowUnderThePointerAndTheCursor(t *testing.T, b *browser) {
-	backend := stage(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, nil)
+	backend := setUpDashboard(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, nil)
 	b.open()
 	b.do(chromedp.Focus("#plot"), chromedp.KeyEvent(kb.End), chromedp.KeyEvent(kb.ArrowLeft))
 	b.wait(`!document.querySelector('#tip').hidden && document.querySelector('#tip').innerText.includes('Sum of demand: 26,5')`)
@@ -179,11 +179,11 @@ func testFiguresShowUnderThePointerAndTheCursor(t *testing.T, b *browser) {
 	if evaluate[bool](b, `document.querySelector('#tip').hidden`) {
 		t.Error("fresh data hid the tip under the pointer")
 	}
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testTheHeatMapSwitchesItsFigure(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, nil)
+	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
 	cell := `#heat .cell[aria-label^="lon / uncleared"]`
 	for _, c := range []struct{ metric, want string }{{"demand", "18.0k"}, {"target", "11.2k"}, {"refused", "6.78k"}} {
@@ -194,17 +194,17 @@ func testTheHeatMapSwitchesItsFigure(t *testing.T, b *browser) {
 		}
 	}
 	b.size(768, 1024, false)
-	b.shoot("web-refused-tablet")
+	b.screenshot("web-refused-tablet")
 	b.do(chromedp.Click(`#heat-order [data-value="high"]`))
 	b.wait(`document.querySelector('#heat tbody th').innerText.startsWith('lon')`)
 	// The keyboard alone: into the table, one cell on, and open it.
 	b.do(chromedp.Focus(`#heat .cell[tabindex="0"]`), chromedp.KeyEvent(kb.ArrowRight), chromedp.KeyEvent(kb.ArrowLeft), chromedp.KeyEvent(kb.Enter))
 	b.wait(`document.querySelectorAll('#explain-body .words li').length === 3`)
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testFiguresAreLegibleOnEveryColourOfTheScale(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, nil)
+	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
 	for _, scheme := range []string{"light", "dark"} {
 		b.scheme(scheme)
@@ -238,11 +238,11 @@ func testFiguresAreLegibleOnEveryColourOfTheScale(t *testing.T, b *browser) {
 			}
 		}
 	}
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testManyNodesAndBudgetsStayUsable(t *testing.T, b *browser) {
-	stage(t, b, crowd(), Config{}, func(st *api.Status) {
+	setUpDashboard(t, b, largeScene(), Config{}, func(st *api.Status) {
 		st.Digests, st.Frozen = 2, true
 		st.Members[7].Live, st.Members[7].Gossip, st.Members[7].AgeMillis = false, "dead", 45000
 		st.Members[9].Agrees = false
@@ -255,7 +255,7 @@ func testManyNodesAndBudgetsStayUsable(t *testing.T, b *browser) {
 	if got := b.text("#members tbody tr"); !strings.Contains(got, "pop-007") {
 		t.Errorf("the first member is %q, want the one in trouble", got)
 	}
-	b.shoot("web-crowd")
+	b.screenshot("web-crowd")
 	b.do(chromedp.Click(`#budgets button:nth-child(6)`))
 	b.wait(`document.querySelector('#plot-title').innerText === 'egress-05: shares and demand' && document.querySelector('.line-demand').getAttribute('d').length > 2000`)
 	if hash := evaluate[string](b, `location.hash`); hash != "#budget=egress-05" {
@@ -265,23 +265,23 @@ func testManyNodesAndBudgetsStayUsable(t *testing.T, b *browser) {
 	b.wait(`document.querySelector('#plot-title')?.innerText === 'egress-05: shares and demand'`)
 	b.size(360, 740, true)
 	b.wait(`document.querySelector('#flow svg').getBoundingClientRect().width < 360`)
-	b.fits()
-	b.shoot("web-crowd-phone")
-	b.quiet()
+	b.expectNoOverflow()
+	b.screenshot("web-crowd-phone")
+	b.expectNoErrors()
 }
 
 func testALimitPerMinuteIsShownPerMinute(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, func(s *api.Status) { s.Budgets[0].PeriodSeconds = 60 })
+	setUpDashboard(t, b, fiveCities(), Config{}, func(s *api.Status) { s.Budgets[0].PeriodSeconds = 60 })
 	b.open()
-	b.reads("#verdict-line", "limit 1,200,000/min")
-	b.reads("#plot", "per minute")
-	b.reads("#plot", "1M")
+	b.waitForText("#verdict-line", "limit 1,200,000/min")
+	b.waitForText("#plot", "per minute")
+	b.waitForText("#plot", "1M")
 	b.wait(`!/\d\/s\b/.test(document.querySelector('#main').textContent)`)
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testFiguresReadWell(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, nil)
+	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
 	for _, c := range []struct{ call, want string }{
 		{`rate(20000, '/s')`, "20,000/s"},
@@ -307,5 +307,5 @@ func testFiguresReadWell(t *testing.T, b *browser) {
 			t.Errorf("%s = %q, want %q", c.call, got, c.want)
 		}
 	}
-	b.quiet()
+	b.expectNoErrors()
 }

@@ -20,8 +20,8 @@ type Operation struct {
 	ID, Summary string
 	Query       []Parameter
 	// Body and Answer are the types of the JSON. Without Answer, Text is the answer's media type.
-	Body, Answer reflect.Type
-	Text         string
+	Body, Response reflect.Type
+	Text           string
 	// File says that the body is a snapshot.
 	File bool
 }
@@ -53,64 +53,64 @@ func descriptions() map[string]Operation {
 		"/readyz":  {ID: "getReadiness", Summary: "200 if the node should get requests, otherwise 503, with the reason", Text: plain},
 		"/metrics": {ID: "getMetrics", Summary: "The metrics, for Prometheus", Text: plain},
 
-		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Answer: reflect.TypeFor[api.Status](), Query: page},
-		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Answer: reflect.TypeFor[api.Shares]()},
-		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Answer: reflect.TypeFor[api.Steering]()},
-		"/v1/history":  {ID: "getHistory", Summary: "The last minutes of a budget", Answer: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
+		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Response: reflect.TypeFor[api.Status](), Query: page},
+		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Response: reflect.TypeFor[api.Shares]()},
+		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Response: reflect.TypeFor[api.Steering]()},
+		"/v1/history":  {ID: "getHistory", Summary: "The last minutes of a budget", Response: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
 		"/v1/events": {
 			ID: "streamEvents", Summary: "Server-sent events: history (a History) once, then status (a Status) twice a second",
 			Text: "text/event-stream", Query: page,
 		},
-		"/v1/explain": {ID: "explain", Summary: "Where a share comes from", Answer: reflect.TypeFor[api.Explanation](), Query: []Parameter{
+		"/v1/explain": {ID: "explain", Summary: "Where a share comes from", Response: reflect.TypeFor[api.Explanation](), Query: []Parameter{
 			budget, {Name: "class", About: "The name of one of its classes.", Required: true}, {Name: "node", About: "Another node than the one that answers."},
 		}},
-		"/v1/tenants": {ID: "getTenants", Summary: "The heaviest tenants, and the allowances", Answer: reflect.TypeFor[api.Tenants](), Query: []Parameter{
+		"/v1/tenants": {ID: "getTenants", Summary: "The heaviest tenants, and the allowances", Response: reflect.TypeFor[api.Tenants](), Query: []Parameter{
 			oneBudget,
 			{Name: "class", About: "Only this class."},
 			{Name: "id", About: "Only this tenant: the first 16 hexadecimal digits of the SHA-256 of its name."},
 			{Name: "by", About: "The order. Default use.", Choices: api.TenantOrders()},
 			{Name: "top", About: fmt.Sprintf("How many tenants of each class, 1 to %d. Default %d.", api.TenantsMax, api.TenantsDefault), Number: true},
 		}},
-		api.UsagePath: {ID: "getUsage", Summary: "A month's tokens and dollars by team and model, and its usage by tenant, over all nodes", Answer: reflect.TypeFor[api.Usage](), Query: []Parameter{
+		api.UsagePath: {ID: "getUsage", Summary: "A month's tokens and dollars by team and model, and its usage by tenant, over all nodes", Response: reflect.TypeFor[api.Usage](), Query: []Parameter{
 			{Name: "month", About: "The month, as YYYY-MM. Default the present one."},
 		}},
 
-		api.KeyShow.Path():  {ID: "showKey", Summary: "A key's limits and what is left of them; it spends nothing", Body: key, Answer: reflect.TypeFor[api.Key]()},
-		api.KeySet.Path():   {ID: "setKey", Summary: "Give a key limits of its own", Body: key, Answer: changed},
-		api.KeyBlock.Path(): {ID: "blockKey", Summary: "Refuse all requests of a key", Body: key, Answer: changed},
-		api.KeyUnset.Path(): {ID: "unsetKey", Summary: "Remove a key's own limits or its block", Body: key, Answer: changed},
-		api.KeyReset.Path(): {ID: "resetKey", Summary: "Forget what a key has used", Body: key, Answer: changed},
-		api.OverridesPath: {ID: "getOverrides", Summary: fmt.Sprintf("The overrides of keys, %d at a time", api.OverridesPage), Answer: reflect.TypeFor[api.Overrides](), Query: []Parameter{
+		api.KeyShow.Path():  {ID: "showKey", Summary: "A key's limits and what is left of them; it spends nothing", Body: key, Response: reflect.TypeFor[api.Key]()},
+		api.KeySet.Path():   {ID: "setKey", Summary: "Give a key limits of its own", Body: key, Response: changed},
+		api.KeyBlock.Path(): {ID: "blockKey", Summary: "Refuse all requests of a key", Body: key, Response: changed},
+		api.KeyUnset.Path(): {ID: "unsetKey", Summary: "Remove a key's own limits or its block", Body: key, Response: changed},
+		api.KeyReset.Path(): {ID: "resetKey", Summary: "Forget what a key has used", Body: key, Response: changed},
+		api.OverridesPath: {ID: "getOverrides", Summary: fmt.Sprintf("The overrides of keys, %d at a time", api.OverridesPage), Response: reflect.TypeFor[api.Overrides](), Query: []Parameter{
 			oneLimit, {Name: "after", About: "The field next of the page before."},
 		}},
-		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Answer: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
+		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Response: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
 			oneLimit, {Name: "top", About: fmt.Sprintf("How many keys of each limit, 1 to %d. Default %d.", api.RefusedKeysMax, api.RefusedKeysDefault), Number: true},
 		}},
 
 		api.SnapshotPath: {ID: "saveSnapshot", Summary: "A snapshot of the cluster's counts, overrides, usage and bill; it needs the admin token", Text: api.SnapshotMediaType},
 		api.SnapshotVerifyPath: {
-			ID: "verifySnapshot", Summary: "Check a snapshot, and allow one restore of it at this node; it changes nothing", File: true, Answer: reflect.TypeFor[api.Snapshot](),
+			ID: "verifySnapshot", Summary: "Check a snapshot, and allow one restore of it at this node; it changes nothing", File: true, Response: reflect.TypeFor[api.Snapshot](),
 		},
 		api.SnapshotRestorePath: {
-			ID: "restoreSnapshot", Summary: "Merge the snapshot that this node has just verified into all nodes", File: true, Answer: reflect.TypeFor[api.Restored](),
+			ID: "restoreSnapshot", Summary: "Merge the snapshot that this node has just verified into all nodes", File: true, Response: reflect.TypeFor[api.Restored](),
 			Query: []Parameter{{
 				Name: "old_overrides", Choices: []string{api.RestoreOld, api.SkipOld},
 				About: "What to do with the overrides of a snapshot that is 30 days old or more, and could revive removed ones. Without it, such a snapshot is refused.",
 			}},
 		},
 
-		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Answer: change, Query: []Parameter{
+		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Response: change, Query: []Parameter{
 			{Name: "epoch", About: "Its epoch, as VERSION-HASH. Default the latest."},
 		}},
-		applyPath:            {ID: "apply", Summary: "Start or plan a change of nodes and budgets", Body: reflect.TypeFor[api.ChangeRequest](), Answer: change},
-		"/v1/promote":        {ID: "promote", Summary: "End a canary's trial, and give the change to all nodes", Answer: change},
-		"/v1/abandon":        {ID: "abandon", Summary: "End a canary's trial, and roll the change back", Answer: change},
-		api.CorrectPath:      {ID: "correct", Summary: "Set the count of an allowance", Body: reflect.TypeFor[api.Correction](), Answer: reflect.TypeFor[api.Corrected]()},
-		api.LossesPath:       {ID: "getLosses", Summary: "The counts, overrides and bills that may have been lost", Answer: reflect.TypeFor[api.Losses]()},
-		api.AcceptLossesPath: {ID: "acceptLosses", Summary: "Accept losses, and end their alarm", Body: reflect.TypeFor[api.AcceptLosses](), Answer: reflect.TypeFor[api.Losses]()},
-		"/v1/freeze":         {ID: "freeze", Summary: "Turn the kill switch on", Answer: frozen},
-		"/v1/unfreeze":       {ID: "unfreeze", Summary: "Turn the kill switch off", Answer: frozen},
-		"/v1/reach":          {ID: "reach", Summary: "Test whether peers can reach this node", Answer: reflect.TypeFor[api.Reach]()},
+		applyPath:            {ID: "apply", Summary: "Start or plan a change of nodes and budgets", Body: reflect.TypeFor[api.ChangeRequest](), Response: change},
+		"/v1/promote":        {ID: "promote", Summary: "End a canary's trial, and give the change to all nodes", Response: change},
+		"/v1/abandon":        {ID: "abandon", Summary: "End a canary's trial, and roll the change back", Response: change},
+		api.CorrectPath:      {ID: "correct", Summary: "Set the count of an allowance", Body: reflect.TypeFor[api.Correction](), Response: reflect.TypeFor[api.Corrected]()},
+		api.LossesPath:       {ID: "getLosses", Summary: "The counts, overrides and bills that may have been lost", Response: reflect.TypeFor[api.Losses]()},
+		api.AcceptLossesPath: {ID: "acceptLosses", Summary: "Accept losses, and end their alarm", Body: reflect.TypeFor[api.AcceptLosses](), Response: reflect.TypeFor[api.Losses]()},
+		"/v1/freeze":         {ID: "freeze", Summary: "Turn the kill switch on", Response: frozen},
+		"/v1/unfreeze":       {ID: "unfreeze", Summary: "Turn the kill switch off", Response: frozen},
+		"/v1/reach":          {ID: "reach", Summary: "Test whether peers can reach this node", Response: reflect.TypeFor[api.Reach]()},
 	}
 }
 

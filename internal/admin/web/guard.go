@@ -20,10 +20,10 @@ const (
 	privileged              // likewise, but not a token that only reads
 )
 
-// needs returns the scope of a route. No route can forget to keep readers out: all but a GET is
+// requiredScope returns the scope of a route. No route can forget to keep readers out: all but a GET is
 // privileged, except the POST that shows a key. So are profiles, which slow the node and show its
 // command line, and snapshots, which contain the secrets of the key hash.
-func (rt *route) needs() scope {
+func (rt *route) requiredScope() scope {
 	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
 		return privileged
 	}
@@ -39,14 +39,14 @@ type refusal struct {
 
 // guard decides whether a request may reach its route.
 type guard struct {
-	tokens atomic.Pointer[tokenSums]
+	tokens atomic.Pointer[tokenHashes]
 	socket bool // a unix socket, which browsers cannot reach
 	site   *samesite.Guard
 }
 
 func newGuard(cfg *Config, addr address) *guard {
 	g := &guard{socket: addr.path != "", site: samesite.New(append([]string{addr.host}, cfg.Hosts...), cfg.Insecure)}
-	g.tokens.Store(cfg.Tokens.sums())
+	g.tokens.Store(cfg.Tokens.hashes())
 	return g
 }
 
@@ -69,13 +69,13 @@ func (g *guard) check(r *http.Request, s scope) *refusal {
 	return tokens.authorize(r, s)
 }
 
-// policy is the Content-Security-Policy: only our own files. It permits the styles that
+// contentSecurityPolicy is the Content-Security-Policy: only our own files. It permits the styles that
 // scripts set on elements.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " +
 	"connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'"
 
 func setSecurityHeaders(h http.Header) {
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("Referrer-Policy", "no-referrer")

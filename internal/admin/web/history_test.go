@@ -10,10 +10,10 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// pastModel is an obviously right history: all points ever, cut on reading.
-type pastModel map[string][]point
+// historyModel is an obviously right history: all points ever, cut on reading.
+type historyModel map[string][]point
 
-func (m pastModel) of(budget string) api.History {
+func (m historyModel) of(budget string) api.History {
 	points := m[budget]
 	if len(points) > historyPoints {
 		points = points[len(points)-historyPoints:]
@@ -30,14 +30,14 @@ func (m pastModel) of(budget string) api.History {
 
 func TestTheHistoryIsTheNewestPointsOfTheBudgetsThatExist(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h, model := newHistory(), pastModel{}
+		h, model := newHistory(), historyModel{}
 		millis := int64(0)
 		for range rapid.IntRange(1, 6).Draw(t, "periods") {
 			budgets := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "b", "c"}), 0, 3, rapid.ID).Draw(t, "budgets")
 			for range rapid.IntRange(1, 400).Draw(t, "samples") {
 				millis++
 				st := api.Status{}
-				next := pastModel{}
+				next := historyModel{}
 				for i, name := range budgets {
 					p := point{millis, float64(i), float64(millis) / 2, float64(millis) * 3}
 					st.Budgets = append(st.Budgets, api.Budget{Name: name, Unit: "/s", Limit: p.limit, SumShare: p.share, SumDemand: p.demand})

@@ -21,7 +21,7 @@ type hub struct {
 	start   time.Time
 	history *history
 	metrics *metrics
-	nudges  chan struct{} // ask for a sample now; one waiting nudge is enough
+	wake    chan struct{} // ask for a sample now; one waiting nudge is enough
 
 	mu      sync.Mutex
 	streams map[*stream]struct{} // guarded by mu
@@ -48,7 +48,7 @@ func newHub(b source, every time.Duration, m *metrics) *hub {
 		start:   time.Now(),
 		history: newHistory(),
 		metrics: m,
-		nudges:  make(chan struct{}, 1),
+		wake:    make(chan struct{}, 1),
 		streams: map[*stream]struct{}{},
 	}
 }
@@ -67,7 +67,7 @@ func (h *hub) run(ctx context.Context) {
 			return
 		case <-tick.C:
 			tick.Reset(clock.UntilBeat(h.every))
-		case <-h.nudges:
+		case <-h.wake:
 			wait = 0
 		}
 	}
@@ -77,10 +77,10 @@ func (h *hub) run(ctx context.Context) {
 // backwards when the clock is stepped.
 func (h *hub) millis() int64 { return h.start.UnixMilli() + time.Since(h.start).Milliseconds() }
 
-// nudge asks for a sample before the next interval ends.
-func (h *hub) nudge() {
+// sampleSoon asks for a sample before the next interval ends.
+func (h *hub) sampleSoon() {
 	select {
-	case h.nudges <- struct{}{}:
+	case h.wake <- struct{}{}:
 	default:
 	}
 }
@@ -93,7 +93,7 @@ func (h *hub) sample(millis int64) {
 	for _, s := range due {
 		if frames[s.selection] == nil {
 			st := h.backend.status(s.selection)
-			sums, frames[s.selection] = st.Sums(), frame("status", millis, s.cut(&st))
+			sums, frames[s.selection] = st.Sums(), frame("status", millis, s.filter(&st))
 		}
 	}
 	if len(due) == 0 {

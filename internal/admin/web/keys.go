@@ -15,8 +15,8 @@ import (
 // keyBytesMax bounds a request about a key. It fits any key that a door accepts, every byte escaped.
 const keyBytesMax = 512 << 10
 
-// KeyDesk is what support staff may ask of key limits. Its errors never repeat a key.
-type KeyDesk interface {
+// KeyAdmin is what support staff may ask of key limits. Its errors never repeat a key.
+type KeyAdmin interface {
 	Show(context.Context, api.KeyRequest) (api.Key, error)
 	// Change waits up to a second for the other nodes.
 	Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyChange, error)
@@ -59,7 +59,7 @@ func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
 		}
 		if action == api.KeyShow {
 			key, err := s.cfg.Keys.Show(r.Context(), request)
-			answer(w, key, err, http.StatusServiceUnavailable)
+			writeResult(w, key, err, http.StatusServiceUnavailable)
 			return
 		}
 		done, err := s.cfg.Keys.Change(r.Context(), action, request)
@@ -67,21 +67,21 @@ func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
 			s.log.Warn("override of a key", "action", action, "name", done.Key.Name, "fingerprint", done.Key.Fingerprint,
 				"limit", done.Key.Limit, "seconds", request.Seconds, "note", request.Note, "from", r.RemoteAddr)
 		}
-		answer(w, done, err, http.StatusServiceUnavailable)
+		writeResult(w, done, err, http.StatusServiceUnavailable)
 	}
 }
 
 func (s *Server) serveOverrides(w http.ResponseWriter, r *http.Request) {
 	var limit, after string
-	if name(w, r, "name", &limit) && name(w, r, "after", &after) {
+	if queryName(w, r, "name", &limit) && queryName(w, r, "after", &after) {
 		page, err := s.cfg.Keys.List(limit, after)
-		answer(w, page, err, http.StatusServiceUnavailable)
+		writeResult(w, page, err, http.StatusServiceUnavailable)
 	}
 }
 
 func (s *Server) serveRefusedKeys(w http.ResponseWriter, r *http.Request) {
 	var limit string
-	if !name(w, r, "name", &limit) {
+	if !queryName(w, r, "name", &limit) {
 		return
 	}
 	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), strconv.Itoa(api.RefusedKeysDefault))) // 0 is refused below
@@ -90,5 +90,5 @@ func (s *Server) serveRefusedKeys(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	list, err := s.cfg.Keys.MostRefused(r.Context(), limit, top)
-	answer(w, list, err, http.StatusServiceUnavailable)
+	writeResult(w, list, err, http.StatusServiceUnavailable)
 }

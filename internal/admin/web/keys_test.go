@@ -32,7 +32,7 @@ func (someKeys) MostRefused(context.Context, string, int) (api.RefusedKeys, erro
 func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
 	s := serve(t, Config{Keys: someKeys{}, Tokens: Tokens{Admin: []string{"admin"}, Read: []string{"read"}}}, &scripted{scene: fiveCities()})
 	for token, want := range map[string]int{"admin": 0, "read": http.StatusForbidden} {
-		c, err := api.NewClient(api.ClientConfig{Address: s.Addr(), Token: token, Timeout: patience})
+		c, err := api.NewClient(api.ClientConfig{Address: s.Addr(), Token: token, Timeout: stepTimeout})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,21 +53,21 @@ func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
 }
 
 func testRefusedKeysAreListed(t *testing.T, b *browser) {
-	backend := stage(t, b, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
+	backend := setUpDashboard(t, b, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
 	b.open()
 	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd"} {
-		b.reads("#keys-panel", want)
+		b.waitForText("#keys-panel", want)
 	}
-	b.shoot("keys")
+	b.screenshot("keys")
 	b.size(360, 740, true)
-	b.fits()
-	b.shoot("keys-phone")
+	b.expectNoOverflow()
+	b.screenshot("keys-phone")
 	backend.set(func(s *scripted) {
 		s.edit = func(s *api.Status) {
 			s.Budgets, s.Keys = nil, &api.KeyCounter{Limits: []api.KeyLimitCount{{Name: "per-key"}}}
 		}
 	})
-	b.reads(".verdict", "One key limit")
+	b.waitForText(".verdict", "One key limit")
 	b.wait(`document.querySelector('.plot-panel').hidden && !document.querySelector('#keys-panel').hidden`)
-	b.quiet()
+	b.expectNoErrors()
 }

@@ -37,6 +37,6 @@ func (s *Server) serveAcceptLosses(w http.ResponseWriter, r *http.Request) {
 		for _, loss := range accepted.Losses {
 			s.log.Warn("an operator accepted a loss", "gap", loss.ID, "from", r.RemoteAddr)
 		}
-		answer(w, accepted, err, http.StatusInternalServerError)
+		writeResult(w, accepted, err, http.StatusInternalServerError)
 	}
 }

@@ -17,7 +17,7 @@ type selection struct {
 // selectionOf reads the query. On failure it writes the response.
 func selectionOf(w http.ResponseWriter, r *http.Request) (sel selection, ok bool) {
 	values := r.URL.Query()
-	if !name(w, r, "budget", &sel.Budget) || !name(w, r, "match", &sel.Match) {
+	if !queryName(w, r, "budget", &sel.Budget) || !queryName(w, r, "match", &sel.Match) {
 		return sel, false
 	}
 	if sel.paged = values.Has("limit"); !sel.paged && (values.Has("offset") || values.Has("match") || values.Has("order")) {
@@ -56,9 +56,9 @@ func (s source) status(sel selection) api.Status {
 	return s.brief(sel.Budget)
 }
 
-// cut returns what a stream is sent of a status. With a budget named, the cells and loans of the
+// filter returns what a stream is sent of a status. With a budget named, the cells and loans of the
 // others are left out.
-func (sel selection) cut(st *api.Status) api.Status {
+func (sel selection) filter(st *api.Status) api.Status {
 	if sel.paged {
 		return st.Page(sel.PageQuery)
 	}
@@ -80,7 +80,7 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	case !ok:
 	case sel.paged:
 		st := s.hub.backend.status(sel)
-		reply(w, http.StatusOK, sel.cut(&st))
+		reply(w, http.StatusOK, sel.filter(&st))
 	default:
 		reply(w, http.StatusOK, s.backend.Status())
 	}

@@ -23,7 +23,7 @@ func thousand() (scene, func(*api.Status)) {
 func TestAPageListsAFewBudgetsAndSumsUpAll(t *testing.T) {
 	sc, edit := thousand()
 	s := serve(t, Config{}, &scripted{scene: sc, paused: true, edit: edit})
-	c, err := api.NewClient(api.ClientConfig{Address: s.Addr(), Timeout: patience})
+	c, err := api.NewClient(api.ClientConfig{Address: s.Addr(), Timeout: stepTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,23 +66,23 @@ func testAThousandBudgetsComeInPages(t *testing.T, b *browser) {
 	sc, edit := thousand()
 	b.url = "http://" + serve(t, Config{}, &scripted{scene: sc, paused: true, ready: true, edit: edit}).Addr() + "/"
 	b.open()
-	b.reads("#budgets-range", "1 to 24 of 1,000")
-	b.reads("#verdict-line", "Over budget: b777")
+	b.waitForText("#budgets-range", "1 to 24 of 1,000")
+	b.waitForText("#verdict-line", "Over budget: b777")
 	b.do(chromedp.Click("#budgets-next"))
-	b.reads("#budgets", "b024")
-	b.shoot("web-pages")
+	b.waitForText("#budgets", "b024")
+	b.screenshot("web-pages")
 	b.do(chromedp.SendKeys("#budgets-match", "b99"))
-	b.reads("#budgets-range", "1 to 10 of 10")
+	b.waitForText("#budgets-range", "1 to 10 of 10")
 	b.do(chromedp.Click("#budgets button:last-child"))
-	b.reads("#plot-title", "b999")
+	b.waitForText("#plot-title", "b999")
 	b.size(360, 740, true)
 	b.wait(`document.querySelector('#plot svg').getBoundingClientRect().width < 360`)
-	b.fits()
-	b.quiet()
+	b.expectNoOverflow()
+	b.expectNoErrors()
 }
 
 func testLabelsAreApartAndViewsHaveNoHashes(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, func(s *api.Status) {
+	setUpDashboard(t, b, fiveCities(), Config{}, func(s *api.Status) {
 		s.Budgets[0].Loans = []api.Loan{{From: "ams", To: "lon", Amount: 900}, {From: "ams", To: "nyc", Amount: 800}, {From: "fra", To: "lon", Amount: 850}, {From: "fra", To: "nyc", Amount: 500}}
 	})
 	b.open()
@@ -95,5 +95,5 @@ func testLabelsAreApartAndViewsHaveNoHashes(t *testing.T, b *browser) {
 	if got := b.text("#members"); strings.Contains(got, "4be17c09") {
 		t.Errorf("digests differ from moment to moment while views agree, and are shown:\n%s", got)
 	}
-	b.quiet()
+	b.expectNoErrors()
 }

@@ -50,7 +50,7 @@ func startNginx(t *testing.T, upstream string) int {
 	cmd.Stderr = t.Output()
 	must(cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	for poll, end := time.Tick(10*time.Millisecond), time.Now().Add(patience); time.Now().Before(end); <-poll {
+	for poll, end := time.Tick(10*time.Millisecond), time.Now().Add(stepTimeout); time.Now().Before(end); <-poll {
 		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil { // written once it listens
 			return l.Addr().(*net.TCPAddr).Port
 		}
@@ -60,7 +60,7 @@ func startNginx(t *testing.T, upstream string) int {
 }
 
 func testTheDashboardWorksUnderAPathBehindNginx(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{Hosts: []string{proxyHost}}, nil)
+	setUpDashboard(t, b, fiveCities(), Config{Hosts: []string{proxyHost}}, nil)
 	b.url = fmt.Sprintf("http://%s:%d/login", proxyHost, startNginx(t, b.url))
 	b.open()
 	b.clickCell("lon", "uncleared")
@@ -70,5 +70,5 @@ func testTheDashboardWorksUnderAPathBehindNginx(t *testing.T, b *browser) {
 	if stray := evaluate[string](b, `[...document.querySelectorAll('[href], [src]')].map((e) => e.href ?? e.src).filter((u) => !u.includes('/subak/')).join()`); stray != "" {
 		t.Errorf("links that leave the path: %s", stray)
 	}
-	b.quiet("Cross-Origin-Opener-Policy") // browsers ignore it without TLS, and say so
+	b.expectNoErrors("Cross-Origin-Opener-Policy") // browsers ignore it without TLS, and say so
 }

@@ -8,21 +8,21 @@ import (
 	"sync"
 )
 
-// room bounds the connections without ever making a new one wait: that one may be a probe, and
+// connLimiter bounds the connections without ever making a new one wait: that one may be a probe, and
 // a probe without an answer gets the process restarted. When the room is full, the connection
 // that has been unused for longest is closed. Only a request that has passed the guard protects
 // its connection, and too few of those run at once to fill the room.
-type room struct {
-	working chan struct{} // a slot for each protected request
+type connLimiter struct {
+	slots   chan struct{} // a slot for each protected request
 	evicted func()
 
-	mu     sync.Mutex // guards the rest
-	places map[net.Conn]*list.Element
-	unused list.List // of net.Conn, the oldest first; protected ones are not in it
+	mu       sync.Mutex // guards the rest
+	elements map[net.Conn]*list.Element
+	unused   list.List // of net.Conn, the oldest first; protected ones are not in it
 }
 
-func newRoom(evicted func()) *room {
-	return &room{working: make(chan struct{}, requestsMax), evicted: evicted, places: map[net.Conn]*list.Element{}}
+func newConnLimiter(evicted func()) *connLimiter {
+	return &connLimiter{slots: make(chan struct{}, requestsMax), evicted: evicted, elements: map[net.Conn]*list.Element{}}
 }
 
 type connKey struct{}
@@ -33,31 +33,31 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 }
 
 // track is [http.Server.ConnState].
-func (m *room) track(c net.Conn, state http.ConnState) {
+func (m *connLimiter) track(c net.Conn, state http.ConnState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	place, known := m.places[c]
+	place, known := m.elements[c]
 	switch {
 	case state == http.StateNew:
-		if len(m.places) >= connectionsMax {
+		if len(m.elements) >= connectionsMax {
 			oldest := m.unused.Remove(m.unused.Front()).(net.Conn)
-			delete(m.places, oldest)
+			delete(m.elements, oldest)
 			_ = oldest.Close() // its goroutine ends on the error
 			m.evicted()
 		}
-		m.places[c] = m.unused.PushBack(c)
+		m.elements[c] = m.unused.PushBack(c)
 	case !known:
 	case state == http.StateClosed || state == http.StateHijacked:
 		m.unused.Remove(place)
-		delete(m.places, c)
+		delete(m.elements, c)
 	default:
 		m.unused.MoveToBack(place)
 	}
 }
 
-// work waits for a slot, and serves a request on a protected connection.
-func (m *room) work(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
-	inTurn(m.working, w, r, func(w http.ResponseWriter, r *http.Request) {
+// serveProtected waits for a slot, and serves a request on a protected connection.
+func (m *connLimiter) serveProtected(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+	withSlot(m.slots, w, r, func(w http.ResponseWriter, r *http.Request) {
 		c, _ := r.Context().Value(connKey{}).(net.Conn)
 		m.protect(c, true)
 		defer m.protect(c, false)
@@ -65,18 +65,18 @@ func (m *room) work(w http.ResponseWriter, r *http.Request, serve http.HandlerFu
 	})
 }
 
-func (m *room) protect(c net.Conn, on bool) {
+func (m *connLimiter) protect(c net.Conn, on bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if place, known := m.places[c]; known && on {
+	if place, known := m.elements[c]; known && on {
 		m.unused.Remove(place)
 	} else if known {
-		m.places[c] = m.unused.PushBack(c)
+		m.elements[c] = m.unused.PushBack(c)
 	}
 }
 
-// inTurn serves a request once it has one of the slots, or answers 503 if that takes too long.
-func inTurn(slots chan struct{}, w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+// withSlot serves a request once it has one of the slots, or answers 503 if that takes too long.
+func withSlot(slots chan struct{}, w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
 	ctx, cancel := context.WithTimeout(r.Context(), slotTimeout)
 	defer cancel()
 	select {

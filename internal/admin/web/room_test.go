@@ -48,9 +48,9 @@ func TestProbesAnswerHoweverManyClientsKeepAConnection(t *testing.T) {
 			if got, err := io.ReadAll(probe); !strings.Contains(string(got), " 200 ") {
 				t.Errorf("the probe got %q, %v", got, err)
 			}
-			s.room.mu.Lock()
-			open := len(s.room.places)
-			s.room.mu.Unlock()
+			s.conns.mu.Lock()
+			open := len(s.conns.elements)
+			s.conns.mu.Unlock()
 			if open > connectionsMax {
 				t.Errorf("%d connections are open", open)
 			}

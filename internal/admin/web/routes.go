@@ -53,7 +53,7 @@ func (s *Server) routes() []route {
 		{"/debug/pprof/symbol", http.MethodGet, private, pprof.Symbol},
 		{"/debug/pprof/profile", http.MethodGet, private, profile(pprof.Profile)},
 		{"/debug/pprof/trace", http.MethodGet, private, profile(pprof.Trace)},
-		{"/", http.MethodGet, public, serveNothing},
+		{"/", http.MethodGet, public, serveNotFound},
 	}
 	list = slices.Concat(list, s.keyRoutes(), s.snapshotRoutes())
 	if s.cfg.Gatherer != nil {
@@ -78,7 +78,7 @@ func (s *Server) handler() http.Handler {
 func (s *Server) guarded(rt route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
-		if no := s.guard.check(r, rt.needs()); no != nil {
+		if no := s.guard.check(r, rt.requiredScope()); no != nil {
 			s.metrics.refused.WithLabelValues(no.reason).Inc()
 			if no.status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", `Bearer realm="subak"`)
@@ -91,17 +91,17 @@ func (s *Server) guarded(rt route) http.Handler {
 			fail(w, http.StatusMethodNotAllowed, "use "+rt.method)
 			return
 		}
-		most := int64(bodyBytesMax)
+		maxBytes := int64(bodyBytesMax)
 		if rt.path == applyPath {
-			most = changeBytesMax
+			maxBytes = changeBytesMax
 		} else if strings.HasPrefix(rt.path, api.KeysPath) {
-			most = keyBytesMax
+			maxBytes = keyBytesMax
 		} else if strings.HasPrefix(rt.path, api.SnapshotPath) {
-			most = math.MaxInt64 // it is streamed
+			maxBytes = math.MaxInt64 // it is streamed
 		}
-		r.Body = http.MaxBytesReader(w, r.Body, most)
+		r.Body = http.MaxBytesReader(w, r.Body, maxBytes)
 		if rt.scope == private {
-			s.room.work(w, r, rt.serve)
+			s.conns.serveProtected(w, r, rt.serve)
 		} else {
 			rt.serve(w, r)
 		}
@@ -115,17 +115,17 @@ func (s *Server) serveShares(w http.ResponseWriter, _ *http.Request) {
 // serveReach is a POST because it sends packets.
 func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 	found, err := s.backend.Reach(r.Context())
-	answer(w, found, err, http.StatusInternalServerError)
+	writeResult(w, found, err, http.StatusInternalServerError)
 }
 
 func (s *Server) serveSteering(w http.ResponseWriter, _ *http.Request) {
 	view, err := s.backend.Steering()
-	answer(w, view, err, http.StatusInternalServerError)
+	writeResult(w, view, err, http.StatusInternalServerError)
 }
 
 func (s *Server) serveHistory(w http.ResponseWriter, r *http.Request) {
 	var budget string
-	if !name(w, r, "budget", &budget) {
+	if !queryName(w, r, "budget", &budget) {
 		return
 	}
 	past, ok := s.hub.history.of(budget)
@@ -138,7 +138,7 @@ func (s *Server) serveHistory(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
 	var budget, class, node string
-	if !name(w, r, "budget", &budget) || !name(w, r, "class", &class) || !name(w, r, "node", &node) {
+	if !queryName(w, r, "budget", &budget) || !queryName(w, r, "class", &class) || !queryName(w, r, "node", &node) {
 		return
 	}
 	if budget == "" || class == "" {
@@ -146,7 +146,7 @@ func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	e, err := s.backend.Explain(budget, class, node)
-	answer(w, e, err, http.StatusInternalServerError)
+	writeResult(w, e, err, http.StatusInternalServerError)
 }
 
 func (s *Server) serveFreeze(on bool) http.HandlerFunc {
@@ -156,7 +156,7 @@ func (s *Server) serveFreeze(on bool) http.HandlerFunc {
 			return
 		}
 		s.log.Warn("kill switch", "frozen", on, "from", r.RemoteAddr)
-		s.hub.nudge()
+		s.hub.sampleSoon()
 		reply(w, http.StatusOK, api.Frozen{Frozen: on})
 	}
 }
@@ -217,7 +217,7 @@ func (s *Server) firstFrames(sel selection) []byte {
 		}
 	}
 	millis, st := s.hub.millis(), s.hub.backend.status(sel)
-	return append(out, frame("status", millis, sel.cut(&st))...)
+	return append(out, frame("status", millis, sel.filter(&st))...)
 }
 
 // serveProbe answers 200 or 503, with the reason as text.
@@ -237,7 +237,7 @@ func serveProbe(ask func() (bool, string)) http.HandlerFunc {
 	}
 }
 
-func serveNothing(w http.ResponseWriter, _ *http.Request) {
+func serveNotFound(w http.ResponseWriter, _ *http.Request) {
 	fail(w, http.StatusNotFound, "no such page: the dashboard is at /, the figures at /v1/status")
 }
 
@@ -256,8 +256,8 @@ func profile(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// name reads a query parameter of bounded length. On failure it writes the response.
-func name(w http.ResponseWriter, r *http.Request, key string, v *string) bool {
+// queryName reads a query parameter of bounded length. On failure it writes the response.
+func queryName(w http.ResponseWriter, r *http.Request, key string, v *string) bool {
 	*v = r.URL.Query().Get(key)
 	if len(*v) > nameBytesMax || strings.ContainsRune(*v, 0) {
 		fail(w, http.StatusBadRequest, fmt.Sprintf("%s must be a name of at most %d bytes", key, nameBytesMax))
@@ -266,8 +266,8 @@ func name(w http.ResponseWriter, r *http.Request, key string, v *string) bool {
 	return true
 }
 
-// answer writes what the backend has returned. otherwise is the status of an unknown error.
-func answer(w http.ResponseWriter, value any, err error, otherwise int) {
+// writeResult writes what the backend has returned. otherwise is the status of an unknown error.
+func writeResult(w http.ResponseWriter, value any, err error, otherwise int) {
 	switch {
 	case err == nil:
 		reply(w, http.StatusOK, value)

@@ -34,8 +34,8 @@ func fiveCities() scene {
 
 const hostileName = `<img src=x onerror=alert(1)>`
 
-// crowd is a scene of many nodes, classes and budgets.
-func crowd() scene {
+// largeScene is a scene of many nodes, classes and budgets.
+func largeScene() scene {
 	s := scene{limit: 250e6, flood: 200, classes: []string{"latency-critical", "interactive", "batch", "scavenger"}}
 	for i := range 100 {
 		s.nodes = append(s.nodes, fmt.Sprintf("pop-%03d", i))

@@ -33,7 +33,7 @@ func (s *Server) snapshotRoutes() []route {
 				fail(w, http.StatusNotFound, "this node has no snapshots")
 				return
 			}
-			inTurn(slots, w, r, serve)
+			withSlot(slots, w, r, serve)
 		}
 	}
 	return []route{
@@ -53,7 +53,7 @@ func (s *Server) serveSave(w http.ResponseWriter, r *http.Request) {
 	switch err := s.cfg.Snapshots.Save(r.Context(), out); {
 	case err == nil:
 	case !out.begun:
-		answerSnapshot(w, nil, err)
+		writeSnapshotResult(w, nil, err)
 	default:
 		s.log.Warn("the save of a snapshot was interrupted", "err", err, "from", r.RemoteAddr)
 		panic(http.ErrAbortHandler) // or a client that does not verify the file would take it for whole
@@ -64,7 +64,7 @@ func (s *Server) serveVerify(w http.ResponseWriter, r *http.Request) {
 	body := &upload{w: w, body: r.Body}
 	found, err := s.cfg.Snapshots.Verify(body)
 	body.discardRest()
-	answerSnapshot(w, found, err)
+	writeSnapshotResult(w, found, err)
 }
 
 func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request) {
@@ -77,10 +77,10 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request) {
 	body := &upload{w: w, body: r.Body}
 	restored, err := s.cfg.Snapshots.Restore(r.Context(), body, o)
 	body.discardRest()
-	answerSnapshot(w, restored, err)
+	writeSnapshotResult(w, restored, err)
 }
 
-func answerSnapshot(w http.ResponseWriter, value any, err error) {
+func writeSnapshotResult(w http.ResponseWriter, value any, err error) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	status := http.StatusServiceUnavailable
 	if _, refused := errors.AsType[snapshot.Refusal](err); refused {
@@ -88,7 +88,7 @@ func answerSnapshot(w http.ResponseWriter, value any, err error) {
 	} else if snapshot.IsBadFile(err) {
 		status = http.StatusBadRequest
 	}
-	answer(w, value, err, status)
+	writeResult(w, value, err, status)
 }
 
 // download is a response that gets a new deadline for each write.

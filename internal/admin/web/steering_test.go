@@ -11,7 +11,7 @@ func (b *scripted) Steering() (api.Steering, error) {
 }
 
 func testSteeringShowsBackendsAndFlows(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, func(st *api.Status) {
+	setUpDashboard(t, b, fiveCities(), Config{}, func(st *api.Status) {
 		st.Steering = []api.SteeredListener{{
 			Name: "edge", Method: "price", Admissible: 1800, Reachable: 0.8, SpreadMillis: 2,
 			Backends: []api.SteeredBackend{
@@ -24,11 +24,11 @@ func testSteeringShowsBackendsAndFlows(t *testing.T, b *browser) {
 	})
 	b.open()
 	b.wait(`document.querySelectorAll('#steering .flow-band').length === 4`)
-	b.reads("#steering tbody", "850/s")
-	b.reads("#steering tbody", "<b>ohio (down)")
-	b.reads("#steering .note", "reserved for nodes that are not live")
-	b.shoot("web-steering")
+	b.waitForText("#steering tbody", "850/s")
+	b.waitForText("#steering tbody", "<b>ohio (down)")
+	b.waitForText("#steering .note", "reserved for nodes that are not live")
+	b.screenshot("web-steering")
 	b.size(390, 844, true)
 	b.wait(`document.documentElement.scrollWidth <= 390`)
-	b.quiet()
+	b.expectNoErrors()
 }

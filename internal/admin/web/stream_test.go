@@ -98,8 +98,8 @@ func (p *pipes) dial(t *testing.T, path string) net.Conn {
 	return client
 }
 
-// bubbled starts a server over pipes inside a synctest bubble.
-func bubbled(t *testing.T, b Backend) (s *Server, p *pipes, stop func()) {
+// startInBubble starts a server over pipes inside a synctest bubble.
+func startInBubble(t *testing.T, b Backend) (s *Server, p *pipes, stop func()) {
 	t.Helper()
 	s, err := New(Config{Listen: "127.0.0.1:0"}, b)
 	if err != nil {
@@ -123,9 +123,9 @@ func response(t *testing.T, conn net.Conn) *bufio.Reader {
 	return bufio.NewReader(resp.Body)
 }
 
-func TestAStreamStartsWithThePastAndOutlivesEveryTimeout(t *testing.T) {
+func TestAStreamStartsWithTheHistoryAndOutlivesEveryTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, p, stop := bubbled(t, &scripted{scene: fiveCities()})
+		_, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
 		time.Sleep(10*time.Second + 100*time.Millisecond) // virtual: a past to tell of, and no sample at this very moment
 		conn := p.dial(t, "/v1/events")
 		events := response(t, conn)
@@ -151,7 +151,7 @@ func TestAStreamOfOneBudgetLeavesOutTheCellsOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sc := fiveCities()
 		sc.budgets = []string{"origin", "egress"}
-		_, p, stop := bubbled(t, &scripted{scene: sc})
+		_, p, stop := startInBubble(t, &scripted{scene: sc})
 		conn := p.dial(t, "/v1/events?budget=egress")
 		events := response(t, conn)
 		if past := readEvent(t, events); past.past.Budget != "egress" {
@@ -168,14 +168,14 @@ func TestAStreamOfOneBudgetLeavesOutTheCellsOfOthers(t *testing.T) {
 
 func TestAFreezeShowsInTheStreamAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, p, stop := bubbled(t, &scripted{scene: fiveCities()})
+		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
 		conn := p.dial(t, "/v1/events")
 		events := response(t, conn)
 		readEvent(t, events)
 		before := readEvent(t, events)
 		time.Sleep(100 * time.Millisecond) // virtual, well inside the interval
 		s.backend.Freeze(true)
-		s.hub.nudge()
+		s.hub.sampleSoon()
 		if e := readEvent(t, events); !e.status.Frozen || e.id-before.id != 100 {
 			t.Errorf("frozen %v after %d ms, want true after 100", e.status.Frozen, e.id-before.id)
 		}
@@ -184,9 +184,9 @@ func TestAFreezeShowsInTheStreamAtOnce(t *testing.T) {
 	})
 }
 
-func TestAStreamThatStopsReadingLosesItsPlace(t *testing.T) {
+func TestAStreamThatStopsReadingIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, p, stop := bubbled(t, &scripted{scene: fiveCities()})
+		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
 		conn := p.dial(t, "/v1/events") // and never reads
 		synctest.Wait()
 		if n := testutil.ToFloat64(s.metrics.streams); n != 1 {
@@ -207,9 +207,9 @@ func TestAStreamThatStopsReadingLosesItsPlace(t *testing.T) {
 	})
 }
 
-func TestTooManyStreamsAreRefusedAndAClosedOneMakesRoom(t *testing.T) {
+func TestTooManyStreamsAreRefusedUntilOneCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, p, stop := bubbled(t, &scripted{scene: fiveCities()})
+		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
 		var conns []net.Conn
 		for range streamsMax {
 			conn := p.dial(t, "/v1/events")

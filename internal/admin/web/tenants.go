@@ -14,7 +14,7 @@ import (
 
 func (s *Server) serveTenants(w http.ResponseWriter, r *http.Request) {
 	var q api.TenantQuery
-	if !name(w, r, "budget", &q.Budget) || !name(w, r, "class", &q.Class) {
+	if !queryName(w, r, "budget", &q.Budget) || !queryName(w, r, "class", &q.Class) {
 		return
 	}
 	values := r.URL.Query()
@@ -29,6 +29,6 @@ func (s *Server) serveTenants(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, fmt.Sprintf("top must be a number from 1 to %d", api.TenantsMax))
 	default:
 		tenants, err := s.backend.Tenants(q)
-		answer(w, tenants, err, http.StatusInternalServerError)
+		writeResult(w, tenants, err, http.StatusInternalServerError)
 	}
 }

@@ -17,20 +17,20 @@ func (b *scripted) Tenants(q api.TenantQuery) (api.Tenants, error) {
 }
 
 func testTenantsAreListedAndExplained(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, func(s *api.Status) { s.Tenants = true })
+	setUpDashboard(t, b, fiveCities(), Config{}, func(s *api.Status) { s.Tenants = true })
 	b.open()
-	b.reads("#tenants tbody", "<b>by use")
-	b.reads("#tenants tbody", "74,040/min")
-	b.reads("#tenants-now", "Over all nodes")
-	b.reads("#tenants-totals", "At ")
-	b.reads("#allowances", "9,000 tokens of 9,000 tokens used today")
+	b.waitForText("#tenants tbody", "<b>by use")
+	b.waitForText("#tenants tbody", "74,040/min")
+	b.waitForText("#tenants-now", "Over all nodes")
+	b.waitForText("#tenants-totals", "At ")
+	b.waitForText("#allowances", "9,000 tokens of 9,000 tokens used today")
 	evaluate[bool](b, `!document.querySelector('#tenants-order button:last-child').click()`)
-	b.reads("#tenants tbody", "<b>by cost")
+	b.waitForText("#tenants tbody", "<b>by cost")
 	evaluate[bool](b, `!document.querySelector('#tenants button').click()`)
-	b.reads("#tenants-words", "about 00000000000000ab")
+	b.waitForText("#tenants-words", "about 00000000000000ab")
 	evaluate[bool](b, `!void Promise.all(['id=acme', 'by=size', 'top=0', 'top=x'].map((q) => fetch('v1/tenants?' + q))).then((all) => { window.refused = all.every((r) => r.status === 400); })`)
 	b.wait(`window.refused === true`)
-	b.quiet("400")
+	b.expectNoErrors("400")
 }
 
 func (*scripted) Correct(context.Context, api.Correction) (api.Corrected, error) {

@@ -16,24 +16,24 @@ type Tokens struct {
 	Read []string
 }
 
-// tokenSums are hashes, so that a comparison takes the same time for a token of any length.
-type tokenSums struct{ admin, read [][sha256.Size]byte }
+// tokenHashes are hashes, so that a comparison takes the same time for a token of any length.
+type tokenHashes struct{ admin, read [][sha256.Size]byte }
 
-func (t Tokens) sums() *tokenSums {
+func (t Tokens) hashes() *tokenHashes {
 	hash := func(tokens []string) (sums [][sha256.Size]byte) {
 		for _, token := range tokens {
 			sums = append(sums, sha256.Sum256([]byte(token)))
 		}
 		return sums
 	}
-	return &tokenSums{hash(t.Admin), hash(t.Read)}
+	return &tokenHashes{hash(t.Admin), hash(t.Read)}
 }
 
 // open reports whether no token is needed.
-func (t *tokenSums) open() bool { return len(t.admin) == 0 }
+func (t *tokenHashes) open() bool { return len(t.admin) == 0 }
 
 // authorize returns nil if the request's token opens a route of the scope.
-func (t *tokenSums) authorize(r *http.Request, s scope) *refusal {
+func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	sum := sha256.Sum256([]byte(strings.TrimSpace(given)))
 	among := func(sums [][sha256.Size]byte) bool {
@@ -60,6 +60,6 @@ func (s *Server) SetTokens(t Tokens) error {
 	if s.address.exposed() && len(t.Admin) == 0 && !s.cfg.Insecure {
 		return errExposed(s.address)
 	}
-	s.guard.tokens.Store(t.sums())
+	s.guard.tokens.Store(t.hashes())
 	return nil
 }

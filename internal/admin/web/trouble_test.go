@@ -13,14 +13,14 @@ import (
 )
 
 func testFreezeAsksFirstAndShows(t *testing.T, b *browser) {
-	backend := stage(t, b, fiveCities(), Config{}, nil)
+	backend := setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	frozen := func() (on bool) {
 		backend.set(func(s *scripted) { on = s.frozen })
 		return on
 	}
 	b.open()
 	b.do(chromedp.Click("#freeze"), chromedp.WaitVisible("#confirm-yes"))
-	b.shoot("web-confirm")
+	b.screenshot("web-confirm")
 	if frozen() {
 		t.Fatal("frozen before anyone confirmed")
 	}
@@ -32,17 +32,17 @@ func testFreezeAsksFirstAndShows(t *testing.T, b *browser) {
 	if !frozen() {
 		t.Fatal("the page shows a freeze that the node does not know of")
 	}
-	b.reads("#say", "this node is frozen")
-	b.quiet()
+	b.waitForText("#say", "this node is frozen")
+	b.expectNoErrors()
 
 	backend.set(func(s *scripted) { s.freezeErr = errors.New("the loop is stopped") })
 	b.do(chromedp.Click("#freeze"), chromedp.WaitVisible("#confirm-yes"), chromedp.Click("#confirm-yes"))
 	b.wait(`document.querySelector('#confirm-error').innerText.includes('Failed: the loop is stopped')`)
-	b.quiet("500")
+	b.expectNoErrors("500")
 }
 
 func testTroubleIsReported(t *testing.T, b *browser) {
-	backend := stage(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, func(st *api.Status) {
+	backend := setUpDashboard(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, func(st *api.Status) {
 		st.Digests = 2
 		st.Members[1].Agrees, st.Members[1].Digest = false, "00c0ffee"
 		st.Members[2].Live, st.Members[2].Gossip, st.Members[2].AgeMillis = false, "dead", 8000
@@ -56,20 +56,20 @@ func testTroubleIsReported(t *testing.T, b *browser) {
 		"#tiles [data-key=node]":    "base not proved",
 		"#members tbody tr":         "lon",
 	} {
-		b.reads(selector, want)
+		b.waitForText(selector, want)
 	}
 	backend.set(func(s *scripted) {
 		s.edit = func(st *api.Status) { st.Budgets[0].SumShare = 21000 }
 	})
 	b.wait(`document.querySelector('#verdict-line').innerText === 'Over budget: origin'`)
-	b.shoot("web-over")
-	b.quiet()
+	b.screenshot("web-over")
+	b.expectNoErrors()
 }
 
 func testNoticesAreInTheWordsOfTheNode(t *testing.T, b *browser) {
 	calm := fiveCities()
 	calm.flood = 0
-	backend := stage(t, b, calm, Config{SampleEvery: 100 * time.Millisecond}, nil)
+	backend := setUpDashboard(t, b, calm, Config{SampleEvery: 100 * time.Millisecond}, nil)
 	b.open()
 	b.wait(`document.title === '✓ ams · Subak' && !document.querySelector('#notices li')`)
 	idle := api.Idle{Rate: 125, Cause: api.CauseDown, Nodes: []string{hostileName}, Since: time.Now()}
@@ -83,17 +83,17 @@ func testNoticesAreInTheWordsOfTheNode(t *testing.T, b *browser) {
 		}
 	})
 	for _, want := range []string{idle.Words, idle.Fix, "the disk is full", "line 7 is wrong", "gossip.tick", "lowered since noon", "it throttles"} {
-		b.reads("#notices", want)
+		b.waitForText("#notices", want)
 	}
-	b.reads("#tiles", "Limit lowered")
-	b.reads("#verdict-line", "limit lowered to 400")
-	b.reads("#node-facts", "12 times a message between nodes was skipped")
+	b.waitForText("#tiles", "Limit lowered")
+	b.waitForText("#verdict-line", "limit lowered to 400")
+	b.waitForText("#node-facts", "12 times a message between nodes was skipped")
 	b.wait(`document.title === '✗ ams · Subak'`)
-	b.quiet()
+	b.expectNoErrors()
 }
 
 func testAChangeUnderWayIsReported(t *testing.T, b *browser) {
-	backend := stage(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, nil)
+	backend := setUpDashboard(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, nil)
 	b.open()
 	facts := func() string { return b.text("#node-facts") }
 	if got := facts(); !strings.Contains(got, "none in progress") || !strings.Contains(got, "matches the cluster") {
@@ -110,7 +110,7 @@ func testAChangeUnderWayIsReported(t *testing.T, b *browser) {
 	if got := facts(); !strings.Contains(got, "node fra: weight 80 -> 60") || !strings.Contains(got, "and 1 more") || !strings.Contains(got, "acknowledged, not in force yet") {
 		t.Errorf("the facts read %q", got)
 	}
-	b.shoot("web-change")
+	b.screenshot("web-change")
 	backend.set(func(s *scripted) {
 		s.edit = func(st *api.Status) {
 			st.Ready, st.Member, st.Reason = false, false, "the epoch in force does not list this node"
@@ -121,10 +121,10 @@ func testAChangeUnderWayIsReported(t *testing.T, b *browser) {
 		s.edit = func(st *api.Status) { st.Ready, st.Provisional, st.Epoch = false, true, api.Epoch{} }
 	})
 	b.wait(`document.querySelector('#node-facts').innerText.includes('not known yet')`)
-	b.quiet()
+	b.expectNoErrors()
 }
 
-func testTheSilenceOfTheNodeShows(t *testing.T, b *browser) {
+func testALostConnectionIsShown(t *testing.T, b *browser) {
 	backend := &scripted{scene: fiveCities(), sec: 300, ready: true}
 	s, err := New(Config{Listen: "127.0.0.1:0"}, backend)
 	if err != nil {
@@ -133,7 +133,7 @@ func testTheSilenceOfTheNodeShows(t *testing.T, b *browser) {
 	stop := runUntil(t, s)
 	b.url = "http://" + s.Addr() + "/"
 	b.open()
-	b.quiet()
+	b.expectNoErrors()
 	stop()
 	b.wait(`document.querySelector('#link').innerText === 'Connection lost'`)
 	if got := b.text("#lost"); !strings.Contains(got, "last data") || !strings.Contains(got, "s ago") {
@@ -142,20 +142,20 @@ func testTheSilenceOfTheNodeShows(t *testing.T, b *browser) {
 	if got := b.text("#verdict-line"); !strings.HasPrefix(got, "Last known: ") {
 		t.Errorf("the verdict reads %q, as if it were fresh", got)
 	}
-	b.shoot("web-lost")
+	b.screenshot("web-lost")
 
 	again := serve(t, Config{Listen: s.Addr()}, backend)
 	if again.Addr() != s.Addr() {
 		t.Fatalf("the second server listens on %s, want %s", again.Addr(), s.Addr())
 	}
 	b.wait(`document.querySelector('#link').innerText === 'Live' && document.querySelector('#lost').hidden`)
-	b.quiet("ERR_CONNECTION_REFUSED", "ERR_INCOMPLETE_CHUNKED_ENCODING", "ERR_CONNECTION_RESET", "ERR_EMPTY_RESPONSE")
+	b.expectNoErrors("ERR_CONNECTION_REFUSED", "ERR_INCOMPLETE_CHUNKED_ENCODING", "ERR_CONNECTION_RESET", "ERR_EMPTY_RESPONSE")
 }
 
 func testTheDashboardWorksWithAToken(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{Tokens: Tokens{Admin: []string{"correct horse"}}}, nil)
+	setUpDashboard(t, b, fiveCities(), Config{Tokens: Tokens{Admin: []string{"correct horse"}}}, nil)
 	b.do(chromedp.Navigate(b.url), chromedp.WaitVisible("#token"))
-	b.shoot("web-login")
+	b.screenshot("web-login")
 	b.do(chromedp.SendKeys("#token", "wrong"+kb.Enter))
 	b.wait(`document.querySelector('#login-error').innerText === 'This token is not accepted.'`)
 	b.do(chromedp.SendKeys("#token", "correct horse"+kb.Enter))
@@ -170,11 +170,11 @@ func testTheDashboardWorksWithAToken(t *testing.T, b *browser) {
 	b.wait(`document.querySelector('#link').innerText === 'Live'`) // the tab remembers
 	b.do(chromedp.Click("#sign-out"), chromedp.WaitVisible("#token"))
 	b.do(chromedp.Reload(), chromedp.WaitVisible("#token")) // and forgets
-	b.quiet("401")
+	b.expectNoErrors("401")
 }
 
 func testAPhoneNeedsNoSidewaysScrolling(t *testing.T, b *browser) {
-	stage(t, b, fiveCities(), Config{}, func(st *api.Status) {
+	setUpDashboard(t, b, fiveCities(), Config{}, func(st *api.Status) {
 		st.Members[1].Name = strings.Repeat("very-long-name", 12)
 		st.Budgets[0].Cells[1].Node = st.Members[1].Name
 		st.Reason = strings.Repeat("because", 30)
@@ -182,13 +182,13 @@ func testAPhoneNeedsNoSidewaysScrolling(t *testing.T, b *browser) {
 	b.size(360, 740, true)
 	b.open()
 	b.wait(`document.querySelector('#flow svg') && document.querySelector('.line-demand').getAttribute('d').length > 100`)
-	b.fits()
-	b.quiet()
+	b.expectNoOverflow()
+	b.expectNoErrors()
 }
 
-// fits fails if anything sticks out of the viewport sideways, but for what
+// expectNoOverflow fails if anything sticks out of the viewport sideways, but for what
 // scrolls in its own box.
-func (b *browser) fits() {
+func (b *browser) expectNoOverflow() {
 	b.t.Helper()
 	wide := evaluate[string](b, `(() => {
 		const limit = document.documentElement.clientWidth;

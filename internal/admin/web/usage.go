@@ -14,6 +14,6 @@ func (s *Server) serveUsage(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "month must be a year and a month, such as 2026-03")
 	default:
 		bill, err := s.cfg.Usage(r.Context(), month)
-		answer(w, bill, err, http.StatusInternalServerError)
+		writeResult(w, bill, err, http.StatusInternalServerError)
 	}
 }

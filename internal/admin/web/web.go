@@ -121,7 +121,7 @@ type Config struct {
 	// It spares a large node the rest. nil means Backend.Status.
 	Brief func(budget string) api.Status
 	// Keys serves the routes of key limits; nil means that there are none.
-	Keys KeyDesk
+	Keys KeyAdmin
 	// Usage returns the bill of a month, or of the present one for "". nil means that there are none.
 	Usage func(ctx context.Context, month string) (api.Usage, error)
 	// Losses and Snapshots may be nil.
@@ -146,7 +146,7 @@ type Server struct {
 	listener net.Listener
 	address  address
 	guard    *guard
-	room     *room
+	conns    *connLimiter
 	changing chan struct{} // a slot for each of changesMax
 	metrics  metrics
 	hub      *hub
@@ -175,7 +175,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 		return nil, fmt.Errorf("admin: register metrics: %w", err)
 	}
 	s.guard = newGuard(&s.cfg, addr)
-	s.room, s.changing = newRoom(s.metrics.refused.WithLabelValues("connections").Inc), make(chan struct{}, changesMax)
+	s.conns, s.changing = newConnLimiter(s.metrics.refused.WithLabelValues("connections").Inc), make(chan struct{}, changesMax)
 	s.hub = newHub(source{b, cfg.Brief}, cfg.SampleEvery, &s.metrics)
 	s.http = &http.Server{
 		Handler:           s.handler(),
@@ -184,7 +184,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    headerBytesMax,
-		ConnState:         s.room.track,
+		ConnState:         s.conns.track,
 		ConnContext:       withConn,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 	}

@@ -71,7 +71,7 @@ func (d *Desk) recordsOf(hash uint64) []*overrides.Record {
 	return slices.DeleteFunc(both, func(r *overrides.Record) bool { return r == nil })
 }
 
-// Show implements web.KeyDesk.
+// Show implements web.KeyAdmin.
 func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
 	s, err := d.subjectOf(ctx, api.KeyShow, &r)
 	if err == nil {
@@ -205,7 +205,7 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 	return rec, err
 }
 
-// Change implements web.KeyDesk.
+// Change implements web.KeyAdmin.
 func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
 	s, err := d.subjectOf(ctx, action, &r)
 	if err != nil {
@@ -295,7 +295,7 @@ func (d *Desk) write(ctx context.Context, rec overrides.Record) (done api.KeyCha
 	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missing(peers), Saved: saved}, nil
 }
 
-// List implements web.KeyDesk.
+// List implements web.KeyAdmin.
 func (d *Desk) List(name, after string) (api.Overrides, error) {
 	var from uint64
 	if after != "" {

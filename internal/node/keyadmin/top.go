@@ -208,7 +208,7 @@ func (d *Desk) askPeers(ctx context.Context) map[string][]part {
 	return c.whole
 }
 
-// MostRefused implements web.KeyDesk.
+// MostRefused implements web.KeyAdmin.
 func (d *Desk) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
 	limits, out := d.catalog(), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
 	if name != "" && limits.entry(name) == nil {
