@@ -18,7 +18,7 @@ Flags override the environment, which overrides the files. A later file override
 replaces its lists entirely. The [glossary](../start/glossary.md) defines the terms.`
 
 // manualPage matches the path of a manual page in a field's comment, which becomes a link.
-var manualPage = regexp.MustCompile(`\bdocs/(\w+/([\w-]+)\.md)`)
+var manualPage = regexp.MustCompile(`\bdocs/(\w+/[\w-]+\.md)`)
 
 // fields writes the configuration reference page.
 type fields struct {
@@ -48,7 +48,7 @@ func (f fields) section(path string, t reflect.Type) {
 		}
 		at := yamlfile.Join(path, name)
 		about := f.describe("field "+at, f.of(t.Name(), field.Name, ""))
-		f.printf("* **`%s`** %s", name, manualPage.ReplaceAllString(about, "[$2](../$1)"))
+		f.printf("* **`%s`** %s", name, manualPage.ReplaceAllString(about, "[$1](../$1)"))
 		inner := field.Type
 		for !yamlfile.IsLeaf(inner) && (inner.Kind() == reflect.Slice || inner.Kind() == reflect.Pointer) {
 			if inner.Kind() == reflect.Slice {
