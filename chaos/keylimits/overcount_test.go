@@ -157,3 +157,25 @@ func TestStrictCountsOfASnapshotAddToThoseSinceAStartFromAnOlderDisk(t *testing.
 		t.Errorf("the key has used %d of its %d requests", used, c.passed)
 	}
 }
+
+func TestRuleWholeVote_ANodeThatRejoinsTheSameRosterGetsTheCountsOfItsAbsence(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	keys := w.clients(12, strictly(perHour(20)))
+	w.SetMembers(w.Nodes[:2])
+	w.Run(2 * second)
+	for _, c := range keys {
+		c.call(w.Nodes[0])
+	}
+	w.Run(second)
+	w.SetMembers(w.Nodes)
+	w.Run(2 * second)
+	for _, c := range keys {
+		c.want(t, 1, 0)
+		if used := c.used(w.Nodes[2]); used != 1 {
+			object(t, 2, 1, "the key has used %d of its one request", used)
+		}
+	}
+}

@@ -85,7 +85,11 @@ func (c *council) newRoster() {
 	c.current, c.whole, c.since = former{c.roster, c.members}, false, c.now
 	c.marker.pending = false
 	for _, p := range c.peers {
-		p.toldOnce = false
+		// A later roster can equal an earlier one, so a transfer that is complete must not count for it.
+		// A peer that is no member also misses the proposals from now on.
+		if p.toldOnce, p.told.roster = false, 0; !p.member {
+			p.told = telling{}
+		}
 	}
 }
 
