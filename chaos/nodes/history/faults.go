@@ -187,6 +187,9 @@ const (
 // fate says whether a fact still has a copy at the given time.
 func (f *faults) fate(k durability, made Span, now time.Time) fate {
 	result := f.fateSince(k, made, now)
+	if k.volatile { // it is in no snapshot either
+		return result
+	}
 	for _, r := range f.Restores {
 		if result != kept && r.Restored.Done.Before(now) && made.Done.Add(k.spread).Before(r.Saved.Sent) && f.fate(k, made, r.Saved.Sent) == kept {
 			result = min(result, f.fateSince(k, r.Restored, now))
@@ -195,16 +198,15 @@ func (f *faults) fate(k durability, made Span, now time.Time) fate {
 	return result
 }
 
-func (f *faults) fateSince(k durability, made Span, now time.Time) fate {
+// fateSince returns the worst fate of all episodes, since a fact that one has spared can be lost in the next.
+func (f *faults) fateSince(k durability, made Span, now time.Time) (result fate) {
 	for _, e := range f.episodes {
 		if e.begin.After(now) || !e.end.After(made.Sent) {
 			continue
 		}
-		if result := f.fateIn(e, e.until(now), k, made); result != kept {
-			return result
-		}
+		result = max(result, f.fateIn(e, e.until(now), k, made))
 	}
-	return kept
+	return result
 }
 
 // replicated reports whether the fact had all its copies when the episode began.
