@@ -36,7 +36,7 @@ func TestShrinkFindsTheFewElementsThatMatter(t *testing.T) {
 	})
 }
 
-func TestShrinkAsksNoMoreThanItMayAndKeepsAFailure(t *testing.T) {
+func TestShrinkRespectsMaxTriesAndKeepsAFailure(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tries := rapid.IntRange(0, 60).Draw(t, "tries")
 		bad := rapid.IntRange(0, 99).Draw(t, "bad")
@@ -87,12 +87,12 @@ func TestCountersAreReadFromTheirTags(t *testing.T) {
 	}
 }
 
-func TestAStoryKeepsItsEnd(t *testing.T) {
-	var s Story
-	for i := range storyLines + 5 {
+func TestLogTailKeepsTheLastLines(t *testing.T) {
+	var s LogTail
+	for i := range maxLogLines + 5 {
 		s.Add(fmt.Sprint(i))
 	}
-	if got := s.String(); !strings.HasPrefix(got, "... 5 lines\n5\n6\n") || !strings.HasSuffix(got, fmt.Sprintln(storyLines+4)) {
+	if got := s.String(); !strings.HasPrefix(got, "... 5 lines\n5\n6\n") || !strings.HasSuffix(got, fmt.Sprintln(maxLogLines+4)) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -5,24 +5,24 @@ import (
 	"strings"
 )
 
-// storyLines is how much of a run is told. A run of whole nodes has millions of lines.
-const storyLines = 400
+// maxLogLines is how much of a run is told. A run of whole nodes has millions of lines.
+const maxLogLines = 400
 
-// Story is the end of what happened in a run. The zero value is empty.
-type Story struct {
+// LogTail is the end of what happened in a run. The zero value is empty.
+type LogTail struct {
 	lines   []string
 	dropped int
 }
 
 // Add appends a line.
-func (s *Story) Add(line string) {
-	if s.lines = append(s.lines, line+"\n"); len(s.lines) > storyLines {
+func (s *LogTail) Add(line string) {
+	if s.lines = append(s.lines, line+"\n"); len(s.lines) > maxLogLines {
 		s.lines, s.dropped = s.lines[1:], s.dropped+1
 	}
 }
 
 // String returns the lines.
-func (s *Story) String() string {
+func (s *LogTail) String() string {
 	if s.dropped > 0 {
 		return fmt.Sprintf("... %d lines\n%s", s.dropped, strings.Join(s.lines, ""))
 	}

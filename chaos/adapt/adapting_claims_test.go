@@ -25,13 +25,13 @@ var quick = []string{
 	"states one window to ten tenants", "throttles a heavy tenant and a light one alike",
 }
 
-// claim bounds a result. A bound of 0 is not checked.
-type claim struct {
+// expectation bounds a result. A bound of 0 is not checked.
+type expectation struct {
 	used, refused, latency, back, lowered float64
-	fifty                                 *claim // what holds instead at 50 nodes
+	fifty                                 *expectation // what holds instead at 50 nodes
 }
 
-func (c claim) check(t *testing.T, s Scenario) {
+func (c expectation) check(t *testing.T, s Scenario) {
 	sizes := []int{5}
 	if *seeds > 0 && s.RestartEvery == 0 && s.Blind == 0 {
 		sizes = []int{1, 5, 50}
@@ -44,15 +44,15 @@ func (c claim) check(t *testing.T, s Scenario) {
 			r := Run(s, Subak, nodes, seed+1)
 			above := func(got, most float64) bool { return most > 0 && got > most }
 			if r.Used < c.used || above(r.Refused, c.refused) || above(r.Latency, c.latency) || above(r.Lowered, c.lowered) ||
-				s.End > s.Recovery && above(r.Back, c.back) || r.Highest > 1 {
-				t.Errorf("%s, %d nodes, seed %d: %s; want %+v", s.Name, nodes, seed+1, r.words(), c)
+				s.End > s.Recovery && above(r.RecoveryTime, c.back) || r.Highest > 1 {
+				t.Errorf("%s, %d nodes, seed %d: %s; want %+v", s.Name, nodes, seed+1, r.describe(), c)
 			}
 		}
 	}
 }
 
-func (r Result) words() string {
-	return fmt.Sprintf("used %.3f, refused %.4f, latency %.2f, back %g, lowered %.4f", r.Used, r.Refused, r.Latency, r.Back, r.Lowered)
+func (r Result) describe() string {
+	return fmt.Sprintf("used %.3f, refused %.4f, latency %.2f, back %g, lowered %.4f", r.Used, r.Refused, r.Latency, r.RecoveryTime, r.Lowered)
 }
 
 func named(name string) Scenario {
@@ -61,7 +61,7 @@ func named(name string) Scenario {
 }
 
 // checkAll holds the scenarios to a claim, except those that have their own.
-func checkAll(t *testing.T, scenarios []Scenario, usual claim, own map[string]claim) {
+func checkAll(t *testing.T, scenarios []Scenario, usual expectation, own map[string]expectation) {
 	t.Parallel()
 	for _, s := range scenarios {
 		if *seeds == 0 && !slices.Contains(quick, s.Name) {
@@ -78,7 +78,7 @@ func checkAll(t *testing.T, scenarios []Scenario, usual claim, own map[string]cl
 // Real processes must reach 95 % used with 3 % or 0.5 % refused, 90 % used at twice the latency,
 // and 15 s. These claims leave them a margin.
 func TestTheComparedScenariosLeaveAMargin(t *testing.T) {
-	checkAll(t, Compared(), claim{used: 0.94, latency: 1.8, back: 13}, map[string]claim{
+	checkAll(t, Compared(), expectation{used: 0.94, latency: 1.8, back: 13}, map[string]expectation{
 		"throttles at 40 %":               {used: 0.98, refused: 0.015, back: 13},
 		"throttles at 40 %, with headers": {used: 0.98, refused: 0.002, back: 13},
 		"300 ms farther, no queue":        {lowered: 0.01},
@@ -87,31 +87,31 @@ func TestTheComparedScenariosLeaveAMargin(t *testing.T) {
 }
 
 func TestThrottlingIsFollowed(t *testing.T) {
-	thin := claim{used: 0.95, refused: 0.03, back: 15, fifty: &claim{used: 0.95, refused: 0.04, back: 16}} // 2/s at each of fifty
-	checkAll(t, Throttling(), claim{used: 0.95, refused: 0.03, back: 15}, map[string]claim{
+	thin := expectation{used: 0.95, refused: 0.03, back: 15, fifty: &expectation{used: 0.95, refused: 0.04, back: 16}} // 2/s at each of fifty
+	checkAll(t, Throttling(), expectation{used: 0.95, refused: 0.03, back: 15}, map[string]expectation{
 		// These fall short, as the reference says.
 		"throttles at 80/s, traffic is uneven":         thin,
 		"throttles, a fifth of the limit is asked for": thin,
 		"a short queue, then 503":                      {used: 0.92, refused: 0.03, back: 15},
-		"throttles at 8/s, after a quiet time":         {used: 0.8, refused: 0.1, back: 35, fifty: &claim{used: 0.6, refused: 0.22}},
+		"throttles at 8/s, after a quiet time":         {used: 0.8, refused: 0.1, back: 35, fifty: &expectation{used: 0.6, refused: 0.22}},
 		"refuses everything for a while":               {back: 15},
 		"a model at 600 calls a minute":                {used: 0.95, refused: 0.08},
 		"throttles, in a partition":                    {used: 0.95, refused: 0.05, back: 15},
 	})
 }
 
-func TestHeadersSpareTheRefusals(t *testing.T) {
-	checkAll(t, Stating(), claim{used: 0.95, refused: 0.005, back: 15}, nil)
+func TestRateLimitHeadersAvoidRefusals(t *testing.T) {
+	checkAll(t, Stating(), expectation{used: 0.95, refused: 0.005, back: 15}, nil)
 }
 
 func TestQueuesAreKeptShortAndTheBaselineDoesNotCreep(t *testing.T) {
-	checkAll(t, Queueing(), claim{used: 0.9, latency: 2, back: 15}, map[string]claim{
-		"four of twelve workers are left": {used: 0.9, latency: 2, back: 15, fifty: &claim{used: 0.9, latency: 2.4, back: 15}}, // as the reference says
+	checkAll(t, Queueing(), expectation{used: 0.9, latency: 2, back: 15}, map[string]expectation{
+		"four of twelve workers are left": {used: 0.9, latency: 2, back: 15, fifty: &expectation{used: 0.9, latency: 2.4, back: 15}}, // as the reference says
 	})
 }
 
 func TestAHealthyOriginLosesUnderOnePercent(t *testing.T) {
-	checkAll(t, Healthy(), claim{lowered: 0.01}, map[string]claim{
+	checkAll(t, Healthy(), expectation{lowered: 0.01}, map[string]expectation{
 		"one tenant of five is refused":            {lowered: 0.001},
 		"one request in 20 is refused at any rate": {lowered: 0.03}, // until that is found out
 	})
@@ -120,23 +120,23 @@ func TestAHealthyOriginLosesUnderOnePercent(t *testing.T) {
 func TestAQuotaForEachCallerLowersNothing(t *testing.T) {
 	t.Parallel()
 	for _, s := range PerCaller() {
-		claim{lowered: 0.01}.check(t, s)
+		expectation{lowered: 0.01}.check(t, s)
 	}
 }
 
-func TestFiftyNodesDoAsOneAndBetterThanIndependentRules(t *testing.T) {
+func TestFiftyNodesMatchOneNodeAndBeatIndependentRules(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"throttles at 40 %", "loses two thirds of its workers"} {
 		s := named(name)
 		s.Event, s.Recovery, s.End = 5, 45, 45
 		one, fifty := Run(s, Subak, 1, 1), Run(s, Subak, 50, 1)
-		if math.Abs(one.Used-fifty.Used) > 0.05 || math.Abs(one.Refused-fifty.Refused) > 0.01 || fifty.Apart > 0.03 {
-			t.Errorf("%s: one node %s; fifty %s, %.3f apart", name, one.words(), fifty.words(), fifty.Apart)
+		if math.Abs(one.Used-fifty.Used) > 0.05 || math.Abs(one.Refused-fifty.Refused) > 0.01 || fifty.FactorSpread > 0.03 {
+			t.Errorf("%s: one node %s; fifty %s, %.3f apart", name, one.describe(), fifty.describe(), fifty.FactorSpread)
 		}
 		for _, rule := range []Rule{Fixed, AIMD, Envoy, AWS} {
 			// Each of them is clearly worse in something.
 			if r := Run(s, rule, 50, 1); r.Used > fifty.Used-0.03 && r.Refused < fifty.Refused+0.02 && r.Latency < 1.25*fifty.Latency {
-				t.Errorf("%s: %s has %s, and Subak %s", name, rule, r.words(), fifty.words())
+				t.Errorf("%s: %s has %s, and Subak %s", name, rule, r.describe(), fifty.describe())
 			}
 		}
 	}
@@ -160,10 +160,10 @@ func TestFiftyNodesKeepTheLatencyOfOne(t *testing.T) {
 func TestALatencySettingFindsAQueueThatWasThereFromTheStart(t *testing.T) {
 	s := usual("a standing queue", func(s *Scenario, o *Origin) { o.Workers, o.Backlog, s.Event = 40, 100, 0 })
 	s.Latency = 200 * time.Millisecond
-	claim{used: 0.9, latency: 2}.check(t, s)
+	expectation{used: 0.9, latency: 2}.check(t, s)
 }
 
-func TestALyingOriginIsBelievedOnlyWithinBounds(t *testing.T) {
+func TestFalseFeedbackHasABoundedEffect(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for name, said := range map[string]adapt.Said{
 		"refuses all, for a year": {RetryAfter: year},
@@ -173,7 +173,7 @@ func TestALyingOriginIsBelievedOnlyWithinBounds(t *testing.T) {
 		"is loaded beyond all":    {Utilization: math.MaxInt64},
 	} {
 		s := usual(name, func(s *Scenario, o *Origin) {
-			o.Says, s.Limit, s.Recovery, s.End = &said, 100, 300, 420
+			o.Feedback, s.Limit, s.Recovery, s.End = &said, 100, 300, 420
 			o.Refuses = func(int, *rand.Rand) bool { return strings.HasPrefix(name, "refuses") }
 		})
 		r := Run(s, Subak, 3, 1)
@@ -183,8 +183,8 @@ func TestALyingOriginIsBelievedOnlyWithinBounds(t *testing.T) {
 				paused++
 			}
 		}
-		if r.Highest > 1 || r.LongestUnder > adapt.MaxPause.Seconds()+1 || paused > 180 || r.Back > 100 {
-			t.Errorf("%s: highest factor %g, %.1f s under the minimum at once, %d s of 300 in all, back after %g s", name, r.Highest, r.LongestUnder, paused, r.Back)
+		if r.Highest > 1 || r.LongestUnder > adapt.MaxPause.Seconds()+1 || paused > 180 || r.RecoveryTime > 100 {
+			t.Errorf("%s: highest factor %g, %.1f s under the minimum at once, %d s of 300 in all, back after %g s", name, r.Highest, r.LongestUnder, paused, r.RecoveryTime)
 		}
 	}
 }

@@ -36,13 +36,13 @@ func newFollower(w *world, id int) *follower {
 }
 
 func (f *follower) factor(now float64) float64 {
-	w, instant := f.w, int64(seconds(now))
+	w, timestamp := f.w, int64(seconds(now))
 	waiting := f.inbox[:0]
 	for _, r := range f.inbox {
 		if r.due > now {
 			waiting = append(waiting, r)
 		} else {
-			f.follower.Receive(instant, uint64(r.from), *r.report)
+			f.follower.Receive(timestamp, uint64(r.from), *r.report)
 		}
 	}
 	f.inbox = waiting
@@ -53,7 +53,7 @@ func (f *follower) factor(now float64) float64 {
 		}
 	}
 	limit := w.Limit * adapt.One
-	f.state = f.follower.Tick(instant, adapt.Settings{
+	f.state = f.follower.Tick(timestamp, adapt.Settings{
 		Limit: int64(limit * float64(reached) / float64(len(w.nodes))), Written: int64(limit), Min: w.Min, Latency: w.Latency,
 	})
 	f.send(now)
@@ -88,7 +88,7 @@ func (f *follower) admit(float64) bool {
 	return true
 }
 
-func (f *follower) answer(now float64, r *request) {
+func (f *follower) onResponse(now float64, r *request) {
 	if f.blind() {
 		return
 	}

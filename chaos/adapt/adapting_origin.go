@@ -32,8 +32,8 @@ type Origin struct {
 	Reports bool
 	// Refuses picks requests that get a 429 at any rate.
 	Refuses func(tenant int, r *rand.Rand) bool
-	// Says replaces what every answer states.
-	Says *adapt.Said
+	// Feedback replaces what every answer states.
+	Feedback *adapt.Said
 }
 
 // capacity is in units per second, for requests of the given mean cost.

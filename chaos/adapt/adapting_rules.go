@@ -26,15 +26,15 @@ type rule interface {
 	factor(now float64) float64
 	// admit is asked for a request that the share has room for.
 	admit(now float64) bool
-	answer(now float64, r *request)
+	onResponse(now float64, r *request)
 }
 
 // passive admits the whole share.
 type passive struct{}
 
-func (passive) factor(float64) float64   { return 1 }
-func (passive) admit(float64) bool       { return true }
-func (passive) answer(float64, *request) {}
+func (passive) factor(float64) float64       { return 1 }
+func (passive) admit(float64) bool           { return true }
+func (passive) onResponse(float64, *request) {}
 
 // clairvoyant knows the origin's capacity. It stays a little below that of a queue, which would
 // otherwise grow without bound.
@@ -61,7 +61,7 @@ type aimd struct {
 	latencies         []float64
 }
 
-func (a *aimd) answer(now float64, r *request) {
+func (a *aimd) onResponse(now float64, r *request) {
 	if r.refused {
 		a.refused = true
 	} else {
@@ -96,29 +96,29 @@ type gradient struct {
 	began           float64
 	unloaded        float64
 	update, measure float64 // when they are due
-	atLeast         int     // consecutive updates that ended at the least limit
+	updatesAtMin    int     // consecutive updates that ended at the least limit
 	latencies       []float64
 }
 
 const (
-	gradientLeast, gradientMost, gradientSamples = 3, 1000, 50
-	gradientUpdate, gradientMeasure              = 0.1, 60
-	gradientBuffer, gradientJitter               = 0.25, 0.15
+	gradientMin, gradientMax, gradientSamples = 3, 1000, 50
+	gradientUpdate, gradientMeasure           = 0.1, 60
+	gradientBuffer, gradientJitter            = 0.25, 0.15
 )
 
 func (g *gradient) advance(now float64) {
 	switch {
 	case g.saved > 0:
-	case now >= g.measure || g.atLeast >= 5:
-		g.saved, g.limit, g.began, g.atLeast, g.latencies = max(g.limit, gradientLeast), gradientLeast, now, 0, g.latencies[:0]
+	case now >= g.measure || g.updatesAtMin >= 5:
+		g.saved, g.limit, g.began, g.updatesAtMin, g.latencies = max(g.limit, gradientMin), gradientMin, now, 0, g.latencies[:0]
 	case now >= g.update:
 		if g.update = now + gradientUpdate; len(g.latencies) == 0 {
 			return
 		}
 		scaled := float64(g.limit) * min(max(g.unloaded*(1+gradientBuffer)/median(g.latencies), 0.5), 2)
-		next := min(max(int(scaled+math.Sqrt(scaled)), gradientLeast), gradientMost)
-		if g.atLeast++; next > gradientLeast || g.limit > gradientLeast {
-			g.atLeast = 0
+		next := min(max(int(scaled+math.Sqrt(scaled)), gradientMin), gradientMax)
+		if g.updatesAtMin++; next > gradientMin || g.limit > gradientMin {
+			g.updatesAtMin = 0
 		}
 		g.limit, g.latencies = next, g.latencies[:0]
 	}
@@ -132,7 +132,7 @@ func (g *gradient) admit(now float64) bool {
 	return true
 }
 
-func (g *gradient) answer(now float64, r *request) {
+func (g *gradient) onResponse(now float64, r *request) {
 	g.advance(now)
 	if g.inFlight--; r.sent < g.began {
 		return
@@ -151,10 +151,10 @@ type cubic struct {
 	rate, tokens, taken float64
 	peak, cutAt         float64
 	// measured is the smoothed rate of answers, which are counted in half seconds.
-	measured, half, answers float64
+	measured, half, responses float64
 }
 
-const cubicKeeps, cubicScale, cubicLeast, cubicSmoothing = 0.7, 0.4, 0.5, 0.8
+const cubicKeeps, cubicScale, cubicMin, cubicSmoothing = 0.7, 0.4, 0.5, 0.8
 
 func (c *cubic) fill(now float64) {
 	c.tokens, c.taken = min(c.tokens+(now-c.taken)*c.rate, max(c.rate, 1)), now
@@ -168,12 +168,12 @@ func (c *cubic) admit(now float64) bool {
 	return true
 }
 
-func (c *cubic) answer(now float64, r *request) {
+func (c *cubic) onResponse(now float64, r *request) {
 	c.fill(now)
-	c.answers++
+	c.responses++
 	if half := math.Floor(2*now) / 2; half > c.half {
-		c.measured += cubicSmoothing * (c.answers/(half-c.half) - c.measured)
-		c.half, c.answers = half, 0
+		c.measured += cubicSmoothing * (c.responses/(half-c.half) - c.measured)
+		c.half, c.responses = half, 0
 	}
 	if r.refused {
 		if c.peak = c.measured; c.on {
@@ -184,7 +184,7 @@ func (c *cubic) answer(now float64, r *request) {
 	// The curve starts at cubicKeeps of the peak, and is flat where it regains it.
 	regained := math.Cbrt(c.peak * (1 - cubicKeeps) / cubicScale)
 	past := now - c.cutAt - regained
-	c.rate = max(min(c.peak+cubicScale*(past*past*past), 2*c.measured), cubicLeast)
+	c.rate = max(min(c.peak+cubicScale*(past*past*past), 2*c.measured), cubicMin)
 }
 
 // median sorts the values. It returns 0 if there are none.

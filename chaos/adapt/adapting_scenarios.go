@@ -9,8 +9,8 @@ import (
 // usual returns a limit of 1,000/s before an origin that takes 1,200/s, until change is applied
 // to it for 80 s. Clients ask for half as much again as the limit.
 func usual(name string, change func(*Scenario, *Origin)) Scenario {
-	well := Origin{Workers: 120, Service: 0.1, Network: 0.02, Spread: logNormal(0.5)}
-	s := Scenario{Name: name, Before: well, During: well, Event: 10, Settle: 20, Recovery: 90, End: 115, Limit: 1000, Demand: 1.5}
+	healthy := Origin{Workers: 120, Service: 0.1, Network: 0.02, Spread: logNormal(0.5)}
+	s := Scenario{Name: name, Before: healthy, During: healthy, Event: 10, Settle: 20, Recovery: 90, End: 115, Limit: 1000, Demand: 1.5}
 	change(&s, &s.During)
 	return s
 }
@@ -58,7 +58,7 @@ func Throttling() []Scenario {
 		usual("throttles, three nodes see no answers", func(s *Scenario, o *Origin) { throttle(o); s.Blind = 3 }),
 		usual("throttles, the machine stalls", func(s *Scenario, o *Origin) { throttle(o); s.StallEvery, s.Stall = 11, 0.4 }),
 		usual("throttles at 8/s, after a quiet time", func(s *Scenario, o *Origin) {
-			s.Limit, s.Quiet, o.Accepts, o.Depth, s.Recovery, s.End = 20, 17, 8, 0.4, 190, 230
+			s.Limit, s.Idle, o.Accepts, o.Depth, s.Recovery, s.End = 20, 17, 8, 0.4, 190, 230
 		}),
 		usual("throttles, a fifth of the limit is asked for", func(s *Scenario, o *Origin) { throttle(o); o.Accepts, s.Demand = 100, 0.2 }),
 		usual("refuses everything for a while", func(s *Scenario, o *Origin) { throttle(o); o.Accepts, o.RetryAfter = 1, false }),

@@ -25,8 +25,8 @@ type Scenario struct {
 
 	// Limit is in units per second, and Demand a multiple of it.
 	Limit, Demand float64
-	// Quiet is the time before the first request.
-	Quiet float64
+	// Idle is the time before the first request.
+	Idle float64
 	// Cost is the mean of the requests' tokens. With 0, each costs 1.
 	Cost    float64
 	Tenants int
@@ -54,11 +54,11 @@ type Result struct {
 	Refused float64
 	// Latency is the median, over the median without load.
 	Latency float64
-	// Back is the time from Recovery to the end of the first second in which 95 % of what a fixed
+	// RecoveryTime is the time from Recovery to the end of the first second in which 95 % of what a fixed
 	// limit admits was served. It is infinite if there is none.
-	Back float64
-	// Apart is the mean difference between the highest and the lowest node's factor.
-	Apart float64
+	RecoveryTime float64
+	// FactorSpread is the mean difference between the highest and the lowest node's factor.
+	FactorSpread float64
 	// Lowered is the mean of what the first node's factor lacks of 1.
 	Lowered float64
 	// Highest is the highest factor ever, and LongestUnder the longest time under the minimum.
@@ -108,9 +108,9 @@ type world struct {
 	working  int
 	busy     float64 // the workers' utilization, averaged over about a second
 
-	result                   Result
-	sent, refused, judgments float64
-	latencies                []float64
+	result                 Result
+	sent, refused, samples float64
+	latencies              []float64
 }
 
 // Run plays a scenario.
@@ -129,11 +129,11 @@ func Run(s Scenario, kind Rule, nodes int, seed uint64) Result {
 			w.nodes[i].rule = w.newRule(i)
 		})
 	}
-	w.at(s.Quiet, func() { w.arrive(s.Quiet) })
+	w.at(s.Idle, func() { w.arrive(s.Idle) })
 	for {
 		e := heap.Pop(&w.events).(event)
 		if w.now = max(w.now, w.afterStall(e.at)); w.now >= s.End {
-			return w.judge()
+			return w.summarize()
 		}
 		e.do()
 	}
@@ -172,11 +172,11 @@ func (w *world) originAt(t float64) *Origin {
 	return &w.Before
 }
 
-func (w *world) judged(t float64) bool { return t >= w.Event+w.Settle && t < w.Recovery }
-func (w *world) meanCost() float64     { return max(w.Cost, 1) }
+func (w *world) measured(t float64) bool { return t >= w.Event+w.Settle && t < w.Recovery }
+func (w *world) meanCost() float64       { return max(w.Cost, 1) }
 
 func (w *world) reaches(a, b int) bool {
-	return !w.Split || !w.judged(w.now) || w.now > (w.Event+w.Recovery)/2 || a%2 == b%2
+	return !w.Split || !w.measured(w.now) || w.now > (w.Event+w.Recovery)/2 || a%2 == b%2
 }
 
 func (w *world) tick(i int) {
@@ -195,12 +195,12 @@ func (w *world) tick(i int) {
 	if f, ok := n.rule.(*follower); ok {
 		w.result.Seconds[int(w.now)].State = f.state
 	}
-	if low, high := 1.0, 0.0; w.judged(w.now) {
+	if low, high := 1.0, 0.0; w.measured(w.now) {
 		for _, n := range w.nodes {
 			low, high = min(low, n.factor), max(high, n.factor)
 		}
 		w.result.Lowered += 1 - n.factor
-		w.result.Apart, w.judgments = w.result.Apart+high-low, w.judgments+1
+		w.result.FactorSpread, w.samples = w.result.FactorSpread+high-low, w.samples+1
 	}
 }
 
@@ -247,12 +247,12 @@ func (w *world) receive(r *request) {
 	if o.Reports {
 		r.said.Utilization = int64(w.busy * adapt.One)
 	}
-	if o.Says != nil {
-		r.said = *o.Says
+	if o.Feedback != nil {
+		r.said = *o.Feedback
 	}
 	w.count(r)
 	if !ok {
-		w.at(w.now+o.Network, func() { r.rule.answer(w.now, r) })
+		w.at(w.now+o.Network, func() { r.rule.onResponse(w.now, r) })
 		return
 	}
 	w.waiting = append(w.waiting, r)
@@ -275,42 +275,42 @@ func (w *world) work() {
 		w.working++
 		w.at(w.now+o.draw(w.origin), func() {
 			w.working--
-			w.at(w.now+o.Network, func() { w.answer(r) })
+			w.at(w.now+o.Network, func() { w.onResponse(r) })
 			w.work()
 		})
 	}
 }
 
 func (w *world) count(r *request) {
-	if w.result.Seconds[int(w.now)].Sent += r.cost; w.judged(w.now) {
+	if w.result.Seconds[int(w.now)].Sent += r.cost; w.measured(w.now) {
 		if w.sent++; r.refused {
 			w.refused++
 		}
 	}
 }
 
-func (w *world) answer(r *request) {
-	r.rule.answer(w.now, r)
-	if w.result.Seconds[int(r.sent)].Served += r.cost; w.judged(w.now) {
+func (w *world) onResponse(r *request) {
+	r.rule.onResponse(w.now, r)
+	if w.result.Seconds[int(r.sent)].Served += r.cost; w.measured(w.now) {
 		w.result.Served += r.cost
 		w.latencies = append(w.latencies, w.now-r.sent)
 	}
 }
 
-func (w *world) judge() Result {
+func (w *world) summarize() Result {
 	r, most := w.result, w.Limit*min(w.Demand, 1)
 	r.Served /= w.Recovery - w.Event - w.Settle
 	r.Used = r.Served / min(most, w.During.capacity(w.meanCost()))
-	r.Refused, r.Apart = w.refused/max(w.sent, 1), r.Apart/max(w.judgments, 1)
-	r.Lowered /= max(w.judgments, 1)
+	r.Refused, r.FactorSpread = w.refused/max(w.sent, 1), r.FactorSpread/max(w.samples, 1)
+	r.Lowered /= max(w.samples, 1)
 	unloaded := make([]float64, 5000)
 	for i := range unloaded {
 		unloaded[i] = w.During.draw(w.origin) + w.During.Network
 	}
-	r.Latency, r.Back = median(w.latencies)/median(unloaded), math.Inf(1)
+	r.Latency, r.RecoveryTime = median(w.latencies)/median(unloaded), math.Inf(1)
 	for t := len(r.Seconds) - 1; t >= int(w.Recovery); t-- {
 		if r.Seconds[t].Served >= 0.95*most {
-			r.Back = float64(t+1) - w.Recovery
+			r.RecoveryTime = float64(t+1) - w.Recovery
 		}
 	}
 	return r

@@ -48,7 +48,7 @@ func printComparison(seeds int) {
 				var sums [4]float64
 				for seed := range seeds {
 					r := Run(s, rule, nodes, uint64(seed+1))
-					for i, x := range [...]float64{100 * r.Used, 100 * r.Refused, r.Latency, r.Back} {
+					for i, x := range [...]float64{100 * r.Used, 100 * r.Refused, r.Latency, r.RecoveryTime} {
 						sums[i] += x
 					}
 				}
@@ -85,11 +85,11 @@ func printWorst(only string, nodes, seeds int) {
 		w, cut := Result{Used: math.Inf(1)}, 0.0
 		for seed := range uint64(seeds) {
 			r := Run(s, Subak, nodes, seed+1)
-			w.Used, w.Refused, w.Latency, w.Back = min(w.Used, r.Used), max(w.Refused, r.Refused), max(w.Latency, r.Latency), max(w.Back, r.Back)
-			w.Apart, w.ReportBytes = max(w.Apart, r.Apart), max(w.ReportBytes, r.ReportBytes)
+			w.Used, w.Refused, w.Latency, w.RecoveryTime = min(w.Used, r.Used), max(w.Refused, r.Refused), max(w.Latency, r.Latency), max(w.RecoveryTime, r.RecoveryTime)
+			w.FactorSpread, w.ReportBytes = max(w.FactorSpread, r.FactorSpread), max(w.ReportBytes, r.ReportBytes)
 			cut = max(cut, r.Lowered)
 		}
-		fmt.Printf("%-46s %7.1f %9.2f %8.2f %8.2f %6s %7.1f %6d\n", s.Name, 100*w.Used, 100*w.Refused, w.Latency, 100*cut, figure(w.Back), 100*w.Apart, w.ReportBytes)
+		fmt.Printf("%-46s %7.1f %9.2f %8.2f %8.2f %6s %7.1f %6d\n", s.Name, 100*w.Used, 100*w.Refused, w.Latency, 100*cut, figure(w.RecoveryTime), 100*w.FactorSpread, w.ReportBytes)
 	}
 }
 

@@ -31,8 +31,8 @@ func (w *world) mustEdit(t *testing.T, h *engine.Host, ch core.Change, change fu
 	}
 }
 
-// keeps checks a condition throughout a span.
-func (w *world) keeps(t *testing.T, what string, span time.Duration, ok func() bool) {
+// holdsFor checks a condition throughout a span.
+func (w *world) holdsFor(t *testing.T, what string, span time.Duration, ok func() bool) {
 	t.Helper()
 	if w.runUntil(span, func() bool { return !ok() }) || w.Err() != nil {
 		t.Fatalf("%s: false at %v (violation: %v)\n%s", what, time.Duration(w.Now), w.Err(), w)
@@ -43,7 +43,7 @@ func TestACrashedNodeIsRemovedWhileOthersWaitToStop(t *testing.T) {
 	w := started(t, 5)
 	w.Hosts[0].Kill()
 	w.stop(w.Hosts[2:]...)
-	w.keeps(t, "the roster stays", removeAfter, func() bool { return len(w.Epochs) == 1 })
+	w.holdsFor(t, "the roster stays", removeAfter, func() bool { return len(w.Epochs) == 1 })
 	w.expect(t, "one node", 9*time.Second, w.settled)
 }
 
@@ -78,7 +78,7 @@ func TestAMinorityFencesItselfAndJoinsAgain(t *testing.T) {
 	minority := append(w.add(4), w.Hosts[:2]...) // new nodes do not make it a majority
 	w.isolate(minority...)
 	w.expect(t, "fenced", removeAfter, func() bool { return sum(minority...) == 0 })
-	w.expect(t, "removed", 8*time.Second, func() bool { return w.whole(w.Hosts[2:5]) })
+	w.expect(t, "removed", 8*time.Second, func() bool { return w.formCluster(w.Hosts[2:5]) })
 	w.Net.Cut = nil
 	w.expect(t, "back", 15*time.Second, w.settled)
 }
@@ -87,7 +87,7 @@ func TestEqualHalvesKeepTheirPartsAndDoNotGrow(t *testing.T) {
 	w := started(t, 4)
 	side := append(w.add(6)[:3], w.Hosts[:2]...)
 	w.isolate(side...)
-	w.keeps(t, "half each", 3*removeAfter, func() bool { return sum(side...) == limit/2*allocator.Unit && sum(w.Hosts...) == limit*allocator.Unit })
+	w.holdsFor(t, "half each", 3*removeAfter, func() bool { return sum(side...) == limit/2*allocator.Unit && sum(w.Hosts...) == limit*allocator.Unit })
 }
 
 func TestAllRecoverWithoutDisksAfterGossipWasBlocked(t *testing.T) {
@@ -105,13 +105,13 @@ func TestNobodyIsFencedOrRemovedWithoutRemoveAfter(t *testing.T) {
 	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) { d.Auto = &epoch.Auto{MaxNodes: 9, JoinsPerSecond: 1} })
 	w.Run(time.Second)
 	w.isolate(w.Hosts[0])
-	w.keeps(t, "all serve", 3*removeAfter, w.settled)
+	w.holdsFor(t, "all serve", 3*removeAfter, w.settled)
 }
 
 func TestHeavyLossEndsNoLease(t *testing.T) {
 	w := started(t, 3)
 	w.Net.Loss = 400_000
-	w.keeps(t, "all serve", 10*time.Minute, w.settled)
+	w.holdsFor(t, "all serve", 10*time.Minute, w.settled)
 }
 
 func TestAllNodesAreReplacedAtOnce(t *testing.T) {
@@ -131,7 +131,7 @@ func TestBoundsAndWeights(t *testing.T) {
 	size := func() int { return len(w.Hosts[0].Core.Epoch().Roster) }
 	w.expect(t, "the first", 5*time.Second, func() bool { return size() > 4 })
 	first := w.Now - 100e6
-	w.keeps(t, "within bounds", 15*time.Second, func() bool { return size() <= min(8, 5+int((w.Now-first)/1e9)) })
+	w.holdsFor(t, "within bounds", 15*time.Second, func() bool { return size() <= min(8, 5+int((w.Now-first)/1e9)) })
 	if got := sum(added...); got != limit*3/4*allocator.Unit {
 		t.Errorf("four nodes of weight 3 beside four of weight 1 have %d", got)
 	}
@@ -142,13 +142,13 @@ func TestFromAListToAutoAndBack(t *testing.T) {
 	s.Amend = nil
 	w := newWorld(s)
 	w.add(1)
-	w.keeps(t, "nobody joins a list", 8*time.Second, func() bool { return len(w.Epochs) == 1 })
+	w.holdsFor(t, "nobody joins a list", 8*time.Second, func() bool { return len(w.Epochs) == 1 })
 	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) { d.Auto = rules() })
 	w.expect(t, "joined", 3*time.Second, w.settled)
 	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) { d.Auto = nil })
 	w.Run(time.Second)
 	w.isolate(w.Hosts[0])
-	w.keeps(t, "a listed node needs no lease", 2*removeAfter, w.settled)
+	w.holdsFor(t, "a listed node needs no lease", 2*removeAfter, w.settled)
 }
 
 func TestAnOperatorWinsAgainstAConcurrentJoin(t *testing.T) {
@@ -212,11 +212,11 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w.Run(4 * time.Second)
 	w.isolate(h) // older versions cannot read its rows either
 	w.mustEdit(t, h, core.Change{}, func(d *epoch.Document) { d.Auto = rules() })
-	w.keeps(t, "it serves", 2*removeAfter, func() bool { return sum(h) > 0 })
+	w.holdsFor(t, "it serves", 2*removeAfter, func() bool { return sum(h) > 0 })
 	w.Net.Cut = nil
 	w.expect(t, "in force", 3*time.Second, w.settled)
 	w.isolate(h)
-	w.expect(t, "removed", 2*removeAfter, func() bool { return w.whole(w.Hosts[1:]) })
+	w.expect(t, "removed", 2*removeAfter, func() bool { return w.formCluster(w.Hosts[1:]) })
 }
 
 // A stopping node waits only for a while, and counts as crashed after that.
@@ -236,7 +236,7 @@ func TestANodeThatSendsButReceivesNothingIsRemoved(t *testing.T) {
 	w := started(t, 3)
 	w.Net.Cut = func(_, to int) bool { return to == 0 }
 	w.add(1)
-	w.expect(t, "replaced", 3*removeAfter, func() bool { return w.whole(w.Hosts[1:]) })
+	w.expect(t, "replaced", 3*removeAfter, func() bool { return w.formCluster(w.Hosts[1:]) })
 	w.Net.Cut = nil
 	w.expect(t, "back", 10*time.Second, w.settled)
 }

@@ -48,12 +48,12 @@ func newWorld(s engine.Setup) *world {
 
 // checkDeclared checks that every life that h's epoch declares dead has really ended.
 func (w *world) checkDeclared(h *engine.Host) {
-	for id, life := range h.Core.Epoch().Forced {
+	for id, inc := range h.Core.Epoch().Forced {
 		o := w.host(h.Core.NodeName(id))
-		if _, seen := w.declared[life]; !seen {
-			w.declared[life] = o.Up
+		if _, seen := w.declared[inc]; !seen {
+			w.declared[inc] = o.Up
 		}
-		if o.Up && o.Ledger.Incarnation() <= life && o.Reading() < o.Core.LeaseEnd() {
+		if o.Up && o.Ledger.Incarnation() <= inc && o.Reading() < o.Core.LeaseEnd() {
 			w.Fail("fenced", "%s is declared dead at %s, but has a lease", o.Name, h.Name)
 		}
 	}
@@ -134,27 +134,27 @@ func sum(hosts ...*engine.Host) (total allocator.Rate) {
 	return total
 }
 
-// whole reports whether exactly these hosts are the roster, and have the whole budget.
-func (w *world) whole(hosts []*engine.Host) bool {
+// formCluster reports whether exactly these hosts are the roster, and have the whole budget.
+func (w *world) formCluster(hosts []*engine.Host) bool {
 	return sum(hosts...) >= w.Budgets[0].Limit/100*99 && !slices.ContainsFunc(hosts, func(h *engine.Host) bool {
 		return h.Core.Position() < 0 || len(h.Core.Epoch().Roster) != len(hosts) || !h.Ledger.MayEdit()
 	})
 }
 
-func (w *world) settled() bool { return len(w.stopping) == 0 && w.whole(w.running()) }
+func (w *world) settled() bool { return len(w.stopping) == 0 && w.formCluster(w.running()) }
 
-func (w *world) runUntil(most time.Duration, done func() bool) bool {
-	for end := w.Now + int64(most); w.Now < end && w.Err() == nil && !done(); {
+func (w *world) runUntil(timeout time.Duration, done func() bool) bool {
+	for end := w.Now + int64(timeout); w.Now < end && w.Err() == nil && !done(); {
 		w.Run(100 * time.Millisecond)
 	}
 	return w.Err() == nil && done()
 }
 
-func (w *world) expect(t *testing.T, what string, most time.Duration, done func() bool) {
+func (w *world) expect(t *testing.T, what string, timeout time.Duration, done func() bool) {
 	t.Helper()
 	from := w.Now
-	if !w.runUntil(most, done) {
-		t.Fatalf("%s: not within %v (violation: %v)\n%s", what, most, w.Err(), w)
+	if !w.runUntil(timeout, done) {
+		t.Fatalf("%s: not within %v (violation: %v)\n%s", what, timeout, w.Err(), w)
 	}
 	t.Logf("%s: %v", what, time.Duration(w.Now-from))
 }

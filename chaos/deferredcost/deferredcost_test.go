@@ -45,11 +45,11 @@ func lengthFor(cost int64) time.Duration {
 	return 30 * time.Second
 }
 
-// judge plays a flood. saved is what the limit may have at the start, beyond its rate.
-func judge(t *testing.T, c *cluster, u *client, saved int64) {
+// checkFlood plays a flood. saved is what the limit may have at the start, beyond its rate.
+func checkFlood(t *testing.T, c *cluster, u *client, saved int64) {
 	t.Helper()
 	length := lengthFor(u.cost)
-	c.play(length, u)
+	c.run(length, u)
 	limit := int64(length.Seconds()) * perSecond
 	t.Logf("used %d of %d, %d in flight", u.used, limit, u.inFlight())
 	if u.used > limit+saved+u.inFlight() || u.used < limit*85/100 {
@@ -67,7 +67,7 @@ func eachCost(t *testing.T, test func(t *testing.T, cost int64, nodes int)) {
 
 func TestABudgetHoldsWhenCostsComeAfterwards(t *testing.T) {
 	eachCost(t, func(t *testing.T, cost int64, nodes int) {
-		judge(t, withBudget(t, nodes, budgetFile("", true)), flood(cost, nodes), burst)
+		checkFlood(t, withBudget(t, nodes, budgetFile("", true)), flood(cost, nodes), burst)
 	})
 }
 
@@ -75,30 +75,30 @@ func TestAKeyLimitHoldsWhenCostsComeAfterwards(t *testing.T) {
 	eachCost(t, func(t *testing.T, cost int64, nodes int) {
 		synctest.Test(t, func(t *testing.T) {
 			u := flood(cost, nodes)
-			u.strays = true
-			judge(t, withKeys(t, nodes, keyFile("", true)), u, 0)
+			u.reportsToAnyNode = true
+			checkFlood(t, withKeys(t, nodes, keyFile("", true)), u, 0)
 		})
 	})
 }
 
-func TestEveryKindOfKeyLimitBooksACostAfterACheckOfOne(t *testing.T) {
+func TestEveryKindOfKeyLimitChargesACostAfterACheckOfOne(t *testing.T) {
 	for _, kind := range []string{", strict: true", ", window: sliding", ", burst: 1000"} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				u := flood(2000, 3)
-				u.check, u.strays = 1, true
-				judge(t, withKeys(t, 3, keyFile(kind, true)), u, 1000)
+				u.check, u.reportsToAnyNode = 1, true
+				checkFlood(t, withKeys(t, 3, keyFile(kind, true)), u, 1000)
 			})
 		})
 	}
 }
 
-func TestWithoutTheSettingTheLimitIsOverspentAndTheDoorSaysSo(t *testing.T) {
+func TestWithoutTheSettingTheLimitIsOverspentAndTheFrontendReportsIt(t *testing.T) {
 	overspends := func(t *testing.T, c *cluster) {
 		u := flood(20_000, 1)
-		c.play(time.Minute, u)
-		if t.Logf("used %d", u.used); u.used < 10*60*perSecond || c.doors[0].Unbooked() != "ai" {
-			t.Errorf("used %d, and the door names %q", u.used, c.doors[0].Unbooked())
+		c.run(time.Minute, u)
+		if t.Logf("used %d", u.used); u.used < 10*60*perSecond || c.frontends[0].Unbooked() != "ai" {
+			t.Errorf("used %d, and the door names %q", u.used, c.frontends[0].Unbooked())
 		}
 	}
 	overspends(t, withBudget(t, 1, budgetFile("", false)))
@@ -107,22 +107,22 @@ func TestWithoutTheSettingTheLimitIsOverspentAndTheDoorSaysSo(t *testing.T) {
 
 func TestTheOneBusyNodeGetsTheWholeBudget(t *testing.T) {
 	for _, cost := range []int64{50, 2000, 20_000} {
-		judge(t, withBudget(t, 3, budgetFile("", true)), flood(cost, 1), burst)
+		checkFlood(t, withBudget(t, 3, budgetFile("", true)), flood(cost, 1), burst)
 	}
 }
 
 func TestACostMayGoToAnotherNodeThanItsCheck(t *testing.T) {
 	for _, cost := range []int64{50, 2000, 20_000} {
 		u := flood(cost, 3)
-		u.strays = true
-		judge(t, withBudget(t, 3, budgetFile("", true)), u, burst)
+		u.reportsToAnyNode = true
+		checkFlood(t, withBudget(t, 3, budgetFile("", true)), u, burst)
 	}
 }
 
-func TestAQuietNodePaysItsDebtWhileAnotherIsFlooded(t *testing.T) {
+func TestAnIdleNodePaysItsDebtWhileAnotherIsFlooded(t *testing.T) {
 	c := withBudget(t, 3, budgetFile("", true))
 	c.call(2, "b", 20_000)
-	c.play(time.Minute, flood(2000, 1))
+	c.run(time.Minute, flood(2000, 1))
 	if debt := c.debt(2); debt > 0 {
 		t.Errorf("a minute later it owes %d", debt)
 	}
@@ -130,7 +130,7 @@ func TestAQuietNodePaysItsDebtWhileAnotherIsFlooded(t *testing.T) {
 
 func TestATenantsBoundHoldsAlthoughEachCostIsAboveItsBucket(t *testing.T) {
 	u := flood(2000, 1)
-	withBudget(t, 1, budgetFile(", tenants: {each: 6000 tokens/min}", true)).play(5*time.Minute, u)
+	withBudget(t, 1, budgetFile(", tenants: {each: 6000 tokens/min}", true)).run(5*time.Minute, u)
 	if most := 30_000 + 6000 + u.inFlight(); u.used > most || u.used < 27_000 {
 		t.Errorf("used %d, want 27000 to %d", u.used, most)
 	}
@@ -139,7 +139,7 @@ func TestATenantsBoundHoldsAlthoughEachCostIsAboveItsBucket(t *testing.T) {
 func TestAGreedyTenantOfAFairClassLeavesAModestOneItsPart(t *testing.T) {
 	greedy, modest := &client{name: "a", cost: 500, nodes: 1, gap: 100 * time.Millisecond}, &client{name: "b", cost: 500, nodes: 1, gap: time.Second}
 	file := strings.Replace(budgetFile(", tenants: {fair: true}", true), "classes:", "burst: 10s, classes:", 1)
-	withBudget(t, 1, file).play(2*time.Minute, greedy, modest)
+	withBudget(t, 1, file).run(2*time.Minute, greedy, modest)
 	if t.Logf("greedy %d, modest %d", greedy.used, modest.used); modest.used < greedy.used*2/3 {
 		t.Errorf("the greedy one used %d, the modest one %d", greedy.used, modest.used)
 	}

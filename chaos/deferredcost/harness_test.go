@@ -25,10 +25,10 @@ import (
 
 // cluster is the doors of some nodes, and their time.
 type cluster struct {
-	t     *testing.T
-	doors []*envoy.Service
-	pass  func(time.Duration)
-	debt  func(node int) int64 // of the budget
+	t         *testing.T
+	frontends []*envoy.Service
+	pass      func(time.Duration)
+	debt      func(node int) int64 // of the budget
 }
 
 func parse(t *testing.T, nodes int, text string) *config.Config {
@@ -50,7 +50,7 @@ func (c *cluster) open(cfg *config.Config, deps envoy.Deps) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.doors = append(c.doors, door)
+	c.frontends = append(c.frontends, door)
 }
 
 // withBudget runs whole nodes in the simulator. The file has one budget of one class.
@@ -104,7 +104,7 @@ func withKeys(t *testing.T, nodes int, text string) *cluster {
 }
 
 func (c *cluster) call(node int, user string, hits int64) bool {
-	res, err := c.doors[node].ShouldRateLimit(c.t.Context(), &rls.RateLimitRequest{Domain: "ai", Descriptors: []*common.RateLimitDescriptor{{
+	res, err := c.frontends[node].ShouldRateLimit(c.t.Context(), &rls.RateLimitRequest{Domain: "ai", Descriptors: []*common.RateLimitDescriptor{{
 		Entries: []*common.RateLimitDescriptor_Entry{{Key: "user", Value: user}}, HitsAddend: wrapperspb.UInt64(uint64(hits)),
 	}}})
 	if err != nil {
@@ -115,11 +115,11 @@ func (c *cluster) call(node int, user string, hits int64) bool {
 
 // client is one user of a gateway.
 type client struct {
-	name        string
-	check, cost int64
-	gap         time.Duration // between its calls, on average
-	nodes       int           // it uses the first so many
-	strays      bool          // a cost goes to any of them, and not to the one that checked
+	name             string
+	check, cost      int64
+	gap              time.Duration // between its calls, on average
+	nodes            int           // it uses the first so many
+	reportsToAnyNode bool          // a cost goes to any of them, and not to the one that checked
 
 	used, refused int64
 	flying, peak  [3]int64 // units in flight, by the node that checked
@@ -130,8 +130,8 @@ func (u *client) inFlight() int64 { return u.peak[0] + u.peak[1] + u.peak[2] }
 
 const callTakes = 500 * time.Millisecond
 
-// play lets the clients call for a while. Like a gateway, it ignores the answer to a cost.
-func (c *cluster) play(length time.Duration, clients ...*client) {
+// run lets the clients call for a while. Like a gateway, it ignores the answer to a cost.
+func (c *cluster) run(length time.Duration, clients ...*client) {
 	type event struct {
 		at time.Duration
 		do func()
@@ -159,7 +159,7 @@ func (c *cluster) play(length time.Duration, clients ...*client) {
 			u.peak[node] = max(u.peak[node], u.flying[node])
 			at(now+callTakes, func() {
 				to := node
-				if u.flying[node] -= u.cost; u.strays {
+				if u.flying[node] -= u.cost; u.reportsToAnyNode {
 					to = random.IntN(u.nodes)
 				}
 				c.call(to, u.name, u.cost)

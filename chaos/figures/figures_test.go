@@ -19,7 +19,7 @@ func TestTheFarthestRoundTripIs282Milliseconds(t *testing.T) {
 	}
 }
 
-func TestAFewWholeCoresStayWithinTheirBytes(t *testing.T) {
+func TestASmallClusterStaysWithinItsBandwidth(t *testing.T) {
 	if c := scale(5, 0, 1); !c.Kept {
 		t.Errorf("%+v", c)
 	}

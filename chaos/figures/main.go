@@ -23,7 +23,7 @@ import (
 )
 
 func main() {
-	most := flag.Int("nodes", 330, "the largest cluster that scale measures; 100 takes about a minute")
+	maxNodes := flag.Int("nodes", 330, "the largest cluster that scale measures; 100 takes about a minute")
 	flag.Parse()
 	var claims []report.Claim
 	switch flag.Arg(0) {
@@ -32,10 +32,10 @@ func main() {
 			labNodes, engine.LongestRoundTrip(engine.CityDelays(labNodes)).Round(time.Millisecond), tick, term)
 		claims = append(slices.Concat(reactions(), enforcedSums()), healing(), hottestCrash())
 	case "contention":
-		claims = append(contests(topology.Five(), 2000), contests(topology.Cities22(), 1100)...)
+		claims = append(compareContention(topology.Five(), 2000), compareContention(topology.Cities22(), 1100)...)
 	case "scale":
 		for _, nodes := range []int{22, 100, 330} {
-			if nodes <= *most {
+			if nodes <= *maxNodes {
 				claims = append(claims, scale(nodes, 0, floods), scale(nodes, 50_000, floods))
 			}
 		}
@@ -47,8 +47,8 @@ func main() {
 	}
 }
 
-// contests plays the contention scenarios as the testbed does on real processes.
-func contests(places topology.Topology, limit int64) (claims []report.Claim) {
+// compareContention plays the contention scenarios as the testbed does on real processes.
+func compareContention(places topology.Topology, limit int64) (claims []report.Claim) {
 	c := contention.DefaultSimulation()
 	c.Topology, c.Limit = places, limit
 	t := report.Table{{places.Name + ", served in %, subak | static", "high class", "legitimate", "all", "idle"}}

@@ -17,16 +17,16 @@ const (
 	faultsFor = 12 * time.Second
 	// healFor covers a dead peer's return, the catching up, and the longest wait of a request.
 	healFor = 5 * time.Second
-	// forgetFor is how long tokens that were granted before a loss of memory may still be spent.
-	forgetFor = 3 * time.Second
+	// lostTokensLast is how long tokens that were granted before a loss of memory may still be spent.
+	lostTokensLast = 3 * time.Second
 )
 
 // Outcome is what one run of the campaign saw.
 type Outcome struct {
-	Faults   []string
-	Admitted int  // strict requests that were judged
-	Forgot   bool // a majority lost its memory, so that the judge began anew
-	Err      error
+	Faults    []string
+	Admitted  int  // strict requests that were judged
+	LostState bool // a majority lost its memory, so that the judge began anew
+	Err       error
 }
 
 // run is one seed: strict and plain keys under load, and random faults of every kind.
@@ -35,12 +35,12 @@ type run struct {
 	Outcome
 	roster, former []*Node
 	rosterAt       time.Duration
-	forgotAt       time.Duration
+	lostStateAt    time.Duration
 	side           []int
 	oneWay         map[[2]int]bool
 	loss           float64
 	delay, jitter  time.Duration
-	amnesic        []bool // it has been down, and not whole since
+	lostState      []bool // it has been down, and not whole since
 	keys           []*key
 	healed         bool
 }
@@ -59,9 +59,9 @@ type admission struct {
 // faults are over, a new key of every kind gets its limit.
 func Run(seed uint64) Outcome {
 	r := &run{World: NewWorld(seed, 2+int(seed%5)), oneWay: map[[2]int]bool{}}
-	r.side, r.amnesic = make([]int, len(r.Nodes)), make([]bool, len(r.Nodes))
+	r.side, r.lostState = make([]int, len(r.Nodes)), make([]bool, len(r.Nodes))
 	r.delay = []time.Duration{200 * time.Microsecond, 3 * time.Millisecond, 40 * time.Millisecond}[r.Rand.IntN(3)]
-	r.Delay, r.Slots = r.journey, 32
+	r.Delay, r.Slots = r.packetDelay, 32
 	r.roster = r.Nodes[:len(r.Nodes)-r.Rand.IntN(2)]
 	r.former = r.roster
 	r.SetMembers(r.roster)
@@ -85,7 +85,7 @@ func Run(seed uint64) Outcome {
 
 func (r *run) upTo(d time.Duration) time.Duration { return time.Duration(r.Rand.Int64N(int64(d) + 1)) }
 
-func (r *run) journey(from, to *Node) time.Duration {
+func (r *run) packetDelay(from, to *Node) time.Duration {
 	if r.side[from.Index] != r.side[to.Index] || r.oneWay[[2]int{from.Index, to.Index}] || r.loss > 0 && r.Rand.Float64() < r.loss {
 		return -1
 	}
@@ -109,14 +109,14 @@ func (r *run) load() {
 		return
 	}
 	r.After(r.upTo(160*time.Millisecond), r.load)
-	r.watchMemory()
+	r.trackStateLoss()
 	k := r.keys[r.Rand.IntN(len(r.keys))]
 	for range 1 + r.Rand.IntN(3) {
 		n, req, asked := r.Nodes[r.Rand.IntN(len(r.Nodes))], k.Request, r.Now
 		req.Cost = 1 + r.Rand.Int64N(8)/7
-		life, answers := n.Core, 0
+		incarnation, answers := n.Core, 0
 		r.After(4*healFor, func() { // pauses that overlap can last for most of the faults
-			if answers > 1 || answers == 0 && life != nil && n.Core == life {
+			if answers > 1 || answers == 0 && incarnation != nil && n.Core == incarnation {
 				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d answers", asked, n.Name, answers))
 			}
 		})
@@ -127,16 +127,16 @@ func (r *run) load() {
 				req.Cost = -req.Cost
 				n.Correct(req, v.Tag)
 			case req.Rule.Strict:
-				r.judge(k, asked, req.Cost, v)
+				r.checkAdmission(k, asked, req.Cost, v)
 			}
 		})
 	}
 }
 
-// judge checks an admission. A fixed window that can end in a run counts until the reset that its
+// checkAdmission checks an admission. A fixed window that can end in a run counts until the reset that its
 // requests were told, less the time that the telling may have taken.
-func (r *run) judge(k *key, asked time.Duration, cost int64, v replication.Verdict) {
-	if r.Forgot && asked <= r.forgotAt { // its tokens may be among the counts that were lost
+func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replication.Verdict) {
+	if r.LostState && asked <= r.lostStateAt { // its tokens may be among the counts that were lost
 		return
 	}
 	until := r.Now + k.Rule.Period
@@ -153,10 +153,10 @@ func (r *run) judge(k *key, asked time.Duration, cost int64, v replication.Verdi
 	}
 }
 
-// watchMemory lets the judge forget when so many members have that some majority has no other.
-func (r *run) watchMemory() {
+// trackStateLoss lets the judge forget when so many members have that some majority has no other.
+func (r *run) trackStateLoss() {
 	for i, n := range r.Nodes {
-		r.amnesic[i] = n.Core == nil || r.amnesic[i] && !n.Core.Whole()
+		r.lostState[i] = n.Core == nil || r.lostState[i] && !n.Core.Whole()
 	}
 	if r.Now-r.rosterAt > healFor && !slices.ContainsFunc(r.roster, func(n *Node) bool { return n.Core != nil && !n.Core.Whole() }) {
 		r.former = r.roster
@@ -164,19 +164,19 @@ func (r *run) watchMemory() {
 	for _, roster := range [][]*Node{r.roster, r.former} {
 		lost := 0
 		for _, n := range roster {
-			if r.amnesic[n.Index] {
+			if r.lostState[n.Index] {
 				lost++
 			}
 		}
 		if lost > len(roster)/2 {
-			r.Forgot, r.forgotAt = true, r.Now
-			r.forget()
-			r.After(forgetFor, r.forget)
+			r.LostState, r.lostStateAt = true, r.Now
+			r.resetAdmissions()
+			r.After(lostTokensLast, r.resetAdmissions)
 		}
 	}
 }
 
-func (r *run) forget() {
+func (r *run) resetAdmissions() {
 	for _, k := range r.keys {
 		k.admitted = nil
 	}
@@ -192,7 +192,7 @@ func (r *run) fault() {
 	case kind == 0 && n.Core != nil:
 		r.note("%s is killed, for %v", n.Name, length)
 		n.Kill()
-		r.watchMemory()
+		r.trackStateLoss()
 		r.After(length, func() { r.restart(n) })
 	case kind == 1 && n.Core != nil:
 		r.note("%s stops, for %v", n.Name, length)
@@ -220,7 +220,7 @@ func (r *run) fault() {
 }
 
 func (r *run) restart(n *Node) {
-	if r.watchMemory(); n.Core == nil {
+	if r.trackStateLoss(); n.Core == nil {
 		n.Start()
 	}
 }
@@ -258,7 +258,7 @@ func (r *run) heal() {
 
 // checkServes sends twice the limit of a new key, one request after the other.
 func (r *run) checkServes() {
-	if r.Forgot { // members may wait for counts that no node has any more, until an operator accepts that
+	if r.LostState { // members may wait for counts that no node has any more, until an operator accepts that
 		for _, n := range r.roster {
 			n.With(func(core *replication.Core, now int64) { core.AcceptLoss(now) })
 		}

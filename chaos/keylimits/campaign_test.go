@@ -12,7 +12,7 @@ func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 	admitted, forgot, failed := 0, 0, 0
 	for seed := *first; seed < *first+*seeds && failed < 4; seed++ {
 		o := Run(seed)
-		if admitted += o.Admitted; o.Forgot {
+		if admitted += o.Admitted; o.LostState {
 			forgot++
 		}
 		if o.Err != nil {

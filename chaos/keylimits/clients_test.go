@@ -86,12 +86,12 @@ func (c *client) spread(n int, over time.Duration) {
 func (c *client) want(t *testing.T, passed, refused int) {
 	t.Helper()
 	if c.passed != passed || c.refused != refused {
-		object(t, c.passed, passed, "%d passed and %d were refused under %+v, want %d and %d", c.passed, c.refused, c.req.Rule, passed, refused)
+		failChecker(t, c.passed, passed, "%d passed and %d were refused under %+v, want %d and %d", c.passed, c.refused, c.req.Rule, passed, refused)
 	}
 }
 
-// object fails a test in the words that the runner of mutants reads.
-func object(t *testing.T, got, limit int, format string, args ...any) {
+// failChecker fails a test in the words that the runner of mutants reads.
+func failChecker(t *testing.T, got, limit int, format string, args ...any) {
 	t.Helper()
 	t.Fatalf(`checker "limit" objects at a peak of %d ppm: %s`, 1e6*got/max(1, limit), fmt.Sprintf(format, args...))
 }

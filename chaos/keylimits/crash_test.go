@@ -50,14 +50,14 @@ func wantLimit(t *testing.T, w *World, keys []*client, gain func(*client) int) {
 	t.Helper()
 	for _, c := range keys {
 		if limit := int(c.req.Rule.Limit); c.refused > 0 {
-			object(t, c.passed, limit, "%+v: %d were refused below the limit", c.req.Rule, c.refused)
+			failChecker(t, c.passed, limit, "%+v: %d were refused below the limit", c.req.Rule, c.refused)
 		}
 		c.spread(int(c.req.Rule.Limit)-c.passed+gain(c)+5, 2*second)
 	}
 	w.Run(3 * second)
 	for _, c := range keys {
 		if most := int(c.req.Rule.Limit) + gain(c); c.passed > most {
-			object(t, c.passed, most, "%+v: %d passed, want %d at most", c.req.Rule, c.passed, most)
+			failChecker(t, c.passed, most, "%+v: %d passed, want %d at most", c.req.Rule, c.passed, most)
 		}
 	}
 }
@@ -144,7 +144,7 @@ func TestRuleWriteOff_ANodeThatWasOnlyPausedGivesNothingBackTwice(t *testing.T) 
 	}
 }
 
-func TestRuleRecallFirst_TheNextHomeFindsTheTokensOfOneThatCrashed(t *testing.T) {
+func TestRuleRecallFirst_TheNextOwnerFindsTheTokensOfOneThatCrashed(t *testing.T) {
 	t.Parallel()
 	w, keys := borrowers()
 	w.Run(tick)
@@ -153,7 +153,7 @@ func TestRuleRecallFirst_TheNextHomeFindsTheTokensOfOneThatCrashed(t *testing.T)
 	wantLimit(t, w, keys, noGain)
 }
 
-func TestRuleReturnAgain_TokensOnTheirWayToAHomeThatCrashesAreNotLost(t *testing.T) {
+func TestRuleReturnAgain_TokensInFlightToAnOwnerThatCrashesAreNotLost(t *testing.T) {
 	t.Parallel()
 	for crash := 800 * time.Millisecond; crash < 1600*time.Millisecond; crash += 70 * time.Millisecond {
 		w, keys := borrowers()

@@ -35,7 +35,7 @@ func TestAnOutdatedDiskCountsNothingTwice(t *testing.T) {
 	useUp(t, w, keys)
 }
 
-func TestTokensOfAFormerHomeNeverCostAKeyItsLimit(t *testing.T) {
+func TestTokensOfAFormerOwnerNeverCostAKeyItsLimit(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{250 * time.Microsecond, 40 * time.Millisecond} {
 		w := NewWorld(1, 4)
@@ -61,25 +61,25 @@ func TestTokensOfAFormerHomeNeverCostAKeyItsLimit(t *testing.T) {
 	}
 }
 
-func TestANodeThatStopsWaitsForTheAnswersThatItPassesOn(t *testing.T) {
+func TestAStoppingNodeWaitsForTheResponsesThatItForwards(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 3)
 	w.Slots = 64
 	w.startAll()
-	old, asker, next := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+	old, requester, next := w.Nodes[0], w.Nodes[1], w.Nodes[2]
 	keys := make([]*client, 20)
 	for i := range keys {
 		keys[i] = w.clientOf(old, perHour(10))
 	}
 	near := w.Delay
 	w.Delay = func(from, to *Node) time.Duration {
-		if from == asker && to == old {
+		if from == requester && to == old {
 			return 60 * time.Millisecond
 		}
 		return near(from, to)
 	}
 	for _, c := range keys {
-		c.call(asker)
+		c.call(requester)
 	}
 	old.Stop(false)
 	w.Run(30 * time.Millisecond)

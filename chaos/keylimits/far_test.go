@@ -16,9 +16,9 @@ func apart(n int) *World {
 }
 
 // clientOf returns a key with that home.
-func (w *World) clientOf(home *Node, r count.Rule) *client {
+func (w *World) clientOf(owner *Node, r count.Rule) *client {
 	for {
-		if c := w.client(r); home.Core.HomeOf(c.req.ID) == home.Name {
+		if c := w.client(r); owner.Core.HomeOf(c.req.ID) == owner.Name {
 			return c
 		}
 	}
@@ -36,21 +36,21 @@ func TestRuleAdvancePart_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater
 		w.Run(second)
 	}
 	if burst(); c.passed < limit || c.passed >= 2*limit {
-		object(t, c.passed, 2*limit, "%d passed", c.passed)
+		failChecker(t, c.passed, 2*limit, "%d passed", c.passed)
 	}
 	first := c.passed
 	w.Run(time.Minute)
 	if burst(); c.passed > first {
-		object(t, c.passed, first, "the spent key got %d more after a pause", c.passed-first)
+		failChecker(t, c.passed, first, "the spent key got %d more after a pause", c.passed-first)
 	}
 }
 
-func TestRuleLastSeen_ASilentHomeBringsNoEndedWindowBack(t *testing.T) {
+func TestRuleLastSeen_AnUnreachableOwnerBringsNoEndedWindowBack(t *testing.T) {
 	t.Parallel()
 	const period = 12 * second
 	w := apart(3)
-	home := w.Nodes[0]
-	c := w.clientOf(home, count.Rule{Limit: 100, Period: period})
+	owner := w.Nodes[0]
+	c := w.clientOf(owner, count.Rule{Limit: 100, Period: period})
 	steady := func(requests int, over time.Duration) {
 		for range requests {
 			c.call(w.Nodes[1])
@@ -59,7 +59,7 @@ func TestRuleLastSeen_ASilentHomeBringsNoEndedWindowBack(t *testing.T) {
 	}
 	steady(80, period)
 	w.Run(second / 2)
-	home.Kill()
+	owner.Kill()
 	steady(80, period-second)
 	c.want(t, 160, 0)
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // Nothing slows this flood down, since the node waits for no home. Its link carries a tenth of it.
-func TestRuleFloodCountsHere_AFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
+func TestRuleFloodCountsHere_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t *testing.T) {
 	t.Parallel()
 	const invented, limit = 320_000, 100
 	w := NewWorld(1, 2)
@@ -35,7 +35,7 @@ func TestRuleFloodCountsHere_AFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t 
 		holders = max(holders, flooded.Core.Stats().Holders)
 	}
 	if holders > 1<<17 || refused > 0 {
-		object(t, holders, 1<<17, "the node held %d keys, and refused %d new ones", holders, refused)
+		failChecker(t, holders, 1<<17, "the node held %d keys, and refused %d new ones", holders, refused)
 	}
 	w.Run(2 * time.Minute)
 	for _, n := range w.Nodes {
@@ -45,12 +45,12 @@ func TestRuleFloodCountsHere_AFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t 
 	}
 	for _, c := range spent {
 		if c.passed > limit+limit/2 {
-			object(t, c.passed, limit, "a spent key got %d more, want one node's part at most", c.passed-limit)
+			failChecker(t, c.passed, limit, "a spent key got %d more, want one node's part at most", c.passed-limit)
 		}
 	}
 }
 
-func TestTheOnlyBorrowerOfABusyKeySeldomWaitsForAFarHome(t *testing.T) {
+func TestTheOnlyBorrowerOfABusyKeySeldomWaitsForADistantOwner(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 22)
 	w.Slots = 64

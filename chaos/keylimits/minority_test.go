@@ -112,7 +112,7 @@ func TestTheNodesOfAMinorityShareOnePartThroughARestartWithoutADisk(t *testing.T
 	}
 }
 
-func TestAMinorityPaysTrueCostsFromItsPartAndCarriesNoDebtThatTheWindowHasRoomFor(t *testing.T) {
+func TestAMinorityPaysTrueCostsFromItsPartAndCarriesNoDebtThatFitsTheWindow(t *testing.T) {
 	t.Parallel()
 	w := smallWorld(3)
 	survivor := w.Nodes[0]

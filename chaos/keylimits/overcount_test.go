@@ -33,7 +33,7 @@ func TestRuleRepeatWhereHeard_ANodeThatHearsNobodyHasARequestCountedTwiceAtMost(
 	for _, c := range keys {
 		c.want(t, 1, 0)
 		if used := c.used(w.Nodes[1]); used < 1 || used > 2 {
-			object(t, used, 2, "one request was counted %d times", used)
+			failChecker(t, used, 2, "one request was counted %d times", used)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
 	w := NewWorld(1, 3)
 	w.Slots = 64
 	w.startAll()
-	owner, asker := w.Nodes[0], w.Nodes[1]
+	owner, requester := w.Nodes[0], w.Nodes[1]
 	keys := make([]*client, 10)
 	for i := range keys {
 		keys[i] = w.clientOf(owner, perHour(20))
@@ -55,7 +55,7 @@ func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
 	late := true
 	w.Delay = func(from, to *Node) time.Duration {
 		switch {
-		case from != owner || to != asker:
+		case from != owner || to != requester:
 			return 250 * time.Microsecond
 		case late:
 			return 300 * time.Millisecond
@@ -63,7 +63,7 @@ func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
 		return -1
 	}
 	for _, c := range keys {
-		c.call(asker)
+		c.call(requester)
 	}
 	w.Run(5 * time.Millisecond)
 	late = false
@@ -93,7 +93,7 @@ func TestRuleWindowByCalendar_CopiesThatWaitedForAPausedNodeDoNotCountInTheNextM
 		c.want(t, 2, 0)
 		c.req.Rule.Left = month - 4*second
 		if used := c.used(w.Nodes[1]); used != 0 {
-			object(t, used, 1, "the new month begins with %d used", used)
+			failChecker(t, used, 1, "the new month begins with %d used", used)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestRuleFreshShards_StrictCountsOfBothSidesAddUpAfterARegroup(t *testing.T)
 	for _, c := range keys {
 		c.want(t, 6, 0)
 		if used := c.used(w.Nodes[1]); used != 6 {
-			object(t, 6, used, "the key has used %d of its 6 requests", used)
+			failChecker(t, 6, used, "the key has used %d of its 6 requests", used)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestRuleWholeVote_ANodeThatRejoinsTheSameRosterGetsTheCountsOfItsAbsence(t 
 	for _, c := range keys {
 		c.want(t, 1, 0)
 		if used := c.used(w.Nodes[2]); used != 1 {
-			object(t, 2, 1, "the key has used %d of its one request", used)
+			failChecker(t, 2, 1, "the key has used %d of its one request", used)
 		}
 	}
 }

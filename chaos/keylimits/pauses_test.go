@@ -8,25 +8,25 @@ import (
 )
 
 // Two nodes can disagree on whether they are far apart, and so on how long tokens are kept.
-func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanItsHomeThinksAddsNothing(t *testing.T) {
+func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t *testing.T) {
 	t.Parallel()
 	w := apart(3)
-	home, holder := w.Nodes[0], w.Nodes[1]
-	home.Core.Tune(replication.Tuning{Lots: w.Tuning.Lots, Wait: second})
-	c := w.clientOf(home, perHour(lent))
+	owner, holder := w.Nodes[0], w.Nodes[1]
+	owner.Core.Tune(replication.Tuning{Lots: w.Tuning.Lots, Wait: second})
+	c := w.clientOf(owner, perHour(lent))
 	for range 200 {
 		c.call(holder)
 		w.Run(5 * time.Millisecond)
 	}
 	w.Run(5 * second)
-	finish(w, []*client{c}, home)
+	finish(w, []*client{c}, owner)
 	w.Run(2 * second)
 	for range 30 { // slowly, so that only one is advanced
 		c.call(holder)
 		w.Run(second / 5)
 	}
 	if c.passed < lent || c.passed > lent+1 {
-		object(t, c.passed, lent, "%d passed, want %d or one more", c.passed, lent)
+		failChecker(t, c.passed, lent, "%d passed, want %d or one more", c.passed, lent)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// turnedAway sends a request that another limit refuses, so that it gets back what it paid.
-func (c *client) turnedAway(n *Node) {
+// callAndRefund sends a request that another limit refuses, so that it gets back what it paid.
+func (c *client) callAndRefund(n *Node) {
 	n.Request(c.req, func(v replication.Verdict, _ bool) {
 		if !v.OK {
 			c.refused, c.last = c.refused+1, v
@@ -19,22 +19,22 @@ func (c *client) turnedAway(n *Node) {
 	})
 }
 
-// places returns the key's home, and another node.
-func (c *client) places() (home, other *Node) {
+// ownerAndOther returns the key's home, and another node.
+func (c *client) ownerAndOther() (owner, other *Node) {
 	for _, n := range c.w.Nodes {
 		if n.Name == n.Core.HomeOf(c.req.ID) {
-			home = n
+			owner = n
 		} else {
 			other = n
 		}
 	}
-	return home, other
+	return owner, other
 }
 
 // left asks a key's home.
 func (c *client) left() (rest int64) {
-	home, _ := c.places()
-	home.Request(replication.Request{ID: c.req.ID, Rule: c.req.Rule}, func(v replication.Verdict, _ bool) { rest = v.Remaining })
+	owner, _ := c.ownerAndOther()
+	owner.Request(replication.Request{ID: c.req.ID, Rule: c.req.Rule}, func(v replication.Verdict, _ bool) { rest = v.Remaining })
 	c.w.Run(second)
 	return rest
 }
@@ -45,12 +45,12 @@ func TestRequestsThatAnotherLimitRefusesLeaveASlidingWindowSmallAndWhole(t *test
 	for _, rule := range []count.Rule{sliding, strictly(sliding)} {
 		w := running(3)
 		c := w.client(rule)
-		home, _ := c.places()
+		owner, _ := c.ownerAndOther()
 		for range 300 {
-			c.turnedAway(home)
+			c.callAndRefund(owner)
 			w.Run(second / 4)
 		}
-		if s := home.Core.Stats(); s.Lots+s.StrictLots > 80 || c.refused > 0 {
+		if s := owner.Core.Stats(); s.Lots+s.StrictLots > 80 || c.refused > 0 {
 			t.Errorf("%+v: one key has %d lots, and was refused %d times", rule, s.Lots+s.StrictLots, c.refused)
 			continue
 		}
@@ -65,9 +65,9 @@ func TestAnAdvanceThatAnotherLimitRefusesCostsNothing(t *testing.T) {
 		w.Delay = func(_, _ *Node) time.Duration { return 40 * time.Millisecond }
 		w.startAll()
 		c := w.client(count.Rule{Kind: kind, Limit: 10, Burst: 10, Period: 24 * time.Hour})
-		_, far := c.places()
+		_, far := c.ownerAndOther()
 		for range 5 {
-			c.turnedAway(far)
+			c.callAndRefund(far)
 			w.Run(20 * second)
 		}
 		if left := c.left(); left != 10 {
@@ -76,12 +76,12 @@ func TestAnAdvanceThatAnotherLimitRefusesCostsNothing(t *testing.T) {
 	}
 }
 
-func TestACostThatReachesAPausedHomeAndItsKeeperCountsOnce(t *testing.T) {
+func TestACostThatReachesAPausedOwnerAndItsReplicaCountsOnce(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	for _, c := range w.clients(10, perHour(1000)) {
-		home, other := c.places()
-		home.Pause(500 * time.Millisecond)
+		owner, other := c.ownerAndOther()
+		owner.Pause(500 * time.Millisecond)
 		other.Correct(replication.Request{ID: c.req.ID, Rule: c.req.Rule, Cost: 300}, 0)
 		w.Run(2 * second)
 		if left := c.left(); left != 700 {
@@ -90,7 +90,7 @@ func TestACostThatReachesAPausedHomeAndItsKeeperCountsOnce(t *testing.T) {
 	}
 }
 
-func TestWhatAHomeGrantsAfterALongPauseComesBack(t *testing.T) {
+func TestTokensThatAnOwnerGrantsAfterALongPauseAreReturned(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	keys := w.clients(30, perMinute(100))

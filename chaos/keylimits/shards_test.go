@@ -39,7 +39,7 @@ func expectCounts(t *testing.T, w *World, keys []*client) {
 		c.call(w.Nodes[0])
 		w.Run(5 * time.Millisecond)
 		if used := int(c.req.Rule.Limit - c.last.Remaining); used != c.passed {
-			object(t, used, c.passed, "a key that sent %d requests shows %d", c.passed, used)
+			failChecker(t, used, c.passed, "a key that sent %d requests shows %d", c.passed, used)
 		}
 	}
 }
@@ -72,10 +72,10 @@ func TestRulePassRight_DeploysAddNoShardToAQuietKeyAndFewToABusyKey(t *testing.T
 	}
 	w.Delay = near
 	if _, most := w.shards(quiet); most != 1 {
-		object(t, most, 1, "a quiet key has %d shards", most)
+		failChecker(t, most, 1, "a quiet key has %d shards", most)
 	}
 	if _, most := w.shards(busy); most > 4 { // a request can still arrive at a node just after it has passed its last right
-		object(t, most, 4, "a busy key has %d shards", most)
+		failChecker(t, most, 4, "a busy key has %d shards", most)
 	}
 	expectCounts(t, w, slices.Concat(quiet, busy))
 }

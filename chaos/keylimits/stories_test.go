@@ -104,7 +104,7 @@ func TestRuleCarryDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testin
 				})
 			}
 			if w.Run(61 * second); used > 61_000+cost || used < 55_000 {
-				object(t, int(used), 60_000, "%+v: calls of %d used %d in a minute", rule, cost, used)
+				failChecker(t, int(used), 60_000, "%+v: calls of %d used %d in a minute", rule, cost, used)
 			}
 		}
 	}
@@ -184,7 +184,7 @@ func TestRuleAskOnce_LossAndRepeatsCostAKeyNothing(t *testing.T) {
 	}
 }
 
-func TestRuleTokensInTime_ALateAnswerCrowdsNoLaterPeriod(t *testing.T) {
+func TestRuleTokensInTime_ALateResponseAddsNothingToALaterPeriod(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	rule := count.Rule{Kind: count.Sliding, Strict: true, Limit: 1, Period: second}
@@ -195,7 +195,7 @@ func TestRuleTokensInTime_ALateAnswerCrowdsNoLaterPeriod(t *testing.T) {
 		w.Run(1100 * time.Millisecond)
 		c.call(w.Nodes[1])
 		if w.Run(3 * second); c.passed == 0 || c.passed == 2 && c.times[1]-c.times[0] < second {
-			object(t, c.passed, 1, "requests passed at %v", c.times)
+			failChecker(t, c.passed, 1, "requests passed at %v", c.times)
 		}
 	}
 }

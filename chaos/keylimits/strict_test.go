@@ -11,7 +11,7 @@ func atMost(t *testing.T, keys []*client, limit int) {
 	t.Helper()
 	for _, c := range keys {
 		if c.passed > limit || c.passed == 0 {
-			object(t, c.passed, limit, "%d passed under a limit of %d", c.passed, limit)
+			failChecker(t, c.passed, limit, "%d passed under a limit of %d", c.passed, limit)
 		}
 	}
 }
@@ -36,7 +36,7 @@ func TestRuleMajorityRecords_ANodeThatIsCutOffGrantsNothing(t *testing.T) {
 	atMost(t, keys, 5)
 }
 
-func TestRuleNumberOnce_TwoHomesGrantOneLimit(t *testing.T) {
+func TestRuleNumberOnce_TwoOwnersGrantOneLimit(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	known, fresh := w.clients(30, strictly(perHour(5))), w.clients(30, strictly(perHour(5)))
@@ -96,7 +96,7 @@ func TestOnePauseDoesNotSlowASlidingWindowForGood(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	c := w.client(count.Rule{Kind: count.Sliding, Strict: true, Limit: 20, Period: second})
-	_, other := c.places()
+	_, other := c.ownerAndOther()
 	for i := range 450 { // 15 a second
 		w.After(time.Duration(i)*second/15, func() { c.call(other) })
 	}

@@ -36,7 +36,7 @@ func exactly(t *testing.T, keys []*client, passed int) {
 	t.Helper()
 	for _, c := range keys {
 		if c.passed != passed {
-			object(t, c.passed, max(1, passed), "%d passed under %+v, want %d; the last verdict is %+v", c.passed, c.req.Rule, passed, c.last)
+			failChecker(t, c.passed, max(1, passed), "%d passed under %+v, want %d; the last verdict is %+v", c.passed, c.req.Rule, passed, c.last)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 	for _, sameShard := range []bool{true, false} {
 		w := threeVoters()
 		c := w.client(strictMonth(5))
-		owner, _ := c.places()
+		owner, _ := c.ownerAndOther()
 		callEach(w, []*client{c}, owner.Index, 1)
 		owner.Save()
 		saved := owner.Disk[0].Saved // the snapshot has the 4 other units, in this shard or in another
@@ -262,7 +262,7 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 	}
 }
 
-func TestANodeWithoutRoomForTheCountsWaitsUntilTheyExpire(t *testing.T) {
+func TestANodeWithoutSpaceForTheCountsWaitsUntilTheyExpire(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
 	keys := spendWithoutThird(t, w, strictMonth(5))

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// shell is a process as its agent sees it. It implements [lineage.Process].
-type shell struct{ p *process }
+// agentHost is a process as its agent sees it. It implements [lineage.Process].
+type agentHost struct{ p *process }
 
 // open gives a new process its core, if it has an epoch, and then its agent.
 func (p *process) open() {
@@ -30,7 +30,7 @@ func (p *process) open() {
 	p.agent = lineage.New(p.Reading(), lineage.Config{
 		Name: p.Name, Pod: p.Name, Mode: mode, Term: w.plan.term, Wait: w.plan.term + w.plan.term*eps/1_000_000 + guard,
 		RemoveAfter: w.plan.removeAfter, File: p.file, Random: p.Rand.Uint64,
-	}, shell{p})
+	}, agentHost{p})
 }
 
 // names returns those of the replicas.
@@ -56,20 +56,20 @@ func (p *process) file() *epoch.Document {
 // turnAgent tells the agent the news.
 func (p *process) turnAgent() {
 	w := p.w
-	news := lineage.Environment{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
-	for _, q := range slices.Concat(w.running, w.silent) {
+	env := lineage.Environment{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
+	for _, q := range slices.Concat(w.running, w.undetectedCrashes) {
 		if q != p && q.machine != p.machine && (q.process == q || q.process == nil) && p.link(q).met {
 			peer := lineage.Peer{Name: q.Name, Addr: q.Name, HasAgent: q.agent != nil}
 			if q.lineage != nil {
 				peer.Lineage = q.lineage.root
 			}
-			news.Peers = append(news.Peers, peer)
+			env.Peers = append(env.Peers, peer)
 		}
 	}
 	if !w.plan.oneSeed && w.plan.service {
-		news.Services = [][]string{w.pods()}
+		env.Services = [][]string{w.pods()}
 	}
-	p.agent.Turn(p.Reading(), news)
+	p.agent.Turn(p.Reading(), env)
 	if !p.Up && !p.yielded {
 		p.yielded = p.agent.Status(p.Reading()).Yielded
 	}
@@ -86,21 +86,21 @@ func (p *process) logAgent() {
 	p.logged = s
 }
 
-func (s shell) Core() *core.Core {
+func (s agentHost) Core() *core.Core {
 	if !s.p.Up {
 		return nil
 	}
 	return s.p.Core
 }
 
-func (s shell) Stop(int64) {
+func (s agentHost) Stop(int64) {
 	p := s.p
 	p.w.logf("%s stops its core of %v", p.Name, p.lineage)
 	p.lineage, p.foundAt, p.traffic.readyFrom = nil, 0, 0
 	p.Kill()
 }
 
-func (s shell) Begin(_ int64, start lineage.Start) error {
+func (s agentHost) Begin(_ int64, start lineage.Start) error {
 	p, w := s.p, s.p.w
 	known := len(w.lineages)
 	t := w.lineageOf(start.Record)
@@ -113,13 +113,13 @@ func (s shell) Begin(_ int64, start lineage.Start) error {
 }
 
 // founded notes how a lineage came about, which decides what the checks allow it.
-func (p *process) founded(t *tally) {
+func (p *process) founded(t *lineageState) {
 	w := p.w
 	byGroup, since := p.agent.Status(p.Reading()).Pledged, p.born
 	switch {
 	case byGroup:
 		t.origin.add(w.plan.policy, true)
-		t.spent, since = p.groupMemory(), w.Now-w.meetWithin()
+		t.spent, since = p.groupKnownSpend(), w.Now-w.meetWithin()
 	case p.repeats:
 		t.origin.add(refounded, true)
 	case t.number > 1:
@@ -138,7 +138,7 @@ func (p *process) founded(t *tally) {
 }
 
 // Send carries a greeting as the engine carries rows, but also to a process without a core.
-func (s shell) Send(peer string, packet []byte) {
+func (s agentHost) Send(peer string, packet []byte) {
 	p, w := s.p, s.p.w
 	for q := range p.peers {
 		if q.Name != peer || q.agent == nil || w.faults.cut(p.ID, q.ID) || p.Rand.Int64N(1_000_000) < w.Net.Loss {

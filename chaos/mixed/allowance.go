@@ -13,9 +13,9 @@ type count struct {
 	history [][budgets]int64 // of spent, for each of the last beats
 }
 
-// memory is what a holder of counts knows to be spent, at least.
-type memory struct {
-	lineage *tally
+// knownSpend is what a holder of counts knows to be spent, at least.
+type knownSpend struct {
+	lineage *lineageState
 	spent   [budgets]int64
 }
 
@@ -56,38 +56,38 @@ func (w *world) followCounts() {
 		if p.traffic.readyFrom == 0 {
 			continue
 		}
-		if p.memory.lineage != p.lineage {
-			p.memory, p.hadCounts = memory{lineage: p.lineage}, p.lineage
+		if p.knownSpend.lineage != p.lineage {
+			p.knownSpend, p.hadCounts = knownSpend{lineage: p.lineage}, p.lineage
 		}
 		if w.Now-w.disturbedAt > w.lag() {
-			p.memory.spent = p.lineage.history[0]
+			p.knownSpend.spent = p.lineage.history[0]
 		}
 		if p.Durable && !p.DiskFull {
-			p.saved = p.memory
+			p.saved = p.knownSpend
 		}
 	}
 	for _, t := range w.lineages {
-		w.forgive(t)
+		w.excuseLostCounts(t)
 	}
 }
 
-// remembered returns the memory of the machine's process, or else of its disk.
-func (m *machine) remembered() *memory {
+// currentKnownSpend returns the memory of the machine's process, or else of its disk.
+func (m *machine) currentKnownSpend() *knownSpend {
 	if m.process != nil {
-		return &m.process.memory
+		return &m.process.knownSpend
 	}
 	return &m.saved
 }
 
-// forgive lowers a lineage's count while a majority of its roster has lost its memory.
-func (w *world) forgive(t *tally) {
+// excuseLostCounts lowers a lineage's count while a majority of its roster has lost its memory.
+func (w *world) excuseLostCounts(t *lineageState) {
 	roster, lost := t.inForce().Nodes, 0
 	var known [budgets]int64
 	for _, m := range w.machines {
-		switch memory := m.remembered(); {
+		switch knownSpend := m.currentKnownSpend(); {
 		case !engine.InRoster(t.inForce(), m.Name):
-		case memory.lineage == t:
-			known = greater(known, memory.spent)
+		case knownSpend.lineage == t:
+			known = greater(known, knownSpend.spent)
 		case m.process == nil || m.hadCounts == t: // not a newcomer, which has lost nothing
 			lost++
 		}
@@ -96,21 +96,21 @@ func (w *world) forgive(t *tally) {
 		w.logf("most of %v has lost its memory: of %v spent, it must know %v", t, t.spent, known)
 		t.spent, t.history = known, append(t.history[:0], known)
 		for _, m := range w.machines {
-			for _, memory := range []*memory{m.remembered(), &m.saved, &w.store.memory} {
-				if memory.lineage == t {
-					memory.spent = lesser(memory.spent, known)
+			for _, knownSpend := range []*knownSpend{m.currentKnownSpend(), &m.saved, &w.store.knownSpend} {
+				if knownSpend.lineage == t {
+					knownSpend.spent = lesser(knownSpend.spent, known)
 				}
 			}
 		}
 	}
 }
 
-// groupMemory returns what a lineage must know that p founds with its group.
-func (p *process) groupMemory() [budgets]int64 {
-	known := greater(p.memory.spent, p.w.store.memory.spent)
+// groupKnownSpend returns what a lineage must know that p founds with its group.
+func (p *process) groupKnownSpend() [budgets]int64 {
+	known := greater(p.knownSpend.spent, p.w.store.knownSpend.spent)
 	for q := range p.peers {
 		if q.agent != nil && q.agent.Status(q.Reading()).Pledged && p.w.Now-p.link(q).clearFrom > 2*p.w.lag() {
-			known = greater(known, q.memory.spent)
+			known = greater(known, q.knownSpend.spent)
 		}
 	}
 	return known

@@ -32,7 +32,7 @@ func (w *world) disturb() {
 	case 8, 9, 10:
 		w.split(w.some(40))
 	case 11:
-		w.deafen(p)
+		w.dropInbound(p)
 	case 12:
 		w.lose()
 	case 13:
@@ -85,18 +85,18 @@ func (w *world) split(side []*process) {
 		w.faults.side, names = w.faults.side|1<<p.ID, append(names, p.Name)
 	}
 	w.logf("%v are cut off, also from the witness: %v", names, w.faults.hidesStore)
-	w.later(func() { w.later(w.mend) })
+	w.later(func() { w.later(w.healNetwork) })
 }
 
-func (w *world) mend() {
+func (w *world) healNetwork() {
 	w.logf("the partition ends")
 	w.faults = faults{}
 }
 
-func (w *world) deafen(p *process) {
+func (w *world) dropInbound(p *process) {
 	w.logf("%s receives nothing", p.Name)
 	w.faults.deaf = p.machine
-	w.later(w.mend)
+	w.later(w.healNetwork)
 }
 
 func (w *world) lose() {
@@ -211,5 +211,5 @@ func (w *world) makeRivals() {
 	w.founder.loseDisk()
 	w.restart(w.founder)
 	w.await(w.plan.removeAfter, func() bool { return len(w.lineages) > known })
-	w.mend()
+	w.healNetwork()
 }

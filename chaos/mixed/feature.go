@@ -85,10 +85,10 @@ func canMeet(a, b feature) bool {
 	return true
 }
 
-// meetings records, for each feature, all that were in effect together with it.
-type meetings [features]set
+// pairCoverage records, for each feature, all that were in effect together with it.
+type pairCoverage [features]set
 
-func (m *meetings) note(now set) {
+func (m *pairCoverage) note(now set) {
 	for rest := uint32(now); rest != 0; rest &= rest - 1 {
 		m[bits.TrailingZeros32(rest)] |= now
 	}

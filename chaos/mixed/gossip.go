@@ -22,9 +22,9 @@ const (
 
 // link is the state of two processes' acquaintance. Both share it.
 type link struct {
-	met, lost bool  // they are members to each other; they once were
-	heardAt   int64 // when they last could reach each other
-	clearFrom int64 // since when both have run, on a faultless network
+	met, lost   bool  // they are members to each other; they once were
+	reachableAt int64 // when they last could reach each other
+	clearFrom   int64 // since when both have run, on a faultless network
 }
 
 // faults is the state of the network.
@@ -55,8 +55,8 @@ func (w *world) watchLinks() {
 				l.clearFrom, w.disturbedAt = w.Now, w.Now
 			}
 			if reached {
-				l.heardAt = w.Now
-			} else if l.met && w.Now-l.heardAt > deadAfter {
+				l.reachableAt = w.Now
+			} else if l.met && w.Now-l.reachableAt > deadAfter {
 				l.met, l.lost = false, true
 			}
 			w.effect.add(partition, w.faults.cut(p.ID, q.ID) || w.faults.cut(q.ID, p.ID))

@@ -12,7 +12,7 @@ func TestTheSameSeedGivesTheSameRun(t *testing.T) {
 }
 
 func TestPairsCountOnlyWhileBothAreInEffect(t *testing.T) {
-	var m meetings
+	var m pairCoverage
 	m.note(1<<canary | 1<<quota)
 	m.note(1<<quota | 1<<pause)
 	if !m[canary].has(quota) || !m[pause].has(quota) || m[canary].has(pause) {

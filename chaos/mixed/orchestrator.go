@@ -10,7 +10,7 @@ func (w *world) revive(i int) {
 	if w.replicas[i].process != nil {
 		return
 	}
-	if m := w.replicas[i]; w.nameless(m) {
+	if m := w.replicas[i]; w.getsNewName(m) {
 		w.replace(i).released = m.released
 	}
 	w.restart(w.replicas[i])
@@ -18,8 +18,8 @@ func (w *world) revive(i int) {
 
 func (w *world) restart(m *machine) *process { return m.start(flags{bootstrap: w.keepsFlags(m)}) }
 
-// nameless reports whether the machine's successor gets a new name, as in a Deployment.
-func (w *world) nameless(m *machine) bool {
+// getsNewName reports whether the machine's successor gets a new name, as in a Deployment.
+func (w *world) getsNewName(m *machine) bool {
 	return w.plan.auto && !m.Durable && m != w.founder && len(w.machines) < machinesMax
 }
 
@@ -59,7 +59,7 @@ func (w *world) advance(d *deploy) {
 		w.deploy = nil
 	default:
 		m := w.replicas[d.next]
-		if d.old, d.fresh = m.process, nil; d.old != nil && w.nameless(m) { // the new one comes first
+		if d.old, d.fresh = m.process, nil; d.old != nil && w.getsNewName(m) { // the new one comes first
 			d.fresh = w.install(w.replace(d.next), d.released)
 		}
 		d.next++
@@ -93,9 +93,9 @@ func (w *world) reviveAll() {
 	}
 }
 
-// tend is the orchestrator and the operator once the faults are over: each replica gets a process,
+// reconcile is the orchestrator and the operator once the faults are over: each replica gets a process,
 // others are stopped, and trials are abandoned.
-func (w *world) tend() {
+func (w *world) reconcile() {
 	w.reviveAll()
 	for _, p := range w.running {
 		if !slices.Contains(w.replicas, p.machine) {

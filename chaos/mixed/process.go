@@ -22,8 +22,8 @@ type machine struct {
 	process *process // nil while none runs
 
 	counts    *allowance.Stored // on the disk, beside Host.Disk
-	saved     memory            // what counts must cover
-	hadCounts *tally            // the last lineage in which a process was ready here
+	saved     knownSpend        // what counts must cover
+	hadCounts *lineageState     // the last lineage in which a process was ready here
 	diskLost  bool              // and no process has served since
 	released  bool              // the released version is installed
 	proxy     proxy
@@ -33,10 +33,10 @@ type machine struct {
 // process stands in for package node. Host.Up says that it has a core, and so an epoch.
 type process struct {
 	*machine
-	swapped   bool // its last swap at the witness took effect
-	doorsOpen bool // the agent has seen the core from the disk, so requests can come
-	serial    int
-	born      int64
+	swapped       bool // its last swap at the witness took effect
+	frontendsOpen bool // the agent has seen the core from the disk, so requests can come
+	serial        int
+	born          int64
 	flags
 	agent    *lineage.Agent // nil in the released version
 	logged   lineage.Status
@@ -47,14 +47,14 @@ type process struct {
 	calls  int
 	knew   set64 // the machines on which it has met a process
 
-	lineage  *tally // nil while it has no epoch
-	foundAt  int64  // since when it knows a peer with an epoch; 0 for not now
-	yielded  bool   // it gave up a lineage, and has not served since
+	lineage  *lineageState // nil while it has no epoch
+	foundAt  int64         // since when it knows a peer with an epoch; 0 for not now
+	yielded  bool          // it gave up a lineage, and has not served since
 	stopping *departure
 
-	shares  [budgets]allocator.Rate // after the last turn
-	memory  memory
-	traffic traffic
+	shares     [budgets]allocator.Rate // after the last turn
+	knownSpend knownSpend
+	traffic    traffic
 }
 
 // flags is how a process was started.
@@ -67,7 +67,7 @@ type flags struct {
 // start begins a process, under the epoch on the disk if there is one.
 func (m *machine) start(f flags) *process {
 	w := m.w
-	p := &process{machine: m, serial: w.started, born: w.Now, flags: f, links: make([]link, w.started), callAt: w.Now, memory: m.saved}
+	p := &process{machine: m, serial: w.started, born: w.Now, flags: f, links: make([]link, w.started), callAt: w.Now, knownSpend: m.saved}
 	for i := range p.links {
 		p.links[i].clearFrom = w.Now
 	}
@@ -79,8 +79,8 @@ func (m *machine) start(f flags) *process {
 	m.Outbox = p
 	w.logf("%s starts: disk %v, memory %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
 	p.open()
-	p.doorsOpen = true
-	w.judge(m.Host)
+	p.frontendsOpen = true
+	w.checkAfterTurn(m.Host)
 	return p
 }
 
@@ -174,8 +174,8 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// tries reports whether the process is the canary of a trial.
-func (p *process) tries() bool {
+// isCanary reports whether the process is the canary of a trial.
+func (p *process) isCanary() bool {
 	return p.Up && p.Core.Active() != p.Core.Epoch().ID && p.Core.Progress(p.Reading()).Canary == p.Name
 }
 
@@ -252,8 +252,8 @@ func (p *process) needed() bool {
 func (p *process) crash() {
 	p.w.logf("%s crashes", p.Name)
 	w := p.w
-	w.crashedAt, w.silent = w.Now, append(w.silent, p)
-	w.after(time.Duration(deadAfter), func() { w.silent = w.silent[1:] })
+	w.crashedAt, w.undetectedCrashes = w.Now, append(w.undetectedCrashes, p)
+	w.after(time.Duration(deadAfter), func() { w.undetectedCrashes = w.undetectedCrashes[1:] })
 	p.end()
 }
 
@@ -274,7 +274,7 @@ func (m *machine) loseDisk() {
 	}
 }
 
-func (m *machine) emptyDisk() { m.Disk, m.counts, m.saved = nil, nil, memory{} }
+func (m *machine) emptyDisk() { m.Disk, m.counts, m.saved = nil, nil, knownSpend{} }
 
 // ready is what /readyz says.
 func (p *process) ready() bool {
@@ -291,7 +291,7 @@ func (p *process) effects() (e set) {
 	if p.lineage == nil {
 		return e
 	}
-	e.add(canary, p.tries())
+	e.add(canary, p.isCanary())
 	e.add(takeover, p.w.plan.takeoverPPM > 0 && p.Ledger.Parts(p.Reading(), api).Taken > 0)
 	if p.w.plan.policy == refuse {
 		roster, near := p.Core.Document().Nodes, 0

@@ -12,7 +12,7 @@ import (
 func withDisks(p *plan) { p.disks = allDisks }
 
 func TestOfTwoLineagesWithoutAMajorityOnlyOneServes(t *testing.T) {
-	s := tell(t, 2, refuse, withDisks)
+	s := startScenario(t, 2, refuse, withDisks)
 	old := s.replicas[1]
 	s.replace(1)
 	s.repeatFirstStart()
@@ -21,7 +21,7 @@ func TestOfTwoLineagesWithoutAMajorityOnlyOneServes(t *testing.T) {
 	s.Run(2 * s.plan.term)
 	s.restart(old)
 	s.Run(time.Minute)
-	s.judged()
+	s.requireNoViolation()
 	if a, b := old.process.ready(), s.replicas[1].process.ready(); a == b {
 		t.Fatalf("want one node ready:\n%s", s.world)
 	}
@@ -30,10 +30,10 @@ func TestOfTwoLineagesWithoutAMajorityOnlyOneServes(t *testing.T) {
 	s.expect("the merge, once one has its majority", s.serves)
 }
 
-func TestTheLastMemberRemembersThatTheOtherHasLeft(t *testing.T) {
+func TestTheLastMemberPersistsThatTheOtherHasLeft(t *testing.T) {
 	unsaved := 0 // runs in which no row, and so no save, came with the activation
 	for run := range 20 {
-		s := tell(t, 2, refuse, func(p *plan) { p.disks, p.amounts[api] = allDisks, 10*limit })
+		s := startScenario(t, 2, refuse, func(p *plan) { p.disks, p.amounts[api] = allDisks, 10*limit })
 		last, other := s.running[run%2], s.running[1-run%2]
 		s.Run(time.Duration(run) * s.plan.tick / 3)
 		other.stop(nil)
@@ -56,7 +56,7 @@ func TestTheLastMemberRemembersThatTheOtherHasLeft(t *testing.T) {
 }
 
 func TestACrashEndsATrial(t *testing.T) {
-	s := tell(t, 4, refuse, nil)
+	s := startScenario(t, 4, refuse, nil)
 	edit := s.file
 	edit.limit /= 2
 	if !s.running[0].apply(edit, s.running[1].Name) {
@@ -68,8 +68,8 @@ func TestACrashEndsATrial(t *testing.T) {
 	s.expect("the replacement", s.serves)
 }
 
-func TestNodesAreProvedThoughHalfOfTheFormerRosterHasNoMemory(t *testing.T) {
-	s := tell(t, 4, refuse, withDisks)
+func TestNodesAreProvedThoughHalfOfTheFormerRosterHasLostItsState(t *testing.T) {
+	s := startScenario(t, 4, refuse, withDisks)
 	s.replicas = append(s.replicas, s.newMachine())
 	s.replicas[4].Durable = true
 	s.reviveAll()

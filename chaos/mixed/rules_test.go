@@ -10,60 +10,60 @@ import (
 // chaos/mutants runs these tests with their rule switched off. A checker must then object;
 // a missed expectation does not count.
 
-type story struct {
+type scenario struct {
 	*world
 	t *testing.T
 }
 
-// tell starts a cluster, by default one of nodes: auto without disks, and waits until it serves.
-func tell(t *testing.T, nodes int, policy feature, amend func(*plan)) story {
+// startScenario starts a cluster, by default one of nodes: auto without disks, and waits until it serves.
+func startScenario(t *testing.T, nodes int, policy feature, amend func(*plan)) scenario {
 	t.Helper()
 	p := plan{timing: coarse(), nodes: nodes, auto: true, policy: policy, disks: noDisks, fresh: policy == witness}
 	if amend != nil {
 		amend(&p)
 	}
-	s := story{newWorld(1, p, nil), t}
+	s := scenario{newWorld(1, p, nil), t}
 	s.open()
 	s.expect("the start", s.serves)
 	return s
 }
 
-func (s story) judged() {
+func (s scenario) requireNoViolation() {
 	s.t.Helper()
 	if v := s.Violation; v != nil {
 		s.t.Fatalf("checker %q objects at a peak of %d ppm: %s", v.Checker, s.peak, v.Detail)
 	}
 }
 
-func (s story) expect(what string, done func() bool) {
+func (s scenario) expect(what string, done func() bool) {
 	s.t.Helper()
 	ok := s.await(s.returnsWithin(), done)
-	if s.judged(); !ok {
+	if s.requireNoViolation(); !ok {
 		s.t.Fatalf("%s did not happen:\n%s", what, s.world)
 	}
 }
 
 // endsWith runs for a minute and heals. That many lineages must have been founded.
-func (s story) endsWith(lineages int) {
+func (s scenario) endsWith(lineages int) {
 	s.t.Helper()
 	if s.Run(time.Minute); s.Violation == nil {
 		s.heal()
 	}
-	if s.judged(); len(s.lineages) != lineages {
+	if s.requireNoViolation(); len(s.lineages) != lineages {
 		s.t.Fatalf("got %d lineages, want %d", len(s.lineages), lineages)
 	}
 }
 
-func (s story) cutOff(machines ...*machine) {
+func (s scenario) cutOff(machines ...*machine) {
 	for _, m := range machines {
 		s.faults.side |= 1 << m.ID
 	}
 }
 
-func (s story) secondLineage() bool { return len(s.lineages) == 2 }
+func (s scenario) secondLineage() bool { return len(s.lineages) == 2 }
 
 // replaceSecond crashes the second node. Its successor leads the group if its name is "0".
-func (s story) replaceSecond(name string) {
+func (s scenario) replaceSecond(name string) {
 	s.replicas[1].process.crash()
 	s.replace(1).Name = name
 	s.restart(s.replicas[1])
@@ -72,15 +72,15 @@ func (s story) replaceSecond(name string) {
 func keepFlags(p *plan) { p.fresh, p.keepsFlags, p.oneSeed = true, true, true }
 
 func TestRuleFounderLooks_ARestartedFounderJoinsItsCluster(t *testing.T) {
-	s := tell(t, 3, refuse, keepFlags)
+	s := startScenario(t, 3, refuse, keepFlags)
 	s.founder.process.crash()
 	s.restart(s.founder)
 	s.endsWith(1)
 }
 
-func foundTwice(t *testing.T) story {
+func foundTwice(t *testing.T) scenario {
 	t.Helper()
-	s := tell(t, 3, refuse, keepFlags)
+	s := startScenario(t, 3, refuse, keepFlags)
 	s.founder.process.crash()
 	s.cutOff(s.founder)
 	s.restart(s.founder)
@@ -92,7 +92,7 @@ func TestRuleFreshLineage_TheSameFileFoundsAnotherLineage(t *testing.T) { foundT
 
 func TestRuleOneYields_AFalseFoundingEndsWhenTheClustersMeet(t *testing.T) {
 	s := foundTwice(t)
-	s.mend()
+	s.healNetwork()
 	s.endsWith(2)
 	if got := s.founder.process.lineage; got != s.lineages[0] {
 		t.Errorf("%v has won, want the older one", got)
@@ -100,59 +100,59 @@ func TestRuleOneYields_AFalseFoundingEndsWhenTheClustersMeet(t *testing.T) {
 }
 
 func TestRuleStopFirst_TheSurvivorOfAPairStopsForTheNewLineage(t *testing.T) {
-	s := tell(t, 2, regroup, nil)
+	s := startScenario(t, 2, regroup, nil)
 	s.replaceSecond("0")
 	s.endsWith(2)
 }
 
 func TestRuleStopFirst_TheLeaderWaitsForANodeThatMissesItsCall(t *testing.T) {
-	s := tell(t, 2, regroup, func(p *plan) { p.service = true })
+	s := startScenario(t, 2, regroup, func(p *plan) { p.service = true })
 	const question = 40 // bytes, at most; answers are longer
 	s.faults.losesGreeting = func(to *machine, packet []byte) bool { return to == s.founder && len(packet) > question }
 	s.replaceSecond("0")
 	s.Run(time.Minute)
-	if s.judged(); s.secondLineage() {
+	if s.requireNoViolation(); s.secondLineage() {
 		t.Fatal("the leader has founded a lineage")
 	}
 	s.endsWith(2)
 }
 
 func TestRuleWholeList_AListedNodeDoesNotRegroupAlone(t *testing.T) {
-	s := tell(t, 3, regroup, func(p *plan) { p.auto = false })
+	s := startScenario(t, 3, regroup, func(p *plan) { p.auto = false })
 	s.cutOff(s.founder)
 	s.endsWith(1)
 }
 
 func TestRuleCountsFollow_ASpentAllowanceStaysSpentAfterARegroup(t *testing.T) {
 	for _, successor := range []string{"0", "~"} {
-		s := tell(t, 2, regroup, func(p *plan) { p.amounts[api] = 5 * limit })
+		s := startScenario(t, 2, regroup, func(p *plan) { p.amounts[api] = 5 * limit })
 		s.Run(30 * time.Second)
 		s.replaceSecond(successor)
 		s.replicas[1].Intercept = func(p engine.Packet) bool { return p.From != nil } // so it learns no counts from rows
 		s.expect("the regroup", s.secondLineage)
 		s.cutOff(s.founder) // so that only the leader's counts matter
 		s.Run(2 * s.plan.term)
-		if s.judged(); s.lineages[1].spent[api] < 4*limit {
+		if s.requireNoViolation(); s.lineages[1].spent[api] < 4*limit {
 			t.Fatalf("only %d units were spent", s.lineages[1].spent[api])
 		}
 	}
 }
 
 func TestRuleWitnessAll_AMinorityThatReachesTheWitnessFoundsNothing(t *testing.T) {
-	s := tell(t, 3, witness, nil)
+	s := startScenario(t, 3, witness, nil)
 	s.cutOff(s.founder)
 	s.endsWith(1)
 }
 
 func TestRuleWitnessSwap_NoLineageBeginsWhileSwapsFail(t *testing.T) {
-	s := tell(t, 2, witness, nil)
+	s := startScenario(t, 2, witness, nil)
 	s.store.contended = true
 	s.replaceSecond("0")
 	s.endsWith(2)
 }
 
 func TestRuleWitnessDisk_MachinesOfAReplacedLineageAdmitNothing(t *testing.T) {
-	s := tell(t, 2, witness, func(p *plan) { p.disks = allDisks })
+	s := startScenario(t, 2, witness, func(p *plan) { p.disks = allDisks })
 	old := []*machine{s.replicas[0], s.replicas[1]}
 	for i, m := range old {
 		m.process.crash()

@@ -38,7 +38,7 @@ func (Runner) Counters() []chaos.Counter {
 
 // Run simulates a seed with the given number of faults.
 func (Runner) Run(seed uint64, _ chaos.Mode, faults int) chaos.Result {
-	w := play(seed, faults, nil)
+	w := simulate(seed, faults, nil)
 	counts := chaos.Counts(w.seen)
 	for a, b := range pairs {
 		counts = append(counts, int64(w.met[a]>>b&1))
@@ -49,7 +49,7 @@ func (Runner) Run(seed uint64, _ chaos.Mode, faults int) chaos.Result {
 	}
 }
 
-func play(seed uint64, faults int, log func(string)) *world {
+func simulate(seed uint64, faults int, log func(string)) *world {
 	r := sim.NewRand(seed)
 	w := newWorld(seed, draw(&r), log)
 	w.logf("%v", &w.plan)
@@ -76,7 +76,7 @@ func play(seed uint64, faults int, log func(string)) *world {
 // Explain runs a seed again and tells its story.
 func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
 	var b strings.Builder
-	w := play(seed, faults, func(line string) { b.WriteString(line + "\n") })
+	w := simulate(seed, faults, func(line string) { b.WriteString(line + "\n") })
 	if err := w.Err(); err != nil {
 		fmt.Fprintf(&b, "%v\nreplay: bin/sim --adversary mixed --faults %d --seed %d -v", err, faults, seed)
 	}

@@ -69,7 +69,7 @@ func (w *world) heal() {
 	w.endFaults()
 	from, lostFrom := w.Now, int64(0)
 	done := func() bool {
-		w.tend()
+		w.reconcile()
 		if w.plan.policy != refuse || !w.majorityLost() {
 			lostFrom = w.Now
 		}
@@ -77,9 +77,9 @@ func (w *world) heal() {
 		return w.serves() || time.Duration(w.Now-max(lostFrom, from)) > w.plan.removeAfter+2*w.plan.term
 	}
 	w.await(w.returnsWithin(), done)
-	for tries := 0; tries < 2 && w.Violation == nil && !w.serves() && w.rescue(); tries++ {
+	for isCanary := 0; isCanary < 2 && w.Violation == nil && !w.serves() && w.rescue(); isCanary++ {
 		from = w.Now
-		w.await(w.returnsWithin(), func() bool { w.tend(); return w.serves() })
+		w.await(w.returnsWithin(), func() bool { w.reconcile(); return w.serves() })
 	}
 	switch {
 	case w.Violation != nil:
@@ -123,7 +123,7 @@ func (w *world) majorityLost() bool {
 
 // halfLost goes by the newest epoch that a survivor has activated. To them, an activation that
 // only the dead know of has not happened.
-func (w *world) halfLost(t *tally) bool {
+func (w *world) halfLost(t *lineageState) bool {
 	var from ledger.EpochID
 	for _, p := range w.running {
 		if p.lineage == t && from.Less(p.Core.Active()) {
@@ -148,7 +148,7 @@ func (w *world) halfLost(t *tally) bool {
 // trialProvesNobody is a known gap: a canary and the others cannot prove each other, so if all are
 // unproved, nobody can end the trial.
 func (w *world) trialProvesNobody() bool {
-	return slices.ContainsFunc(w.running, (*process).tries) &&
+	return slices.ContainsFunc(w.running, (*process).isCanary) &&
 		!slices.ContainsFunc(w.running, func(p *process) bool { return p.Up && p.Ledger.Standing().Proved })
 }
 

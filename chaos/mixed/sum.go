@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// tally is what the checks know of one lineage.
-type tally struct {
+// lineageState is what the checks know of one lineage.
+type lineageState struct {
 	number int
 	root   uint64
 	origin set // how it was founded, if that is a feature
@@ -25,29 +25,29 @@ type tally struct {
 	count
 }
 
-func (t *tally) String() string { return fmt.Sprintf("lineage %d", t.number) }
+func (t *lineageState) String() string { return fmt.Sprintf("lineage %d", t.number) }
 
-func (w *world) lineageOf(r *epoch.Record) *tally {
+func (w *world) lineageOf(r *epoch.Record) *lineageState {
 	for _, t := range w.lineages {
 		if t.root == r.Epoch.Root {
 			t.know(r.Epoch, r.Doc)
 			return t
 		}
 	}
-	t := &tally{number: len(w.lineages) + 1, root: r.Epoch.Root, epochs: map[ledger.EpochID]*epoch.Document{}}
+	t := &lineageState{number: len(w.lineages) + 1, root: r.Epoch.Root, epochs: map[ledger.EpochID]*epoch.Document{}}
 	t.know(r.Epoch, r.Doc)
 	t.activate(r.Epoch.ID)
 	w.lineages = append(w.lineages, t)
 	return t
 }
 
-func (t *tally) know(e *ledger.Epoch, doc *epoch.Document) {
+func (t *lineageState) know(e *ledger.Epoch, doc *epoch.Document) {
 	if _, ok := t.epochs[e.ID]; !ok {
 		t.epochs[e.ID] = doc
 	}
 }
 
-func (t *tally) activate(id ledger.EpochID) {
+func (t *lineageState) activate(id ledger.EpochID) {
 	t.greatest = id
 	for b, budget := range t.inForce().Budgets {
 		if len(budget.Allowances) > 0 {
@@ -56,10 +56,10 @@ func (t *tally) activate(id ledger.EpochID) {
 	}
 }
 
-func (t *tally) inForce() *epoch.Document { return t.epochs[t.greatest] }
+func (t *lineageState) inForce() *epoch.Document { return t.epochs[t.greatest] }
 
-// judge runs after each turn of a core. Between turns a share can only fall.
-func (w *world) judge(h *engine.Host) {
+// checkAfterTurn runs after each turn of a core. Between turns a share can only fall.
+func (w *world) checkAfterTurn(h *engine.Host) {
 	p := w.machines[h.ID].process
 	if p == nil || !p.Up {
 		return
@@ -83,14 +83,14 @@ func (w *world) judge(h *engine.Host) {
 
 // share returns the rate of a budget that the process enforces itself.
 func (p *process) share(b int) allocator.Rate {
-	if !p.Up || !p.doorsOpen || b >= len(p.Core.Budgets()) {
+	if !p.Up || !p.frontendsOpen || b >= len(p.Core.Budgets()) {
 		return 0
 	}
 	return p.Core.Budgets()[b].Limiter.Share(p.Reading(), nil)
 }
 
 // enforced returns the rate of a budget that the processes and proxies of a lineage may admit.
-func (w *world) enforced(t *tally, b int) (sum allocator.Rate) {
+func (w *world) enforced(t *lineageState, b int) (sum allocator.Rate) {
 	for _, p := range w.running {
 		if p.lineage == t {
 			sum += p.share(b)

@@ -59,8 +59,8 @@ type proxy struct {
 // held is a quota, and the core and lineage that it came from.
 type held struct {
 	enforce.Hold
-	life    uint64
-	lineage *tally
+	incarnation uint64
+	lineage     *lineageState
 }
 
 // quotaLasts is the time to live of a quota, with the time to reach the proxy.
@@ -82,7 +82,7 @@ func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
 
 // quota returns the most that the proxy may spend of a lineage's budget. A quota replaces the
 // earlier ones of the same core, but the proxy may still be using any of them.
-func (m *machine) quota(of *tally) (sum allocator.Rate) {
+func (m *machine) quota(of *lineageState) (sum allocator.Rate) {
 	if len(m.proxy.quotas) == 0 {
 		return 0
 	}
@@ -90,7 +90,7 @@ func (m *machine) quota(of *tally) (sum allocator.Rate) {
 	m.proxy.quotas = slices.DeleteFunc(m.proxy.quotas, func(h held) bool { return h.Until <= now })
 	var most allocator.Rate
 	for i, h := range m.proxy.quotas {
-		if i > 0 && h.life != m.proxy.quotas[i-1].life {
+		if i > 0 && h.incarnation != m.proxy.quotas[i-1].incarnation {
 			sum, most = sum+most, 0
 		}
 		if h.lineage == of {
@@ -111,7 +111,7 @@ func (m *machine) spendQuota() {
 	}
 	m.w.effect.add(quota, true)
 	units := int64(h.Rate/allocator.Unit) * beat / int64(time.Second)
-	if p != nil && p.Runs() && p.stopping == nil && h.life == m.cores {
+	if p != nil && p.Runs() && p.stopping == nil && h.incarnation == m.cores {
 		now, limiter := p.Reading(), p.Core.Budgets()[api].Limiter
 		limiter.Report(0, units, 0)
 		if limiter.Carvable(now, 0, "proxy", now+1) > 0 { // so the purse had them

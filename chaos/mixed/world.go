@@ -17,26 +17,26 @@ type world struct {
 	rand sim.Rand
 	file settings // the operator's configuration file
 
-	machines    []*machine
-	replicas    []*machine // those on which the orchestrator wants a process
-	founder     *machine
-	running     []*process
-	silent      []*process // they have crashed, and nobody has noticed yet
-	deploy      *deploy
-	healing     bool  // the faults are over
-	disturbedAt int64 // when two processes last could not hear each other well
-	started     int   // processes so far
-	faults      faults
-	store       store
+	machines          []*machine
+	replicas          []*machine // those on which the orchestrator wants a process
+	founder           *machine
+	running           []*process
+	undetectedCrashes []*process // they have crashed, and nobody has noticed yet
+	deploy            *deploy
+	healing           bool  // the faults are over
+	disturbedAt       int64 // when two processes last could not hear each other well
+	started           int   // processes so far
+	faults            faults
+	store             store
 
-	lineages     []*tally
+	lineages     []*lineageState
 	admitted     [budgets]int64 // units that an allowance must cover, over all lineages
 	spentByProxy int64          // units of api that proxies spent beyond the purses, or could not report
 
 	crashedAt int64
 	lasting   set // features that are in effect until a fault ends them
 	effect    set // those seen since the last beat
-	met       meetings
+	met       pairCoverage
 	seen      seen
 	peak      int64 // of a lineage's sum, in ppm of its limit
 }
@@ -61,7 +61,7 @@ func newWorld(seed uint64, p plan, log func(string)) *world {
 		World: engine.New(s), plan: p, rand: sim.NewRand(seed ^ 0x6d69786564), crashedAt: -int64(time.Hour),
 		file: settings{limit: limit, named: p.named, amounts: p.amounts},
 	}
-	w.CustomCheck, w.Net.Cut, w.Log = w.judge, w.faults.cut, log
+	w.CustomCheck, w.Net.Cut, w.Log = w.checkAfterTurn, w.faults.cut, log
 	for range p.nodes {
 		w.replicas = append(w.replicas, w.newMachine())
 	}

@@ -48,13 +48,13 @@ func (b *builder) build(ctx context.Context, list []Mutant) error {
 
 // output runs a program in the module's root with one more variable. The error quotes what it wrote.
 func (b *builder) output(ctx context.Context, variable, program string, args ...string) ([]byte, error) {
-	var complaints bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Stderr = b.root, &complaints
+	cmd.Dir, cmd.Stderr = b.root, &stderr
 	cmd.Env = append(cmd.Environ(), variable)
 	out, err := cmd.Output()
 	if err != nil {
-		err = fmt.Errorf("%v: %w\n%s%s", cmd, err, out, &complaints)
+		err = fmt.Errorf("%v: %w\n%s%s", cmd, err, out, &stderr)
 	}
 	return out, err
 }

@@ -22,8 +22,8 @@ type Adversary struct {
 	// Args are the simulator's, which runs in the module's root.
 	Args  string
 	Seeds int // at most so many
-	// Least is the fewest seeds that the product then runs, where a seed costs little.
-	Least int
+	// MinSeeds is the fewest seeds that the product then runs, where a seed costs little.
+	MinSeeds int
 	// Twice runs every seed twice. The traces must agree: same seed, same run.
 	Twice bool
 
@@ -38,19 +38,19 @@ func (a Adversary) String() string { return a.Args + a.Tests }
 // Mutants returns all mutants, in the order of the rules in docs/internals/protocol.md.
 func Mutants() []Mutant {
 	search := func(mode, profile string, seeds int) Adversary {
-		return Adversary{Args: strings.TrimSuffix("--mode="+mode+" --profile="+profile, " --profile="), Seeds: seeds, Least: 100}
+		return Adversary{Args: strings.TrimSuffix("--mode="+mode+" --profile="+profile, " --profile="), Seeds: seeds, MinSeeds: 100}
 	}
 	votes := func(seeds int) Adversary { return Adversary{Args: "--takeover", Seeds: seeds} }
-	wholeNodes := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
-	stories, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
+	timed := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
+	churn, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
-	joint := Adversary{Tests: "internal/gateway/sharedbucket"}
+	sharedBucket := Adversary{Tests: "internal/gateway/sharedbucket"}
 	keys := Adversary{Tests: "chaos/keylimits"}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
 		{"save-first", "every fourth write of the state is lost", search("fast-quarantine", "plots", 1000)},
-		{"lower-first", "the limiter follows a row one cycle late", wholeNodes},
+		{"lower-first", "the limiter follows a row one cycle late", timed},
 		{"own-base-only", "borrowed capacity is lent on", search("all", "", 500)},
 		{"same-life", "a loan to a former life is used", search("all", "", 2000)},
 		{"term-from-send", "the term starts at the borrower's newest row", search("all", "", 500)},
@@ -64,20 +64,20 @@ func Mutants() []Mutant {
 		{"count-each-life/ack", "a new life acknowledges for the former one", search("plain", "ghosts", 1000)},
 		{"release", "the lender applies a release to later rows too", search("all", "", 500)},
 		{"release/forgotten", "the borrower forgets its release", search("all", "", 500)},
-		{"self-expiry", "the limiter ignores the end of a step", wholeNodes},
-		{"self-expiry/on-ticks", "only the control loop ends loans", wholeNodes},
+		{"self-expiry", "the limiter ignores the end of a step", timed},
+		{"self-expiry/on-ticks", "only the control loop ends loans", timed},
 		{"suspend-clock", "the lease clock stops during a pause", search("all", "", 500)},
-		{"no-fresh-burst", "a change of share fills the buckets", wholeNodes},
+		{"no-fresh-burst", "a change of share fills the buckets", timed},
 		{"one-first-request", "a restart brings another first request", Adversary{Tests: "chaos/scenarios"}},
-		{"gift-once", "an asker takes every copy of a gift", joint},
-		{"room-first", "a giver goes on using the room that it has lent", joint},
-		{"room-expires", "only the control loop ends borrowed room", joint},
+		{"gift-once", "an asker takes every copy of a gift", sharedBucket},
+		{"room-first", "a giver goes on using the room that it has lent", sharedBucket},
+		{"room-expires", "only the control loop ends borrowed room", sharedBucket},
 		{"full-once", "a restart fills a joint bucket", Adversary{Tests: "chaos/scenarios"}},
-		{"scaled-burst", "each bucket is sized for five nodes", wholeNodes},
+		{"scaled-burst", "each bucket is sized for five nodes", timed},
 		{"fallback-waits", "the watchdog uses the ceiling a term early", search("all", "", 500)},
 		{"deterministic", "the settlement visits lenders in random order",
-			Adversary{Args: "--mode=plain", Seeds: 300, Least: 100, Twice: true}},
-		{"deterministic/floats", "spare capacity is shared in floating point", wholeNodes},
+			Adversary{Args: "--mode=plain", Seeds: 300, MinSeeds: 100, Twice: true}},
+		{"deterministic/floats", "spare capacity is shared in floating point", timed},
 		{"quarantine", "a restart has no quarantine", search("all", "", 500)},
 		{"quarantine/own-term", "the quarantine ignores the former life's term", search("plain", "bounces", 4000)},
 		{"short-quarantine", "borrowers that left the roster are not waited for", search("plain", "moved-out", 500)},
@@ -124,17 +124,17 @@ func Mutants() []Mutant {
 		{"handover/quarantine", "a node hands over in quarantine", votes(1500)},
 		{"handover-ends", "the next life uses its hard part at once", votes(1500)},
 		{"handover-ends/old-row", "a handover counts that a former life of the voter was told", votes(4000)},
-		{"life-lease", "fewer than half of the roster renew a lease", stories},
-		{"life-lease/arrival", "a lease starts when an acknowledgement is read", stories},
-		{"lease-expires", "only the control loop ends a lease", stories},
-		{"lease-expires/watchdog", "the watchdog ignores the lease", stories},
-		{"lease-is-final", "a life whose lease ran out gets another", stories},
-		{"silence-proved", "members that hear a node count against it", stories},
-		{"silence-proved/early", "half of remove_after is enough silence", stories},
-		{"silence-majority", "one member declares a life dead", stories},
-		{"silence-majority/half", "half of the roster declares a life dead", stories},
-		{"every-roster", "the old roster alone declares a life dead", stories},
-		{"every-roster/lease", "the new roster alone renews a lease", stories},
+		{"life-lease", "fewer than half of the roster renew a lease", churn},
+		{"life-lease/arrival", "a lease starts when an acknowledgement is read", churn},
+		{"lease-expires", "only the control loop ends a lease", churn},
+		{"lease-expires/watchdog", "the watchdog ignores the lease", churn},
+		{"lease-is-final", "a life whose lease ran out gets another", churn},
+		{"silence-proved", "members that hear a node count against it", churn},
+		{"silence-proved/early", "half of remove_after is enough silence", churn},
+		{"silence-majority", "one member declares a life dead", churn},
+		{"silence-majority/half", "half of the roster declares a life dead", churn},
+		{"every-roster", "the old roster alone declares a life dead", churn},
+		{"every-roster/lease", "the new roster alone renews a lease", churn},
 		{"fresh-lineage", "every founding has the same nonce", lineages},
 		{"founder-looks", "a founder does not look for a cluster", lineages},
 		{"one-yields", "lineages that meet ignore each other", lineages},

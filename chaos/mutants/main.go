@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	fmt.Fprintf(out, rowFormat, "mutant", "adversary", "caught by", "seeds", "peak/B", "rule kept")
 	outcomes := make([]outcome, len(chosen))
 	if err := sim.Parallel(ctx, *jobs, len(chosen), nil, func(i int) error {
-		outcomes[i] = b.hunt(ctx, &chosen[i], cmp.Or(*seeds, chosen[i].Adversary.Seeds))
+		outcomes[i] = b.evaluate(ctx, &chosen[i], cmp.Or(*seeds, chosen[i].Adversary.Seeds))
 		row, _ := outcomes[i].row()
 		_, err := io.WriteString(out, row)
 		return err

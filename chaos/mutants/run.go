@@ -14,15 +14,15 @@ import (
 	"github.com/subak-io/subak/chaos/mutants/mutation"
 )
 
-// attack is what an adversary found. The tags are those of the simulator's JSON.
-type attack struct {
+// runResult is what an adversary found. The tags are those of the simulator's JSON.
+type runResult struct {
 	Seeds      int         `json:"seeds"` // to the first objection, or all that were run
 	Peak       float64     `json:"peak"`  // greatest sum of enforced rates / budget
 	Trace      string      `json:"trace"`
-	Violations []objection `json:"violations"`
+	Violations []violation `json:"violations"`
 }
 
-type objection struct {
+type violation struct {
 	Checker string `json:"checker"`
 	Detail  string `json:"detail"`
 }
@@ -30,22 +30,22 @@ type objection struct {
 // outcome is what became of one mutant.
 type outcome struct {
 	*Mutant
-	mutated, product attack // by the same adversary
-	err              error  // why there is no verdict
+	mutated, product runResult // by the same adversary
+	err              error     // why there is no verdict
 }
 
-// hunt runs the adversary against m, and then against the product over as many seeds.
-func (b *builder) hunt(ctx context.Context, m *Mutant, seeds int) outcome {
+// evaluate runs the adversary against m, and then against the product over as many seeds.
+func (b *builder) evaluate(ctx context.Context, m *Mutant, seeds int) outcome {
 	o := outcome{Mutant: m}
-	if o.mutated, o.err = b.attack(ctx, m, m.Name, seeds); o.err == nil {
-		o.product, o.err = b.attack(ctx, m, "", max(o.mutated.Seeds, m.Adversary.Least))
+	if o.mutated, o.err = b.runAdversary(ctx, m, m.Name, seeds); o.err == nil {
+		o.product, o.err = b.runAdversary(ctx, m, "", max(o.mutated.Seeds, m.Adversary.MinSeeds))
 	}
 	return o
 }
 
-// attack runs m's adversary, with the named mutant switched on, to its first objection or to
+// runAdversary runs m's adversary, with the named mutant switched on, to its first objection or to
 // the end of the seeds. An adversary that runs all twice objects to traces that differ.
-func (b *builder) attack(ctx context.Context, m *Mutant, on string, seeds int) (attack, error) {
+func (b *builder) runAdversary(ctx context.Context, m *Mutant, on string, seeds int) (runResult, error) {
 	a := m.Adversary
 	run := func(args ...string) ([]byte, error) {
 		return b.output(ctx, mutation.Variable+"="+on, b.binary(a), args...)
@@ -60,13 +60,13 @@ func (b *builder) attack(ctx context.Context, m *Mutant, on string, seeds int) (
 	}
 	again, err := readSimulator(run(args...))
 	if err == nil && again.Trace != first.Trace {
-		first.Violations = []objection{{"replay", "trace " + first.Trace + ", then " + again.Trace}}
+		first.Violations = []violation{{"replay", "trace " + first.Trace + ", then " + again.Trace}}
 	}
 	return first, err
 }
 
 // readSimulator reads the simulator's JSON, which it also prints when it exits with an objection.
-func readSimulator(out []byte, exit error) (a attack, _ error) {
+func readSimulator(out []byte, exit error) (a runResult, _ error) {
 	if err := json.Unmarshal(out, &a); err != nil {
 		return a, cmp.Or(exit, fmt.Errorf("read the simulator's result: %w", err))
 	}
@@ -82,15 +82,15 @@ func testPrefix(rule string) string {
 	return name + "_"
 }
 
-var testObjection = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
+var testViolation = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
 
 // readTests reads the output of a rule's tests, and counts each as a seed. A failure without a
 // checker's objection gives no verdict.
-func readTests(out []byte, err error) (attack, error) {
-	a := attack{Seeds: bytes.Count(out, []byte("=== RUN"))}
-	if m := testObjection.FindStringSubmatch(string(out)); m != nil {
+func readTests(out []byte, err error) (runResult, error) {
+	a := runResult{Seeds: bytes.Count(out, []byte("=== RUN"))}
+	if m := testViolation.FindStringSubmatch(string(out)); m != nil {
 		a.Peak, err = strconv.ParseFloat(m[2], 64)
-		a.Peak, a.Violations = a.Peak/1e6, []objection{{m[1], m[3]}}
+		a.Peak, a.Violations = a.Peak/1e6, []violation{{m[1], m[3]}}
 	}
 	return a, err
 }

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// attackFake runs an adversary that does as the shell script says.
-func attackFake(t *testing.T, a Adversary, script string) (attack, error) {
+// runFakeAdversary runs an adversary that does as the shell script says.
+func runFakeAdversary(t *testing.T, a Adversary, script string) (runResult, error) {
 	t.Helper()
 	b := &builder{dir: t.TempDir()}
 	if err := os.WriteFile(b.binary(a), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	return b.attack(t.Context(), &Mutant{Name: "a", Adversary: a}, "a", 10)
+	return b.runAdversary(t.Context(), &Mutant{Name: "a", Adversary: a}, "a", 10)
 }
 
-func TestAViolationInTheReportIsAnObjection(t *testing.T) {
-	got, err := attackFake(t, Adversary{}, `echo '{"seeds":7,"peak":1.5,"violations":[{"checker":"budget","detail":"over"}]}'; exit 1`)
+func TestAViolationInTheReportCatchesTheMutant(t *testing.T) {
+	got, err := runFakeAdversary(t, Adversary{}, `echo '{"seeds":7,"peak":1.5,"violations":[{"checker":"budget","detail":"over"}]}'; exit 1`)
 	if err != nil || got.Seeds != 7 || got.Peak != 1.5 || len(got.Violations) != 1 || got.Violations[0].Checker != "budget" {
 		t.Errorf("got %+v, %v", got, err)
 	}
@@ -28,17 +28,17 @@ func TestAViolationInTheReportIsAnObjection(t *testing.T) {
 
 func TestASimulatorThatDiesGivesNoVerdict(t *testing.T) {
 	for name, script := range map[string]string{"no report": "echo panic >&2; exit 2", "success without report": "exit 0"} {
-		if got, err := attackFake(t, Adversary{}, script); err == nil {
+		if got, err := runFakeAdversary(t, Adversary{}, script); err == nil {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 }
 
-func TestRunningTwiceObjectsToTracesThatDiffer(t *testing.T) {
+func TestRunningTwiceDetectsTracesThatDiffer(t *testing.T) {
 	same := `echo '{"seeds":5,"trace":"aa"}'`
 	other := `echo x >>"$0.count"; echo "{\"seeds\":5,\"trace\":\"$(wc -l <"$0.count")\"}"`
 	for script, want := range map[string]int{same: 0, other: 1} {
-		got, err := attackFake(t, Adversary{Twice: true}, script)
+		got, err := runFakeAdversary(t, Adversary{Twice: true}, script)
 		if err != nil || len(got.Violations) != want {
 			t.Errorf("got %+v, %v; want %d objections", got, err, want)
 		}
@@ -47,26 +47,26 @@ func TestRunningTwiceObjectsToTracesThatDiffer(t *testing.T) {
 
 func TestAFailedTestCatchesAMutantOnlyThroughAChecker(t *testing.T) {
 	script := `echo 'checker "budget" objects at a peak of 1500000 ppm: over'; exit 1`
-	if got, err := attackFake(t, Adversary{Tests: "p"}, script); err != nil || got.Peak != 1.5 || len(got.Violations) != 1 {
+	if got, err := runFakeAdversary(t, Adversary{Tests: "p"}, script); err != nil || got.Peak != 1.5 || len(got.Violations) != 1 {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if got, err := attackFake(t, Adversary{Tests: "p"}, "echo FAIL; exit 1"); err == nil {
+	if got, err := runFakeAdversary(t, Adversary{Tests: "p"}, "echo FAIL; exit 1"); err == nil {
 		t.Errorf("got %+v", got)
 	}
 }
 
 func TestArgumentsNameTheAdversary(t *testing.T) {
-	got, err := attackFake(t, Adversary{Args: "--adversary=timed --mode=plain"}, `echo "{\"trace\":\"$SUBAK_MUTANT $*\"}"`)
+	got, err := runFakeAdversary(t, Adversary{Args: "--adversary=timed --mode=plain"}, `echo "{\"trace\":\"$SUBAK_MUTANT $*\"}"`)
 	if want := "a --adversary=timed --mode=plain --json --jobs=1 --seeds=10"; err != nil || got.Trace != want {
 		t.Errorf("got %q, %v; want %q", got.Trace, err, want)
 	}
 }
 
 func TestTheVerdictNamesWhatFailed(t *testing.T) {
-	objects := []objection{{Checker: "budget"}}
-	caught := outcome{Mutant: &Mutant{Name: "caught"}, mutated: attack{Seeds: 12, Violations: objects}}
-	survivor := outcome{Mutant: &Mutant{Name: "survivor"}, mutated: attack{Seeds: 500}}
-	accused := outcome{Mutant: &Mutant{Name: "accused"}, mutated: caught.mutated, product: attack{Violations: objects}}
+	objects := []violation{{Checker: "budget"}}
+	caught := outcome{Mutant: &Mutant{Name: "caught"}, mutated: runResult{Seeds: 12, Violations: objects}}
+	survivor := outcome{Mutant: &Mutant{Name: "survivor"}, mutated: runResult{Seeds: 500}}
+	accused := outcome{Mutant: &Mutant{Name: "accused"}, mutated: caught.mutated, product: runResult{Violations: objects}}
 	fault := outcome{Mutant: &Mutant{Name: "fault"}, err: errors.New("does not build")}
 	for _, c := range []struct {
 		name string

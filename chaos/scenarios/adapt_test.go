@@ -178,7 +178,7 @@ func TestTheSidesOfAPartitionShareTheOrigin(t *testing.T) {
 	w.follows("afterwards")
 }
 
-func TestANodeThatSeesNoAnswersFollowsTheOthers(t *testing.T) {
+func TestANodeThatSeesNoResponsesFollowsItsPeers(t *testing.T) {
 	t.Parallel()
 	w := idleAdaptWorld(t, nil, adaptSize)
 	w.unseen = func(h *host) bool { return h != w.hosts[0] }
@@ -268,9 +268,9 @@ func TestAScarceBudgetTakesTurnsAtTheLowerRate(t *testing.T) {
 		w.after(time.Second, throttle)
 	}
 	throttle()
-	w.knock(2, w.each/10, 0, 1, 2)
+	w.sendInTurn(2, w.each/10, 0, 1, 2)
 	before := len(w.passed)
-	if w.knock(16, w.each/10, 0, 1, 2); len(w.passed)-before < 7 || len(w.passed)-before > 9 || !h.Budget("origin").Pace().Pooled {
+	if w.sendInTurn(16, w.each/10, 0, 1, 2); len(w.passed)-before < 7 || len(w.passed)-before > 9 || !h.Budget("origin").Pace().Pooled {
 		t.Errorf("%d requests have passed in the time of 16", len(w.passed)-before)
 	}
 }

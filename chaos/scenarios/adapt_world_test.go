@@ -27,9 +27,9 @@ type adaptWorld struct {
 	retryAfter time.Duration
 	unseen     func(*host) bool // its doors see no answers; may be nil
 
-	level float64 // of the origin's bucket, which holds a quarter of a second
-	owed  [2]float64
-	seen  adaptCounts
+	level           float64 // of the origin's bucket, which holds a quarter of a second
+	pendingArrivals [2]float64
+	seen            adaptCounts
 }
 
 type adaptCounts struct {
@@ -71,7 +71,7 @@ func (w *adaptWorld) feed() {
 	w.level = min(w.level+w.capacity*span.Seconds(), w.capacity/4)
 	up := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.Up || h.Core.Position() < 0 })
 	for k := range w.offered {
-		for w.owed[k] += w.offered[k] * span.Seconds(); w.owed[k] >= 1 && len(up) > 0; w.owed[k]-- {
+		for w.pendingArrivals[k] += w.offered[k] * span.Seconds(); w.pendingArrivals[k] >= 1 && len(up) > 0; w.pendingArrivals[k]-- {
 			w.request(up[w.rng.IntN(len(up))], k)
 		}
 	}

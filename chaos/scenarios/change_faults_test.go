@@ -155,7 +155,7 @@ func TestARestartInTheMiddleOfAChange(t *testing.T) {
 	}
 }
 
-func TestAnEditorThatCrashesAfterTheAnswerHasNotLostTheChange(t *testing.T) {
+func TestAnEditorThatCrashesAfterRespondingHasNotLostTheChange(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 70, fiveNodes)
 	w.start()
@@ -202,7 +202,7 @@ func TestRandomChangesUnderFaultsNeverBreakTheBudget(t *testing.T) {
 		made, activated := 0, map[ledger.EpochID]bool{}
 		for i := range 60 {
 			if i%3 == 0 {
-				w.oneFault()
+				w.randomFault()
 			}
 			if h := w.hosts[w.rng.IntN(len(w.hosts))]; !h.Up {
 				h.Start(false)

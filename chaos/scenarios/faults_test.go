@@ -82,7 +82,7 @@ func TestABootstrapFlagForgottenOnARestartBreaksNothing(t *testing.T) {
 	t.Logf("%s after the quarantine", took)
 }
 
-func TestARestartWithoutMemoryLivesOnLoans(t *testing.T) {
+func TestANodeRestartedWithoutStateServesFromLoans(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 6, fiveNodes)
 	for _, h := range w.hosts {
@@ -139,7 +139,7 @@ func TestNodesWithOtherBudgetsAreRefusedInBothDirections(t *testing.T) {
 	}
 }
 
-func TestAnEntryFromTheFutureIsOvercomeByItsOwner(t *testing.T) {
+func TestANodeSupersedesARowWithItsNameAndAFutureIncarnation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 15, fiveNodes)
 	w.start()
@@ -276,7 +276,7 @@ func TestAfterAnyFaultsTheWholeBudgetIsServedWithinSeconds(t *testing.T) {
 		w.delay, w.jitter, w.poisson = 5*time.Millisecond, 60*time.Millisecond, seed%2 == 0
 		w.start()
 		for range 40 {
-			w.oneFault()
+			w.randomFault()
 			w.run(time.Duration(w.rng.IntN(1500)) * time.Millisecond)
 		}
 		w.loss = 0
@@ -303,8 +303,8 @@ func TestAfterAnyFaultsTheWholeBudgetIsServedWithinSeconds(t *testing.T) {
 	t.Logf("at worst after %s", worst)
 }
 
-// oneFault changes one thing at random.
-func (w *world) oneFault() {
+// randomFault changes one thing at random.
+func (w *world) randomFault() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	switch w.rng.IntN(6) {
 	case 0:

@@ -13,25 +13,25 @@ import (
 
 // smallProvider takes fewer tokens than are written, and sends no rate limit headers.
 type smallProvider struct {
-	takes, missing         float64 // tokens a minute, and from its bucket
+	accepts, missing       float64 // tokens a minute, and from its bucket
 	at                     int64
-	tells                  bool // by Retry-After
+	sendsRetryAfter        bool // by Retry-After
 	calls, refused, tokens float64
 }
 
 // answer tells the budget what the proxy would: a refused call is refunded, and forfeits the usual cost.
 func (p *smallProvider) answer(w *jointWorld, h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
-	p.missing, p.at = max(p.missing-time.Duration(w.Now-p.at).Minutes()*p.takes, 0), w.Now
+	p.missing, p.at = max(p.missing-time.Duration(w.Now-p.at).Minutes()*p.accepts, 0), w.Now
 	charge := bill.Charges[1]
 	origin := charge.Limiter.Origin()
 	origin.Follow(first) // any other admitted tokens would count as calls whose answers nobody saw
 	out := adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond, Cost: tokens, Who: adapt.Who(charge.Request.Name, "")}
 	p.calls++
-	if over := p.missing + float64(tokens) - p.takes; over <= 0 {
+	if over := p.missing + float64(tokens) - p.accepts; over <= 0 {
 		p.missing, p.tokens = p.missing+float64(tokens), p.tokens+float64(tokens)
 	} else {
-		if out.Verdict, p.refused = adapt.Throttled, p.refused+1; p.tells {
-			out.Said.RetryAfter = time.Duration(over / p.takes * float64(time.Minute))
+		if out.Verdict, p.refused = adapt.Throttled, p.refused+1; p.sendsRetryAfter {
+			out.Said.RetryAfter = time.Duration(over / p.accepts * float64(time.Minute))
 		}
 		var kept int64
 		if origin.Lowered() {
@@ -45,16 +45,16 @@ func (p *smallProvider) answer(w *jointWorld, h *engine.Host, bill *cost.Bill, f
 
 func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 	const settle, minutes = 8 * time.Minute, 8
-	type claim struct {
+	type expectation struct {
 		size          int64
 		used, refused float64
 	}
 	// A call of a quarter of the provider's bucket falls short, as the reference says.
-	for _, c := range cases(claim{2000, 0.97, 0.06}, claim{20_000, 0.75, 1}) {
-		for _, tells := range cases(false, true) {
-			t.Run(fmt.Sprint(c.size, tells), func(t *testing.T) {
+	for _, c := range cases(expectation{2000, 0.97, 0.06}, expectation{20_000, 0.75, 1}) {
+		for _, sendsRetryAfter := range cases(false, true) {
+			t.Run(fmt.Sprint(c.size, sendsRetryAfter), func(t *testing.T) {
 				w := newJointWorld(t, 7, "  - {name: tokens, limit: 200000 tokens/min, adapt: true, tenants: {fair: true}}\n")
-				p := &smallProvider{takes: 0.4 * jointTokens, tells: tells}
+				p := &smallProvider{accepts: 0.4 * jointTokens, sendsRetryAfter: sendsRetryAfter}
 				w.answers = func(h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
 					return p.answer(w, h, bill, first, tokens)
 				}
@@ -63,7 +63,7 @@ func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 				w.Run(settle)
 				p.calls, p.refused, p.tokens = 0, 0, 0
 				w.Run(minutes * time.Minute)
-				used, refused := p.tokens/(minutes*p.takes), p.refused/p.calls
+				used, refused := p.tokens/(minutes*p.accepts), p.refused/p.calls
 				if t.Logf("used %.3f, refused %.3f", used, refused); used < c.used || refused > c.refused {
 					t.Errorf("want %+v", c)
 				}

@@ -34,7 +34,7 @@ func TestJointSavedTokensOutlastAStopOfAllNodesOnce(t *testing.T) {
 			w.call(i%3, "search", 3000, 2*time.Second, nil)
 		}
 		w.Run(3 * time.Second)
-		w.unharmed("search")
+		w.requireServed("search")
 		for node, h := range w.Hosts { // the provider objects if these lives get the same tokens
 			h.Kill()
 			h.Start(false)

@@ -33,7 +33,7 @@ func TestJointFiftyParallelCallsToAnIdleAccountPass(t *testing.T) {
 					}
 					w.Run(time.Minute)
 				}
-				w.unharmed("search")
+				w.requireServed("search")
 			})
 		})
 	}
@@ -65,7 +65,7 @@ func TestJointLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 						t.Errorf("%d large calls have passed after a second, want 1", large)
 					}
 					w.measure(3)
-					if w.unharmed(small); large != 4 {
+					if w.requireServed(small); large != 4 {
 						t.Errorf("%d large calls have passed, want all 4", large)
 					}
 				})
@@ -86,8 +86,8 @@ func TestJointLightTrafficElsewhereWastesNothing(t *testing.T) {
 				if used := w.measure(max(2, int(size/1500))); used < 98 {
 					t.Errorf("%.1f %% of the limit is used, want 98", used)
 				}
-				w.unharmed("search")
-				w.unharmed("docs")
+				w.requireServed("search")
+				w.requireServed("docs")
 			})
 		})
 	}
@@ -103,7 +103,7 @@ func TestJointSmallTeamIsServedBesideAFloodOfLargeCalls(t *testing.T) {
 			w.trickle(0, "search", 800, 3*time.Second)
 			w.Run(20 * time.Second)
 			w.measure(3)
-			if w.unharmed("search"); w.team("batch").tokens < 2*jointTokens {
+			if w.requireServed("search"); w.team("batch").tokens < 2*jointTokens {
 				t.Errorf("the flood got %d tokens in three minutes", w.team("batch").tokens)
 			}
 		})
@@ -150,7 +150,7 @@ func TestJointClassKeepsItsReserveBesideAFloodElsewhere(t *testing.T) {
 	if used := w.measure(2); used < 95 {
 		t.Errorf("%.1f %% of the limit is used", used)
 	}
-	w.unharmed("search")
+	w.requireServed("search")
 }
 
 func TestRuleFullOnce_ARestartedNodeHasSavedNothing(t *testing.T) {

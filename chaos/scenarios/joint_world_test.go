@@ -166,7 +166,7 @@ func (w *jointWorld) measure(minutes int) float64 {
 	return used
 }
 
-func (w *jointWorld) unharmed(name string) {
+func (w *jointWorld) requireServed(name string) {
 	w.t.Helper()
 	if t := w.team(name); t.served == 0 || t.failed > 0 || t.longest > time.Second {
 		w.t.Errorf("team %s: %+v, want every call served within a second", name, *t)

@@ -11,20 +11,20 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-func (h *host) restartWithoutMemory() {
+func (h *host) restartWithoutState() {
 	h.Kill()
 	h.Disk = nil
 	h.Start(false)
 }
 
-// forgetBesideALostMemory kills n1, restarts n2 without memory and forgets n1 at n0.
-func forgetBesideALostMemory(t *testing.T, w *world) core.Plan {
+// forgetAfterStateLoss kills n1, restarts n2 without memory and forgets n1 at n0.
+func forgetAfterStateLoss(t *testing.T, w *world) core.Plan {
 	t.Helper()
 	w.start()
 	w.run(2 * time.Second)
 	w.hosts[1].Kill()
 	w.run(time.Second)
-	w.hosts[2].restartWithoutMemory()
+	w.hosts[2].restartWithoutState()
 	w.run(4 * time.Second)
 	p, err := w.hosts[0].Core.Apply(w.Now, uint64(w.Now/1e6)+1, forget("n1"))
 	if err != nil {
@@ -33,17 +33,17 @@ func forgetBesideALostMemory(t *testing.T, w *world) core.Plan {
 	return p
 }
 
-func TestLostWitnessIsNoObstacleWhileAMajorityRemembers(t *testing.T) {
+func TestLostWitnessIsNoObstacleWhileAMajorityHasItsState(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 58, fiveNodes)
-	p := forgetBesideALostMemory(t, w)
+	p := forgetAfterStateLoss(t, w)
 	w.until(6*time.Second, "active everywhere", w.everywhere(p.Epoch))
 }
 
 func TestLostWitnessIsNamedAndTheForgottenNodesReturnEndsTheWait(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 59, func() *epoch.Document { return testDocument(3000, 1, 1, 1) })
-	p := forgetBesideALostMemory(t, w)
+	p := forgetAfterStateLoss(t, w)
 	w.run(10 * time.Second)
 	editor := w.hosts[0].Core
 	if editor.Progress(w.Now).InForce {
@@ -56,11 +56,11 @@ func TestLostWitnessIsNamedAndTheForgottenNodesReturnEndsTheWait(t *testing.T) {
 	if got := strings.Join(underWay.Waiting, ", "); !strings.HasPrefix(got, "n2 (has lost its saved state") {
 		t.Errorf("the change waits for %q", got)
 	}
-	w.hosts[1].restartWithoutMemory()
+	w.hosts[1].restartWithoutState()
 	w.until(8*time.Second, "active everywhere", w.everywhere(p.Epoch))
 }
 
-func TestANodeWithoutMemoryDoesNotWaitForOneThatHasLeft(t *testing.T) {
+func TestANodeWithoutStateDoesNotWaitForOneThatHasLeft(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 60, fiveNodes)
 	w.start()
@@ -69,6 +69,6 @@ func TestANodeWithoutMemoryDoesNotWaitForOneThatHasLeft(t *testing.T) {
 	w.until(6*time.Second, "active everywhere", w.everywhere(p.Epoch))
 	w.hosts[4].Kill()
 	w.run(time.Minute)
-	w.hosts[2].restartWithoutMemory()
+	w.hosts[2].restartWithoutState()
 	w.until(10*time.Second, "n2 has its base again", w.everywhere(p.Epoch))
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// oneMembership makes a random change of who is a member, at a random node, as
+// randomMembershipChange makes a random change of who is a member, at a random node, as
 // far as it is allowed there: nodes are added, removed, and forgotten if they do
 // not run. It reports which.
-func (w *world) oneMembership() string {
+func (w *world) randomMembershipChange() string {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	if !h.Up {
 		return ""
@@ -60,14 +60,14 @@ func TestChangesOfMembersUnderFaultsNeverBreakTheBudget(t *testing.T) {
 		}
 		for i := range 80 {
 			if i%3 == 0 {
-				w.oneFault()
+				w.randomFault()
 			}
 			if h := w.hosts[w.rng.IntN(len(w.hosts))]; !h.Up && w.rng.IntN(2) == 0 {
 				h.Start(false)
 			} else {
 				h.cut = false
 			}
-			seen[w.oneMembership()]++
+			seen[w.randomMembershipChange()]++
 			w.run(time.Duration(w.rng.IntN(1200)) * time.Millisecond)
 			seen[fmt.Sprint("in force ", w.inForce.Version > 1)]++
 		}

@@ -57,7 +57,7 @@ func TestWithAFullDiskANodeLendsToNoNewNameAndGoesOn(t *testing.T) {
 	w.until(3*time.Second, "once the disk is free n2 has the whole budget", func() bool { return w.hosts[2].percent() >= 99 })
 }
 
-func TestWithAFullDiskANewLifeOfAPeerIsNotHeardAndTheRestGoesOn(t *testing.T) {
+func TestWithAFullDiskANewIncarnationOfAPeerIsIgnoredAndServiceContinues(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 62, fiveNodes)
 	w.start()
@@ -84,7 +84,7 @@ func TestWithAFullDiskANewLifeOfAPeerIsNotHeardAndTheRestGoesOn(t *testing.T) {
 
 // A backup of the data directory is put back after a crash: what the node lent
 // since is not in it.
-func TestAnOldCopyOfTheMemoryLeadsToAStartWithoutMemory(t *testing.T) {
+func TestAnOldCopyOfTheStateLeadsToAStartWithoutState(t *testing.T) {
 	t.Parallel()
 	recognised := 0
 	for seed := range uint64(12) {

@@ -54,7 +54,7 @@ func TestATenantThatMovesKeepsMostOfItsPart(t *testing.T) {
 	}
 }
 
-func TestTenantsWithOtherNodesMakeRoomUnderACap(t *testing.T) {
+func TestTenantsWithOtherNodesYieldCapacityUnderACap(t *testing.T) {
 	w := newTenantWorld(t, 3, 1000, func(d *epoch.Document) {
 		d.Budgets[0].Spec.Caps = [][]allocator.Rate{{250 * allocator.Unit, -1, -1}}
 	})

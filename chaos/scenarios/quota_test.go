@@ -236,7 +236,7 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetUnderFaults(t *testing.T) {
 }
 
 // Nothing else happens to such a node that would put its shares in force again.
-func TestAQuietNodeUsesItsBaseWhenTheEnvoysOfItsFormerLifeAreDone(t *testing.T) {
+func TestAnIdleNodeUsesItsBaseWhenTheQuotasOfItsPreviousIncarnationExpire(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 430, func() *epoch.Document { return testDocument(10_000, 1) })
 	w.alter = func(c *core.Config) { c.DelegatedBefore = time.Duration(envoyHold) }

@@ -65,12 +65,12 @@ func TestAResumedQuotaCanBeRenewedBeforeItsDemandIsMeasured(t *testing.T) {
 	h.Start(false)
 	rate, l := h.base()*9/10, h.Core.Budgets()[0].Limiter
 	h.Core.ReserveKnown(h.Reading(), map[string]core.FormerQuotas{"origin": {Delegated: rate, Own: rate}}, 10*time.Second)
-	takes := func() bool { _, ok := l.TakeOver(h.Reading(), 0, "test", rate); return ok }
-	if takes() {
+	accepts := func() bool { _, ok := l.TakeOver(h.Reading(), 0, "test", rate); return ok }
+	if accepts() {
 		t.Fatal("taken over before peers confirmed the restart")
 	}
-	w.until(5*time.Second, "the quota is taken over", takes)
-	if takes() {
+	w.until(5*time.Second, "the quota is taken over", accepts)
+	if accepts() {
 		t.Fatal("taken over twice")
 	}
 	w.run(time.Second)

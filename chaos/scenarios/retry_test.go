@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-func TestALenderInDebtTellsNoWaitBeyondTheReturnOfItsBase(t *testing.T) {
+func TestALenderInDebtReportsNoWaitBeyondTheReturnOfItsBase(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, fiveNodes)
 	w.start()

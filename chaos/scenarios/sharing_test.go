@@ -210,7 +210,7 @@ func TestNoiseCostsHardlyMoreRowsThanTicks(t *testing.T) {
 	}
 }
 
-func TestSmallSharesAreNoNewsBetweenTicks(t *testing.T) {
+func TestSmallSharesTriggerNoRowsBetweenTicks(t *testing.T) {
 	t.Parallel()
 	weights := make([]int64, 22)
 	for i := range weights {

@@ -42,7 +42,7 @@ func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
 			}
 		}
 		for range 10 {
-			w.upset()
+			w.moveLoadAndDisturb()
 		}
 		if full < looks/5 {
 			t.Errorf("only %d of %d sums reach the limit", full, looks)
@@ -50,8 +50,8 @@ func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
 	}
 }
 
-// upset moves the load to other nodes, while one node has an accident or makes a change.
-func (w *world) upset() {
+// moveLoadAndDisturb moves the load to other nodes, while one node has an accident or makes a change.
+func (w *world) moveLoadAndDisturb() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	undo := func() {}
 	switch w.rng.IntN(7) {

@@ -26,7 +26,7 @@ func wideSites(t *testing.T, written float64) *steeredWorld {
 func (w *steeredWorld) settled(capacity, medianMillis float64) {
 	w.t.Helper()
 	for range 3 {
-		got := w.play(20)
+		got := w.run(20)
 		slices.Sort(got.each)
 		w.within("admitted", got.admitted[0], 0.8*capacity, 1.03*capacity)
 		w.within("median latency", got.each[len(got.each)/2], 0, medianMillis)
@@ -38,13 +38,13 @@ func TestBackendsThatBecomeThreeTimesSlowerDoNotQueue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := wideSites(t, written)
 			w.offer(160, 160, 160)
-			w.play(10)
+			w.run(10)
 			w.sites[0].capacity, w.sites[1].capacity = 100, 100
-			w.play(20)
+			w.run(20)
 			w.settled(200, 500) // twice the median without load
 			w.sites[0].capacity, w.sites[1].capacity = 300, 300
-			w.play(25)
-			w.within("admitted after the repair", w.play(5).admitted[0], 420, 460)
+			w.run(25)
+			w.within("admitted after the repair", w.run(5).admitted[0], 420, 460)
 		})
 	}
 }
@@ -54,7 +54,7 @@ func TestACapacityThatIsFiveTimesTooHighIsCorrected(t *testing.T) {
 	w.sites[0].capacity, w.sites[1].capacity = 60, 60
 	w.sites[0].free, w.sites[1].free = make([]int64, 6), make([]int64, 6)
 	w.offer(160, 160, 160)
-	w.play(25)
+	w.run(25)
 	w.settled(120, 330) // three times: six workers queue well below their capacity
 	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
 }
@@ -62,11 +62,11 @@ func TestACapacityThatIsFiveTimesTooHighIsCorrected(t *testing.T) {
 func TestWithoutCapacitiesTrafficStaysNearUntilThatBackendIsFull(t *testing.T) {
 	w := wideSites(t, 0)
 	w.offer(100, 0, 100)
-	w.play(5)
-	w.within("load of the far backend", w.play(10).load[1], 0, 40)
+	w.run(5)
+	w.within("load of the far backend", w.run(10).load[1], 0, 40)
 	w.offer(210, 0, 210)
-	w.play(20)
-	got := w.play(40)
+	w.run(20)
+	got := w.run(40)
 	w.within("admitted", got.admitted[0], 410, 430)
 	w.within("load of the near backend", got.load[0], 200, 300)
 	w.within("latency", got.latency, 0, 200)

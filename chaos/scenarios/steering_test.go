@@ -17,7 +17,7 @@ import (
 func threeSites(t *testing.T, edit func(int, *steering.Listener)) *steeredWorld {
 	w := newSteeredWorld(t, 6, 1200, []float64{500, 500, 500}, edit)
 	w.offer(150, 150, 150, 150, 150, 150)
-	w.play(6)
+	w.run(6)
 	return w
 }
 
@@ -25,7 +25,7 @@ func TestSteeringBeatsFixedSplitsInAFlashCrowd(t *testing.T) {
 	crowd := func(w *steeredWorld, choose func(int) int) traffic {
 		w.choose = choose
 		w.offer(500, 100, 100, 150, 100, 100)
-		return w.play(8)
+		return w.run(8)
 	}
 	turn := 0
 	static := crowd(threeSites(t, nil), func(int) int { turn++; return turn % 3 })
@@ -41,7 +41,7 @@ func TestSteeringBeatsFixedSplitsInAFlashCrowd(t *testing.T) {
 			got := crowd(w, nil)
 			w.within("latency", got.latency, 0, min(0.7*static.latency, 0.2*nearest.latency))
 			w.within("highest load", slices.Max(got.load), 350, 450)
-			w.within("requests without room", got.noRoom, 0, 0)
+			w.within("requests without room", got.noCapacity, 0, 0)
 			w.wantAlarms(0)
 		})
 	}
@@ -53,8 +53,8 @@ func TestSteeringAtFullLoadRefusesNothingAndRaisesNoAlarm(t *testing.T) {
 		w.Net.Loss = 200_000
 		w.offer(c.capacity, c.capacity/2, c.capacity/2, c.capacity/4, c.capacity/4, c.capacity/10)
 		for range 4 {
-			got := w.play(c.seconds / 4)
-			w.within("requests without room", got.noRoom, 0, 0)
+			got := w.run(c.seconds / 4)
+			w.within("requests without room", got.noCapacity, 0, 0)
 			w.within("highest load", slices.Max(got.load), 0, 0.96*c.capacity)
 			w.wantAlarms(0)
 		}
@@ -64,13 +64,13 @@ func TestSteeringAtFullLoadRefusesNothingAndRaisesNoAlarm(t *testing.T) {
 func TestALostBackendShedsTheLowerClassOnAllNodes(t *testing.T) {
 	w := threeSites(t, nil)
 	w.offered = [][2]float64{{450, 0}, {0, 200}, {0, 200}, {0, 100}, {0, 100}, {0, 100}}
-	w.play(3)
+	w.run(3)
 	w.sites[2].down = true
-	w.play(2)
-	got := w.play(8)
+	w.run(2)
+	got := w.run(8)
 	w.within("first class", got.admitted[0], 430, 470)
 	w.within("both classes", got.admitted[0]+got.admitted[1], 800, 920)
-	w.within("requests without room", got.noRoom, 0, 0)
+	w.within("requests without room", got.noCapacity, 0, 0)
 	w.within("requests to the lost backend", got.load[2], 0, 0)
 	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
 
@@ -78,8 +78,8 @@ func TestALostBackendShedsTheLowerClassOnAllNodes(t *testing.T) {
 	for _, l := range w.listeners {
 		l.Table.Probed(2, 1)
 	}
-	w.play(1)
-	got = w.play(4)
+	w.run(1)
+	got = w.run(4)
 	w.within("both classes after its return", got.admitted[0]+got.admitted[1], 1080, 1200)
 	w.wantAlarms(0)
 }
@@ -88,17 +88,17 @@ func TestIdleNodesDoNotVouchForALostBackend(t *testing.T) {
 	w := newSteeredWorld(t, 6, 1200, []float64{100, 100, 100}, nil)
 	w.listeners[0].Table.Eject(2, "it is down")
 	w.offer(400)
-	w.play(5)
-	got := w.play(5)
+	w.run(5)
+	got := w.run(5)
 	w.within("admitted", got.admitted[0], 170, 185)
-	w.within("requests without room", got.noRoom, 0, 0)
+	w.within("requests without room", got.noCapacity, 0, 0)
 }
 
 func TestDistantNodesDoNotMoveToABackendThatHasJustDied(t *testing.T) {
 	w := threeSites(t, nil)
 	w.sites[2].down = true
 	before := w.status(1).Backends[2].Sent
-	w.play(2)
+	w.run(2)
 	w.within("requests of a distant node", float64(w.status(1).Backends[2].Sent-before), 0, 1)
 }
 
@@ -110,37 +110,37 @@ func TestHalfOfABackendLost(t *testing.T) {
 			w.listeners[i].Backends[0].Capacity = 250
 			h.Core.Steering().Configure(h.Reading(), w.listeners[i:i+1])
 		}
-		w.play(0.4)
-		w.within("load from the third tick on", w.play(0.6).load[0], 100, 250)
+		w.run(0.4)
+		w.within("load from the third tick on", w.run(0.6).load[0], 100, 250)
 	})
 	for name, reports := range map[string]bool{"silently": false, "with load reports": true} {
 		t.Run(name, func(t *testing.T) {
 			w := threeSites(t, nil)
 			w.sites[0].reports = reports
-			w.play(1)
+			w.run(1)
 			w.sites[0].capacity = 250
-			w.play(1)
-			w.within("load in the next two seconds", w.play(2).load[0], 50, 250)
+			w.run(1)
+			w.within("load in the next two seconds", w.run(2).load[0], 50, 250)
 			if !reports {
 				w.wantAlarms(1, api.AlarmBackend)
 			}
-			w.within("latency", w.play(30).latency, 0, 45)
+			w.within("latency", w.run(30).latency, 0, 45)
 			w.sites[0].capacity = 500
-			w.play(20)
-			w.within("load after the repair", w.play(3).load[0], 270, 330)
+			w.run(20)
+			w.within("load after the repair", w.run(3).load[0], 270, 330)
 			w.wantAlarms(1)
 		})
 	}
 }
 
-func TestABackendThatReportsRoomGetsMoreUpToItsCapacity(t *testing.T) {
+func TestABackendThatReportsLowLoadGetsMoreUpToItsCapacity(t *testing.T) {
 	w := threeSites(t, nil)
 	w.sites[0].capacity = 2000
 	w.offer(350, 50, 50, 350, 50, 50)
-	modelled := w.play(5).load[0]
+	modelled := w.run(5).load[0]
 	w.sites[0].reports = true
-	w.play(5)
-	w.within("load", w.play(5).load[0], modelled+40, 485)
+	w.run(5)
+	w.within("load", w.run(5).load[0], modelled+40, 485)
 }
 
 func TestASlowLinkMovesOneNodeAndLowersNoCapacity(t *testing.T) {
@@ -153,7 +153,7 @@ func TestASlowLinkMovesOneNodeAndLowersNoCapacity(t *testing.T) {
 		return 0
 	}
 	for range 5 {
-		w.play(2)
+		w.run(2)
 		w.wantAlarms(0)
 	}
 	w.within("weight behind the slow link", w.status(0).Backends[0].Weight, 0, 0.02)
@@ -164,24 +164,24 @@ func TestErrorsMoveTrafficButRefuseNone(t *testing.T) {
 	w := threeSites(t, nil)
 	w.sites[0].status = http.StatusInternalServerError
 	w.offer(100, 100, 100, 100, 100, 100)
-	w.play(3)
-	w.within("load of the failing backend", w.play(5).load[0], 0, 10)
+	w.run(3)
+	w.within("load of the failing backend", w.run(5).load[0], 0, 10)
 	w.wantAlarms(0, api.AlarmBackend)
 
 	w = threeSites(t, nil)
 	for _, s := range w.sites {
 		s.status = http.StatusInternalServerError
 	}
-	w.within("admitted while all fail", w.play(5).admitted[0], 850, 950)
+	w.within("admitted while all fail", w.run(5).admitted[0], 850, 950)
 }
 
 func TestABackendThatHangsLosesItsTraffic(t *testing.T) {
 	w := threeSites(t, nil)
 	w.offer(100, 100, 100, 100, 100, 100)
 	w.sites[0].capacity = 0.001
-	w.play(2)
-	w.within("its load while the other nodes try it", w.play(3).load[0], 0, 30)
-	w.within("its load", w.play(27).load[0], 0, 3)
+	w.run(2)
+	w.within("its load while the other nodes try it", w.run(3).load[0], 0, 30)
+	w.within("its load", w.run(27).load[0], 0, 3)
 	w.wantAlarms(0, api.AlarmBackend)
 }
 
@@ -192,17 +192,17 @@ func TestBothSidesOfAPartitionTogetherOverloadNoBackend(t *testing.T) {
 	}
 	w.offer(450, 50, 50, 450, 50, 50)
 	for range 5 {
-		got := w.play(2)
+		got := w.run(2)
 		w.within("highest load", slices.Max(got.load), 0, 500)
-		w.within("requests without room", got.noRoom, 0, 0)
+		w.within("requests without room", got.noCapacity, 0, 0)
 	}
 	w.within("reachable part", w.status(0).Reachable, 0.5, 0.5)
 }
 
-func TestANodeWithoutSteeringSendsNoReportAndKeepsItsRoom(t *testing.T) {
+func TestANodeWithoutSteeringSendsNoReportAndKeepsItsCapacity(t *testing.T) {
 	w := threeSites(t, nil)
 	w.Hosts[5].Core.Steering().Configure(w.Hosts[5].Reading(), nil)
-	w.play(5)
+	w.run(5)
 	row := w.Hosts[0].Ledger.PeerRow(w.Hosts[0].Core.Epoch().Roster[5].ID)
 	w.within("bytes of its report", float64(len(row.Tagged.Part(ledger.TagSteering))), 0, 0)
 	allowed := 0.0
@@ -222,11 +222,11 @@ func TestDifferentCapacitiesRaiseAnAlarm(t *testing.T) {
 func BenchmarkSteeringTickAt22By5(b *testing.B) {
 	w := newSteeredWorld(b, 22, 2200, slices.Repeat([]float64{500}, 5), nil)
 	w.offer(slices.Repeat([]float64{80}, 22)...)
-	w.play(10)
+	w.run(10)
 	h := w.Hosts[0]
 	var took []time.Duration
 	for b.Loop() {
-		w.play(0.2)
+		w.run(0.2)
 		began := time.Now()
 		h.Core.Steering().Tick(h.Reading()+int64(w.Setup.Tick), false) // ahead of the node's own, which it replaces
 		took = append(took, time.Since(began))

@@ -42,12 +42,12 @@ type site struct {
 }
 
 type traffic struct {
-	admitted [2]float64 // per second, by class
-	load     []float64  // per second, by site
-	noRoom   float64    // per second
-	latency  float64    // mean, ms
-	answers  float64
-	each     []float64 // latencies, ms
+	admitted   [2]float64 // per second, by class
+	load       []float64  // per second, by site
+	noCapacity float64    // per second
+	latency    float64    // mean, ms
+	answers    float64
+	each       []float64 // latencies, ms
 }
 
 const siteGap = 0.080 // round trip between neighboring sites
@@ -80,7 +80,7 @@ func newSteeredWorld(t testing.TB, nodes int, limit int64, capacities []float64,
 		w.arrive(i, 0)
 		w.arrive(i, 1)
 	}
-	w.play(5)
+	w.run(5)
 	return w
 }
 
@@ -131,7 +131,7 @@ func (w *steeredWorld) pick(i int) int {
 func (w *steeredWorld) send(i int) {
 	j, table, sent := w.pick(i), w.listeners[i].Table, w.Now
 	if j < 0 {
-		w.seen.noRoom++
+		w.seen.noCapacity++
 		return
 	}
 	s, oneWay := w.sites[j], w.roundTrip(i, j)/2
@@ -164,20 +164,20 @@ func (s *site) report(now int64) orca.Report {
 	return orca.Auto.Take(http.Header{"Endpoint-Load-Metrics": {fmt.Sprint("TEXT cpu_utilization=", min(1, float64(len(s.arrivals))/s.capacity))}})
 }
 
-// play runs for so many seconds and returns the traffic of that time.
-func (w *steeredWorld) play(seconds float64) traffic {
+// run runs for so many seconds and returns the traffic of that time.
+func (w *steeredWorld) run(seconds float64) traffic {
 	w.t.Helper()
 	w.seen = traffic{load: make([]float64, len(w.sites))}
 	if w.Run(time.Duration(seconds * 1e9)); w.Err() != nil {
 		w.t.Fatal(w.Err())
 	}
 	s := w.seen
-	s.admitted, s.noRoom, s.latency = [2]float64{s.admitted[0] / seconds, s.admitted[1] / seconds}, s.noRoom/seconds, s.latency/s.answers
+	s.admitted, s.noCapacity, s.latency = [2]float64{s.admitted[0] / seconds, s.admitted[1] / seconds}, s.noCapacity/seconds, s.latency/s.answers
 	for j := range s.load {
 		s.load[j] /= seconds
 	}
 	if _, test := w.t.(*testing.T); test && s.answers > 0 {
-		w.t.Logf("until %4.1f s: admitted %.0f, load %.0f, no room %.1f, %.1f ms", float64(w.Now)/1e9, s.admitted, s.load, s.noRoom, s.latency)
+		w.t.Logf("until %4.1f s: admitted %.0f, load %.0f, no room %.1f, %.1f ms", float64(w.Now)/1e9, s.admitted, s.load, s.noCapacity, s.latency)
 	}
 	return s
 }

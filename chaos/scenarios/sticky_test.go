@@ -20,13 +20,13 @@ func threeReplicas(t *testing.T) *steeredWorld {
 				l.Table.Probed(j, time.Duration(w.roundTrip(i, j)*1e9))
 			}
 		}
-		w.play(1)
+		w.run(1)
 	}
 	return w
 }
 
-// homes returns the backend of some keys at each node. It lets time pass, so as to overload none.
-func (w *steeredWorld) homes() (byNode [3]string) {
+// backendsByKey returns the backend of some keys at each node. It lets time pass, so as to overload none.
+func (w *steeredWorld) backendsByKey() (byNode [3]string) {
 	for key := range 300 {
 		for i, l := range w.listeners {
 			j := l.Table.Pick(w.Hosts[i].Reading(), fmt.Sprint("user", key), 0)
@@ -40,13 +40,13 @@ func (w *steeredWorld) homes() (byNode [3]string) {
 
 func TestAllNodesSendAStickyKeyToTheSameReplica(t *testing.T) {
 	w := threeReplicas(t)
-	first := w.homes()[0]
+	first := w.backendsByKey()[0]
 	agree := func(when string) {
 		t.Helper()
 		moved := 0
-		for _, homes := range w.homes() {
-			for key := range homes {
-				if homes[key] != first[key] {
+		for _, backendsByKey := range w.backendsByKey() {
+			for key := range backendsByKey {
+				if backendsByKey[key] != first[key] {
 					moved++
 				}
 			}
@@ -58,10 +58,10 @@ func TestAllNodesSendAStickyKeyToTheSameReplica(t *testing.T) {
 	agree("under uneven load")
 
 	w.sites[0].status = http.StatusInternalServerError
-	w.play(4)
-	w.within("load of a replica that fails", w.play(3).load[0], 0, 10)
+	w.run(4)
+	w.within("load of a replica that fails", w.run(3).load[0], 0, 10)
 	w.sites[0].status = http.StatusOK
-	w.play(70)
+	w.run(70)
 	agree("after its repair")
 }
 
@@ -69,9 +69,9 @@ func TestLoadReportsThatWereAskedForAndDoNotComeRaiseAnAlarm(t *testing.T) {
 	w := newSteeredWorld(t, 1, 100, []float64{500}, func(_ int, l *steering.Listener) { l.Metric = "cpu_utilization" })
 	w.wantAlarms(0)
 	w.offer(20)
-	w.play(3)
+	w.run(3)
 	w.wantAlarms(0, api.AlarmBackend)
 	w.sites[0].reports = true
-	w.play(1)
+	w.run(1)
 	w.wantAlarms(0)
 }

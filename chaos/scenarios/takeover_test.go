@@ -211,15 +211,15 @@ func TestTakeoverCanBeTurnedOnByACanaryAndOffAgainWithoutADip(t *testing.T) {
 	w.until(3500*time.Millisecond, "an older version could read the state", func() bool { return h.Disk.Votes == nil })
 }
 
-// sparing lets an idle node send fewer rows, as the real transport does.
-type sparing struct {
+// idleSkippingOutbox lets an idle node send fewer rows, as the real transport does.
+type idleSkippingOutbox struct {
 	*host
 	lossy bool
 }
 
-func (s sparing) Lossy() bool { return s.lossy }
+func (s idleSkippingOutbox) Lossy() bool { return s.lossy }
 
-func (s sparing) PublishEach(_ bool, packet func(string, bool) []byte) {
+func (s idleSkippingOutbox) PublishEach(_ bool, packet func(string, bool) []byte) {
 	s.published++
 	for _, to := range s.w.hosts {
 		if p := packet(to.Name, s.lossy); p != nil {
@@ -232,7 +232,7 @@ func (s sparing) PublishEach(_ bool, packet func(string, bool) []byte) {
 // often a node lost its tenure.
 func (w *world) idleFor(d time.Duration, loss float64) (rows, rowBytes, lapses int) {
 	for _, h := range w.hosts {
-		h.Outbox = sparing{h, loss >= 0.05}
+		h.Outbox = idleSkippingOutbox{h, loss >= 0.05}
 	}
 	w.start()
 	w.run(10 * time.Second)

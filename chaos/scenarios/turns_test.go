@@ -39,8 +39,8 @@ func newScarceWorld(t *testing.T, limit int64, period time.Duration, weights ...
 	return &scarceWorld{world: w, each: each, at: make([]int, len(weights)), began: w.Now}
 }
 
-// knock sends requests to the nodes in turn, for the time of some requests of the limit.
-func (w *scarceWorld) knock(requests float64, gap time.Duration, nodes ...int) {
+// sendInTurn sends requests to the nodes in turn, for the time of some requests of the limit.
+func (w *scarceWorld) sendInTurn(requests float64, gap time.Duration, nodes ...int) {
 	for i := range int(requests * float64(w.each) / float64(gap)) {
 		n := nodes[i%len(nodes)]
 		if h := w.hosts[n]; h.Up && h.Core.Budgets()[0].Limiter.Decide(h.Reading(), 0, 1).OK {
@@ -70,7 +70,7 @@ func TestAScarceLimitPassesOneRequestAtOnceAndThenOneAtATime(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			t.Parallel()
 			w := newScarceWorld(t, c.limit, c.period, slices.Repeat([]int64{1}, c.nodes)...)
-			w.knock(4.5, w.each/60, c.asked...)
+			w.sendInTurn(4.5, w.each/60, c.asked...)
 			// The next request may need a round to reach its node, and each bucket has earned a
 			// little since the start.
 			slack := w.each*time.Duration(len(c.asked)+3)/60 + w.Setup.Term/3
@@ -88,13 +88,13 @@ func TestAScarceLimitPassesOneRequestAtOnceAndThenOneAtATime(t *testing.T) {
 func TestTurnsFollowTheWeightsAndPassOverADeadNode(t *testing.T) {
 	t.Parallel()
 	w := newScarceWorld(t, 10, time.Minute, 1, 1, 2)
-	w.knock(24, 100*time.Millisecond, 0, 1, 2)
+	w.sendInTurn(24, 100*time.Millisecond, 0, 1, 2)
 	if len(w.passed) < 24 || w.at[0] < 5 || w.at[1] < 5 || w.at[2] < 11 {
 		t.Errorf("the nodes passed %v, want about 6, 6 and 12", w.at)
 	}
 	w.hosts[0].Kill()
 	w.passed = nil
-	if w.knock(12, 100*time.Millisecond, 0, 1, 2); len(w.passed) < 8 {
+	if w.sendInTurn(12, 100*time.Millisecond, 0, 1, 2); len(w.passed) < 8 {
 		t.Errorf("%d passed, want three quarters of 12", len(w.passed))
 	}
 }
@@ -104,12 +104,12 @@ func TestRuleOneFirstRequest_RestartsAndLossAddNoOther(t *testing.T) {
 	for _, loss := range []float64{0, 0.3} {
 		w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
 		w.loss, w.jitter = loss, 300*time.Millisecond
-		w.knock(0.02, 20*time.Millisecond, 1, 2)
+		w.sendInTurn(0.02, 20*time.Millisecond, 1, 2)
 		for i := range 6 { // first the node that got the request, while rows still say so
 			h := w.hosts[(i+1)%3]
 			h.Kill()
 			h.Start(false)
-			w.knock(0.12, 20*time.Millisecond, 1, 2, 0)
+			w.sendInTurn(0.12, 20*time.Millisecond, 1, 2, 0)
 		}
 		if n := len(w.passed); n > 1 {
 			t.Errorf(`checker "first request" objects at a peak of %d ppm: within a minute, requests passed at %v`, n*1e6, w.passed)
@@ -123,8 +123,8 @@ func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) 
 	t.Parallel()
 	w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
 	w.servedIn(3*time.Minute, nil)
-	w.knock(0.2, time.Second, 0)
-	if w.knock(0.1, time.Second, 1); !slices.Equal(w.at, []int{1, 1, 0}) {
+	w.sendInTurn(0.2, time.Second, 0)
+	if w.sendInTurn(0.1, time.Second, 1); !slices.Equal(w.at, []int{1, 1, 0}) {
 		t.Errorf("the nodes passed %v, want what each had saved", w.at)
 	}
 	h := w.hosts[1]
@@ -152,7 +152,7 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 			default:
 				h.cut = false
 			}
-			w.knock(rng.Float64(), 100*time.Millisecond, rng.Perm(len(w.hosts))[:1+rng.IntN(3)]...)
+			w.sendInTurn(rng.Float64(), 100*time.Millisecond, rng.Perm(len(w.hosts))[:1+rng.IntN(3)]...)
 			if most := 1 + int(w.Now/int64(w.each)); len(w.passed) > most {
 				t.Fatalf("seed %d: requests passed at %v, want at most %d", seed, w.passed, most)
 			}
@@ -160,9 +160,9 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 		for _, h := range w.hosts {
 			h.cut, w.loss = false, 0
 		}
-		w.knock(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited earns one to keep
+		w.sendInTurn(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited earns one to keep
 		w.passed = nil
-		if w.knock(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
+		if w.sendInTurn(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
 			t.Errorf("seed %d: after the faults, requests passed at %v, want one each %v", seed, w.passed, w.each)
 		}
 	}
@@ -173,9 +173,9 @@ func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
 	for _, limit := range []int64{12, 30} { // the shortest turns, and too short ones
 		w := newScarceWorld(t, limit, time.Minute, 1, 1, 1, 1, 1)
 		w.jitter = 150 * time.Millisecond
-		w.knock(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // until the buckets hold what they always do
+		w.sendInTurn(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // until the buckets hold what they always do
 		w.passed = nil
-		if w.knock(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
+		if w.sendInTurn(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
 			t.Errorf("%d/min: %d passed, want 95 %% of 60", limit, len(w.passed))
 		}
 	}

@@ -7,16 +7,16 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// twinOf starts another process of h's name, with a copy of its data directory or
+// duplicateOf starts another process of h's name, with a copy of its data directory or
 // with an empty one and the flag of a first start.
-func (w *world) twinOf(h *host, copied bool) *host {
-	twin := w.addHost(h.Name)
+func (w *world) duplicateOf(h *host, copied bool) *host {
+	duplicate := w.addHost(h.Name)
 	if copied {
 		disk := *h.Disk
-		twin.Disk = &disk
+		duplicate.Disk = &disk
 	}
-	twin.Start(!copied)
-	return twin
+	duplicate.Start(!copied)
+	return duplicate
 }
 
 // ownPart is what h enforces of its own base.
@@ -47,25 +47,25 @@ func TestOfTwoProcessesOfOneNameOneYieldsAndTheOtherGetsTheBase(t *testing.T) {
 				w.run(5 * time.Second)
 				w.loss, w.lenient = c.loss, true
 				old := w.hosts[1]
-				twin := w.twinOf(old, c.copied)
+				duplicate := w.duplicateOf(old, c.copied)
 				last, overlap := w.Now, int64(0)
 				w.during = func() {
-					if old.ownPart() > 0 && twin.ownPart() > 0 {
+					if old.ownPart() > 0 && duplicate.ownPart() > 0 {
 						overlap += w.Now - last
 					}
 					last = w.Now
 				}
 				w.peak = 0
-				w.until(30*time.Second, "one of the two has yielded", func() bool { return old.Core.Duplicate().Yielded || twin.Core.Duplicate().Yielded })
+				w.until(30*time.Second, "one of the two has yielded", func() bool { return old.Core.Duplicate().Yielded || duplicate.Core.Duplicate().Yielded })
 				both, most = max(both, time.Duration(overlap)), max(most, float64(w.peak)/float64(w.limit))
 				w.loss, w.lenient = 0, false
-				stays, gone := twin, old
-				if twin.Core.Duplicate().Yielded {
-					stays, gone = old, twin
+				stays, gone := duplicate, old
+				if duplicate.Core.Duplicate().Yielded {
+					stays, gone = old, duplicate
 				}
 				w.until(15*time.Second, "the other one lends the base", func() bool { return w.hosts[0].percent() > 88 })
 				w.run(5 * time.Second)
-				if stays.Core.Duplicate().Yielded || gone.share() != 0 || old.Core.Duplicate().Seen+twin.Core.Duplicate().Seen != 3 {
+				if stays.Core.Duplicate().Yielded || gone.share() != 0 || old.Core.Duplicate().Seen+duplicate.Core.Duplicate().Seen != 3 {
 					t.Errorf("seed %d: the one that stays %+v, the other %+v, which enforces %d", 80+seed, stays.Core.Duplicate(), gone.Core.Duplicate(), gone.share())
 				}
 			}
@@ -83,14 +83,14 @@ func TestTwinsThatTheNetworkKeepsApartExceedTheBudgetByNoMoreThanTheirBase(t *te
 	w.run(5 * time.Second)
 	old := w.hosts[1]
 	old.cut, w.lenient, w.peak = true, true, 0
-	twin := w.twinOf(old, true)
+	duplicate := w.duplicateOf(old, true)
 	w.run(30 * time.Second)
 	t.Logf("apart, the sum is at most %.3f of the budget; the base is %.3f", float64(w.peak)/float64(w.limit), float64(old.base())/float64(w.limit))
 	if w.peak > w.limit+old.base() || w.peak <= w.limit {
 		t.Errorf("peak %d, limit %d, base %d", w.peak, w.limit, old.base())
 	}
 	old.cut = false
-	took := w.until(time.Second, "together again, one of the two has stopped", func() bool { return old.ownPart() == 0 || twin.ownPart() == 0 })
+	took := w.until(time.Second, "together again, one of the two has stopped", func() bool { return old.ownPart() == 0 || duplicate.ownPart() == 0 })
 	t.Logf("after the cut healed: %s", took)
 	w.run(10 * time.Second)
 	w.lenient, w.peak = false, 0

@@ -160,7 +160,7 @@ func TestWeightsCountOverAllNodes(t *testing.T) {
 
 func TestTenPlacesGainNothing(t *testing.T) {
 	all := []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}
-	for name, play := range map[string]func(*tenantWorld){
+	for name, run := range map[string]func(*tenantWorld){
 		"flooding": func(w *tenantWorld) { w.send("x", 400, all...) },
 		"thinly":   func(w *tenantWorld) { w.send("x", 40, all...) },
 		"pulsing":  func(w *tenantWorld) { w.pulse("x", time.Second, 2*time.Second) },
@@ -170,7 +170,7 @@ func TestTenPlacesGainNothing(t *testing.T) {
 		for i := range 4 {
 			w.send(fmt.Sprint(i), 400, i)
 		}
-		play(w)
+		run(w)
 		w.count(12)
 		sum := w.count(20)
 		gain, others := w.got["x"]/20/200, (sum-w.got["x"])/20/800

@@ -44,11 +44,11 @@ type world struct {
 
 type host struct {
 	*engine.Host
-	w          *world
-	cut        bool                 // packets to and from it are lost
-	load, owed [2]float64           // by class: units per second, and arrivals not yet offered
-	seen       func(packet []byte)  // may be nil
-	installed  func([]*core.Budget) // may be nil
+	w                     *world
+	cut                   bool                 // packets to and from it are lost
+	load, pendingArrivals [2]float64           // by class: units per second, and arrivals not yet offered
+	seen                  func(packet []byte)  // may be nil
+	installed             func([]*core.Budget) // may be nil
 
 	life, published int
 	drops           map[string]int
@@ -260,8 +260,8 @@ func (h *host) arrive(span time.Duration) {
 		if h.w.poisson {
 			mean = poisson(h.w.rng, mean)
 		}
-		h.owed[k] += mean
-		for ; h.owed[k] >= 1; h.owed[k]-- {
+		h.pendingArrivals[k] += mean
+		for ; h.pendingArrivals[k] >= 1; h.pendingArrivals[k]-- {
 			h.w.served.offered++
 			if h.Core.Budgets()[0].Limiter.Decide(h.Reading(), k, 1).OK {
 				h.w.served.admitted++

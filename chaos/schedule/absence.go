@@ -15,19 +15,19 @@ func absence(ad *adversary) {
 	n := uint8(p.name)
 	ad.rewire(100)
 	if ad.rng.Chance(70) {
-		recuperate(ad)
+		resumeAll(ad)
 	}
 	ad.demand(uint8(ad.rng.IntN(ad.w.nodes)))
-	ad.talkFor(3, 50)
+	ad.gossipFor(3, 50)
 	switch ad.rng.IntN(5) {
 	case 0, 1:
 		plannedStop(ad, n)
 	case 2:
 		ad.rewire(sim.Pick(&ad.rng, 60, 80))
-		ad.talkFor(9, 800)
+		ad.gossipFor(9, 800)
 	default:
 		ad.cut()
-		ad.talkFor(9, 800)
+		ad.gossipFor(9, 800)
 	}
 	for range 1 + ad.rng.IntN(2) {
 		disturb(ad, uint8(ad.rng.IntN(ad.w.nodes)))
@@ -36,12 +36,12 @@ func absence(ad *adversary) {
 		} else {
 			ad.rewire(sim.Pick(&ad.rng, 70, 100))
 		}
-		ad.talkFor(3+ad.rng.IntN(4), sim.Pick[int64](&ad.rng, 50, 900))
+		ad.gossipFor(3+ad.rng.IntN(4), sim.Pick[int64](&ad.rng, 50, 900))
 	}
 }
 
-// recuperate resumes all processes and lets quarantines and old votes run out.
-func recuperate(ad *adversary) {
+// resumeAll resumes all processes and lets quarantines and old votes run out.
+func resumeAll(ad *adversary) {
 	for i, p := range ad.w.procs[:ad.w.nodes] {
 		if p == nil {
 			ad.startAgain(uint8(i))
@@ -50,13 +50,13 @@ func recuperate(ad *adversary) {
 		}
 	}
 	for range 6 {
-		ad.talkFor(1, 1)
+		ad.gossipFor(1, 1)
 		ad.do(Action{Kind: Pass, Arg: 750e6})
 	}
 }
 
-// talkFor runs rounds that are up to gap ms apart.
-func (ad *adversary) talkFor(rounds int, gap int64) {
+// gossipFor runs rounds that are up to gap ms apart.
+func (ad *adversary) gossipFor(rounds int, gap int64) {
 	for range rounds {
 		ad.w.step += int64(ad.w.nodes)
 		ad.round(ad.names())
@@ -73,7 +73,7 @@ func disturb(ad *adversary, n uint8) {
 	case 0, 1:
 		ad.restartNow(n)
 	case 2:
-		if ad.w.disks[n] != nil && !ad.spoilsDisk(n) {
+		if ad.w.disks[n] != nil && !ad.diskLossLosesQuorum(n) {
 			ad.do(Action{Kind: Crash, Node: n})
 			ad.do(Action{Kind: Lose, Node: n})
 			ad.startWith(n, ad.w.list.idOf(ad.w.greatest), 0)
@@ -82,20 +82,20 @@ func disturb(ad *adversary, n uint8) {
 		}
 	case 3:
 		ad.editBy(n)
-		ad.talkFor(ad.rng.IntN(5), 50)
+		ad.gossipFor(ad.rng.IntN(5), 50)
 	}
 }
 
 func (ad *adversary) restartNow(n uint8) {
-	if !ad.spoils(n) {
+	if !ad.crashLosesQuorum(n) {
 		ad.do(Action{Kind: Crash, Node: n})
-		ad.startWith(n, ad.w.list.idOf(ad.w.greatest), ad.habit.regress)
+		ad.startWith(n, ad.w.list.idOf(ad.w.greatest), ad.params.regress)
 	}
 }
 
 // plannedStop lets n leave, at times just after a restart or beyond a cut, and start again.
 func plannedStop(ad *adversary, n uint8) {
-	if ad.spoils(n) {
+	if ad.crashLosesQuorum(n) {
 		return
 	}
 	if ad.rng.Chance(30) {
@@ -105,10 +105,10 @@ func plannedStop(ad *adversary, n uint8) {
 		ad.restartNow(n)
 	}
 	ad.do(Action{Kind: Leave, Node: n})
-	ad.talkFor(3+ad.rng.IntN(4), 50)
+	ad.gossipFor(3+ad.rng.IntN(4), 50)
 	if ad.rng.Chance(25) {
 		ad.editBy(uint8(ad.rng.IntN(ad.w.nodes)))
-		ad.talkFor(ad.rng.IntN(5), 50)
+		ad.gossipFor(ad.rng.IntN(5), 50)
 	}
 	ad.do(Action{Kind: Crash, Node: n})
 	if ad.rng.Chance(80) {
@@ -142,8 +142,8 @@ func repeatHandover(ad *adversary, n uint8) {
 		}
 	}
 	ad.cut()
-	recuperate(ad)
-	ad.talkFor(2, 50)
+	resumeAll(ad)
+	ad.gossipFor(2, 50)
 	ad.rewire(100)
 	ad.up[n] = 0
 	for i := range uint8(ad.w.nodes) {
@@ -153,5 +153,5 @@ func repeatHandover(ad *adversary, n uint8) {
 			ad.deliverTo(last, OwnBody, i)
 		}
 	}
-	recuperate(ad)
+	resumeAll(ad)
 }

@@ -20,7 +20,7 @@ func (w *world) act(a Action) {
 	w.acted++
 	w.hash.Add(uint64(a.Kind)<<56 | uint64(a.Node)<<48 | uint64(a.Then)<<40 | uint64(uint32(a.Ref)))
 	w.hash.Add(uint64(a.Arg))
-	w.tellAction(a)
+	w.logAction(a)
 	w.apply(a)
 	w.hash.Add(uint64(w.sum[0])<<20 ^ uint64(w.committed[0]) ^ uint64(w.t))
 }
@@ -75,7 +75,7 @@ func (w *world) applyRunning(a Action, p *process) {
 			p.clock.SetRate(w.t, 0)
 		}
 	case Crash:
-		if w.mayForget(p.name, false) {
+		if w.mayLoseState(p.name, false) {
 			w.kill(p)
 		}
 	case Hang:

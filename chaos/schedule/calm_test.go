@@ -17,7 +17,7 @@ func calmWorld(seed uint64) (*world, *sim.Rand) {
 	return ad.w, &ad.rng
 }
 
-func (w *world) talk(rounds int) { w.talkUntil(rounds, func() bool { return false }) }
+func (w *world) talk(rounds int) { w.gossipUntil(rounds, func() bool { return false }) }
 
 func mustBeSound(t *testing.T, w *world) {
 	t.Helper()
@@ -27,7 +27,7 @@ func mustBeSound(t *testing.T, w *world) {
 }
 
 // Nodes that remember confirm one another, though all are new.
-func TestAMassRestartWithMemoryOnDiskComesBackByItself(t *testing.T) {
+func TestAMassRestartWithPersistedStateRecoversByItself(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
 		w, rng := calmWorld(seed)
 		for range 5 {
@@ -75,7 +75,7 @@ func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 }
 
 // A start that wrongly claims to be the first is safe while there was no edit.
-func TestAFirstStartThatIsNoneSitsOutItsFormerLoans(t *testing.T) {
+func TestAFalseFirstStartWaitsForItsFormerLoans(t *testing.T) {
 	r := New(Options{Profile: "amnesia"})
 	for seed := uint64(1); seed <= 10; seed++ {
 		if res := r.Run(seed, chaos.NoDurable, 500); res.Violation != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// recipe is what an epoch is to contain.
-type recipe struct {
+// epochSpec is what an epoch is to contain.
+type epochSpec struct {
 	members uint64
 	limits  [maxBudgets]allocator.Rate // 0: the epoch lacks the budget
 	classes [maxBudgets]int
@@ -25,7 +25,7 @@ func someRate(rng *sim.Rand) allocator.Rate { return allocator.Rate(12+rng.IntN(
 func budgetName(u int) string { return "b0b1b2b3b4"[2*u : 2*u+2] }
 
 // makeEpoch makes a child of parent, or the first epoch, by action id.
-func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r recipe) *ledger.Epoch {
+func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r epochSpec) *ledger.Epoch {
 	e := &ledger.Epoch{Root: 1, ID: ledger.EpochID{Version: 1, Hash: 1}, Forced: r.forced}
 	if parent != nil {
 		e.ID = ledger.EpochID{Version: r.version, Hash: rng.Uint64()}
@@ -57,7 +57,7 @@ func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r recip
 	if w.Takeover {
 		w.drawTakeover(rng, e, parent)
 	}
-	w.list = append(w.list, edition{id, e})
+	w.list = append(w.list, madeEpoch{id, e})
 	return e
 }
 
@@ -86,38 +86,38 @@ func bases(rng *sim.Rand, limit allocator.Rate, n, favourite int) []allocator.Ra
 	return base
 }
 
-// editions are all epochs that were made, in that order.
-type editions []edition
+// madeEpochs are all epochs that were made, in that order.
+type madeEpochs []madeEpoch
 
-// edition is an epoch and the action that made it.
-type edition struct {
+// madeEpoch is an epoch and the action that made it.
+type madeEpoch struct {
 	id    int32
 	epoch *ledger.Epoch
 }
 
 // last returns the newest edition that fits, or the zero value.
-func (list *editions) last(fits func(edition) bool) edition {
+func (list *madeEpochs) last(fits func(madeEpoch) bool) madeEpoch {
 	for _, x := range slices.Backward(*list) {
 		if fits(x) {
 			return x
 		}
 	}
-	return edition{}
+	return madeEpoch{}
 }
 
 // epochBy returns the epoch made by action id, the first one if there is none.
-func (list *editions) epochBy(id int32) *ledger.Epoch {
-	return cmp.Or(list.last(func(x edition) bool { return x.id == id }).epoch, (*list)[0].epoch)
+func (list *madeEpochs) epochBy(id int32) *ledger.Epoch {
+	return cmp.Or(list.last(func(x madeEpoch) bool { return x.id == id }).epoch, (*list)[0].epoch)
 }
 
 // epochOf returns the epoch of an ID, nil if nobody made it.
-func (list *editions) epochOf(id ledger.EpochID) *ledger.Epoch {
-	return list.last(func(x edition) bool { return x.epoch.ID == id }).epoch
+func (list *madeEpochs) epochOf(id ledger.EpochID) *ledger.Epoch {
+	return list.last(func(x madeEpoch) bool { return x.epoch.ID == id }).epoch
 }
 
 // idOf returns the action that made e.
-func (list *editions) idOf(e *ledger.Epoch) int32 {
-	return list.last(func(x edition) bool { return x.epoch == e }).id
+func (list *madeEpochs) idOf(e *ledger.Epoch) int32 {
+	return list.last(func(x madeEpoch) bool { return x.epoch == e }).id
 }
 
 // edit is an operator's change at p. Its parent is p's active epoch
@@ -151,8 +151,8 @@ func (w *world) edit(a Action, p *process) {
 	for k, inc := range r.forced {
 		w.gone[k] = max(w.gone[k], inc)
 	}
-	if w.story != nil {
-		w.tell("n%d edits %v from %v: roster %v, forced %v, budgets %v", p.name, e.ID, parent.ID, e.Roster, e.Forced, e.Budgets)
+	if w.log != nil {
+		w.logf("n%d edits %v from %v: roster %v, forced %v, budgets %v", p.name, e.ID, parent.ID, e.Roster, e.Forced, e.Budgets)
 	}
 	w.adopt(p, e)
 	w.control(p)
@@ -160,8 +160,8 @@ func (w *world) edit(a Action, p *process) {
 }
 
 // change chooses what an edit changes.
-func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Epoch) recipe {
-	r := recipe{version: parent.ID.Version + 1, heavy: flags&Heavy != 0}
+func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Epoch) epochSpec {
+	r := epochSpec{version: parent.ID.Version + 1, heavy: flags&Heavy != 0}
 	if flags&OnTop != 0 {
 		r.version = max(r.version, p.l.Epoch().ID.Version+1)
 	}

@@ -17,22 +17,22 @@ const shrinkTries = 6000
 func (r *Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
 	full, res := r.Record(seed, mode, steps)
 	if res.Violation == nil {
-		return r.Tell(seed, mode, full)
+		return r.Describe(seed, mode, full)
 	}
 	short := r.Shrink(seed, mode, full, res.Violation.Checker)
 	return fmt.Sprintf("%v\nshrunk from %d to %d actions:\n%s\nschedule, as sim --schedule reads it:\n%s\n"+
 		"replay: go run ./chaos/sim --mode %v --seed %d --steps %d --takeover=%v --profile=%s -v\n",
-		res.Violation, len(full), len(short), r.Tell(seed, mode, short), chaos.Format(short), mode, seed, steps, r.Takeover, r.Profile)
+		res.Violation, len(full), len(short), r.Describe(seed, mode, short), chaos.Format(short), mode, seed, steps, r.Takeover, r.Profile)
 }
 
-// Tell replays a schedule and says what happens.
-func (r *Runner) Tell(seed uint64, mode chaos.Mode, schedule []Action) string {
-	w := r.adversary(seed, mode, &chaos.Story{}).w.play(schedule)
+// Describe replays a schedule and says what happens.
+func (r *Runner) Describe(seed uint64, mode chaos.Mode, schedule []Action) string {
+	w := r.adversary(seed, mode, &chaos.LogTail{}).w.applyAll(schedule)
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d, mode %v, profile %s: %d names, %d budgets, clocks within %d ppm, terms %v, disks %v\n",
 		seed, mode, w.profile, w.nodes, w.budgets, sim.Rho(w.eps), w.terms[:w.nodes], w.hasDisk[:w.nodes])
 	fmt.Fprintf(&b, "%d actions, %v of true time, trace %016x: %v\n", w.acted, time.Duration(w.t).Round(time.Millisecond), uint64(w.hash), w.failed)
-	fmt.Fprintf(&b, "%s\nprocesses at the end:%s\n", w.story, w.describeProcesses())
+	fmt.Fprintf(&b, "%s\nprocesses at the end:%s\n", w.log, w.describeProcesses())
 	return b.String()
 }
 
@@ -44,28 +44,28 @@ func (r *Runner) Shrink(seed uint64, mode chaos.Mode, schedule []Action, checker
 	})
 }
 
-// tellAction notes an action and where it led.
-func (w *world) tellAction(a Action) {
-	if w.story == nil {
+// logAction notes an action and where it led.
+func (w *world) logAction(a Action) {
+	if w.log == nil {
 		return
 	}
 	switch a.Kind {
 	case Pass: // the clock of the next line shows it
 	case Publish, Edit, Start, Crash: // tells itself
 	case Deliver:
-		w.tell("n%d hears #%d", a.Node, a.Ref)
+		w.logf("n%d hears #%d", a.Node, a.Ref)
 	case Demand:
-		w.tell("n%d demands %d of b%d", a.Node, a.Arg, a.Ref)
+		w.logf("n%d demands %d of b%d", a.Node, a.Arg, a.Ref)
 	case Skew:
-		w.tell("n%d clock at %+d ppm", a.Node, a.Arg)
+		w.logf("n%d clock at %+d ppm", a.Node, a.Arg)
 	default:
-		w.tell("n%d %s", a.Node, a.Kind)
+		w.logf("n%d %s", a.Node, a.Kind)
 	}
 }
 
-// tellRow notes a row as it leaves.
-func (w *world) tellRow(r *ledger.Row) {
-	if w.story == nil {
+// logRow notes a row as it leaves.
+func (w *world) logRow(r *ledger.Row) {
+	if w.log == nil {
 		return
 	}
 	var b strings.Builder
@@ -98,5 +98,5 @@ func (w *world) tellRow(r *ledger.Row) {
 			fmt.Fprintf(&b, " %v", p.l.VoteOf(r.Node, k))
 		}
 	}
-	w.tell("%s", b.String())
+	w.logf("%s", b.String())
 }

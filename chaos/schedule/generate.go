@@ -8,24 +8,24 @@ import (
 
 // adversary chooses the actions that happen to a world, whose true state it sees.
 type adversary struct {
-	w     *world
-	rng   sim.Rand
-	habit habits
-	up    [maxNodes]uint64 // links that are up, by sender
+	w      *world
+	rng    sim.Rand
+	params params
+	up     [maxNodes]uint64 // links that are up, by sender
 }
 
 // newAdversary returns the adversary of a seed and its world, before the first step.
-func (o Options) newAdversary(seed uint64, mode chaos.Mode, p *Profile, story *chaos.Story) *adversary {
+func (o Options) newAdversary(seed uint64, mode chaos.Mode, p *Profile, log *chaos.LogTail) *adversary {
 	ad := &adversary{rng: sim.NewRand(seed ^ 0x5bd1e995*uint64(mode+1))}
-	ad.w = o.newWorld(seed, mode, p.Name, chooseSetup(&ad.rng, p, mode), story)
-	ad.habit = chooseHabits(&ad.rng, p, mode)
+	ad.w = o.newWorld(seed, mode, p.Name, chooseSetup(&ad.rng, p, mode), log)
+	ad.params = chooseParams(&ad.rng, p, mode)
 	ad.begin()
 	return ad
 }
 
 // begin makes the first epoch and the first lives.
 func (ad *adversary) begin() {
-	var base recipe
+	var base epochSpec
 	base.members = ad.w.members
 	for u := range ad.w.budgets {
 		base.limits[u] = someRate(&ad.rng)
@@ -46,32 +46,32 @@ func (ad *adversary) do(a Action) {
 	ad.w.act(a)
 }
 
-// habits are a profile's choices for one seed.
-type habits struct {
-	table   [1024]Habit // what ten random bits make the adversary do
-	old     int
-	links   []int
-	passMax int64
-	idle    int
-	roster  int
-	budget  int
-	force   int
-	twin    int
-	rush    int
-	back    int
-	regress int
-	unsent  int
-	heal    bool
-	opening func(*adversary)
-	heavy   int
-	ghosts  bool
+// params are a profile's choices for one seed.
+type params struct {
+	table          [1024]Move // what ten random bits make the adversary do
+	old            int
+	links          []int
+	passMax        int64
+	idle           int
+	roster         int
+	budget         int
+	force          int
+	concurrentEdit int
+	spreadUpdates  int
+	back           int
+	regress        int
+	unsent         int
+	heal           bool
+	opening        func(*adversary)
+	heavy          int
+	ghosts         bool
 }
 
-func chooseHabits(rng *sim.Rand, p *Profile, mode chaos.Mode) habits {
-	h := habits{
+func chooseParams(rng *sim.Rand, p *Profile, mode chaos.Mode) params {
+	h := params{
 		old: sim.Pick(rng, p.Old...), links: p.Links, passMax: int64(sim.Pick(rng, p.PassMax...)) * 1e6, idle: sim.Pick(rng, p.Idle...),
-		roster: sim.Pick(rng, p.Roster...), budget: sim.Pick(rng, p.Budget...), force: sim.Pick(rng, p.Force...), twin: sim.Pick(rng, p.Twin...),
-		rush: sim.Pick(rng, p.Rush...), back: sim.Pick(rng, p.Back...), regress: sim.Pick(rng, p.Regress...), unsent: sim.Pick(rng, p.Unsent...),
+		roster: sim.Pick(rng, p.Roster...), budget: sim.Pick(rng, p.Budget...), force: sim.Pick(rng, p.Force...), concurrentEdit: sim.Pick(rng, p.ConcurrentEdit...),
+		spreadUpdates: sim.Pick(rng, p.Rush...), back: sim.Pick(rng, p.Back...), regress: sim.Pick(rng, p.Regress...), unsent: sim.Pick(rng, p.Unsent...),
 		heal: rng.Chance(sim.Pick(rng, p.Heal...)), heavy: sim.Pick(rng, p.Heavy...), opening: p.Opening, ghosts: p.Weights[replaces] > 0,
 	}
 	weights := p.Weights
@@ -93,7 +93,7 @@ func chooseHabits(rng *sim.Rand, p *Profile, mode chaos.Mode) habits {
 	for k, x := range weights {
 		sum += x
 		for end := sum * len(h.table) / total; at < end; at++ {
-			h.table[at] = Habit(k)
+			h.table[at] = Move(k)
 		}
 	}
 	return h
@@ -101,23 +101,23 @@ func chooseHabits(rng *sim.Rand, p *Profile, mode chaos.Mode) habits {
 
 // run lets the adversary take its steps, or stops at the first objection.
 func (ad *adversary) run(steps int) {
-	if ad.habit.opening != nil {
-		ad.habit.opening(ad)
+	if ad.params.opening != nil {
+		ad.params.opening(ad)
 	}
 	for ad.w.step < int64(steps) && ad.w.failed == nil {
-		if ad.w.Takeover && !ad.habit.ghosts && (ad.w.step == 0 || ad.rng.IntN(150) == 0) {
+		if ad.w.Takeover && !ad.params.ghosts && (ad.w.step == 0 || ad.rng.IntN(150) == 0) {
 			absence(ad)
 		}
 		ad.w.step++
-		ad.turn(ad.habit.table[ad.rng.Uint64()>>54])
+		ad.turn(ad.params.table[ad.rng.Uint64()>>54])
 	}
-	if ad.habit.heal && ad.w.failed == nil {
+	if ad.params.heal && ad.w.failed == nil {
 		ad.do(Action{Kind: Heal})
 	}
 }
 
 // turn is one step.
-func (ad *adversary) turn(h Habit) {
+func (ad *adversary) turn(h Move) {
 	p := ad.anyone()
 	if p == nil {
 		ad.revive()
@@ -132,7 +132,7 @@ func (ad *adversary) turn(h Habit) {
 	case delivers:
 		ad.deliverSomething()
 	case waits:
-		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(ad.habit.passMax)})
+		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(ad.params.passMax)})
 	case waitsLong:
 		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(3_000_000_000)})
 	case wakes:
@@ -140,7 +140,7 @@ func (ad *adversary) turn(h Habit) {
 	case demands:
 		ad.demand(n)
 	case rewires:
-		ad.rewire(sim.Pick(&ad.rng, ad.habit.links...))
+		ad.rewire(sim.Pick(&ad.rng, ad.params.links...))
 	case skews:
 		rho := sim.Rho(ad.w.eps)
 		ad.do(Action{Kind: Skew, Node: n, Arg: sim.Pick(&ad.rng, 0, rho, -rho)})
@@ -165,7 +165,7 @@ func (ad *adversary) turn(h Habit) {
 		ad.do(Action{Kind: Amnesia, Node: n, Arg: int64(ad.rng.Uint64() &^ 1)})
 	case loses:
 		ad.do(Action{Kind: Crash, Node: n})
-		if !ad.spoilsDisk(n) {
+		if !ad.diskLossLosesQuorum(n) {
 			ad.do(Action{Kind: Lose, Node: n})
 		}
 		ad.startAgain(n)
@@ -194,7 +194,7 @@ func (ad *adversary) turn(h Habit) {
 	case pairs:
 		ad.exchange(n, uint8(ad.rng.IntN(ad.w.nodes)))
 	case recovers:
-		if !ad.spoilsDisk(n) || ad.rng.Chance(20) {
+		if !ad.diskLossLosesQuorum(n) || ad.rng.Chance(20) {
 			half := ad.some()
 			ad.recoverAmong(n, half|ad.some())
 		}
@@ -226,7 +226,7 @@ func (ad *adversary) publishes(n uint8) {
 	if x < 1000 {
 		a.Arg = LowerFirst
 	}
-	if x%1000 < ad.habit.unsent {
+	if x%1000 < ad.params.unsent {
 		a.Arg |= int64(sim.Pick(&ad.rng, DieUnwritten, DieUnsent))
 	}
 	ad.do(a)
@@ -253,7 +253,7 @@ func (ad *adversary) round(who uint64) {
 			sent[n] = ad.w.nextID
 		}
 	}
-	ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(ad.habit.passMax/3 + 1)})
+	ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(ad.params.passMax/3 + 1)})
 	for n := range each(who) {
 		if sent[n] != 0 {
 			for to := range each(ad.up[n] &^ (1 << n)) {
@@ -291,7 +291,7 @@ func (ad *adversary) deliverSomething() {
 	}
 	to := ad.rng.IntN(ad.w.nodes)
 	var m *message
-	if ad.rng.Chance(ad.habit.old) {
+	if ad.rng.Chance(ad.params.old) {
 		m = &ad.w.pool[ad.rng.IntN(len(ad.w.pool))]
 	} else {
 		m = &ad.w.pool[max(0, len(ad.w.pool)-1-ad.rng.IntN(2*ad.w.nodes))]
@@ -330,7 +330,7 @@ func (ad *adversary) demand(n uint8) {
 		return
 	}
 	d := int64(0)
-	if !ad.rng.Chance(ad.habit.idle) {
+	if !ad.rng.Chance(ad.params.idle) {
 		d = sim.Pick(&ad.rng, limit, limit/3, ad.rng.Int64N(limit+1), 2*limit)
 	}
 	ad.do(Action{Kind: Demand, Node: n, Ref: int32(u), Arg: d})

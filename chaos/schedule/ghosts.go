@@ -14,10 +14,10 @@ import (
 
 // hang makes p a ghost, if it may be one.
 func (w *world) hang(p *process) {
-	if !w.mayHang(p) || !w.mayForget(p.name, false) {
+	if !w.mayHang(p) || !w.mayLoseState(p.name, false) {
 		return
 	}
-	w.tell("n%d (%d) hangs", p.name, p.l.Incarnation())
+	w.logf("n%d (%d) hangs", p.name, p.l.Incarnation())
 	w.seen.Hung++
 	w.procs[p.name] = nil
 	w.ghosts = append(w.ghosts, p)
@@ -42,9 +42,9 @@ func (w *world) mayHang(p *process) bool {
 	return borrows
 }
 
-// fade lets the planes of the ghosts step down by their clocks. A ghost that has
+// advanceGhosts lets the planes of the ghosts step down by their clocks. A ghost that has
 // nothing left is gone.
-func (w *world) fade() {
+func (w *world) advanceGhosts() {
 	w.ghosts = slices.DeleteFunc(w.ghosts, func(g *process) bool {
 		w.advance(g)
 		if slices.ContainsFunc(g.planes[:], func(pl plane) bool { return len(pl.steps) > 1 }) {

@@ -42,7 +42,7 @@ func (w *world) heal() {
 		p.l.Freeze(false)
 	}
 	sure := w.mustHeal()
-	if !w.talkUntil(healRounds, w.allActive) {
+	if !w.gossipUntil(healRounds, w.allActive) {
 		// A node that heard of a later-dated life of its own has lost its memory meanwhile.
 		if sure && w.mustHeal() {
 			w.fail("heal", "not proved and active on one epoch after %d rounds: %s", healRounds, w.describeProcesses())
@@ -55,7 +55,7 @@ func (w *world) heal() {
 		w.procs[i].demand = [maxBudgets]allocator.Rate{}
 	}
 	who.demand = w.limits
-	if w.talkUntil(serveRounds, func() bool { return w.served(who) }) {
+	if w.gossipUntil(serveRounds, func() bool { return w.served(who) }) {
 		w.seen.HealChecked++
 	} else if sure {
 		w.fail("heal", "n%d, with the only demand, does not enforce the budgets %d after %d rounds, or digests differ: %s", who.name, w.limits[:w.budgets], serveRounds, w.describeProcesses())
@@ -67,19 +67,19 @@ func (w *world) heal() {
 func (w *world) mustHeal() bool {
 	for i := range w.nodes {
 		p := w.procs[i]
-		if !w.manyRemember(p.l.Epoch()) {
+		if !w.majorityHasState(p.l.Epoch()) {
 			return false
 		}
-		if act := w.list.epochOf(p.l.Active()); act != nil && !w.manyRemember(act) {
+		if act := w.list.epochOf(p.l.Active()); act != nil && !w.majorityHasState(act) {
 			return false
 		}
 	}
 	return true
 }
 
-// manyRemember reports whether members of both e and its parent that remember
+// majorityHasState reports whether members of both e and its parent that remember
 // are more than half of each.
-func (w *world) manyRemember(e *ledger.Epoch) bool {
+func (w *world) majorityHasState(e *ledger.Epoch) bool {
 	n := 0
 	for _, m := range e.Roster {
 		if (len(e.ParentRoster) == 0 || isParent(e, m.ID)) && !w.procs[m.ID].l.Standing().Recovering {
@@ -89,8 +89,8 @@ func (w *world) manyRemember(e *ledger.Epoch) bool {
 	return 2*n > len(e.Roster) && 2*n > len(e.ParentRoster)
 }
 
-// talkUntil lets everybody talk to everybody, 100 ms a round, until done.
-func (w *world) talkUntil(rounds int, done func() bool) bool {
+// gossipUntil lets everybody talk to everybody, 100 ms a round, until done.
+func (w *world) gossipUntil(rounds int, done func() bool) bool {
 	if w.Takeover {
 		rounds *= 2 // a vote may have to expire as well
 	}

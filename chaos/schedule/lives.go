@@ -59,7 +59,7 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 	if w.gone[name] > 0 {
 		w.seen.ForcedBack++
 	}
-	w.tell("n%d starts as %d under %v, stored %v, bootstrap %v", name, cfg.Inc, e.ID, cfg.Stored != nil, bootstrap)
+	w.logf("n%d starts as %d under %v, stored %v, bootstrap %v", name, cfg.Inc, e.ID, cfg.Stored != nil, bootstrap)
 	if bootstrap {
 		w.persist(p) // a first life that left no trace would have to be bootstrapped again
 	}
@@ -98,7 +98,7 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 
 // kill ends a life.
 func (w *world) kill(p *process) {
-	w.tell("n%d (%d) dies", p.name, p.l.Incarnation())
+	w.logf("n%d (%d) dies", p.name, p.l.Incarnation())
 	if w.lending(p) {
 		w.seen.LentRestart++
 	}
@@ -118,27 +118,27 @@ func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 
 // lose deletes a disk.
 func (w *world) lose(name ledger.NodeID) {
-	if w.procs[name] == nil && w.disks[name] != nil && w.mayForget(name, true) {
-		w.tell("n%d loses its disk", name)
+	if w.procs[name] == nil && w.disks[name] != nil && w.mayLoseState(name, true) {
+		w.logf("n%d loses its disk", name)
 		w.seen.DiskLost++
 		w.disks[name] = nil
 	}
 }
 
-// mayForget keeps the assumption that every roster in force retains a member that is
+// mayLoseState keeps the assumption that every roster in force retains a member that is
 // proved or has its state on disk. That covers each node's adopted and active epoch, in
 // memory or on disk. With disk, the node's own disk does not count, as it is being lost.
-func (w *world) mayForget(name ledger.NodeID, disk bool) bool {
-	if !w.remembered(w.greatest, name, disk) {
+func (w *world) mayLoseState(name ledger.NodeID, disk bool) bool {
+	if !w.knownWithout(w.greatest, name, disk) {
 		return false
 	}
 	for i := range w.nodes {
 		if p := w.procs[i]; p != nil {
-			if !w.remembered(p.l.Epoch(), name, disk) || !w.remembered(w.list.epochOf(p.l.Active()), name, disk) {
+			if !w.knownWithout(p.l.Epoch(), name, disk) || !w.knownWithout(w.list.epochOf(p.l.Active()), name, disk) {
 				return false
 			}
 		} else if s := w.disks[i]; s != nil {
-			if !w.remembered(w.list.epochOf(s.Epoch), name, disk) || !w.remembered(w.list.epochOf(s.Active), name, disk) {
+			if !w.knownWithout(w.list.epochOf(s.Epoch), name, disk) || !w.knownWithout(w.list.epochOf(s.Active), name, disk) {
 				return false
 			}
 		}
@@ -146,9 +146,9 @@ func (w *world) mayForget(name ledger.NodeID, disk bool) bool {
 	return true
 }
 
-// remembered reports whether a member of e would remember e without name, or
+// knownWithout reports whether a member of e would remember e without name, or
 // whether name does not matter to e.
-func (w *world) remembered(e *ledger.Epoch, name ledger.NodeID, disk bool) bool {
+func (w *world) knownWithout(e *ledger.Epoch, name ledger.NodeID, disk bool) bool {
 	if e == nil || e != w.greatest && e.Position(name) < 0 {
 		return true
 	}

@@ -63,7 +63,7 @@ func openings(b Profile) []Profile {
 // trial: two operators edit at once, and m hears of the other edit as one that
 // is on trial: it reads rows under it and does not adopt it.
 func trial(ad *adversary) {
-	s := ad.cast()
+	s := ad.shuffledNodes()
 	m, k := s[0], s[1]
 	rest := ad.everybody() &^ (1<<s[0] | 1<<s[1])
 	ad.meet(ad.everybody(), 2)
@@ -81,7 +81,7 @@ func trial(ad *adversary) {
 // who never heard of that edit, force x out by another and share its base. Then x
 // comes back with its memory, and y alone is at x's epoch.
 func outsideWord(ad *adversary) {
-	s := ad.cast()
+	s := ad.shuffledNodes()
 	joiner := ad.outsider(0)
 	if joiner == 0 {
 		return
@@ -113,7 +113,7 @@ func outsideWord(ad *adversary) {
 // movedOut: j borrows all it can, and an edit that it does not hear of removes it
 // from the roster. Then a lender restarts, and everybody else has heard of that.
 func movedOut(ad *adversary) {
-	s := ad.cast()
+	s := ad.shuffledNodes()
 	lender, j := s[0], s[1]
 	others := ad.everybody() &^ (1 << j)
 	ad.meet(ad.everybody(), 2)
@@ -126,8 +126,8 @@ func movedOut(ad *adversary) {
 	ad.meet(others, 4)
 }
 
-// cast returns all names, in the order of their roles.
-func (ad *adversary) cast() []uint8 {
+// shuffledNodes returns all names, in the order of their roles.
+func (ad *adversary) shuffledNodes() []uint8 {
 	names := slices.Collect(each(ad.everybody()))
 	for i := len(names) - 1; i > 0; i-- {
 		j := ad.rng.IntN(i + 1)
@@ -176,7 +176,7 @@ func (ad *adversary) meetForATerm(who uint64) {
 // activate the old epoch for it. Then the news of the edit spreads, and m holds
 // x's acknowledgement in hand.
 func staleAck(ad *adversary) {
-	s := ad.cast()
+	s := ad.shuffledNodes()
 	m, x, rest := s[0], s[1], ad.everybody()&^(1<<s[0]|1<<s[1])
 	ad.meet(ad.everybody(), 3)
 	old := ad.sendRow(m, x) // m's last row under the first epoch
@@ -199,10 +199,10 @@ func staleAck(ad *adversary) {
 	}
 }
 
-// forgotten restarts node a with b as its only witness, and then kills b. It returns the
+// hideRestart restarts node a with b as its only witness, and then kills b. It returns the
 // remaining nodes, none of which has heard of a's new life.
-func forgotten(ad *adversary) (c uint8, rest uint64) {
-	s := ad.cast()
+func hideRestart(ad *adversary) (c uint8, rest uint64) {
+	s := ad.shuffledNodes()
 	a, b := s[0], s[1]
 	rest = ad.everybody() &^ (1<<s[0] | 1<<s[1])
 	ad.meet(ad.everybody(), 3)
@@ -216,7 +216,7 @@ func forgotten(ad *adversary) (c uint8, rest uint64) {
 // chainedEdits: the operator has a forgotten node's former life and its witness
 // removed, one after the other, though fewer than half may be forced out at once.
 func chainedEdits(ad *adversary) {
-	c, rest := forgotten(ad)
+	c, rest := hideRestart(ad)
 	for range 2 {
 		ad.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced | OnTop, Arg: int64(ad.rng.Uint64() >> 1)})
 		ad.meet(rest, 1)
@@ -226,7 +226,7 @@ func chainedEdits(ad *adversary) {
 
 // loneWitness is chainedEdits with both removals in one edit.
 func loneWitness(ad *adversary) {
-	c, rest := forgotten(ad)
+	c, rest := hideRestart(ad)
 	ad.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced, Arg: int64(ad.rng.Uint64() >> 1)})
 	ad.meet(rest, 1)
 	ad.meetForATerm(rest)
@@ -235,7 +235,7 @@ func loneWitness(ad *adversary) {
 // soleMember: an edit makes a the only member. It activates the edit and dies before the
 // others hear of that. A second edit forces it out. Then it returns and needs no witness.
 func soleMember(ad *adversary) {
-	s := ad.cast()
+	s := ad.shuffledNodes()
 	a, b, c := s[0], s[1], s[2]
 	ad.meet(ad.everybody(), 2)
 	ad.do(Action{Kind: Edit, Node: b, Ref: Roster, Arg: removal(ad, 1<<b|1<<c)})

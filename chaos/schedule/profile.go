@@ -2,47 +2,47 @@ package schedule
 
 import "slices"
 
-// Habit is one thing the adversary does as a step, or as a short scene of
+// Move is one thing the adversary does as a step, or as a short scene of
 // several.
-type Habit uint8
+type Move uint8
 
 // The habits.
 const (
-	publishes    Habit = iota // one process makes its cycle
-	rounds                    // all do, and those that are connected hear it
-	delivers                  // one row arrives somewhere
-	waits                     // a short time passes
-	waitsLong                 // a term or so passes
-	wakes                     // a process acts at the very instant it waits for
-	demands                   // a demand changes
-	rewires                   // other links are up
-	skews                     // a clock changes its rate
-	pauses                    // a process pauses or goes on
-	fills                     // a disk is full, or no more
-	freezes                   // an operator freezes or thaws
-	crashes                   // a process dies, or a dead name starts
-	bounces                   // a process dies and is back at once
-	edits                     // operators change the config
-	echoes                    // a name hears rows of its own name
-	replays                   // old rows arrive, of lives that are over if possible
-	amnesias                  // a first start is claimed that is none
-	loses                     // a disk is lost
-	scenes                    // news, a cut, restarts and edits within it, healing
-	shuffles                  // all restart within a short time
-	races                     // two edits, each heard in full by few
-	lenderDeaths              // a lender dies with its loans in use, and an operator acts
-	earlyEdits                // a restart and an edit while a former loan is in use
-	namesakes                 // a dead life is forced out while the next one runs
-	leavers                   // a borrower leaves, and its lender restarts
-	lapses                    // an acknowledged edit is forgotten
-	oblivions                 // nearly all forget the epoch in force
-	comebacks                 // a forced-out name is taken in again
-	replaces                  // a process that hangs is replaced by another of its name
-	pairs                     // two nodes hear each other
-	recovers                  // a node loses its memory and talks to some of the others
-	hides                     // a restart whose witnesses are lost, and an edit
+	publishes    Move = iota // one process makes its cycle
+	rounds                   // all do, and those that are connected hear it
+	delivers                 // one row arrives somewhere
+	waits                    // a short time passes
+	waitsLong                // a term or so passes
+	wakes                    // a process acts at the very instant it waits for
+	demands                  // a demand changes
+	rewires                  // other links are up
+	skews                    // a clock changes its rate
+	pauses                   // a process pauses or goes on
+	fills                    // a disk is full, or no more
+	freezes                  // an operator freezes or thaws
+	crashes                  // a process dies, or a dead name starts
+	bounces                  // a process dies and is back at once
+	edits                    // operators change the config
+	echoes                   // a name hears rows of its own name
+	replays                  // old rows arrive, of lives that are over if possible
+	amnesias                 // a first start is claimed that is none
+	loses                    // a disk is lost
+	scenes                   // news, a cut, restarts and edits within it, healing
+	shuffles                 // all restart within a short time
+	races                    // two edits, each heard in full by few
+	lenderDeaths             // a lender dies with its loans in use, and an operator acts
+	earlyEdits               // a restart and an edit while a former loan is in use
+	namesakes                // a dead life is forced out while the next one runs
+	leavers                  // a borrower leaves, and its lender restarts
+	lapses                   // an acknowledged edit is forgotten
+	oblivions                // nearly all forget the epoch in force
+	comebacks                // a forced-out name is taken in again
+	replaces                 // a process that hangs is replaced by another of its name
+	pairs                    // two nodes hear each other
+	recovers                 // a node loses its memory and talks to some of the others
+	hides                    // a restart whose witnesses are lost, and an edit
 
-	habitCount
+	moveCount
 )
 
 // Profile is how an adversary behaves. Weights are relative to one another.
@@ -53,7 +53,7 @@ type Profile struct {
 	// Share of the seeds, relative to other profiles; 0 means never by itself.
 	Share int
 	// Weights of the habits.
-	Weights [habitCount]int
+	Weights [moveCount]int
 	// Nodes is the number of names, Members the chance (%) that a name beyond
 	// the second is in the first roster.
 	Nodes   []int
@@ -72,7 +72,7 @@ type Profile struct {
 	Idle []int
 	// Edits: chances (%) that an edit changes the roster, changes the list of
 	// budgets, forces, and has a second one beside it at another node.
-	Roster, Budget, Force, Twin []int
+	Roster, Budget, Force, ConcurrentEdit []int
 	// Heavy is the chance (%) that an edit gives one member nearly everything,
 	// a joiner if there is one: then no fault hides in small shares.
 	Heavy []int
@@ -97,7 +97,7 @@ type Profile struct {
 func base() Profile {
 	return Profile{
 		Share: 10,
-		Weights: [habitCount]int{publishes: 240, rounds: 50, delivers: 400, waits: 80, waitsLong: 6, wakes: 30, demands: 40,
+		Weights: [moveCount]int{publishes: 240, rounds: 50, delivers: 400, waits: 80, waitsLong: 6, wakes: 30, demands: 40,
 			rewires: 20, skews: 8, pauses: 12, freezes: 2, echoes: 2, replays: 4},
 		Nodes:   []int{3, 3, 4, 4, 5, 5, 6},
 		Members: []int{100, 66},
@@ -107,7 +107,7 @@ func base() Profile {
 		Links:   []int{30, 60, 80, 100},
 		PassMax: []int{30, 100, 300},
 		Idle:    []int{50},
-		Roster:  []int{50}, Budget: []int{0, 0, 10}, Force: []int{0, 20}, Twin: []int{0, 50},
+		Roster:  []int{50}, Budget: []int{0, 0, 10}, Force: []int{0, 20}, ConcurrentEdit: []int{0, 50},
 		Heavy:   []int{0, 20, 60},
 		Rush:    []int{4},
 		Back:    []int{66},
@@ -147,7 +147,7 @@ func Profiles() []Profile {
 			w := &p.Weights
 			w[edits], w[crashes], w[bounces], w[wakes] = 45, 2, 2, 30
 			p.Members = []int{66, 40}
-			p.Roster, p.Budget, p.Twin = []int{50, 90}, []int{0, 20}, []int{50, 90}
+			p.Roster, p.Budget, p.ConcurrentEdit = []int{50, 90}, []int{0, 20}, []int{50, 90}
 			p.Links = []int{40, 70, 100}
 		}),
 		// Restarts within an instant, while the former life's loans are in use.
@@ -164,7 +164,7 @@ func Profiles() []Profile {
 			w := &p.Weights
 			w[bounces], w[crashes], w[edits], w[scenes] = 14, 8, 20, 3
 			p.Disks = []int{0, 0, 30}
-			p.Roster, p.Twin = []int{50, 80}, []int{0, 50}
+			p.Roster, p.ConcurrentEdit = []int{50, 80}, []int{0, 50}
 			p.Nodes = []int{3, 4, 5, 5, 6, 7}
 		}),
 		// Operators force out the dead; the dead come back.

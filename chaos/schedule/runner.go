@@ -15,7 +15,7 @@ type Options struct {
 	// Without it, nothing is drawn for takeover.
 	Takeover bool
 
-	broken breakage // a rule of the shell that a test breaks on purpose
+	broken injectedBug // a rule of the shell that a test breaks on purpose
 }
 
 // Runner is the schedule adversary as a [chaos.Runner].
@@ -68,21 +68,21 @@ func (r *Runner) Record(seed uint64, mode chaos.Mode, steps int) ([]Action, chao
 
 // Replay runs a schedule in the world of a seed.
 func (r *Runner) Replay(seed uint64, mode chaos.Mode, schedule []Action) chaos.Result {
-	return r.adversary(seed, mode, nil).w.play(schedule).result()
+	return r.adversary(seed, mode, nil).w.applyAll(schedule).result()
 }
 
 // adversary returns the adversary of a seed, with the profile that the seed chooses.
-func (r *Runner) adversary(seed uint64, mode chaos.Mode, story *chaos.Story) *adversary {
+func (r *Runner) adversary(seed uint64, mode chaos.Mode, log *chaos.LogTail) *adversary {
 	rng := sim.NewRand(seed*31 + uint64(mode))
 	p := &r.profiles[rng.Weighted(r.shares)]
 	if r.forcing != nil && mode == chaos.ForcedRemoval && rng.Chance(50) {
 		p = &r.forcing[rng.IntN(len(r.forcing))]
 	}
-	return r.newAdversary(seed, mode, p, story)
+	return r.newAdversary(seed, mode, p, log)
 }
 
-// play makes the actions of a schedule happen, and returns w.
-func (w *world) play(schedule []Action) *world {
+// applyAll makes the actions of a schedule happen, and returns w.
+func (w *world) applyAll(schedule []Action) *world {
 	for _, a := range schedule {
 		w.act(a)
 	}

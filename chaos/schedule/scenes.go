@@ -18,14 +18,14 @@ func (ad *adversary) everybody() uint64 { return 1<<ad.w.nodes - 1 }
 // some is a random set of names.
 func (ad *adversary) some() uint64 { return ad.rng.Uint64() & ad.everybody() }
 
-// chat is some steps in which the nodes in who publish to those in hearers. One row in ten
+// gossipRounds is some steps in which the nodes in who publish to those in hearers. One row in ten
 // misses one of them.
-func (ad *adversary) chat(steps int, who, hearers uint64) {
+func (ad *adversary) gossipRounds(steps int, who, receivers uint64) {
 	old := ad.up
 	for ; steps > 0 && ad.w.failed == nil; steps-- {
 		ad.w.step++
 		for i := range ad.w.nodes {
-			ad.up[i] = hearers
+			ad.up[i] = receivers
 			if ad.rng.IntN(10) == 0 {
 				ad.up[i] &^= 1 << ad.rng.IntN(ad.w.nodes)
 			}
@@ -55,7 +55,7 @@ func (ad *adversary) hotDemand(p *process, hot uint8, u int) int64 {
 func (ad *adversary) lendTo(n uint8, steps int) {
 	ad.calmDown()
 	ad.hot(n)
-	ad.chat(steps, ad.everybody(), ad.everybody())
+	ad.gossipRounds(steps, ad.everybody(), ad.everybody())
 }
 
 // calmDown lets everybody know everything, and often somebody borrow.
@@ -69,11 +69,11 @@ func (ad *adversary) calmDown() {
 	if q := ad.anyone(); q != nil && ad.rng.IntN(2) == 0 {
 		ad.hot(uint8(q.name))
 	}
-	ad.chat(1+ad.rng.IntN(3), all, all)
+	ad.gossipRounds(1+ad.rng.IntN(3), all, all)
 }
 
-// outlast lets a quarantine and every loan run out.
-func (ad *adversary) outlast() {
+// passTerm lets a quarantine and every loan run out.
+func (ad *adversary) passTerm() {
 	ad.do(Action{Kind: Pass, Arg: 2_000_000_000 + ad.rng.Int64N(2_500_000_000)})
 }
 
@@ -82,7 +82,7 @@ func (ad *adversary) outlast() {
 // proof need several of these at once.
 func scene(ad *adversary) {
 	ad.rewire(100)
-	ad.rush()
+	ad.spreadUpdates()
 	side := ad.cut()
 	for range 1 + ad.rng.IntN(5) {
 		p := ad.anyone()
@@ -93,7 +93,7 @@ func scene(ad *adversary) {
 		n := uint8(p.name)
 		switch ad.rng.IntN(8) {
 		case 0, 1:
-			if ad.spoils(n) {
+			if ad.crashLosesQuorum(n) {
 				continue
 			}
 			ad.do(Action{Kind: Crash, Node: n})
@@ -117,8 +117,8 @@ func scene(ad *adversary) {
 		}
 	}
 	if ad.rng.IntN(3) > 0 {
-		ad.rewire(sim.Pick(&ad.rng, ad.habit.links...))
-		ad.rush()
+		ad.rewire(sim.Pick(&ad.rng, ad.params.links...))
+		ad.spreadUpdates()
 	}
 }
 
@@ -159,22 +159,22 @@ func race(ad *adversary) {
 			joiner, flags = 0, flags|Roster
 		}
 		ad.editWith(uint8(p.name), flags, joiner)
-		hearers := all &^ deaf
-		ad.chat(1, hearers, hearers)
-		ad.chat(1, hearers, only)
+		receivers := all &^ deaf
+		ad.gossipRounds(1, receivers, receivers)
+		ad.gossipRounds(1, receivers, only)
 		if ad.rng.IntN(2) == 0 {
-			ad.chat(1, hearers|only, hearers|only)
-			ad.chat(1, hearers|only, only)
+			ad.gossipRounds(1, receivers|only, receivers|only)
+			ad.gossipRounds(1, receivers|only, only)
 		}
 	}
-	ad.chat(1, all, all)
+	ad.gossipRounds(1, all, all)
 }
 
 // comeback adds a forced-out node again and restarts it with its memory, while the node
 // that received its base has not heard of that.
 func comeback(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
-	if ad.spoils(n) {
+	if ad.crashLosesQuorum(n) {
 		return
 	}
 	ad.calmDown()
@@ -184,9 +184,9 @@ func comeback(ad *adversary, n uint8) {
 		return
 	}
 	ad.editWith(uint8(editor.name), ForceOut|sim.Pick[int32](&ad.rng, Heavy, 0), 0)
-	ad.chat(1, all, all)
-	ad.outlast()
-	ad.chat(2, all, all)
+	ad.gossipRounds(1, all, all)
+	ad.passTerm()
+	ad.gossipRounds(2, all, all)
 	if ad.rng.IntN(3) == 0 {
 		ad.startAgain(n)
 	}
@@ -194,14 +194,14 @@ func comeback(ad *adversary, n uint8) {
 	if q := ad.anyone(); q != nil {
 		ad.editWith(uint8(q.name), sim.Pick[int32](&ad.rng, Heavy, 0), n+1)
 	}
-	ad.chat(1, all&^deaf, all&^deaf)
+	ad.gossipRounds(1, all&^deaf, all&^deaf)
 	if ad.w.procs[n] == nil {
 		ad.startAgain(n)
 	}
-	ad.chat(3, all&^deaf, all&^deaf)
-	ad.outlast()
-	ad.chat(2, all&^deaf, all&^deaf)
-	ad.chat(1, all, all)
+	ad.gossipRounds(3, all&^deaf, all&^deaf)
+	ad.passTerm()
+	ad.gossipRounds(2, all&^deaf, all&^deaf)
+	ad.gossipRounds(1, all, all)
 }
 
 // lenderDeath: a lender dies while its loans are in use; it comes back or not; an
@@ -210,7 +210,7 @@ func comeback(ad *adversary, n uint8) {
 func lenderDeath(ad *adversary, n uint8) {
 	all, dead := ad.everybody(), uint64(1)<<n
 	q := ad.anyone()
-	if q == nil || ad.spoils(n) {
+	if q == nil || ad.crashLosesQuorum(n) {
 		return
 	}
 	borrower := uint8(q.name)
@@ -225,12 +225,12 @@ func lenderDeath(ad *adversary, n uint8) {
 	if ad.rng.IntN(3) > 0 {
 		ad.startAgain(n)
 		for range ad.rng.IntN(4) {
-			ad.chat(1, all, all&^hidden)
-			ad.chat(1, all&^dead, unaware)
+			ad.gossipRounds(1, all, all&^hidden)
+			ad.gossipRounds(1, all&^dead, unaware)
 		}
 		if ad.rng.IntN(3) == 0 {
-			ad.outlast()
-			ad.chat(1, all, all&^hidden)
+			ad.passTerm()
+			ad.gossipRounds(1, all, all&^hidden)
 		}
 	}
 	ad.editWith(uint8(editor.name), Heavy|sim.Pick[int32](&ad.rng, ForceOut, ForceOut, 0), 0)
@@ -238,17 +238,17 @@ func lenderDeath(ad *adversary, n uint8) {
 	apart := hidden != 0 && ad.rng.IntN(2) == 0
 	for range 2 + ad.rng.IntN(2) {
 		if apart { // the new life hears all, and the hidden one hears all but it
-			ad.chat(1, all&^dead, all)
-			ad.chat(1, dead, all&^hidden)
+			ad.gossipRounds(1, all&^dead, all)
+			ad.gossipRounds(1, dead, all&^hidden)
 		} else {
-			ad.chat(1, all&^deaf, all&^deaf)
+			ad.gossipRounds(1, all&^deaf, all&^deaf)
 		}
 	}
 	if ad.rng.IntN(3) == 0 {
-		ad.outlast()
-		ad.chat(1, all&^deaf, all&^deaf)
+		ad.passTerm()
+		ad.gossipRounds(1, all&^deaf, all&^deaf)
 	}
-	ad.chat(1, all, all)
+	ad.gossipRounds(1, all, all)
 }
 
 // earlyEdit restarts a lender and edits the epoch while a borrower, unaware of the restart,
@@ -256,7 +256,7 @@ func lenderDeath(ad *adversary, n uint8) {
 func earlyEdit(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	q := ad.anyone()
-	if q == nil || uint8(q.name) == n || ad.spoils(n) {
+	if q == nil || uint8(q.name) == n || ad.crashLosesQuorum(n) {
 		return
 	}
 	borrower := uint64(1) << q.name
@@ -266,10 +266,10 @@ func earlyEdit(ad *adversary, n uint8) {
 		ad.editWith(uint8(p.name), sim.Pick[int32](&ad.rng, Heavy, Heavy|Roster, 0), 0)
 	}
 	for range 3 + ad.rng.IntN(4) {
-		ad.chat(1, all&^self, all)
-		ad.chat(1, self, all&^borrower)
+		ad.gossipRounds(1, all&^self, all)
+		ad.gossipRounds(1, self, all&^borrower)
 	}
-	ad.chat(1, all, all)
+	ad.gossipRounds(1, all, all)
 }
 
 // namesake restarts a node with its memory. An operator forces the former life out at a
@@ -277,22 +277,22 @@ func earlyEdit(ad *adversary, n uint8) {
 func namesake(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	p := ad.anyone()
-	if p == nil || uint8(p.name) == n || ad.spoils(n) {
+	if p == nil || uint8(p.name) == n || ad.crashLosesQuorum(n) {
 		return
 	}
 	editor := uint64(1) << p.name
 	ad.calmDown()
 	ad.restart(n)
 	rest := all &^ editor
-	ad.chat(1, rest, rest)
-	ad.outlast()
-	ad.chat(2, rest, rest)
+	ad.gossipRounds(1, rest, rest)
+	ad.passTerm()
+	ad.gossipRounds(2, rest, rest)
 	ad.editWith(uint8(p.name), ForceOut|Heavy, 0)
 	others := all &^ self
-	ad.chat(2, others, others)
-	ad.outlast()
-	ad.chat(2, others, others)
-	ad.chat(1, all, all)
+	ad.gossipRounds(2, others, others)
+	ad.passTerm()
+	ad.gossipRounds(2, others, others)
+	ad.gossipRounds(1, all, all)
 }
 
 // leaver: a borrower leaves the roster, and its lender restarts before the loan
@@ -300,20 +300,20 @@ func namesake(ad *adversary, n uint8) {
 func leaver(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	q := ad.anyone()
-	if q == nil || uint8(q.name) == n || ad.spoils(n) {
+	if q == nil || uint8(q.name) == n || ad.crashLosesQuorum(n) {
 		return
 	}
 	borrower := uint64(1) << q.name
 	ad.lendTo(uint8(q.name), 2)
 	ad.editWith(n, 0, leaves+uint8(q.name))
-	ad.chat(ad.rng.IntN(3), all, all)
+	ad.gossipRounds(ad.rng.IntN(3), all, all)
 	ad.do(Action{Kind: Publish, Node: n})
 	ad.restart(n)
 	for range 3 {
-		ad.chat(1, self, all&^borrower)
-		ad.chat(1, all, all&^borrower)
+		ad.gossipRounds(1, self, all&^borrower)
+		ad.gossipRounds(1, all, all&^borrower)
 	}
-	ad.chat(1, all, all)
+	ad.gossipRounds(1, all, all)
 }
 
 // lapse lets a node acknowledge an edit to the editor alone, forget it, and restart among
@@ -321,17 +321,17 @@ func leaver(ad *adversary, n uint8) {
 func lapse(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	p := ad.anyone()
-	if p == nil || uint8(p.name) == n || ad.spoils(n) {
+	if p == nil || uint8(p.name) == n || ad.crashLosesQuorum(n) {
 		return
 	}
 	ad.calmDown()
 	editor := uint64(1) << p.name
 	old, before := ad.lastOf(uint8(p.name)), ad.w.greatest
 	ad.editWith(uint8(p.name), Heavy, 0)
-	ad.chat(1, editor, self)
-	ad.chat(1, self, editor)
+	ad.gossipRounds(1, editor, self)
+	ad.gossipRounds(1, self, editor)
 	ad.do(Action{Kind: Crash, Node: n})
-	if ad.rng.IntN(2) == 0 && !ad.spoilsDisk(n) {
+	if ad.rng.IntN(2) == 0 && !ad.diskLossLosesQuorum(n) {
 		ad.do(Action{Kind: Lose, Node: n})
 	}
 	if ad.rng.IntN(4) > 0 {
@@ -339,18 +339,18 @@ func lapse(ad *adversary, n uint8) {
 	}
 	ad.startAgain(n) // if it does not run yet
 	rest := all &^ editor
-	ad.outlast()
+	ad.passTerm()
 	for range 3 {
-		ad.chat(1, rest, rest)
+		ad.gossipRounds(1, rest, rest)
 		ad.deliverTo(old, OwnBody, n)
 	}
-	ad.chat(1, rest, self)
+	ad.gossipRounds(1, rest, self)
 	others := sim.Pick(&ad.rng, all&^self, all&^self, all)
 	for range 2 {
-		ad.chat(1, editor, all&^self)
-		ad.chat(1, others, editor)
+		ad.gossipRounds(1, editor, all&^self)
+		ad.gossipRounds(1, others, editor)
 	}
-	ad.chat(1, all, all)
+	ad.gossipRounds(1, all, all)
 }
 
 // lastOf returns the newest row of a name, 0 if none is left.
@@ -367,12 +367,12 @@ func (ad *adversary) lastOf(n uint8) int32 {
 // and come back among themselves with an older file, and hear old rows of the
 // one who remembers.
 func oblivion(ad *adversary, n uint8) {
-	all, keeper := ad.everybody(), uint64(1)<<n
+	all, survivor := ad.everybody(), uint64(1)<<n
 	before := ad.w.greatest
 	ad.calmDown()
 	old := ad.lastOf(n)
 	ad.editWith(n, Heavy, 0)
-	ad.chat(3, all, all)
+	ad.gossipRounds(3, all, all)
 	for i := range ad.w.nodes {
 		if i == int(n) || ad.rng.IntN(12) == 0 {
 			continue
@@ -381,19 +381,19 @@ func oblivion(ad *adversary, n uint8) {
 		ad.do(Action{Kind: Lose, Node: uint8(i)})
 		ad.startUnder(uint8(i), ad.w.list.idOf(before))
 	}
-	rest := all &^ keeper
-	ad.outlast()
+	rest := all &^ survivor
+	ad.passTerm()
 	for range 3 {
-		ad.chat(1, rest, rest)
+		ad.gossipRounds(1, rest, rest)
 		for i := range ad.w.nodes {
 			if i != int(n) {
 				ad.deliverTo(old, OwnBody, uint8(i))
 			}
 		}
 	}
-	ad.outlast()
-	ad.chat(2, rest, rest)
-	ad.chat(1, all, all)
+	ad.passTerm()
+	ad.gossipRounds(2, rest, rest)
+	ad.gossipRounds(1, all, all)
 }
 
 // each yields the names in a set.

@@ -14,7 +14,7 @@ const steps = 800
 
 // The law. A failure prints its seed, its shrunk schedule and the command that
 // replays it; chaos/sim runs as many seeds as one likes.
-func TestNoSeedBreaksTheBudgetAndEveryFaultBites(t *testing.T) {
+func TestNoSeedBreaksTheBudgetAndEveryFaultOccurs(t *testing.T) {
 	counters := New(Options{}).Counters()
 	seen := make([]int64, len(counters))
 	sweep := func(profile string, seeds uint64) {
@@ -105,13 +105,13 @@ func TestAnySublistOfAScheduleRunsWithoutViolation(t *testing.T) {
 	})
 }
 
-func TestABrokenShellIsCaughtWithinFewSeeds(t *testing.T) {
+func TestABugInTheIOLayerIsCaughtWithinFewSeeds(t *testing.T) {
 	for name, c := range map[string]struct {
-		broken breakage
+		broken injectedBug
 		seeds  uint64
 	}{
 		"data plane lowered after the row left": {lowersLate, 20},
-		"state not written":                     {forgetsState, 120},
+		"state not written":                     {skipsSave, 120},
 		"clock that stops in a pause":           {jumpsClock, 40},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ func (w *world) publish(a Action, p *process) {
 		w.install(p)
 		return
 	}
-	if a.Arg&DieUnwritten != 0 && w.mayForget(p.name, false) {
+	if a.Arg&DieUnwritten != 0 && w.mayLoseState(p.name, false) {
 		w.seen.Unwritten++
 		w.kill(p)
 		return
@@ -36,7 +36,7 @@ func (w *world) publish(a Action, p *process) {
 		w.seen.Unsaved++
 		return
 	}
-	if a.Arg&DieUnsent != 0 && w.mayForget(p.name, false) {
+	if a.Arg&DieUnsent != 0 && w.mayLoseState(p.name, false) {
 		w.seen.Unsent++
 		w.kill(p)
 		return
@@ -47,7 +47,7 @@ func (w *world) publish(a Action, p *process) {
 // post puts a row on its way.
 func (w *world) post(id int32, r *ledger.Row, p *process) {
 	w.seen.Published++
-	w.tellRow(r)
+	w.logRow(r)
 	if w.Takeover {
 		w.countTakeover(p)
 	}
@@ -95,8 +95,8 @@ func (w *world) merge(m *message, a Action, p *process) {
 	}
 	got := p.l.Merge(p.clock.At(w.t), r)
 	w.hash.Add(uint64(got))
-	if w.story != nil {
-		w.tell("n%d: %v; enforced in all %d", p.name, got, w.sum[:w.budgets])
+	if w.log != nil {
+		w.logf("n%d: %v; enforced in all %d", p.name, got, w.sum[:w.budgets])
 	}
 	switch got {
 	case ledger.Applied:
@@ -115,7 +115,7 @@ func (w *world) merge(m *message, a Action, p *process) {
 		w.fail("well-formed", "n%d refuses row %d/%d of n%d, published by action %d", p.name, r.Inc, r.Seq, r.Node, m.id)
 	case ledger.OwnNameHigher:
 		w.seen.OwnHigher++
-		w.tell("n%d (%d) sees its name higher", p.name, p.l.Incarnation())
+		w.logf("n%d (%d) sees its name higher", p.name, p.l.Incarnation())
 		if err := p.l.Restart(p.clock.At(w.t), w.incarnation(p.name, p.l.HighestOwn(), false)); err != nil {
 			w.fail("restart", "n%d: %v", p.name, err)
 		}
@@ -138,7 +138,7 @@ func (w *world) applied(r *ledger.Row, p *process) {
 	other := w.procs[r.Node]
 	w.cover(other, p)
 	w.cover(p, other)
-	w.countHiddenLife(r, p)
+	w.countHiddenIncarnation(r, p)
 	s := p.l.Standing()
 	if !s.Proved && int(p.name) < len(r.Heard) && r.Heard[p.name].Inc == p.l.Incarnation() {
 		if r.Recovering {
@@ -207,7 +207,7 @@ func (w *world) control(p *process) {
 		w.coverAll(p)
 	}
 	if !s.Proved && n.Proved {
-		w.tell("n%d (%d) is proved at %v", p.name, p.l.Incarnation(), p.l.Epoch().ID)
+		w.logf("n%d (%d) is proved at %v", p.name, p.l.Incarnation(), p.l.Epoch().ID)
 		w.noteWitnesses(p)
 		if s.Recovering {
 			w.seen.ProvedAmnesia++
@@ -219,7 +219,7 @@ func (w *world) control(p *process) {
 		w.seen.AckWithheld++
 	}
 	if p.l.Active() != act {
-		w.tell("n%d (%d) activates %v", p.name, p.l.Incarnation(), p.l.Active())
+		w.logf("n%d (%d) activates %v", p.name, p.l.Incarnation(), p.l.Active())
 		w.seen.Activated++
 		if len(p.l.Epoch().Forced) > 0 {
 			w.seen.Forced++
@@ -254,7 +254,7 @@ func (w *world) save(p *process) bool {
 	if ok {
 		s := p.l.Stored()
 		//mutant:save-first sometimes at 1
-		if w.broken != forgetsState || w.disks[p.name] == nil {
+		if w.broken != skipsSave || w.disks[p.name] == nil {
 			w.disks[p.name] = &s
 		}
 		p.written = p.l.StoredVersion()

@@ -71,7 +71,7 @@ func (w *world) expireCommitments(u int) {
 func (w *world) stopLeavers() (all bool) {
 	all = true
 	for p := range w.running {
-		if p.leaving && w.mayForget(p.name, false) {
+		if p.leaving && w.mayLoseState(p.name, false) {
 			w.kill(p)
 		} else if p.leaving {
 			all = false

@@ -27,7 +27,7 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 
 // In this seed, one of four members has no memory. During the recovery another one learns
 // that its clock was set back, and starts over without memory too.
-func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirMemory(t *testing.T) {
+func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirState(t *testing.T) {
 	const seed = 921130
 	ad := New(Options{Takeover: true}).adversary(seed, chaos.ModeOf(seed), nil)
 	ad.run(1000)

@@ -8,7 +8,7 @@ import (
 
 // startAgain starts a name with any config file that ever was.
 func (ad *adversary) startAgain(n uint8) {
-	ad.startWith(n, ad.w.list[ad.rng.IntN(len(ad.w.list))].id, ad.habit.regress)
+	ad.startWith(n, ad.w.list[ad.rng.IntN(len(ad.w.list))].id, ad.params.regress)
 }
 
 // restart crashes a name and starts it again at once.
@@ -42,33 +42,35 @@ func (ad *adversary) revive() bool {
 
 func (ad *adversary) crashOrRevive(n uint8) {
 	if ad.rng.IntN(3) > 0 && ad.revive() {
-		ad.rush()
+		ad.spreadUpdates()
 		return
 	}
-	if ad.spoils(n) {
+	if ad.crashLosesQuorum(n) {
 		return
 	}
 	ad.do(Action{Kind: Crash, Node: n})
-	if ad.rng.Chance(ad.habit.back) {
+	if ad.rng.Chance(ad.params.back) {
 		ad.startAgain(n)
 	}
 	ad.aftermath()
 }
 
-// spoils reports whether to avoid a crash of n because it would leave half of the members
+// crashLosesQuorum reports whether to avoid a crash of n because it would leave half of the members
 // without memory, after which little can happen. One such crash in 32 is allowed.
-func (ad *adversary) spoils(n uint8) bool {
+func (ad *adversary) crashLosesQuorum(n uint8) bool {
 	if ad.w.disks[n] != nil || ad.rng.IntN(32) == 0 {
 		return false
 	}
-	return ad.forgets(n)
+	return ad.halfWouldLackState(n)
 }
 
-func (ad *adversary) spoilsDisk(n uint8) bool { return ad.rng.IntN(32) > 0 && ad.forgets(n) }
+func (ad *adversary) diskLossLosesQuorum(n uint8) bool {
+	return ad.rng.IntN(32) > 0 && ad.halfWouldLackState(n)
+}
 
-// forgets reports that without the memory of n at most half of the members of the
+// halfWouldLackState reports that without the memory of n at most half of the members of the
 // greatest epoch remember.
-func (ad *adversary) forgets(n uint8) bool {
+func (ad *adversary) halfWouldLackState(n uint8) bool {
 	left := 0
 	for _, m := range ad.w.greatest.Roster {
 		p := ad.w.procs[m.ID]
@@ -81,7 +83,7 @@ func (ad *adversary) forgets(n uint8) bool {
 
 // bounce is a restart that takes no time, twice at times.
 func (ad *adversary) bounce(n uint8) {
-	if ad.spoils(n) {
+	if ad.crashLosesQuorum(n) {
 		return
 	}
 	for range 1 + ad.rng.IntN(2) {
@@ -123,7 +125,7 @@ func (ad *adversary) aftermath() {
 		}
 	}
 	if ad.rng.IntN(2) == 0 {
-		ad.rush()
+		ad.spreadUpdates()
 	}
 }
 
@@ -137,19 +139,19 @@ func (ad *adversary) editWith(n uint8, flags int32, joiner uint8) {
 			flags |= f
 		}
 	}
-	flag(ad.habit.force, ForceOut)
-	flag(ad.habit.roster, Roster)
-	flag(ad.habit.budget, Budgets)
+	flag(ad.params.force, ForceOut)
+	flag(ad.params.roster, Roster)
+	flag(ad.params.budget, Budgets)
 	flag(50, DropForced)
 	flag(30, OnTop)
-	flag(ad.habit.heavy, Heavy)
+	flag(ad.params.heavy, Heavy)
 	ad.do(Action{Kind: Edit, Node: n, Ref: flags, Arg: int64(ad.rng.Uint64() >> 1), Then: joiner})
 }
 
 // operators edit at one node, or at two at once.
 func (ad *adversary) operators(n uint8) {
 	ad.editBy(n)
-	if ad.rng.Chance(ad.habit.twin) {
+	if ad.rng.Chance(ad.params.concurrentEdit) {
 		if q := ad.anyone(); q != nil {
 			before := len(ad.w.list)
 			ad.editBy(uint8(q.name))
@@ -158,12 +160,12 @@ func (ad *adversary) operators(n uint8) {
 			}
 		}
 	}
-	ad.rush()
+	ad.spreadUpdates()
 }
 
-// rush lets news spread for some rounds, each of which is a step.
-func (ad *adversary) rush() {
-	for range ad.rng.IntN(ad.habit.rush + 1) {
+// spreadUpdates lets news spread for some rounds, each of which is a step.
+func (ad *adversary) spreadUpdates() {
+	for range ad.rng.IntN(ad.params.spreadUpdates + 1) {
 		if ad.w.failed != nil {
 			return
 		}
@@ -206,7 +208,7 @@ func (ad *adversary) shuffle() {
 	for p := range ad.w.running {
 		ad.restart(uint8(p.name))
 	}
-	ad.rush()
+	ad.spreadUpdates()
 }
 
 // replaces makes one process a ghost, starts its successor and spreads the news.
@@ -215,7 +217,7 @@ func (ad *adversary) replaces() {
 		if !p.paused && ad.w.mayHang(p) {
 			ad.do(Action{Kind: Hang, Node: uint8(p.name)})
 			ad.startAgain(uint8(p.name))
-			ad.rush()
+			ad.spreadUpdates()
 			return
 		}
 	}

@@ -21,7 +21,7 @@ func witnessProfiles(b Profile) []Profile {
 		}),
 		// The same events without a story: news travels between two nodes at a time.
 		b.with("pairs", 0, func(p *Profile) {
-			p.Weights = [habitCount]int{pairs: 300, recovers: 25, bounces: 20, crashes: 10, edits: 15, waitsLong: 60,
+			p.Weights = [moveCount]int{pairs: 300, recovers: 25, bounces: 20, crashes: 10, edits: 15, waitsLong: 60,
 				publishes: 100, delivers: 150, replays: 20, wakes: 60, demands: 20, rewires: 10}
 			p.Links, p.Rush = []int{0, 30}, []int{0}
 		}),
@@ -42,7 +42,7 @@ func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
 	if loseDisk {
 		ad.do(Action{Kind: Lose, Node: n})
 	}
-	regress := ad.habit.regress
+	regress := ad.params.regress
 	for p := range ad.w.running {
 		if r := p.l.PeerRow(ledger.NodeID(n)); r == nil || r.Inc < ad.w.lastIn[n] {
 			regress = 0
@@ -55,7 +55,7 @@ func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
 func mayRestart(ad *adversary, n uint8, file int32) {
 	if ad.rng.Chance(15) {
 		ad.restartUnder(n, file, false)
-		ad.outlast()
+		ad.passTerm()
 	}
 }
 
@@ -85,7 +85,7 @@ func hiddenRestart(ad *adversary) {
 		ad.w.step++
 	}
 	ad.calmDown()
-	names := ad.cast()
+	names := ad.shuffledNodes()
 	editor, x := names[0], names[1]
 	if ad.rng.Chance(40) {
 		changeRosterFor(ad, editor, x)
@@ -117,7 +117,7 @@ func hiddenRestart(ad *adversary) {
 			witnesses, unaware = append(witnesses, k), unaware&^(1<<k)
 		}
 	}
-	ad.outlast()
+	ad.passTerm()
 	for _, row := range before {
 		ad.do(Action{Kind: Deliver, Node: x, Ref: row, Arg: NoBody, Then: thenControl | thenInstall})
 	}
@@ -137,6 +137,6 @@ func hiddenRestart(ad *adversary) {
 	}
 	others := ad.everybody() &^ (1 << x)
 	ad.meet(others, 1)
-	ad.outlast()
+	ad.passTerm()
 	ad.meet(others, 2)
 }

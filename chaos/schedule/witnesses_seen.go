@@ -31,8 +31,8 @@ func (w *world) countLostWitness(name ledger.NodeID) {
 	}
 }
 
-// countHiddenLife is called when p has merged r.
-func (w *world) countHiddenLife(r *ledger.Row, p *process) {
+// countHiddenIncarnation is called when p has merged r.
+func (w *world) countHiddenIncarnation(r *ledger.Row, p *process) {
 	e := p.l.Epoch()
 	if !r.Acked || r.Epoch != e.ID || p.l.Active() == e.ID {
 		return

@@ -17,7 +17,7 @@ func replayFile(t *testing.T, name, profile string, seed uint64) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return New(Options{Profile: profile}).adversary(seed, chaos.ForcedRemoval, nil).w.play(actions)
+	return New(Options{Profile: profile}).adversary(seed, chaos.ForcedRemoval, nil).w.applyAll(actions)
 }
 
 func TestRuleLostWitness_ScheduleKeepsTheBudget(t *testing.T) {

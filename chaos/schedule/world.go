@@ -44,7 +44,7 @@ type world struct {
 	gone   [maxNodes]uint64 // highest incarnation that an operator declared dead
 	incs   uint64
 
-	list     editions
+	list     madeEpochs
 	longest  [maxNodes]time.Duration // term that each name ever had
 	greatest *ledger.Epoch           // the greatest that was activated
 	limits   [maxBudgets]allocator.Rate
@@ -68,17 +68,17 @@ type world struct {
 	targets []allocator.Rate
 	cells   []allocator.Rate
 	parts   [maxClasses]allocator.Rate
-	story   *chaos.Story // what happened to lives and epochs; nil unless the run is told
+	log     *chaos.LogTail // what happened to lives and epochs; nil unless the run is told
 }
 
-// breakage is a fault of the shell that tests put in.
-type breakage uint8
+// injectedBug is a fault of the shell that tests put in.
+type injectedBug uint8
 
 const (
-	sound        breakage = iota
-	lowersLate            // the data plane is lowered after the row left
-	forgetsState          // state is not written
-	jumpsClock            // a pause stops the lease clock
+	noBug      injectedBug = iota
+	lowersLate             // the data plane is lowered after the row left
+	skipsSave              // state is not written
+	jumpsClock             // a pause stops the lease clock
 )
 
 // setup is what a seed fixes before anything happens.
@@ -95,10 +95,10 @@ type setup struct {
 }
 
 // newWorld returns a world without an epoch or a process. story may be nil.
-func (o Options) newWorld(seed uint64, mode chaos.Mode, profile string, s setup, story *chaos.Story) *world {
+func (o Options) newWorld(seed uint64, mode chaos.Mode, profile string, s setup, log *chaos.LogTail) *world {
 	w := &world{
 		Options: o, setup: s, seed: seed, mode: mode, profile: profile,
-		dir: ledger.NewDirectory(), exact: map[exactKey]*allocator.Allocator{}, story: story,
+		dir: ledger.NewDirectory(), exact: map[exactKey]*allocator.Allocator{}, log: log,
 	}
 	for i := range w.nodes {
 		w.dir.Intern(fmt.Sprintf("n%d", i))
@@ -162,7 +162,7 @@ func (w *world) pass(d int64) {
 	for p := range w.running {
 		w.advance(p)
 	}
-	w.fade()
+	w.advanceGhosts()
 }
 
 // fail notes the first objection of a checker.
@@ -172,10 +172,10 @@ func (w *world) fail(checker, format string, args ...any) {
 	}
 }
 
-// tell notes something for the reader of a failure.
-func (w *world) tell(format string, args ...any) {
-	if w.story != nil {
-		w.story.Add(fmt.Sprintf("%9.3fs #%d ", float64(w.t)/1e9, w.nextID) + fmt.Sprintf(format, args...))
+// logf notes something for the reader of a failure.
+func (w *world) logf(format string, args ...any) {
+	if w.log != nil {
+		w.log.Add(fmt.Sprintf("%9.3fs #%d ", float64(w.t)/1e9, w.nextID) + fmt.Sprintf(format, args...))
 	}
 }
 

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// enough is the number of seeds after which every required counter must be above 0.
-	enough = 2000
+	// minSeedsForCoverage is the number of seeds after which every required counter must be above 0.
+	minSeedsForCoverage = 2000
 	// progressEvery is the time between two lines of progress.
 	progressEvery = 10 * time.Second
 )
@@ -33,7 +33,7 @@ type campaign struct {
 	seeds, steps, jobs       int
 	limit                    time.Duration
 	json, keepGoing, verbose bool
-	tell                     bool // the story of the only seed is wanted
+	explainSeed              bool // the story of the only seed is wanted
 
 	mu    sync.Mutex // guards total
 	total totals
@@ -71,11 +71,11 @@ func (c *campaign) run(ctx context.Context, out, errs io.Writer) int {
 	limited, stop := context.WithTimeout(ctx, cmp.Or(c.limit, math.MaxInt64))
 	defer stop()
 	c.total.counts = make([]int64, len(c.runner.Counters()))
-	start, said := time.Now(), time.Now()
+	start, lastProgress := time.Now(), time.Now()
 	progress := func(done, all int) {
-		if time.Since(said) >= progressEvery {
-			said = time.Now()
-			fmt.Fprintf(errs, "sim: %d of %d seeds in %v\n", done, all, said.Sub(start).Round(time.Second))
+		if time.Since(lastProgress) >= progressEvery {
+			lastProgress = time.Now()
+			fmt.Fprintf(errs, "sim: %d of %d seeds in %v\n", done, all, lastProgress.Sub(start).Round(time.Second))
 		}
 	}
 	// The only error is that the context has ended, and the verdict says why.
@@ -87,7 +87,7 @@ func (c *campaign) run(ctx context.Context, out, errs io.Writer) int {
 		}
 		return nil
 	})
-	code := c.judge(ctx.Err() != nil, time.Since(start))
+	code := c.finish(ctx.Err() != nil, time.Since(start))
 	if !c.json {
 		c.print(out)
 	} else if err := report.JSON(out, c.total); err != nil {
@@ -114,13 +114,13 @@ func (c *campaign) add(res chaos.Result) {
 	}
 }
 
-// judge completes the totals and returns the exit status. A counter is missing if it had to rise
+// finish completes the totals and returns the exit status. A counter is missing if it had to rise
 // and did not, and the campaign is large enough to tell.
-func (c *campaign) judge(interrupted bool, took time.Duration) int {
+func (c *campaign) finish(interrupted bool, took time.Duration) int {
 	t := &c.total
 	t.Seen = map[string]int64{}
 	for i, k := range c.runner.Counters() {
-		if t.Seen[k.Name] = t.counts[i]; t.Seeds >= enough && k.Must && t.counts[i] == 0 && slices.ContainsFunc(c.modes, k.In) {
+		if t.Seen[k.Name] = t.counts[i]; t.Seeds >= minSeedsForCoverage && k.Must && t.counts[i] == 0 && slices.ContainsFunc(c.modes, k.In) {
 			t.Missing = append(t.Missing, k.Name)
 		}
 	}
@@ -141,18 +141,18 @@ func (c *campaign) judge(interrupted bool, took time.Duration) int {
 
 func (c *campaign) print(out io.Writer) {
 	t := &c.total
-	if c.verbose && !c.tell {
+	if c.verbose && !c.explainSeed {
 		for i, k := range c.runner.Counters() {
 			fmt.Fprintf(out, "%12d  %s: %s\n", t.counts[i], c.adversary, k.Name)
 		}
 		fmt.Fprintf(out, "%d actions, %v of virtual time, trace %016x\n", t.Actions, t.virtual.Round(time.Second), t.Trace)
 	}
-	if r, ok := c.runner.(mixed.Runner); ok && !c.tell {
+	if r, ok := c.runner.(mixed.Runner); ok && !c.explainSeed {
 		fmt.Fprint(out, r.Summary(t.counts))
 	}
 	explain := func(seed uint64) { fmt.Fprintln(out, c.runner.Explain(seed, c.modeOf(seed), c.steps)) }
 	switch {
-	case c.tell:
+	case c.explainSeed:
 		explain(c.first)
 	case c.keepGoing:
 		for _, f := range t.Violations {

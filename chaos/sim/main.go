@@ -80,7 +80,7 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 		return nil, err
 	}
 	if *one != 0 {
-		c.first, c.seeds, c.tell = *one, 1, c.verbose || *file != ""
+		c.first, c.seeds, c.explainSeed = *one, 1, c.verbose || *file != ""
 	}
 	if *mode != "all" {
 		c.modes = c.modes[:1]
@@ -127,4 +127,6 @@ func (r replay) Run(seed uint64, m chaos.Mode, _ int) chaos.Result {
 	return r.Replay(seed, m, r.actions)
 }
 
-func (r replay) Explain(seed uint64, m chaos.Mode, _ int) string { return r.Tell(seed, m, r.actions) }
+func (r replay) Explain(seed uint64, m chaos.Mode, _ int) string {
+	return r.Describe(seed, m, r.actions)
+}

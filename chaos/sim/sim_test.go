@@ -51,7 +51,7 @@ func TestTheTraceOfACampaignDoesNotDependOnTheNumberOfJobs(t *testing.T) {
 	}
 }
 
-func TestOneSeedIsToldInFull(t *testing.T) {
+func TestASingleSeedIsPrintedInFull(t *testing.T) {
 	code, out, _ := simulate(t, "--seed", "3", "--mode", "plain", "--steps", "60", "-v", "--adversary", "schedule")
 	if code != exitOK || !strings.Contains(out, "seed 3, mode plain") || !strings.Contains(out, " publishes ") {
 		t.Errorf("exit %d, output %q", code, out)
@@ -82,10 +82,10 @@ func TestAnInterruptedCampaignSaysWhatWasDone(t *testing.T) {
 	}
 }
 
-func TestAViolationAndTooLittleFailTheCampaign(t *testing.T) {
+func TestAViolationOrMissingCoverageFailsTheCampaign(t *testing.T) {
 	c := &campaign{runner: schedule.New(schedule.Options{}), modes: chaos.Modes()}
-	c.total = totals{Seeds: enough, counts: make([]int64, len(c.runner.Counters()))}
-	if code := c.judge(false, time.Second); code != exitTooLittle || !strings.Contains(c.total.Verdict, "TOO LITTLE MET") {
+	c.total = totals{Seeds: minSeedsForCoverage, counts: make([]int64, len(c.runner.Counters()))}
+	if code := c.finish(false, time.Second); code != exitTooLittle || !strings.Contains(c.total.Verdict, "TOO LITTLE MET") {
 		t.Errorf("exit %d, %+v", code, c.total)
 	}
 	code, out, _ := simulate(t, "--seed", "1283", "--mode", "forced-removal", "--profile", "lost-witnesses", "--schedule", "../schedule/testdata/clock-set-back.txt")

@@ -54,7 +54,7 @@ func (w *world) edit(h *host, seed int64) {
 
 func (w *world) change(h *host, r *sim.Rand) core.Change {
 	ch := core.Change{Replace: r.Chance(30), Revert: true}
-	if (w.drawn.Mode == chaos.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allRemember() {
+	if (w.drawn.Mode == chaos.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allHaveState() {
 		ch.Forget = w.gone(h, r)
 	}
 	if len(ch.Forget) > 0 && r.Chance(70) {
@@ -72,11 +72,11 @@ func (w *world) change(h *host, r *sim.Rand) core.Change {
 	return ch
 }
 
-// allRemember reports whether no live node has lost its memory. A change of roster could leave
+// allHaveState reports whether no live node has lost its memory. A change of roster could leave
 // such a node with too few witnesses (rule "former-roster"). It would then wait for another
 // change, which is safe but fails the heal check.
-func (w *world) allRemember() bool {
-	return !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && !h.remembers() })
+func (w *world) allHaveState() bool {
+	return !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && !h.hasState() })
 }
 
 // gone picks stopped nodes to declare dead. They return only as new lives (rule
@@ -110,7 +110,7 @@ func (w *world) redraw(d *epoch.Document, r *sim.Rand) {
 				d.Budgets[b].Spec.Weights[i] = d.Nodes[i].Weight
 			}
 		case 4:
-			if w.allRemember() && !w.stoppedWithoutMemory() {
+			if w.allHaveState() && !w.stoppedWithoutState() {
 				w.changeRoster(d, r)
 			}
 		case 5:

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// burstMost bounds a burst, in units.
-const burstMost = 1_000_000
+// maxBurst bounds a burst, in units.
+const maxBurst = 1_000_000
 
 // ofNetwork reports whether a fault affects the network rather than a node.
 func (k FaultKind) ofNetwork() bool { return k <= Mute }
@@ -56,7 +56,7 @@ func (w *world) begin(i int) {
 	case Poison:
 		w.At(w.Now+1, poisons, func() { w.poison(i) })
 	default:
-		w.strike(h, f)
+		w.applyInstantFault(h, f)
 		lasts = false
 	}
 	if !lasts {
@@ -69,8 +69,8 @@ func (w *world) begin(i int) {
 	}
 }
 
-// strike applies a fault that has no duration.
-func (w *world) strike(h *host, f Fault) {
+// applyInstantFault applies a fault that has no duration.
+func (w *world) applyInstantFault(h *host, f Fault) {
 	switch f.Kind {
 	case Drift:
 		// The running timer is not adjusted to the new rate, so the next wake-up is early or
@@ -86,7 +86,7 @@ func (w *world) strike(h *host, f Fault) {
 			h.CheckExpiry()
 			for b := range h.Load {
 				for k := range h.Load[b] {
-					h.Offer(b, k, min(f.Arg, burstMost))
+					h.Offer(b, k, min(f.Arg, maxBurst))
 				}
 			}
 		}
@@ -226,7 +226,7 @@ func (w *world) dropFaults(h *host) {
 // mayDie reports whether h may die without breaking rule "witness-remembers". In every roster,
 // a node that has lost its memory must still find a majority of witnesses.
 func (w *world) mayDie(h *host, losesDisk bool) bool {
-	if !losesDisk && h.Disk != nil && !h.Disk.Recovering || !h.remembers() {
+	if !losesDisk && h.Disk != nil && !h.Disk.Recovering || !h.hasState() {
 		return true
 	}
 	quorum := 0 // the largest of any roster, because the parent epoch's also counts until activation
@@ -236,7 +236,7 @@ func (w *world) mayDie(h *host, losesDisk bool) bool {
 	for _, c := range w.Epochs {
 		members, others := len(c.Nodes), 0
 		for _, o := range w.hosts {
-			if o != h && engine.InRoster(c, o.Name) && o.remembers() {
+			if o != h && engine.InRoster(c, o.Name) && o.hasState() {
 				others++
 			}
 		}
@@ -259,7 +259,7 @@ func (w *world) restart(h *host) {
 		return
 	}
 	w.seen.Quarantined++
-	if h.remembers() {
+	if h.hasState() {
 		w.seen.Restored++
 	} else {
 		w.seen.Forgot++

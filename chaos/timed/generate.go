@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	warmUp    = int64(4 * time.Second) // the first start and its quarantine
-	quiet     = int64(8 * time.Second) // after a Heal
-	roundSize = 12                     // faults between two Heals
-	lateMost  = int64(180 * time.Second)
+	warmUp         = int64(4 * time.Second) // the first start and its quarantine
+	recoveryPeriod = int64(8 * time.Second) // after a Heal
+	roundSize      = 12                     // faults between two Heals
+	maxLateness    = int64(180 * time.Second)
 )
 
 // generate draws count faults, in rounds that each end with a Heal and a quiet time.
 func generate(s *Setup, p *profile, r *sim.Rand, count int) []Fault {
 	var list []Fault
-	t, rest := warmUp, quiet
+	t, rest := warmUp, recoveryPeriod
 	if p.name == takeoverProfile {
-		rest = takeoverHealLimit(s) + judged
+		rest = takeoverHealLimit(s) + checkWindow
 	}
 	for i := range s.Nodes { // give most nodes an initial demand
 		if r.Chance(70) {
@@ -56,7 +56,7 @@ func drawFault(s *Setup, p *profile, r *sim.Rand, k FaultKind) Fault {
 	case Duplicates:
 		f.Who, f.Arg = -1, sim.Pick[int64](r, 100_000, 500_000)
 	case Late:
-		f.Who, f.Arg = -1, sim.Pick(r, 500*ms, int64(s.Term), 2*int64(s.Term), lateMost)
+		f.Who, f.Arg = -1, sim.Pick(r, 500*ms, int64(s.Term), 2*int64(s.Term), maxLateness)
 	case Jitter:
 		f.Who, f.Arg = -1, sim.Pick(r, 10*ms, 100*ms, 600*ms)
 	case Split, OneWay:

@@ -16,8 +16,8 @@ const (
 	// restartLimit plus one quarantine is the time allowed if the cluster is not calm.
 	restartLimit = int64(2500 * time.Millisecond)
 	// grain is the noise that counting single requests causes in a share.
-	grain  = 30 * allocator.Unit
-	judged = int64(2 * time.Second) // reservations are checked over this final part of a quiet time
+	grain       = 30 * allocator.Unit
+	checkWindow = int64(2 * time.Second) // reservations are checked over this final part of a quiet time
 )
 
 // heal ends all faults and starts a quiet time.
@@ -45,7 +45,7 @@ func (w *world) heal(f Fault) {
 	}
 	w.healedAt, w.unhealed, w.wrong = w.Now, w.Now, ""
 	clear(w.sums)
-	w.quietEnd = w.Now + f.For - 1 // just before the next fault
+	w.recoveryEnd = w.Now + f.For - 1 // just before the next fault
 	w.rewire()
 	w.endTrials()
 	w.At(w.Now+probeEvery, probes, w.probe)
@@ -65,28 +65,28 @@ func (w *world) calm() bool {
 }
 
 func (w *world) probe() {
-	if w.Now > w.quietEnd {
+	if w.Now > w.recoveryEnd {
 		return
 	}
 	if wrong := w.problem(); wrong != "" {
 		w.unhealed, w.wrong = w.Now, wrong
 	}
-	if w.Now >= w.quietEnd-judged && w.Now-probeEvery < w.quietEnd-judged {
+	if w.Now >= w.recoveryEnd-checkWindow && w.Now-probeEvery < w.recoveryEnd-checkWindow {
 		for _, s := range w.Budgets {
 			clear(s.Admitted)
 			clear(s.Offered)
 		}
 	}
-	if w.Now+probeEvery <= w.quietEnd {
+	if w.Now+probeEvery <= w.recoveryEnd {
 		w.At(w.Now+probeEvery, probes, w.probe)
 		return
 	}
-	w.judgeQuiet()
+	w.checkRecovery()
 }
 
-// judgeQuiet checks recovery and reservations at the end of a quiet time.
-func (w *world) judgeQuiet() {
-	w.quietEnd = 0
+// checkRecovery checks recovery and reservations at the end of a quiet time.
+func (w *world) checkRecovery() {
+	w.recoveryEnd = 0
 	w.rewire()
 	if w.hasTakeover() && w.trialStuck() {
 		return
@@ -102,13 +102,13 @@ func (w *world) judgeQuiet() {
 	}
 	for i, s := range w.Budgets {
 		for k, got := range s.Admitted {
-			reserved := w.reserved(i, k) * judged / int64(time.Second)
+			reserved := w.reserved(i, k) * checkWindow / int64(time.Second)
 			// A slow clock fills its buckets more slowly. The rest of the tolerance is for
 			// capacity in transit and for counting whole requests.
 			reserved -= reserved * w.Setup.RhoPPM / 1_000_000
 			if got < reserved*97/100-2*int64(grain/allocator.Unit)-w.Setup.MaxCost*int64(2*len(w.hosts)) {
 				w.logShares(i)
-				w.Fail("reservation", "%s: class %d was admitted %d of %d in %s, %d are reserved", s.Name, k, got, s.Offered[k], time.Duration(judged), reserved)
+				w.Fail("reservation", "%s: class %d was admitted %d of %d in %s, %d are reserved", s.Name, k, got, s.Offered[k], time.Duration(checkWindow), reserved)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (w *world) judgeQuiet() {
 // node or, in the paper's mode, up to its whole reservation.
 func (w *world) reserved(i, k int) (units int64) {
 	var a *allocator.Allocator
-	var base, demand, atHome allocator.Rate
+	var base, demand, withinBase allocator.Rate
 	for _, h := range w.hosts {
 		b, n := h.Budget(w.Budgets[i].Name), h.Core.Position()
 		if b == nil || n < 0 {
@@ -133,12 +133,12 @@ func (w *world) reserved(i, k int) (units int64) {
 		d := allocator.Rate(h.Load[i][k]) * 1000
 		base += a.Base(k, n)
 		demand += d
-		atHome += min(d, a.Base(k, n))
+		withinBase += min(d, a.Base(k, n))
 	}
 	if i%2 == 1 {
-		atHome = min(base, demand)
+		withinBase = min(base, demand)
 	}
-	return int64(atHome / allocator.Unit)
+	return int64(withinBase / allocator.Unit)
 }
 
 // logShares logs the state of budget i at every node.
@@ -160,10 +160,10 @@ func (w *world) logShares(i int) {
 // reaction is the time allowed for a share to reach a new target: one second, counted in probes.
 const reaction = int(int64(time.Second) / probeEvery)
 
-// past keeps the values of the last second's probes.
-type past []allocator.Rate
+// recentRates keeps the values of the last second's probes.
+type recentRates []allocator.Rate
 
-func (p *past) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
+func (p *recentRates) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
 // problem describes what has not recovered yet, or returns "". Metered demand makes targets
 // wander, so a share may lag its target by one reaction time.

@@ -26,7 +26,7 @@ type host struct {
 	killer  int // the index of that fault
 	dying   bool
 	leaving bool
-	targets []past // by budget
+	targets []recentRates // by budget
 }
 
 // interrupted is a packet, or a timer, for which the clock was read just before a pause.
@@ -42,7 +42,7 @@ type oldRequest struct {
 }
 
 func newHost(w *world, e *engine.Host) *host {
-	h := &host{Host: e, w: w, armed: -1, stage: -1, targets: make([]past, w.Setup.Budgets)}
+	h := &host{Host: e, w: w, armed: -1, stage: -1, targets: make([]recentRates, w.Setup.Budgets)}
 	h.Hooks = engine.Hooks{
 		Outbox: h, Intercept: h.intercept, Receiving: h.noteRow, Died: h.died, Turned: h.turned, Expired: h.countExpiry,
 		Configure: func(c *core.Config) { c.CountDrop = h.countDrop },
@@ -94,9 +94,9 @@ func (h *host) countDrop(reason string) {
 	h.Logf("drops: %s", reason)
 }
 
-// remembers reports whether the node knows the epoch in force, from a process that will keep
+// hasState reports whether the node knows the epoch in force, from a process that will keep
 // running or from its disk.
-func (h *host) remembers() bool {
+func (h *host) hasState() bool {
 	if h.Up && h.stage < 0 && !h.leaving {
 		return !h.Ledger.Standing().Recovering
 	}

@@ -21,7 +21,7 @@ func (h *host) Publish(packet []byte, changed bool) {
 		h.dying = true
 		every = 2
 	}
-	packet = h.w.disguise(h, slices.Clone(packet))
+	packet = h.w.rewriteForMode(h, slices.Clone(packet))
 	h.SendRow(packet, changed, every)
 	h.w.sample(packet)
 }

@@ -44,8 +44,8 @@ func (g *guard) know(e *ledger.Epoch) {
 // learn reads a packet that later rows may depend on.
 func (g *guard) learn(packet []byte) { _, _ = g.dec.Decode(packet) }
 
-// disguise rewrites an outgoing row as the mode requires.
-func (w *world) disguise(h *host, packet []byte) []byte {
+// rewriteForMode rewrites an outgoing row as the mode requires.
+func (w *world) rewriteForMode(h *host, packet []byte) []byte {
 	switch w.drawn.Mode {
 	case chaos.NoRelease:
 		return w.withoutReleases(h, packet)

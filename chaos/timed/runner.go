@@ -33,7 +33,7 @@ func (r Runner) counted(w *world) []any {
 
 // Run simulates a seed with the given number of faults.
 func (r Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
-	w := play(r.schedule(seed, mode, steps))
+	w := simulate(r.schedule(seed, mode, steps))
 	res := chaos.Result{
 		Seed: seed, Mode: mode, Profile: w.drawn.Profile, Steps: int64(steps), Actions: w.Events,
 		Virtual: time.Duration(w.Now), Hash: uint64(w.Hash), Seen: chaos.Counts(r.counted(w)...), Violation: w.Violation,
@@ -59,8 +59,8 @@ func (r Runner) schedule(seed uint64, mode chaos.Mode, steps int) (Setup, []Faul
 	return s, schedule
 }
 
-// play runs a schedule, such as one that was shrunk, in the world of a seed.
-func play(s Setup, schedule []Fault) *world {
+// simulate runs a schedule, such as one that was shrunk, in the world of a seed.
+func simulate(s Setup, schedule []Fault) *world {
 	w := newWorld(s, schedule)
 	w.run()
 	return w
@@ -73,10 +73,10 @@ const shrinkTries = 300
 // as the same check fails.
 func (r Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
 	s, schedule := r.schedule(seed, mode, steps)
-	if found := play(s, schedule).Violation; found != nil {
+	if found := simulate(s, schedule).Violation; found != nil {
 		schedule = slices.DeleteFunc(schedule, func(f Fault) bool { return time.Duration(f.At) > found.At })
 		schedule = chaos.Shrink(schedule, shrinkTries, func(part []Fault) bool {
-			v := play(s, part).Violation
+			v := simulate(s, part).Violation
 			return v != nil && v.Checker == found.Checker
 		})
 	}
@@ -85,9 +85,9 @@ func (r Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
 
 // describe runs a schedule and prints it. After a violation it adds the last lines of the log.
 func describe(s Setup, schedule []Fault) string {
-	var story chaos.Story
+	var tail chaos.LogTail
 	w := newWorld(s, schedule)
-	w.Log, w.reader = story.Add, newGuard(w)
+	w.Log, w.reader = tail.Add, newGuard(w)
 	w.run()
 	var b strings.Builder
 	fmt.Fprintf(&b, "# seed %d, mode %s, profile %s: %d nodes, %d budgets of %v, %d classes\n", s.Seed, s.Mode, s.Profile, s.Nodes, s.Budgets, s.Limits, s.Classes)
@@ -95,7 +95,7 @@ func describe(s Setup, schedule []Fault) string {
 		s.Tick, s.Term, s.EpsPPM, s.Guard, s.RhoPPM, s.Burst, engine.LongestRoundTrip(s.Delay), s.Disk)
 	fmt.Fprintf(&b, "# schedule: instant, kind, who, with, duration, size\n%s", chaos.Format(schedule))
 	if w.Violation != nil {
-		fmt.Fprintf(&b, "# the last moments\n%s", &story)
+		fmt.Fprintf(&b, "# the last moments\n%s", &tail)
 	}
 	fmt.Fprintf(&b, "# %d events, hash %016x: %v\n", w.Events, uint64(w.Hash), w.Violation)
 	return b.String()

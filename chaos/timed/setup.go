@@ -25,14 +25,14 @@ func draw(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 }
 
 func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *sim.Rand) Setup {
-	s := Setup{Profile: p.name, Mode: mode, EdgePPM: int64(p.sharp) * 10_000, Setup: engine.Setup{
+	s := Setup{Profile: p.name, Mode: mode, EdgePPM: int64(p.extremePercent) * 10_000, Setup: engine.Setup{
 		Seed:  seed,
 		Nodes: sim.Pick(r, p.nodes...), Budgets: sim.Pick(r, 1, 1, 1, 2, 2, 3, 5), Classes: sim.Pick(r, 2, 2, 3),
 		Burst: sim.Pick(r, 50*time.Millisecond, 200*time.Millisecond, time.Second),
 		Tick:  200 * time.Millisecond, GapMin: 40 * time.Millisecond,
 		Term:   sim.Pick(r, 2*time.Second, 3*time.Second),
 		EpsPPM: sim.Pick[int64](r, 10_000, 10_000, 1001, 50_000), Guard: sim.Pick(r, 10*time.Millisecond, 25*time.Millisecond),
-		ExtremeDrift: r.Chance(p.sharp), RequestInterval: 25 * time.Millisecond,
+		ExtremeDrift: r.Chance(p.extremePercent), RequestInterval: 25 * time.Millisecond,
 		Pull: sim.Pick(r, 0, 0, 3*time.Second, 10*time.Second), RelayPPM: sim.Pick[int64](r, 0, 20_000, 100_000),
 		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000),
 	}}
@@ -57,20 +57,20 @@ func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *sim.Rand) Setup {
 }
 
 func drawPlaces(s *Setup, r *sim.Rand, p *profile) {
-	var most int64
+	var maxDelay int64
 	switch sim.Pick(r, p.places...) {
 	case sameRack:
-		most = int64(sim.Pick(r, 2*time.Microsecond, 100*time.Microsecond))
-	case sameLand:
-		most = int64(10 * time.Millisecond)
+		maxDelay = int64(sim.Pick(r, 2*time.Microsecond, 100*time.Microsecond))
+	case sameCountry:
+		maxDelay = int64(10 * time.Millisecond)
 		s.Jitter = int64(2 * time.Millisecond)
 	case apart:
-		most = int64(140 * time.Millisecond)
+		maxDelay = int64(140 * time.Millisecond)
 		s.Jitter = int64(10 * time.Millisecond)
-	case around:
+	case worldwide:
 		s.Delay = engine.CityDelays(s.Nodes)
 		s.Jitter = int64(5 * time.Millisecond)
 		return
 	}
-	s.Delay = engine.Matrix(s.Nodes, func(int, int) int64 { return most/2 + r.Int64N(most/2) })
+	s.Delay = engine.Matrix(s.Nodes, func(int, int) int64 { return maxDelay/2 + r.Int64N(maxDelay/2) })
 }

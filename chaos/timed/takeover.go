@@ -17,7 +17,7 @@ const takeoverProfile = "takeover"
 func drawForTakeover(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 	r := sim.NewRand(seed * 2)
 	p := &profile{
-		name: takeoverProfile, nodes: []int{3, 3, 3, 4, 4, 5}, places: []place{sameRack, sameRack, sameLand, apart}, sharp: 40, gap: 900, span: 4000,
+		name: takeoverProfile, nodes: []int{3, 3, 3, 4, 4, 5}, places: []distance{sameRack, sameRack, sameCountry, apart}, extremePercent: 40, gap: 900, span: 4000,
 		faults: weights(30, Demand, Split, Leave, Crash).and(20, Edit).and(10, OneWay, Link, Deaf, Mute, Pause, Stall, DieInPublish).
 			and(4, Loss, Duplicates, Late, Jitter, Flap, Slow, Drift, Wall, DiskFull, Burst, Freeze, Poison),
 	}
@@ -43,10 +43,10 @@ func drawTakeover(r *sim.Rand) *int64 {
 
 func (w *world) hasTakeover() bool { return w.drawn.Profile == takeoverProfile }
 
-// stoppedWithoutMemory extends allRemember to stopped nodes in runs with takeover, which
+// stoppedWithoutState extends allHaveState to stopped nodes in runs with takeover, which
 // keep nodes down for longer.
-func (w *world) stoppedWithoutMemory() bool {
-	return w.hasTakeover() && slices.ContainsFunc(w.hosts, func(h *host) bool { return !h.remembers() })
+func (w *world) stoppedWithoutState() bool {
+	return w.hasTakeover() && slices.ContainsFunc(w.hosts, func(h *host) bool { return !h.hasState() })
 }
 
 // trialStuck reports whether a canary's trial outlasted a quiet time, because no node could

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/chaos"
 )
 
-func TestNoCheckerObjectsToTakeoverAndEverySituationOccurs(t *testing.T) {
+func TestNoCheckFailsWithTakeoverAndEverySituationOccurs(t *testing.T) {
 	r := Runner{Takeover: true}
 	seen, own := make([]int64, len(r.Counters())), chaos.Counters(seenTakeover{})
 	for seed := uint64(1); seed <= 7; seed++ {

@@ -23,7 +23,7 @@ func small(seed uint64, mode chaos.Mode) uint64 {
 	}
 }
 
-func TestNoCheckerObjectsInAnyMode(t *testing.T) {
+func TestNoCheckFailsInAnyMode(t *testing.T) {
 	r := Runner{}
 	for _, mode := range chaos.Modes() {
 		seed := small(100*uint64(mode), mode)
@@ -38,7 +38,7 @@ func TestNoCheckerObjectsInAnyMode(t *testing.T) {
 	}
 }
 
-func TestNoCheckerObjectsToASeedThatOnceFailed(t *testing.T) {
+func TestSeedsThatOnceFailedPass(t *testing.T) {
 	const faults = 40 // as in the campaign
 	r := Runner{}
 	seeds := []uint64{1075, 1090, 1110, 1200, 1224, 1695, 1736}
@@ -89,17 +89,17 @@ func busy() []Fault {
 	}
 }
 
-// TestClocksBeyondTheirAllowanceAreFoundOut shows that the adversary is sharp:
+// TestClockDriftBeyondTheToleranceIsDetected shows that the adversary is sharp:
 // with a lease of 2 s and clocks that differ by less than the allowance of 1 %
 // nothing happens; with a little more the borrower still uses what its lender
 // has taken back.
-func TestClocksBeyondTheirAllowanceAreFoundOut(t *testing.T) {
+func TestClockDriftBeyondTheToleranceIsDetected(t *testing.T) {
 	for _, c := range []struct {
 		ppm    int64 // of the slow borrower and, the other way, of the fast lenders
 		broken bool
 	}{{4950, false}, {5200, true}} {
 		schedule := append(busy(), Fault{At: 1, Kind: Drift, Who: 0, Arg: -c.ppm}, Fault{At: 1, Kind: Drift, Who: 1, Arg: c.ppm}, Fault{At: 1, Kind: Drift, Who: 2, Arg: c.ppm})
-		v := play(fast(7), append(schedule, Fault{At: 9e9, Kind: Burst, Who: 0})).Violation
+		v := simulate(fast(7), append(schedule, Fault{At: 9e9, Kind: Burst, Who: 0})).Violation
 		if (v != nil) != c.broken {
 			t.Errorf("clocks off by %d ppm: violation %v, want one: %v", c.ppm, v, c.broken)
 		}
@@ -109,7 +109,7 @@ func TestClocksBeyondTheirAllowanceAreFoundOut(t *testing.T) {
 func TestAFailingScheduleIsShrunkToWhatMatters(t *testing.T) {
 	schedule := append(busy(), Fault{At: 1, Kind: Drift, Who: 0, Arg: -5200}, Fault{At: 1, Kind: Drift, Who: 1, Arg: 5200}, Fault{At: 4e9, For: 1e9, Kind: Loss, Who: -1, Arg: 100_000},
 		Fault{At: 5e9, Kind: Wall, Who: 2, Arg: 5000}, Fault{At: 8e9, Kind: Wall, Who: 2, Arg: 5000})
-	fails := func(part []Fault) bool { return play(fast(7), part).Violation != nil }
+	fails := func(part []Fault) bool { return simulate(fast(7), part).Violation != nil }
 	if !fails(schedule) {
 		t.Fatal("the schedule does not fail: the test does not test")
 	}
@@ -127,16 +127,16 @@ func TestAFailingScheduleIsShrunkToWhatMatters(t *testing.T) {
 	}
 }
 
-// TestEachCheckerSeesWhatItIsFor breaks the world behind the product's back.
-func TestEachCheckerSeesWhatItIsFor(t *testing.T) {
+// TestEachCheckerDetectsItsViolation breaks the world behind the product's back.
+func TestEachCheckerDetectsItsViolation(t *testing.T) {
 	for checker, sabotage := range map[string]func(w *world){
 		"heal":        func(w *world) { w.cuts = []Fault{{Kind: Split, Arg: 1}} },
-		"reservation": func(w *world) { clear(w.Budgets[0].Admitted); w.unhealed = w.healedAt; w.judgeQuiet() },
+		"reservation": func(w *world) { clear(w.Budgets[0].Admitted); w.unhealed = w.healedAt; w.checkRecovery() },
 	} {
 		s := fast(9)
 		schedule := []Fault{
 			{At: 3e9, Kind: Demand, Who: 1, With: 1, Arg: 20_000_000},
-			{At: 6e9, For: quiet, Kind: Heal, Who: -1},
+			{At: 6e9, For: recoveryPeriod, Kind: Heal, Who: -1},
 		}
 		w := newWorld(s, schedule)
 		w.launch()

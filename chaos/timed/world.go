@@ -39,12 +39,12 @@ type world struct {
 	active   []int   // faults that have begun and are not over
 	cuts     []Fault // the active faults that cut links
 
-	healedAt  int64
-	unhealed  int64  // when a probe last found a problem
-	wrong     string // that problem
-	healLimit int64
-	quietEnd  int64
-	sums      []past // recent sums of shares, by budget
+	healedAt    int64
+	unhealed    int64  // when a probe last found a problem
+	wrong       string // that problem
+	healLimit   int64
+	recoveryEnd int64
+	sums        []recentRates // recent sums of shares, by budget
 
 	rng          sim.Rand // for poison
 	samples      [][]byte // rows to make poison from
@@ -58,7 +58,7 @@ type world struct {
 func newWorld(s Setup, schedule []Fault) *world {
 	w := &world{
 		World: engine.New(s.Setup), drawn: s, schedule: schedule, state: make([]uint8, len(schedule)),
-		rng: sim.NewRand(s.Seed ^ 0xa77ac), sums: make([]past, s.Budgets), healedAt: -1,
+		rng: sim.NewRand(s.Seed ^ 0xa77ac), sums: make([]recentRates, s.Budgets), healedAt: -1,
 	}
 	for _, h := range w.Hosts {
 		w.hosts = append(w.hosts, newHost(w, h))
@@ -100,7 +100,7 @@ func (w *world) edge(h *host, side int64) {
 	}
 	w.seen.EdgeUsed++
 	h.CheckExpiry()
-	if w.Now >= w.quietEnd { // a quiet time gets no extra requests
+	if w.Now >= w.recoveryEnd { // a quiet time gets no extra requests
 		for b := range h.Load {
 			h.Offer(b, h.Rand.IntN(len(h.Load[b])), 1+h.Rand.Int64N(8))
 		}
