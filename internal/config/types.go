@@ -193,7 +193,8 @@ type Protocol struct {
 	// NTP's maximum slew.
 	Drift Percent `yaml:"drift" default:"0.1%"`
 	// Eps is how much longer than gossip.term a lender waits before reclaiming lent capacity. Below
-	// 2*drift/(1-drift), lender and borrower could use the capacity simultaneously. Default 1%.
+	// 2*drift/(1-drift), lender and borrower could use the capacity simultaneously. A higher value
+	// delays recovering capacity from dead nodes. Default 1%.
 	Eps Percent `yaml:"eps" default:"1%"`
 	// Guard is how long before expiry a borrower stops using borrowed capacity. It covers the
 	// kernel clock's 10ms resolution and one late timer; a larger guard wastes more of each

@@ -39,8 +39,9 @@ type Budget struct {
 	// unprotected reserve. 10s to 24h. Default 0s: off.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
 	// Takeover is the fraction of a node's own capacity that its peers may use once it has been
-	// silent for gossip.term. A node cut off from the majority gives up that fraction. 0% to 100%.
-	// Default none: an absent node's capacity stays unused. See docs/operate/takeover.md.
+	// silent for gossip.term. A node cut off from the majority gives up that fraction. With any
+	// value, a planned stop hands over all the node's capacity. 0% to 100%. Default none: an absent
+	// node's capacity stays unused. See docs/operate/takeover.md.
 	Takeover *Percent `yaml:"takeover,omitempty"`
 	// Revocable lets a class spend another class's unused tokens on the same node, until that class
 	// needs them. Default true.
@@ -110,7 +111,7 @@ type Class struct {
 	// can take. 0% to 100%. Default 100%.
 	Protect Percent `yaml:"protect" default:"100%"`
 	// Preempts lets the class take the unprotected reserve of lower-priority classes, even while
-	// they use it. Default false.
+	// they use it. Their reserves are then not guaranteed. Default false.
 	Preempts bool `yaml:"preempts" default:"false"`
 	// Tenants shares the class fairly among tenants (customers, teams or client addresses), or caps
 	// each tenant. Default none: the budget's setting. See docs/reference/tenants.md.

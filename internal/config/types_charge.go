@@ -12,8 +12,9 @@ type Charge struct {
 	// Default 1. Required with a measure, except llm measures: without a cost, all nodes share one
 	// bucket. See docs/reference/shared-buckets.md.
 	Cost int64 `yaml:"cost,omitempty"`
-	// Max is the maximum cost of one request; a response that grows beyond it is cut off. Default
-	// 10000000 for llm measures; otherwise required unless the cost is fixed.
+	// Max is the maximum cost of one request; a response that grows beyond it is cut off. A higher
+	// value lets a wrongly reported cost cause a longer debt. Default 10000000 for llm measures;
+	// otherwise required unless the cost is fixed.
 	Max int64 `yaml:"max,omitempty"`
 	// Estimate is the provisional charge until the true cost is known: fixed (cost), body (cost
 	// plus request body size), recent (the tenant's recent mean) or model (what the provider
