@@ -6,28 +6,31 @@ import (
 	"github.com/subak-io/subak/enforce/internal/billstate"
 )
 
-// Bill is all charges of one request. They are corrected together, because a tenant's
-// dominant resource depends on all of them. A Bill and its meters are not safe for
+// Bill holds all charges of one request. They are corrected together, because a tenant's dominant
+// resource (for fair sharing) depends on all of them. A Bill and its meters are not safe for
 // concurrent use.
 type Bill struct {
 	Charges []enforce.Charge
-	// Tariffs has an entry for each charge. nil means that the charge's cost stands.
+	// Tariffs has one entry per charge. A nil entry means that the charge has a fixed cost.
 	Tariffs []*Tariff
 
-	// Admit sets these, by charge. There are meters only for an admitted request's tariffs.
+	// Admit sets Verdicts and Meters, with one entry per charge. A meter is non-nil only if the
+	// request was admitted and the charge has a tariff.
 	Verdicts []enforce.Verdict
 	Meters   []*Meter
 
-	tickets // made from Charges, or handed in by the HTTP door in their place
+	tickets // admission tickets, built from Charges or supplied directly by the HTTP frontend
 	paid    []int64
 }
 
 type tickets = billstate.State
 
-// Admit charges all estimates, or nothing. bodyBytes is negative if the size is unknown.
+// Admit charges the estimated costs to all budgets or to none, and reports whether the request is
+// admitted. bodyBytes is negative if the size is unknown.
 //
-// The buckets must contain an estimate only up to Rule.Cost. The rest becomes a debt, so
-// that no request is too large for a node's share. Only a joint bucket must contain all of it.
+// A token bucket needs to hold only min(estimate, Rule.Cost). The rest becomes a debt, so that no
+// request is too large for a node's share of the budget. Only a shared bucket must hold the entire
+// estimate.
 func (b *Bill) Admit(now, bodyBytes int64) bool {
 	ts := b.writeTickets()
 	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, len(b.Charges)), make([]*Meter, len(ts)), make([]int64, len(ts))
@@ -68,7 +71,7 @@ func (b *Bill) writeTickets() []admit.Ticket {
 	return *ts
 }
 
-// pay sets the whole cost of one charge.
+// pay sets the total cost of one charge, and adjusts the token buckets by the difference.
 func (b *Bill) pay(now int64, index int, cost int64) {
 	b.paid[index] = cost
 	ts := *billstate.Tickets(&b.tickets)
@@ -78,5 +81,5 @@ func (b *Bill) pay(now int64, index int, cost int64) {
 	}
 }
 
-// Paid returns what the meter's charge has paid so far.
+// Paid returns the amount charged by this meter so far.
 func (m *Meter) Paid() int64 { return m.bill.paid[m.index] }

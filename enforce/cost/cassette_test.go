@@ -17,16 +17,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// recording is one exchange with a provider.
+// recording is a recorded request to a provider, with its response.
 type recording struct {
 	request           *http.Request
 	requestBody, body []byte
 	status            int
 	header            http.Header
-	events            []doc // the JSON of the answer, as encoding/json reads it
+	events            []doc // the JSON documents of the response, decoded by encoding/json
 }
 
-// doc is a JSON value. What is missing in it is zero.
+// doc is a JSON value. Its accessors return zero values for missing members.
 type doc struct{ v any }
 
 func (d doc) at(path string) doc {

@@ -7,27 +7,29 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// Tariff is a rule together with what it has learned about tenants. It is safe for
-// concurrent use.
+// Tariff estimates the costs of requests under one [Rule], and tracks the recent costs of each
+// tenant for that purpose. It is safe for concurrent use.
 type Tariff struct {
 	rule Rule
-	// recent has a word for each tenant: some bits of its hash above its mean cost. A
-	// tenant that loses its slot to another counts as new. With ByModel it is the mean output.
+	// recent is a hash table with one word per tenant: the high bits hold part of the tenant's
+	// hash, and the low bits its mean cost (with ByModel, its mean output tokens). A tenant that is
+	// evicted by a collision is treated as new.
 	recent []atomic.Uint64
-	// provider is the llm.Provider that gave the last answer.
+	// provider is the llm.Provider that sent the last measured response.
 	provider atomic.Uint32
 }
 
 const (
 	recentSlots = 4096
-	meanMask    = 1<<41 - 1 // has room for enforce.MaxCost
-	// meanDivisor is the inverse weight of the newest cost in the mean.
+	meanMask    = 1<<41 - 1 // wide enough for enforce.MaxCost
+	// meanDivisor sets the smoothing of the moving mean: the newest cost has the weight
+	// 1/meanDivisor.
 	meanDivisor = 4
-	// defaultOutput is the output that is expected of a new tenant: a page of text.
+	// defaultOutput is the number of output tokens expected of a new tenant, about a page of text.
 	defaultOutput = 500
 )
 
-// NewTariff returns the tariff of a valid rule.
+// NewTariff returns a tariff for a rule, which must be valid.
 func NewTariff(r Rule) *Tariff {
 	r.Cost = max(r.Cost, 1)
 	r.Max = max(r.Max, r.Cost)
@@ -52,20 +54,21 @@ func (t *Tariff) estimate(tenant uint64, bodyBytes int64, ask *llm.Request) int6
 		if mean, known := t.mean(tenant); known {
 			return mean
 		}
-		// A new tenant may start many requests before the first shows its cost.
+		// Estimate high, because a new tenant may start many requests before the cost of the first
+		// is known.
 		return min(2*t.rule.Cost, t.rule.Max)
 	}
 	return t.rule.Cost
 }
 
 func (t *Tariff) byModel(req *llm.Request, typicalOutput int64) int64 {
-	if t.rule.Measure != Tokens { // those who limit the two apart count output as it comes
+	if t.rule.Measure != Tokens { // providers with separate input and output limits count output as it is generated
 		return t.rule.Measure.of(req.Prompt, req.Output(typicalOutput))
 	}
 	return req.Reserved(cmp.Or(req.Provider, llm.Provider(t.provider.Load())), typicalOutput)
 }
 
-// output returns the output to expect of a tenant's call.
+// output returns the expected output tokens of a tenant's next call.
 func (t *Tariff) output(tenant uint64) int64 {
 	if t.rule.Estimate == ByModel {
 		if mean, known := t.mean(tenant); known {
@@ -84,7 +87,8 @@ func (t *Tariff) mean(tenant uint64) (mean int64, known bool) {
 	return int64(word & meanMask), word != 0 && word&^meanMask == tenant&^meanMask
 }
 
-// updateMean may lose one of two concurrent costs, which is harmless for an estimate.
+// updateMean adds a cost to a tenant's moving mean. Concurrent updates may overwrite each other,
+// which is harmless for an estimate.
 func (t *Tariff) updateMean(tenant uint64, cost int64) {
 	if mean, known := t.mean(tenant); known {
 		cost = mean + (cost-mean)/meanDivisor

@@ -10,22 +10,22 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// Meter keeps the charge of one admitted request in step with its answer. Call Head, then
-// Count, Write and Progress for each piece of the body, and End in any case.
+// Meter updates one charge of an admitted request while the response arrives. Call Head, and then
+// Count, Write and Progress for each chunk of the body. Always call End.
 type Meter struct {
 	tariff   *Tariff
 	bill     *Bill
-	index    int           // of its charge
-	ticket   *admit.Ticket // likewise
+	index    int           // index of the meter's charge in the bill
+	ticket   *admit.Ticket // admission ticket of that charge
 	start    int64
 	estimate int64
 	paid     int64
 
-	status  int // 0 without an answer
+	status  int // 0 until a response arrives
 	bytes   int64
-	report  reportedCost    // for all measures but tokens
-	body    jsonscan.Writer // reads into report or answer
-	cutFrom int64           // the document after the one that took the cost above Max
+	report  reportedCost    // used unless the measure counts tokens
+	body    jsonscan.Writer // feeds report or response
+	cutFrom int64           // the JSON document after the one that took the cost above Max; a further rise cuts the response
 
 	response *llm.ResponseReader // nil unless the measure is tokens
 	provider llm.Provider
@@ -42,7 +42,7 @@ func (m *Meter) init() {
 	}
 }
 
-// pay sets the whole charge.
+// pay sets the total cost of the charge, clamped to the range from 1 to Max.
 func (m *Meter) pay(now, cost int64) {
 	if cost = min(max(cost, 1), m.tariff.rule.Max); cost != m.paid {
 		m.paid = cost
@@ -50,7 +50,7 @@ func (m *Meter) pay(now, cost int64) {
 	}
 }
 
-// Head reads the answer's status and headers.
+// Head reads the response's status and headers.
 func (m *Meter) Head(status int, h http.Header) {
 	m.status = status
 	if m.response != nil {
@@ -62,19 +62,20 @@ func (m *Meter) Head(status int, h http.Header) {
 	m.body = m.report.scan.Framed(status, h)
 }
 
-// Count notes bytes of the body as the backend sent them.
+// Count adds n to the size of the response body, measured before decompression.
 func (m *Meter) Count(n int) { m.bytes += int64(n) }
 
-// Write reads a piece of the decompressed body.
+// Write reads a chunk of the decompressed body.
 func (m *Meter) Write(p []byte) {
-	// The messages of a session state only tokens. Other fields there need not be its cost.
+	// WebSocket messages are read only for token counts. Other fields in them may not be the cost
+	// of the session.
 	if m.response != nil || m.tariff.rule.Measure.ReadsBody() && m.status != http.StatusSwitchingProtocols {
 		m.body.Write(p)
 	}
 }
 
-// Progress charges what the answer has cost so far, if that is more than it has paid. It
-// returns false if the answer should be cut, because its cost is above Max and still rises.
+// Progress raises the charge to the cost of the response so far. It returns false if the response
+// should be aborted, because its cost exceeds Max and is still rising.
 func (m *Meter) Progress(now int64) bool {
 	rule, cost := &m.tariff.rule, m.running(now)
 	if m.response != nil && m.status == http.StatusSwitchingProtocols && m.response.HasUsage() {
@@ -89,7 +90,8 @@ func (m *Meter) Progress(now int64) bool {
 	}
 	raisedIn, ended := m.report.raisedIn, m.report.ended
 	if a := m.response; a != nil {
-		// A prompt is spent before the answer begins, so a cut would not save it.
+		// Input tokens are consumed before the response begins, so only excessive output justifies
+		// aborting it.
 		if rule.Measure.of(0, a.Estimate(0).Output) <= rule.Max {
 			return true
 		}
@@ -98,7 +100,7 @@ func (m *Meter) Progress(now int64) bool {
 	if m.cutFrom == 0 {
 		m.cutFrom = raisedIn + 1
 	}
-	// The first figure above Max may be the final one. Cutting there would only destroy
+	// The first value above Max may be the final one. Aborting at that point would only discard
 	// finished work.
 	return raisedIn < m.cutFrom || ended
 }
@@ -119,21 +121,21 @@ func (m *Meter) running(now int64) int64 {
 
 // Ending describes how a request ended.
 type Ending struct {
-	Sent         bool // a backend may have seen the request
-	Whole        bool // the answer's body was read to its end
+	Sent         bool // a backend may have received the request
+	Whole        bool // the response body was read to its end
 	RequestBytes int64
-	OpaqueBytes  int64 // those of them that are not text; see Prompt
+	OpaqueBytes  int64 // the part of RequestBytes that is not text; see Prompt
 	Trailer      http.Header
 }
 
-// Outcome says what a request's final cost rests on.
+// Outcome describes how a request's final cost was determined.
 type Outcome uint8
 
-// The outcomes. Their names are label values.
+// The outcomes. Their names are used as metric label values.
 const (
 	Measured   Outcome = iota
-	Unreported         // the answer was whole and stated no cost
-	Broken             // it ended early, or never began
+	Unreported         // the response was complete, but reported no cost
+	Broken             // the response ended early, or never began
 	Unserved           // no backend did the work
 	Capped             // the cost was above Max
 	Outcomes   = iota
@@ -144,9 +146,9 @@ func (o Outcome) String() string {
 	return [Outcomes]string{"measured", "unreported", "broken", "unserved", "capped"}[o]
 }
 
-// End makes the final charge and returns it. Call it once.
+// End makes the final charge, and returns its amount and outcome. Call it exactly once.
 func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
-	if m.tariff.rule.Estimate == ByBody { // a chunked body had no size at first
+	if m.tariff.rule.Estimate == ByBody { // the size of a chunked request body was unknown at admission
 		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes))
 	}
 	var cost, spent int64
@@ -186,7 +188,8 @@ func (m *Meter) final(now int64, e Ending) (int64, Outcome) {
 	case !r.seen && declined(m.status):
 		return 0, Unserved
 	}
-	// The estimate alone is not enough: a tenant could lower it with cheap requests.
+	// The estimate alone is not a safe charge, because a tenant could lower it by sending cheap
+	// requests.
 	cost := max(m.estimate, rule.Unreported, r.total())
 	if complete {
 		return cost, Unreported
@@ -194,10 +197,11 @@ func (m *Meter) final(now int64, e Ending) (int64, Outcome) {
 	return cost, Broken
 }
 
-// statusOverloaded is Anthropic's 503.
+// statusOverloaded is Anthropic's equivalent of HTTP 503.
 const statusOverloaded = 529
 
-// declined reports whether a status says that the backend did not begin the work.
+// declined reports whether an HTTP status means that the backend did not start processing the
+// request.
 func declined(status int) bool {
 	return status/100 == 4 && status != http.StatusRequestTimeout || status == http.StatusServiceUnavailable || status == statusOverloaded
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	start  = int64(time.Hour) // buckets are full by then
+	start  = int64(time.Hour) // a time by which all token buckets are full
 	bucket = 1_000_000
 )
 
@@ -58,7 +58,7 @@ func text(bytes int) string {
 	return `{"choices":[{"delta":{"content":"` + strings.Repeat("a", bytes) + `"}}],"usage":null}`
 }
 
-// choices returns an answer with 30 tokens of input and n texts of 400 bytes.
+// choices returns a response with 30 input tokens and n choices of 400 bytes each.
 func choices(n, output int, more string) string {
 	list := make([]string, n)
 	for i := range list {
@@ -84,7 +84,7 @@ const (
 	geminiLast   = `{"usageMetadata":{"promptTokenCount":30,"candidatesTokenCount":2,"thoughtsTokenCount":10,"totalTokenCount":42},"candidates":[{"content":{"parts":[{"text":"b"}]}}]}`
 )
 
-// An answer to a request of 40 bytes, with the estimate 100 and the max 1000.
+// responseCase is a response to a request of 40 bytes, under a rule with Cost 100 and Max 1000.
 type responseCase struct {
 	name    string
 	measure Measure
@@ -163,7 +163,8 @@ var answers = []responseCase{
 	{"after deep nesting", JSON, 200, `{"x":` + strings.Repeat(`{"c":[9,`, 50) + "1" + strings.Repeat("]}", 50) + `,"c":7}`, true, 7, Measured},
 }
 
-// run returns what left the bucket, the outcome, and whether the meter wanted to cut.
+// run meters the response, and returns the tokens taken from the bucket, the outcome, and whether
+// the meter asked to abort.
 func (a responseCase) run(piece int) (paid int64, o Outcome, cut bool) {
 	rule, l := Rule{Cost: 100, Max: 1000, Measure: a.measure}, limiter(bucket, 1)
 	if a.measure == JSON {

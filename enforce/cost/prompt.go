@@ -7,16 +7,16 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// Prompt finds the bytes of a request to a language model that say nothing about its tokens.
-// A photo takes megabytes, but costs about as much as a few pages of text. The zero value is
-// ready to use.
+// Prompt counts the bytes of a language model request that should be excluded when tokens are
+// estimated from its size. For example, a photo takes megabytes, but costs about as much as a few
+// pages of text. The zero value is ready to use.
 type Prompt struct {
 	scan   jsonscan.Scanner
 	upload bool
 	opaque int64
 }
 
-// Write reads a piece of the request's body.
+// Write reads a chunk of the request body.
 func (p *Prompt) Write(piece []byte) {
 	if p.scan.Found == nil && len(piece) > 0 {
 		p.upload = piece[0] == '-' // a multipart form

@@ -21,11 +21,11 @@ import (
 
 var cassettes = flag.String("cassettes", "", "a directory with recorded exchanges")
 
-// reportedUsage is what an answer states, read as each provider's reference describes it. It shares no
-// code with the meter.
+// reportedUsage is the usage in a response, parsed according to each provider's API reference. The
+// parsing shares no code with the meter.
 type reportedUsage struct {
-	counted                                   int64 // against the limit
-	prompt, cached, written, audio, generated int64 // on the bill; all but generated are part of prompt
+	counted                                   int64 // tokens counted against the rate limit
+	prompt, cached, written, audio, generated int64 // billed tokens; prompt includes cached, written and audio
 }
 
 // last returns the value at one of the paths in the last event that has any.
@@ -175,7 +175,8 @@ func TestRecordedResponsesAreChargedTheirReportedUsage(t *testing.T) {
 			ask, err := llm.Read(r.request, r.requestBody)
 			if err != nil && want.counted > 0 {
 				c.unread++
-				// Some recordings were edited until they were no JSON, and some name several models.
+				// Some recorded requests were edited into invalid JSON, and some name several
+				// models.
 				if json.Valid(r.requestBody) && !bytes.Contains(r.requestBody, []byte(`"models"`)) {
 					t.Errorf("%s, %d: the request was answered, but is refused: %v", path, i, err)
 				}
@@ -186,7 +187,7 @@ func TestRecordedResponsesAreChargedTheirReportedUsage(t *testing.T) {
 			case want.counted > 0 && paid == want && !u.Estimated:
 				c.exact++
 			case want.cached+want.written > want.prompt && paid.counted == want.counted && paid.prompt == want.prompt:
-				c.overlap++ // its parts exceed its prompt, so no split is right
+				c.overlap++ // the subcounts exceed the prompt, so there is no correct split
 			case want.counted == 0 && got.Spent == 0 && (r.status >= 300 || ask.Free || slices.ContainsFunc(r.events, func(e doc) bool { return e.at("error").v != nil })):
 				c.errors++
 			case want.counted == 0 && got.Spent > 0 && u.Estimated && r.status < 300:

@@ -8,15 +8,15 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// reportedCost is what an answer has said in the fields of a rule so far. Streams repeat running totals,
-// so the highest value of each field counts.
+// reportedCost collects the values that a response reports in the headers or JSON fields named by a
+// rule. Streams repeat running totals, so the highest value of each field is kept.
 type reportedCost struct {
 	rule     *Rule
 	scan     jsonscan.Scanner
-	values   []int64 // by field of the rule
+	values   []int64 // indexed like rule.Fields
 	seen     bool
-	raisedIn int64 // the last document that raised the cost
-	ended    bool  // the stream has sent its last event
+	raisedIn int64 // the last JSON document that raised the cost
+	ended    bool  // the last event of the stream was seen
 }
 
 func (r *reportedCost) init(rule *Rule) {
@@ -53,7 +53,7 @@ func (r *reportedCost) record(i int, value []byte) {
 	r.seen = r.seen || v >= 0
 }
 
-// total returns the cost that the answer states.
+// total returns the cost that the response has reported, summed over all fields.
 func (r *reportedCost) total() (sum int64) {
 	for _, v := range r.values {
 		sum += v

@@ -1,20 +1,22 @@
-// Package cost charges requests whose cost is known only from their answer.
+// Package cost charges requests whose cost is known only from their response.
 //
-// [Bill.Admit] charges an estimate. A [Meter] raises the charge while the answer arrives,
-// and corrects it at the end. A charge beyond the tokens in a bucket is a debt, which is
-// paid before the bucket admits anything else.
+// [Bill.Admit] charges an estimate (bill.go, estimate.go). A [Meter] raises the charge while the
+// response arrives, and corrects it at the end (meter.go; tokens.go for language models). A charge
+// that exceeds the tokens in a bucket becomes a debt, which must be repaid before the bucket admits
+// another request. Package gate uses this package for proxied requests.
 //
 // # Invariants
 //
-//   - A request pays between 1 and Rule.Max, so no refund exceeds what was taken.
-//   - A charge falls only once, at the end, and never for an answer that hid its cost,
-//     except that ByModel gives back the part of max_tokens that its provider does.
-//   - With at most n requests in flight, those admitted in any window pay at most
-//     n x (largest estimate + Max) more than the limiter's bound, and n x Max more
-//     if the estimate is fixed.
+//   - A request pays between 1 and Rule.Max, so no refund exceeds the amount taken.
+//   - A charge decreases at most once, at the end, and never if the response did not report its
+//     cost. The exception is ByModel, which refunds the unused part of max_tokens if the provider
+//     does.
+//   - With at most n requests in flight, the requests admitted in any window pay at most n x
+//     (largest estimate + Max) more than the limiter's bound, or n x Max more if the estimate is
+//     fixed.
 //
-// The package reads no clock and keeps no body in memory. docs/reference/costs.md lists what each
-// kind of answer pays.
+// The package reads no clock and does not buffer bodies. docs/reference/costs.md lists the charge
+// for each kind of response.
 package cost
 
 import (
@@ -27,8 +29,8 @@ import (
 
 // Rule says how a request's cost is estimated and measured. Costs are in the budget's units.
 type Rule struct {
-	// Cost is the cost of a typical request; 0 means 1. The limiter's LargestCost must not
-	// be less.
+	// Cost is the cost of a typical request; 0 means 1. It must not exceed the limiter's
+	// LargestCost.
 	Cost     int64
 	Estimate Estimate
 	// BytesPerUnit converts the size of a text into units. 0 means 4.
@@ -36,44 +38,45 @@ type Rule struct {
 	Measure      Measure
 	// Fields are the headers, or dotted JSON paths, whose values add up to the cost.
 	Fields []string
-	// Max is the most that one request pays. It is required unless the cost is fixed.
+	// Max is the maximum charge for one request. It is required unless the cost is fixed.
 	Max int64
-	// Unreported is the least that an answer pays if it hides its cost. 0 means Cost.
+	// Unreported is the minimum charge if the response does not report its cost. 0 means Cost.
 	Unreported int64
 }
 
-// Estimate says what a request pays until its cost is known.
+// Estimate selects how a request is charged until its true cost is known.
 type Estimate uint8
 
-// The estimates.
+// The estimation methods.
 const (
 	Fixed    Estimate = iota // Rule.Cost
 	ByBody                   // Rule.Cost plus the size of the request's body
-	ByRecent                 // the mean of the tenant's recent requests
-	// ByModel is what a language model's provider reserves for the prompt and max_tokens. It needs a
-	// measure of tokens, and a request that the gate has read. Others pay Rule.Cost.
+	ByRecent                 // the mean cost of the tenant's recent requests
+	// ByModel charges the tokens that a language model's provider reserves for the prompt and
+	// max_tokens. It requires a measure of tokens. Requests whose body the gate has not parsed pay
+	// Rule.Cost.
 	ByModel
 )
 
-// Measure says where the true cost comes from.
+// Measure selects the source of a request's true cost.
 type Measure uint8
 
-// The measures.
+// The sources of the true cost.
 const (
 	None         Measure = iota // the estimate is the cost
-	Bytes                       // of the answer's body
-	Time                        // milliseconds until the answer has ended
-	Header                      // headers or trailers
+	Bytes                       // the size of the response body
+	Time                        // milliseconds until the response ends
+	Header                      // numbers in response headers or trailers
 	JSON                        // numbers in JSON, JSON lines or event streams
 	Tokens                      // the usage that a language model's API reports
-	InputTokens                 // its input alone
-	OutputTokens                // its output alone
+	InputTokens                 // only the input tokens of that usage
+	OutputTokens                // only the output tokens of that usage
 )
 
-// ReadsBody reports whether the cost is in the answer's body.
+// ReadsBody reports whether the measure parses the response body.
 func (m Measure) ReadsBody() bool { return m >= JSON }
 
-// CountsTokens reports whether the answer is a language model's.
+// CountsTokens reports whether the measure counts the tokens of a language model.
 func (m Measure) CountsTokens() bool { return m >= Tokens }
 
 // NeedsFields reports whether the measure reads Rule.Fields.
@@ -99,7 +102,7 @@ func (r *Rule) Validate() error {
 	return nil
 }
 
-// unitsOf converts a size, rounding up.
+// unitsOf converts a size in bytes to budget units, rounding up.
 func (r *Rule) unitsOf(bytes int64) int64 {
 	if bytes <= 0 {
 		return 0

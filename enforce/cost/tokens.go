@@ -8,11 +8,12 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// A call to a language model has two costs. Its budget stands for the provider's limit, and pays
-// what the provider counts, which may include a max_tokens that was never generated. Its caller
-// spends what was used: that is what allowances, key limits and bills get.
+// A call to a language model has two costs. The budget mirrors the provider's rate limit, so it is
+// charged the tokens that the provider counts, which may include an unused max_tokens. The caller
+// is charged the tokens actually used, and that amount goes to allowances, key limits and bills.
 
-// backgroundOutput stands for work without a bound that is done in the background, which is for long tasks.
+// backgroundOutput is the assumed output of a background request without max_tokens. It is high
+// because background mode is used for long tasks.
 const backgroundOutput = 16_000
 
 // of returns the part of a call's tokens that the measure counts.
@@ -27,7 +28,7 @@ func (m Measure) of(input, output int64) int64 {
 	}
 }
 
-// llmRequest returns nil unless the estimate follows what the request asks of a model.
+// llmRequest returns the parsed language model request, or nil unless the estimate is ByModel.
 func (m *Meter) llmRequest() *llm.Request {
 	if m.tariff.rule.Estimate != ByModel {
 		return nil
@@ -35,7 +36,7 @@ func (m *Meter) llmRequest() *llm.Request {
 	return billstate.CallOf(&m.bill.tickets).Request
 }
 
-// endTokens returns what the budget pays in the end and what the caller has spent.
+// endTokens returns the final charge to the budget (paid), and the charge to the caller (spent).
 func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 	rule, a, call := &m.tariff.rule, m.response, billstate.CallOf(&m.bill.tickets)
 	a.Trailer(e.Trailer)
@@ -56,12 +57,13 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 		}
 	}
 	t.Usage.Tier = a.Tier()
-	call.Usage, call.Outage, spent = t.Usage, false, paid // an earlier backend may have had one
+	call.Usage, call.Outage, spent = t.Usage, false, paid // clear any outage recorded for an earlier backend
 	if req != nil {
 		paid = max(paid, m.counted(req, &t, o))
 	}
-	// The provider may have worked, but the caller has got nothing and could not help it. With the
-	// id of queued work, it can still fetch the result.
+	// Do not charge the caller if it received nothing through no fault of its own, even though the
+	// provider may have done work. A caller that received the ID of a background job is charged,
+	// because it can still fetch the result.
 	queued := call.Request != nil && call.Request.Background
 	if o == Broken && call.Interrupted && !a.HasText() && (m.bytes == 0 || m.streams && !queued) {
 		call.Usage, call.Outage, spent = llm.Usage{}, true, 0
@@ -69,7 +71,8 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 	return paid, spent, o
 }
 
-// unserved reports whether no model has worked, and if so whether that is the fault of the backend.
+// unserved reports whether the request ran no inference, and if so, whether a backend failure was
+// the reason.
 func (m *Meter) unserved(sent, complete bool) (is, outage bool) {
 	switch a := m.response; {
 	case !sent, a.Failed() && m.status < http.StatusMultipleChoices:
@@ -83,7 +86,7 @@ func (m *Meter) unserved(sent, complete bool) (is, outage bool) {
 	}
 }
 
-// estimateUsage returns the tokens of an answer that has not stated them all.
+// estimateUsage estimates the tokens of a response that did not report its complete usage.
 func (m *Meter) estimateUsage(e Ending, complete bool) llm.Tally {
 	req := billstate.CallOf(&m.bill.tickets).Request
 	if req == nil {
@@ -95,25 +98,29 @@ func (m *Meter) estimateUsage(e Ending, complete bool) llm.Tally {
 	if req.Background {
 		t.Raise(0, cmp.Or(req.MaxOutput, backgroundOutput))
 	}
-	if !complete || !m.response.HasText() { // reasoning is hidden, so leaving early must not be cheap
+	// Reasoning tokens are not streamed, so assume typical output; otherwise disconnecting early
+	// would be cheap.
+	if !complete || !m.response.HasText() {
 		t.Raise(0, req.Output(max(m.tariff.output(m.ticket.Request.Tenant), defaultOutput)))
 	}
 	t.Usage.Estimated = true
 	return t
 }
 
-// fallback returns what the caller spends on such an answer.
+// fallback returns the charge to the caller for a response that did not report its complete usage.
 func (m *Meter) fallback(e Ending, guess *llm.Tally) int64 {
 	rule := &m.tariff.rule
 	if m.llmRequest() != nil {
 		return max(rule.Measure.of(guess.Input, guess.Output), rule.Unreported, 1)
 	}
-	// The estimate alone is not enough: a tenant could lower it with cheap requests.
+	// The estimate alone is not a safe charge, because a tenant could lower it by sending cheap
+	// requests.
 	t := m.response.Estimate(rule.unitsOf(e.RequestBytes - e.OpaqueBytes))
 	return max(m.estimate, cmp.Or(rule.Unreported, rule.Cost), rule.Measure.of(t.Input, t.Output))
 }
 
-// counted returns what the provider has taken from its limit, and learns from the answer.
+// counted returns the tokens that the provider counted against its rate limit. It also updates the
+// tenant's mean output and the detected provider, for later estimates.
 func (m *Meter) counted(req *llm.Request, t *llm.Tally, o Outcome) (tokens int64) {
 	if o == Measured && req.Output(1) > 0 && req.API != llm.Session {
 		m.tariff.updateMean(m.ticket.Request.Tenant, min(t.Output, m.tariff.rule.Max))
@@ -125,7 +132,7 @@ func (m *Meter) counted(req *llm.Request, t *llm.Tally, o Outcome) (tokens int64
 	if m.tariff.rule.Measure == Tokens {
 		tokens = req.Counted(provider, t.Input, t.Output)
 	}
-	if o == Broken { // the provider may still be at work
+	if o == Broken { // the provider may still be generating
 		tokens = max(tokens, m.estimate)
 	}
 	return tokens

@@ -13,10 +13,11 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// exchange is a call to a model under the rule that a file gets if it writes only the measure.
+// exchange is a call to a model, under the rule that results if a configuration sets only the
+// measure.
 type exchange struct {
 	req             *llm.Request
-	status          int // 0 is 200, and -1 no answer
+	status          int // 0 means 200, and -1 means no response
 	header          http.Header
 	body            string
 	whole, stranded bool
@@ -79,7 +80,7 @@ func headerFor(body string) http.Header {
 	return http.Header{}
 }
 
-// message returns a text message of a WebSocket's server.
+// message returns a WebSocket text frame as a server sends it.
 func message(text string) string {
 	switch n := len(text); {
 	case n < 126:

@@ -1,7 +1,11 @@
-// Package billstate lets the HTTP door hand its own tickets to a cost.Bill, and adds nothing to the
-// public API. A ticket knows more than an enforce.Verdict, and finds its tenant only once.
+// Package billstate gives the HTTP frontend access to the internal state of a cost.Bill, without
+// adding to the public API of package cost.
 //
-// A Hatch belongs to the owner of its bill.
+// The frontend (package charging) supplies its own admission tickets, because a ticket has more
+// detail than an enforce.Verdict and looks up its tenant only once. It also exchanges a [Call] with
+// the bill's meters.
+//
+// Like its bill, a [State] is not safe for concurrent use.
 package billstate
 
 import (
@@ -9,29 +13,30 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// State is embedded in cost.Bill, under an unexported name.
+// State is embedded in cost.Bill under an unexported name.
 type State struct {
 	tickets []admit.Ticket
 	call    Call
 }
 
-// Call is what the door and the meters of a bill tell each other.
+// Call holds the data that the HTTP frontend and the meters of a bill exchange.
 type Call struct {
-	// Request is nil unless the door has read the request as one to a language model.
+	// Request is nil unless the frontend has parsed the request as a language model call.
 	Request *llm.Request
-	// Interrupted says that the exchange broke off while the client was still waiting.
+	// Interrupted is set if the response broke off while the client was still connected.
 	Interrupted bool
 
-	// The meter that has ended last sets the rest. In a session, Used grows with each turn.
-	Spent  int64 // the part of its charge that the caller has used
+	// The remaining fields are set by the meter that ended last. In a WebSocket session, Usage
+	// grows with each turn.
+	Spent  int64 // the part of the meter's charge that the caller actually used
 	Usage  llm.Usage
-	Outage bool // the backend has failed before any output
+	Outage bool // the backend failed before producing any output
 }
 
 func (h *State) state() *State { return h }
 
-// CallOf returns the call of a *cost.Bill.
+// CallOf returns the Call of a *cost.Bill.
 func CallOf(bill interface{ state() *State }) *Call { return &bill.state().call }
 
-// Tickets returns the place of a *cost.Bill's tickets.
+// Tickets returns a pointer to the admission tickets of a *cost.Bill.
 func Tickets(bill interface{ state() *State }) *[]admit.Ticket { return &bill.state().tickets }

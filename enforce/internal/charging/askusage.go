@@ -17,11 +17,12 @@ import (
 )
 
 // OpenAI's completion streams report their usage only if the request sets
-// stream_options.include_usage, and the SDKs do not. With Terms.AskUsage the gate sets it.
-// It also removes the event that this adds, because that event has no choices, and clients
-// commonly read choices[0] of every event.
+// stream_options.include_usage, and the SDKs do not set it. With Terms.AskUsage, the gate sets it.
+// The gate also removes the extra usage event from the response, because that event has no choices,
+// and clients commonly read choices[0] of every event.
 
-// requestUsage changes the outgoing request, if a charge wants that and its stream needs it.
+// requestUsage adds include_usage to the outgoing request, if a charge has AskUsage and the stream
+// would otherwise report no usage.
 func (m *Measurement) requestUsage() {
 	i := slices.IndexFunc(m.meters, func(one chargeMeter) bool { return one.variable.terms.AskUsage })
 	if m.llmRequest == nil || m.llmRequest.UsageSplice.Text == "" {
@@ -29,16 +30,17 @@ func (m *Measurement) requestUsage() {
 	}
 	change := m.llmRequest.UsageSplice
 	if m.usageSkipped = i >= 0 && m.meters[i].variable.rejectsUsageOption.has(m.llmRequest.Model); i < 0 || m.usageSkipped {
-		change = llm.Splice{} // an earlier backend may have been asked
+		change = llm.Splice{} // undo any edit made for an earlier backend
 	}
 	m.usageRequested = m.x.Splice(change.At, change.Cut, change.Text) && change.Text != ""
 }
 
-// maxErrorBytes is how much of an error is searched for the field's name.
+// maxErrorBytes is how much of an error response is searched for "stream_options".
 const maxErrorBytes = 4 << 10
 
-// RetryWithoutUsageOption reports whether a backend has refused the field that the gate added, as Mistral and some
-// older servers do. The request is then ready to be sent again as the client wrote it.
+// RetryWithoutUsageOption reports whether a backend rejected the stream_options field that the gate
+// added, as Mistral and some older servers do. If so, it restores the client's original request so
+// that it can be sent again.
 func (m *Measurement) RetryWithoutUsageOption(res *http.Response) bool {
 	if m == nil || !m.usageRequested || res == nil || res.StatusCode != http.StatusBadRequest && res.StatusCode != http.StatusUnprocessableEntity {
 		return false
@@ -53,15 +55,16 @@ func (m *Measurement) RetryWithoutUsageOption(res *http.Response) bool {
 	return true
 }
 
-// updateUsageSupport spares later calls the refusal, but only while the model states its usage unasked. So
-// no client can provoke an error that hides the usage of others.
+// updateUsageSupport records that a model rejects stream_options, so that later calls omit the
+// field. The record is kept only while the model reports its usage without the field. A client
+// therefore cannot provoke an error that turns off usage reporting for other clients.
 func (m *Measurement) updateUsageSupport(t *VariableCost, outcome cost.Outcome) {
 	if m.usageSkipped && (outcome == cost.Measured || outcome == cost.Unreported) {
 		t.rejectsUsageOption.set(m.llmRequest.Model, outcome == cost.Measured)
 	}
 }
 
-// modelSet is a small set of names. One that loses its slot to another is forgotten.
+// modelSet is a small, lossy set of model names. A hash collision evicts the earlier name.
 type modelSet [64]atomic.Uint64
 
 func (s *modelSet) has(name string) bool {
@@ -90,7 +93,7 @@ func hideUsage(res *http.Response) {
 	res.Header.Del("Content-Length")
 }
 
-// usageFilter passes on the lines of an event stream, but for an event with only the usage.
+// usageFilter forwards an event stream, and drops events that contain only usage.
 type usageFilter struct {
 	lines *bufio.Scanner
 	rest  []byte
@@ -111,8 +114,8 @@ func (f *usageFilter) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// splitEventLines returns each line with its end, which is CR, LF or both. It does not wait for the LF
-// after a CR, and passes a long line on in parts.
+// splitEventLines is a bufio.SplitFunc that returns each line with its terminator (CR, LF or CRLF).
+// It does not wait for an LF after a CR, and returns long lines in several parts.
 func splitEventLines(data []byte, atEOF bool) (n int, line []byte, _ error) {
 	const partBytes = 4 << 10
 	switch end := bytes.IndexAny(data, "\r\n"); {

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// SetWaits says whether the request will try again, so that a refusal does not count.
+// SetWaits sets whether the request will wait and retry after a refusal. If so, the refusal is not
+// counted.
 func (bill *Bill) SetWaits(waits bool) {
 	bill.waits = waits
 	for i := range bill.tickets() {
@@ -18,7 +19,8 @@ func (bill *Bill) SetWaits(waits bool) {
 	}
 }
 
-// NoRepeat keeps a request that waits from being taken for a client that comes back too early.
+// NoRepeat disables the detection of early client retries (repeats) for this bill, so that the
+// attempts of a queued request are not mistaken for them.
 func (bill *Bill) NoRepeat() {
 	bill.noRepeat = true
 	for i := range bill.tickets() {
@@ -26,7 +28,8 @@ func (bill *Bill) NoRepeat() {
 	}
 }
 
-// HasSharedBucket reports whether some budget of the bill can get tokens from a peer.
+// HasSharedBucket reports whether any budget of the bill has a shared bucket, and so can fetch
+// tokens from a peer.
 func (bill *Bill) HasSharedBucket() bool {
 	for i := range bill.charges {
 		if bill.charges[i].To.limiter.HasSharedBucket() {
@@ -36,16 +39,18 @@ func (bill *Bill) HasSharedBucket() bool {
 	return false
 }
 
-// queueSeed is the same for all listeners of a process, because they share a queue.
+// queueSeed is the hash seed for all listeners of a process, because they share one wait queue.
 var queueSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
 
-// QueueCall describes the bill to the queue. Its line goes by names, and so outlasts the limiters.
+// QueueCall describes the bill to the wait queue. The queue position is keyed by budget and class
+// names, so it stays valid when the limiters are replaced.
 func (bill *Bill) QueueCall() (c queue.Call) {
 	c.Tenant, c.Class, _ = bill.Rank()
 	c.Apart = !bill.Free()
 	for i, charge := range bill.charges {
 		to := charge.To
-		if i < len(bill.charges)-bill.backendCharges { // its backend may change with each look
+		// Exclude the backend's charges, because each attempt may choose another backend.
+		if i < len(bill.charges)-bill.backendCharges {
 			c.Pool += maphash.Comparable(queueSeed, [2]string{to.Budget, to.Name})
 		}
 		c.Apart = c.Apart && to.limiter.Fair(to.index)
@@ -55,7 +60,8 @@ func (bill *Bill) QueueCall() (c queue.Call) {
 	return c
 }
 
-// weight returns about what a charge will take. It is known before the first try.
+// weight returns the approximate cost of charge i. It is available before the first admission
+// attempt.
 func (bill *Bill) weight(i int) int64 {
 	charge := bill.charges[i]
 	if bill.llmRequest == nil || !charge.byModel() || charge.Variable.terms.Measure == cost.OutputTokens {
@@ -64,7 +70,8 @@ func (bill *Bill) weight(i int) int64 {
 	return min(max(bill.llmRequest.Reserved(bill.llmRequest.Provider, 0), charge.Variable.terms.Cost), charge.Variable.terms.Max)
 }
 
-// Check gives the bill the outcome that Pay would. It takes and counts nothing.
+// Check stores in the bill the decision that Pay would make, without taking tokens or updating
+// counters.
 func (b *Biller) Check(bill *Bill) {
 	tickets := bill.tickets()
 	bill.Decided = b.now()
@@ -74,23 +81,24 @@ func (b *Biller) Check(bill *Bill) {
 	}
 }
 
-// Forecast is what waiting can do for a refused request.
+// Forecast predicts whether and when a refused request could be admitted if it waits.
 type Forecast struct {
-	// Never says that it can do nothing. Otherwise the request cannot pass before Sure, and is
-	// expected to after Due.
+	// Never is set if waiting cannot help. Otherwise the request cannot be admitted before
+	// Earliest, and is likely to be admitted after Expected.
 	Never              bool
 	Earliest, Expected time.Duration
-	// OwnLimit says that its tenant's or its key's limit is in the way, and not one that it shares.
+	// OwnLimit is set if the request is blocked by the limit of its own tenant or key, rather than
+	// by a shared limit.
 	OwnLimit bool
-	// Fair says that only fair classes are in the way.
+	// Fair is set if all classes that block the request use fair sharing among tenants.
 	Fair bool
-	// FetchWait is how long it may wait for tokens from a peer, counted from its arrival.
+	// FetchWait is how long the request may wait for tokens from a peer, measured from its arrival.
 	FetchWait time.Duration
 }
 
 func refuses(t *admit.Ticket) bool { return !t.OK() && t.Cause() != cause.Sibling }
 
-// Forecast follows a Pay that has refused, or a Check.
+// Forecast returns the prospects of a refused bill. Call it after Pay or Check.
 func (bill *Bill) Forecast() (o Forecast) {
 	now, tickets, fetched := bill.Decided, bill.tickets(), true
 	o.Fair = true
@@ -115,8 +123,9 @@ func (bill *Bill) Forecast() (o Forecast) {
 	return o
 }
 
-// ReportWaiting makes those who wait with a refused bill demand until its next look. What their own limit
-// holds up is no demand on the others.
+// ReportWaiting reports the requests that wait with a refused bill as demand, until the bill's next
+// admission attempt. Requests that are blocked by their own tenant's limit add no demand to the
+// shared limits.
 func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, crowd queue.Crowd, cold bool) {
 	tickets := bill.tickets()
 	for i := range tickets {

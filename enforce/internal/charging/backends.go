@@ -11,10 +11,11 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// A backend may have charges of its own. They are the last of a bill, and the only ones that change
-// when the request goes to another backend. So a tenant pays the others once.
+// A backend may have its own charges. They come last in a bill, and are the only charges that
+// change when the request fails over to another backend. A tenant therefore pays the other charges
+// only once.
 
-// SetBackend gives a bill that is not paid the charges of a backend, in the place of another's.
+// SetBackend replaces the backend charges of an unpaid bill.
 func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 	own = payable(f, own)
 	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.backendCharges], own)
@@ -25,14 +26,15 @@ func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 	}
 }
 
-// Choice is the backends that a request may go to.
+// Choice lists the backends that a request may be sent to.
 type Choice struct {
-	Charges [][]Charge // by backend
-	Order   []int      // those to try, at least one
+	Charges [][]Charge // each backend's own charges
+	Order   []int      // the backends to try, in order; at least one
 }
 
-// PayFirstAvailable is Pay with the charges of the first backend that has room, and returns that backend.
-// If none has, the bill is that of the one which will have room soonest, and only its refusal counts.
+// PayFirstAvailable is like Pay, but includes the charges of the first backend that has capacity,
+// and returns that backend. If all backends refuse, the bill is set to the backend that will have
+// capacity soonest, and only that refusal is counted.
 func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.Request, among Choice) (m *Measurement, backend int, admitted bool) {
 	waits := bill.waits
 	var refused []Bill
@@ -44,7 +46,7 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 			return m, backend, true
 		}
 		if refused = append(refused, *bill); !bill.backendRefuses() {
-			break // no other would do better
+			break // a charge common to all backends refused, so the others would fail too
 		}
 	}
 	at := soonest(refused)
@@ -60,7 +62,8 @@ func (bill *Bill) backendRefuses() bool {
 	return slices.ContainsFunc(tickets[len(tickets)-bill.backendCharges:], func(t admit.Ticket) bool { return refuses(&t) })
 }
 
-// soonest goes by whole seconds. So backends that are about equal take turns, and each sees demand.
+// soonest returns the index of the refused bill with the shortest wait. It compares whole seconds,
+// so that backends with similar waits alternate and each of them registers demand.
 func soonest(refused []Bill) (at int) {
 	least := time.Duration(math.MaxInt64)
 	for i := range refused {
@@ -75,16 +78,16 @@ func soonest(refused []Bill) (at int) {
 	return at
 }
 
-// Failure is how the attempt at a backend has ended.
+// Failure describes a failed attempt to send a request to a backend.
 type Failure struct {
-	Status int // 0 without an answer
+	Status int // 0 if there was no response
 	Header http.Header
 	Sent   bool
 }
 
-// Move settles the charges of a backend that has failed, as if the request had ended there. next is
-// the paid bill of another backend, and takes their place. Move returns the measurement of the whole,
-// which must begin again. Either measurement may be nil.
+// Move handles a failover. It settles the charges of the failed backend as if the request had ended
+// there, and replaces them with those of next, the paid bill of another backend. It returns the
+// combined measurement, on which Begin must be called again. Either measurement may be nil.
 func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurement *Measurement) *Measurement {
 	common := len(bill.charges) - bill.backendCharges
 	varying := 0

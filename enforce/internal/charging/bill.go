@@ -17,13 +17,13 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// Charge is what a request pays to one class.
+// Charge is the cost of a request to one class of a budget.
 type Charge struct {
-	To       *Class // has the limiter of its budget, and its index there
+	To       *Class // the class to charge, which holds its budget's limiter
 	Cost     int64
 	Variable *VariableCost // nil for a fixed cost
 	Tenant   TenantSource
-	Egress   *Class // pays for the bytes of the answer; nil for none
+	Egress   *Class // the class that is charged for the response bytes; nil for none
 }
 
 // CountsTokens reports whether the charge is for the tokens of a language model.
@@ -38,8 +38,8 @@ type TenantSource struct {
 	Key, Priority string
 }
 
-// Merge returns the charges of both lists, and changes neither. One bucket is charged once, at
-// the highest cost.
+// Merge returns the union of two lists of charges, and modifies neither. Charges to the same token
+// bucket are merged into one, with the highest cost.
 func Merge(list, more []Charge) []Charge {
 	if len(list) == 0 {
 		return more
@@ -62,20 +62,20 @@ func (c Charge) sameBucket(other Charge) bool {
 		(c.Egress == nil || other.Egress == nil || c.Egress == other.Egress)
 }
 
-// Bill is all charges of one request, with a ticket for each. It lives on its handler's
-// stack, and allocates nothing for one fixed charge. The zero Bill is free.
+// Bill holds all charges of one request, with an admission ticket for each. It is kept on the
+// handler's stack, and a single fixed charge needs no allocation. The zero Bill has no charges.
 type Bill struct {
-	Decided int64 // when Pay was called, on the lease clock
+	Decided int64 // when Pay was called, on the node's monotonic lease clock
 
-	llmRequest     *llm.Request // nil unless the request was read as one to a language model
+	llmRequest     *llm.Request // nil unless the request was parsed as a language model call
 	charges        []Charge
 	one            [1]admit.Ticket
-	several        []admit.Ticket // in the place of one
-	backendCharges int            // how many of the last charges are a backend's
-	primary        int            // the first charge, or the one that refused
+	several        []admit.Ticket // replaces the field one if there are several charges
+	backendCharges int            // how many of the trailing charges belong to the backend
+	primary        int            // index of the first charge, or of the charge that was refused
 	waits          bool           // see SetWaits
 	noRepeat       bool           // see NoRepeat
-	queueDelay     time.Duration  // after RefuseFor: until the requests that wait ahead of it are served
+	queueDelay     time.Duration  // set by RefuseFor: the time until the queued requests ahead of this one are served
 }
 
 func (bill *Bill) tickets() []admit.Ticket {
@@ -85,8 +85,9 @@ func (bill *Bill) tickets() []admit.Ticket {
 	return bill.one[:len(bill.charges)]
 }
 
-// Prepare fills a zero bill with the charges of a request. Nothing is paid yet. A ticket's Client
-// is the hash by which a repeat is known: a refused request that comes back too early.
+// Prepare fills a zero bill with the charges of a request, without paying them. It sets each
+// ticket's Client to the hash that identifies repeats, which are refused requests that the client
+// retries too early.
 func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 	bill.llmRequest, charges = f.Ask, payable(f, charges)
 	if bill.charges = charges; len(charges) > 1 {
@@ -100,8 +101,8 @@ func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 	}
 }
 
-// payable leaves out the charges for tokens if the request uses none, so that it passes although
-// their budget is empty.
+// payable drops the token charges of a request that uses no tokens, so that the request is admitted
+// even if the token budget is exhausted.
 func payable(f *match.Request, charges []Charge) []Charge {
 	if f.Ask != nil && f.Ask.Free && slices.ContainsFunc(charges, Charge.byModel) {
 		return slices.DeleteFunc(slices.Clone(charges), Charge.byModel)
@@ -109,7 +110,8 @@ func payable(f *match.Request, charges []Charge) []Charge {
 	return charges
 }
 
-// repeatKey returns the hash that identifies repeats, or 0 when unknown.
+// repeatKey returns the hash that identifies retries of a request, or 0 if they cannot be
+// identified.
 func (b *Biller) repeatKey(f *match.Request) uint64 {
 	if !b.cfg.ByAddress && !b.cfg.ByRequest || !f.Client.IsValid() {
 		return 0
@@ -128,7 +130,8 @@ func (b *Biller) repeatKey(f *match.Request) uint64 {
 	return max(h.Sum64(), 1)
 }
 
-// identifyTenant fills in a request's tenant, and in a fair class its key, address and priority.
+// identifyTenant sets the request's tenant. For a class with fair sharing, it also sets the flow:
+// key, client address and priority.
 func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) {
 	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index)
 	var named bool
@@ -152,7 +155,8 @@ func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) 
 	to.Flow = uint64(enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client)))
 }
 
-// TenantOf returns the hash of a request's tenant by a source alone, or 0 if that names none.
+// TenantOf returns the hash of the request's tenant according to t, or 0 if neither t nor a team
+// key identifies a tenant.
 func (b *Biller) TenantOf(f *match.Request, t *TenantSource) uint64 {
 	if name, named := t.nameIn(f); named {
 		return b.hash(name)
@@ -172,8 +176,8 @@ func (t *TenantSource) nameIn(f *match.Request) (name string, named bool) {
 	return "", false
 }
 
-// Rank returns the tenant and the class of the first charge, and how many classes its budget
-// has. A free bill has no tenant, and a class to itself.
+// Rank returns the tenant and the class index of the first charge, and the number of classes in its
+// budget. A bill without charges has tenant 0 and class 0 of 1.
 func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 	if bill.Free() {
 		return 0, 0, 1
@@ -182,9 +186,9 @@ func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 	return bill.tickets()[0].Request.Tenant, to.index, to.classes
 }
 
-// Pay makes all charges or none, and reports whether the request is admitted. proxied is nil
-// for a check, which sees no body and no answer, and so pays the typical cost. The
-// measurement is nil unless an admitted request's cost is yet to show.
+// Pay applies all charges or none, and reports whether the request is admitted. proxied is nil for
+// a check request, where the gate sees neither body nor response and so charges the typical cost.
+// The measurement is nil unless the request is admitted and its cost depends on the response.
 func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitted bool) {
 	if bill.Free() {
 		return nil, true
@@ -198,7 +202,7 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 		m = b.measure(bill, proxied)
 		admitted = m != nil
 	} else {
-		admitted = admit.DecideAll(bill.Decided, tickets) // a lone ticket goes straight to its Decide
+		admitted = admit.DecideAll(bill.Decided, tickets) // has a fast path for a single ticket
 	}
 	if admitted || !bill.waits {
 		bill.count()
@@ -206,16 +210,18 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	return m, admitted
 }
 
-// useLatestLimiter moves a ticket to the limiter in force. An epoch may have retired its own while the
-// request waited for a seat or an answer. If the class is gone, the retired limiter refuses, and
-// the client's next request meets the new rules.
+// useLatestLimiter points a ticket at the current limiter. A new config epoch may have retired the
+// ticket's limiter while the request was waiting for a concurrency slot or a response. If the class
+// no longer exists, the retired limiter refuses, and the client's next request is matched against
+// the new rules.
 func useLatestLimiter(t *admit.Ticket) {
 	if limiter, class := t.Limiter.Latest(t.Request.Class); class >= 0 {
 		t.Limiter, t.Request.Class = limiter, class
 	}
 }
 
-// count counts the decisions. Of several refusals, the answer speaks of the one that lasts longest.
+// count updates the decision counters. If several charges were refused, it selects the
+// longest-lasting refusal for the response.
 func (bill *Bill) count() {
 	tickets, refused := bill.tickets(), false
 	for i := range tickets {
@@ -227,7 +233,8 @@ func (bill *Bill) count() {
 	}
 }
 
-// BindingLimit returns the limit that binds the request, of all its charges. The bill must not be free.
+// BindingLimit returns the most restrictive limit among the bill's charges, to report to the
+// client. The bill must have a charge.
 func (bill *Bill) BindingLimit(now int64) keyapi.Told {
 	i, limit := bill.binding(now)
 	return keyapi.Told{Answers: bill.charges[i].To.Responses, Limit: limit, Cost: bill.charges[i].Cost}
@@ -255,7 +262,8 @@ func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
 // Free reports whether the bill has no charge.
 func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 
-// Primary returns the first charge, or the one that refused, and its ticket. The bill must not be free.
+// Primary returns the charge that was refused, or else the first charge, with its ticket. The bill
+// must have a charge.
 func (bill *Bill) Primary() (*Charge, *admit.Ticket) {
 	t := &bill.tickets()[bill.primary]
 	useLatestLimiter(t)

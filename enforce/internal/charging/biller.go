@@ -1,11 +1,19 @@
-// Package charging makes a request of the HTTP door pay: its charges at admission (bill.go),
-// their correction from what the answer shows (measure.go), and the bytes of the answer
-// (egress.go). Package cost has the arithmetic of estimates and corrections.
+// Package charging charges the requests of the HTTP frontend (package gate) to their budgets.
 //
-// A [Biller] belongs to one configuration and one set of limiters. Its counters and
-// estimates pass on to the next, and so does the key by which repeats are known.
+//   - bill.go charges a request at admission; backends.go adds the charges of a backend, and
+//     handles failover.
+//   - await.go and supply.go describe a refused request to the wait queue.
+//   - measure.go and settle.go correct the charges from the response. Package cost has the
+//     arithmetic.
+//   - keys.go applies the same costs to key limits, and costmeter.go converts tokens into money.
+//   - egress.go charges the bytes of the response.
+//   - watch.go reports the backend's responses to adaptive limits.
 //
-// One goroutine sets a Biller up. From the first Bill on it is safe for concurrent use.
+// A [Biller] belongs to one configuration and one set of limiters. [Biller.Renew] passes its
+// counters, cost estimates and hash seed on to the next.
+//
+// A Biller must be set up by a single goroutine. After that, from the first Bill on, it is safe for
+// concurrent use.
 package charging
 
 import (
@@ -26,36 +34,37 @@ import (
 // Config describes a biller.
 type Config struct {
 	Style answer.Style
-	// Repeats are known by the client's address, and with ByRequest by method, host and URI
-	// too. With neither, every request is demand.
+	// ByAddress identifies early retries (repeats) by the client's address. ByRequest also uses the
+	// method, host and URI. If neither is set, every request counts as new demand.
 	ByAddress, ByRequest bool
 	Log                  *slog.Logger
 }
 
-// Biller makes the bills of one listener.
+// Biller creates and pays the bills of one listener.
 type Biller struct {
 	cfg      Config
 	classes  []*Class
-	measured map[string]*Outcomes // by budget, of the tariffs in use
+	measured map[string]*Outcomes // by budget; only budgets with a variable cost in this configuration
 	*sharedState
 }
 
-// sharedState is what all billers of a listener share. Only their setting up uses the maps.
+// sharedState is the state that a listener's billers share across reloads. Its maps are accessed
+// only while a biller is being set up.
 type sharedState struct {
 	now           func() int64
 	hash          func(string) uint64
-	seed          maphash.Seed // secret, so that nobody can aim at another client's slot
+	seed          maphash.Seed // secret, so that a client cannot craft a hash collision with another client
 	waits         atomic.Int64
 	decisions     map[[2]string]*cause.Counts // by budget and class
 	outcomes      map[string]*Outcomes        // by budget
-	variableCosts map[string]*VariableCost    // by their terms
+	variableCosts map[string]*VariableCost    // by the printed form of their Terms
 }
 
-// Outcomes are the measured requests that have ended, and what they paid.
+// Outcomes counts completed requests with a measured cost, and their units, by outcome.
 type Outcomes [cost.Outcomes]struct{ Requests, Units atomic.Int64 }
 
-// New returns a biller to renew. now is the lease clock. hash hashes the names of tenants; nil
-// means a random one.
+// New returns an empty biller, on which Renew must be called before use. now is the monotonic lease
+// clock. hash hashes tenant names; nil selects a randomly seeded hash.
 func New(now func() int64, hash func(string) uint64) *Biller {
 	seed := maphash.MakeSeed()
 	if hash == nil {
@@ -67,7 +76,8 @@ func New(now func() int64, hash func(string) uint64) *Biller {
 	}}
 }
 
-// Renew returns the biller for another configuration or other limiters. It has no classes yet.
+// Renew returns a biller for a new configuration or new limiters. It shares b's counters and
+// estimates, and has no classes yet.
 func (b *Biller) Renew(cfg Config) *Biller {
 	return &Biller{cfg: cfg, measured: map[string]*Outcomes{}, sharedState: b.sharedState}
 }
@@ -89,11 +99,11 @@ type Class struct {
 	Decisions    *cause.Counts
 
 	limiter        *admit.Limiter
-	index, classes int    // its place in the limiter, and of how many
-	pacer          *pacer // for the answers whose bytes it pays for
+	index, classes int    // the class's index in the limiter, and the limiter's number of classes
+	pacer          *pacer // paces the responses whose bytes are charged to this class
 }
 
-// Class finds or makes a class. index is its place in the limiter.
+// Class returns the named class, creating it on first use. index is its index in the limiter.
 func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int) *Class {
 	for _, have := range b.classes {
 		if have.Budget == budget && have.Name == name {
@@ -109,7 +119,7 @@ func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int)
 	return c
 }
 
-// Terms are a gate.Charge, which explains the fields.
+// Terms has the same fields as gate.Charge, which documents them.
 type Terms struct {
 	Budget, Class string
 	cost.Rule
@@ -117,16 +127,17 @@ type Terms struct {
 	AskUsage bool
 }
 
-// VariableCost is the terms of a charge whose cost varies, with what was learned under them.
+// VariableCost holds the terms of a charge whose cost varies per request, and the estimates
+// collected under those terms.
 type VariableCost struct {
 	estimates          *cost.Tariff
 	terms              Terms
 	outcomes           *Outcomes
-	rejectsUsageOption modelSet // that refuse stream_options
+	rejectsUsageOption modelSet // models that reject stream_options
 }
 
-// VariableCost returns nil for a fixed cost. Equal terms share a tariff, also with earlier billers,
-// so that a reload keeps the estimates.
+// VariableCost returns the state for a charge's terms, or nil if its cost is fixed. Equal terms
+// share their state, also with earlier billers, so that the estimates survive a reload.
 func (b *Biller) VariableCost(terms Terms) *VariableCost {
 	if !terms.Varies() {
 		return nil
@@ -142,8 +153,9 @@ func (b *Biller) VariableCost(terms Terms) *VariableCost {
 // Classes returns the classes in use. The caller must not change the list.
 func (b *Biller) Classes() []*Class { return b.classes }
 
-// Measured returns the outcomes of each budget that has a tariff in use, likewise.
+// Measured returns the outcome counters of each budget that has a variable cost. The caller must
+// not change the map.
 func (b *Biller) Measured() map[string]*Outcomes { return b.measured }
 
-// Waits returns how many pieces of answers have waited for egress.
+// Waits returns how many response chunks have had to wait for an egress budget.
 func (b *Biller) Waits() int64 { return b.waits.Load() }

@@ -2,7 +2,7 @@ package charging
 
 import "github.com/subak-io/subak/enforce/internal/keyapi"
 
-// EachLimit visits the limit that binds each charge of a decided bill.
+// EachLimit calls visit with the binding limit of each charge. The bill must have been decided.
 func (bill *Bill) EachLimit(now int64, visit func(keyapi.Told)) {
 	tickets := bill.tickets()
 	for i := range tickets {
@@ -10,7 +10,8 @@ func (bill *Bill) EachLimit(now int64, visit func(keyapi.Told)) {
 	}
 }
 
-// EachRemaining is Each for a bill that will not be paid.
+// EachRemaining is like EachLimit, but reports the remaining capacity for a bill that will not be
+// paid.
 func (bill *Bill) EachRemaining(now int64, visit func(keyapi.Told)) {
 	tickets := bill.tickets()
 	for i := range tickets {

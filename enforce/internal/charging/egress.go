@@ -10,24 +10,26 @@ import (
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
-// Each piece of a body is paid for before it is sent, so the bound holds for responses of
-// any size. Bodies and tunnels towards the client count; headers, chunk framing and TLS do
-// not.
+// Each piece of a response body is charged to the egress budget before it is sent, so the limit
+// holds for responses of any size. Bodies and tunnel traffic towards the client count; headers,
+// chunk framing and TLS overhead do not.
 //
-// Unpaid pieces wait in a FIFO queue, up to the stall limit. A waiting piece counts once as
-// refused and once as admitted, so a saturated class shows up to twice its traffic as
-// demand. Without that excess its share could never grow.
+// Unpaid pieces wait in a FIFO queue, up to the stall timeout. A waiting piece counts once as
+// refused and once as admitted, so a saturated class reports up to twice its traffic as demand.
+// Without that excess demand, its share of the budget could never grow.
 
 const (
-	// A piece is at most 1/pieceShare of the bucket, so that streams take turns.
+	// A piece is at most 1/pieceShare of the token bucket, so that concurrent streams are
+	// interleaved.
 	pieceShare = 8
-	// recheckEvery bounds the sleep of the first waiter, because the share may grow.
+	// recheckEvery limits how long the first waiter sleeps, because the node's share of the budget
+	// may grow meanwhile.
 	recheckEvery = 50 * time.Millisecond
 )
 
 var errEgress = &proxy.Cut{Counts: proxy.CutByEgress, Why: "timed out waiting for the egress budget"}
 
-// Pacer returns what pays for the bytes of the answer, or nil if they are free.
+// Pacer returns the pacer that charges the response bytes, or nil if no egress budget applies.
 func (bill *Bill) Pacer() proxy.Pacer {
 	var all proxy.Pacer
 	for i, c := range bill.charges {
@@ -42,7 +44,8 @@ func (bill *Bill) Pacer() proxy.Pacer {
 	return all
 }
 
-// bothPacers lets the first choose each piece, and makes the second pay for it too.
+// bothPacers combines two pacers: the first chooses the size of each piece, and the second is
+// charged the same amount.
 type bothPacers struct {
 	proxy.Pacer
 	second *pacer
@@ -56,13 +59,14 @@ func (p bothPacers) Take(ctx context.Context, n int, stall time.Duration) (int, 
 	return n, err
 }
 
-// pacer pays for the bodies that one class of a bytes budget covers.
+// pacer charges response bodies to one class of a byte budget, and delays them while the budget is
+// exhausted.
 type pacer struct {
 	limiter *admit.Limiter
 	class   int
 	now     func() int64
 	waits   *atomic.Int64
-	waiting atomic.Int64  // pieces in line or about to be
+	waiting atomic.Int64  // pieces that are queued, or about to be
 	first   chan struct{} // semaphore, taken by the first waiter
 }
 
@@ -101,8 +105,8 @@ func (p *pacer) Take(ctx context.Context, n int, stall time.Duration) (int, erro
 	}
 }
 
-// await is Take for the first in line: nobody else tries. offered says that the
-// piece was refused, and counted, before.
+// await implements Take for the waiter at the head of the queue, which is the only one that tries
+// to pay. offered is set if the piece was already refused and counted once.
 func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time.Time) (int, error) {
 	for ; ; offered = true {
 		t := p.ticket(n)
@@ -122,7 +126,8 @@ func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time
 	}
 }
 
-// try pays for a piece if there are tokens, and returns its length, else 0.
+// try pays for a piece of up to n bytes and returns its length, or returns 0 if the bucket lacks
+// the tokens.
 func (p *pacer) try(n int) int {
 	if t := p.ticket(n); t.Decide(p.now()) {
 		return int(t.Request.Cost)
@@ -130,7 +135,8 @@ func (p *pacer) try(n int) int {
 	return 0
 }
 
-// ticket is for a piece of up to n bytes. A download may outlast the limiter that it began with.
+// ticket returns an admission ticket for a piece of up to n bytes. It uses the latest limiter,
+// because a download may outlive the limiter that it started with.
 func (p *pacer) ticket(n int) admit.Ticket {
 	limiter, class := p.limiter.Latest(p.class)
 	return admit.Ticket{Limiter: limiter, Request: admit.Request{Class: class, Cost: int64(p.Piece(n))}}

@@ -17,11 +17,11 @@ import (
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
-// bufferBytes is the most that the proxy offers at once.
+// bufferBytes is the largest piece that the proxy passes to a pacer.
 const bufferBytes = 32 << 10
 
-// paced is a pacer over a bytes budget of one class with the given rate, in
-// bytes per second, in a bubble whose clock is the lease clock.
+// paced returns a pacer for a one-class byte budget with the given rate in bytes per second. It
+// must run in a synctest bubble, whose fake time serves as the limiter's clock.
 func paced(rate int64) (*pacer, *enforce.Limiter) {
 	begin := time.Now()
 	now := func() int64 { return int64(time.Since(begin)) }

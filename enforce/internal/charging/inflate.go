@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// inflatedMax bounds the work on one compressed answer.
+// inflatedMax limits how many bytes of one response are decompressed.
 const inflatedMax = 256 << 20
 
-// inflater decompresses a copy of a body that is written to it in pieces. The decompressor
-// wants to read, so it runs as a coroutine that pauses whenever its input is used up.
+// inflater decompresses a copy of a body that is written to it in chunks. gzip.Reader pulls its
+// input, so it runs in a coroutine that pauses whenever the input is exhausted.
 type inflater struct {
 	input  []byte
 	pause  func(struct{}) bool
@@ -21,7 +21,8 @@ type inflater struct {
 	err    error
 }
 
-// newInflater returns nil unless the encoding is gzip, the only one that the gate asks for.
+// newInflater returns nil unless the encoding is gzip, the only compression that the gate accepts
+// from a backend.
 func newInflater(encoding string, emit func([]byte)) *inflater {
 	if !strings.EqualFold(encoding, "gzip") {
 		return nil
@@ -56,7 +57,7 @@ func (f *inflater) write(p []byte) {
 	f.resume()
 }
 
-// close emits the rest, and reports whether the whole body was decompressed.
+// close emits the remaining output, and reports whether the entire body was decompressed.
 func (f *inflater) close() bool {
 	f.stop()
 	return errors.Is(f.err, io.EOF)

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// ReportTo tells a tab the charges of a bill that is not paid yet.
+// ReportTo reports the charges of an unpaid bill to the request's hold on its key limits.
 func (bill *Bill) ReportTo(hold *keycheck.Tab) {
 	for i := range bill.charges {
 		c := &bill.charges[i]
@@ -14,14 +14,18 @@ func (bill *Bill) ReportTo(hold *keycheck.Tab) {
 	}
 }
 
-// KeyTenant returns where the tenant of the first charge is found. The bill must not be free.
+// KeyTenant returns the tenant of the first charge, and the header that it comes from. The bill
+// must have a charge.
 func (bill *Bill) KeyTenant() keycheck.Tenant {
 	return keycheck.Tenant{Header: bill.charges[0].Tenant.Header, Name: bill.tickets()[0].Request.Name}
 }
 
-// RefusesLonger reports whether a bill would be refused for longer than a key limit has refused its request.
-// The bill then has that outcome, but nothing is taken or counted. among.Order are the backends that
-// the request may go to, if those have budgets: all of them must refuse, and the soonest is kept.
+// RefusesLonger is called after a key limit has refused a request, and reports whether the budgets
+// would refuse it for even longer. If so, the bill holds that refusal. No tokens are taken and no
+// counters are updated.
+//
+// If backends have budgets, among.Order lists the eligible backends. All of them must refuse for
+// longer, and the bill keeps the one with the shortest wait.
 func (b *Biller) RefusesLonger(bill *Bill, f *match.Request, among Choice, key *keyapi.Told) bool {
 	if among.Charges == nil {
 		return b.refusesLonger(bill, key)
@@ -52,8 +56,8 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Told) (longer bool) {
 	return longer
 }
 
-// AttachKeys makes the keys of a tab pay what the measurement's charges do: the estimates now, and the
-// true costs at the end. The till then gets the tokens.
+// AttachKeys makes the key limits in hold pay the same costs as the measured charges: the estimates
+// now, and the true costs at the end. costMeter receives the final token usage.
 func (m *Measurement) AttachKeys(hold *keycheck.Tab, costMeter *CostMeter) {
 	if m == nil {
 		return
@@ -64,7 +68,8 @@ func (m *Measurement) AttachKeys(hold *keycheck.Tab, costMeter *CostMeter) {
 	}
 }
 
-// eachBudget visits the budget of each charge that varies, with all that the charges pay to it.
+// eachBudget calls visit for the budget of each variable charge, with the sum of all charges to
+// that budget.
 func eachBudget(charges []Charge, paid func(charge int) int64, visit func(budget string, units int64)) {
 	for _, c := range charges {
 		if c.Variable == nil {

@@ -5,8 +5,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// PrimaryForLog is Shown for the access log. Of a request that has passed, it prefers a charge that
-// would have refused it without shadow mode. The bill must not be free.
+// PrimaryForLog is like Primary, for the access log. For an admitted request, it prefers a charge
+// that would have been refused without shadow mode. The bill must have a charge.
 func (bill *Bill) PrimaryForLog() (*Charge, *admit.Ticket) {
 	tickets, at := bill.tickets(), bill.primary
 	for i := range tickets {

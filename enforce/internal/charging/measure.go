@@ -23,38 +23,38 @@ var (
 	errTimeout = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the timeout of its charge"}
 )
 
-// timeChargedEvery is how often a request pays for its time while the backend is silent.
+// timeChargedEvery is how often elapsed time is charged while the backend sends no data.
 const timeChargedEvery = time.Second
 
-// Measurement shows one exchange to the tariffs of its charges, which correct what it pays.
-// It is nil if all costs are fixed, and its exported methods then do nothing.
+// Measurement observes one proxied request and its response, and corrects the variable charges
+// accordingly. It is nil if all costs are fixed, and its exported methods then do nothing.
 type Measurement struct {
 	meters         []chargeMeter
 	charges        []Charge
-	tickets        []admit.Ticket  // of the charges
-	llmRequest     *llm.Request    // nil unless the request was read as one to a language model
-	client         context.Context // ends when the client leaves
-	common         int             // how many of the tickets are no backend's
-	backendTickets []admit.Ticket  // those of the backend that has the request now
-	hold           *keycheck.Tab   // nil unless keys pay too
-	costMeter      *CostMeter      // nil unless it calls a model
+	tickets        []admit.Ticket  // one admission ticket per charge
+	llmRequest     *llm.Request    // nil unless the request was parsed as a language model call
+	client         context.Context // canceled when the client disconnects
+	common         int             // how many of the leading tickets do not belong to a backend
+	backendTickets []admit.Ticket  // the tickets of the backend that currently serves the request
+	hold           *keycheck.Tab   // nil unless key limits are charged too
+	costMeter      *CostMeter      // nil unless the request calls a language model
 	now            func() int64
 	log            *slog.Logger
 	x              *proxy.Exchange
 	path           string
-	usageRequested bool // the client did not ask for the usage, but the gate did
-	usageSkipped   bool // it would have asked, but the model refuses that
-	tapped         bool // a streamed body passes through prompt, also on its way to a second backend
+	usageRequested bool // the gate added include_usage to the client's request
+	usageSkipped   bool // the gate omitted include_usage, because the model rejects it
+	tapped         bool // the streamed request body is already copied to prompt, which still holds after a failover
 	response       *http.Response
 	inflater       *inflater // nil unless the body is compressed
 
-	mu          sync.Mutex // guards the gauges and what follows against the timers and the transport
+	mu          sync.Mutex // guards meters and the fields below, which the timers and the transport also access
 	prompt      cost.Prompt
 	timers      []*time.Timer
 	ended       bool
-	turns       llm.Usage // what the keys of a session have paid for
-	overdrawn   bool      // and that was all they had
-	interrupted bool      // see billstate.Call
+	turns       llm.Usage // the usage of a WebSocket session that has been charged to its key limits
+	overdrawn   bool      // that usage exhausted a key limit
+	interrupted bool      // see billstate.Call.Interrupted
 }
 
 // chargeMeter measures the cost of one charge.
@@ -62,11 +62,12 @@ type chargeMeter struct {
 	*cost.Meter
 	variable *VariableCost
 	ticket   *admit.Ticket
-	call     *billstate.Call // of the bill that admitted the charge
+	call     *billstate.Call // belongs to the cost.Bill that admitted the charge
 }
 
-// measure decides on a bill by its estimates, and returns nil if it is refused. The measurement
-// has tickets of its own, because timers correct them while the handler reads the bill's.
+// measure makes the admission decision for a bill from its estimates, and returns nil if the bill
+// is refused. The measurement gets a copy of the tickets, because timers update them while the
+// handler reads the bill's tickets.
 func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 	own, tickets := &cost.Bill{Tariffs: make([]*cost.Tariff, len(bill.charges))}, slices.Clone(bill.tickets())
 	*billstate.Tickets(own), billstate.CallOf(own).Request = tickets, bill.llmRequest
@@ -100,12 +101,13 @@ func countsTokens(c *Terms) bool { return c.Measure.CountsTokens() }
 
 func estimatesBySize(c *Terms) bool { return c.Measure.CountsTokens() && c.Estimate != cost.ByModel }
 
-// Begin starts the timers, and changes the outgoing request so that its answer can be read.
+// Begin starts the timers, and edits the outgoing request so that the gate can read the cost from
+// the response.
 func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 	if m == nil {
 		return
 	}
-	m.mu.Lock() // the timers and the upload of an earlier backend may still run
+	m.mu.Lock() // the timers and the upload for an earlier backend may still be running
 	defer m.mu.Unlock()
 	m.x, m.path = x, path
 	m.startTimersLocked(x)
@@ -128,7 +130,7 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 		out.Header.Set("Accept-Encoding", accepted)
 	}
 	if m.any(countsTokens) {
-		delete(out.Header, "Sec-WebSocket-Extensions") // which would compress a session
+		delete(out.Header, "Sec-WebSocket-Extensions") // prevents compression of WebSocket messages
 	}
 }
 
@@ -152,7 +154,7 @@ func (m *Measurement) startTimersLocked(x *proxy.Exchange) {
 	m.timers = append(m.timers, tick)
 }
 
-// OnResponse reads the head of the answer, and puts the gauges into its body.
+// OnResponse reads the response's status and headers, and wraps its body so that the meters see it.
 func (m *Measurement) OnResponse(res *http.Response) {
 	if m == nil {
 		return
@@ -205,8 +207,9 @@ func (b measuredBody) Read(p []byte) (int, error) {
 	return n, b.m.observeRead(p[:n], err)
 }
 
-// observeRead measures the result of one read, and returns the error to go on with. The final charge
-// is made before the client has the last byte, so its next request finds it.
+// observeRead meters the result of one read of the response body, and returns the error that the
+// read should return. The final charge is made before the client receives the last byte, so it
+// already applies to the client's next request.
 func (m *Measurement) observeRead(p []byte, err error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -237,7 +240,7 @@ func (m *Measurement) writeLocked(p []byte) {
 	}
 }
 
-// progressLocked makes the running charges. It returns false if it has cut the exchange.
+// progressLocked raises the charges to the cost so far. It returns false if it aborted the request.
 func (m *Measurement) progressLocked() bool {
 	now, goOn := m.now(), true
 	for _, one := range m.meters {
@@ -249,7 +252,7 @@ func (m *Measurement) progressLocked() bool {
 	return goOn
 }
 
-// End makes the final charges, unless the end of the body has done so.
+// End makes the final charges, unless they were already made at the end of the body.
 func (m *Measurement) End() {
 	if m == nil {
 		return

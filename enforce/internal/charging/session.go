@@ -12,9 +12,10 @@ import (
 
 var errSpent = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the session has spent what its key had left"}
 
-// payTurnsLocked makes the keys of a WebSocket session pay as it goes. A session is admitted once,
-// and could otherwise outspend a team's month many times. It returns false if it has cut the
-// session: not with the message that spent the rest, which is paid for, but with the next.
+// payTurnsLocked charges the usage of a WebSocket session to its key limits after each turn. A
+// session is admitted only once, and could otherwise spend many times a team's monthly limit. The
+// message that exhausts a limit is still delivered, since it is paid for. The next one aborts the
+// session, and the result is then false.
 func (m *Measurement) payTurnsLocked() bool {
 	if m.hold == nil || m.response.StatusCode != http.StatusSwitchingProtocols {
 		return true
@@ -34,7 +35,8 @@ func (m *Measurement) payTurnsLocked() bool {
 	return true
 }
 
-// chargeSoFar makes the keys pay for what was used so far. Only ring books it.
+// chargeSoFar charges the cost of the usage so far to the key limits. Unlike settle, it adds
+// nothing to the monthly bill.
 func (t *CostMeter) chargeSoFar(hold *keycheck.Tab, u *llm.Usage) {
 	if t == nil || t.price == nil {
 		return

@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// settleLocked makes the final charges, and leaves the caller with what it has spent of each. An
-// outage costs it nothing, not even the call.
+// settleLocked makes the final charges to the budgets, and charges the caller's limits for the
+// actual usage. After a backend outage the caller pays nothing, not even the fixed cost per
+// request.
 func (m *Measurement) settleLocked(e cost.Ending) {
 	now, outage, spent := m.now(), false, make([]int64, len(m.tickets))
 	for i := range m.tickets {
@@ -51,7 +52,7 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 	return outcome
 }
 
-// waiveFixed forgives all of those tickets that no gauge measures.
+// waiveFixed waives the caller's cost for each of the tickets that has no meter.
 func (m *Measurement) waiveFixed(now int64, tickets []admit.Ticket) {
 	for i := range tickets {
 		if t := &tickets[i]; !slices.ContainsFunc(m.meters, func(one chargeMeter) bool { return one.ticket == t }) {

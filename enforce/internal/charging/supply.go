@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// limitID identifies the buckets that charge i is certain to pay its cost to, or is 0. A cost that varies
-// may turn out to be nothing, and a request may go to another backend.
+// limitID returns an ID for the token buckets that charge i is certain to pay. It returns 0 for a
+// variable cost, which may turn out to be zero, and for a backend's charge, because the request may
+// go to another backend.
 func (bill *Bill) limitID(i int) uint64 {
 	c := &bill.charges[i]
 	if c.Variable != nil || i >= len(bill.charges)-bill.backendCharges {
@@ -18,7 +19,8 @@ func (bill *Bill) limitID(i int) uint64 {
 	return maphash.Comparable(queueSeed, [2]string{c.To.Budget, c.To.Name}) + bill.tickets()[i].Request.Tenant<<1 | 1
 }
 
-// AppendNeeds appends what the bill is certain to pay.
+// AppendNeeds appends the costs that the bill is certain to pay, for the wait queue's estimate of
+// waiting time.
 func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
 	for i := range bill.charges {
 		if id := bill.limitID(i); id != 0 {
@@ -28,7 +30,8 @@ func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
 	return to
 }
 
-// AppendSupplies appends upper bounds on what the limits of those needs admit from now on.
+// AppendSupplies appends upper bounds on the units that the limits from AppendNeeds can admit from
+// now on.
 func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 	for i := range bill.charges {
 		if id, from, t := bill.limitID(i), len(to), &bill.tickets()[i]; id != 0 {
@@ -42,8 +45,8 @@ func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 	return to
 }
 
-// RefuseFor refuses and counts a bill that cannot be paid in time, if the shortfall is of one of its
-// needs, and reports whether it is.
+// RefuseFor refuses a bill that the wait queue predicts cannot be paid in time, and counts the
+// refusal. It does nothing and returns false if the shortfall concerns none of the bill's limits.
 func (b *Biller) RefuseFor(bill *Bill, short queue.Shortfall) bool {
 	tickets := bill.tickets()
 	for by := range tickets {

@@ -12,22 +12,22 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// defaultOutput is the tokens for which money is held back if a call sets no bound.
+// defaultOutput is the number of output tokens for which money is reserved if a call sets no limit.
 const defaultOutput = 1024
 
-// CostMeter turns the tokens of one call into money: for key limits in dollars, and for the month's
-// bill. It keeps the prices that were in force when the call arrived. It is nil for a request that
-// uses no model, and its methods then do nothing.
+// CostMeter converts the tokens of one call into money, for key limits in dollars and for the
+// monthly bill. It uses the prices that were current when the call arrived. It is nil for a request
+// that calls no model, and its methods then do nothing.
 type CostMeter struct {
 	store      *spending.Store
-	list       *pricing.List  // nil without prices
-	price      *pricing.Price // likewise
+	list       *pricing.List  // nil if no prices are configured
+	price      *pricing.Price // the model's price; nil if no prices are configured
 	team       string
 	llmRequest llm.Request
 }
 
-// NewCostMeter returns the till of a request whose tokens will be measured. If there are prices, its
-// model must have one; the error says so to the client.
+// NewCostMeter looks up the price for a request whose tokens will be measured. If prices are
+// configured and the model has none, it returns an error that is meant for the client.
 func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (t *CostMeter, err error) {
 	t = &CostMeter{store: store, list: list, team: f.Team}
 	if f.Ask != nil {
@@ -42,7 +42,8 @@ func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (
 	return t, err
 }
 
-// ReportTo tells a tab the estimate. A model whose price is 0 costs its keys nothing, even spent ones.
+// ReportTo reports the estimated cost in money to the request's hold on its key limits. A model
+// with a price of 0 is not charged at all, so even a key that has exhausted its limit may call it.
 func (t *CostMeter) ReportTo(hold *keycheck.Tab) {
 	if t == nil || t.price == nil {
 		return
@@ -56,8 +57,8 @@ func (t *CostMeter) ReportTo(hold *keycheck.Tab) {
 	}
 }
 
-// CheckPrice returns an error for the client if a limit in dollars applies at a node without prices.
-// That happens when the limit came from another node's file.
+// CheckPrice returns an error for the client if a limit in dollars applies, but this node has no
+// prices. That can happen if the limit comes from another node's configuration file.
 func (t *CostMeter) CheckPrice(hold *keycheck.Tab) (err error) {
 	if t != nil && t.price == nil && hold.Enforces(policy.Priced) {
 		_, err = t.list.Find(t.llmRequest.Model)
@@ -65,7 +66,8 @@ func (t *CostMeter) CheckPrice(hold *keycheck.Tab) (err error) {
 	return err
 }
 
-// settle books what a call has used, and makes its keys pay that in place of the estimate.
+// settle adds the usage of a call to the monthly bill, and replaces the estimate on its key limits
+// with the actual cost.
 func (t *CostMeter) settle(hold *keycheck.Tab, tenant string, u llm.Usage) {
 	if t == nil {
 		return
@@ -74,7 +76,8 @@ func (t *CostMeter) settle(hold *keycheck.Tab, tenant string, u llm.Usage) {
 		Team: t.team, Tenant: tenant, Model: cmp.Or(t.llmRequest.Model, u.Model), Price: t.price, Tier: pricing.TierOf(u.Tier), Estimated: u.Estimated,
 		Tokens: tokensOf(&u),
 	}
-	if t.price != nil && t.price.Name == "" { // the answer may name the model behind an alias
+	// Only the default price matched, but the response may name the real model behind an alias.
+	if t.price != nil && t.price.Name == "" {
 		c.Price = cmp.Or(t.list.Lookup(u.Model), t.price)
 	}
 	var micro int64

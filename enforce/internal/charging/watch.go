@@ -11,32 +11,34 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// The budgets of a backend hear how it has answered. Those of the whole request hear the last
-// answer only: while another backend serves what one refuses, they are not too high.
+// A backend's own budgets are notified of every response from that backend. Budgets that apply to
+// the entire request are notified only of the final response, because their limit is not too high
+// as long as another backend serves the requests that one rejects.
 
-// Watch tells the budgets with adapt how a request went. It is nil if the request pays to none,
-// and End then does nothing.
+// Watch reports the outcome of a request to the budgets that have an adaptive limit. It is nil if
+// the request is charged to no such budget, and End then does nothing.
 type Watch struct {
 	x       *proxy.Exchange
 	caller  uint64
 	scope   adapt.Scope
 	charges []watched
-	// The last answer, for the charges that wait for its end.
+	// The last response, kept for the charges that are reported only when its body ends.
 	out adapt.Outcome
 	res *http.Response
 }
 
-// watched is a charge to a budget with adapt.
+// watched is a charge to a budget with an adaptive limit.
 type watched struct {
 	origin    *adapt.Origin
 	variable  *VariableCost
 	paid      int64
-	ofBackend bool       // of the backend
-	call      adapt.Call // zero once it has ended
+	ofBackend bool       // the charge belongs to a backend
+	call      adapt.Call // zero once the outcome has been reported
 }
 
-// Watch begins to watch an admitted bill, before its exchange is sent. If the bill has moved to
-// another backend, w is the result of the call before, and only that backend's charges are new.
+// Watch starts tracking an admitted bill for adaptive limits, before the request is sent. After a
+// failover, moved is set, w is the result of the previous call, and only the new backend's charges
+// are added.
 func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved bool) *Watch {
 	tickets := bill.tickets()
 	for i := range tickets {
@@ -58,7 +60,8 @@ func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved boo
 	return w
 }
 
-// callerID tells callers apart as an origin might, so that one's refusals do not slow the others.
+// callerID identifies a caller as a backend's rate limiter might, by tenant and model, so that the
+// throttling of one caller does not slow down the others.
 func callerID(tenant string, f *match.Request) uint64 {
 	model := ""
 	if f.Ask != nil {
@@ -67,22 +70,25 @@ func callerID(tenant string, f *match.Request) uint64 {
 	return adapt.Who(cmp.Or(tenant, f.ClientName()), model)
 }
 
-// OnBackendResponse tells the budgets of a backend the head of its answer, which is nil if there was none.
+// OnBackendResponse reports a backend's response status and headers to that backend's own budgets.
+// res is nil if there was no response.
 func (bill *Bill) OnBackendResponse(w *Watch, res *http.Response, now func() int64) {
 	tickets := bill.tickets()
 	bill.recordThrottled(len(tickets)-bill.backendCharges, len(tickets), res, now)
 	w.onResponse(res, true)
 }
 
-// OnResponse is OnBackendResponse for the other budgets, and the answer that the client gets.
+// OnResponse reports the final response, which the client receives, to the budgets that do not
+// belong to a backend.
 func (bill *Bill) OnResponse(w *Watch, res *http.Response, now func() int64) {
 	tickets := bill.tickets()
 	bill.recordThrottled(0, len(tickets)-bill.backendCharges, res, now)
 	w.onResponse(res, false)
 }
 
-// recordThrottled deals with a throttled answer for some of the charges. A budget without adapt
-// counts it, so that the status can suggest that.
+// recordThrottled handles a throttling response for the charges in the range [from, to). A budget
+// without an adaptive limit counts the response, so that the status output can suggest enabling
+// one.
 func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() int64) {
 	if res == nil || proxy.VerdictOf(res) != adapt.Throttled {
 		return
@@ -92,21 +98,21 @@ func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() i
 		switch origin := t.Limiter.Origin(); {
 		case !origin.Adapts():
 			origin.Throttled(t.Admitted())
-		case bill.charges[i].Variable != nil && res.StatusCode != http.StatusGatewayTimeout: // which gets no refund
+		case bill.charges[i].Variable != nil && res.StatusCode != http.StatusGatewayTimeout: // a 504 gets no refund in any case
 			t.Forfeit(now(), cmp.Or(origin.UsualCost(), t.Request.Cost))
 		}
 	}
 }
 
-// onResponse ends some charges. One waits for the end of the answer if only that shows its cost or
-// its gRPC status. A stream may last minutes, and its head is news now, so it counts with the
-// usual cost.
+// onResponse reports the outcome for either the backend's charges or the other charges. A charge is
+// deferred to End if its cost or gRPC status is known only at the end of the body. An event stream
+// is reported at once with the typical cost, because it may last for minutes.
 func (w *Watch) onResponse(res *http.Response, own bool) {
 	if w == nil {
 		return
 	}
 	w.out, w.res = w.x.Outcome(), res
-	if w.out.Who, w.out.Scope = w.caller, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy has rejected the answer
+	if w.out.Who, w.out.Scope = w.caller, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy rejected the response
 		w.out.Verdict = adapt.Nothing
 	}
 	out, served := w.out, w.out.Verdict == adapt.Served
@@ -126,19 +132,20 @@ func (w *Watch) onResponse(res *http.Response, own bool) {
 		c.call.End(out)
 		c.call = adapt.Call{}
 	}
-	if !served { // a backend that has failed may be replaced
+	if !served { // a failed backend may be replaced by another
 		w.charges = slices.DeleteFunc(w.charges, func(c watched) bool { return c.ofBackend == own })
 	}
 }
 
-// End ends the remaining charges. It must follow the end of the request's measurement m.
+// End reports the outcome for the remaining charges. Call it after the request's measurement m has
+// ended.
 func (w *Watch) End(m *Measurement) {
 	if w == nil {
 		return
 	}
 	out := w.out
 	if out.Verdict == adapt.Served {
-		out.Verdict, out.OverQuota = proxy.VerdictOf(w.res), proxy.OverQuota(w.res) // now with its trailers
+		out.Verdict, out.OverQuota = proxy.VerdictOf(w.res), proxy.OverQuota(w.res) // evaluated again, since the trailers have arrived
 	}
 	for _, c := range w.charges {
 		if out.Cost = c.paid; c.variable != nil && out.Verdict == adapt.Served {
@@ -150,7 +157,7 @@ func (w *Watch) End(m *Measurement) {
 	}
 }
 
-// paidBy returns what the charge with a tariff has paid so far.
+// paidBy returns the amount paid so far by the charge with the variable cost t.
 func (m *Measurement) paidBy(t *VariableCost) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -160,7 +167,7 @@ func (m *Measurement) paidBy(t *VariableCost) int64 {
 	return 0
 }
 
-// Probed shows the outcome of a probe to the budgets of all classes in use.
+// Probed reports the outcome of a health probe to the budgets of all classes in use.
 func (b *Biller) Probed(out adapt.Outcome) {
 	reported := map[*adapt.Origin]bool{}
 	for _, c := range b.classes {

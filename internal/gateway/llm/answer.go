@@ -9,15 +9,19 @@ import (
 	"github.com/subak-io/subak/internal/base/jsonscan"
 )
 
-// ResponseReader reads the answer of a language model as it passes, in constant memory. Call Head, then
-// Write for each piece of the body. It is not safe for concurrent use.
+// ResponseReader extracts the token usage from a language model's response while it streams by, in
+// constant memory. Call Head, and then Write for each chunk of the body. It is not safe for
+// concurrent use.
+//
+// A response consists of one or more JSON documents, such as the events of a stream. Fields whose
+// names end in "In" hold the number of a document.
 type ResponseReader struct {
 	scan     jsonscan.Scanner
-	body     jsonscan.Writer // the scanner, or what finds JSON for it
-	perToken int64           // the weight of text that a token stands for
+	body     jsonscan.Writer // the scanner itself, or a decoder of the stream's framing that feeds it
+	perToken int64           // text weight (roughly letters) per token
 
 	turn
-	// A session has many turns, whose usages add up.
+	// A WebSocket session has many turns, whose usage is summed in past.
 	session   bool
 	past      Tally
 	lastInput int64
@@ -25,38 +29,40 @@ type ResponseReader struct {
 	model, tier                   string
 	groq                          bool
 	raisedIn                      int64 // the last document that raised the cost
-	ended                         bool  // the stream has sent its last event
-	hasTokenCount, hasOtherValues bool  // the answer has a quotation; it has anything else
+	ended                         bool  // the last event of the stream was seen
+	hasTokenCount, hasOtherValues bool  // the response has a count_tokens result; it has any other value
 	embeds                        bool
-	omitsZero                     bool // Ollama leaves out the count of a prompt that was all in its cache
+	omitsZero                     bool // Ollama omits the input count if the entire prompt was cached
 
-	// These name a document by its number plus 1, so that 0 is none.
-	failedIn     int64 // the first error
-	audioIn      int64 // its delta is sound in base64
-	transcriptIn int64 // its delta is what the caller has said
-	bareIn       int64 // its member "text" is generated
+	// These fields hold a document number plus 1, so that 0 means none.
+	failedIn     int64 // the first document with an error
+	audioIn      int64 // a document whose delta is base64 audio
+	transcriptIn int64 // a document whose delta is a transcript of the caller's speech
+	bareIn       int64 // a document whose top-level "text" is generated output
 	lastText     textSeen
 	lastEntry    entry
 }
 
-// turn is what was said about one generation.
+// turn accumulates the counts and the text of one generation. Only WebSocket sessions have more
+// than one.
 type turn struct {
 	values    [counts]int64
-	steps     [counts - stepInput]int64 // the sums in the document seenIn
-	seenIn    int64                     // the document with the last value, plus 1
-	coveredIn int64                     // the last one that raised the output, plus 1
+	steps     [counts - stepInput]int64 // per-step counts, summed within document seenIn
+	seenIn    int64                     // the last document with a token count, plus 1
+	coveredIn int64                     // the last document that raised the output count, plus 1
 	begun     bool
 
-	all, fresh text // generated; what of it came after coveredIn
-	stale      bool // some came after seenIn
+	all, fresh text // all generated text; the text after document coveredIn
+	stale      bool // some text arrived after document seenIn
 
-	several   bool  // the answer has more than one choice
-	oneChoice int64 // the highest choiceOutput
+	several   bool  // the response has more than one choice
+	oneChoice int64 // the highest output count reported for a single choice
 }
 
 type text struct{ pieces, weight int64 }
 
-// textSeen recognizes a text that a server repeats in a second field of the same event.
+// textSeen fingerprints the last text, to detect servers that repeat it in a second field of the
+// same event.
 type textSeen struct {
 	in, weight  int64
 	head, field uint32
@@ -68,21 +74,22 @@ type entry struct {
 	label         string
 }
 
-// NewResponseReader returns a reader that takes so many letters for a token, where it has to guess.
+// NewResponseReader returns a reader. lettersPerToken is used to estimate tokens that the response
+// does not report.
 func NewResponseReader(lettersPerToken int64) *ResponseReader {
 	a := &ResponseReader{perToken: lettersPerToken}
 	a.scan.Found, a.scan.Elements, a.body = a.found, true, &a.scan
 	return a
 }
 
-// Head reads the answer's status and headers.
+// Head reads the response's status and headers.
 func (a *ResponseReader) Head(status int, h http.Header) {
 	a.body, a.session = a.scan.Framed(status, h), status == http.StatusSwitchingProtocols
 	a.groq = h["X-Groq-Region"] != nil
 	a.Trailer(h)
 }
 
-// Trailer reads the counts in headers or trailers.
+// Trailer reads token counts from headers or trailers.
 func (a *ResponseReader) Trailer(h http.Header) {
 	for k, name := range countHeaders {
 		for _, line := range h[name] {
@@ -93,13 +100,13 @@ func (a *ResponseReader) Trailer(h http.Header) {
 	}
 }
 
-// Write reads a piece of the decompressed body.
+// Write reads a chunk of the decompressed body.
 func (a *ResponseReader) Write(p []byte) {
 	a.body.Write(p)
 	a.endTurn()
 }
 
-// document returns the number of the one being read, plus 1.
+// document returns the number of the current JSON document, plus 1.
 func (a *ResponseReader) document() int64 { return a.scan.Documents + 1 }
 
 func (a *ResponseReader) endTurn() {
@@ -146,7 +153,8 @@ func (a *ResponseReader) found(path, head []byte, weight int64) {
 	}
 }
 
-// setIfChanged allocates only for a change: each event of a stream names the model.
+// setIfChanged allocates only if the value differs, because every event of a stream repeats the
+// model name.
 func setIfChanged(to *string, value []byte) {
 	if *to != string(value) {
 		*to = string(value)
@@ -182,7 +190,7 @@ func (a *ResponseReader) recordEvent(name []byte) {
 }
 
 func (a *ResponseReader) fail() {
-	if a.failedIn == 0 && !a.session { // a session goes on after an error
+	if a.failedIn == 0 && !a.session { // a WebSocket session continues after an error
 		a.failedIn = a.document()
 	}
 }
@@ -223,11 +231,12 @@ func (a *ResponseReader) recordEntry(path, head []byte, revises bool) {
 	}
 }
 
-// recordCount records a count. Streams repeat running totals, so the highest counts, unless the provider
-// is one that revises them: each of Gemini's usages replaces the one before, and may be lower.
+// recordCount records a token count. Streams repeat running totals, so the highest value is kept.
+// The exception is Gemini (revises is set): each of its usage reports replaces the previous one,
+// and may be lower.
 func (a *ResponseReader) recordCount(k kind, n int64, revises bool) {
 	if n <= 0 {
-		return // servers that do not count send zeros
+		return // servers that do not count tokens send zeros
 	}
 	if a.seenIn < a.document() {
 		clear(a.steps[:])

@@ -1,45 +1,55 @@
-// Package llm knows the APIs of language models: what a request asks for ([Read]), what an
-// answer says it has used ([Usage]), and what each provider counts against its limits.
+// Package llm parses the requests and responses of language model APIs, to find the model and the
+// token usage.
 //
-// It reads no clock and keeps no state. All amounts are tokens.
+// [Read] extracts a [Request] from the URL and the body (read.go; path.go for the URL, fields.go
+// and form.go for the body). A [ResponseReader] extracts the [Usage] from a response (response.go
+// and tally.go; the providers' JSON paths are in jsonpaths.go). provider.go has the rules by which
+// each provider counts tokens against its rate limits. Package cost turns these counts into
+// charges, and package pricing into money.
+//
+// The package reads no clock and has no global state. All amounts are in tokens.
 package llm
 
-// Request is what a request to a language model asks for.
+// Request holds the properties of a language model request that determine its cost.
 type Request struct {
 	API   API
 	Model string // empty if the request names none
-	// Free says that the request uses no tokens, as a list of models or count_tokens does.
+	// Free is set if the request uses no tokens, such as a listing of models or count_tokens.
 	Free   bool
 	Stream bool
-	// Prompt is an estimate of the input. Pictures, sound and documents do not count by their bytes.
+	// Prompt is the estimated number of input tokens. Images, audio and documents have their own
+	// estimates, and are not counted as text.
 	Prompt int64
-	// MaxOutput is the most output that the request allows, over all its choices. 0 if it sets no bound.
+	// MaxOutput is the maximum number of output tokens, summed over all choices. It is 0 if the
+	// request sets no limit.
 	MaxOutput int64
-	// Background says that the work goes on without the client, who can fetch its result later for free.
+	// Background is set if the provider continues the work after the client disconnects. The client
+	// can fetch the result later at no cost.
 	Background bool
-	// UsageSplice makes the request's stream state its usage. It is zero if that needs no change.
+	// UsageSplice is the edit of the body that makes a streamed response report its usage. It is
+	// zero if no edit is needed.
 	UsageSplice Splice
-	// Provider is set if the path shows who it is.
+	// Provider is set if the URL path identifies the provider.
 	Provider Provider
 }
 
-// Splice is a change of a body: Text takes the place of Cut bytes at the offset At.
+// Splice is an edit of a body: Text replaces Cut bytes at the offset At.
 type Splice struct {
 	At, Cut int
 	Text    string
 }
 
-// API is a family of requests.
+// API identifies a family of provider endpoints.
 type API uint8
 
-// The APIs.
+// The supported APIs.
 const (
 	Other     API = iota
-	Chat          // OpenAI's completions, with or without chat, and servers like it
-	Responses     // OpenAI's
-	Messages      // Anthropic's
+	Chat          // OpenAI's completions and chat completions, and compatible servers
+	Responses     // OpenAI's Responses API
+	Messages      // Anthropic's Messages API
 	Gemini
 	Bedrock
-	Embeddings // of any provider, and reranking: there is no output
-	Session    // a WebSocket
+	Embeddings // embeddings and reranking of any provider; these have no output tokens
+	Session    // a WebSocket session
 )

@@ -9,13 +9,13 @@ import (
 	"strconv"
 )
 
-// field is a member of a request that decides what it costs.
+// field identifies a JSON member of a request that affects its cost.
 type field uint8
 
 const (
 	unread field = iota
 	fModel
-	fModels // to fall back on
+	fModels // a list of fallback models
 	fStream
 	fBackground
 	fMaxTokens
@@ -26,12 +26,12 @@ const (
 	fBestOf
 	fStreamOptions
 	fIncludeUsage
-	fSettings // an object with more of these
-	fOptions  // likewise
+	fSettings // a nested object with generation settings
+	fOptions  // the "options" object, which is read like fSettings
 	fieldCount
 )
 
-// scope is an object whose keys are read.
+// scope identifies the JSON object of a request in which a key appears.
 type scope uint8
 
 const (
@@ -41,7 +41,7 @@ const (
 	inStreamOptions
 )
 
-// fieldOf knows a key in the spellings that providers document.
+// fieldOf maps a key to a field, using the spellings that providers document.
 func fieldOf(at scope, key []byte) field {
 	switch at {
 	case atTop:
@@ -88,7 +88,8 @@ func fieldOf(at scope, key []byte) field {
 	return unread
 }
 
-// resemblesField reports whether a key is a field to a parser that ignores case, dashes and underscores.
+// resemblesField reports whether a lenient parser, which ignores case, dashes and underscores,
+// would read key as a field that affects the cost.
 func resemblesField(at scope, key []byte) bool {
 	var buf [24]byte
 	folded := buf[:0]
@@ -113,7 +114,7 @@ func resemblesField(at scope, key []byte) bool {
 	return false
 }
 
-// requestParser collects the fields of a body.
+// requestParser collects the fields of a JSON request body.
 type requestParser struct {
 	parser
 	model              string
@@ -124,7 +125,8 @@ type requestParser struct {
 
 type span struct{ from, to int }
 
-// Bounds that keep products of the fields far from overflow. No model comes near them.
+// Upper limits that keep the product of output tokens and choices from overflowing. No real model
+// comes close to them.
 const outputMax, choicesMax = 1 << 24, 1 << 10
 
 func readJSON(req *Request, body []byte) error {
@@ -150,7 +152,7 @@ func readJSON(req *Request, body []byte) error {
 	return nil
 }
 
-// members reads an object whose keys matter.
+// members parses a JSON object that may contain fields that affect the cost.
 func (r *requestParser) members(at scope) error {
 	var seen [fieldCount]bool
 	for more := r.open('}'); more; more = r.comma('}') {
@@ -188,7 +190,7 @@ func (r *requestParser) member(f field, key []byte) (err error) {
 	if err != nil || f == unread {
 		return err
 	}
-	r.weight = weight // it is no part of the prompt
+	r.weight = weight // settings do not count towards the prompt size
 	switch value := r.text[from:r.at]; {
 	case f == fStreamOptions:
 		r.options = span{from, r.at}
@@ -200,7 +202,8 @@ func (r *requestParser) member(f field, key []byte) (err error) {
 	return nil
 }
 
-// set takes a value only in its own type: many servers convert "true" and "100".
+// set stores a field's value. It rejects values of the wrong JSON type, because many servers would
+// convert strings such as "true" and "100".
 func (r *requestParser) set(f field, key, value []byte) error {
 	switch f {
 	case fModel:
@@ -224,7 +227,7 @@ func (r *requestParser) set(f field, key, value []byte) error {
 			return errors.New("stream must be true or false")
 		}
 	case fBackground:
-		r.background = value[0] == 't' // pictures have a background too
+		r.background = value[0] == 't' // not type-checked, because image requests use "background" for a string
 	case fSettings, fOptions:
 	default:
 		n, err := strconv.ParseFloat(string(value[:min(len(value), 33)]), 64)
@@ -234,14 +237,14 @@ func (r *requestParser) set(f field, key, value []byte) error {
 		if f == fChoices || f == fBestOf {
 			r.choices = max(r.choices, int64(math.Ceil(min(max(n, 0), choicesMax))))
 		} else {
-			r.maxOutput = max(r.maxOutput, int64(math.Ceil(min(max(n, 0), outputMax)))) // -1 is no bound to llama.cpp
+			r.maxOutput = max(r.maxOutput, int64(math.Ceil(min(max(n, 0), outputMax)))) // llama.cpp uses -1 for no limit
 		}
 	}
 	return nil
 }
 
-// usageSplice returns the change that sets stream_options.include_usage. The body's object opens at
-// the given offset, and is not empty.
+// usageSplice returns the edit that sets stream_options.include_usage. opens is the offset of the
+// opening brace of the body's object, which must not be empty.
 func (r *requestParser) usageSplice(opens int) Splice {
 	const include = `"include_usage":true`
 	switch options := r.text[r.options.from:r.options.to]; {

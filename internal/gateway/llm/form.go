@@ -8,21 +8,22 @@ import (
 	"strings"
 )
 
-// partsMax bounds the work on a form. An edit of pictures has about twenty parts.
+// partsMax limits the parts of a multipart form. An image edit request has about twenty.
 const partsMax = 256
 
 var errForm = errors.New("the form is damaged, has more than 256 parts, or does not name one model clearly")
 
-// readForm reads an upload, such as sound to transcribe or pictures to edit.
+// readForm parses a multipart upload, such as audio to transcribe or images to edit.
 func readForm(req *Request, boundary string, body []byte) error {
 	mark := []byte("--" + boundary)
-	if !bytes.HasPrefix(body, mark) { // or a server that ignores Content-Type could find JSON there
+	if !bytes.HasPrefix(body, mark) { // otherwise a server that ignores Content-Type could parse the preamble as JSON
 		return errForm
 	}
 	form := multipart.NewReader(bytes.NewReader(body), boundary)
 	for parts := range partsMax + 1 {
 		part, err := form.NextRawPart()
-		// Every mark must be one that this parser has taken for a boundary.
+		// Reject the form unless this parser treated every occurrence of the boundary string as a
+		// boundary.
 		if errors.Is(err, io.EOF) && bytes.Count(body, mark) == parts+1 {
 			return nil
 		}

@@ -9,11 +9,12 @@ import (
 	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
-// isFree reports whether a request makes no model work. It may fetch again what is paid for.
+// isFree reports whether a request runs no inference. Fetching a result that was already paid for
+// is free.
 //
-// The method alone proves nothing: some servers do not look at it, and others take it from a header
-// or the query. So a request is free only if it has no input for a model, or if its path is known
-// to use no tokens.
+// The HTTP method alone proves nothing: some servers ignore it, and others let a header or the
+// query override it. So a request is free only if it carries no input for a model, or if its path
+// is known to use no tokens.
 func isFree(r *http.Request, body []byte) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodDelete:
@@ -32,7 +33,8 @@ func isFree(r *http.Request, body []byte) bool {
 	return UsesNoTokens(r)
 }
 
-// UsesNoTokens reports whether a request is free by its path, whatever its body has.
+// UsesNoTokens reports whether the path alone shows that a request uses no tokens, regardless of
+// its body.
 func UsesNoTokens(r *http.Request) bool {
 	dir, last := cutLast(strings.TrimSuffix(r.URL.Path, "/"))
 	_, parent := cutLast(dir)
@@ -47,7 +49,7 @@ func UsesNoTokens(r *http.Request) bool {
 	case "count_tokens", "count-tokens", "input_tokens", "countTokens", "computeTokens":
 		return true
 	case "tokenize", "detokenize", "moderations", "files", "cancel":
-		// A server that routes by prefix would take completions/files for a call.
+		// A server that routes by prefix would treat completions/files as a completion request.
 		return apiOf(parent[strings.IndexByte(parent, ':')+1:]) == Other
 	case "show", "delete":
 		return parent == "api"
@@ -55,7 +57,8 @@ func UsesNoTokens(r *http.Request) bool {
 	return false
 }
 
-// queryMayCallModel reports whether a query names another method, or has input for a model.
+// queryMayCallModel reports whether a query overrides the HTTP method, or carries input for a
+// model.
 func queryMayCallModel(query string) bool {
 	for pair := range strings.FieldsFuncSeq(query, func(c rune) bool { return c == '&' || c == ';' }) {
 		name, _, _ := strings.Cut(pair, "=")

@@ -10,15 +10,16 @@ import (
 	"github.com/subak-io/subak/internal/base/jsonscan"
 )
 
-// depthMax bounds the recursion. The schemas of tools are the deepest part of a request.
+// depthMax limits the nesting of JSON. Tool schemas are the most deeply nested part of a request.
 const depthMax = 200
 
-// parser checks JSON as RFC 8259 has it, and weighs what it passes over. encoding/json would copy
-// each picture, and says nothing of keys that come twice.
+// parser validates JSON according to RFC 8259, and sums the weight (approximate length) of the text
+// that it skips. encoding/json is unsuitable, because it would copy every image and does not report
+// duplicate keys.
 type parser struct {
 	text   []byte
 	at     int
-	failed bool // then at stays where it is, and next returns 0
+	failed bool // once set, the position no longer advances and next returns 0
 	weight int64
 }
 
@@ -52,14 +53,15 @@ func (p *parser) space() {
 	}
 }
 
-// open passes an opening bracket, and reports whether an element follows.
+// open consumes an opening bracket, and reports whether an element follows.
 func (p *parser) open(closer byte) bool {
 	p.at++
 	p.space()
 	return !p.skip(closer)
 }
 
-// comma passes what follows an element, and reports whether there is another.
+// comma consumes the comma or closing bracket after an element, and reports whether another element
+// follows.
 func (p *parser) comma(closer byte) bool {
 	if p.space(); p.skip(',') {
 		p.space()
@@ -69,7 +71,7 @@ func (p *parser) comma(closer byte) bool {
 	return false
 }
 
-// key passes a key and its colon, and returns it as it is written.
+// key consumes a key and its colon, and returns the key without unescaping it.
 func (p *parser) key() []byte {
 	key, _ := p.quoted()
 	p.space()
@@ -78,7 +80,7 @@ func (p *parser) key() []byte {
 	return key
 }
 
-// value passes any value. key is the nearest one above it.
+// value consumes any JSON value. key is the nearest enclosing object key.
 func (p *parser) value(key []byte, depth int) {
 	p.need(depth < depthMax)
 	switch p.next() {
@@ -106,7 +108,7 @@ func (p *parser) value(key []byte, depth int) {
 		p.word("null")
 	default:
 		p.number()
-		p.weight += LettersPerToken // a prompt may be a list of tokens
+		p.weight += LettersPerToken // a prompt may be a list of token IDs, so each number counts as one token
 	}
 }
 
@@ -137,7 +139,7 @@ func (p *parser) digits() {
 	p.need(p.at > from)
 }
 
-// quoted passes a string, and returns what is between its quotes and the weight of that text.
+// quoted consumes a string, and returns the raw bytes between its quotes and their text weight.
 func (p *parser) quoted() (written []byte, weight int64) {
 	p.need(p.skip('"'))
 	for from := p.at; !p.failed; {
@@ -158,7 +160,7 @@ func (p *parser) quoted() (written []byte, weight int64) {
 	return nil, 0
 }
 
-// escape passes an escape, and returns a character of its weight.
+// escape consumes an escape sequence, and returns a character with the same text weight.
 func (p *parser) escape() rune {
 	p.at++
 	switch p.next() {
@@ -177,13 +179,15 @@ func (p *parser) escape() rune {
 	return 0
 }
 
-// plainRun returns the length of the printable ASCII, without quotes and backslashes, at the start
-// of a text. It looks at eight bytes at once, because nearly all of a large request is such a run.
+// plainRun returns the length of the prefix of text that is printable ASCII without quotes and
+// backslashes. It tests eight bytes at a time, because such runs make up nearly all of a large
+// request.
 func plainRun(text []byte) (n int) {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	for ; n+8 <= len(text); n += 8 {
 		w := binary.LittleEndian.Uint64(text[n:])
-		// Subtracting borrows, and so sets the high bit, in the first byte that is too low.
+		// Each subtraction borrows, and so sets the high bit, in the first byte that is a control
+		// character, a quote or a backslash.
 		if (w|(w-ones*' ')|((w^ones*'"')-ones)|((w^ones*'\\')-ones))&highs != 0 {
 			break
 		}

@@ -7,20 +7,21 @@ import (
 	"strings"
 )
 
-// route is what a path says about a request.
+// route holds the API, provider and model that a URL path implies.
 type route struct {
 	api      API
 	provider Provider
 	model    string
-	// pathModelWins says that the provider ignores the body's model. Azure's SDKs send another name there.
+	// pathModelWins is set if the provider ignores the model in the body. Azure's SDKs send a
+	// different name there.
 	pathModelWins bool
 	stream        bool
 }
 
 var errPath = errors.New("the path may name a model, and has parts that servers read differently, such as .. or ; or a respelled word")
 
-// routeOf reads a decoded path. A spelling that hides a model from it is an error, or the call
-// would have the price and the rule of the model in its body.
+// routeOf parses a decoded URL path. It rejects unusual spellings that could hide a model name,
+// because the call would then be priced and matched by the model in its body instead.
 func routeOf(path string) (route, error) {
 	r := routeAsWritten(path)
 	if r.model != "" && plainPath(path) {
@@ -34,7 +35,8 @@ func routeOf(path string) (route, error) {
 	return r, nil
 }
 
-// routeAsWritten also knows the paths whose beginning is part of a backend's URL.
+// routeAsWritten parses a path without validating it. It also recognizes paths that lack their
+// usual prefix because the prefix is part of the backend's URL.
 func routeAsWritten(path string) route {
 	path = strings.TrimSuffix(path, "/")
 	dir, last := cutLast(path)
@@ -60,7 +62,7 @@ func cutLast(path string) (dir, last string) {
 	return path[:max(i, 0)], path[i+1:]
 }
 
-// apiOf knows an API by the last word of its path.
+// apiOf identifies an API by the last segment of its path.
 func apiOf(word string) API {
 	switch word {
 	case "completions":
@@ -79,13 +81,15 @@ func apiOf(word string) API {
 	return Other
 }
 
-// plainPath reports whether all servers find the same segments in a decoded path.
+// plainPath reports whether a decoded path is unambiguous, so that all servers split it into the
+// same segments.
 func plainPath(path string) bool {
 	return !strings.Contains(path, "/.") && !strings.Contains(path, "//") &&
 		!strings.ContainsFunc(path, func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`%;?#\`, c) })
 }
 
-// opensSession is false for the offers of h2c that some clients make with every request.
+// opensSession reports whether r requests a protocol upgrade. It ignores h2c, which some clients
+// offer with every request.
 func opensSession(r *http.Request) bool {
 	return slices.ContainsFunc(r.Header["Upgrade"], func(offer string) bool { return !strings.EqualFold(offer, "h2c") })
 }

@@ -2,43 +2,43 @@ package llm
 
 import "bytes"
 
-// This file is all that the package knows about the JSON of answers. Whole paths are compared,
-// because a caller can put any key into metadata or a tool's input.
+// This file lists the JSON paths at which providers' responses carry usage, text and errors. Entire
+// paths are compared, because a caller can put any key into metadata or a tool's input.
 
-// kind is a kind of value in an answer.
+// kind classifies a JSON value in a response.
 type kind uint8
 
-// Those before counts are numbers.
+// The kinds that are declared before counts are numeric.
 const (
 	input      kind = iota
-	toolInput       // results of the provider's tools; not part of input
-	readPart        // of input: from a cache
-	writePart       // of input: to a cache
-	readExtra       // from a cache; not part of input
-	writeExtra      // to a cache; not part of input
-	writeHour       // part of the writes
-	audioInput      // part of input
-	audioRead       // part of audioInput and of readPart
+	toolInput       // results of the provider's built-in tools; not included in input
+	readPart        // cache reads that are included in input
+	writePart       // cache writes that are included in input
+	readExtra       // cache reads that are not included in input
+	writeExtra      // cache writes that are not included in input
+	writeHour       // one-hour cache writes; included in the cache writes
+	audioInput      // included in input
+	audioRead       // cached audio; included in both audioInput and readPart
 	output
-	reasoningExtra // not part of output
-	reasoning      // part of output, as the next two are
+	reasoningExtra // reasoning tokens that are not included in output
+	reasoning      // included in output, like audioOutput and imageOutput
 	audioOutput
 	imageOutput
 	total
-	billedInput // Cohere bills less than it counts
+	billedInput // Cohere bills fewer tokens than it counts
 	billedOutput
 	searches
-	stepInput // these are of one of several steps, and add up
+	stepInput // the step kinds are reported once per step, and are summed
 	stepRead
 	stepWrite
 	stepHour
 	stepOutput
 	counts
 
-	generated        // text
-	choice           // the number of one of the alternative texts
-	choiceOutput     // the output tokens of only one of them
-	tokenCountResult // part of an answer that only says how large a prompt is
+	generated        // generated text
+	choice           // the index of a choice (an alternative completion)
+	choiceOutput     // the output tokens of a single choice
+	tokenCountResult // part of a count_tokens response, which only reports the size of a prompt
 	vector           // part of an embedding
 	failure
 	eventType
@@ -48,7 +48,7 @@ const (
 	unrelated
 )
 
-// unwrap removes what streams put around a usage.
+// unwrap strips the envelope that stream events put around a usage object, such as ".response".
 func unwrap(path []byte) []byte {
 	if len(path) < len(".delta.meta.") {
 		return path
@@ -68,8 +68,8 @@ const (
 	bedrock = ".amazon-bedrock-invocationMetrics."
 )
 
-// countOf returns the kind of a number of tokens, or unrelated. In a case, OpenAI and Anthropic
-// come first, then Gemini, then Bedrock, then the others.
+// countOf returns the kind of the token count at a JSON path, or unrelated. Each case lists the
+// paths of OpenAI and Anthropic first, then Gemini, then Bedrock, then other providers.
 func countOf(path []byte) kind {
 	switch string(path) {
 	case ".usage.prompt_tokens", ".usage.input_tokens",
@@ -133,7 +133,7 @@ func countOf(path []byte) kind {
 	return unrelated
 }
 
-// kindOf returns the kind of any other value.
+// kindOf returns the kind of a value that is not part of the usage counts, or unrelated.
 func kindOf(path []byte) kind {
 	switch string(path) {
 	case ".choices.delta.content", ".choices.delta.refusal", ".choices.delta.reasoning", ".choices.delta.reasoning_content",
@@ -170,7 +170,8 @@ func kindOf(path []byte) kind {
 	return unrelated
 }
 
-// listedKind returns the kind of an entry of a list that labels its counts, or unrelated.
+// listedKind returns the kind of a count in a list of labeled counts, such as Gemini's counts per
+// modality, or unrelated.
 func listedKind(list []byte, label string) kind {
 	switch label {
 	case "AUDIO":
@@ -202,7 +203,8 @@ var countHeaders = [...]string{
 	output:     "X-Amzn-Bedrock-Output-Token-Count",
 }
 
-// EndsStream recognizes the last event. Clients may hang up on it, before the body ends.
+// EndsStream reports whether a JSON value marks the last event of a stream. Clients may disconnect
+// after that event, before the body ends.
 func EndsStream(path, value []byte) bool {
 	switch string(value) {
 	case "DONE": // the scanner reads [DONE] as an array

@@ -5,21 +5,23 @@ import (
 	"strings"
 )
 
-// Provider is whose rule says what a call counts against the limit of tokens.
+// Provider identifies a provider's method of counting a call against its token rate limit.
 type Provider uint8
 
-// The providers whose rule differs from counting what was used.
+// The providers that count something other than the tokens actually used.
 const (
 	Unknown Provider = iota
-	// OpenAI counts the larger of max_tokens and the prompt on arrival, and gives nothing back.
+	// OpenAI counts the larger of max_tokens and the prompt when a request arrives, and refunds
+	// nothing.
 	OpenAI
-	// Azure counts their sum on arrival, and gives nothing back.
+	// Azure counts the prompt plus max_tokens when a request arrives, and refunds nothing.
 	Azure
-	// Amazon's Bedrock reserves their sum, and in the end counts the output of some models several times.
+	// Amazon Bedrock reserves the prompt plus max_tokens. In the final count, it multiplies the
+	// output tokens of some models.
 	Amazon
 )
 
-// ProviderOf knows a provider by the headers of its answer, which also pass through a proxy or a
+// ProviderOf identifies a provider by its response headers, which also works behind a proxy or a
 // private endpoint.
 func ProviderOf(h http.Header) Provider {
 	switch {
@@ -31,7 +33,7 @@ func ProviderOf(h http.Header) Provider {
 	return Unknown
 }
 
-// Output returns the output to expect of a call, if calls without a bound have the typical one.
+// Output returns the expected output tokens of a call: typical, capped by the request's own limit.
 func (a *Request) Output(typical int64) int64 {
 	switch {
 	case a.API == Embeddings || a.Free:
@@ -42,12 +44,13 @@ func (a *Request) Output(typical int64) int64 {
 	return typical
 }
 
-// Reserved returns what a provider takes when the call arrives, or else what it is expected to use.
-// A server that speaks OpenAI's API is taken to reserve as OpenAI does.
+// Reserved returns the tokens that the provider reserves when the call arrives, or the expected
+// usage if the provider reserves nothing. Servers that implement OpenAI's API are assumed to
+// reserve as OpenAI does.
 func (a *Request) Reserved(p Provider, typicalOutput int64) int64 {
 	expected := a.Prompt + a.Output(typicalOutput)
 	switch {
-	case a.API == Messages && p != Amazon, a.API == Gemini: // they count output as it comes, or not at all
+	case a.API == Messages && p != Amazon, a.API == Gemini: // these providers count output as it is generated, or not at all
 		return expected
 	case p == Azure || p == Amazon:
 		return max(expected, a.Prompt+a.MaxOutput)
@@ -57,8 +60,8 @@ func (a *Request) Reserved(p Provider, typicalOutput int64) int64 {
 	return expected
 }
 
-// Counted returns what a provider has taken in the end for a call that used so many tokens. It is
-// never less than their sum.
+// Counted returns the tokens that the provider finally counts against its rate limit for a call
+// with the given usage. The result is at least input + output.
 func (a *Request) Counted(p Provider, input, output int64) int64 {
 	switch {
 	case p == Amazon:
@@ -71,8 +74,8 @@ func (a *Request) Counted(p Provider, input, output int64) int64 {
 	return input + output
 }
 
-// burndown returns how many times Bedrock counts a token of output. The ARN of an inference profile
-// hides its model, and counts once.
+// burndown returns the factor by which Bedrock multiplies a model's output tokens. The ARN of an
+// inference profile does not reveal its model, and gets the factor 1.
 func burndown(model string) int64 {
 	_, claude, is := strings.Cut(model, "anthropic.claude-")
 	switch {

@@ -11,13 +11,15 @@ import (
 	"strings"
 )
 
-// modelMax has room for the ARNs by which Bedrock names a model.
+// modelMax is the maximum length of a model name. It is large enough for Bedrock's ARNs.
 const modelMax = 512
 
-// Read returns what a request asks for. body is all of its body, and is neither changed nor kept.
+// Read parses a request to a language model. body is the entire body, and is neither modified nor
+// retained.
 //
-// Limits and prices follow the model, so Read must find the one that the provider will. It returns
-// an error, which is for the client, wherever two parsers could disagree.
+// Limits and prices depend on the model, so Read must find the same model as the provider will. It
+// returns an error, meant for the client, for any request that two parsers could interpret
+// differently.
 func Read(r *http.Request, body []byte) (Request, error) {
 	if isFree(r, body) {
 		return Request{Free: true, Model: modelOfFree(r, body)}, nil
@@ -33,7 +35,7 @@ func Read(r *http.Request, body []byte) (Request, error) {
 	}
 	if r.Method == http.MethodGet && opensSession(r) {
 		req.API, req.Stream = Session, true
-		if strings.HasSuffix(r.URL.Path, "/realtime") && plainPath(r.URL.Path) { // in other sessions, messages choose the model
+		if strings.HasSuffix(r.URL.Path, "/realtime") && plainPath(r.URL.Path) { // in other WebSocket APIs, each message chooses the model
 			req.Model = inQuery
 		}
 		return req, checkModel(req.Model)
@@ -54,8 +56,8 @@ func Read(r *http.Request, body []byte) (Request, error) {
 	return req, checkModel(req.Model)
 }
 
-// modelOfFree returns the model of a request that uses no tokens, or "". It only chooses the backend
-// that knows the model, so a doubt is no reason to refuse.
+// modelOfFree returns the model of a request that uses no tokens, or "". The result is used only to
+// select a backend that serves the model, so an ambiguous request is not an error.
 func modelOfFree(r *http.Request, body []byte) string {
 	to, _ := routeOf(r.URL.Path)
 	var req Request
@@ -75,7 +77,7 @@ func checkModel(name string) error {
 	return nil
 }
 
-// queryModel returns the model or Azure's deployment that a query names.
+// queryModel returns the model or Azure deployment named in a query string.
 func queryModel(query string) (model string, err error) {
 	for pair := range strings.FieldsFuncSeq(query, func(c rune) bool { return c == '&' || c == ';' }) {
 		key, value, _ := strings.Cut(pair, "=")
@@ -112,7 +114,8 @@ func readBody(req *Request, h http.Header, body []byte) error {
 	case kind == "multipart/form-data":
 		return readForm(req, params["boundary"], body)
 	case strings.HasPrefix(kind, "multipart/"),
-		kind == "application/x-www-form-urlencoded" && bytes.IndexByte(body, '=') >= 0: // curl -d sends JSON as that
+		// Curl -d sends JSON with this content type, so it is accepted if it has no =.
+		kind == "application/x-www-form-urlencoded" && bytes.IndexByte(body, '=') >= 0:
 		return errors.New("the body could be read as a form or as JSON; send Content-Type: application/json")
 	}
 	return readJSON(req, body)

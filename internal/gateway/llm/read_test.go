@@ -12,7 +12,7 @@ import (
 
 const chat = "POST /v1/chat/completions"
 
-// read takes "METHOD TARGET" and header lines.
+// read calls Read on a request built from "METHOD TARGET", a body and header lines.
 func read(line, body string, header ...string) (Request, error) {
 	method, target, _ := strings.Cut(line, " ")
 	r := httptest.NewRequest(method, target, strings.NewReader(body))
@@ -25,7 +25,8 @@ func read(line, body string, header ...string) (Request, error) {
 
 const isForm = "Content-Type: multipart/form-data; boundary=b"
 
-// form takes the parameters of a part's disposition and its content, by turns.
+// form builds a multipart body. The arguments alternate between a part's Content-Disposition
+// parameters and its content.
 func form(parts ...string) (body string) {
 	for i := 0; i < len(parts); i += 2 {
 		body += "--b\r\nContent-Disposition: form-data; " + parts[i] + "\r\n\r\n" + parts[i+1] + "\r\n"
@@ -154,8 +155,8 @@ func TestReadCopiesOnlyTheModel(t *testing.T) {
 	}
 }
 
-// Both a decoder that ignores case and one that does not must agree with Read, and asking for the
-// usage must change nothing else.
+// Read must agree with both a case-sensitive and a case-insensitive JSON decoder, and the edit that
+// requests usage must change nothing else in the body.
 func FuzzReadAgreesWithEncodingJSON(f *testing.F) {
 	for _, tc := range ambiguous {
 		f.Add(tc.body[:min(len(tc.body), 500)])

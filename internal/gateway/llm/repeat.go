@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
-// Repeatable reports whether a request may be sent again although a server may have processed it.
-// That holds if it only fetches, or only asks a model for an answer. A batch, a fine-tuning job or a
-// call that goes on in the background would exist twice. ask is nil if body has not been read.
+// Repeatable reports whether a request is safe to retry even if a server may have processed it.
+// That is true of reads and of synchronous inference. Retrying a batch, a fine-tuning job or a
+// background call would create a duplicate. req is nil if body has not been parsed yet.
 func Repeatable(r *http.Request, req *Request, body []byte) bool {
 	if methodoverride.Of(r.Header, r.URL.RawQuery) != nil {
 		return false
@@ -27,11 +27,13 @@ func Repeatable(r *http.Request, req *Request, body []byte) bool {
 			return false
 		}
 	}
-	// Without a model, a word such as messages may mean anything. A server of one model needs no name.
+	// Without a model, a path such as /messages may belong to any API. Chat completions are the
+	// exception, because single-model servers require no model name.
 	return !req.Background && (req.Model != "" || strings.HasSuffix(r.URL.Path, "/chat/completions"))
 }
 
-// isOtherInferencePath knows the paths outside the APIs whose answer is all that a model makes.
+// isOtherInferencePath recognizes inference endpoints that apiOf does not cover, and whose only
+// effect is their response.
 func isOtherInferencePath(path string) bool {
 	dir, last := cutLast(strings.TrimSuffix(path, "/"))
 	_, parent := cutLast(dir)

@@ -3,18 +3,19 @@ package llm
 import "bytes"
 
 const (
-	// LettersPerToken is how much text a token stands for; see jsonscan.Weight.
+	// LettersPerToken is the assumed amount of text per token; see jsonscan.Weight.
 	LettersPerToken = 4
-	// imageTokens is about the most that providers count for a picture, which they scale down.
+	// imageTokens is roughly the maximum that providers count for an image, since they scale large
+	// images down.
 	imageTokens = 1500
-	// mediaBytesPerToken is a rough rate for sound and documents, whose tokens follow their
-	// seconds and pages. The answer corrects it.
+	// mediaBytesPerToken is a rough estimate for audio and documents, whose real token counts
+	// depend on duration and pages. The usage in the response corrects the estimate.
 	mediaBytesPerToken = 1000
-	// minMediaBytes is the size from which a string is looked at for being media.
+	// minMediaBytes is the minimum length of a string that is checked for being encoded media.
 	minMediaBytes = 256
 )
 
-// TokensOf converts the weight of a text, rounding up.
+// TokensOf converts a text weight (see jsonscan.Weight) to tokens, rounding up.
 func TokensOf(weight int64) int64 { return (weight + LettersPerToken - 1) / LettersPerToken }
 
 func mediaTokens(size int64, isImage bool) int64 {
@@ -24,8 +25,8 @@ func mediaTokens(size int64, isImage bool) int64 {
 	return min(TokensOf(size), imageTokens+size/mediaBytesPerToken)
 }
 
-// Opaque reports whether a string of a request is not text, by its key and its first bytes, and
-// if so how many tokens it stands for.
+// Opaque reports whether a JSON string in a request is encoded binary data, judging by its key and
+// its first bytes. If so, it also returns the estimated tokens.
 func Opaque(key, head []byte, size int64) (tokens int64, is bool) {
 	if size < minMediaBytes {
 		return 0, false
@@ -45,6 +46,6 @@ func Opaque(key, head []byte, size int64) (tokens int64, is bool) {
 			return mediaTokens(size, true), true
 		}
 	}
-	isWebP := len(head) > 16 && string(head[:5]) == "UklGR" && string(head[12:16]) == "RUJQ" // WAV begins alike
+	isWebP := len(head) > 16 && string(head[:5]) == "UklGR" && string(head[12:16]) == "RUJQ" // WAV files have the same RIFF prefix
 	return mediaTokens(size, isWebP), true
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/subak-io/subak/internal/base/jsonscan"
 )
 
-// Tally is the tokens of an answer.
+// Tally holds the token counts of a response.
 type Tally struct {
-	// Input and Output count against a limit of tokens. That leaves out reads from a cache where
-	// the provider does: Anthropic, Bedrock and Groq.
+	// Input and Output count against a token rate limit. Input excludes cache reads for the
+	// providers that exclude them: Anthropic, Bedrock and Groq.
 	Input, Output int64
 	Usage         Usage
 }
 
-// add keeps the sums of a session that never ends from overflowing.
+// add adds more to t. It saturates, so that a long-lived session cannot overflow the sums.
 func (t *Tally) add(more *Tally) {
 	for i, n := range more.amounts() {
 		sum := t.amounts()[i]
@@ -31,14 +31,15 @@ func (t *Tally) amounts() [12]*int64 {
 	}
 }
 
-// Raise makes guesses count where they are above the tally, as plain input and output.
+// Raise increases the tally to at least the given estimates. The increase counts as plain input and
+// output tokens.
 func (t *Tally) Raise(input, output int64) {
 	input, output = max(input-t.Input, 0), max(output-t.Output, 0)
 	t.Input, t.Usage.Input = t.Input+input, t.Usage.Input+input
 	t.Output, t.Usage.Output = t.Output+output, t.Usage.Output+output
 }
 
-// reportedInTurn returns what the turn has stated.
+// reportedInTurn returns the usage that the provider has reported for the current turn.
 func (a *ResponseReader) reportedInTurn() Tally {
 	v := a.values
 	for step, k := range [...]kind{input, readExtra, writeExtra, writeHour, output} {
@@ -49,19 +50,21 @@ func (a *ResponseReader) reportedInTurn() Tally {
 		v[input] = v[total]
 	}
 	if extra := v[readExtra] + v[writeExtra]; v[total] == v[input]+v[output] && extra <= v[input] {
-		// Gateways that answer in OpenAI's API for Anthropic give the parts in the words of both.
+		// Gateways that translate Anthropic's responses to OpenAI's API report cache tokens under
+		// both naming schemes, and include them in the input.
 		v[readPart], v[writePart] = max(v[readPart], v[readExtra]), max(v[writePart], v[writeExtra])
 		v[readExtra], v[writeExtra] = 0, 0
 	}
 	t := Tally{Input: v[input] + v[toolInput] + v[writeExtra], Output: v[output] + v[reasoningExtra]}
 	if rest := v[total] - t.Input - v[readExtra]; t.Input > 0 || t.Output == 0 {
-		t.Output = max(t.Output, rest) // some servers show their reasoning only in the total
+		t.Output = max(t.Output, rest) // some servers include reasoning tokens only in the total
 	} else {
 		t.Input = max(rest-t.Output, 0)
 		v[input] = t.Input
 	}
 	t.Usage = split(&v, t.Output)
-	if t.Input+v[output]+v[reasoningExtra] == 0 && !a.HasText() { // only a total, as for a cache that is filled
+	// Only a total was reported, as when a request just fills a cache.
+	if t.Input+v[output]+v[reasoningExtra] == 0 && !a.HasText() {
 		t.Usage = Usage{Input: t.Output}
 	}
 	if a.groq {
@@ -70,7 +73,8 @@ func (a *ResponseReader) reportedInTurn() Tally {
 	return t
 }
 
-// split sorts the counts into kinds that do not overlap. No part is taken to exceed its whole.
+// split divides the reported counts into disjoint kinds. Each subcount is capped by the count that
+// includes it.
 func split(v *[counts]int64, generated int64) (u Usage) {
 	if v[billedInput]+v[billedOutput] > 0 {
 		return Usage{Input: v[billedInput], Output: v[billedOutput]}
@@ -94,19 +98,20 @@ func split(v *[counts]int64, generated int64) (u Usage) {
 	return u
 }
 
-// Reported returns what the answer has stated so far.
+// Reported returns the usage that the response has reported so far.
 func (a *ResponseReader) Reported() Tally { return a.withPastTurns(a.reportedInTurn()) }
 
-// Estimate is Stated, raised by the text that came after the last usage, and by a guess of the prompt
-// if the answer has not stated that.
+// Estimate returns the reported usage, plus an estimate for the text that arrived after the last
+// usage report. prompt is the estimated input, which is used if the response has not reported its
+// input.
 func (a *ResponseReader) Estimate(prompt int64) Tally {
 	t, out := a.reportedInTurn(), a.tokensIn(a.fresh)
 	if a.session && a.inTurn() {
-		prompt = max(prompt, a.lastInput) // each turn pays for the conversation so far
+		prompt = max(prompt, a.lastInput) // each turn is billed for the entire conversation so far
 	}
 	if a.hasInput() && !a.partial() {
 		prompt = 0
-	} else if a.values[output] == 0 && t.Output > 0 { // there is only a total, and the prompt is in it
+	} else if a.values[output] == 0 && t.Output > 0 { // only a total was reported, and it includes the prompt
 		prompt = min(prompt, t.Output)
 		t.Output, t.Usage.Output = t.Output-prompt, max(t.Usage.Output-prompt, 0)
 		t.Usage.Reasoning = min(t.Usage.Reasoning, t.Usage.Output)
@@ -118,7 +123,7 @@ func (a *ResponseReader) Estimate(prompt int64) Tally {
 	return a.withPastTurns(t)
 }
 
-// withPastTurns adds the earlier turns and the names.
+// withPastTurns adds the usage of a session's earlier turns to t, and sets the model name.
 func (a *ResponseReader) withPastTurns(t Tally) Tally {
 	if a.session {
 		t.add(&a.past)
@@ -132,7 +137,7 @@ func (a *ResponseReader) Tier() string {
 	if a.tier == "" {
 		return ""
 	}
-	// Vertex says ON_DEMAND, ON_DEMAND_FLEX and so on.
+	// Vertex AI reports ON_DEMAND, ON_DEMAND_FLEX and so on.
 	return cmp.Or(strings.TrimPrefix(strings.TrimPrefix(strings.ToLower(a.tier), "on_demand"), "_"), "default")
 }
 
@@ -140,8 +145,8 @@ func (a *ResponseReader) tokensIn(t text) int64 {
 	return max(t.pieces, min((t.weight+a.perToken-1)/a.perToken, jsonscan.AmountMax))
 }
 
-// partial reports whether the usage covers only one of several choices, as that of llama.cpp
-// does. A client could otherwise get a hundred texts for the price of one.
+// partial reports whether the reported usage covers only one of several choices, as with llama.cpp.
+// Without this check, a client could get a hundred completions for the price of one.
 func (a *ResponseReader) partial() bool {
 	return a.several && a.oneChoice > 0 && a.values[output] <= a.oneChoice
 }
@@ -153,7 +158,8 @@ func (a *ResponseReader) hasInput() bool {
 
 func (a *ResponseReader) inTurn() bool { return a.begun || a.all.pieces > 0 || a.seenIn > 0 }
 
-// Reports reports whether the answer has stated all of its input, all of its output, and their sum.
+// Reports returns whether the response has reported its complete input count, its complete output
+// count, and their sum.
 func (a *ResponseReader) Reports() (input, output, sum bool) {
 	if a.session {
 		all := a.past.Input+a.past.Output > 0 && !a.inTurn()
@@ -177,20 +183,23 @@ func (a *ResponseReader) Ended() bool {
 // RaisedIn returns the number of the last event that raised the cost.
 func (a *ResponseReader) RaisedIn() int64 { return a.raisedIn }
 
-// HasUsage reports whether the answer has stated any count.
+// HasUsage reports whether the response has reported any token count.
 func (a *ResponseReader) HasUsage() bool { return a.seenIn > 0 || a.past.Input+a.past.Output > 0 }
 
-// HasText reports whether the model has generated anything that the answer shows.
+// HasText reports whether the response contains any generated output.
 func (a *ResponseReader) HasText() bool { return a.all.pieces > 0 }
 
-// Failed reports whether the answer is an error without output. Anthropic's streams state the prompt
-// and one token before the work begins; only a usage that comes with the error or after it is a bill.
+// Failed reports whether the response is an error without output, and so is not billed. Anthropic's
+// streams report the prompt and one output token before generation begins, so only usage that is
+// reported with or after the error counts as billed.
 func (a *ResponseReader) Failed() bool {
 	return a.failedIn > 0 && !a.HasText() && a.seenIn < a.failedIn && a.values[output] <= openingOutputMax
 }
 
-// openingOutputMax is the most output that the first event of a stream states.
+// openingOutputMax is the maximum output count that the first event of a stream is expected to
+// report.
 const openingOutputMax = 32
 
-// IsTokenCountOnly reports whether the answer only says how large a prompt is.
+// IsTokenCountOnly reports whether the response only gives the size of a prompt, as count_tokens
+// does.
 func (a *ResponseReader) IsTokenCountOnly() bool { return a.hasTokenCount && !a.hasOtherValues }

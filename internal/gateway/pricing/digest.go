@@ -9,8 +9,9 @@ import (
 	"slices"
 )
 
-// Digest is equal for lists with the same prices, however their files are laid out. Nodes of
-// different versions compare it, so what is hashed must not change. It is 0 for a nil list.
+// Digest returns a hash that is equal for lists with the same prices, regardless of the layout of
+// their files. Nodes of different versions compare digests, so the hash input must not change. A
+// nil list has the digest 0.
 func (l *List) Digest() uint64 {
 	if l == nil {
 		return 0

@@ -8,22 +8,26 @@ import (
 	"sync/atomic"
 )
 
-// List is all prices of a node. The names in Own, Like and Providers are in lower case.
+// List holds all model prices of a node. Own has the prices from the configuration (prices.models).
+// The names in Own, Like and Providers are in lower case.
 type List struct {
 	Own map[string]*Price
-	// Like maps names, such as those of deployments, to the models whose price they have.
+	// Like maps aliases, such as deployment names, to the model whose price they use.
 	Like  map[string]string
 	Table *Table // may be nil
-	// Providers are the prefixes under which the table is searched first.
+	// Providers are the prefixes, as in "provider/model", that are tried in Table before the bare
+	// model name.
 	Providers []string
-	// Default, unless nil, is the price of all other models.
+	// Default is the price of all models without an entry. It may be nil.
 	Default *Price
 }
 
-// Prices holds the list in force. Its zero value has none.
+// Prices holds the current price list, which a reload replaces atomically. The zero value holds no
+// list.
 type Prices struct{ atomic.Pointer[List] }
 
-// Find returns the price of a model. The error is for a client, and names the model.
+// Find returns the price of a model, falling back to Default. The error names the model and is
+// meant to be sent to the client.
 func (l *List) Find(model string) (*Price, error) {
 	switch p := l.Lookup(model); {
 	case p != nil:
@@ -39,19 +43,21 @@ func (l *List) Find(model string) (*Price, error) {
 	return nil, fmt.Errorf("the model %.200q has no price; the operator can add one to prices.models", model)
 }
 
-// Lookup returns the entry of a model, or nil.
+// Lookup returns the price entry of a model, or nil. It tries the exact name first, and then the
+// name without its date or fine-tuning suffix. It does not use Default.
 func (l *List) Lookup(model string) *Price {
 	if l == nil || len(model) > MaxNameBytes {
 		return nil
 	}
-	name := strings.TrimPrefix(strings.ToLower(model), "models/") // as Gemini's API spells them
+	name := strings.TrimPrefix(strings.ToLower(model), "models/") // Gemini's API adds this prefix
 	if p := l.LookupExact(name); p != nil {
 		return p
 	}
 	return l.LookupExact(baseName(name))
 }
 
-// LookupExact returns the entry of just this name, which is in lower case, or nil.
+// LookupExact returns the price entry for a lower-case name, or nil. It resolves an alias from
+// Like, and then searches Own, Table under each of Providers, and Table under the bare name.
 func (l *List) LookupExact(name string) *Price {
 	if other, ok := l.Like[name]; ok {
 		name = other
@@ -67,8 +73,9 @@ func (l *List) LookupExact(name string) *Price {
 	return l.Table.prices[name]
 }
 
-// providersOf returns the providers under which the table has a model. Find takes none of them by
-// itself, because those who resell a model often ask another price.
+// providersOf returns some of the provider prefixes under which the table lists a model. Find only
+// suggests them in its error and never picks one, because resellers of a model often charge
+// different prices.
 func (l *List) providersOf(model string) (providers []string) {
 	const maxProviders = 8
 	if l == nil || l.Table == nil || len(model) > MaxNameBytes {
@@ -84,7 +91,7 @@ func (l *List) providersOf(model string) (providers []string) {
 	return providers[:min(len(providers), maxProviders)]
 }
 
-// HasProvider reports whether the name of some model begins with a prefix and a slash.
+// HasProvider reports whether the table has a model whose name begins with prefix and a slash.
 func (t *Table) HasProvider(prefix string) bool {
 	for name := range t.prices {
 		if strings.HasPrefix(name, prefix+"/") {
@@ -94,7 +101,8 @@ func (t *Table) HasProvider(prefix string) bool {
 	return false
 }
 
-// baseName returns a name without its date, or that of a fine-tuned model without its owner.
+// baseName strips the date suffix from a model name, or the owner from the name of a fine-tuned
+// model.
 func baseName(name string) string {
 	if base, tuned := strings.CutPrefix(name, "ft:"); tuned {
 		base, _, _ = strings.Cut(base, ":")
@@ -108,7 +116,7 @@ func baseName(name string) string {
 	return name
 }
 
-// matchesPattern compares a text with a pattern of its length, in which d stands for a digit.
+// matchesPattern compares text with a pattern of the same length, in which d matches any digit.
 func matchesPattern(text, pattern string) bool {
 	for i := range len(pattern) {
 		if c := text[i]; pattern[i] == 'd' && (c < '0' || c > '9') || pattern[i] != 'd' && c != pattern[i] {

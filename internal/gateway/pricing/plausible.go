@@ -6,19 +6,20 @@ import (
 	"strings"
 )
 
-// Published prices lie between about a cent and $600 for a million tokens. One that is far outside
-// was probably written for another number of tokens.
+// Published prices range from about a cent to $600 per million tokens. A price far outside that
+// range was probably written in the wrong unit, such as per token instead of per million.
 const (
 	MinPlausibleRate Rate = Cent / 10
 	MaxPlausibleRate Rate = 2000 * Dollar
 )
 
-// Standard returns the price of a kind of token in a short call of the standard tier.
+// Standard returns the rate of a kind of token in the standard service tier, without surcharges for
+// long prompts.
 func (p *Price) Standard(k Kind) Rate { return p.rateOf(k, Standard, 0) }
 
-// ImplausiblePriceWarning returns a warning about the table's implausible prices, or "". It leaves out the
-// models that have a price of their own, and those of other providers: the public table has
-// such mistakes, and they matter only to those who call these models.
+// ImplausiblePriceWarning returns a warning about implausible prices in the table, or "". It skips
+// models whose price the configuration overrides, and models of providers that are not in
+// Providers: the public table contains such errors, and they matter only to users of those models.
 func (l *List) ImplausiblePriceWarning() string {
 	if l == nil || l.Table == nil {
 		return ""

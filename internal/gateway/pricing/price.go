@@ -1,10 +1,10 @@
 package pricing
 
-// Kind is a kind of token that may have a price of its own. No token is of two kinds. The numbers
-// are part of the format of bills.
+// Kind is a category of token that may have its own price. The kinds are disjoint. Their numeric
+// values are part of the stored format of bills, and must not change.
 type Kind uint8
 
-// The kinds. Those of the prompt come first.
+// The kinds of token. The input kinds come before Output.
 const (
 	Input Kind = iota
 	CachedInput
@@ -12,24 +12,24 @@ const (
 	CacheWriteHour
 	AudioInput
 	Output
-	Reasoning // only of models that price it apart from Output
+	Reasoning // used only for models that price reasoning differently from Output
 	AudioOutput
 	ImageOutput
-	Searches // of the web, by the piece
-	Kinds    // their number
+	Searches // web searches, priced per search
+	Kinds    // the number of kinds
 )
 
 func (k Kind) String() string {
 	return [Kinds]string{"input", "cached_input", "cache_write", "cache_write_hour", "audio_input", "output", "reasoning", "audio_output", "image_output", "searches"}[k]
 }
 
-// Tokens is how many there are of each kind.
+// Tokens holds a token count for each kind.
 type Tokens [Kinds]int64
 
-// Tier is a service tier.
+// Tier is a provider's service tier, which affects the price.
 type Tier uint8
 
-// The tiers.
+// The service tiers.
 const (
 	Standard Tier = iota
 	Flex
@@ -37,7 +37,7 @@ const (
 	Batch
 )
 
-// TierOf returns the tier that an answer names. An unknown one is Standard.
+// TierOf parses the service tier named in a provider's response. Unknown names give Standard.
 func TierOf(name string) Tier {
 	switch name {
 	case "flex", "on_demand_flex":
@@ -50,14 +50,15 @@ func TierOf(name string) Tier {
 	return Standard
 }
 
-// Price is what one model costs.
+// Price holds the token rates of one model.
 type Price struct {
-	// Name is that of the entry. It is empty for the price of all other models.
+	// Name is the name of the entry in the price list. It is empty for the default price.
 	Name  string
 	rates []rate
 }
 
-// rate applies to all tokens of a kind in calls whose prompt is longer than above.
+// rate is the price of one kind of token in one service tier. It applies to all such tokens of a
+// call whose prompt has more than `above` tokens.
 type rate struct {
 	Rate
 	above int32
@@ -65,7 +66,8 @@ type rate struct {
 	tier  Tier
 }
 
-// NewPrice returns a price without tiers. Kinds that are left out cost what Input or Output does.
+// NewPrice returns a price without service tiers. Kinds that are missing from rates fall back to
+// the Input or Output rate.
 func NewPrice(name string, rates map[Kind]Rate) *Price {
 	p := &Price{Name: name}
 	for k := range Kinds {
@@ -76,7 +78,8 @@ func NewPrice(name string, rates map[Kind]Rate) *Price {
 	return p
 }
 
-// find prefers the rate for the longest prompts, and then that of the tier.
+// find returns the applicable rate with the highest prompt-length threshold. Among equal
+// thresholds, it prefers the given tier to Standard.
 func (p *Price) find(k Kind, tier Tier, prompt int64) (best rate, found bool) {
 	for _, r := range p.rates {
 		applies := r.kind == k && (r.tier == tier || r.tier == Standard) && (r.above == 0 || prompt > int64(r.above))
@@ -96,15 +99,16 @@ func (p *Price) rateOf(k Kind, tier Tier, prompt int64) Rate {
 	other, _ := p.find(usual, tier, prompt)
 	switch {
 	case k == CacheWriteHour && (!found || own.above < other.above):
-		return 2 * other.Rate // Anthropic's rule, which the table has for few of its models
+		return 2 * other.Rate // Anthropic's pricing rule; the table lists this rate for only a few models
 	case found || k == Searches:
 		return own.Rate
 	}
 	return other.Rate
 }
 
-// Costs returns what each kind of a call's tokens costs. Reasoning becomes Output, unless it has
-// another price. A nil price has nothing but that effect.
+// Costs returns the cost of a call for each kind of token. It modifies t: Reasoning tokens are
+// moved to Output, unless the model prices them differently. A nil Price only moves the tokens, and
+// returns zero costs.
 func (p *Price) Costs(t *Tokens, tier Tier) (costs [Kinds]Sum) {
 	var prompt int64
 	for k := range Output {
@@ -121,7 +125,8 @@ func (p *Price) Costs(t *Tokens, tier Tier) (costs [Kinds]Sum) {
 	return costs
 }
 
-// Estimate returns the microdollars of a prompt that no cache has, and those of its output.
+// Estimate returns the cost, in microdollars, of an uncached prompt and of the output, given their
+// token counts.
 func (p *Price) Estimate(prompt, output int64) (forPrompt, forOutput int64) {
 	return p.rateOf(Input, Standard, prompt).Times(prompt).CeilMicro(), p.rateOf(Output, Standard, prompt).Times(output).CeilMicro()
 }

@@ -1,11 +1,31 @@
-// Package pricing prices the tokens of language models, in integers.
+// Package pricing looks up the price of a language model, and converts token counts into money.
 //
-// A [Rate] is picodollars (10^-12) for one token, and a [Sum] is exact to the picodollar up to nine
-// trillion dollars. So nothing is rounded between a price and a month's bill. Key limits count
-// whole microdollars.
+// # Where a price is looked up
 //
-// A [List] has the operator's prices and those of a table in LiteLLM's format (table.go). It does
-// not change, and is safe for concurrent use.
+// [List.Find] (list.go) maps a model name to a [Price]. It lowers the name's case, resolves an
+// alias from prices.like, and uses the first match among:
+//
+//   - the operator's own prices (prices.models in the configuration);
+//   - the price table, a file in LiteLLM's format (table.go), under each prefix in
+//     prices.providers;
+//   - the price table, under the bare name.
+//
+// Without a match it repeats the search without the name's date or fine-tuning suffix, and then
+// falls back to prices.default. If there is no default either, the request is refused.
+//
+// Package config builds the [List] (internal/config/prices.go). The gate calls Find once per
+// request, through charging.NewCostMeter. When the call ends, [Price.Costs] (price.go) selects the
+// rate of each kind of token by service tier and prompt length, and package spending adds the
+// result to the monthly bill. plausible.go warns of prices that were probably written in the wrong
+// unit.
+//
+// # Units
+//
+// All arithmetic uses integers (pricing.go). A [Rate] is in picodollars (10^-12) per token, and a
+// [Sum] is exact to the picodollar up to nine trillion dollars, so nothing is rounded between a
+// price and the monthly bill. Key limits count whole microdollars.
+//
+// A List is immutable, and safe for concurrent use.
 package pricing
 
 import (
@@ -16,10 +36,11 @@ import (
 	"strings"
 )
 
-// Unit is the unit of a key limit in dollars, whose numbers are microdollars. No budget can have it.
+// Unit is the unit of key limits that count money. Their amounts are stored in microdollars.
+// Budgets cannot use this unit.
 const Unit = "USD"
 
-// Microdollars.
+// Amounts of money, in microdollars.
 const (
 	Dollar = 1_000_000
 	Cent   = Dollar / 100
@@ -27,10 +48,10 @@ const (
 
 const picoInMicro = 1_000_000
 
-// Sum is an amount of money that is not negative. It stays at its largest value instead of overflowing.
+// Sum is a non-negative amount of money. It saturates instead of overflowing.
 type Sum struct {
 	Micro int64
-	Pico  int64 // beyond Micro: less than a million
+	Pico  int64 // picodollars in addition to Micro; less than a million
 }
 
 // Plus returns s + o.
@@ -39,17 +60,17 @@ func (s Sum) Plus(o Sum) Sum {
 	return Sum{Add(Add(s.Micro, o.Micro), pico/picoInMicro), pico % picoInMicro}
 }
 
-// Add returns the sum of two numbers that are not negative, or the largest one.
+// Add returns a + b for non-negative numbers, saturating at math.MaxInt64.
 func Add(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
-// CeilMicro returns the microdollars, rounded up.
+// CeilMicro returns the amount in microdollars, rounded up.
 func (s Sum) CeilMicro() int64 { return Add(s.Micro, min(s.Pico, 1)) }
 
-// String returns the exact dollars, such as 12.50 or 0.00000015.
+// String formats the exact amount in dollars, such as 12.50 or 0.00000015.
 func (s Sum) String() string { return string(s.appendTo(nil)) }
 
 func (s Sum) appendTo(dst []byte) []byte {
-	const one = Dollar * picoInMicro // its 1 keeps the leading zeros, and then becomes the point
+	const one = Dollar * picoInMicro // the leading 1 preserves the fraction's zeros, and is then overwritten by the decimal point
 	dst = strconv.AppendInt(dst, s.Micro/Dollar, 10)
 	point := len(dst)
 	dst = strconv.AppendInt(dst, one+s.Micro%Dollar*picoInMicro+s.Pico, 10)
@@ -59,7 +80,7 @@ func (s Sum) appendTo(dst []byte) []byte {
 	return dst
 }
 
-// ParseSum is the inverse of String. Anything else is 0.
+// ParseSum is the inverse of String. It returns 0 for invalid text.
 func ParseSum(text string) Sum {
 	whole, fraction, _ := strings.Cut(text, ".")
 	dollars, _ := strconv.ParseInt(whole, 10, 64)
@@ -67,7 +88,8 @@ func ParseSum(text string) Sum {
 	return Sum{Micro: min(max(dollars, 0), math.MaxInt64/Dollar) * Dollar}.Plus(Sum{pico / picoInMicro, pico % picoInMicro})
 }
 
-// AppendDollars appends microdollars as a file writes them: $500, $0.50 or $0.000125.
+// AppendDollars appends an amount of microdollars in the notation of configuration files: $500,
+// $0.50 or $0.000125.
 func AppendDollars(dst []byte, micro int64) []byte {
 	if dst = append(dst, '$'); micro%Dollar == 0 {
 		return strconv.AppendInt(dst, micro/Dollar, 10)
@@ -75,13 +97,13 @@ func AppendDollars(dst []byte, micro int64) []byte {
 	return Sum{Micro: micro}.appendTo(dst)
 }
 
-// FormatDollars is AppendDollars as a string.
+// FormatDollars is like AppendDollars, but returns a string.
 func FormatDollars(micro int64) string { return string(AppendDollars(nil, micro)) }
 
-// Rate is the price of one token in picodollars. That is also microdollars for a million tokens.
+// Rate is a price in picodollars per token, which equals microdollars per million tokens.
 type Rate int64
 
-// MaxRate is a dollar for a token.
+// MaxRate is the highest valid rate, one dollar per token.
 const MaxRate Rate = Dollar * picoInMicro
 
 // Times returns the price of n tokens.
@@ -99,8 +121,8 @@ var (
 	errLarge  = errors.New("is too large")
 )
 
-// Decimal reads a number such as 2.5 or 1.25e-7, and returns it times 10^shift. exact is false if
-// it had to be rounded to the nearest whole number.
+// Decimal parses a number such as 2.5 or 1.25e-7, and returns it multiplied by 10^shift. exact is
+// false if the result had to be rounded to the nearest integer.
 func Decimal(text string, shift int) (n int64, exact bool, err error) {
 	const maxLength, maxDigits = 64, 18
 	number, power, hasPower := strings.Cut(strings.ToLower(text), "e")
@@ -125,7 +147,7 @@ func Decimal(text string, shift int) (n int64, exact bool, err error) {
 		return 0, false, errLarge
 	}
 	digits += strings.Repeat("0", max(kept-len(digits), 0))
-	n, _ = strconv.ParseInt("0"+digits[:kept], 10, 64) // few digits, and nothing else
+	n, _ = strconv.ParseInt("0"+digits[:kept], 10, 64) // cannot fail: the length and the digits were checked above
 	rest := digits[kept:]
 	if rest >= "5" {
 		n++

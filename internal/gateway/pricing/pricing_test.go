@@ -54,7 +54,7 @@ func TestSumsAreExactAndRoundTripThroughText(t *testing.T) {
 	}
 }
 
-// The names and prices are invented.
+// The model names and prices in this table are fictitious.
 const someTable = `{
  "spec": {"input_cost_per_token": 0.0, "output_cost_per_token": 0.0, "max_tokens": "a text"},
  "lark": {"input_cost_per_token": 2e-06, "output_cost_per_token": 0.00001, "cache_read_input_token_cost": 1.9999999999999999e-07,

@@ -12,25 +12,27 @@ import (
 	"strings"
 )
 
-// Bounds on a table. The public one has 1.3 MB and 2,600 models.
+// Size limits of a price table. LiteLLM's public table has 1.3 MB and 2,600 models.
 const (
 	MaxTableBytes = 16 << 20
-	MaxNameBytes  = 200 // of a model
-	maxRates      = 200 // of a model
+	MaxNameBytes  = 200 // length of a model name
+	maxRates      = 200 // rates per model
 )
 
-// Table is the models of a file in the format of LiteLLM's model_prices_and_context_window.json.
+// Table holds the model prices from a file in the format of LiteLLM's
+// model_prices_and_context_window.json.
 type Table struct {
-	prices map[string]*Price // by their names in lower case
-	// Skipped says what is wrong with the first of the entries that could not be read.
+	prices map[string]*Price // by lower-case model name
+	// Skipped describes the error in the first entry that could not be parsed.
 	Skipped string
 }
 
 // Len returns how many models have a price.
 func (t *Table) Len() int { return len(t.prices) }
 
-// ReadTable reads a table. An entry that is malformed, or has no prices for tokens, or only prices
-// of 0, gives its model no price. So its calls are refused, and are never free.
+// ReadTable parses a price table. It skips entries that are malformed, have no token prices, or
+// have only zero prices. Calls to such a model are therefore refused as unpriced, and are never
+// free.
 func ReadTable(data []byte) (*Table, error) {
 	t := &Table{prices: map[string]*Price{}}
 	in := json.NewDecoder(bytes.NewReader(data))
@@ -78,7 +80,8 @@ func (t *Table) add(name string, entry json.RawMessage) {
 
 type fields = map[string]json.RawMessage
 
-// readEntry returns nil for a model that is not priced by its tokens.
+// readEntry parses the table entry of one model. It returns nil if the model is not priced per
+// token.
 func readEntry(name string, entry json.RawMessage) (*Price, error) {
 	var f fields
 	if json.Unmarshal(entry, &f) != nil {
@@ -90,7 +93,7 @@ func readEntry(name string, entry json.RawMessage) (*Price, error) {
 	}
 	_, hasInput := p.find(Input, Standard, 0)
 	_, hasOutput := p.find(Output, Standard, 0)
-	if image, ok := p.find(ImageOutput, Standard, 0); ok && !hasOutput { // such answers say only "output"
+	if image, ok := p.find(ImageOutput, Standard, 0); ok && !hasOutput { // image models report their tokens as plain output
 		p.rates, hasOutput = append(p.rates, rate{Rate: image.Rate, kind: Output}), true
 	}
 	inputOnly := slices.Contains([]string{`"embedding"`, `"rerank"`, `"moderation"`}, string(f["mode"]))
@@ -103,11 +106,11 @@ func readEntry(name string, entry json.RawMessage) (*Price, error) {
 			return nil, fmt.Errorf("the price of a search %w", err)
 		}
 	}
-	p.rates = slices.Clone(p.rates) // without spare room
+	p.rates = slices.Clone(p.rates) // drop the excess capacity
 	return p, nil
 }
 
-// readRanges reads prices that are listed by the length of the prompt.
+// readRanges parses tiered_pricing, which lists rates by ranges of prompt length.
 func (p *Price) readRanges(list json.RawMessage) error {
 	var ranges []fields
 	if list != nil && json.Unmarshal(list, &ranges) != nil {
@@ -116,7 +119,7 @@ func (p *Price) readRanges(list json.RawMessage) error {
 	for _, f := range ranges {
 		var span []json.Number
 		if json.Unmarshal(f["range"], &span) != nil || len(span) == 0 {
-			continue // by something else, such as the results of a search
+			continue // tiered by something other than prompt length, such as the number of search results
 		}
 		from, _, err := Decimal(span[0].String(), 0)
 		if err == nil {
@@ -141,8 +144,8 @@ func (p *Price) read(f fields, above int32) error {
 	return nil
 }
 
-// readRate rounds to a picodollar, since programs that write tables leave numbers such as
-// 2.9999999999999997e-7 in them.
+// readRate parses one rate and adds it to p. It rounds to a picodollar, because generated tables
+// contain floating-point artifacts such as 2.9999999999999997e-7.
 func (p *Price) readRate(value json.RawMessage, r rate) error {
 	if value == nil || string(value) == "null" {
 		return nil
@@ -160,7 +163,8 @@ func (p *Price) readRate(value json.RawMessage, r rate) error {
 	return nil
 }
 
-// parseFieldName reads the name of a field, such as input_cost_per_token_above_200k_tokens_priority.
+// parseFieldName extracts the token kind, prompt-length threshold and service tier from a field
+// name such as input_cost_per_token_above_200k_tokens_priority.
 func parseFieldName(field string) (r rate, ok bool) {
 	if at := strings.LastIndexByte(field, '_'); at >= 0 && TierOf(field[at+1:]) != Standard {
 		field, r.tier = field[:at], TierOf(field[at+1:])

@@ -9,39 +9,43 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// Bounds on one part. Clients choose the names of tenants, and of models that no price lists.
-// Beyond a bound the name becomes [Other], and the sums stay exact.
+// Size limits of one process's monthly totals. They are needed because clients choose the tenant
+// names, and the names of models that have no price entry. Past a limit, calls are counted under
+// the name [Other], so the sums stay exact.
 const (
 	maxLines          = 20_000
-	maxUnlistedModels = 32 // models of one team
+	maxUnlistedModels = 32 // models without a price entry, per team
 )
 
-// Config configures a book.
+// Config configures a [Store].
 type Config struct {
 	Node string
-	Dir  string // for its files; empty for none
-	// Tenants is how many tenants have lines of their own, beside the teams that have keys.
+	Dir  string // directory of the store's files; empty disables persistence
+	// Tenants limits the tenants that get their own lines on a bill. Teams from a key file are
+	// exempt from the limit.
 	Tenants int
-	// DisplayName returns what stands on a bill for such a tenant, whose name may be a secret.
+	// DisplayName returns the name to show on a bill for a tenant that is not a team. The real name
+	// may be a secret.
 	DisplayName func(tenant string) string
 	Random      func() uint64
 }
 
-// Store is what one node knows of the bills.
+// Store holds one node's copy of the monthly bills: its own totals, and those replicated from other
+// nodes.
 type Store struct {
 	*parts.Store
 	cfg  Config
 	team teamCache
 }
 
-// monthTotals is what this process has counted in one month.
+// monthTotals holds the calls that this process has counted in one month.
 type monthTotals struct {
 	lines    lineSet
 	order    []*Line
-	unlisted map[string]int // by team; it has every team
+	unlisted map[string]int // number of models without a price entry, by team; every team has an entry
 }
 
-// New returns an empty book.
+// New returns an empty store.
 func New(cfg Config) *Store {
 	return &Store{cfg: cfg, Store: parts.NewStore(parts.Config{
 		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
@@ -50,19 +54,20 @@ func New(cfg Config) *Store {
 	})}
 }
 
-// Call is one call that has ended.
+// Call describes a completed call to a language model.
 type Call struct {
-	// Team is the name from a file of keys. Without one, Tenant says who has called.
+	// Team is the caller's name in the key file. If it is empty, Tenant identifies the caller.
 	Team, Tenant string
-	Model        string         // for a price without a name
-	Price        *pricing.Price // nil without prices
+	Model        string         // used only if Price is nil or is the default price
+	Price        *pricing.Price // nil if no prices are configured
 	Tier         pricing.Tier
 	Tokens       pricing.Tokens
 	Estimated    bool
 }
 
-// Add counts a call, and returns the microdollars to charge for it. They are those by which its
-// line has grown, so the fractions of many tiny calls add up instead of being rounded each time.
+// Add records a call, and returns the microdollars to charge for it. The result is the increase in
+// the whole microdollars of the call's bill line, so that the fractions of many tiny calls add up
+// instead of being rounded each time.
 func (b *Store) Add(now time.Time, c *Call) (micro int64) {
 	add := Line{Key: Key{c.Team, cmp.Or(c.Model, None)}, Calls: 1, Tokens: c.Tokens}
 	if add.Costs = c.Price.Costs(&add.Tokens, c.Tier); c.Estimated {
@@ -99,7 +104,8 @@ func (d *monthTotals) lineOf(k Key, listed bool) *Line {
 	if l != nil {
 		return l
 	}
-	l = &Line{Key: Key{strings.Clone(k.Team), strings.Clone(k.Model)}} // they may be pieces of a request
+	// Cloned, because the names may be substrings of a large request.
+	l = &Line{Key: Key{strings.Clone(k.Team), strings.Clone(k.Model)}}
 	n := d.unlisted[l.Team]
 	if !listed {
 		n++

@@ -7,16 +7,17 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// The body of a part is the lines of the bill, as varints.
+// partFormat is the header of a serialized part (one process's totals for a month). The body
+// consists of the bill lines, encoded as varints.
 const partFormat = "subak bill 1\n"
 
-// IsMonth reports whether a text is such as 2026-03.
+// IsMonth reports whether text is a month in the form 2026-03.
 func IsMonth(text string) bool { return parts.IsMonth(text) }
 
 // Encode implements [parts.Content].
 func (d *monthTotals) Encode() (out []byte) {
 	number := func(n int64) { out = binary.AppendUvarint(out, uint64(n)) }
-	names := map[string]int64{} // each is spelled once, after the next free number
+	names := map[string]int64{} // dictionary: a name is written out on first use, after its new index, and later by index alone
 	for _, l := range d.order {
 		for _, name := range [...]string{l.Team, l.Model} {
 			if n, ok := names[name]; ok {
@@ -45,7 +46,8 @@ func (d *monthTotals) Encode() (out []byte) {
 	return out
 }
 
-// decodeLines does not trust its bytes, and reports whether they were valid. visit must not keep the line.
+// decodeLines calls visit for each line in an untrusted body, and reports whether the body was
+// valid. visit must not retain the line.
 func decodeLines(body []byte, visit func(*Line)) bool {
 	var l Line
 	for r := (reader{rest: body}); len(r.rest) > 0; {

@@ -1,9 +1,12 @@
-// Package spending keeps a cluster's bill for each month: tokens and money, by team and model.
+// Package spending keeps the cluster's monthly bill for language models: tokens and money, by team
+// and model.
 //
-// Each process counts its calls in a part of its own, and a bill is the sum of all parts. Package
-// parts stores and replicates them.
+// Each process counts its own calls in a separate record, called a part, and a bill is the sum of
+// all parts of a month. Package parts stores and replicates the parts, and package pricing supplies
+// the prices. store.go records calls, part.go has the encoding, and sum.go adds the parts up.
 //
-// A [Store] is told the time, and is safe for concurrent use. Add never waits for the disk.
+// A [Store] takes the current time as an argument, and is safe for concurrent use. [Store.Add]
+// never blocks on the disk.
 package spending
 
 import (
@@ -14,20 +17,21 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// The names of what has no line of its own.
+// Placeholder names on a bill: Other for teams or models past a size limit, and None for a missing
+// name.
 const (
 	Other = "(other)"
 	None  = "(none)"
 )
 
-// Key names a line of a bill.
+// Key identifies a line of a bill.
 type Key struct{ Team, Model string }
 
-// Line is what one team has used of one model.
+// Line is one team's usage of one model.
 type Line struct {
 	Key
-	// Of the Calls, some were Guessed, since their answers did not state their tokens. Those that
-	// are Unpriced were made without prices, so they have tokens and no money.
+	// Calls counts all calls. Estimated counts those whose responses did not report their tokens.
+	// Unpriced counts those made while no prices were configured, which add tokens but no cost.
 	Calls, Estimated, Unpriced int64
 	Tokens                     pricing.Tokens
 	Costs                      [pricing.Kinds]pricing.Sum
@@ -43,7 +47,7 @@ func (l *Line) Add(o *Line) {
 	}
 }
 
-// Cost returns the money for all kinds of tokens.
+// Cost returns the total cost over all kinds of token.
 func (l *Line) Cost() (all pricing.Sum) {
 	for _, cost := range l.Costs {
 		all = all.Plus(cost)
@@ -51,7 +55,7 @@ func (l *Line) Cost() (all pricing.Sum) {
 	return all
 }
 
-// lineSet is lines that are being added up.
+// lineSet accumulates bill lines by team and model.
 type lineSet map[Key]*Line
 
 func (s lineSet) add(l *Line) {

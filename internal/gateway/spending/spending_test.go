@@ -26,7 +26,7 @@ func newStore(node, dir string) *Store {
 	return New(Config{Node: node, Dir: dir, Tenants: 100, Random: rand.Uint64, DisplayName: func(string) string { return "hidden" }})
 }
 
-// call costs $0.02 for a million tokens.
+// call returns a call to a model that costs $0.02 per million tokens.
 func call(team string, tokens int64) *Call {
 	price := pricing.NewPrice("vectors", map[pricing.Kind]pricing.Rate{pricing.Input: 2 * pricing.Cent})
 	return &Call{Team: team, Price: price, Tokens: pricing.Tokens{pricing.Input: tokens}}
@@ -40,7 +40,8 @@ func total(b *Store, month string) (all Line) {
 	return all
 }
 
-// syncStores has a exchange all months with b. Each question arrives as often as times says; at 0 the exchange ends.
+// syncStores makes a exchange all months with b. Each request is delivered times() times; 0 aborts
+// the exchange.
 func syncStores(now time.Time, a, b *Store, times func() int) {
 	run := func(month string) *parts.Exchange {
 		x, q := a.Exchange(month, false, func(string) bool { return false })
@@ -81,7 +82,7 @@ func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now, stores := inMarch(), []*Store{newStore("a", ""), newStore("b", ""), newStore("c", "")}
 		var made, mayLose int64
-		unsafe := make([]int64, len(stores)) // calls that only this node may have
+		unsafe := make([]int64, len(stores)) // calls that may not be replicated yet, by node
 		for range 30 {
 			i := rapid.IntRange(0, 2).Draw(t, "node")
 			b, other := stores[i], stores[(i+rapid.IntRange(1, 2).Draw(t, "peer"))%3]
@@ -96,12 +97,12 @@ func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 				b.Seal(now)
 			case 1:
 				syncStores(now, b, other, func() int { return rapid.IntRange(0, 2).Draw(t, "times") })
-			case 2: // it stops as planned, and another takes its name
+			case 2: // graceful stop; a new process takes over the name
 				b.Close(now)
 				secure()
 				stores[i] = newStore(b.cfg.Node, "")
 				syncStores(now, other, stores[i], once)
-			case 3: // it crashes
+			case 3: // crash
 				mayLose, unsafe[i], stores[i] = mayLose+unsafe[i], 0, newStore(b.cfg.Node, "")
 				syncStores(now, other, stores[i], once)
 			case 4:
@@ -253,7 +254,7 @@ func FuzzAPartFromAPeerIsKeptOnlyIfItCanBeSummed(f *testing.F) {
 	})
 }
 
-// A usual month has 50 teams with 5 models each, at 10 nodes that are replaced every day.
+// A typical month has 50 teams with 5 models each, on 10 nodes that are replaced daily.
 func BenchmarkAMonth(b *testing.B) {
 	for _, size := range []struct {
 		name         string

@@ -7,16 +7,17 @@ import (
 	"github.com/subak-io/subak/internal/durable/parts"
 )
 
-// Bill is the sum of the parts that a node has of one month.
+// Bill is the sum of all per-process totals (parts) that a node holds for one month.
 type Bill struct {
-	Lines []*Line // by team, and then by model
+	Lines []*Line // sorted by team, and then by model
 	Parts []parts.Head
-	// Damaged counts the files that could not be read. Full says that some parts found no room.
+	// Damaged counts the files that could not be read. Full is set if some parts were dropped for
+	// lack of space.
 	Damaged int
 	Full    bool
 }
 
-// Total adds up parts. Its zero value is empty.
+// Total adds up serialized parts. The zero value is ready to use.
 type Total struct{ lines lineSet }
 
 // AddPart adds the body of a valid part.
@@ -27,10 +28,11 @@ func (t *Total) AddPart(body []byte) {
 	decodeLines(body, t.lines.add)
 }
 
-// Lines returns the lines by team, and then by model.
+// Lines returns the lines, sorted by team and then by model.
 func (t *Total) Lines() []*Line { return t.lines.sorted() }
 
-// Sum adds up the sealed versions of a month.
+// Sum returns the bill of a month, from the last sealed (serialized) version of each process's
+// part.
 func (b *Store) Sum(month string) (*Bill, error) {
 	var total Total
 	read, err := b.Read(b.Heads(month), total.AddPart)
@@ -38,21 +40,25 @@ func (b *Store) Sum(month string) (*Bill, error) {
 	return &Bill{Lines: total.Lines(), Parts: read, Damaged: damaged, Full: full}, err
 }
 
-// sum visits the lines of some parts, and returns the versions that it has read.
+// sum calls add for each line of the given parts, and returns the versions of the parts that it
+// read.
 func (b *Store) sum(heads []parts.Head, add func(*Line)) ([]parts.Head, error) {
 	return b.Read(heads, func(body []byte) { decodeLines(body, add) })
 }
 
-// teamCacheTTL is how long one sum answers the teams, which may ask as often as they like.
+// teamCacheTTL is how long a cached sum is reused, because teams can request their spending at any
+// rate.
 const teamCacheTTL = 5 * time.Second
 
-// teamCache is the sum of all parts of a month but this process's open one.
+// teamCache caches the sum of all parts of a month, except the part that this process is still
+// writing.
 type teamCache struct {
 	mu            sync.Mutex
 	month         string
 	open, changes uint64
 	at            time.Time
-	// Closed parts do not change, so each is added to done once. The others are added up anew.
+	// Closed parts are immutable, so each is added to closedTotals only once. Open parts are summed
+	// again on every refresh.
 	added                    map[uint64]bool
 	closedTotals, openTotals linesByTeam
 }
@@ -66,7 +72,8 @@ func (t linesByTeam) add(l *Line) {
 	t[l.Team].add(l)
 }
 
-// refresh leaves out what it cannot read. Sum tells the operator of that.
+// refresh recomputes the cache, and skips unreadable parts. [Store.Sum] reports such errors to the
+// operator.
 func (c *teamCache) refresh(b *Store, month string) {
 	if c.openTotals = (linesByTeam{}); c.month != month {
 		c.month, c.added, c.closedTotals = month, map[uint64]bool{}, linesByTeam{}
@@ -83,8 +90,9 @@ func (c *teamCache) refresh(b *Store, month string) {
 	}
 }
 
-// Team returns the present month and a team's lines in it, by model. It asks no other node, so
-// their calls show after about 10 s, and in a cluster of more than five nodes after a minute or two.
+// Team returns the current month and a team's bill lines for that month, sorted by model. It uses
+// only local data, so calls at other nodes appear after replication: in about 10 s, or in a minute
+// or two if the cluster has more than five nodes.
 func (b *Store) Team(now time.Time, team string) (month string, lines []*Line) {
 	own := lineSet{}
 	month, open := b.View(now, func(c parts.Content) {

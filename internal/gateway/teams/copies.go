@@ -7,20 +7,23 @@ import (
 	"strings"
 )
 
-// Clients put their key into more places than the ones that authenticate: other parameters,
-// cookies, a WebSocket subprotocol, the headers of other gateways. This file removes those
-// copies by their content, so that it needs no list of such places.
+// Clients copy their API key to places other than the authentication headers: query parameters,
+// cookies, a WebSocket subprotocol, or the headers of other gateways. This file finds and removes
+// such copies by content, so that it needs no list of locations.
 
 const (
-	// minSubstringKeyLen is the length from which a key does not occur inside other text by chance.
+	// minSubstringKeyLen is the minimum length at which a key is unlikely to occur in other text by
+	// chance.
 	minSubstringKeyLen = 8
-	// prefixesMax bounds the lookups for one word, such as session=KEY or tool/v1.KEY.
+	// prefixesMax limits how many prefixes are stripped from one word, such as session=KEY or
+	// tool/v1.KEY.
 	prefixesMax = 4
 	hiddenPath  = "/(redacted)"
 )
 
-// removeCopies takes all keys out of a request's query and headers. It reports whether the path
-// or the host had one; those cannot go on without it, and are replaced for the log.
+// removeCopies removes all known keys from a request's query and headers. It reports whether the
+// path or the host contained a key. Such a request cannot be forwarded, and its path or host is
+// redacted for the log.
 func (s *keySearch) removeCopies(r *http.Request) (inAddress bool) {
 	if s.list == nil {
 		return false
@@ -51,8 +54,9 @@ func (s *keySearch) removeCopies(r *http.Request) (inAddress bool) {
 	return inAddress
 }
 
-// separatorOf returns what stands between the parts of a header that the backend needs even
-// without one of them. Any other header is removed as a whole.
+// separatorOf returns the separator of a list-valued header, from which only the element with the
+// key is removed because the backend needs the rest. For any other header, the entire value is
+// removed.
 func separatorOf(header string) string {
 	switch header {
 	case "Cookie":
@@ -60,23 +64,24 @@ func separatorOf(header string) string {
 	case "Sec-Websocket-Protocol":
 		return ","
 	}
-	return "\n" // no header has one
+	return "\n" // never occurs in a header value
 }
 
 func (s *keySearch) withoutKeys(list, separator string) string {
 	list = strings.TrimSpace(strings.Join(slices.DeleteFunc(strings.Split(list, separator), s.containsKey), separator))
-	if s.containsKey(list) { // the separator is a part of the key
+	if s.containsKey(list) { // the key itself contains the separator
 		return ""
 	}
 	return list
 }
 
-// containsKey reports whether a text has a key in it, as it is or with percent-encoding.
+// containsKey reports whether text contains a known key, either literally or percent-encoded.
 func (s *keySearch) containsKey(text string) bool {
 	return s.containsPlainKey(text) || strings.Contains(text, "%") && s.containsPlainKey(unescape(text))
 }
 
-// unescape leaves a % that begins no escape as it is, so that it does not hide the escapes beside it.
+// unescape decodes percent-encoding. Unlike url.PathUnescape it tolerates a stray %, which could
+// otherwise hide an encoded key.
 func unescape(text string) string {
 	plain := make([]byte, 0, len(text))
 	for i := 0; i < len(text); i++ {
@@ -91,8 +96,9 @@ func unescape(text string) string {
 	return string(plain)
 }
 
-// containsPlainKey finds the request's own key anywhere. Of the others only digests are known, so
-// they are found where they are a word or the end of one.
+// containsPlainKey reports whether text contains a known key literally. The request's own key is
+// found at any position. Other keys are stored only as digests, so they are found only as an entire
+// word or after a prefix such as session=.
 func (s *keySearch) containsPlainKey(text string) bool {
 	if len(s.key) >= minSubstringKeyLen && strings.Contains(text, s.key) {
 		return true
@@ -123,7 +129,8 @@ func endsWord(r rune) bool {
 	return false
 }
 
-// isKey does not look for the short keys of others: one request could try thousands of guesses.
+// isKey reports whether word is a known key. It ignores short keys other than the request's own,
+// because one request could otherwise test thousands of guesses.
 func (s *keySearch) isKey(word string) bool {
 	if word == s.key {
 		return word != ""

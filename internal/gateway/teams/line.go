@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	nameBytesMax = 64 // as for any tenant
+	nameBytesMax = 64 // the same limit as for tenant names
 	keyBytesMax  = 1024
 
 	digestPrefix = "sha256:"
@@ -22,11 +22,12 @@ const (
 var (
 	assignment = regexp.MustCompile(`^(?i:[a-z_]*(key|token|secret))=[^=]`)
 	emptyCell  = regexp.MustCompile(` ?[,;][ "]*[,;]`)
-	// attachedNote matches words that follow a key without a space.
+	// attachedNote matches a key that is followed by a remark without a space between them.
 	attachedNote = regexp.MustCompile(`^[\w.+/=-]{16,}[,;#(][A-Za-z'-]{3,}\)?$`)
 )
 
-// wordsOf returns the words of a line without its comment. A row of a spreadsheet gives its cells.
+// wordsOf splits a line into words, and drops its comment. A row exported from a spreadsheet is
+// split into its cells.
 func wordsOf(line string) []string {
 	words := strings.Fields(line)
 	for i, word := range words {
@@ -36,18 +37,19 @@ func wordsOf(line string) []string {
 		}
 	}
 	if len(words) == 2 && !strings.ContainsAny(words[0], `,;"`) {
-		// Among other punctuation, a comma or a semicolon may belong to a generated password.
+		// If the word has other punctuation too, its comma or semicolon may be part of a generated
+		// password.
 		if bare := strings.Trim(words[1], ",;"); bare != "" && isPlain(bare) {
 			words[1] = bare
 		}
 		return words
 	}
 	if slices.ContainsFunc(words, func(word string) bool { return strings.Count(word, `"`)%2 == 1 }) {
-		return words // a quoted cell with a space is neither a name nor a key, let alone both
+		return words // a quoted cell that contains a space cannot be a name or a key, so do not split it
 	}
 	row := strings.TrimLeft(strings.Join(words, " "), `,;" `)
 	if at := emptyCell.FindStringIndex(row); at != nil && !strings.ContainsAny(row[:at[0]], ",; ") {
-		row = row[:at[0]] // or a note in the next column would become the key
+		row = row[:at[0]] // stop at an empty cell, or a remark in the next column would be read as the key
 	}
 	var cells []string
 	for cell := range strings.FieldsFuncSeq(row, func(r rune) bool { return r == ' ' || r == ',' || r == ';' }) {
@@ -58,13 +60,13 @@ func wordsOf(line string) []string {
 	return cells
 }
 
-// lineReader checks the lines of one file, in their order.
+// lineReader validates the lines of one key file, in order.
 type lineReader struct {
-	keysFirst    bool            // a header row has named the key's column first
-	placeholders map[digest]bool // nil until a line has a digest
+	keysFirst    bool            // a header row showed that the key column comes first
+	placeholders map[digest]bool // digests of common placeholders; built on first use
 }
 
-// keyOf checks the words of a line, and returns the digest of its key.
+// keyOf validates the words of a line, and returns the digest of the line's key.
 func (r *lineReader) keyOf(words []string) (key digest, _ *LineError) {
 	if m := malformed(words); m != nil {
 		return key, m
@@ -91,7 +93,7 @@ func (r *lineReader) keyOf(words []string) (key digest, _ *LineError) {
 	return sha256.Sum256([]byte(text)), nil
 }
 
-// malformed finds what is wrong with the syntax of a line.
+// malformed returns the syntax error of a line, or nil.
 func malformed(words []string) *LineError {
 	wrong := func(what, fix string) *LineError { return &LineError{What: what, Fix: fix, malformed: true} }
 	if len(words) == 1 {
@@ -130,7 +132,8 @@ func isDigest(word string) bool {
 	return len(word) >= len(digestPrefix) && strings.EqualFold(word[:len(digestPrefix)], digestPrefix)
 }
 
-// looksLikeKey keeps a key in the wrong column from becoming a name, which logs and bills show.
+// looksLikeKey detects a key in the name column. Such a key must not be used as a team name,
+// because names appear in logs and bills.
 func looksLikeKey(word string) bool {
 	return isDigest(word) || strings.HasPrefix(word, "sk-") || len(word) >= 2*WeakBelow || len(word) >= WeakBelow && strings.ContainsAny(word, "0123456789") && word != strings.ToLower(word)
 }

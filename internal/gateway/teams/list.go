@@ -1,8 +1,13 @@
-// Package teams knows whose key a request shows.
+// Package teams authenticates gateway requests by API key, and maps each key to the team that owns
+// it.
 //
-// A [List] is the content of one key file, and never changes. [Keys] is the list in force at a
-// listener. Both are safe for concurrent use. Only digests of keys are kept, and no message of
-// this package repeats anything that a line says: a key may stand where a name should.
+// A [List] is the immutable content of one key file (list.go). line.go parses a line of the file,
+// and placeholder.go rejects text that was not meant as a key. [Keys] holds a listener's current
+// list, and [Keys.Take] finds the key in a request and removes it (request.go, copies.go). Both
+// types are safe for concurrent use.
+//
+// Only digests of keys are kept in memory. No error message quotes the file, because a key may have
+// been written in the name column.
 package teams
 
 import (
@@ -18,46 +23,48 @@ import (
 const (
 	// FileBytesMax is enough for 40,000 digests.
 	FileBytesMax = 4 << 20
-	// WeakBelow is the length under which a key can be guessed.
+	// WeakBelow is the minimum length of a strong key. Shorter keys can be guessed.
 	WeakBelow = 16
 )
 
-// Member is the owner of a key.
+// Member identifies the team that owns a key.
 type Member struct {
 	Team string
-	// KeyID tells the key from the team's others. It says nothing about the key's text.
+	// KeyID distinguishes the key from the team's other keys. It reveals nothing about the key's
+	// text.
 	KeyID string
 }
 
 type digest = [sha256.Size]byte
 
-// List is the keys of all teams.
+// List holds the keys of all teams.
 type List struct {
 	salt    digest
-	members map[digest]Member // by slot
-	keysOf  map[string]int    // by team
-	// strongLengths are the lengths, from WeakBelow, that some key may have, and shortestStrong is
-	// the least. They spare a request from hashing most of its words.
+	members map[digest]Member // by salted digest; see slot
+	keysOf  map[string]int    // number of keys, by team
+	// strongLengths marks the lengths, from WeakBelow upwards, that a key in the file may have, and
+	// shortestStrong is their minimum. They avoid hashing most words of a request in the search for
+	// copies of keys.
 	strongLengths  [keyBytesMax + 1]bool
 	shortestStrong int
-	plain          bool   // some line has more than a digest
+	plain          bool   // some line may contain a key in plain text
 	sum            digest // see Digest
-	// Weak are the numbers of the lines whose keys are shorter than WeakBelow.
+	// Weak lists the numbers of the lines whose keys are shorter than WeakBelow.
 	Weak []int
-	// Ignored are the lines that give no key, in their order.
+	// Ignored lists the invalid lines, in file order.
 	Ignored []LineError
 }
 
-// LineError is a line that cannot be used.
+// LineError describes an invalid line of a key file.
 type LineError struct {
 	Line      int
 	What, Fix string
-	malformed bool // it is not a name and one more word
+	malformed bool // a syntax error or a conflict, as opposed to a placeholder in a well-formed line
 }
 
 func (m *LineError) Error() string { return fmt.Sprintf("line %d %s; fix: %s", m.Line, m.What, m.Fix) }
 
-// entry is a line with a key.
+// entry is a valid line of a key file.
 type entry struct {
 	line int
 	team string
@@ -66,12 +73,12 @@ type entry struct {
 	weak bool
 }
 
-// Parse reads lines of "team key" or "team sha256:HEX". A word that begins with #, //, -- or ;
-// begins a comment. A line that cannot be used is left out and noted in Ignored, so that it
-// never delays the revocation of another key.
+// Parse parses lines of the form "team key" or "team sha256:HEX". A word that begins with #, //, --
+// or ; starts a comment. Invalid lines are skipped and recorded in Ignored, so that they never
+// delay the revocation of another key.
 //
-// The list is never nil. The error, a [*LineError], says that this is probably no key file: it has
-// a malformed line and no key at all.
+// The list is never nil. The error, a [*LineError], means that the text is probably not a key file:
+// it has a malformed line and no valid key.
 func Parse(text string) (*List, error) {
 	l := &List{members: map[digest]Member{}, keysOf: map[string]int{}, shortestStrong: keyBytesMax}
 	_, _ = rand.Read(l.salt[:]) // it never fails
@@ -103,7 +110,7 @@ func Parse(text string) (*List, error) {
 
 func (l *List) recordLength(key string) {
 	from, to := max(len(key), WeakBelow), len(key)
-	if isDigest(key) { // its key may have any length
+	if isDigest(key) { // the key behind a digest may have any length
 		from, to = WeakBelow, keyBytesMax
 	}
 	for n := from; n <= to; n++ {
@@ -111,7 +118,8 @@ func (l *List) recordLength(key string) {
 	}
 }
 
-// add leaves out a key that two teams have, because either could spend the other's money with it.
+// add adds the entries to the list. It skips a key that is listed for two teams, because either
+// team could use it to spend the other's money.
 func (l *List) add(entries []entry) {
 	var active []string
 	first, conflicts := map[digest]entry{}, map[digest]entry{}
@@ -135,7 +143,7 @@ func (l *List) add(entries []entry) {
 			if e.weak {
 				l.Weak = append(l.Weak, e.line)
 			}
-			team := strings.Clone(e.team) // or the whole text stays in memory, with its keys
+			team := strings.Clone(e.team) // a substring would keep the entire file, with its plain keys, in memory
 			l.keysOf[team]++
 			l.members[e.slot] = Member{team, team + "#" + strconv.Itoa(l.keysOf[team])}
 			active = append(active, team+" "+string(e.key[:]))
@@ -145,8 +153,8 @@ func (l *List) add(entries []entry) {
 	l.sum = sha256.Sum256([]byte("subak teams\n" + strings.Join(active, "\n")))
 }
 
-// Problems describes the ignored lines and the weak keys, with one sentence for all lines that
-// have the same problem. file is the name to show.
+// Problems returns warnings about ignored lines and weak keys. Lines with the same problem share
+// one warning. file is the file name to show.
 func (l *List) Problems(file string) (problems []string) {
 	const sentencesMax = 20
 	var kinds []LineError
@@ -181,8 +189,9 @@ func describe(file string, lines []int, what, fix string) string {
 	return fmt.Sprintf("%s:%d: %s; fix: %s", file, lines[0], what, fix)
 }
 
-// slot hashes a key's digest with a secret salt. So the time that the map takes to compare slots
-// does not depend on how close a guess is to a key, or to its digest.
+// slot returns the map key for a key's digest, by hashing it with a secret salt. This prevents
+// timing attacks: the duration of a lookup does not depend on how close a guess is to a key or its
+// digest.
 func (l *List) slot(key digest) digest {
 	var both [2 * sha256.Size]byte
 	copy(both[:], l.salt[:])
@@ -208,7 +217,7 @@ func (l *List) Has(team string) bool { return l.keysOf[team] > 0 }
 // OnlyDigests reports whether no line of the file has a key in plain text.
 func (l *List) OnlyDigests() bool { return !l.plain }
 
-// Digest is equal for files that give the same keys to the same teams, whatever their order,
-// comments and spelling. It is one short hash of all keys together, so a guess can be tested
-// against it only by guessing every key of the file at once.
+// Digest returns a hash that is equal for files that assign the same keys to the same teams,
+// regardless of order, comments and formatting. It is one short hash over all keys, so an attacker
+// could verify a guess against it only by guessing every key in the file at once.
 func (l *List) Digest() uint64 { return binary.BigEndian.Uint64(l.sum[:]) }

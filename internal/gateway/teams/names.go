@@ -8,5 +8,5 @@ import (
 // Names returns the teams that have a key, sorted.
 func (l *List) Names() []string { return slices.Sorted(maps.Keys(l.keysOf)) }
 
-// List returns the list in force, or nil.
+// List returns the current list, or nil.
 func (k *Keys) List() *List { return k.list.Load() }

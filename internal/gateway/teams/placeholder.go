@@ -8,10 +8,10 @@ import (
 	"unicode"
 )
 
-// This file tells a key from other text that people leave in its place. The rule is that a key is
-// not language: it has a part that reads as neither a word nor a number. Text without such a part
-// is judged by its shape, in any language. The two vocabularies only decide what the shape leaves
-// open, such as whether several words are a passphrase or an instruction.
+// This file distinguishes keys from placeholders and other text that people leave in the key
+// column. A real key has at least one part that is neither a word nor a number. Other text is
+// classified by its form, in any language. The word lists only settle ambiguous cases, such as
+// whether several words are a passphrase or an instruction.
 
 var (
 	dateShape = regexp.MustCompile(`^(\d{4}[-/.]\d\d?([-/.]\d\d?)?(T[\d:.+-]+Z?)?|\d\d?[-/.](\d\d?|[A-Za-z]{3,9})[-/.]\d{2,4}|(\d\d?|[A-Za-z]{3}|[QH]\d)[/.]\d{4}` +
@@ -24,17 +24,19 @@ var (
 )
 
 const (
-	// keyWords name a key. With genericWords they make up the titles of columns.
+	// keyWords are words for "key" in several languages. Together with genericWords, they make up
+	// column titles.
 	keyWords     = "sk key keys token tokens secret pass password passwd credential schluessel schlussel cle clef clave chave chiave sleutel klucz nyckel jeton"
 	genericWords = "api access auth bearer gateway team teams admin name value id the of de del di for real actual goes with me a"
-	// absenceWords say that a key is missing or withdrawn, or ask for one.
+	// absenceWords indicate that a key is missing or revoked, or prompt the reader to enter one.
 	absenceWords = "tbd tba tbc todo fixme none null nil empty blank missing unset unknown undefined pending later soon determined assigned " +
 		"revoked disabled removed deleted expired blocked suspended inactive retired leaked redacted hidden placeholder " +
 		"change replace insert paste enter put fill your here not yet ask see column spalte kein nicht gesperrt hier aqui ici votre"
 )
 
-// Placeholder says what a text is if it cannot have been meant as a secret, such as "a date". It
-// returns "" for what may be one, however weak. owner is the name of the secret's owner, or "".
+// Placeholder returns a description, such as "a date", of text that cannot have been meant as a
+// secret. It returns "" for a possible secret, however weak. owner is the name of the secret's
+// owner, or "".
 func Placeholder(text, owner string) string {
 	text = strings.TrimRight(text, ",;")
 	switch {
@@ -53,15 +55,17 @@ func Placeholder(text, owner string) string {
 	return ""
 }
 
-// isChosenPhrase reports whether somebody may have made up these words as a key, as with
-// hunter2, key-of-search or a passphrase.
+// isChosenPhrase reports whether a person may have chosen these words as a key, as with hunter2,
+// key-of-search or a passphrase.
 func isChosenPhrase(text string, words []string, numbered bool, owner string) bool {
 	switch {
 	case slices.ContainsFunc(words, meansAbsence):
 		return false
 	case numbered:
 		return true
-	case len(text) >= WeakBelow && len(words) == 1: // generators of passwords do not write a capital first and nowhere else
+	// A long word in mixed case is a title; password generators do not capitalize just the first
+	// letter.
+	case len(text) >= WeakBelow && len(words) == 1:
 		return text == strings.ToLower(text) || text == strings.ToUpper(text)
 	}
 	own := slices.ContainsFunc(words, func(w string) bool { return w == "a" || !listed(keyWords, w) && !listed(genericWords, w) })
@@ -82,10 +86,10 @@ func isKnown(word string) bool {
 	return listed(keyWords, word) || listed(genericWords, word) || meansAbsence(word)
 }
 
-// readAsLanguage returns the words of a text in lower case, and whether it has a number. ok is
-// false if some part is neither a word, a number, nor a word with a number after it.
+// readAsLanguage splits text into lower-case words, and reports whether it contains a number. ok is
+// false if some part is not a word, a number, or a word followed by a number.
 func readAsLanguage(text string) (words []string, numbered, ok bool) {
-	const digitsMax = 8 // a date without separators
+	const digitsMax = 8 // enough for a date without separators
 	for part := range strings.FieldsFuncSeq(strings.TrimRight(text, "!?"), func(r rune) bool { return strings.ContainsRune("-_./:+'", r) }) {
 		letters := strings.TrimRight(part, "0123456789")
 		if len(part)-len(letters) > digitsMax || strings.ContainsFunc(letters, func(r rune) bool { return !unicode.IsLetter(r) }) {
@@ -121,7 +125,8 @@ func splitCamelCase(letters string) (parts []string) {
 	return parts
 }
 
-// splitKnown splits known words that are run together, as in changeme. It returns nil for other text.
+// splitKnown splits a concatenation of known words, such as changeme. It returns nil for other
+// text.
 func splitKnown(text string) []string {
 	const longest = 48
 	if isKnown(text) {
@@ -137,7 +142,7 @@ func splitKnown(text string) []string {
 	return nil
 }
 
-// isPronounceable tells a word or an abbreviation from most random letters.
+// isPronounceable distinguishes words and abbreviations from most random strings of letters.
 func isPronounceable(word string) bool {
 	const abbreviationMax, consonantsMax = 4, 4
 	if len(word) <= abbreviationMax {
@@ -151,8 +156,9 @@ func isPronounceable(word string) bool {
 	return 6*vowels >= len(word) && !strings.Contains(word, "q") && !slices.ContainsFunc(runs, func(run string) bool { return len(run) > consonantsMax })
 }
 
-// placeholderDigests returns the digests that a script makes of an empty cell, a header or a common
-// placeholder. A digest hides the shape of its text, so only these can be recognized.
+// placeholderDigests returns the digests that a script would compute for an empty cell, a column
+// title or a common placeholder. A digest hides the form of its text, so only these known values
+// can be detected.
 func placeholderDigests() map[digest]bool {
 	all := map[digest]bool{sha256.Sum256(nil): true, sha256.Sum256([]byte("\n")): true}
 	for word := range strings.FieldsSeq(keyWords + " " + absenceWords + " changeme n/a xxx - api_key apikey") {
@@ -163,10 +169,11 @@ func placeholderDigests() map[digest]bool {
 	return all
 }
 
-// IsCommentedOut reports whether a word that stands for a secret begins with the comment mark of
-// another language. Base64 can begin with // or -- too, so a word of its usual lengths is no comment.
+// IsCommentedOut reports whether a word in the position of a secret begins with the comment marker
+// of another file format. Base64 can also begin with // or --, so a word with a typical base64
+// length is not treated as a comment.
 func IsCommentedOut(word string) bool {
-	const unpadded = 43 // 32 bytes
+	const unpadded = 43 // the length of 32 bytes in unpadded base64
 	return hasCommentMark(word) && (len(word) < WeakBelow || len(word)%4 != 0 && len(word) != unpadded || !isPlain(word) && isPlain(word[1:]))
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// owner returns the team of a key under a file, or "".
+// owner parses a key file and returns the team that owns key, or "".
 func owner(file, key string) string {
 	l, err := Parse(file)
 	if err != nil {

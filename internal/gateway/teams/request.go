@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Why a request is not let in. The texts are for its client.
+// Authentication errors. Their texts are sent to the client.
 var (
 	ErrNoKey      = errors.New("this gateway needs your team's key, as Authorization: Bearer KEY or as x-api-key: KEY")
 	ErrUnknownKey = errors.New("this gateway does not know the key, or it was revoked; send your team's key, not the provider's")
@@ -17,13 +17,15 @@ var (
 	ErrKeyInPath  = errors.New("the request has a team's key in its path or host; send the key only as Authorization: Bearer KEY or as x-api-key: KEY")
 )
 
-// Parameter is where Gemini's clients may put their key in a URL.
+// Parameter is the query parameter in which Gemini clients may send their key.
 const Parameter = "key"
 
-// triesMax bounds the work for one request, and the guesses that it can make.
+// triesMax limits the keys checked per request, which bounds both the work and an attacker's
+// guesses.
 const triesMax = 4
 
-// headers are where the SDKs of OpenAI, Anthropic, Google and Azure put their key.
+// headers returns the headers in which the SDKs of OpenAI, Anthropic, Google and Azure send their
+// key.
 func headers() [4]string {
 	return [...]string{"Authorization", "X-Api-Key", "X-Goog-Api-Key", "Api-Key"}
 }
@@ -34,13 +36,13 @@ func IsKeyHeader(name string) bool {
 	return slices.Contains(all[:], http.CanonicalHeaderKey(name))
 }
 
-// Keys is the list in force. The zero value lets nobody in.
+// Keys holds a listener's current key list. The zero value rejects every request.
 type Keys struct{ list atomic.Pointer[List] }
 
-// Set puts a list in force.
+// Set replaces the current list.
 func (k *Keys) Set(l *List) { k.list.Store(l) }
 
-// Digest is the [List.Digest] of the list in force, or 0.
+// Digest returns the [List.Digest] of the current list, or 0.
 func (k *Keys) Digest() uint64 {
 	if l := k.list.Load(); l != nil {
 		return l.Digest()
@@ -48,9 +50,9 @@ func (k *Keys) Digest() uint64 {
 	return 0
 }
 
-// Take removes the keys from a request, known or not, and returns their owner. One known key is
-// enough: some SDKs add a second header from their environment. It also removes the copies of
-// known keys from all other headers and parameters.
+// Take authenticates a request, and returns the owner of its key. It removes all key headers, valid
+// or not, and any copies of known keys in other headers and query parameters. One valid key is
+// sufficient, because some SDKs add a second key header from their environment.
 func (k *Keys) Take(r *http.Request) (Member, error) {
 	s := keySearch{list: k.list.Load()}
 	for i, name := range headers() {
@@ -78,12 +80,12 @@ func (k *Keys) Take(r *http.Request) (Member, error) {
 	return s.found, nil
 }
 
-// keySearch is what the keys of one request have shown.
+// keySearch holds the state of the search for keys in one request.
 type keySearch struct {
 	list     *List
 	tries    int
 	found    Member
-	key      string // of found
+	key      string // the key that belongs to found
 	twoTeams bool
 }
 
@@ -102,11 +104,12 @@ func (s *keySearch) try(key string) (known bool) {
 	return known
 }
 
-// takeFromQuery removes only the keys of teams: to other APIs, the parameter means something else.
+// takeFromQuery removes the key parameter only if its value is a team's key, because other APIs use
+// that parameter name for other purposes.
 func (s *keySearch) takeFromQuery(r *http.Request) {
 	pairs := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(pair string) bool {
 		text, is := strings.CutPrefix(pair, Parameter+"=")
-		key, err := url.PathUnescape(text) // a + stays: no key has a space, and people paste keys as they are
+		key, err := url.PathUnescape(text) // leave + undecoded: keys contain no spaces, and people paste keys unescaped
 		return is && err == nil && s.try(key)
 	})
 	setQuery(r, strings.Join(pairs, "&"))
