@@ -7,14 +7,14 @@ import (
 	"unicode/utf8"
 )
 
-// batch holds copies of entries until they are formatted. Formatting many at once is cheaper
-// than one in each request, where the code for it has always left the processor's caches.
+// batch holds copies of entries until they are formatted. Formatting many entries at once is
+// cheaper than formatting one per request, because the formatting code stays in the CPU caches.
 type batch struct {
 	records []record
-	text    []byte // the texts of all records, one after another
+	text    []byte // the string fields of all records, concatenated
 }
 
-// record is an Entry without its texts.
+// record is an Entry without its string fields.
 type record struct {
 	time         time.Time
 	took, waited time.Duration
@@ -32,11 +32,13 @@ type record struct {
 const (
 	textFields  = 21
 	recordBytes = 208
-	// keptMax is enough of a text to write it, and to see that it goes on.
+	// keptMax is how many bytes of a string are copied: enough to log it, and to detect that it is
+	// truncated.
 	keptMax = pathMax + utf8.UTFMax
 )
 
-// texts begins with the tenant, whose id needs the whole name.
+// texts returns pointers to the string fields. The tenant comes first and is never truncated,
+// because its ID is computed from the entire name.
 func (e *Entry) texts() [textFields]*string {
 	return [...]*string{
 		&e.Tenant, &e.Listener, &e.Frontend, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
@@ -61,7 +63,7 @@ func (b *batch) add(e *Entry) {
 	b.records = append(b.records, r)
 }
 
-// entries yields one Entry again and again, with the contents of each record.
+// entries yields each record as an Entry. The same Entry is reused for every record.
 func (b *batch) entries() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		var e Entry
@@ -81,7 +83,8 @@ func (b *batch) entries() iter.Seq[*Entry] {
 	}
 }
 
-// reset keeps the memory, unless that has grown during a stall which is over.
+// reset empties the batch. It keeps the buffers, unless they grew large during an output stall that
+// has ended.
 func (b *batch) reset() {
 	if b.size() < 2*batchBytes && cap(b.records)*recordBytes+cap(b.text) > 4*batchBytes {
 		*b = batch{}

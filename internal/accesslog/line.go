@@ -12,17 +12,17 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Decision is what became of a request at the door.
+// Decision is a frontend's admission decision for a request.
 type Decision string
 
-// The decisions.
+// The admission decisions.
 const (
 	Admitted Decision = "admitted"
 	Refused  Decision = "refused"
-	Shadowed Decision = "shadow" // it passed, but would have been refused without shadow mode
+	Shadowed Decision = "shadow" // admitted, but would have been refused without shadow mode
 )
 
-// The causes of refusals that no limit of a budget has made.
+// Causes of refusals that do not come from a budget's limit.
 const (
 	NoRule       = "no-rule"
 	Busy         = "busy"
@@ -31,39 +31,40 @@ const (
 	Unauthorized = "unauthorized"
 )
 
-// Entry is one request. Fields with their zero value are left out of the line.
+// Entry describes one request. Fields with a zero value are omitted from the log line.
 type Entry struct {
-	Time               time.Time     // of its end
-	Took, Waited       time.Duration // in all, and in the queue
+	Time               time.Time     // when the request ended
+	Took, Waited       time.Duration // the total duration, and the time spent in the wait queue
 	Listener, Frontend string
 
 	Client                     netip.Addr
-	Method, Host, Path, Domain string // Path has no query, which may hold a token
+	Method, Host, Path, Domain string // Path excludes the query, which may contain a secret token
 	UserAgent                  string
 	Traceparent                string // as the client sent it
 
 	Decision      Decision
 	Cause, Detail string
 	Budget, Class string
-	Tenant        string // its name
+	Tenant        string // the tenant's name
 	Cost          int64
 
-	KeyLimit           string // the one that binds the request; the other fields of a key count only with it
+	KeyLimit           string // the most restrictive key limit; the other Key fields are ignored if this is empty
 	KeyID              uint64 // the hash of the key
 	KeyRemaining       int64
-	Key                string        // its text, if that is no secret and no other field has it
-	KeyAmount          policy.Amount // to which KeyRemaining belongs
+	Key                string        // the key's text, unless it is secret or already in another field
+	KeyAmount          policy.Amount // the limit amount that KeyRemaining refers to
 	KeyUnit            string
 	KeyBlocked         bool
-	KeySource, KeyPlan string // where the amount comes from
+	KeySource, KeyPlan string // where KeyAmount is configured
 
 	Backend string
 	Status  int
-	Bytes   int64 // of the answer's body
-	Cut     bool  // the answer broke off
+	Bytes   int64 // size of the response body
+	Cut     bool  // the response was aborted
 }
 
-// A client must not fill the disk with a few requests. Longer texts end in an ellipsis.
+// Maximum lengths of logged strings, so that a client cannot fill the disk with a few requests.
+// Longer strings are truncated with an ellipsis.
 const (
 	pathMax = 1024
 	textMax = 256
@@ -128,8 +129,9 @@ func (e *Entry) appendKey(b []byte) []byte {
 	return text(b, `,"key_plan":"`, e.KeyPlan)
 }
 
-// appendTime writes RFC 3339 with milliseconds, and the closing quote. Only the layout without
-// a fraction is both fast and of a fixed width.
+// appendTime appends an RFC 3339 timestamp with milliseconds, and the closing quote. It appends the
+// milliseconds itself, because only the standard layout without a fraction is both fast and of
+// fixed width.
 func appendTime(b []byte, t time.Time) []byte {
 	b = t.UTC().AppendFormat(b, time.RFC3339)
 	return append(appendThousandths(b[:len(b)-len("Z")], t.Nanosecond()/1e6), `Z"`...)
@@ -157,8 +159,9 @@ func number(b []byte, key string, n int64) []byte {
 
 func text(b []byte, key, s string) []byte { return textUpTo(b, key, s, textMax) }
 
-// textUpTo writes a JSON string; key ends with its opening quote. It escapes more than JSON
-// asks for: all that a terminal would not show as it is.
+// textUpTo appends key, which must end with an opening quote, and then s as a JSON string,
+// truncated to maxLen bytes. Beyond what JSON requires, it escapes all characters that a terminal
+// would not display literally.
 func textUpTo(b []byte, key, s string, maxLen int) []byte {
 	if s == "" {
 		return b
@@ -183,7 +186,7 @@ func textUpTo(b []byte, key, s string, maxLen int) []byte {
 // plainPrefix returns how many bytes at the front of s need no escape.
 func plainPrefix(s string) int {
 	for i := range len(s) {
-		if c := s[i]; c-' ' > '~'-' ' || c == '"' || c == '\\' { // below ' ' the difference wraps around
+		if c := s[i]; c-' ' > '~'-' ' || c == '"' || c == '\\' { // for control characters, the unsigned subtraction wraps around
 			return i
 		}
 	}
@@ -204,8 +207,8 @@ func appendRune(b []byte, r rune) []byte {
 
 func appendEscape(b []byte, r rune) []byte { return appendHex(append(b, `\u`...), uint64(r), 4) }
 
-// parseTraceparent returns the ids of trace and parent, or nothing if the header is invalid
-// (W3C Trace Context, 3.2). Later versions may add fields.
+// parseTraceparent returns the trace ID and parent span ID, or empty strings if the header is
+// invalid (W3C Trace Context, 3.2). Later versions of the header may append fields.
 func parseTraceparent(s string) (trace, span string) {
 	const length = len("00-") + 32 + len("-") + 16 + len("-01")
 	if len(s) < length || s[2] != '-' || s[35] != '-' || s[52] != '-' {

@@ -21,7 +21,7 @@ func usual() *Entry {
 	}
 }
 
-// lineOf takes an entry through a batch, behind another one.
+// lineOf formats e after passing it through a batch as the second entry.
 func lineOf(e *Entry, cfg *Config) (line string) {
 	var b batch
 	b.add(&Entry{Detail: "of another request", Backend: "b", Cut: true})

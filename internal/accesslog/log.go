@@ -1,10 +1,11 @@
-// Package accesslog writes a line of JSON for each request that a door decides.
+// Package accesslog writes one line of JSON for each request that a frontend (an HTTP listener or
+// the Envoy service) admits or refuses.
 //
-// A request copies its entry to a bounded batch (batch.go). It never waits for the disk or for
-// a reader: an entry that finds no room is dropped and counted. One goroutine formats the batch
-// (line.go), writes it, and follows the file through rotations (output.go).
+// A request handler copies its [Entry] into a bounded batch (batch.go), and never blocks on the
+// output: if the batch is full, the entry is dropped and counted. One goroutine formats the batch
+// (line.go), writes it, and reopens the file after a rotation (output.go).
 //
-// A Log is safe for concurrent use. Its goroutine begins when it is first turned on, and ends
+// A Log is safe for concurrent use. Its goroutine starts when logging is first enabled, and ends
 // with Close.
 package accesslog
 
@@ -17,10 +18,10 @@ import (
 	"time"
 )
 
-// Requests says which requests are logged.
+// Requests selects which requests are logged.
 type Requests int32
 
-// The choices.
+// The values of Requests.
 const (
 	None Requests = iota
 	Refusals
@@ -28,48 +29,48 @@ const (
 )
 
 const (
-	pendingMax   = 4 << 20                // about 12,000 entries; as much again is being written
-	batchBytes   = 256 << 10              // a line costs half as much to write as in batches of 64 KiB
-	batchTime    = 100 * time.Millisecond // how long a smaller batch waits for more
-	closeTimeout = time.Second            // for the last batch
+	pendingMax   = 4 << 20                // about 12,000 entries; the writer may hold a second batch of this size
+	batchBytes   = 256 << 10              // halves the cost per line, compared with batches of 64 KiB
+	batchTime    = 100 * time.Millisecond // how long the writer waits for a batch to fill
+	closeTimeout = time.Second            // how long Close waits for the last batch to be written
 	warnEvery    = time.Minute
 )
 
-// Config is what does not change while a node runs.
+// Config holds the settings that cannot change while a node runs.
 type Config struct {
 	Node string
-	// TenantID returns the id by which the node shows a tenant everywhere else.
+	// TenantID maps a tenant's name to the ID that the node's other outputs use.
 	TenantID func(name string) uint64
-	// Names adds the tenants' names, which may be API keys.
+	// Names enables logging of tenant names, which may be API keys.
 	Names bool
-	// Log hears of lines that are lost.
+	// Log receives warnings about dropped lines.
 	Log *slog.Logger
 }
 
-// Log is a node's access log. It begins with None. A nil Log stays so.
+// Log is a node's access log. It is initially disabled, and a nil Log is always disabled.
 type Log struct {
 	cfg              Config
 	requests         atomic.Int32
 	written, dropped atomic.Int64
 
-	wake       chan struct{} // the first line of a batch is there, or the batch is full
+	wake       chan struct{} // signaled when a batch gets its first entry, and when it is full
 	stop, done chan struct{}
 
 	mu      sync.Mutex
 	pending batch
-	path    string  // of the newest output
-	next    *output // until the writer takes it
+	path    string  // path of the most recently configured output
+	next    *output // a new output that the writer goroutine has not picked up yet
 	started bool
 	closed  bool
 }
 
-// New returns a log that is off.
+// New returns a disabled log.
 func New(cfg Config) *Log {
 	return &Log{cfg: cfg, wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
-// Prepare opens a file, or with "" the standard output, and changes nothing. Either commit or
-// discard must follow, before the next Prepare.
+// Prepare opens the file at path, or standard output for "", without switching to it yet. The
+// caller must call either commit or discard before the next Prepare.
 func (l *Log) Prepare(requests Requests, path string) (commit, discard func(), err error) {
 	l.mu.Lock()
 	same := l.On() && l.path == path
@@ -87,7 +88,7 @@ func (l *Log) Prepare(requests Requests, path string) (commit, discard func(), e
 func (l *Log) use(out *output) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.next.close() // it never got a line
+	l.next.close() // replaced before the writer used it
 	l.next, l.path = out, out.path
 	if !l.started {
 		l.started = true
@@ -104,7 +105,7 @@ func (l *Log) Records(d Decision) bool {
 	return requests == All || requests == Refusals && d != Admitted
 }
 
-// Write adds the line of a request. It keeps nothing of e.
+// Write queues the log line for a request. It does not retain e.
 func (l *Log) Write(e *Entry) {
 	l.mu.Lock()
 	before := l.pending.size()
@@ -128,7 +129,7 @@ func (l *Log) Write(e *Entry) {
 // Counts returns how many lines were written, and how many were lost.
 func (l *Log) Counts() (written, dropped int64) { return l.written.Load(), l.dropped.Load() }
 
-// Close writes what is pending. It does not wait long for an output that takes nothing.
+// Close writes the pending entries. It gives up after closeTimeout if the output is blocked.
 func (l *Log) Close() {
 	l.mu.Lock()
 	running := l.started && !l.closed
@@ -150,7 +151,7 @@ type writer struct {
 	out      *output
 	batch    batch
 	lines    []byte
-	reported int64 // of the dropped lines
+	reported int64 // how many dropped lines have been warned about
 	warned   time.Time
 }
 
@@ -166,7 +167,7 @@ func (l *Log) run() {
 	}
 }
 
-// await waits for a line or for the timer, and returns false at Close.
+// await waits for a wake signal or for the timer. It returns false when the log is closed.
 func (l *Log) await(timer <-chan time.Time) bool {
 	select {
 	case <-l.stop:
@@ -219,7 +220,7 @@ func (w *writer) flush() {
 	}
 }
 
-// write passes on the lines that are formatted.
+// write writes the formatted lines to the output, and counts them as written or dropped.
 func (w *writer) write() error {
 	n, err := w.out.write(w.lines)
 	w.written.Add(lines(w.lines[:n]))

@@ -7,29 +7,29 @@ import (
 	"syscall"
 )
 
-// pipeBytes is the most that Linux writes to a pipe in one piece. With larger writes, a line
-// of the node's other log could land within a line of this one.
+// pipeBytes is the largest write to a pipe that Linux performs atomically. With larger writes, a
+// line of the node's diagnostic log could be interleaved within an access log line.
 const pipeBytes = 4096
 
-// output is where lines go. One goroutine uses it at a time.
+// output is the destination of the log. Only one goroutine may use it at a time.
 type output struct {
 	path string
 	file *os.File
 	info fs.FileInfo
-	torn bool // a write has failed within a line
+	torn bool // the last write failed in the middle of a line
 }
 
 func open(path string) (*output, error) {
 	o := &output{path: path}
 	var err error
 	switch path {
-	case "", "-", "/dev/stdout": // under systemd it is a socket, which cannot be opened
+	case "", "-", "/dev/stdout": // under systemd, stdout is a socket and cannot be opened by path
 		o.file = os.Stdout
 	case "/dev/stderr":
 		o.file = os.Stderr
 	default:
-		// Appending suits a file that is truncated by its rotation. Without O_NONBLOCK, opening
-		// a named pipe would wait for its reader.
+		// O_APPEND supports log rotation by truncation. Without O_NONBLOCK, opening a named pipe
+		// would block until it has a reader.
 		if o.file, err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o640); err != nil {
 			return nil, err
 		}
@@ -49,7 +49,7 @@ func (o *output) close() {
 	}
 }
 
-// reopenIfRotated opens the path again if it leads to another file by now, or to none.
+// reopenIfRotated reopens the path if its file was replaced or removed.
 func (o *output) reopenIfRotated() error {
 	if o.standard() {
 		return nil
@@ -66,9 +66,9 @@ func (o *output) reopenIfRotated() error {
 	return nil
 }
 
-// write returns how much of the lines was written.
+// write writes lines, and returns the number of bytes written.
 func (o *output) write(lines []byte) (done int, err error) {
-	if o.torn { // the next line must not be lost with the torn one
+	if o.torn { // terminate the partial line, so that it does not corrupt the next one
 		if _, err := o.file.WriteString("\n"); err != nil {
 			return 0, err
 		}

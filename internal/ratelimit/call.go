@@ -10,22 +10,23 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// Call is a request, and after [Service.Evaluate] its answer. It may be used again, and then allocates
-// nothing.
+// Call holds a rate limit request and, after [Service.Evaluate], its response. Reusing a Call
+// avoids allocations.
 type Call struct {
 	Domain      string
-	Hits        uint64 // of descriptors without their own; 0 means 1
+	Hits        uint64 // default for descriptors without their own Hits; 0 means 1
 	Descriptors []Descriptor
 
-	Statuses []Status // by descriptor
-	// Over is the overall code. Shadowed says that a shadow mode has hidden an excess.
+	Statuses []Status // one per descriptor
+	// Over is set if the overall code is OVER_LIMIT. Shadowed is set if a limit was exceeded, but
+	// shadow mode suppressed the refusal.
 	Over, Shadowed bool
-	Settings       *Settings // by which it was judged
+	Settings       *Settings // the settings that Evaluate used
 
 	replaced map[string]bool
-	models   map[model]bool // empty between calls, since its strings are the request's
+	models   map[model]bool // cleared after each use, because its strings point into the request
 	claims   []keylimit.Claim
-	claimOf  map[uint64]int // by ID
+	claimOf  map[uint64]int // index into claims, by counter ID
 	name     []byte
 }
 
@@ -33,43 +34,45 @@ type Call struct {
 type Descriptor struct {
 	Entries []tree.Entry
 	Hits    uint64
-	HasHits bool // Hits counts, also if it is 0
-	Refund  bool // the hits are taken off the count
-	// Limit takes the place of the tree's, if HasLimit is set.
+	HasHits bool // Hits is set explicitly, and applies even if it is 0
+	Refund  bool // the hits are subtracted from the count
+	// Limit overrides the configured limit if HasLimit is set.
 	Limit    tree.Limit
 	HasLimit bool
 }
 
-// Status is the answer for one descriptor.
+// Status is the result for one descriptor.
 type Status struct {
 	Limit     *tree.Limit // nil if nothing was counted
-	Over      bool        // its code
-	Exceeded  bool        // the same without its shadow mode
+	Over      bool        // the descriptor's code is OVER_LIMIT
+	Exceeded  bool        // the limit is exceeded, regardless of shadow mode
 	Unlimited bool
 	Remaining uint32
 	Reset     int64 // seconds until the window ends
 
 	match   tree.Match
-	hits    int64 // asked for
-	adds    int64 // of those, the ones that are counted
-	rule    *Rule // with key, set by identify
+	hits    int64 // the hits in the request
+	adds    int64 // the hits that are actually added to the counter
+	rule    *Rule // rule and key are set by identify
 	key     keylimit.Key
-	own     tree.Limit // what Limit points to under an override
-	blocked bool       // by an override; its hits are not counted
+	own     tree.Limit // storage for Limit if the caller has an override
+	blocked bool       // an override blocks the caller; its hits are not counted
 	claim   int
-	ahead   int64 // what the call's earlier descriptors add to the same count
+	ahead   int64 // hits that earlier descriptors of the call add to the same counter
 	refund  bool
 	quota   bool
-	spent   bool // it is a quota, and it or another of its model is over
+	spent   bool // the limit is a quota, and it or another quota of the same model is exceeded
 }
 
-// The errors of calls that cannot be judged now. All others are the caller's.
+// Errors that Evaluate returns while the node is not ready. All other errors mean an invalid
+// request.
 var (
 	ErrNoTree    = errors.New("this node has no rate limit configuration yet")
 	ErrNoCounter = errors.New("this node cannot count yet: it has not met its cluster")
 )
 
-// Evaluate counts a call, and fills in its answer. It waits only briefly for other nodes.
+// Evaluate counts the hits of a call, and fills in its response. It waits only briefly for other
+// nodes.
 func (s *Service) Evaluate(ctx context.Context, c *Call) error {
 	s.calls.Add(1)
 	c.Settings = s.settings.Load()
@@ -146,7 +149,8 @@ func (c *Call) apply(i int, m tree.Match) {
 	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.AddMost)), d.Refund
 }
 
-// setOverallCode finds the overall code: one ordinary descriptor is over, or all quotas are spent.
+// setOverallCode marks the call as over the limit if any non-quota descriptor is over its limit, or
+// if all quotas are exhausted.
 func (c *Call) setOverallCode() {
 	c.Over, c.Shadowed = false, false
 	c.evaluateQuotas()
@@ -160,8 +164,8 @@ func (c *Call) setOverallCode() {
 	c.Over = c.Over || spent && !left
 }
 
-// Closest returns the status that the response headers tell of, or nil. That is the last ordinary
-// one which is over, or else the first with the least remaining.
+// Closest returns the status to report in the response headers, or nil. That is the last non-quota
+// status that is over its limit, or else the first with the lowest remaining count.
 func (c *Call) Closest() (closest *Status) {
 	least := uint32(math.MaxUint32)
 	for i := range c.Statuses {
@@ -172,7 +176,8 @@ func (c *Call) Closest() (closest *Status) {
 	return closest
 }
 
-// ClosestByUnit returns the first status with the least remaining for each unit, or nil.
+// ClosestByUnit returns, for each time unit, the first status with the lowest remaining count, or
+// nil.
 func (c *Call) ClosestByUnit() (closest [tree.Week + 1]*Status) {
 	for i := range c.Statuses {
 		st := &c.Statuses[i]

@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// identify gives a status its rule and key, and leaves the key's text in c.name. Only calls that
-// are refused or logged need that, unless some key has an override.
+// identify sets the rule and key of a status, and leaves the key's text in c.name. It is needed
+// only for calls that are refused or logged, unless some key has an override.
 func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	set := s.rules()
 	if set == nil {
@@ -20,7 +20,7 @@ func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	}
 	if origin := m.Rule(); origin != (tree.Rule{}) {
 		st.rule = set.ofTree(origin)
-	} else { // the descriptor brought its own limit
+	} else { // the request supplied its own limit
 		st.rule, _ = set.of(c.Domain, m.Entries())
 	}
 	c.name = st.rule.appendKey(c.name[:0], m.Entries())
@@ -28,7 +28,8 @@ func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	return true
 }
 
-// withOverride gives the match of the i-th descriptor the limit that subak key has set for its caller.
+// withOverride applies to the match of descriptor i any override that an operator has set for the
+// caller with `subak key`.
 func (s *Service) withOverride(c *Call, i int, m tree.Match) tree.Match {
 	st := &c.Statuses[i]
 	if m.Limit == nil || !s.deps.Keys.Sums().HasOverrides() || !s.identify(c, st, m) {
@@ -41,7 +42,8 @@ func (s *Service) withOverride(c *Call, i int, m tree.Match) tree.Match {
 	return m
 }
 
-// reportRefusals tells subak top of the descriptors for which a judged call is refused, or would be.
+// reportRefusals records, for `subak top`, the descriptors that caused an evaluated call to be
+// refused, or would have without shadow mode.
 func (s *Service) reportRefusals(c *Call) {
 	for i := 0; i < len(c.Statuses) && (c.Over || c.Shadowed); i++ {
 		st := &c.Statuses[i]
@@ -53,7 +55,7 @@ func (s *Service) reportRefusals(c *Call) {
 	}
 }
 
-// Log adds the caller of one of a judged call's statuses to the call's line of the access log.
+// Log adds the key and limit of one status of an evaluated call to the call's access log entry.
 func (s *Service) Log(c *Call, st *Status, e *accesslog.Entry) {
 	if st == nil || !s.identify(c, st, st.match) {
 		return
@@ -66,16 +68,16 @@ func (s *Service) Log(c *Call, st *Status, e *accesslog.Entry) {
 	s.recent.put(st)
 }
 
-// recentCallers has the counters' names of the callers that were last refused or logged. A counter
-// is found by a descriptor's values, so without this a fingerprint would not lead to its count. The
-// names stay in this node's memory.
+// recentCallers caches the counter names of recently refused or logged callers, by key hash. A
+// counter name is built from a descriptor's values, so without this cache a key's fingerprint could
+// not be resolved to its count. The names never leave this node's memory.
 type recentCallers [1024]struct {
 	mu      sync.Mutex
 	key     uint64
 	counter []byte
 }
 
-// counterBytesMax bounds the memory of recentCallers.
+// counterBytesMax is the maximum length of a counter name in recentCallers.
 const counterBytesMax = 1024
 
 func (r *recentCallers) put(st *Status) {
@@ -89,16 +91,16 @@ func (r *recentCallers) put(st *Status) {
 	}
 }
 
-// Caller is one key of a rule.
+// Caller identifies one key of a rule, such as one user.
 type Caller struct {
 	Rule    *Rule
 	Key     keylimit.Key
-	Text    string // of the key, if that is known and may be shown
-	counter []byte // nil if only the hash is known
+	Text    string // the key's text, if it is known and not secret
+	counter []byte // the counter's name; nil if only the key's hash is known
 }
 
-// ByHash returns the caller with a key's hash. Its count can be found only if this node has
-// refused or logged it lately.
+// ByHash returns the caller with the given key hash. Its counter can be found only if this node has
+// recently refused or logged the caller.
 func (r *Rule) ByHash(key uint64) Caller {
 	recent := &r.set.service.recent
 	slot, c := &recent[key%uint64(len(recent))], Caller{Rule: r, Key: r.ByID(key)}
@@ -113,7 +115,8 @@ func (r *Rule) ByHash(key uint64) Caller {
 // Countable reports whether Count and Reset can find the caller's counter.
 func (c Caller) Countable() bool { return c.counter != nil }
 
-// limit returns what applies to the caller, unless a descriptor brings its own limit.
+// limit returns the caller's configured limit or override. A request may still supply a different
+// limit.
 func (c Caller) limit() (l tree.Limit) {
 	if !c.Rule.IsDomain() {
 		l = *c.Rule.treeRule.Limit()
@@ -124,7 +127,8 @@ func (c Caller) limit() (l tree.Limit) {
 	return l
 }
 
-// claims returns claims on the caller's present windows: that of its limit, or those of all units.
+// claims returns references to the caller's counters in the current window of the given unit, or of
+// every unit if only is 0.
 func (c Caller) claims(only tree.Unit) (claims []keylimit.Claim) {
 	s := c.Rule.set.service
 	call, now := Call{Settings: s.settings.Load()}, s.deps.Wall()
@@ -137,9 +141,9 @@ func (c Caller) claims(only tree.Unit) (claims []keylimit.Claim) {
 	return claims
 }
 
-// Count returns the caller's hits in the present window of its limit, those that were refused included,
-// and the time until that window ends. Without a limit it returns the most hits in any window. It
-// adds nothing, and reports false if the count cannot be had.
+// Count returns the caller's hits in the current window of its limit, including refused hits, and
+// the time until the window ends. If the caller has no configured limit, it returns the maximum
+// over the windows of all units. It adds no hits, and ok is false if the count is unavailable.
 func (c Caller) Count(ctx context.Context) (hits int64, renews time.Duration, ok bool) {
 	claims := c.claims(c.limit().Unit)
 	if len(claims) == 0 || !c.Rule.set.sums.Look(ctx, claims) {
@@ -151,8 +155,8 @@ func (c Caller) Count(ctx context.Context) (hits int64, renews time.Duration, ok
 	return hits, claims[0].Rule.Left - expiryGrace, true
 }
 
-// Reset takes all hits off the caller's present windows, as a refund would. It reports false, and
-// changes nothing, if their counts cannot be had.
+// Reset subtracts all hits from the caller's current windows, as a refund would. If the counts are
+// unavailable, it changes nothing and returns false.
 func (c Caller) Reset(ctx context.Context) bool {
 	sums, claims := c.Rule.set.sums, c.claims(0)
 	if len(claims) == 0 || !sums.Look(ctx, claims) {
@@ -163,5 +167,5 @@ func (c Caller) Reset(ctx context.Context) bool {
 			sums.Subtract(ctx, &claims[i], hits)
 		}
 	}
-	return sums.Look(ctx, claims) // the answer follows the subtraction
+	return sums.Look(ctx, claims) // read again, so that Reset returns only after the subtraction
 }

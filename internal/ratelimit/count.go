@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// expiryGrace is how long a count outlasts its window, for the nodes whose clocks are behind.
+// expiryGrace is how long a counter is kept after its window ends, for nodes whose clocks are
+// behind.
 const expiryGrace = 2 * time.Second
 
 // count adds the hits of a matched call, and gives each descriptor its status.
@@ -31,7 +32,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 		}
 	}
 	if c.Settings.StopIncrement {
-		sums.Add(ctx, by, c.claims) // they cost nothing yet
+		sums.Add(ctx, by, c.claims) // reads the counts: all costs are still 0
 		c.skipIncrementsIfOver()
 	}
 	for i := range c.Statuses {
@@ -50,7 +51,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	return nil
 }
 
-// claim gives every descriptor with a limit its count. Equal descriptors share one.
+// claim finds the counter of every descriptor that has a limit. Equal descriptors share a counter.
 func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 	if c.claimOf == nil {
 		c.claimOf = map[uint64]int{}
@@ -77,8 +78,9 @@ func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 	}
 }
 
-// setNamePrefix sets c.name to what stands before a counter's name in the present window of a unit.
-// The window's start is in it, so nodes need not agree on when a window ends.
+// setNamePrefix sets c.name to the prefix of counter names in the current window of a unit, and
+// returns the window's length and remaining time. The prefix includes the window's start time, so
+// nodes need not agree on the moment at which a window ends.
 func (c *Call) setNamePrefix(u tree.Unit, now time.Time) (length, left time.Duration) {
 	start, seconds := c.window(u, now)
 	c.name = binary.AppendVarint(binary.AppendVarint(c.name[:0], start), seconds)
@@ -86,7 +88,7 @@ func (c *Call) setNamePrefix(u tree.Unit, now time.Time) (length, left time.Dura
 	return time.Duration(seconds) * time.Second, time.Duration(start+seconds-now.Unix())*time.Second - time.Duration(now.Nanosecond())
 }
 
-// window returns the present window of a unit, in seconds.
+// window returns the start (Unix time) and length of the current window of a unit, in seconds.
 func (c *Call) window(u tree.Unit, now time.Time) (start, length int64) {
 	if u == tree.Month && c.Settings.CalendarMonth {
 		from, to := calendar.Calendar{}.Window(calendar.Month, now)
@@ -95,7 +97,8 @@ func (c *Call) window(u tree.Unit, now time.Time) (start, length int64) {
 	return now.Unix() - now.Unix()%u.Seconds(), u.Seconds()
 }
 
-// skipIncrementsIfOver takes the hits off the descriptors that fit, if any other does not.
+// skipIncrementsIfOver implements StopIncrement: if any descriptor would exceed its limit, the hits
+// of the other descriptors are not counted.
 func (c *Call) skipIncrementsIfOver() {
 	exceeds := func(st *Status) bool {
 		return st.Limit != nil && !st.refund && c.claims[st.claim].Total()+st.hits > int64(st.Limit.Requests)
@@ -111,7 +114,8 @@ func (c *Call) skipIncrementsIfOver() {
 	}
 }
 
-// setStatus judges a descriptor by its count, with its own hits in it. A refund is always OK.
+// setStatus sets a descriptor's status and metrics from count, which includes the descriptor's own
+// hits. A refund is never over the limit.
 func (s *Service) setStatus(c *Call, st *Status, count int64) {
 	limit := int64(st.Limit.Requests)
 	if st.Remaining = uint32(max(0, limit-count)); st.refund {
@@ -124,7 +128,8 @@ func (s *Service) setStatus(c *Call, st *Status, count int64) {
 	st.Exceeded = count > limit
 	st.Over = st.Exceeded && !st.Limit.Shadow
 
-	// Each hit has a place in the count, and is near the limit or over it by that place.
+	// The hits take the count from count-hits to count. Each hit is classified as near or over the
+	// limit by its position in that range.
 	near := int64(float32(limit) * cmp.Or(c.Settings.NearLimit, 0.8))
 	over := min(st.hits, max(0, count-limit))
 	rule := s.ruleOf(c, st)

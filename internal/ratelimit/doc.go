@@ -1,9 +1,15 @@
-// Package ratelimit counts and answers calls as envoyproxy/ratelimit does, with the node's key
-// counter in place of Redis.
+// Package ratelimit implements the rate limit service of envoyproxy/ratelimit, with the cluster's
+// key counters (package keylimit) in place of Redis.
 //
-// A call's descriptors are matched in a tree of limits. Each match names a counter for the present
-// window, and windows are aligned to the Unix epoch. Hits are added first, and a descriptor is over
-// its limit if the count then exceeds it. So the counter only adds, and all judging happens here.
+// Each descriptor of a call is matched against a tree of limits (call.go). A match identifies a
+// counter for the current fixed window, and windows are aligned to the Unix epoch. The hits are
+// added first, and a descriptor is over its limit if the count then exceeds it (count.go). The
+// counters therefore only add, and this package makes all decisions. rules.go and callers.go
+// present the limits as key limits, for the CLI and the access log.
+//
+// Package tree parses the configuration, package source loads it from files or xDS, and package
+// stats keeps the metrics. Package envoy serves the gRPC protocol, and package dropin reads the
+// original service's environment variables.
 //
 // A [Service] is safe for concurrent use.
 package ratelimit

@@ -12,15 +12,16 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// ShouldRateLimitFunc is the call of the rate limit service.
+// ShouldRateLimitFunc is the ShouldRateLimit method of the rate limit service.
 type ShouldRateLimitFunc func(context.Context, *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error)
 
-// maxBodyBytes is the largest body of /json, in bytes. It is that of a gRPC message.
+// maxBodyBytes limits the request body of /json. It equals the size limit of a gRPC message.
 const maxBodyBytes = 1 << 20
 
 const bodyExample = `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "alice"}]}]}`
 
-// Handler serves /json, which is ask in protobuf's JSON, and /healthcheck.
+// Handler serves /healthcheck, and /json, which calls shouldRateLimit with messages in protobuf's
+// JSON encoding.
 func Handler(shouldRateLimit ShouldRateLimitFunc, ready func() (ok bool, reason string)) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/json", shouldRateLimit)
@@ -29,7 +30,7 @@ func Handler(shouldRateLimit ShouldRateLimitFunc, ready func() (ok bool, reason 
 			http.Error(w, reason, http.StatusInternalServerError)
 			return
 		}
-		_, _ = io.WriteString(w, "OK") // the client has gone
+		_, _ = io.WriteString(w, "OK") // fails only if the client has disconnected
 	})
 	return mux
 }
@@ -61,5 +62,5 @@ func (f ShouldRateLimitFunc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if response.GetOverallCode() == ratelimitv3.RateLimitResponse_OVER_LIMIT {
 		w.WriteHeader(http.StatusTooManyRequests)
 	}
-	_, _ = w.Write(body) // the client has gone
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// These tests are of what envoyproxy/ratelimit gained after the commit that the model follows.
+// The tests in this file cover features that envoyproxy/ratelimit added after the commit that
+// model_test.go reproduces.
 
 func TestACalendarMonthEndsOnTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

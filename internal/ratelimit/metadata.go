@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 )
 
-// Metadata returns the dynamic metadata of a judged call: the request, what the limits that it has
-// passed carry, and the models that have quota left.
+// Metadata returns Envoy's dynamic metadata for an evaluated call: the request itself, the metadata
+// of the limits that it passed, and the models that have quota left.
 func (c *Call) Metadata() (*structpb.Struct, error) {
 	descriptors := make([]any, len(c.Descriptors))
 	var passed map[string]any
@@ -47,10 +47,11 @@ func (d *Descriptor) describe() map[string]any {
 	return all
 }
 
-// valid makes a caller's bytes fit for a protobuf string.
+// valid replaces invalid UTF-8, which a protobuf string must not contain.
 func valid(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-// merged joins two maps at every depth, and first wins. It changes neither: they belong to the tree.
+// merged merges two maps recursively, and prefers the values of first. It modifies neither map,
+// because they belong to the shared configuration tree.
 func merged(first, second map[string]any) map[string]any {
 	if len(second) == 0 {
 		return first

@@ -20,14 +20,14 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// model is the service with one map for all counts.
+// model is a reference implementation of the service, which keeps all counts in one map.
 type model struct {
 	tree     *tree.Tree
 	settings ratelimit.Settings
 	counts   map[string]int64
 }
 
-// modelled is one descriptor on its way through the model.
+// modelled is the reference implementation's state for one descriptor.
 type modelled struct {
 	limit  *tree.Limit
 	key    string
@@ -162,7 +162,7 @@ func TestThreeNodesRespondLikeASingleMap(t *testing.T) {
 						m.tree = load(t, nodes, fmt.Sprintf(modelFile, rng.IntN(100)))
 					}
 					n, r := nodes[i%3], randomCall(rng)
-					if i < 90 { // a hot key, for which a key limit would get spare tokens
+					if i < 90 { // a hot key, for which an ordinary key limit would prefetch tokens
 						r = call(descriptor("large", "v0"))
 					}
 					want := m.respond(n.wall().Unix(), r)

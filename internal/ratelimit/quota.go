@@ -2,16 +2,17 @@ package ratelimit
 
 import "slices"
 
-// Quotas are alternatives: a call passes while one is left. But Envoy AI Gateway sends several for
-// one model, such as a tenant's and everybody's, and the first of those to run out closes the model.
+// Limits in quota mode are alternatives: a call passes as long as one of its quotas is not
+// exhausted. However, Envoy AI Gateway sends several quotas for one model, such as a per-tenant and
+// a global one, and the model becomes unavailable as soon as any of those is exhausted.
 
-// The keys of the entries by which that gateway names a model.
+// The descriptor keys by which Envoy AI Gateway identifies a model.
 const (
 	backendKey = "backend_name"
 	modelKey   = "model_name_override"
 )
 
-// model is zero for a descriptor that names none.
+// model identifies a model at a backend. It is zero for a descriptor that names no model.
 type model struct{ backend, name string }
 
 func (d *Descriptor) model() (m model) {
@@ -26,7 +27,7 @@ func (d *Descriptor) model() (m model) {
 	return m
 }
 
-// evaluateQuotas says of each status whether it is a quota, and whether that is spent.
+// evaluateQuotas sets the quota and spent fields of each status.
 func (c *Call) evaluateQuotas() {
 	for i := range c.Statuses {
 		st := &c.Statuses[i]
@@ -43,7 +44,7 @@ func (c *Call) evaluateQuotas() {
 	clear(c.models)
 }
 
-// mark reports whether m is a model, and had no mark before.
+// mark adds m to c.models, and reports whether m is non-zero and was not yet present.
 func (c *Call) mark(m model) bool {
 	if m == (model{}) || c.models[m] {
 		return false
@@ -57,7 +58,8 @@ func (c *Call) mark(m model) bool {
 
 func (st *Status) passed() bool { return !st.Unlimited && !st.Over && !st.spent }
 
-// availableModels lists the models to which the gateway may send a call that has quotas.
+// availableModels lists the models to which the gateway may route a call. It returns nil if the
+// call has no quotas.
 func (c *Call) availableModels() (open []any) {
 	if !slices.ContainsFunc(c.Statuses, func(st Status) bool { return st.quota }) {
 		return nil

@@ -27,12 +27,12 @@ const (
 	ok   = rlsv3.RateLimitResponse_OK
 	over = rlsv3.RateLimitResponse_OVER_LIMIT
 
-	near = 200 * time.Microsecond // one way
+	near = 200 * time.Microsecond // one-way network delay
 
 	hundred = "{domain: d, descriptors: [{key: k, rate_limit: {unit: hour, requests_per_unit: 100}}]}"
 )
 
-// node is a door with a counter.
+// node is an Envoy frontend together with its member of the key counter cluster.
 type node struct {
 	*ratelimit.Service
 	member   *keylimittest.Member
@@ -104,7 +104,7 @@ func TestAKilledNodeFailsNoCallAndDelaysNoneByMuch(t *testing.T) {
 			var longest time.Duration
 			for i := range 150 * keys {
 				if i == 50*keys {
-					time.Sleep(time.Second) // a crash takes the hits of its last 100 ms along
+					time.Sleep(time.Second) // let the hits replicate: a crash loses those of the last 100 ms
 					nodes[2].member.Kill()
 				}
 				began := time.Now()

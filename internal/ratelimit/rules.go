@@ -17,22 +17,25 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// Rule presents a limit of the tree as a key limit, so that subak top, subak key and the access log
-// can name its callers. Its name is its path, such as shop.user, and a caller's key is the values
-// of its open entries.
+// Rule presents a limit of the configuration tree as a key limit, so that `subak top`, `subak key`
+// and the access log can identify its callers. The rule's name is its path, such as shop.user. A
+// caller's key consists of the values of the open entries, which are those that the configuration
+// does not fix.
 //
-// Descriptors that bring their own limit and match none of the tree have one rule for each domain.
-// That has the domain's name, and its keys are whole descriptors, such as user=ada,path=/cart.
+// In addition, each domain has one rule for descriptors that supply their own limit and match no
+// configured limit. That rule has the domain's name, and its keys are entire descriptors, such as
+// user=ada,path=/cart.
 type Rule struct {
 	*keylimit.Entry
 	set      *ruleSet
 	treeRule tree.Rule // zero for the rule of a domain
 	domain   string
 	steps    []tree.Step
-	public   bool // its keys may be shown
+	public   bool // the rule's keys are not secret, and may be displayed
 }
 
-// ruleSet is the rules of one tree under one secret. A tree may be huge, so they are made when needed.
+// ruleSet caches the rules of one configuration tree and one key-hashing secret. Rules are created
+// on demand, because a tree may be huge.
 type ruleSet struct {
 	service *Service
 	tree    *tree.Tree
@@ -41,7 +44,7 @@ type ruleSet struct {
 	domains sync.Map // *Rule by name
 }
 
-// rules returns nil while the service cannot judge calls.
+// rules returns the current rule set, or nil if the service is not ready to evaluate calls.
 func (s *Service) rules() *ruleSet {
 	t, sums := s.Tree(), s.deps.Keys.Sums()
 	if t == nil || sums == nil {
@@ -55,7 +58,8 @@ func (s *Service) rules() *ruleSet {
 	return set
 }
 
-// Rules yields the name of every rule, those of domains last, and a function that returns the rule.
+// Rules yields the name of every rule, with a function that returns the rule. The per-domain rules
+// come last.
 func (s *Service) Rules() iter.Seq2[string, func() *Rule] {
 	return func(yield func(string, func() *Rule) bool) {
 		set := s.rules()
@@ -98,7 +102,7 @@ func (set *ruleSet) ofDomain(domain string) *Rule {
 	if r, ok := set.domains.Load(domain); ok {
 		return r.(*Rule)
 	}
-	domain = strings.Clone(domain) // it may be a part of a request
+	domain = strings.Clone(domain) // may be a substring of a request buffer
 	l := policy.Limit{Name: domain, Per: []policy.Source{{From: policy.Descriptor}}}
 	r := &Rule{Entry: set.sums.Describe(l), set: set, domain: domain, public: set.service.deps.Names}
 	set.domains.Store(domain, r)
@@ -114,7 +118,8 @@ func (set *ruleSet) of(domain string, entries []tree.Entry) (*Rule, tree.Match) 
 	return set.ofTree(m.Rule()), m
 }
 
-// IsDomain reports whether this is the rule of a domain, whose callers bring their own limits.
+// IsDomain reports whether r is a domain's catch-all rule, for callers that supply their own
+// limits.
 func (r *Rule) IsDomain() bool { return r.steps == nil }
 
 // Public reports whether the rule's keys may be shown. Otherwise they may be secrets.
@@ -136,9 +141,9 @@ func (r *Rule) appendKey(to []byte, entries []tree.Entry) []byte {
 	return to[:max(from, len(to)-len(policy.Separator))]
 }
 
-// Find returns the caller that a person has written: as the rule's key, or as a whole descriptor.
-// Under the name of a domain, a whole descriptor leads to the rule that it matches. The error does
-// not repeat the key.
+// Find resolves a key that an operator has typed, either as the values of the rule's key or as an
+// entire descriptor. For a domain's rule, the descriptor is resolved to the rule that it matches.
+// The error does not quote the key, which may be secret.
 func (r *Rule) Find(key string) (Caller, error) {
 	entries := r.entriesOf(key)
 	if entries == nil && r.IsDomain() {
@@ -162,7 +167,8 @@ func (r *Rule) Find(key string) (Caller, error) {
 	return c, nil
 }
 
-// entriesOf returns nil if a written key has neither form.
+// entriesOf parses a typed key, given as values or as KEY=VALUE pairs, into descriptor entries. It
+// returns nil if the key is invalid.
 func (r *Rule) entriesOf(key string) (entries []tree.Entry) {
 	unescape := strings.NewReplacer("%2C", policy.Separator, "%2c", policy.Separator, "%25", "%").Replace
 	parts := strings.Split(key, policy.Separator)
@@ -207,7 +213,7 @@ func allowedBy(l *tree.Limit) policy.Allowed {
 	return policy.Allowed{Amounts: []policy.Amount{amountOf(l)}}
 }
 
-// unitOf returns 0 if the protocol has no unit for the amount's period.
+// unitOf returns the protocol's time unit for the amount's period, or 0 if there is none.
 func unitOf(a policy.Amount) tree.Unit {
 	for u := tree.Second; u <= tree.Week; u++ {
 		if amountOf(&tree.Limit{Unit: u}).Compare(a) == 0 || a.Period == time.Duration(u.Seconds())*time.Second {
@@ -217,7 +223,8 @@ func unitOf(a policy.Amount) tree.Unit {
 	return 0
 }
 
-// CheckOverride reports whether an answer of the rate limit protocol can state a caller's own limit.
+// CheckOverride returns an error if an override cannot be expressed in a response of the rate limit
+// protocol.
 func CheckOverride(a policy.Allowed) error {
 	if len(a.Amounts) > 1 || slices.ContainsFunc(a.Amounts, func(a policy.Amount) bool { return unitOf(a) == 0 || a.Units > math.MaxUint32 }) {
 		return errors.New("a limit of ratelimit is one amount below 2^32 for a unit of its protocol; fix: write one amount per s, min, hour, day, week, month or 365d")
@@ -225,7 +232,8 @@ func CheckOverride(a policy.Allowed) error {
 	return nil
 }
 
-// applyOverride returns a limit with the amount of an override. It keeps its name, metadata and modes.
+// applyOverride returns l with the amount of an override. The name, metadata and modes of l are
+// kept.
 func applyOverride(l tree.Limit, a *policy.Allowed) tree.Limit {
 	switch l.Unlimited = false; {
 	case a.Blocked:
@@ -234,7 +242,7 @@ func applyOverride(l tree.Limit, a *policy.Allowed) tree.Limit {
 		l.Unlimited, l.Unit = true, 0
 	case CheckOverride(*a) == nil:
 		l.Requests, l.Unit = uint32(a.Amounts[0].Units), unitOf(a.Amounts[0])
-	default: // it was made for a key limit of the same name
+	default: // the override was meant for a key limit of the same name, so keep the configured amount
 		l.Unlimited = l.Unit == 0
 	}
 	return l

@@ -12,23 +12,24 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// Deps is what a service needs of its node.
+// Deps holds the dependencies of a [Service].
 type Deps struct {
 	Keys *keylimit.Service
-	Wall func() time.Time // chooses the windows
+	Wall func() time.Time // wall clock, which determines the current windows
 	Log  *slog.Logger
-	// Names lets the values of all descriptors be shown, although they may be secrets.
+	// Names allows displaying the values of all descriptors, although they may be secrets.
 	Names bool
 }
 
-// Service judges the calls of one door. It outlives its trees and its settings.
+// Service evaluates the rate limit calls of one Envoy frontend. Its configuration tree and settings
+// can be replaced while it runs.
 type Service struct {
 	deps      Deps
 	stats     *stats.Stats
 	settings  atomic.Pointer[Settings]
-	tree      atomic.Pointer[tree.Tree] // nil until the first good one
-	domains   atomic.Pointer[[]string]  // of the tree, sorted once
-	loadError atomic.Pointer[string]    // of the last load, or nil
+	tree      atomic.Pointer[tree.Tree] // nil until a valid configuration is loaded
+	domains   atomic.Pointer[[]string]  // the tree's domain names, sorted
+	loadError atomic.Pointer[string]    // nil if the last load succeeded
 	calls     atomic.Uint64
 	ruleSet   atomic.Pointer[ruleSet]
 	recent    recentCallers
@@ -41,19 +42,19 @@ func New(deps Deps) *Service {
 	return s
 }
 
-// Set puts settings in force.
+// Set replaces the settings.
 func (s *Service) Set(settings Settings) { s.settings.Store(&settings) }
 
 // Stats returns the metrics.
 func (s *Service) Stats() *stats.Stats { return s.stats }
 
-// Calls returns how many calls have come, by gRPC or as JSON.
+// Calls returns the number of calls received over gRPC or /json.
 func (s *Service) Calls() uint64 { return s.calls.Load() }
 
-// Tree returns the limits in force, or nil.
+// Tree returns the current limits, or nil.
 func (s *Service) Tree() *tree.Tree { return s.tree.Load() }
 
-// Domains returns the sorted names of the domains in force. The caller must not change them.
+// Domains returns the sorted names of the configured domains. The caller must not change the slice.
 func (s *Service) Domains() []string {
 	if names := s.domains.Load(); names != nil {
 		return *names
@@ -61,7 +62,8 @@ func (s *Service) Domains() []string {
 	return nil
 }
 
-// Load takes what a source of configuration has found. After an error the previous tree stays.
+// Load applies the result of loading a configuration. If err is not nil, the previous tree stays in
+// use.
 func (s *Service) Load(t *tree.Tree, err error) {
 	if err != nil {
 		message := err.Error()
@@ -87,7 +89,7 @@ func (s *Service) rejectionMessage() string {
 	return "the new rate limit configuration is refused, and the last good one stays in force"
 }
 
-// Problem says why the last configuration was refused, or is empty.
+// Problem returns the reason why the last configuration was rejected, or "".
 func (s *Service) Problem() string {
 	message := s.loadError.Load()
 	if message == nil {
@@ -100,7 +102,7 @@ func (s *Service) Problem() string {
 	return s.rejectionMessage() + ": " + first
 }
 
-// Unready says what the service waits for, or is empty.
+// Unready returns the reason why the service is not ready, or "".
 func (s *Service) Unready() string {
 	switch t, settings := s.Tree(), s.settings.Load(); {
 	case t == nil && s.loadError.Load() != nil && !settings.StartsBare:

@@ -1,31 +1,34 @@
 package ratelimit
 
-// Settings are the choices that envoyproxy/ratelimit takes from its environment. The zero value
-// has its defaults.
+// Settings holds the options that envoyproxy/ratelimit reads from environment variables. The zero
+// value has that service's defaults.
 type Settings struct {
-	// Shadow makes the overall code OK. Each descriptor keeps its own.
+	// Shadow forces the overall response code to OK. The codes of the descriptors are unaffected.
 	Shadow bool
 	// Quota puts every limit in quota mode.
 	Quota bool
-	// StopIncrement spares the other counters of a call that exceeds one.
+	// StopIncrement leaves a call's other counters unchanged if the call exceeds one of its limits.
 	StopIncrement bool
 	// Headers are added to responses, unless all names are empty.
 	Headers Headers
-	// Metadata adds the call and the metadata of the limits that it passed as dynamic metadata.
+	// Metadata returns the request, and the metadata of the limits that it passed, as Envoy dynamic
+	// metadata.
 	Metadata bool
-	// NearLimit is the part of a limit beyond which hits count as near it. 0 means 0.8.
+	// NearLimit is the fraction of a limit above which hits count towards the near_limit metric. 0
+	// means 0.8.
 	NearLimit float32
-	// Prefix keeps these counts apart from those of doors with another prefix.
+	// Prefix is prepended to counter names, so that services with different prefixes count
+	// separately.
 	Prefix string
 	// NeedsDomain keeps the node unready while its configuration has no domain.
 	NeedsDomain bool
 	// StartsBare lets the node be ready before it has a configuration. Calls fail until then.
 	StartsBare bool
-	// CalendarMonth makes the unit month that of the calendar in UTC, instead of 30 days.
+	// CalendarMonth makes the unit "month" a calendar month in UTC, instead of 30 days.
 	CalendarMonth bool
-	// RequestHeaders are like Headers, for the request that Envoy passes on.
+	// RequestHeaders are like Headers, but are added to the request that Envoy forwards.
 	RequestHeaders Headers
-	// UnitHeaders adds the limit and the remainder of each unit to responses.
+	// UnitHeaders adds response headers with the limit and the remaining count for each time unit.
 	UnitHeaders bool
 }
 

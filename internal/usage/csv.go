@@ -7,8 +7,8 @@ import (
 
 const header = "month,node,budget,class,tenant,name,requests,used,refusals,refused"
 
-// CSV returns the book with a line for each account. No field needs quotes. Each class
-// ends with its line for Other.
+// CSV formats the totals with one line per tenant and class. No field needs quoting. The last line
+// of each class is the one for Other.
 func (b *Totals) CSV(node string) []byte {
 	out := bytes.NewBufferString(header + "\n")
 	for _, c := range b.classes() {

@@ -14,38 +14,42 @@ import (
 	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
-// The files of a month, in the data directory.
+// Path patterns of a month's files, relative to the data directory.
 const (
 	recordPath = "records/%s.usage"
 	exportPath = "usage/%s.csv"
-	// The baseline is the last record that parts account for (older.go).
+	// The baseline is a copy of the last record whose counts are all included in the replicated
+	// parts (older.go).
 	baselinePath = "usage-baselines/%s.usage"
-	// The seal is an empty file. Versions that keep no record count on in the CSV, and remove
-	// this name as a temporary file when they do. So while it is there, the record is newer.
+	// The seal is an empty marker file. Old releases that write no record continue counting in the
+	// CSV, and delete the seal because its name looks like one of their temporary files. So while
+	// the seal exists, the record is authoritative.
 	sealPath = "usage/%s.csv.0"
-	// Those versions move a CSV that they cannot read here, and count from 0.
+	// Old releases that write no record move an unreadable CSV to this path, and restart counting
+	// from 0.
 	damagedPath = "usage/%s.damaged"
 
 	monthLayout = "2006-01"
 	monthsKept  = 13
 )
 
-// Notice is something that happened to the files.
+// Notice reports a problem with the usage files, or a repair of them.
 type Notice struct {
 	Month string
 	Text  string
 	Loss  bool // counts may be missing
 }
 
-// files is one month on disk.
+// files reads and writes the files of one month.
 type files struct {
 	dir, node, month string
 	notify           func(Notice)
-	export           string // digest of the CSV that may be replaced without keeping it
-	torn             []byte // a record that is yet to be set aside
-	process          uint64 // see record
+	export           string // digest of the CSV that may be overwritten without a backup
+	torn             []byte // content of a corrupt record, which the next save backs up
+	process          uint64 // see record.Process
 
-	// What load has found: its book is that of the record, parts account for that, or the record is gone.
+	// Set by load. fromRecord: the totals came from the record. inParts: the replicated parts
+	// already include those totals. recordLost: the record is missing or corrupt.
 	fromRecord, inParts, recordLost bool
 }
 
@@ -57,7 +61,8 @@ func (f *files) notifyf(loss bool, format string, args ...any) {
 	f.notify(Notice{f.month, fmt.Sprintf(format, args...), loss})
 }
 
-// load returns what the files have counted, and whether there are any. It changes none.
+// load returns the totals stored in the month's files, and whether any file exists. It modifies no
+// file.
 func (f *files) load() (b *Totals, exist bool, err error) {
 	found := map[string][]byte{}
 	for _, pattern := range []string{recordPath, exportPath, sealPath, damagedPath} {
@@ -106,7 +111,8 @@ func (f *files) readRecord(data []byte, sealed bool) *Totals {
 	return b
 }
 
-// migrate brings known up to date with the CSVs, either of which may be nil.
+// migrate updates known with the counts that an old release wrote to the CSV (export) or moved
+// aside (damaged). Either may be nil.
 func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 	newest := unbounded(f.month)
 	if export != nil {
@@ -118,7 +124,7 @@ func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 		case warning != nil:
 			f.notifyf(true, "%s: %v; its lines are counted", f.path(exportPath), warning)
 		case bytes.Equal(b.CSV(f.node), export) && b.covers(known):
-			f.export = digest(export) // it has nothing that the next export will lack
+			f.export = digest(export) // safe to overwrite: the next export contains everything in this file
 		}
 		newest = b
 	}
@@ -139,14 +145,14 @@ func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 	return newest
 }
 
-// changed reports whether the CSV is not the one that was written.
+// changed reports whether another program has modified or removed the CSV since it was written.
 func (f *files) changed() bool {
 	data, err := os.ReadFile(f.path(exportPath))
 	return f.export != "" && (err != nil || digest(data) != f.export)
 }
 
-// save writes the record and the CSV, or neither if the disk is full. It keeps whatever it
-// would overwrite and has not written itself.
+// save writes both the record and the CSV, or neither if the disk is full. Before it overwrites a
+// file that it did not write itself, it makes a backup.
 func (f *files) save(b *Totals) error {
 	for _, pattern := range []string{recordPath, exportPath, baselinePath} {
 		if err := os.MkdirAll(filepath.Dir(f.path(pattern)), 0o700); err != nil {
@@ -179,14 +185,15 @@ func (f *files) save(b *Totals) error {
 	if kept != "" {
 		f.notifyf(false, "%s was changed by another program; it is kept as %s, and written again", f.path(exportPath), kept)
 	}
-	if to := unusedName(f.path(damagedPath)); os.Rename(f.path(damagedPath), to) == nil { // an older version would overwrite it
+	if to := unusedName(f.path(damagedPath)); os.Rename(f.path(damagedPath), to) == nil { // an older release would overwrite this file
 		f.notifyf(false, "%s is now %s", f.path(damagedPath), to)
 	}
 	f.prune()
 	return nil
 }
 
-// unusedName returns an unused name beside path. It does not end in .csv, or a bill might add it.
+// unusedName returns an unused backup name next to path. The name does not end in .csv, so that
+// billing scripts do not count the file twice.
 func unusedName(path string) string {
 	for n := 1; ; n++ {
 		name := fmt.Sprintf("%s.kept-%d", strings.TrimSuffix(path, filepath.Ext(path)), n)
@@ -212,8 +219,8 @@ func monthsIn(dir string) (months []string) {
 	return slices.Compact(months)
 }
 
-// prune removes the oldest months, and what interrupted saves have left. What it cannot
-// remove does no harm.
+// prune removes the files of the oldest months, and temporary files left by interrupted saves.
+// Errors are ignored, because leftover files are harmless.
 func (f *files) prune() {
 	for i, month := range monthsIn(f.dir) {
 		if old := (files{dir: f.dir, month: month}); i >= monthsKept && month != f.month {

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// SetCalendar says when months begin from now on.
+// SetCalendar sets the calendar that determines when a month begins.
 func (s *Store) SetCalendar(c calendar.Calendar, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -14,7 +14,8 @@ func (s *Store) SetCalendar(c calendar.Calendar, now time.Time) {
 	s.current = s.monthAtLocked(now)
 }
 
-// Advance begins a new book if the month has ended. It is cheap enough to precede every Add.
+// Advance switches to a new month if the current one has ended. It is cheap enough to call before
+// every Add.
 func (s *Store) Advance(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -24,8 +25,9 @@ func (s *Store) Advance(now time.Time) {
 	}
 }
 
-// monthAtLocked names a month by the date of its first day. A change of calendar can make that
-// the month before one that has counts. Its bill may have been sent, so counting stays in the later.
+// monthAtLocked returns the name of the month that contains now, based on the date of its first
+// day. After a change of calendar, that may be the month before one that already has counts. The
+// earlier month may already have been invoiced, so counting then stays in the later month.
 func (s *Store) monthAtLocked(now time.Time) string {
 	start, end := s.calendar.Window(calendar.Month, now)
 	next := s.calendar.In(end).Format(monthLayout)

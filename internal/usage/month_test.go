@@ -26,7 +26,7 @@ func TestMonthsFollowTheCalendarAndNeverGoBack(t *testing.T) {
 		}
 	}
 	count("2026-12", 1)
-	s.SetCalendar(tokyo, now) // by which it is still November's month
+	s.SetCalendar(tokyo, now) // in this calendar, the month that began in November has not ended yet
 	count("2026-12", 2)
 	s = NewStore(cfg, now)
 	s.SetCalendar(tokyo, now)

@@ -7,14 +7,17 @@ import (
 	"unicode/utf8"
 )
 
-// Printable percent-encodes whatever in a client's text could act on a terminal or a page,
-// or cannot be seen. Letters and digits of all scripts stay, as does common punctuation.
+// Printable percent-encodes the characters of a client-supplied name that are invisible, or could
+// be interpreted by a terminal or a web page. Letters and digits of all scripts and common
+// punctuation are kept.
 func Printable(name string) string { return encode(name, "-@+~ ,'&()=") }
 
-// Field is Printable for a CSV file. The result needs no quotes and is no formula.
+// Field is like Printable, for a CSV field. The result needs no quoting, and a spreadsheet cannot
+// interpret it as a formula.
 func Field(name string) string { return encode(name, "-@+~") }
 
-// encode keeps the characters of inner, except at the start.
+// encode percent-encodes name. The characters in inner are left unencoded, except in the first
+// position.
 func encode(name, inner string) string {
 	var b strings.Builder
 	for i := 0; i < len(name); {

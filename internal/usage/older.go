@@ -11,37 +11,42 @@ import (
 	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
-// Every request is counted twice, for two purposes: in the process's part, which is replicated, and in
-// the node's totals, which are all that v0.3.0 knows. The cluster's usage is the sum of the parts alone.
-// So whatever an older release does to the totals must be entered as a part of its own, an import:
+// Every request is counted in two places: in the process's part (its replicated record), and in the
+// node's local totals, which are the only counts that v0.3.0 supports. The cluster's usage is the
+// sum of the parts alone. So every change that an older release makes to the totals must be
+// recorded as a separate part, called an import. There are three cases:
 //
-//   - It has counted in this node's files. The import is the difference between the files and their
-//     baseline, which is a copy of the last record that the parts account for. The difference is negative
-//     if the older release has given the totals away, and the node that took them imports them.
-//   - It gives its totals to this node. They are the import.
-//   - It takes this node's totals. The import is their negative, since it may bring them back.
+//   - The older release has counted in this node's files. The import is the difference between the
+//     files and their baseline, a copy of the last record that the parts include. The difference is
+//     negative if the older release handed the totals over to another node, which then imports
+//     them.
+//   - A node with the older release hands its totals over to this node. The import is those totals.
+//   - A node with the older release receives this node's totals. The import is their negation,
+//     since that node may hand them back later.
 //
-// Totals that move between two nodes of this release change no part.
+// A handover between two nodes of this release changes no part.
 
-// Import is a change of the totals that no part has counted.
+// Import is a change to a node's totals, caused by an older release, that no replicated part
+// includes yet.
 type Import struct {
-	// ID is derived from the event, so that repeating it after a crash adds nothing. Of two imports with
-	// one ID, the one with the higher Version replaces the other.
+	// ID is derived from the event, so that repeating an import after a crash is idempotent. Of two
+	// imports with the same ID, the one with the higher Version replaces the other.
 	ID, Version uint64
 	Counts      *Totals
 }
 
-// ImportOfReceived returns the import for totals that an older release has handed over.
+// ImportOfReceived returns the import for totals that were received from a node with an older
+// release.
 func ImportOfReceived(handover uint64, b *Totals) Import {
 	return Import{ID: handover, Version: 1, Counts: b}
 }
 
-// ImportOfSent returns the import for totals that were handed over to an older release.
+// ImportOfSent returns the import for totals that were handed over to a node with an older release.
 func ImportOfSent(handover uint64, b *Totals) Import {
 	return Import{ID: handover, Version: 1, Counts: unbounded(b.Month).subtract(b)}
 }
 
-// subtract removes the counts of o, drops the accounts that leaves empty, and returns b.
+// subtract subtracts the counts of o, drops the accounts that become empty, and returns b.
 func (b *Totals) subtract(o *Totals) *Totals {
 	for c, accounts := range o.Classes {
 		for id, a := range accounts {
@@ -61,11 +66,11 @@ func (b *Totals) subtract(o *Totals) *Totals {
 	return b
 }
 
-// Empty reports whether the account counts nothing.
+// Empty reports whether all counts of the account are zero.
 func (a Account) Empty() bool { return a == Account{Name: a.Name} }
 
-// ImportFiles passes what an older release has counted in any month's files to [Config].Import. It
-// leaves the records and the CSVs as they are.
+// ImportFiles passes the counts that an older release added to the files of any month to
+// [Config].Import. It does not modify the records or the CSVs.
 func (s *Store) ImportFiles() (err error) {
 	s.disk.Lock()
 	defer s.disk.Unlock()
@@ -83,7 +88,8 @@ func (s *Store) ImportFiles() (err error) {
 	return err
 }
 
-// unchanged spares a start the decoding of every month.
+// unchanged reports whether the record is sealed and equals its baseline. It saves decoding every
+// month at startup.
 func (f *files) unchanged() bool {
 	record, err := os.ReadFile(f.path(recordPath))
 	baseline, _ := os.ReadFile(f.path(baselinePath))
@@ -91,7 +97,8 @@ func (f *files) unchanged() bool {
 	return err == nil && unsealed == nil && string(record) == string(baseline)
 }
 
-// importFound imports what f.load has found beyond the baseline, and makes it the new baseline.
+// importFound imports the difference between the loaded totals and the baseline, and then saves
+// those totals as the new baseline.
 func (s *Store) importFound(f *files, found *Totals) error {
 	if f.inParts || s.cfg.Import == nil {
 		return nil
@@ -112,7 +119,7 @@ func (s *Store) importFound(f *files, found *Totals) error {
 	case err != nil || absent && f.recordLost:
 		f.notifyf(true, "%s is missing or damaged, so `subak usage` lacks what an older release may have counted at this node in %s", f.path(baselinePath), f.month)
 	case !f.fromRecord && !found.covers(before):
-		return nil // files are lost, but the parts still have their counts
+		return nil // files were lost, but the replicated parts still hold their counts
 	default:
 		difference := found.Clone().subtract(before)
 		if len(difference.Classes) == 0 && (absent || !f.fromRecord) {

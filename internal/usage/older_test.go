@@ -11,10 +11,11 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// releases runs this release and v0.3.0 on one data directory, and adds up the parts as a cluster would.
+// releases simulates this release and v0.3.0 taking turns on one data directory, and sums the
+// replicated parts as a cluster would.
 type releases struct {
 	*fixture
-	counted int64 // in the parts of processes
+	counted int64 // requests counted in the processes' own parts
 	imports map[uint64]Import
 }
 
@@ -41,7 +42,8 @@ func (r *releases) run(count int64) {
 	r.flush(12)
 }
 
-// runOlder writes records without a process, and leaves the baseline alone.
+// runOlder simulates v0.3.0, which writes records without a process ID and does not update the
+// baseline.
 func (r *releases) runOlder(do func()) {
 	baseline, err := os.ReadFile(r.path(baselinePath))
 	r.restart()

@@ -8,19 +8,21 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// PartFormat begins a part of package parts that has a book. Its body is a list of classes:
+// PartFormat is the header of a replicated part (see package parts) that holds usage totals. The
+// body is a list of classes:
 //
 //	class    budget, name, number of accounts, accounts
 //	account  id (8 bytes), name, requests, used, refusals, refused
 //
-// Numbers are signed varints, and a text follows its length. A number is negative after a refund, or
-// in a part that takes back what has gone to an older release.
+// Numbers are signed varints, and strings are prefixed with their length. A count can be negative
+// after a refund, or in a part that cancels totals handed over to an older release.
 const PartFormat = "subak usage part 1\n"
 
-// partBytes keeps a part within one RPC and one chunk of a snapshot.
+// partBytes limits the size of a part, so that it fits in one RPC and in one chunk of a snapshot.
 const partBytes = 3 << 20
 
-// Encode returns the body of a part. If that would be too large, the lightest tenants count as [Other].
+// Encode serializes the totals as the body of a part. If the body would be too large, the tenants
+// with the lowest usage are merged into [Other].
 func (b *Totals) Encode() []byte {
 	body := b.encode()
 	for maxTenants := b.largestClass() / 2; len(body) > partBytes && maxTenants > 0; maxTenants /= 2 {

@@ -8,35 +8,36 @@ import (
 	"time"
 )
 
-// Counts pass from a giver to a taker in five letters, any of which may be lost, late or
-// repeated:
+// This file implements the handover of usage counts from a node that cannot keep them (the sender)
+// to a peer (the receiver). It uses five messages, any of which may be lost, delayed or duplicated:
 //
-//	offer   who takes counts of this month?
-//	ready   I do; here is a ticket
-//	counts  with the ticket, repeated until they are answered
-//	taken   or "refused", which is final too
-//	done    forget the ticket
+//	offer   sender: which peer accepts counts of this month?
+//	ready   receiver: accepts, and issues a single-use ticket number
+//	counts  sender: the counts and the ticket, resent until acknowledged
+//	taken   receiver: acknowledgment; "refused" is the other final response
+//	done    sender: the ticket can be discarded
 //
-// Counts are never in two places. They leave the giver's store before they
-// are sent, they go to one ticket only, and a ticket is good once and at one process. Only
-// after a refusal may they go elsewhere. A taker that wants to stop first waits for its
-// tickets, so a giver is left without an answer only by a crash or a partition. It then knows
-// which node may have the counts.
+// The counts are never held by two nodes at once. They are removed from the sender's store before
+// they are sent, they are sent under only one ticket, and a ticket is valid only once and at one
+// process. The sender may offer them elsewhere only after a refusal. A receiver that shuts down
+// first waits for its open tickets, so only a crash or a partition leaves a sender without a
+// response. Even then, the sender can report which node may have the counts.
 //
-// Times are nanoseconds of a monotonic clock.
+// Times are in nanoseconds of a monotonic clock.
 
 const (
 	retryInterval = int64(100 * time.Millisecond)
-	// A giver looks for a taker for searchTimeout. For the first skipLeavingFor it passes over those
-	// that are leaving too, which would have to pass the counts on.
+	// A sender looks for a receiver for up to searchTimeout. During the first skipLeavingFor it
+	// ignores peers that are also leaving, because they would have to hand the counts over again.
 	searchTimeout   = int64(time.Second)
 	skipLeavingFor  = int64(300 * time.Millisecond)
 	responseTimeout = int64(5 * time.Second)
-	// A taker that stops waits for a ticket until its giver has been silent for drainTimeout.
+	// A receiver that shuts down waits for each open ticket until its sender has been silent for
+	// drainTimeout.
 	drainTimeout  = int64(2 * time.Second)
 	ticketTTL     = int64(time.Minute)
 	ticketsMax    = 4096
-	initialOffers = 3 // peers that are asked at first; their number doubles with each repeat
+	initialOffers = 3 // peers that get the first offer; the number doubles with each retry
 )
 
 type messageKind string
@@ -50,20 +51,21 @@ const (
 	done    messageKind = "done"
 )
 
-// Message is one message of a handover. Unknown kinds and fields are ignored.
+// Message is a message of the handover protocol. Unknown kinds and fields are ignored.
 type Message struct {
 	Kind    messageKind `json:"kind"`
-	ID      uint64      `json:"id"` // of the handover
+	ID      uint64      `json:"id"` // identifies the handover
 	Ticket  uint64      `json:"ticket,omitempty"`
-	Month   string      `json:"month,omitempty"`   // of an offer
-	ToDisk  bool        `json:"to_disk,omitempty"` // of an offer: only a taker with a disk will do
-	Leaving bool        `json:"leaving,omitempty"` // of a ready
+	Month   string      `json:"month,omitempty"`   // in an offer
+	ToDisk  bool        `json:"to_disk,omitempty"` // in an offer: the receiver must have persistent storage
+	Leaving bool        `json:"leaving,omitempty"` // in a ready message: the receiver is shutting down too
 	Counts  *packed     `json:"counts,omitempty"`
-	// Parts, in a ready and with the counts, says that the sender's release also counts in parts (older.go).
+	// Parts is set in ready and counts messages by releases that also count usage in replicated
+	// parts (older.go).
 	Parts bool `json:"parts,omitempty"`
 }
 
-// ReadMessage decodes a letter.
+// ReadMessage decodes a handover message.
 func ReadMessage(data []byte) (l Message, err error) {
 	if err = json.Unmarshal(data, &l); err == nil && l.Kind == counts && l.Counts == nil {
 		err = errors.New("the counts are missing")
@@ -71,22 +73,22 @@ func ReadMessage(data []byte) (l Message, err error) {
 	return l, err
 }
 
-// ForSender reports whether the letter is an answer of a taker.
+// ForSender reports whether the message is a response from a receiver.
 func (l Message) ForSender() bool { return l.Kind == ready || l.Kind == taken || l.Kind == refused }
 
-// Send passes a letter to a peer, or loses it.
+// Send sends a message to a peer. Delivery is not guaranteed.
 type Send func(to string, message []byte)
 
 // Outcome is how a handover ended.
 type Outcome uint8
 
-// The outcomes. After Refused, the counts are the caller's again.
+// The outcomes of a handover. After Refused, the caller owns the counts again.
 const (
 	InProgress Outcome = iota
-	NoReceiver         // nothing was detached
+	NoReceiver         // no peer accepted the offer, so no counts were detached
 	Taken
 	Refused
-	TimedOut // the taker has the counts or nobody has
+	TimedOut // no response: either the receiver has the counts, or they are lost
 )
 
 // Offer describes a handover.
@@ -94,31 +96,31 @@ type Offer struct {
 	ID     uint64 // random
 	Month  string
 	ToDisk bool
-	Peers  []string       // in the order in which they are asked
-	Detach func() *Totals // called once there is a taker
+	Peers  []string       // in the order in which they get the offer
+	Detach func() *Totals // removes the counts from the store; called once a receiver is chosen
 }
 
-// Sender hands over the counts of one month. It is not safe for concurrent use.
+// Sender hands the counts of one month over to a peer. It is not safe for concurrent use.
 type Sender struct {
 	Outcome     Outcome
-	Receiver    string  // once one is chosen
-	Totals      *Totals // likewise
-	PeerIsOlder bool    // the taker's release has no parts
+	Receiver    string  // set once a receiver is chosen
+	Totals      *Totals // the detached counts; set once a receiver is chosen
+	PeerIsOlder bool    // the receiver runs a release without replicated parts
 
 	offer       Offer
 	send        Send
 	began, next int64
-	offered     int // the first peers of the offer
+	offered     int // how many of offer.Peers have been sent the offer
 	ticket      uint64
-	payload     []byte // with the counts
+	payload     []byte // the encoded counts message
 }
 
-// NewSender returns a giver whose first Step sends the offer.
+// NewSender returns a sender. Its first Step sends the offer.
 func NewSender(now int64, o Offer, send Send) *Sender {
 	return &Sender{offer: o, send: send, began: now, next: now}
 }
 
-// Step repeats what is unanswered, and gives up when the time is over.
+// Step resends unacknowledged messages, and ends the handover if it has timed out.
 func (g *Sender) Step(now int64) {
 	if g.Outcome != InProgress || now < g.next {
 		return
@@ -140,10 +142,10 @@ func (g *Sender) Step(now int64) {
 	}
 }
 
-// transit is the time that the counts may need at 4 MB/s.
+// transit returns the time needed to transfer the counts at 4 MB/s.
 func (g *Sender) transit() int64 { return int64(len(g.payload)) * 250 }
 
-// Handle takes an answer.
+// Handle processes a response from a receiver.
 func (g *Sender) Handle(now int64, from string, l Message) {
 	if g.Outcome != InProgress || l.ID != g.offer.ID {
 		return
@@ -172,20 +174,22 @@ func (g *Sender) end(o Outcome) {
 	}
 }
 
-// Sink is the node for which a taker acts.
+// Sink is the node's storage, to which a [Receiver] delivers counts.
 type Sink interface {
-	// Accepts reports whether the node would keep what is offered, and whether it is leaving.
+	// Accepts reports whether the node can store the offered counts, and whether the node is
+	// leaving the cluster.
 	Accepts(offer Message) (yes, leaving bool)
-	// Save returns when the counts are as safe as the node's own. l is the letter that has brought them.
+	// Save returns once the counts are as durable as the node's own. l is the message that carried
+	// them.
 	Save(from string, l Message, b *Totals)
 }
 
-// Receiver answers givers. Its memory ends a minute after a handover, so it does not grow with
-// the nodes that have left. It is not safe for concurrent use.
+// Receiver accepts handovers from senders. It discards the state of a handover after a minute, so
+// its memory does not grow with the number of departed nodes. It is not safe for concurrent use.
 type Receiver struct {
 	sink            Sink
 	send            Send
-	last            uint64 // ticket
+	last            uint64 // the last ticket number issued
 	tickets         map[uint64]*ticket
 	closing, closed bool
 }
@@ -193,15 +197,16 @@ type Receiver struct {
 type ticket struct {
 	number   uint64
 	lastSeen int64
-	response messageKind // once the counts have come
+	response messageKind // taken or refused; set once the counts have arrived
 }
 
-// NewReceiver returns a taker. random must differ between processes.
+// NewReceiver returns a receiver. random seeds the ticket numbers, and must differ between
+// processes.
 func NewReceiver(random uint64, k Sink, send Send) *Receiver {
 	return &Receiver{sink: k, send: send, last: random, tickets: map[uint64]*ticket{}}
 }
 
-// Handle takes a letter of a giver.
+// Handle processes a message from a sender.
 func (t *Receiver) Handle(now int64, from string, l Message) {
 	maps.DeleteFunc(t.tickets, func(_ uint64, x *ticket) bool { return now-x.lastSeen > ticketTTL })
 	x := t.tickets[l.ID]
@@ -232,8 +237,9 @@ func (t *Receiver) Handle(now int64, from string, l Message) {
 	}
 }
 
-// Close gives out no more tickets, and reports whether no giver is waiting. From then on, or
-// once it is forced, nothing more is taken.
+// Close stops issuing tickets, and reports whether the receiver is closed, which happens once no
+// sender is still active or if force is set. A closed receiver refuses all counts. Call Close
+// repeatedly until it returns true.
 func (t *Receiver) Close(now int64, force bool) bool {
 	t.closing = true
 	t.closed = t.closed || force || !slices.ContainsFunc(slices.Collect(maps.Values(t.tickets)), func(x *ticket) bool { return now-x.lastSeen < drainTimeout })

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// relay is nodes without disks that leave one after another, on a network that delays,
-// repeats and loses letters.
+// relay simulates diskless nodes that leave one after another, on a network that delays, duplicates
+// and drops messages.
 type relay struct {
 	rng      *rand.Rand
 	now      int64
 	loss     float64
 	nodes    []*runner
 	inFlight []flight
-	accepted map[uint64]int // by handover
+	accepted map[uint64]int // how often the counts were accepted, by handover ID
 	outcomes map[Outcome]int
 	logged   int64
 	doubted  map[uint64]int64
@@ -90,7 +90,7 @@ func (n *runner) step() {
 	}
 }
 
-// run lets all but the first of 12 nodes leave, each with 100 requests of its own.
+// run makes all but the first of 12 nodes leave. Each node starts with 100 counted requests.
 func (r *relay) run(t *testing.T) {
 	for i := range 12 {
 		n := &runner{r: r, name: fmt.Sprint(i), store: NewStore(Config{MaxTenants: 9}, firstOf(12)), leaveAt: r.rng.Int64N(int64(2 * time.Second))}
@@ -134,7 +134,7 @@ func TestEveryRequestReachesTheRemainingNodeOrIsLoggedAsLost(t *testing.T) {
 		r.run(t)
 		stayed := r.nodes[0].store.Unsaved()
 		for id, requests := range r.doubted {
-			if r.accepted[id] == 0 { // as the log tells the operator
+			if r.accepted[id] == 0 { // the counts were lost, which a real node would log
 				r.logged += requests
 			}
 		}

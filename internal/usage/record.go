@@ -14,17 +14,19 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A record is a line with the format and the SHA-256 of the rest, and then JSON.
+// recordFormat identifies a record file, the authoritative copy of a month's totals. The first line
+// has this string and the SHA-256 of the rest, which is JSON.
 const recordFormat = "subak usage 1"
 
 type record struct {
 	packed
-	Export string `json:"export"` // digest of the CSV that was written with it
-	// Process identifies the writer, and says that parts account for all of the record. Older releases drop it.
+	Export string `json:"export"` // digest of the CSV that was written together with this record
+	// Process identifies the process that wrote the record. If it is set, the replicated parts
+	// include all counts in the record. Older releases drop the field when they rewrite the record.
 	Process uint64 `json:"process,omitempty"`
 }
 
-// packed is a book as it is stored and sent.
+// packed is the JSON form of Totals, for files and handovers.
 type packed struct {
 	Month   string        `json:"month"`
 	Classes []packedClass `json:"classes"`
@@ -38,8 +40,8 @@ type packedClass struct {
 
 type packedAccount struct {
 	ID     epoch.TenantID `json:"id"`
-	Name   string         `json:"name,omitempty"` // as in the CSV, since a name need not be UTF-8
-	Counts [4]int64       `json:"n"`              // in the order of the CSV
+	Name   string         `json:"name,omitempty"` // percent-encoded as in the CSV, since a name may not be valid UTF-8
+	Counts [4]int64       `json:"n"`              // in the order of the CSV columns
 }
 
 func digest(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
@@ -60,7 +62,7 @@ func decodeRecord(data []byte) (r record, err error) {
 func mustMarshal(v any) []byte {
 	data, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // strings and integers
+		panic(err) // cannot happen: the values contain only strings and integers
 	}
 	return data
 }
@@ -78,7 +80,8 @@ func (b *Totals) pack() packed {
 	return p
 }
 
-// unpack does not trust p: its month becomes the name of a file, and its classes go into a CSV.
+// unpack converts p to Totals. It validates p, because the month becomes a file name, and the class
+// names are written to a CSV.
 func (p packed) unpack() (*Totals, error) {
 	if _, err := time.Parse(monthLayout, p.Month); err != nil {
 		return nil, fmt.Errorf("%q is no month", p.Month)
@@ -89,17 +92,17 @@ func (p packed) unpack() (*Totals, error) {
 			return nil, fmt.Errorf("%q of %q is no class", c.Class, c.Budget)
 		}
 		for _, a := range c.Accounts {
-			name, _ := url.PathUnescape(a.Name) // the id is enough without it
+			name, _ := url.PathUnescape(a.Name) // an invalid name is dropped; the ID identifies the tenant
 			b.Add(Class{c.Budget, c.Class}, a.ID, Account{name, a.Counts[0], a.Counts[1], a.Counts[2], a.Counts[3]})
 		}
 	}
 	return b, nil
 }
 
-// unbounded returns a book that keeps all that it is given, for reading into.
+// unbounded returns empty totals without a limit on the number of tenants, for decoding into.
 func unbounded(month string) *Totals { return New(month, 1<<30, true) }
 
-// isPlainName reports whether the name of a budget or class can stand in a CSV as it is.
+// isPlainName reports whether a budget or class name can be written to a CSV without quoting.
 func isPlainName(name string) bool {
 	return name != "" && !strings.ContainsFunc(name, func(r rune) bool { return r == ',' || r == '"' || r == ' ' || !unicode.IsPrint(r) })
 }

@@ -19,17 +19,17 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// csvParser reads a CSV of a book, also after a spreadsheet has saved it: with another separator,
-// titles, totals, other columns, and its own spelling of dates and numbers.
+// csvParser parses an exported usage CSV. It also accepts a file that a spreadsheet has saved with
+// another separator, title rows, sum rows, extra columns, or localized dates and numbers.
 type csvParser struct {
 	totals  *Totals
 	columns map[string]int
 	seen    map[Class]map[epoch.TenantID]bool
-	warning error // the first sign that something is missing
+	warning error // the first indication that data is missing
 }
 
-// readSheet returns the book, or an error if it would have to guess. doubt says that the
-// book is right, but may not be all that the file once had.
+// readSheet parses a usage CSV, and returns an error if its content is ambiguous. A non-nil warning
+// means that the parsed totals are valid, but the file may have lost some data.
 func readSheet(month string, data []byte) (b *Totals, warning, err error) {
 	text, err := textfile.Read(bytes.NewReader(data), len(data)+1)
 	if err != nil {
@@ -51,7 +51,7 @@ func readSheet(month string, data []byte) (b *Totals, warning, err error) {
 		line, _ := rows.FieldPos(0)
 		if err := s.read(line, row); err != nil {
 			s.warning = fmt.Errorf("line %d: %w", line, err)
-			// What a cut leaves of the last line says nothing against the others.
+			// A truncated last line does not invalidate the lines before it.
 			if rest := text[rows.InputOffset():]; len(rest) > 0 || !errors.Is(err, errShort) {
 				return nil, nil, s.warning
 			}
@@ -64,7 +64,7 @@ func (s *csvParser) skipHeader(text []byte) *csv.Reader {
 	for _, separator := range ",;\t|" {
 		rows := csv.NewReader(bytes.NewReader(text))
 		rows.Comma, rows.FieldsPerRecord, rows.LazyQuotes = separator, -1, true
-		for range 20 { // titles
+		for range 20 { // skip up to this many title rows
 			row, _ := rows.Read()
 			s.columns = map[string]int{}
 			for i, name := range slices.Backward(row) {
@@ -96,7 +96,7 @@ func (s *csvParser) read(line int, row []string) error {
 	c, tenant := Class{cell("budget"), cell("class")}, strings.ToLower(cell("tenant"))
 	id, known := epoch.ParseID(tenant)
 	if known = known || tenant == "other"; !known && (c.Budget == "" || c.Name == "" || tenant == "") || tenant == "tenant" {
-		return nil // a total, a note, or the header again
+		return nil // a sum row, a remark, or a repeated header
 	}
 	var counts [4]int64
 	for i, column := range []string{"requests", "used", "refusals", "refused"} {
@@ -108,7 +108,7 @@ func (s *csvParser) read(line int, row []string) error {
 		}
 	}
 	name, _ := url.PathUnescape(cell("name"))
-	if !known && name != "" && looksNumeric(tenant) { // the id was taken for a number
+	if !known && name != "" && looksNumeric(tenant) { // a spreadsheet converted the ID to a number, so derive it from the name
 		id, known = epoch.IDOf(name), true
 	}
 	switch {
@@ -131,7 +131,7 @@ func (s *csvParser) read(line int, row []string) error {
 	return nil
 }
 
-// checkTruncation finds a class without the line that is written last.
+// checkTruncation returns an error if a class lacks its "other" line, which is always written last.
 func (s *csvParser) checkTruncation() error {
 	for _, c := range s.totals.classes() {
 		if !s.seen[c][Other] {
@@ -145,7 +145,8 @@ func (s *csvParser) checkTruncation() error {
 }
 
 var (
-	// Digits may come in groups of three, so three zeros are never taken for decimals.
+	// wholePattern matches an integer with optional thousands separators. A group of three zeros is
+	// never read as a decimal fraction.
 	wholePattern   = regexp.MustCompile(`^([-+]?(?:\d+|[1-9]\d{0,2}(?:[,.'’ \x{a0}\x{202f}]\d{3})+|[1-9]\d?(?:,\d\d)+,\d{3}))(?:[.,]00?)?$`)
 	numericPattern = regexp.MustCompile(`^\d[\d.,]*(?:e[-+]?\d+)?$`)
 	digitsPattern  = regexp.MustCompile(`\d+`)
@@ -170,22 +171,22 @@ func wholeNumber(cell string) (int64, bool) {
 	return n, err == nil
 }
 
-// sameMonth reports whether a cell can mean the month or its first day. The file's name says
-// which month it is, so the order of the parts need not be known.
+// sameMonth reports whether a cell could be a localized spelling of the month or of its first day.
+// The month is known from the file name, so the order of day, month and year does not matter.
 func sameMonth(cell, month string) bool {
 	first, _ := time.Parse(monthLayout, month)
 	const serial1970 = 25569 // spreadsheets number the days from 1899-12-30
 	if cell == month || cell == first.Format("20060102") || cell == strconv.FormatInt(first.Unix()/86400+serial1970, 10) {
 		return true
 	}
-	year, number := false, strings.ContainsFunc(strings.ReplaceAll(cell, "T", ""), unicode.IsLetter) // a name, in any language
+	year, number := false, strings.ContainsFunc(strings.ReplaceAll(cell, "T", ""), unicode.IsLetter) // letters are taken as the month's name, in any language
 	for _, digits := range digitsPattern.FindAllString(cell, -1) {
 		switch n, _ := strconv.Atoi(digits); {
 		case !year && (n == first.Year() || n == first.Year()%100):
 			year = true
 		case n == int(first.Month()):
 			number = true
-		case n > 1 && n != 12: // neither the first day nor midnight
+		case n > 1 && n != 12: // other numbers can only be day 1 or a midnight time (0 or 12)
 			return false
 		}
 	}

@@ -13,47 +13,47 @@ import (
 
 // Config configures a store.
 type Config struct {
-	Dir  string // the data directory; empty for no files
+	Dir  string // the data directory; empty disables persistence
 	Node string
-	// MaxTenants and Names are as for [New].
+	// MaxTenants and Names are passed to [New].
 	MaxTenants int
 	Names      bool
-	// Notify is told what happens to the files. It must not call the store.
+	// Notify is called for problems with the files, and for repairs. It must not call the store.
 	Notify func(Notice)
-	// Import, if it is set, makes a durable part of what an older release has counted in the files. It
-	// must not call the store. Process is a random number other than 0.
+	// Import, if set, durably records counts that an older release added to the files. It must not
+	// call the store. Process is a random, non-zero ID of this process.
 	Import  func(Import) error
 	Process uint64
 }
 
-// Store keeps the present month's book, and the files of each month. It is safe for
-// concurrent use. Only Flush, Months and Detach wait for the disk.
+// Store holds a node's usage totals for the current month, and manages the files of each month. It
+// is safe for concurrent use. Only Flush, Months and Detach block on the disk.
 type Store struct {
 	cfg Config
 
-	disk sync.Mutex // taken before mu
+	disk sync.Mutex // serializes file access; acquired before mu
 
 	mu      sync.Mutex
 	current string
-	months  map[string]*month // the present one, and those that are not saved yet
+	months  map[string]*month // the current month, and earlier months with unsaved counts
 
 	calendar   calendar.Calendar
-	midnight   time.Time // when Advance looks at the month again
-	newestFile string    // the month of it, at the start
+	midnight   time.Time // when Advance next checks for a new month
+	newestFile string    // the latest month that had a file at startup
 }
 
 type month struct {
 	totals  *Totals // saved plus unsaved
 	unsaved *Totals
 	dirty   bool
-	own     *Totals // as book, if nothing had passed to or from another node
+	own     *Totals // the totals without the effect of handovers to or from other nodes
 
 	// Guarded by Store.disk.
 	saved *Totals
-	files *files // nil until they are read
+	files *files // nil until the files are loaded
 }
 
-// NewStore returns a store with an empty book. The first Flush adds the month's files to it.
+// NewStore returns an empty store. The first Flush loads the current month's files into it.
 func NewStore(cfg Config, now time.Time) *Store {
 	s := &Store{cfg: cfg, months: map[string]*month{}}
 	if cfg.Dir != "" {
@@ -71,7 +71,7 @@ func (s *Store) monthLocked(name string) *month {
 	return s.months[name]
 }
 
-// Add is [Totals.Add].
+// Add adds usage to the current month; see [Totals.Add].
 func (s *Store) Add(c Class, id epoch.TenantID, use Account) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,21 +82,22 @@ func (s *Store) Add(c Class, id epoch.TenantID, use Account) {
 	m.dirty = true
 }
 
-// Snapshot returns a copy of the present book.
+// Snapshot returns a copy of the current month's totals.
 func (s *Store) Snapshot() *Totals {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.monthLocked(s.current).totals.Clone()
 }
 
-// Own returns a tenant's account as if nothing had passed between nodes since the start.
+// Own returns a tenant's account for the current month, ignoring all handovers between nodes since
+// this process started.
 func (s *Store) Own(c Class, id epoch.TenantID) Account {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.monthLocked(s.current).own.Classes[c][id]
 }
 
-// Unsaved returns the requests that no file counts.
+// Unsaved returns the number of requests that are not yet saved to a file.
 func (s *Store) Unsaved() (requests int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,8 +107,8 @@ func (s *Store) Unsaved() (requests int64) {
 	return requests
 }
 
-// Flush saves what has changed, and begins a new book if the month has. What it cannot
-// save, it tries again at the next call.
+// Flush saves all changes, and switches to a new month if the current one has ended. Failed saves
+// are retried by the next call.
 func (s *Store) Flush(now time.Time) (err error) {
 	s.disk.Lock()
 	defer s.disk.Unlock()
@@ -131,7 +132,7 @@ func (s *Store) filesOf(month string) *files {
 	return &files{dir: s.cfg.Dir, node: s.cfg.Node, month: month, notify: s.cfg.Notify, process: s.cfg.Process}
 }
 
-// load adds a month's files to its book, once.
+// load adds the counts in a month's files to its totals, unless they were already loaded.
 func (s *Store) load(name string, m *month) error {
 	if m.files != nil || s.cfg.Dir == "" {
 		return nil
@@ -150,7 +151,7 @@ func (s *Store) load(name string, m *month) error {
 	defer s.mu.Unlock()
 	m.totals.merge(m.saved)
 	m.own.merge(m.saved)
-	m.dirty = m.dirty || exist // to mend them, or to hide the names
+	m.dirty = m.dirty || exist // rewrite the files, to repair them or to remove names that are now hidden
 	return nil
 }
 
@@ -178,16 +179,16 @@ func (s *Store) save(name string, m *month) error {
 	return err
 }
 
-// Scope selects counts of a month.
+// Scope selects either the unsaved counts or all counts of a month.
 type Scope uint8
 
-// The parts. Without files they are the same.
+// The scopes. They are equivalent for a store without files.
 const (
 	UnsavedCounts Scope = iota
 	AllCounts
 )
 
-// Months lists the months in which the part has counts, newest first.
+// Months lists the months that have counts in the scope, newest first.
 func (s *Store) Months(scope Scope) []string {
 	s.disk.Lock()
 	defer s.disk.Unlock()
@@ -209,7 +210,8 @@ func (s *Store) Months(scope Scope) []string {
 	return names
 }
 
-// loaded returns a month, with its files if they can be read. Flush reports if they cannot.
+// loaded returns a month after trying to load its files. It ignores read errors, which Flush
+// reports.
 func (s *Store) loaded(name string) *month {
 	s.mu.Lock()
 	m := s.monthLocked(name)
@@ -218,7 +220,7 @@ func (s *Store) loaded(name string) *month {
 	return m
 }
 
-// Detach removes a part of a month and returns it.
+// Detach removes a month's counts in the scope from the store, and returns them.
 func (s *Store) Detach(name string, scope Scope) *Totals {
 	s.disk.Lock()
 	defer s.disk.Unlock()
@@ -233,7 +235,7 @@ func (s *Store) Detach(name string, scope Scope) *Totals {
 	return out
 }
 
-// Attach adds what was detached, here or at another node.
+// Attach adds counts that Detach returned on this node or another.
 func (s *Store) Attach(b *Totals) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,8 +245,9 @@ func (s *Store) Attach(b *Totals) {
 	m.dirty = true
 }
 
-// AcceptsMonth reports whether the store would keep counts of a month. Without files, those of a
-// month that has ended could not be seen. The next one may have begun at another node.
+// AcceptsMonth reports whether the store accepts a handover of a month's counts. A store without
+// files rejects past months, because it could not show them. A month that starts within 24 hours is
+// accepted, since it may already have begun on another node.
 func (s *Store) AcceptsMonth(name string, now time.Time) bool {
 	first, err := time.Parse(monthLayout, name)
 	s.mu.Lock()

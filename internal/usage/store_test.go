@@ -12,7 +12,7 @@ import (
 
 func firstOf(n int) time.Time { return time.Date(2026, time.Month(n), 1, 0, 0, 0, 0, time.UTC) }
 
-// fixture is a data directory in December, and the life of a store in it.
+// fixture is a store with a temporary data directory, in the month of December.
 type fixture struct {
 	*testing.T
 	*Store
@@ -71,7 +71,8 @@ func csvOf(used int64) []byte {
 	return b.CSV("ams")
 }
 
-// olderVersion leaves the directory as a version without records does that has counted to used.
+// olderVersion simulates an old release that writes no record, and has counted up to used in the
+// CSV.
 func (d *fixture) olderVersion(used int64) {
 	d.write(exportPath, csvOf(used))
 	_ = os.Remove(d.path(sealPath))
@@ -118,7 +119,7 @@ func TestTheTotalsSurviveDamageToTheFiles(t *testing.T) {
 	forget := func(d *fixture) { d.must(os.RemoveAll(filepath.Join(d.dir, "records"))) }
 	for name, c := range map[string]struct {
 		event func(*fixture)
-		used  int64 // of 100 before
+		used  int64 // the expected total; it was 100 before the files changed
 		loss  string
 		kept  int
 	}{

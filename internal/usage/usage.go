@@ -1,12 +1,15 @@
-// Package usage adds up what each tenant used at one node in a calendar month, in bounded
+// Package usage sums up each tenant's usage of the budgets per node and calendar month, in bounded
 // memory.
 //
-// A [Store] keeps each month in a record with a checksum, and exports it as CSV for people
-// (files.go). The CSV is read only where there is no record, or an older version has counted
-// on in it (sheet.go). Counts that a node cannot keep pass to another, once (pass.go).
+// A [Store] (store.go) saves each month's [Totals] in a record file with a checksum, and exports
+// them as CSV for people (files.go). The CSV is read back only if the record is missing, or if an
+// older release has continued counting in the CSV (csvparse.go). A node that cannot keep its counts
+// hands them over to a peer, at most once (handover.go).
 //
-// The usage of the whole cluster is the sum of one book for each process, which package parts
-// replicates. part.go has their format, and older.go adds what older releases have counted.
+// The usage of the entire cluster is the sum of one Totals per process, which package parts
+// replicates as "parts". part.go has their encoding, and older.go imports the counts of older
+// releases. Package accounts connects all this to a running node. Bills in money are kept by
+// package spending.
 package usage
 
 import (
@@ -17,7 +20,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Other is the id of the account of all tenants that have none of their own.
+// Other is the ID of the overflow account, which sums up all tenants without an account of their
+// own.
 const Other epoch.TenantID = 0
 
 // Class names a class of a budget.
@@ -30,8 +34,9 @@ func (c Class) Compare(o Class) int {
 
 // Account is one tenant's totals in one class.
 type Account struct {
-	Name string // empty if it is hidden
-	// Requests were admitted and cost Used units. Refusals would have cost Refused.
+	Name string // empty if tenant names are hidden
+	// Requests counts the admitted requests, and Used is their cost in units. Refusals counts the
+	// refused requests, and Refused is the cost that they would have had.
 	Requests, Used, Refusals, Refused int64
 }
 
@@ -39,10 +44,10 @@ func (a Account) plus(b Account) Account {
 	return Account{cmp.Or(b.Name, a.Name), a.Requests + b.Requests, a.Used + b.Used, a.Refusals + b.Refusals, a.Refused + b.Refused}
 }
 
-// Accounts is the tenants of one class.
+// Accounts holds the accounts of one class, by tenant.
 type Accounts map[epoch.TenantID]Account
 
-// Totals is the accounts of one month. It is not safe for concurrent use.
+// Totals holds the usage of one month, by class and tenant. It is not safe for concurrent use.
 type Totals struct {
 	Month      string // such as 2026-03
 	Classes    map[Class]Accounts
@@ -50,14 +55,15 @@ type Totals struct {
 	names      bool
 }
 
-// New returns a book for up to most tenants in each class. It keeps their names only if
-// names is set.
+// New returns empty totals that track up to maxTenants tenants per class. Tenant names are stored
+// only if names is set.
 func New(month string, maxTenants int, names bool) *Totals {
 	return &Totals{Month: month, Classes: map[Class]Accounts{}, maxTenants: maxTenants, names: names}
 }
 
-// Add counts use. When the class is full, its lightest quarter moves to [Other], so the
-// class's sums stay exact and no tenant is ever charged for another.
+// Add adds use to a tenant's account. When the class is full, the quarter of its tenants with the
+// lowest usage is merged into [Other]. The sums of the class thus stay exact, and no tenant is ever
+// charged for another's usage.
 func (b *Totals) Add(c Class, id epoch.TenantID, use Account) {
 	accounts := b.Classes[c]
 	if accounts == nil {
@@ -76,7 +82,7 @@ func (b *Totals) Add(c Class, id epoch.TenantID, use Account) {
 	accounts[id] = accounts[id].plus(use)
 }
 
-// Heaviest returns the tenants, without Other, by falling use.
+// Heaviest returns the tenants, except Other, in descending order of usage.
 func (a Accounts) Heaviest() []epoch.TenantID {
 	type rank struct {
 		id             epoch.TenantID
@@ -98,7 +104,7 @@ func (a Accounts) Heaviest() []epoch.TenantID {
 	return ids
 }
 
-// Clone returns a book that shares nothing with b.
+// Clone returns a deep copy.
 func (b *Totals) Clone() *Totals {
 	c := New(b.Month, b.maxTenants, b.names)
 	for class, accounts := range b.Classes {
@@ -116,7 +122,8 @@ func (b *Totals) classes() []Class {
 // merge adds the accounts of o, and returns b.
 func (b *Totals) merge(o *Totals) *Totals {
 	for c, accounts := range o.Classes {
-		for _, id := range slices.Sorted(maps.Keys(accounts)) { // the order decides who becomes Other
+		// Sorted, because the order determines which tenants are merged into Other.
+		for _, id := range slices.Sorted(maps.Keys(accounts)) {
 			b.Add(c, id, accounts[id])
 		}
 	}
@@ -131,7 +138,7 @@ func (a Accounts) sum() (all Account) {
 	return all
 }
 
-// Requests returns how many requests the book counts, admitted or refused.
+// Requests returns the total number of requests, admitted or refused.
 func (b *Totals) Requests() (n int64) {
 	for _, accounts := range b.Classes {
 		all := accounts.sum()
@@ -140,7 +147,8 @@ func (b *Totals) Requests() (n int64) {
 	return n
 }
 
-// covers reports whether b can have come from o by counting on.
+// covers reports whether b could be a later state of o, that is, whether no class has fewer
+// requests or refusals in b.
 func (b *Totals) covers(o *Totals) bool {
 	for c, accounts := range o.Classes {
 		if is, was := b.Classes[c].sum(), accounts.sum(); is.Requests < was.Requests || is.Refusals < was.Refusals {

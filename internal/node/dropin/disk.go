@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	// imageDataDir is what the image sets. Most containers mount nothing there, and many cannot write to it.
+	// imageDataDir is the data directory set by the container image. Most containers mount no
+	// volume there, and many cannot write to it.
 	imageDataDir = "/var/lib/subak"
-	// maxReplicasPerDir bounds how many replicas may share one directory.
+	// maxReplicasPerDir is the maximum number of replicas that may share one data directory.
 	maxReplicasPerDir = 256
 )
 
-// openDisk gives the node its part of SUBAK_CLUSTER_DATA_DIR. A replica that cannot write there serves all the
-// same, and Start warns of it.
+// openDisk gives the node its own directory within SUBAK_CLUSTER_DATA_DIR. If that is not writable,
+// the replica still serves requests, and Start logs the error.
 func (r *Replica) openDisk() {
 	if r.settings.DataDir == "" {
 		return
@@ -37,9 +38,10 @@ func (r *Replica) openDisk() {
 	}
 }
 
-// lockDataDir locks a directory for this replica. Replicas may share a volume, as those of a Compose service do. The first
-// then has the root, and the others have replicas/1 and so on. A replica's name changes with its address, so it takes
-// whichever free directory has the newest counts.
+// lockDataDir locks a data directory for this replica. Replicas may share a volume, as those of a
+// Compose service do: the first uses the root, and the others use replicas/1 and so on. A replica's
+// name changes with its address, so it takes the unlocked directory with the most recently saved
+// counts.
 func lockDataDir(root string) (dir string, lock *state.Dir, err error) {
 	dirs := []string{root}
 	for i := 1; i < maxReplicasPerDir; i++ {

@@ -1,8 +1,13 @@
-// Package dropin runs beside a node that stands in for envoyproxy/ratelimit. It names the node,
-// gives it a gossip key and its peers, and serves that service's ports for debugging and metrics.
+// Package dropin makes a node a drop-in replacement for envoyproxy/ratelimit, for the command
+// `subak ratelimit`.
 //
-// Call [Open], start a node with Config and Options, call [Replica.Start] once that listens, and
-// [Replica.Close] after it has stopped.
+// It translates that service's environment variables into a node configuration (env*.go), derives a
+// gossip key (key.go), selects a data directory (disk.go), discovers the other replicas and warns
+// if they do not share their counts (peers.go), and serves the original debug and metrics ports
+// (ports.go). Package ratelimit implements the service itself.
+//
+// Call [Open], start a node with Config and Options, call [Replica.Start] once the node listens,
+// and [Replica.Close] after it has stopped.
 package dropin
 
 import (
@@ -26,7 +31,7 @@ import (
 	"github.com/subak-io/subak/internal/node"
 )
 
-// Replica is one process.
+// Replica is one process of the rate limit service.
 type Replica struct {
 	Config  *config.Config
 	Options node.Options
@@ -34,13 +39,13 @@ type Replica struct {
 	settings *envSettings
 	watch    *PeerWatch
 	ports    ports
-	diskLock *state.Dir // nil without a disk
+	diskLock *state.Dir // nil without a data directory
 	diskErr  error
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 }
 
-// Open reads the environment, and takes the ports that are not the node's.
+// Open reads the environment variables, and opens the debug and metrics ports.
 func Open(ctx context.Context, environ []string, getenv func(string) string) (*Replica, error) {
 	s, err := readSettings(environ, thisHost(ctx))
 	if err != nil {
@@ -58,7 +63,7 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 	}
 	if s.Peers == discoveryKubernetes {
 		r.Options.Replica.Lookup = r.watch.lookup
-		_, _ = r.watch.discover(ctx) // so that the node's first call finds them; Run reports failures
+		_, _ = r.watch.discover(ctx) // so that the node's first join attempt finds the peers; run reports failures later
 	}
 	if err := r.ports.open(s); err != nil {
 		r.Close()
@@ -68,11 +73,12 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 	return r, nil
 }
 
-// searchDomain finds the namespace in a pod's resolv.conf, which it has even without a service account.
+// searchDomain extracts the namespace from a pod's resolv.conf, which exists even without a service
+// account.
 var searchDomain = regexp.MustCompile(`(?m)^search\s+([a-z0-9-]+)\.svc\.`)
 
 func thisHost(ctx context.Context) (h hostInfo) {
-	text, _ := os.ReadFile("/etc/resolv.conf") // without it, this is no pod
+	text, _ := os.ReadFile("/etc/resolv.conf") // if the file is missing, the process is not in a pod
 	if m := searchDomain.FindSubmatch(text); m != nil {
 		h.Namespace = string(m[1])
 	}
@@ -82,8 +88,8 @@ func thisHost(ctx context.Context) (h hostInfo) {
 	return h
 }
 
-// setNodeName calls the node after its address. No two living replicas have the same, and one that
-// inherits an address is taken for a restart.
+// setNodeName derives the node's name from its gossip address. Running replicas have distinct
+// addresses, and a new replica that reuses an address is treated as a restart.
 func setNodeName(ctx context.Context, c *config.Config) error {
 	_, at, err := gossip.Addresses(ctx, c.Gossip.Listen.String(), c.Gossip.Advertise)
 	if err != nil {
@@ -108,12 +114,12 @@ func (r *Replica) finder(getenv func(string) string) peerFinder {
 	}
 	api, err := witness.OpenPod(getenv)
 	if err != nil {
-		r.Config.Gossip.Seeds = nil // it stays open to a successor that knows the way
+		r.Config.Gossip.Seeds = nil // keep listening, since a later replica with API access can still connect to this one
 		return cannot(fmt.Errorf("%w, and let its account list pods; or %s", err, remedy))
 	}
 	return func(ctx context.Context) (found []netip.AddrPort, err error) {
 		ips, lookalikes, err := api.Siblings(ctx)
-		if err != nil { // it may pass: a sidecar starts, or the server's cache does not have this pod yet
+		if err != nil { // may be transient: a sidecar is starting, or the API server's cache lacks this pod
 			return nil, fmt.Errorf("%w; or %s", err, remedy)
 		}
 		for _, ip := range ips {
@@ -127,8 +133,9 @@ func (r *Replica) finder(getenv func(string) string) peerFinder {
 	}
 }
 
-// outOfService asks Kubernetes about replicas that do not answer, also if DNS has named them. It
-// returns nil outside of a pod. If the account may not list pods, no reason is known.
+// outOfService returns a function that asks Kubernetes which unresponsive replicas receive no
+// traffic, even if they were discovered through DNS. It returns nil outside a pod. If the service
+// account may not list pods, the function reports no replicas.
 func outOfService(getenv func(string) string) func(context.Context, []netip.Addr) []netip.Addr {
 	api, err := witness.OpenPod(getenv)
 	if err != nil {
@@ -140,7 +147,8 @@ func outOfService(getenv func(string) string) func(context.Context, []netip.Addr
 	}
 }
 
-// Start logs what the operator should know, and serves until Close.
+// Start logs warnings about the settings, and starts peer discovery, the statsd reports and the
+// HTTP ports. They run until Close.
 func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	s, g := r.settings, r.Config.Gossip
 	if len(s.Ignored) > 0 {
@@ -172,7 +180,8 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	r.ports.serve(&r.running, service, n.Metrics(), r.watch.Collector())
 }
 
-// newClusterView takes a replica for met if its packets are relayed, although it does not answer pings.
+// newClusterView summarizes the gossip membership. A replica that is reachable only through a relay
+// counts as connected, although it does not respond to pings.
 func newClusterView(self string, members []gossip.Member, keys *api.KeyCounter) (s clusterView) {
 	s.Self, _ = netip.ParseAddrPort(self)
 	for _, m := range members {
@@ -186,17 +195,18 @@ func newClusterView(self string, members []gossip.Member, keys *api.KeyCounter) 
 	return s
 }
 
-// Close sends the last metrics, and frees the ports and the directory.
+// Close sends the final metrics, closes the ports, and unlocks the data directory.
 func (r *Replica) Close() {
 	r.stop()
 	r.ports.close()
 	r.running.Wait()
 	if r.diskLock != nil {
-		_ = r.diskLock.Close() // it only gives up the lock
+		_ = r.diskLock.Close() // only releases the lock, so no data can be lost
 	}
 }
 
-// Explain puts the names of variables into an error of the node, which names fields of a file.
+// Explain rewrites a node error so that it names environment variables instead of configuration
+// fields.
 func Explain(err error) error {
 	if err == nil {
 		return nil

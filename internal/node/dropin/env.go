@@ -14,35 +14,38 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// This part turns the environment of envoyproxy/ratelimit into the configuration of a node that
-// takes its place. Variables that begin with SUBAK_ apply over the result, as they do over a file.
+// The env*.go files convert the environment variables of envoyproxy/ratelimit into a node
+// configuration. Variables that begin with SUBAK_ override the result, as they would override a
+// configuration file.
 //
-// The package is pure: it is told the environment, and what it needs of the machine.
+// This code does no I/O: the environment and the facts about the host are passed in.
 
-// defaultName is that of the only door, and stands in for the node's.
+// defaultName is the name of the only frontend, and the placeholder for the node's name.
 const defaultName = "ratelimit"
 
-// hostInfo is what the environment does not say about the machine.
+// hostInfo holds facts about the host that the environment variables do not provide.
 type hostInfo struct {
-	Namespace string // of its pod, or ""
+	Namespace string // the pod's Kubernetes namespace, or ""
 	IPv6Only  bool
 }
 
-// envSettings is all that a replica starts from.
+// envSettings holds all settings of a replica, as read from the environment.
 type envSettings struct {
-	// Config has a stand-in for the node's name, which comes from its address.
+	// Config has a placeholder as the node's name. The real name is derived from the address later.
 	Config *config.Config
 	Peers  discovery
-	// KeyFrom is a secret file that all replicas are taken to share, if they have no gossip key.
+	// KeyFrom is the TLS key file from which the gossip key is derived if none is configured. All
+	// replicas are assumed to have the same file.
 	KeyFrom string
-	// DataDir is for the counts and overrides of keys. Replicas may share it, so it is not in Config.
+	// DataDir stores the key counts and overrides. It is not in Config, because replicas may share
+	// it and each needs its own subdirectory.
 	DataDir string
 	Debug   string // HOST:PORT
 	metricsSettings
-	Ignored []string // names of variables
+	Ignored []string // names of variables that are set but have no effect
 }
 
-// readSettings returns the settings, or a [config.Faults] that names every bad variable.
+// readSettings returns the settings, or a [config.Faults] that lists every invalid variable.
 func readSettings(environ []string, host hostInfo) (*envSettings, error) {
 	v := newVariables(environ)
 	c := config.Default()
@@ -97,7 +100,8 @@ func (v *variables) envoyFrontend() (e config.Envoy) {
 		e.RateLimit.XDS = v.xds()
 		return e
 	}
-	// Changes are followed with either value. It only decides whether config.yaml counts beside config.
+	// The files are watched regardless of RUNTIME_WATCH_ROOT. The variable only decides whether a
+	// config.yaml next to the config directory is loaded.
 	app := v.text("RUNTIME_APPDIRECTORY", "config")
 	e.RateLimit.WatchRoot = v.flag("RUNTIME_WATCH_ROOT", true) && filepath.Base(app) == app && app != "."
 	e.RateLimit.Dir = filepath.Join(cmp.Or(v.values["RUNTIME_ROOT"], "/srv/runtime_data/current"), v.values["RUNTIME_SUBDIRECTORY"], app)
@@ -116,7 +120,7 @@ func (v *variables) serviceSettings() ratelimit.Settings {
 		StartsBare:    v.flag("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
 		NearLimit: parsed(v, "NEAR_LIMIT_RATIO", 0, "a number from 0 to 1", "0.8", func(s string) (float32, bool) {
 			f, err := strconv.ParseFloat(s, 32)
-			return max(float32(f), math.SmallestNonzeroFloat32), err == nil && f >= 0 && f <= 1 // 0 would mean the default
+			return max(float32(f), math.SmallestNonzeroFloat32), err == nil && f >= 0 && f <= 1 // avoid exactly 0, which would select the default
 		}),
 	}
 	s.CalendarMonth, s.UnitHeaders = v.flag("USE_CALENDAR_MONTH_RATE_LIMIT", false), v.flag("LIMIT_PER_UNIT_HEADERS_ENABLED", false)
@@ -125,7 +129,8 @@ func (v *variables) serviceSettings() ratelimit.Settings {
 	return s
 }
 
-// headers reads the names from the variables that begin with prefix.
+// headers reads the header names from the variables that begin with prefix, if the variable named
+// by enabled is true.
 func (v *variables) headers(enabled, prefix string) ratelimit.Headers {
 	if !v.flag(enabled, false) {
 		return ratelimit.Headers{}

@@ -20,15 +20,15 @@ const (
 	apiServer   = "KUBERNETES_SERVICE_HOST"
 )
 
-// discovery says how a replica finds the others.
+// discovery is the method by which a replica finds its peers.
 type discovery uint8
 
-// The ways.
+// The discovery methods.
 const (
-	discoveryUnknown    discovery = iota // it was told nothing, and is in no pod
-	discoveryNone                        // it was told that it is the only one
-	discoveryDNS                         // by gossip.seeds
-	discoveryKubernetes                  // by the API; gossip.seeds has one name that stands for the pods
+	discoveryUnknown    discovery = iota // no peers are configured, and the process is not in a pod
+	discoveryNone                        // SUBAK_PEERS=none: this is the only replica
+	discoveryDNS                         // resolve the names in gossip.seeds
+	discoveryKubernetes                  // list pods through the Kubernetes API; gossip.seeds holds one placeholder name
 )
 
 func (v *variables) peers() discovery {
@@ -43,8 +43,8 @@ func (v *variables) peers() discovery {
 	return discoveryUnknown
 }
 
-// cluster makes c a single node. Its name keeps two services apart when one gets an address that
-// the other has had.
+// cluster configures c as a single-node cluster. The cluster name depends on the namespace and
+// CACHE_KEY_PREFIX, so that two services do not merge when one reuses an address of the other.
 func (v *variables) cluster(c *config.Config, peers discovery, host hostInfo) {
 	c.Cluster.Name, c.Cluster.Single = "ratelimit", true
 	if scope := host.Namespace + "/" + v.values["CACHE_KEY_PREFIX"]; scope != "/" {
@@ -52,14 +52,14 @@ func (v *variables) cluster(c *config.Config, peers discovery, host hostInfo) {
 	}
 	c.Node.Name, c.Nodes, c.Gossip.Profile = defaultName, config.NodeList{{Name: defaultName, Weight: 1}}, config.LAN
 	switch {
-	case peers == discoveryUnknown || peers == discoveryNone: // nobody should call
+	case peers == discoveryUnknown || peers == discoveryNone: // no peers are expected, so listen on loopback only
 		c.Gossip.Listen = netip.MustParseAddrPort("127.0.0.1:0")
 	case host.IPv6Only:
 		c.Gossip.Listen = netip.AddrPortFrom(netip.IPv6Unspecified(), c.Gossip.Listen.Port())
 	}
 }
 
-// subakVariables returns the variables that set fields.
+// subakVariables returns the SUBAK_ variables that override configuration fields.
 func (v *variables) subakVariables() (environ []string) {
 	for _, name := range slices.Sorted(maps.Keys(v.values)) {
 		if strings.HasPrefix(name, config.EnvPrefix) && !slices.Contains([]string{peersName, "SUBAK_NODE", dataDirName}, name) {
@@ -71,7 +71,7 @@ func (v *variables) subakVariables() (environ []string) {
 
 var hostName = regexp.MustCompile(`^[\w.-]+$`)
 
-// seeds gives names without a port that of this replica.
+// seeds adds the peers to the gossip seeds. A name without a port gets this replica's gossip port.
 func (v *variables) seeds(c *config.Config, peers discovery) {
 	names := v.list(peersName)
 	switch peers {

@@ -11,13 +11,13 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/stats"
 )
 
-// metricsSettings says where metrics go. Either may be nil.
+// metricsSettings configures the metrics outputs. Either may be nil.
 type metricsSettings struct {
 	Prometheus *prometheusSettings
 	Statsd     *stats.Statsd
 }
 
-// prometheusSettings is the port for scrapers.
+// prometheusSettings configures the Prometheus endpoint.
 type prometheusSettings struct {
 	Address, Path string
 	MapperFile    string // "" for the default names

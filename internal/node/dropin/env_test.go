@@ -75,7 +75,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 			continue
 		}
 		got := fmt.Sprintf("%+v", row.part(s))
-		if pointers, ok := row.part(s).([]any); ok { // %+v follows a pointer only at the top
+		if pointers, ok := row.part(s).([]any); ok { // %+v dereferences only top-level pointers
 			got = fmt.Sprintf("["+strings.Repeat(" %+v", len(pointers))[1:]+"]", pointers...)
 		}
 		if !strings.Contains(got, row.want) {

@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// variables reads values, and collects what is wrong with them. No fault repeats a value, which
-// may be a secret in the wrong place.
+// variables parses environment variables, and collects the errors. No error quotes a value, because
+// it may be a misplaced secret.
 type variables struct {
 	values map[string]string
 	faults config.Faults
@@ -25,7 +25,8 @@ var (
 	serviceURL  = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
-// newVariables leaves out what Kubernetes invents for each Service, such as STATSD_PORT=udp://...
+// newVariables skips the variables that Kubernetes injects for each Service, such as
+// STATSD_PORT=udp://...
 func newVariables(environ []string) *variables {
 	v := &variables{values: map[string]string{}}
 	for _, pair := range environ {
@@ -42,7 +43,7 @@ func (v *variables) addError(name, what, fix string) {
 	v.faults = append(v.faults, config.Fault{Place: "env " + name, What: what, Fix: fix})
 }
 
-// text keeps a value that is set and empty.
+// text returns a variable's value, even if it is empty, or unset if the variable is not set.
 func (v *variables) text(name, unset string) string {
 	if value, ok := v.values[name]; ok {
 		return value
@@ -57,7 +58,8 @@ func (v *variables) required(name, why string) string {
 	return v.values[name]
 }
 
-// parsed returns unset for an empty value, and for one that parse refuses.
+// parsed parses a variable. It returns unset if the value is empty or invalid, and records an error
+// in the latter case.
 func parsed[T any](v *variables, name string, unset T, want, example string, parse func(string) (T, bool)) T {
 	text := strings.TrimSpace(v.values[name])
 	if text == "" {
@@ -121,7 +123,8 @@ func (v *variables) pairs(name string) map[string]string {
 	})
 }
 
-// endpoint joins a host and a port.
+// endpoint builds a TCP endpoint from a host variable and a port variable. unset is the default
+// port.
 func (v *variables) endpoint(host, port string, unset int) config.Endpoint {
 	ip := parsed(v, host, netip.IPv4Unspecified(), "an IP address", "0.0.0.0, or :: for IPv6", func(s string) (netip.Addr, bool) {
 		ip, err := netip.ParseAddr(cmp.Or(map[string]string{"localhost": "127.0.0.1"}[s], strings.Trim(s, "[]")))
@@ -130,14 +133,15 @@ func (v *variables) endpoint(host, port string, unset int) config.Endpoint {
 	return config.Endpoint{Network: "tcp", Address: netip.AddrPortFrom(ip, v.port(port, unset)).String()}
 }
 
-// unsupportedVariables are variables of envoyproxy/ratelimit that mean nothing here. A name that ends in an
-// underscore stands for all that begin so. That service does not read GRPC_SERVER_TLS_CA_CERT either,
-// but Envoy Gateway sets it, and it looks as if clients were checked.
+// unsupportedVariables lists the variables of envoyproxy/ratelimit that have no effect here. A name
+// that ends in an underscore is a prefix. The original service ignores GRPC_SERVER_TLS_CA_CERT too,
+// but it is listed because Envoy Gateway sets it, which wrongly suggests that client certificates
+// are verified.
 const unsupportedVariables = `REDIS_ MEMCACHE_ TRACING_ GOSTATS_ OTEL_EXPORTER_ BACKEND_TYPE LOCAL_CACHE_SIZE_IN_BYTES EXPIRATION_JITTER_MAX_SECONDS
 	CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL XDS_CLIENT_BACKOFF_RANDOM_FACTOR XDS_CLIENT_BACKOFF_JITTER
 	GRPC_SERVER_TLS_CA_CERT SANITIZE_DESCRIPTOR_METRIC_DOTS SUBAK_NODE`
 
-// ignored returns the sorted names of the variables that are set in vain.
+// ignored returns the sorted names of the variables that are set but have no effect.
 func (v *variables) ignored() (names []string) {
 	for name := range v.values {
 		if slices.ContainsFunc(strings.Fields(unsupportedVariables), func(u string) bool {

@@ -14,11 +14,12 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// keysKept is how many derived keys a replica holds. The kubelet renews the file at another moment
-// in each pod, so the former key must go on working.
+// keysKept is how many derived gossip keys a replica keeps. The kubelet updates the TLS key file at
+// a different time in each pod, so the previous key must stay valid.
 const keysKept = 2
 
-// followKey gives the node the gossip key of a file, and has it reload when that changes.
+// followKey loads the gossip key from its file, or derives it from the TLS key, and makes the node
+// reload when that file changes.
 func (r *Replica) followKey() error {
 	from, start := r.settings.KeyFrom, r.Config
 	file := cmp.Or(from, start.Gossip.KeyFile)
@@ -47,7 +48,8 @@ func (r *Replica) followKey() error {
 	return err
 }
 
-// deriveGossipKey returns a gossip key that tells nothing about the private key in a PEM file.
+// deriveGossipKey derives a gossip key from the private key in a PEM file. The result reveals
+// nothing about the private key.
 func deriveGossipKey(file string) (string, error) {
 	rest, err := textfile.ReadFile(file, 1<<20)
 	if err != nil {
@@ -55,7 +57,7 @@ func deriveGossipKey(file string) (string, error) {
 	}
 	for {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil { // what else the file has is no secret
+		if block, rest = pem.Decode(rest); block == nil { // the file's other blocks are public, so they cannot be used
 			return "", errors.New(file + " has no private key")
 		}
 		if strings.HasSuffix(block.Type, "PRIVATE KEY") && len(block.Bytes) > 0 {

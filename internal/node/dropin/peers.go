@@ -16,31 +16,33 @@ import (
 	"github.com/subak-io/subak/internal/admin/status"
 )
 
-// This part tells when the replicas of a rate limit service count apart, which multiplies every
-// limit. It compares the replicas that DNS or Kubernetes knows with those that share the counts.
-//
-// A [PeerWatch] is safe for concurrent use.
+// This file detects when the replicas of a rate limit service are split and count separately, which
+// multiplies every limit. It compares the replicas listed by DNS or Kubernetes with those that are
+// connected by gossip.
 
 const (
 	discoveryInterval = 5 * time.Second
-	// missingGrace is how long a replica may be missing. Starts, stops and crashes take less.
+	// missingGrace is how long a replica may be unreachable before a split is reported. Starts,
+	// stops and crashes take less time.
 	missingGrace = 20 * time.Second
-	// lostGrace is for replicas that were met before. Kubernetes takes 50 s to notice a lost machine.
+	// lostGrace replaces missingGrace for replicas that were connected earlier, because Kubernetes
+	// takes 50 s to detect a lost machine.
 	lostGrace      = 90 * time.Second
 	logInterval    = time.Minute
 	maxLoggedAddrs = 5
-	// maxStartupHold covers a second look, and ends before the usual liveness probes give up.
+	// maxStartupHold limits how long a starting replica reports unready. It allows a second
+	// discovery attempt, and ends before typical liveness probes fail.
 	maxStartupHold = 10 * time.Second
 )
 
-// peerFinder returns the gossip addresses of all replicas. The caller's own may be among them.
+// peerFinder returns the gossip addresses of all replicas, possibly including the caller's own.
 type peerFinder func(context.Context) ([]netip.AddrPort, error)
 
-// peersInDNS finds the replicas by a list of HOST:PORT.
+// peersInDNS discovers the replicas by resolving a list of HOST:PORT.
 func peersInDNS(seeds []string) peerFinder {
 	return func(ctx context.Context) (found []netip.AddrPort, failed error) {
 		for _, seed := range seeds {
-			host, port, _ := net.SplitHostPort(seed) // checked with the configuration
+			host, port, _ := net.SplitHostPort(seed) // already validated with the configuration
 			ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 			if err != nil {
 				failed = fmt.Errorf("%w; fix: set SUBAK_PEERS to a name that resolves to all replicas, such as a headless Service", err)
@@ -55,32 +57,35 @@ func peersInDNS(seeds []string) peerFinder {
 	}
 }
 
-// clusterView is what a replica knows of those that it has met.
+// clusterView describes a replica's connections to its peers.
 type clusterView struct {
 	Self      netip.AddrPort
-	Connected []netip.AddrPort // alive in gossip
-	Live      int              // that answer the counter, this one included
+	Connected []netip.AddrPort // the peers that gossip reports as alive
+	Live      int              // the replicas that respond to key counter messages, including this one
 }
 
-// PeerWatch looks for the replicas again and again.
+// PeerWatch periodically discovers the replicas, and reports if they do not share their counts. It
+// is safe for concurrent use.
 type PeerWatch struct {
-	// outOfService, if set before Run, returns those of some addresses that are known to get no
-	// calls. They allow nothing, so they need not be met.
+	// outOfService returns those of the given addresses that are known to receive no traffic. Such
+	// replicas admit nothing, so they need not be connected. It is optional, and must be set before
+	// run.
 	outOfService func(context.Context, []netip.Addr) []netip.Addr
 
 	find  peerFinder
 	found atomic.Pointer[[]netip.AddrPort]
-	split atomic.Pointer[string] // why, or nil
+	split atomic.Pointer[string] // the reason for a detected split, or nil
 	began time.Time
-	ready atomic.Bool // Unready has nothing more to wait for
+	ready atomic.Bool // the startup search for peers has ended; see unreadyReason
 }
 
-// newPeerWatch returns a watch that does nothing until Run.
+// newPeerWatch returns a watch, which is idle until run is called.
 func newPeerWatch(find peerFinder) *PeerWatch { return &PeerWatch{find: find, began: time.Now()} }
 
-// unreadyReason says why a replica that starts should not pass its health check yet, or is empty. A deploy
-// would stop the old replicas, and their counts would be lost. A new pod's network policy or sidecar
-// often needs some seconds. members includes this replica.
+// unreadyReason returns why a starting replica should still fail its health check, or "". If it
+// became ready before joining its peers, a rolling deployment would stop the old replicas and lose
+// their counts. A new pod's network policy or sidecar often needs several seconds. members includes
+// this replica.
 func (w *PeerWatch) unreadyReason(members int) string {
 	if members > 1 {
 		w.ready.Store(true)
@@ -91,7 +96,7 @@ func (w *PeerWatch) unreadyReason(members int) string {
 	return "starting: looking for the other replicas"
 }
 
-// splitReason says why the replicas may count apart, with the fix, or is empty.
+// splitReason returns why the replicas may be counting separately, with a suggested fix, or "".
 func (w *PeerWatch) splitReason() string {
 	if why := w.split.Load(); why != nil {
 		return "the replicas may count apart, and then each allows the whole limit: " + *why
@@ -99,7 +104,8 @@ func (w *PeerWatch) splitReason() string {
 	return ""
 }
 
-// lookup gives gossip the addresses that Run found last, whatever the name.
+// lookup is the resolver for gossip's seeds. It ignores the name, and returns the most recently
+// discovered addresses.
 func (w *PeerWatch) lookup(context.Context, string) (ips []netip.Addr, err error) {
 	found := w.found.Load()
 	if found == nil || len(*found) == 0 {
@@ -111,7 +117,7 @@ func (w *PeerWatch) lookup(context.Context, string) (ips []netip.Addr, err error
 	return ips, nil
 }
 
-// discover finds the replicas once. After a failure, the former ones stay known.
+// discover looks up the replicas once. If it finds none, the previous addresses are kept.
 func (w *PeerWatch) discover(ctx context.Context) ([]netip.AddrPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryInterval)
 	defer cancel()
@@ -122,15 +128,16 @@ func (w *PeerWatch) discover(ctx context.Context) ([]netip.AddrPort, error) {
 	return found, err
 }
 
-// run logs while the replicas count apart, until ctx ends.
+// run repeats the discovery until ctx is canceled, and logs an error while the replicas are split.
 func (w *PeerWatch) run(ctx context.Context, log *slog.Logger, view func() clusterView) {
 	var since, lastLogged time.Time
-	var connected []netip.AddrPort // at some time, and still found
+	var connected []netip.AddrPort // peers that were connected at some time, and are still discovered
 	for first := true; ; first = false {
 		found, err := w.discover(ctx)
 		_, permanent := errors.AsType[permanentError](err)
 		s := view()
-		// A replica that is not ready or terminates may still have counts to hand over.
+		// Do not exclude out-of-service replicas here: one that is unready or terminating may still
+		// have counts to hand over.
 		if diagnoseSplit(found, err, s) == nil || permanent {
 			w.ready.Store(true)
 		}
@@ -164,7 +171,7 @@ func (w *PeerWatch) run(ctx context.Context, log *slog.Logger, view func() clust
 	}
 }
 
-// inService leaves out the replicas that are not met for a known reason.
+// inService returns found without the unconnected replicas that are known to receive no traffic.
 func (w *PeerWatch) inService(ctx context.Context, found []netip.AddrPort, s clusterView) []netip.AddrPort {
 	var missing []netip.Addr
 	for _, a := range unconnected(found, s) {
@@ -179,7 +186,8 @@ func (w *PeerWatch) inService(ctx context.Context, found []netip.AddrPort, s clu
 	return slices.DeleteFunc(slices.Clone(found), func(a netip.AddrPort) bool { return slices.Contains(out, a.Addr()) })
 }
 
-// unconnected returns the other replicas that are not met at an address of this one's IP version.
+// unconnected returns the discovered peers that are not connected. It considers only addresses of
+// this replica's IP version.
 func unconnected(found []netip.AddrPort, s clusterView) []netip.AddrPort {
 	return slices.DeleteFunc(without(found, s.Connected), func(a netip.AddrPort) bool {
 		return a == s.Self || a.Addr().Is4() != s.Self.Addr().Is4()
@@ -190,8 +198,9 @@ func without(all, some []netip.AddrPort) []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(all), func(a netip.AddrPort) bool { return slices.Contains(some, a) })
 }
 
-// lookalikeError is the error of a [peerFinder] that has also seen a pod which seems to be a replica, but belongs
-// to another workload. Only the operator knows whether the two should have one count.
+// lookalikeError is returned by a [peerFinder] that has found a pod which looks like a replica, but
+// belongs to another workload. Only the operator can decide whether the two workloads should share
+// their counts.
 type lookalikeError struct {
 	Workload string
 	At       netip.AddrPort
@@ -202,17 +211,17 @@ func (l lookalikeError) Error() string {
 		"fix: for one count, set SUBAK_PEERS in both to a headless Service that selects both; for two services, give each its own SUBAK_CLUSTER_NAME", l.At.Addr(), l.Workload)
 }
 
-// permanentError is a failure of a [peerFinder] that waiting will not end.
+// permanentError is an error of a [peerFinder] that retrying cannot fix.
 type permanentError struct{ Err error }
 
 func (l permanentError) Error() string { return l.Err.Error() }
 
-// diagnoseSplit returns why replicas may count apart, or nil.
+// diagnoseSplit returns why the replicas may be counting separately, or nil.
 func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 	all, missing := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
 	v4 := s.Self.Addr().Is4()
 	if len(found) > 0 && !slices.ContainsFunc(found, func(a netip.AddrPort) bool { return a.Addr().Is4() == v4 }) {
-		v4 = !v4 // this replica is among them under its other address
+		v4 = !v4 // the list has only the other IP version, so it includes this replica under its other address
 		clear(all)
 	}
 	for _, a := range found {
@@ -229,7 +238,8 @@ func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 		return other
 	case err != nil && len(s.Connected) == 0:
 		return fmt.Errorf("this replica cannot look for others: %w", err)
-	case len(all) > 1+len(s.Connected): // numbers, because a load balancer's address is no replica's
+	// Compare counts, not addresses, because a discovered address may be that of a load balancer.
+	case len(all) > 1+len(s.Connected):
 		return fmt.Errorf("%d of %d replicas are met, and not %v; fix: if those have stopped or their machine is lost, remove them; "+
 			"otherwise allow TCP and UDP between them on that port, past any sidecar; "+
 			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Connected), len(all), missing[:min(len(missing), maxLoggedAddrs)])
@@ -239,7 +249,7 @@ func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 	return nil
 }
 
-// Collector exports the verdict.
+// Collector returns the metric that shows whether the replicas are split.
 func (w *PeerWatch) Collector() prometheus.Collector {
 	return &status.Collector[PeerWatch]{Read: func() *PeerWatch { return w }, Families: []status.Family[PeerWatch]{
 		status.NewFamily("replicas_apart", "1 while this replica cannot look for the others, or does not reach them all. Each may then allow the whole limit.", func(w *PeerWatch, add status.Add) {

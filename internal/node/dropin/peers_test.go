@@ -115,8 +115,10 @@ func TestAPersistentSplitIsLoggedEveryMinute(t *testing.T) {
 func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
 	const never = time.Hour
 	for _, row := range []struct {
-		name            string
-		lost, out, want time.Duration // when it stops answering, when Kubernetes knows why, and the alarm
+		name string
+		// When the replica stops responding, when Kubernetes marks it out of service, and when the
+		// alarm is expected.
+		lost, out, want time.Duration
 	}{
 		{"it was terminating before this one started", 0, 0, never},
 		{"its machine is lost", time.Minute, time.Minute + 55*time.Second, never},

@@ -26,16 +26,16 @@ const indexPage = `/metrics: metrics for Prometheus
 /stats: counters of each limit
 `
 
-// ports are the debug port and that of Prometheus. They only read.
+// ports holds the debug port and the Prometheus port. Both are read-only.
 type ports struct {
 	debug, scrape port
-	path          string        // on scrape
+	path          string        // URL path of the metrics on the Prometheus port
 	mapper        *stats.Mapper // nil for the default names
 	unmapped      bool          // the mapper's file is missing
 }
 
 type port struct {
-	listener net.Listener // nil if it is not wanted
+	listener net.Listener // nil if the port is disabled
 	server   http.Server
 }
 
@@ -79,7 +79,8 @@ func (p *ports) serve(running *sync.WaitGroup, service *ratelimit.Service, node 
 	})
 }
 
-// withoutServiceMetrics leaves out the node's copy of the service's metrics, which a dashboard would add to ours.
+// withoutServiceMetrics filters out the node's own copy of the ratelimit_ metrics, which dashboards
+// would otherwise count twice.
 func withoutServiceMetrics(node prometheus.Gatherer) prometheus.GathererFunc {
 	return func() ([]*dto.MetricFamily, error) {
 		all, err := node.Gather()
@@ -90,7 +91,7 @@ func withoutServiceMetrics(node prometheus.Gatherer) prometheus.GathererFunc {
 func textHandler(body func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = io.WriteString(w, body()) // the client has gone
+		_, _ = io.WriteString(w, body()) // fails only if the client has disconnected
 	})
 }
 
@@ -106,7 +107,7 @@ func (p *port) serve(running *sync.WaitGroup, pages map[string]http.Handler) {
 			http.NotFound(w, r)
 		}
 	})
-	running.Go(func() { _ = p.server.Serve(p.listener) }) // it outlasts errors of accept, and ends with close
+	running.Go(func() { _ = p.server.Serve(p.listener) }) // Serve retries temporary accept errors, and returns after close
 }
 
 func (p *ports) close() {

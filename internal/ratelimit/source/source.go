@@ -1,8 +1,10 @@
-// Package source reads a directory of envoyproxy/ratelimit's files, and follows its changes.
+// Package source loads the configuration of envoyproxy/ratelimit from a directory (source.go) or an
+// xDS server (xds.go), and watches it for changes. The result is a tree.Tree, for
+// ratelimit.Service.Load.
 //
-// As in that service, every file counts, whatever its name ends in, and so do the files
-// in directories below. A link to a file is followed; a link to a directory is followed
-// only if it is the path itself.
+// As in the original service, every file in the directory and its subdirectories is read,
+// regardless of its extension. Symbolic links to files are followed. A link to a directory is
+// followed only if it is the configured path itself, or part of a Kubernetes volume.
 package source
 
 import (
@@ -22,38 +24,39 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// Dir says what to read.
+// Dir specifies the configuration files to load.
 type Dir struct {
 	Path           string // a directory, or one file
 	Merge          bool   // several files may have the same domain
 	IgnoreDotFiles bool   // skip files and directories whose names begin with a dot
-	// Beside also reads what lies beside Path under its name and a dot, such as config.yaml or
-	// config.d beside config. Path itself may then be missing.
+	// Beside also loads siblings of Path whose names consist of its name, a dot and a suffix, such
+	// as config.yaml or config.d next to config. Path itself may then be missing.
 	Beside bool
 }
 
 const (
-	// Bounds on a directory, which is read at every look. They also end the search soon if
-	// the path is a wrong one, such as /.
+	// Size limits of a directory, which is read on every poll. They also stop the traversal early
+	// if the path is wrong, such as /.
 	entriesMax = 10_000
 	bytesMax   = 32 << 20
 
-	// pollInterval is the time between two looks. A change is taken at the second look that finds it.
+	// pollInterval is the time between two polls. A change is applied once two consecutive polls
+	// have seen it.
 	pollInterval = 500 * time.Millisecond
-	// readsMax is how often Load reads a directory that changes under it.
+	// readsMax is the maximum number of attempts to read a directory that changes during the read.
 	readsMax = 5
 )
 
 var errUnstable = errors.New("the files keep changing while they are read")
 
-// LoadDir reads the files as they are at one moment. A directory without files gives a tree
-// without domains. The error has one line for each fault.
+// LoadDir loads a consistent snapshot of the files. An empty directory gives a tree without
+// domains. The error has one line per problem.
 func LoadDir(c Dir) (*tree.Tree, error) {
 	t, _, err := load(c)
 	return t, err
 }
 
-// LoadAllDirs is [LoadDir] for several paths, which take the place of c.Path and make one tree.
+// LoadAllDirs is like [LoadDir], but loads all of paths into one tree, and ignores c.Path.
 func LoadAllDirs(c Dir, paths []string) (*tree.Tree, error) {
 	var all []tree.Source
 	for _, c.Path = range paths {
@@ -66,8 +69,8 @@ func LoadAllDirs(c Dir, paths []string) (*tree.Tree, error) {
 	return build(all, c.Merge)
 }
 
-// FollowDir calls update with the result of [LoadDir], at once and after each change, until ctx
-// ends. After an error the caller should keep the tree that it has.
+// FollowDir calls update with the result of [LoadDir], immediately and after each change, until ctx
+// is canceled. After an error, the caller should keep its previous tree.
 func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
 	t, files, err := load(c)
 	update(t, err)
@@ -79,7 +82,7 @@ func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
 			return
 		case <-tick.C:
 		}
-		// Some errors pass without a change of the files.
+		// Transient errors are retried even if the files have not changed.
 		if files.Changed() || errors.Is(err, errUnstable) || fdlimit.IsShortage(err) {
 			t, files, err = load(c)
 			update(t, err)
@@ -96,8 +99,9 @@ func load(c Dir) (*tree.Tree, *filewatch.Set, error) {
 	return t, files, err
 }
 
-// readStable also returns a set that knows the content which it read. A swap in the middle
-// of reading would mix two versions or lose a file, so it reads again after one.
+// readStable reads the files, and also returns a watcher that has recorded their content. It
+// retries if the files change during the read, which could otherwise mix two versions or miss a
+// file.
 func (c Dir) readStable() ([]tree.Source, *filewatch.Set, error) {
 	files := filewatch.Listed(c.list)
 	for range readsMax {
@@ -124,7 +128,8 @@ func (c Dir) read() ([]tree.Source, error) {
 	return sources, nil
 }
 
-// badFilesMax ends the report about a directory that holds something else.
+// badFilesMax limits the invalid files reported, in case the directory holds something other than
+// configuration.
 const badFilesMax = 10
 
 func build(sources []tree.Source, merge bool) (*tree.Tree, error) {
@@ -159,7 +164,7 @@ func (c Dir) list() ([]string, error) {
 	}
 	missing := info == nil && errors.Is(err, fs.ErrNotExist)
 	if c.Beside && (err == nil || missing) {
-		// A parent that may not be listed has never kept the directory itself from being read.
+		// A parent directory that cannot be listed must not prevent reading the directory itself.
 		parent := filepath.Dir(c.Path)
 		if failed := l.add(parent, filepath.Base(c.Path)+"."); failed != nil && !isUnlistable(failed, parent) {
 			return nil, failed
@@ -175,7 +180,8 @@ func (c Dir) list() ([]string, error) {
 		"by default, or a door's ratelimit.dir; a config.yaml in its place counts only with RUNTIME_WATCH_ROOT=true", err)
 }
 
-// isUnlistable reports whether err says that dir itself is missing or closed to us.
+// isUnlistable reports whether err means that dir itself is missing, or that permission to list it
+// is denied.
 func isUnlistable(err error, dir string) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	return ok && failed.Path == dir && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission))
@@ -188,14 +194,15 @@ type lister struct {
 	bytes   int64
 }
 
-// add takes the entries of dir whose names have a prefix.
+// add adds the entries of dir whose names start with prefix.
 func (l *lister) add(dir, prefix string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	// Kubernetes keeps a volume's files in a directory named ..DATE, links ..data to it, and
-	// links each name at the top through ..data. Those names alone are the volume.
+	// Kubernetes stores a volume's files in a directory named ..DATE, links ..data to it, and links
+	// each top-level name through ..data. Only the top-level names are read, so that no file is
+	// loaded twice.
 	isVolume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" })
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), prefix) {
@@ -220,7 +227,7 @@ func (l *lister) add(dir, prefix string) error {
 func (l *lister) addEntry(name string, e fs.DirEntry, inVolume bool) error {
 	info, err := os.Stat(name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // just removed, or a link to a key that a ConfigMap has lost
+	case errors.Is(err, fs.ErrNotExist): // just removed, or a dangling link to a key that was deleted from a ConfigMap
 		return nil
 	case err != nil:
 		return err

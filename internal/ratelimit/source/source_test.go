@@ -29,7 +29,7 @@ func write(t *testing.T, name, domain string) {
 	must(t, os.WriteFile(name, []byte("domain: "+domain+"\n"), 0o600))
 }
 
-// link makes or replaces a link in one step.
+// link atomically creates or replaces a symbolic link.
 func link(t *testing.T, target, name string) {
 	t.Helper()
 	spare := filepath.Join(filepath.Dir(name), "..spare")
@@ -37,7 +37,8 @@ func link(t *testing.T, target, name string) {
 	must(t, os.Rename(spare, name))
 }
 
-// project writes a version of a volume in the kubelet's order. Each file is NAME=DOMAIN.
+// project writes a version of a ConfigMap volume in the same steps as the kubelet. Each file is
+// given as NAME=DOMAIN.
 func project(t *testing.T, dir string, version int, files ...string) {
 	t.Helper()
 	data := fmt.Sprint("..", version)

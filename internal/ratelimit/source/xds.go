@@ -18,25 +18,26 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// This part follows the configuration of envoyproxy/ratelimit on an xDS server, as Envoy
-// Gateway and Envoy AI Gateway deliver it: one aggregated stream, on which each response is
-// the whole state.
+// This file subscribes to the rate limit configuration on an xDS server, as Envoy Gateway and Envoy
+// AI Gateway deliver it: over one aggregated stream, on which each response carries the entire
+// state.
 //
-// It reads and writes the few messages itself. Their generated code would add to the memory
-// of every node, also of those that never use it.
+// The few messages are encoded and decoded by hand (xds_wire.go). The generated protobuf code would
+// increase the memory use of every node, including nodes that never use xDS.
 
 const (
 	method = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"
 
-	// staleVersion is what a new stream claims to have, so that the server sends its state in
-	// any case. The true version will not do, because a restarted server counts from 1 again.
-	// Nor will none, because that is the version of a snapshot without resources.
+	// staleVersion is the version that the client reports after reconnecting, to force the server
+	// to send its state. The real version would not work, because a restarted server numbers its
+	// versions from 1 again. Nor would an empty version, because a snapshot without resources has
+	// that version.
 	staleVersion = "stale"
 )
 
-// FollowXDS calls apply with each new snapshot, or with the reason why it is refused, until ctx
-// ends. The server learns the same verdict. While there is no connection nothing is called,
-// so the last tree stays in force.
+// FollowXDS calls apply with each new snapshot, or with the reason why it is invalid, until ctx is
+// canceled. It sends the server a matching ACK or NACK. apply is not called while the connection is
+// down, so the last tree stays in use.
 func FollowXDS(ctx context.Context, cfg XDS, apply func(*tree.Tree, error)) {
 	if err := cfg.Validate(); err != nil {
 		apply(nil, err)
@@ -64,19 +65,19 @@ type follower struct {
 	XDS
 	apply func(*tree.Tree, error)
 
-	lastDigest [sha256.Size]byte // the last snapshot; zero before the first
-	lastErr    error             // on that snapshot
+	lastDigest [sha256.Size]byte // digest of the last snapshot; zero before the first
+	lastErr    error             // why the last snapshot was rejected, or nil
 
-	lastWarned time.Time // zero while the stream works
+	lastWarned time.Time // when the current outage was last logged; zero while the stream works
 }
 
-// stream serves one connection until it fails, and reports whether the server sent anything.
+// stream runs one connection until it fails, and reports whether the server sent any response.
 func (f *follower) stream(ctx context.Context) (received bool, err error) {
 	conn, err := f.connect()
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = conn.Close() }() // it fails only if it is closed already
+	defer func() { _ = conn.Close() }() // fails only if the connection is already closed
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, metadata.New(f.Headers)))
 	defer cancel()
 	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method,
@@ -90,7 +91,7 @@ func (f *follower) stream(ctx context.Context) (received bool, err error) {
 		req.version = staleVersion
 	}
 	for {
-		_ = s.SendMsg(&req) // a failure ends the stream, and RecvMsg has its cause
+		_ = s.SendMsg(&req) // a send error ends the stream, and RecvMsg then returns the cause
 		var r response
 		if err := s.RecvMsg(&r); err != nil {
 			return received, err
@@ -102,7 +103,8 @@ func (f *follower) stream(ctx context.Context) (received bool, err error) {
 		case f.lastErr == nil:
 			req.version = r.version
 		case !changed:
-			// Servers answer a refusal with the same snapshot at once.
+			// Servers respond to a NACK by resending the same snapshot immediately, so pause to
+			// avoid a busy loop.
 			pause(ctx, min(f.RetryMin, time.Second))
 		}
 	}
@@ -118,15 +120,15 @@ func (f *follower) connect() (*grpc.ClientConn, error) {
 	if network == "unix" {
 		authority = "localhost"
 	}
-	// Go's dialer probes an idle connection, so a server whose machine has vanished is
-	// noticed in minutes. gRPC's own takes hours, and servers punish frequent pings.
+	// Go's dialer enables TCP keep-alives, which detect a dead server host within minutes. gRPC's
+	// default dialer takes hours, and servers close connections that send frequent gRPC pings.
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
 	return grpc.NewClient("passthrough:///"+authority, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(dial))
 }
 
-// applyIfNew applies a snapshot, unless it is the last one again.
+// applyIfNew applies a snapshot, unless it equals the previous one.
 func (f *follower) applyIfNew(r *response) (changed bool) {
 	sum := r.sum()
 	if sum == f.lastDigest {
@@ -149,7 +151,7 @@ func (f *follower) logOutage(err error) {
 	}
 	f.lastWarned = time.Now()
 	if status.Code(err) == codes.ResourceExhausted {
-		f.lastDigest = [sha256.Size]byte{1} // whatever comes next is news
+		f.lastDigest = [sha256.Size]byte{1} // matches no snapshot, so that the next one is applied
 		f.apply(nil, fmt.Errorf("xDS server %s: %s", f.Address, status.Convert(err).Message()))
 		return
 	}

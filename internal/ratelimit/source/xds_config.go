@@ -21,41 +21,42 @@ const (
 	defaultRetryMin = 500 * time.Millisecond
 	defaultRetryMax = 10 * time.Second
 
-	// pemMax bounds a file of certificates, in bytes.
+	// pemMax is the maximum size of a certificate file, in bytes.
 	pemMax = 8 << 20
 )
 
-// XDS says which server to follow.
+// XDS configures the connection to an xDS server.
 type XDS struct {
 	// Address is HOST:PORT, dns:///HOST:PORT or unix:PATH.
 	Address string
-	// Node is the id by which the server picks a snapshot. Metadata goes with it.
+	// Node is the node ID by which the server selects a snapshot. Metadata is sent with it.
 	Node     string
 	Metadata map[string]string
 	// Headers are sent when a stream opens. They may hold secrets.
 	Headers map[string]string
 
-	// TLS turns on the four fields below. The files are read anew for each connection.
+	// TLS enables the four fields below. The files are reread for each connection.
 	TLS bool
-	// CertFile and KeyFile are the client's certificate, if the server wants one.
+	// CertFile and KeyFile hold the client certificate, if the server requires one.
 	CertFile, KeyFile string
-	// CAFile holds the authorities that may vouch for the server. The default is the system's.
+	// CAFile holds the certificate authorities that verify the server. The default is the system's
+	// pool.
 	CAFile string
 	// ServerName must be in the server's certificate. The default is the host of Address.
 	ServerName string
 
 	// Merge lets several resources have the same domain.
 	Merge bool
-	// MaxBytes bounds a snapshot; 0 means 64 MiB.
+	// MaxBytes is the maximum size of a snapshot; 0 means 64 MiB.
 	MaxBytes int
-	// The wait before a new connection doubles from RetryMin to RetryMax, and is cut by up to
-	// half at random. 0 means 0.5 s and 10 s.
+	// The reconnect backoff doubles from RetryMin to RetryMax, and is randomly reduced by up to
+	// half. Zero values mean 0.5 s and 10 s.
 	RetryMin, RetryMax time.Duration
-	// Log gets the news of the connection. It may be nil.
+	// Log receives connection events. It may be nil.
 	Log *slog.Logger
 }
 
-// Validate returns every fault that shows without reading a file.
+// Validate returns all errors that can be detected without reading a file.
 func (c XDS) Validate() error {
 	var errs []error
 	if network, address := c.target(); network == "tcp" {
@@ -79,7 +80,8 @@ func (c XDS) target() (network, address string) {
 	return "tcp", strings.TrimPrefix(c.Address, "dns:///")
 }
 
-// credentials reads the files. A set that is half renewed fails one attempt only.
+// credentials loads the TLS files. If they are read in the middle of a rotation, only the current
+// connection attempt fails.
 func (c XDS) credentials() (credentials.TransportCredentials, error) {
 	if !c.TLS {
 		return insecure.NewCredentials(), nil

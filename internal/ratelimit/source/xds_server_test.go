@@ -39,7 +39,7 @@ func mustValue[T any](v T, err error) T {
 	return v
 }
 
-// issue makes a certificate for a name. Without an issuer it makes an authority.
+// issue creates a certificate for name. If by is nil, it creates a certificate authority.
 func issue(name string, by *tls.Certificate) *tls.Certificate {
 	public, private, _ := ed25519.GenerateKey(nil)
 	leaf := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}, NotAfter: time.Now().Add(time.Hour), BasicConstraintsValid: true}
@@ -64,7 +64,7 @@ func (e *events[T]) add(v T) {
 	e.list = append(e.list, v)
 }
 
-// await takes events until one fits. A nil fits takes the next.
+// await consumes events until one satisfies fits. If fits is nil, it returns the next event.
 func (e *events[T]) await(t *testing.T, fits func(T) bool) (v T) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
@@ -91,7 +91,8 @@ type verdict struct {
 	err  error
 }
 
-// controlPlane is go-control-plane's server, set up as Envoy Gateway does, and a client's settings for it.
+// controlPlane is a go-control-plane server, configured as in Envoy Gateway, with the matching
+// client settings.
 type controlPlane struct {
 	t   *testing.T
 	cfg XDS
@@ -123,7 +124,8 @@ func (p *controlPlane) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// trust gives the client a certificate from one authority, and makes it trust another.
+// trust gives the client a certificate signed by issuer, and makes the client trust the authority
+// trusted.
 func (p *controlPlane) trust(issuer, trusted *tls.Certificate) {
 	client := issue("limiter", issuer)
 	for name, block := range map[string]*pem.Block{
@@ -137,7 +139,7 @@ func (p *controlPlane) trust(issuer, trusted *tls.Certificate) {
 	}
 }
 
-// serve starts a server with an empty cache. Without an authority it speaks plain text.
+// serve starts a server with an empty cache. If ca is nil, the server does not use TLS.
 func (p *controlPlane) serve(ca *tls.Certificate) {
 	var options []grpc.ServerOption
 	if ca != nil {
@@ -190,7 +192,7 @@ func (p *controlPlane) follow() {
 	p.t.Cleanup(following.Wait)
 }
 
-// started returns a plane that a client with a valid certificate follows.
+// started returns a running control plane, to which a client with a valid certificate subscribes.
 func started(t *testing.T, change func(*XDS)) (*controlPlane, *tls.Certificate) {
 	p, ca := newControlPlane(t), issue("authority", nil)
 	change(&p.cfg)

@@ -57,7 +57,7 @@ func TestEachNewSnapshotReplacesTheLastAndIsAcknowledged(t *testing.T) {
 		t.Errorf("got the limit %+v, want 3 an hour", l)
 	}
 	p.awaitAck("1")
-	p.set("2", domain("b"), domain("a", "user")) // nothing new
+	p.set("2", domain("b"), domain("a", "user")) // the same resources in another order
 	p.awaitAck("2")
 	p.set("3", domain("b"))
 	p.wantDomains("b")
@@ -86,7 +86,7 @@ func TestABadSnapshotIsRefusedWithItsCauseAndWithoutSpinning(t *testing.T) {
 		t.Errorf("four refusals came within %v", took)
 	}
 	p.set("3", domain("a"))
-	p.wantDomains("a") // and the repeated refusals were not reported
+	p.wantDomains("a") // also shows that the repeated rejections did not call apply
 	p.awaitAck("3")
 }
 
@@ -116,7 +116,7 @@ func TestNoSnapshotIsAppliedWithoutMutualTrust(t *testing.T) {
 	}{
 		"an unknown server": {func(p *controlPlane) { p.trust(ca, other) }, "unknown authority"},
 		"another name":      {func(p *controlPlane) { p.cfg.ServerName = "elsewhere" }, "not elsewhere"},
-		"an unknown client": {func(p *controlPlane) { p.trust(other, ca) }, ""}, // the server hangs up, in one of several ways
+		"an unknown client": {func(p *controlPlane) { p.trust(other, ca) }, ""}, // the server closes the connection, and the error text varies
 		"a missing key":     {func(p *controlPlane) { p.cfg.KeyFile += ".gone" }, "tls.key.gone"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -168,8 +168,8 @@ func decoded(b []byte) ([]tree.File, error) {
 	return r.files()
 }
 
-// everyField adds by number what is newer than the last release of the generated code: quota
-// mode, metadata and the week.
+// everyField returns a configuration that sets every field. Quota mode, metadata and the week unit
+// are set by number, because the last release of the generated code lacks them.
 func everyField() *conf.RateLimitConfig {
 	quota := &conf.RateLimitDescriptor{Key: "q", RateLimit: &conf.RateLimitPolicy{Unlimited: true}}
 	quota.ProtoReflect().SetUnknown([]byte{7 << 3, 1})

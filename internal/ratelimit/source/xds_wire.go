@@ -87,7 +87,7 @@ func (r *response) decode(b []byte) error {
 		}
 		return nil
 	})
-	slices.SortFunc(r.resources, bytes.Compare) // servers send them in any order
+	slices.SortFunc(r.resources, bytes.Compare) // servers send resources in arbitrary order
 	return err
 }
 
@@ -100,7 +100,8 @@ func (r *response) sum() [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// files returns the resources in the order of their names, so that all nodes merge alike.
+// files decodes the resources and sorts them by name, so that all nodes merge them in the same
+// order.
 func (r *response) files() ([]tree.File, error) {
 	var d decoder
 	files := make([]tree.File, len(r.resources))
@@ -115,7 +116,8 @@ func (r *response) files() ([]tree.File, error) {
 	return files, nil
 }
 
-// decoder counts descriptors, because two bytes of input make one of them.
+// decoder counts descriptors in order to limit memory use, because two bytes of input suffice to
+// create one.
 type decoder struct{ descriptors int }
 
 func (d *decoder) resource(b []byte, to *tree.File) error {
@@ -192,7 +194,7 @@ func policy(b []byte, to *tree.RateLimit) error {
 			if unit := tree.Unit(min(f.varint, 255)); unit.Seconds() > 0 {
 				to.Unit = unit.String()
 			} else if unit != 0 {
-				to.Unit = fmt.Sprint(f.varint) // for the message that refuses it
+				to.Unit = fmt.Sprint(f.varint) // an unknown unit; keep its number for the error message
 			}
 		case 2:
 			to.Requests = uint32(f.varint)
@@ -213,7 +215,8 @@ func policy(b []byte, to *tree.RateLimit) error {
 	})
 }
 
-// field has bytes or a varint. No message here uses the other wire types.
+// field is a protobuf field with a length-delimited or varint value. These messages use no other
+// wire type.
 type field struct {
 	number protowire.Number
 	bytes  []byte

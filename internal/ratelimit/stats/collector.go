@@ -22,17 +22,18 @@ type collector struct {
 	mapper *Mapper
 
 	mu           sync.Mutex
-	destinations map[*atomic.Uint64]destination // each name is mapped once; guarded by mu
+	destinations map[*atomic.Uint64]destination // caches the mapping of each counter; guarded by mu
 	series       map[string]*prometheus.Desc    // by name and labels; guarded by mu
 }
 
-// destination is the series that a counter adds to, or nil if it is dropped.
+// destination is the Prometheus series that a counter is added to. series is nil if the counter is
+// dropped.
 type destination struct {
 	series *prometheus.Desc
 	scale  float64
 }
 
-// Describe sends nothing, because the names are known only once they are used.
+// Describe sends nothing, because the metric names are known only once the counters are used.
 func (*collector) Describe(chan<- *prometheus.Desc) {}
 
 func (c *collector) Collect(out chan<- prometheus.Metric) {
@@ -45,7 +46,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// sums leaves out counters that are mapped to the name `taken`, which would fail the scrape.
+// sums returns the value of each series. It skips counters that map to the name `taken`, because a
+// duplicate name would fail the scrape.
 func (c *collector) sums(taken string) map[*prometheus.Desc]float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

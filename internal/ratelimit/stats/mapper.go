@@ -14,15 +14,15 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
-// mapperMax bounds a mapper file, in bytes.
+// mapperMax is the maximum size of a mapper file, in bytes.
 const mapperMax = 1 << 20
 
-// Mapper gives statsd names their Prometheus names and labels, by rules in the format of
-// Prometheus's statsd_exporter: the first glob that fits, else the first regular expression.
-// A name that fits none becomes a metric without labels.
+// Mapper maps statsd names to Prometheus names and labels, using rules in the format of
+// Prometheus's statsd_exporter. The first matching glob applies, or else the first matching regular
+// expression. A name that matches no rule becomes a metric without labels.
 type Mapper struct{ mappings []mapping }
 
-// mapping has the fields of the format that matter to counters and a histogram.
+// mapping is one statsd_exporter rule, with only the fields that apply to counters and histograms.
 type mapping struct {
 	Match      string            `yaml:"match"`
 	MatchType  string            `yaml:"match_type"`
@@ -39,8 +39,9 @@ type mapping struct {
 	pattern *regexp.Regexp
 }
 
-// NewMapper reads a mapper file. Without a path it returns the original service's default,
-// whose response time is in seconds, or in milliseconds if millis is set.
+// NewMapper reads a mapper file. If path is empty, it returns the default mapping of
+// envoyproxy/ratelimit, which reports response times in seconds, or in milliseconds if millis is
+// set.
 func NewMapper(path string, millis bool) (*Mapper, error) {
 	if path == "" {
 		return defaultMapper(millis), nil
@@ -122,12 +123,13 @@ func (m *mapping) complete(defaults mapping) (err error) {
 	return err
 }
 
-// braced turns $1_x into ${1}_x, which regexp would read as a group named 1_x.
+// braced rewrites $1_x as ${1}_x, because package regexp would read the former as a group named
+// 1_x.
 func braced(template string) string {
 	return regexp.MustCompile(`\$(\d+)`).ReplaceAllString(template, "$${$1}")
 }
 
-// target is where a statsd name goes.
+// target is the Prometheus metric that a statsd name maps to.
 type target struct {
 	name    string
 	labels  prometheus.Labels
@@ -135,7 +137,8 @@ type target struct {
 	buckets []float64
 }
 
-// find reports false for a name that is dropped. kinds are the words for the metric's type.
+// find maps a statsd name, and returns false if the metric is dropped. kinds are the
+// match_metric_type values that apply to the metric.
 func (m *Mapper) find(name string, kinds ...string) (target, bool) {
 	for _, rule := range m.mappings {
 		if rule.MetricType != "" && !slices.Contains(kinds, rule.MetricType) {
@@ -151,7 +154,7 @@ func (m *Mapper) find(name string, kinds ...string) (target, bool) {
 			t.scale = *rule.Scale
 		}
 		for label, template := range rule.Labels {
-			if value := expand(template); value != "" { // to Prometheus an empty label is none
+			if value := expand(template); value != "" { // Prometheus treats an empty label as absent
 				t.labels[label] = value
 			}
 		}
@@ -160,7 +163,7 @@ func (m *Mapper) find(name string, kinds ...string) (target, bool) {
 	return target{name: sanitizeName(name), scale: 1, buckets: prometheus.DefBuckets}, true
 }
 
-// sanitizeName makes a valid metric name. A run of dashes becomes one underscore.
+// sanitizeName converts name to a valid metric name. A run of dashes becomes one underscore.
 func sanitizeName(name string) string {
 	var b strings.Builder
 	for i, r := range name {

@@ -1,12 +1,12 @@
-// Package stats keeps the counters of envoyproxy/ratelimit under that service's names, so
-// that dashboards made for it go on working.
+// Package stats keeps the metrics of envoyproxy/ratelimit under their original names, so that
+// existing dashboards keep working.
 //
-// A counter has a dotted statsd name. Push sends it under that name. For Prometheus a Mapper
-// turns the name into a metric and labels at the time of the scrape, so a call pays only for
-// one look-up and its atomic additions. Counters are never dropped, because several may add up
-// to one series, which must not fall. Their number is bounded instead.
+// Each counter has a dotted statsd name, under which Push sends it (statsd.go). For Prometheus, a
+// [Mapper] converts the name to a metric and labels at scrape time (mapper.go, collector.go), so a
+// call costs only one lookup and some atomic additions. Counters are never evicted, because several
+// may be summed into one series, which must not decrease. Their number is limited instead.
 //
-// Everything is safe for concurrent use.
+// All types are safe for concurrent use.
 package stats
 
 import (
@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// RulesMax bounds the keys that come from the configuration.
+	// RulesMax is the maximum number of metric keys that come from the configuration.
 	RulesMax = 50_000
-	// DetailedMax bounds the keys that hold a caller's values.
+	// DetailedMax is the maximum number of metric keys that contain values chosen by callers.
 	DetailedMax = 10_000
-	// DomainsMax bounds the unknown domains that are counted by name.
+	// DomainsMax is the maximum number of unknown domains that are counted by name.
 	DomainsMax = 100
-	// KeyMax bounds the length of a key, in bytes.
+	// KeyMax is the maximum length of a metric key, in bytes.
 	KeyMax = 1024
 
-	// overflow stands for what is past a bound.
+	// overflow replaces the name of any key that exceeds one of these limits.
 	overflow = "_overflow"
 
 	service    = "ratelimit.service."
@@ -46,7 +46,7 @@ type Rule struct {
 	TotalHits, OverLimit, NearLimit, WithinLimit, ShadowMode, NegativeHits atomic.Uint64
 }
 
-// Stats holds all counters. It outlives configurations.
+// Stats holds all counters. They are kept across configuration reloads.
 type Stats struct {
 	ConfigLoadSuccess, ConfigLoadError atomic.Uint64
 	// GlobalShadowMode counts the calls that only the global shadow mode let pass.
@@ -55,8 +55,8 @@ type Stats struct {
 	ServiceError, RedisError atomic.Uint64
 
 	calls atomic.Uint64
-	// took counts calls by whole milliseconds, which is all that the original service
-	// measures. The last element also takes the slower ones.
+	// took is a histogram of call durations in whole milliseconds, the resolution of
+	// envoyproxy/ratelimit. The last element also counts all slower calls.
 	took [1024]atomic.Uint64
 
 	rules, detailed table[Rule]
@@ -68,8 +68,8 @@ type Stats struct {
 // New returns counters that are all zero.
 func New() *Stats { return &Stats{} }
 
-// Rule returns the counters of a key that the configuration spells out, as in
-// domain.key_value.key. It allocates only when it first sees the key.
+// Rule returns the counters of a metric key that consists only of configured names, as in
+// domain.key_value.key. It allocates only on the first use of a key.
 func (s *Stats) Rule(key []byte) *Rule {
 	if r := s.rules.get(key, RulesMax); r != nil {
 		return r
@@ -77,9 +77,9 @@ func (s *Stats) Rule(key []byte) *Rule {
 	return &s.otherRules
 }
 
-// Detailed is Rule for a key that holds a caller's values. Such keys have a bound of their
-// own, so a flood of them takes no room from the others. Past it they count as
-// domain._overflow.
+// Detailed is like Rule, for a key that contains values chosen by a caller. Such keys have a
+// separate limit, so that a flood of them cannot displace the configured keys. Keys past the limit
+// are counted as domain._overflow.
 func (s *Stats) Detailed(key []byte) *Rule {
 	if r := s.detailed.get(key, DetailedMax); r != nil {
 		return r
@@ -98,7 +98,7 @@ func (s *Stats) DomainNotFound(domain string) {
 	n.Add(1)
 }
 
-// RecordCall counts one gRPC call.
+// RecordCall counts one gRPC call and its duration.
 func (s *Stats) RecordCall(took time.Duration) {
 	s.calls.Add(1)
 	s.took[min(max(took.Milliseconds(), 0), int64(len(s.took)-1))].Add(1)
@@ -120,7 +120,7 @@ type counter struct {
 	value               *atomic.Uint64
 }
 
-// each visits the counters that are not zero. The original service reports no others.
+// each visits the non-zero counters, which are the only ones that envoyproxy/ratelimit reports.
 func (s *Stats) each(visit func(counter)) {
 	one := func(prefix, key, suffix string, value *atomic.Uint64) {
 		if value.Load() != 0 {
@@ -152,23 +152,25 @@ func (s *Stats) each(visit func(counter)) {
 
 var ipv4 = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\d{1,3}(\.\d{1,3}){3}`) })
 
-// name keeps an address in one part of the name, and a caller's value from ending a statsd line.
+// name returns the counter's statsd name. It replaces the dots in IPv4 addresses, so that an
+// address stays one segment, and the characters with which a caller's value could break a statsd
+// line.
 func (c counter) name() string {
 	key := strings.Map(func(r rune) rune {
 		if r == ':' || r == '|' || r < ' ' {
 			return '_'
 		}
-		return r // Map mends invalid UTF-8, which Prometheus would refuse
+		return r // strings.Map also replaces invalid UTF-8, which Prometheus would reject
 	}, c.key)
 	key = ipv4().ReplaceAllStringFunc(key, func(ip string) string { return strings.ReplaceAll(ip, ".", "_") })
 	return c.prefix + key + c.suffix
 }
 
-// table holds values by key, and only grows.
+// table is a concurrent map from which entries are never removed.
 type table[T any] struct {
 	mu    sync.RWMutex
 	byKey map[string]*T
-	rows  []row[T] // only appended to, so that a reader can walk them without the lock
+	rows  []row[T] // append-only, so that readers can iterate without holding the lock
 }
 
 type row[T any] struct {
@@ -176,7 +178,8 @@ type row[T any] struct {
 	value *T
 }
 
-// get returns nil for a key that is too long, or new to a table that holds `most` keys.
+// get returns the value for key, creating it on first use. It returns nil if the key is too long,
+// or if it is new and the table already has maxKeys keys.
 func (t *table[T]) get(key []byte, maxKeys int) *T {
 	t.mu.RLock()
 	value, full := t.byKey[string(key)], len(t.rows) >= maxKeys

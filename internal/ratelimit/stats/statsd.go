@@ -17,11 +17,11 @@ import (
 const (
 	// packetMax keeps a datagram within one Ethernet frame.
 	packetMax = 1400
-	// ioTimeout bounds a dial or a write, and so the wait at the end.
+	// ioTimeout limits each dial and write, and thus the delay at shutdown.
 	ioTimeout = 2 * time.Second
 )
 
-// Statsd says where and how Push sends.
+// Statsd configures the destination and format for Push.
 type Statsd struct {
 	// Address is HOST:PORT.
 	Address string
@@ -29,11 +29,12 @@ type Statsd struct {
 	Network string
 	// Every is the time between two reports; 0 means 10 s.
 	Every time.Duration
-	// Tags go with every metric.
+	// Tags are added to every metric.
 	Tags map[string]string
-	// Dog writes tags as DogStatsD does. Otherwise they end the name, as in .__tag=value.
+	// Dog selects DogStatsD's tag syntax. Otherwise tags are appended to the name, as in
+	// .__tag=value.
 	Dog bool
-	// Rewrites apply to DogStatsD. The first that fits a name is used.
+	// Rewrites apply only to DogStatsD. The first one that matches a name is used.
 	Rewrites []Rewrite
 }
 
@@ -44,8 +45,9 @@ type Rewrite struct {
 	Tags    map[string]string
 }
 
-// Push reports what the counters gained, until ctx ends and once more then. What was counted
-// while the server could not be reached is sent later. An outage is logged once.
+// Push periodically sends the counters' increments to statsd, and a final time when ctx is
+// canceled. Increments that accumulate while the server is unreachable are sent later. Each outage
+// is logged once.
 func (s *Stats) Push(ctx context.Context, to Statsd, log *slog.Logger) {
 	p := newPusher(s, to)
 	defer p.disconnect()
@@ -71,7 +73,7 @@ type pusher struct {
 	sent  map[*atomic.Uint64]uint64
 
 	packet []byte
-	err    error // the first of this report
+	err    error // the first error of the current report
 }
 
 func newPusher(s *Stats, to Statsd) *pusher {
@@ -107,7 +109,8 @@ func (p *pusher) report() error {
 	})
 	name, tags := p.format(timerName)
 	for millis := range p.stats.took {
-		// statsd wants a line for each call. A sample rate lets one line stand for a hundred.
+		// statsd timers need one line per call. With a sample rate of 0.01, one line represents a
+		// hundred calls.
 		n := p.takeDelta(&p.stats.took[millis])
 		for range n / 100 {
 			p.write(fmt.Appendf(nil, "%s:%d|ms|@0.01%s\n", name, millis, tags))
@@ -123,7 +126,8 @@ func (p *pusher) report() error {
 	return p.err
 }
 
-// takeDelta takes what is unsent of a counter. After an error it leaves that for the next report.
+// takeDelta returns a counter's unsent increment, and marks it as sent. After a write error it
+// returns 0, which leaves the increment for the next report.
 func (p *pusher) takeDelta(value *atomic.Uint64) uint64 {
 	now, before := value.Load(), p.sent[value]
 	if p.err != nil || now == before {
@@ -133,7 +137,7 @@ func (p *pusher) takeDelta(value *atomic.Uint64) uint64 {
 	return now - before
 }
 
-// format returns what comes before a line's value, and what ends the line.
+// format returns the metric name that starts a statsd line, and the tags that end it.
 func (p *pusher) format(name string) (head, tail string) {
 	if !p.to.Dog {
 		for _, tag := range slices.Sorted(maps.Keys(p.to.Tags)) {

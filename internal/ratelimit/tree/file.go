@@ -1,11 +1,13 @@
-// Package tree reads the configuration of envoyproxy/ratelimit, and finds the limit
-// for a descriptor as that service does.
+// Package tree parses the configuration files of envoyproxy/ratelimit, and finds the limit for a
+// descriptor in the same way as that service.
 //
-// [Parse] turns a file into plain data, and [New] checks what the data of all files
-// means. A [Tree] never changes, so any number of goroutines may use it.
+// [Parse] converts a file to plain data (parse.go, yaml.go). [New] validates the data of all files
+// and builds a [Tree] (tree.go), and [Tree.Match] searches it (match.go). A Tree is immutable, and
+// safe for concurrent use.
 //
-// What that service accepts is accepted, even if it is surely a mistake: a file that
-// works today must go on working. Such things become [Tree.Warnings].
+// Every file that the original service accepts is accepted, even if it clearly contains a mistake,
+// so that existing configurations keep working. Such mistakes are reported by [Tree.Warnings]
+// (warn.go).
 package tree
 
 import (
@@ -14,11 +16,11 @@ import (
 	"slices"
 )
 
-// Bounds on a configuration.
+// Size limits of a configuration.
 const (
-	MaxBytes       = 16 << 20 // of one file
-	MaxDescriptors = 250_000  // of all files, with aliases written out
-	MaxDepth       = 32       // descriptors inside each other
+	MaxBytes       = 16 << 20 // per file
+	MaxDescriptors = 250_000  // over all files, with YAML aliases expanded
+	MaxDepth       = 32       // nesting depth of descriptors
 )
 
 // Source is the content of a file, and its name for messages.
@@ -27,16 +29,17 @@ type Source struct {
 	Text []byte
 }
 
-// File is the descriptors of one domain, as written. Lines are 0 if it came from no text.
+// File holds the descriptors of one domain, before validation. Line numbers are 0 if the data did
+// not come from a text file.
 type File struct {
 	Name, Domain string
 	Line         int
 	Descriptors  []Descriptor
-	Warnings     []Diagnostic // about text that has no effect, and so is not in this data
+	Warnings     []Diagnostic // about fields that have no effect, and were dropped while parsing
 }
 
-// Descriptor matches one entry of a request's descriptor. An empty Value matches
-// every value, and a * in it any text.
+// Descriptor is a configured pattern for one entry of a request's descriptor. An empty Value
+// matches every value, and * matches any text.
 type Descriptor struct {
 	Line        int
 	Key, Value  string
@@ -45,12 +48,12 @@ type Descriptor struct {
 
 	Shadow, Quota, DetailedMetric, ValueToMetric, ShareThreshold bool
 
-	Metadata map[string]any // of the types that encoding/json decodes to
+	Metadata map[string]any // contains only the types that encoding/json decodes to
 }
 
-// RateLimit is a limit as written.
+// RateLimit is a rate_limit block, before validation.
 type RateLimit struct {
-	Line      int // 0 stands for the line of its descriptor
+	Line      int // 0 means the line of the enclosing descriptor
 	Unit      string
 	Requests  uint32
 	Unlimited bool
@@ -58,7 +61,7 @@ type RateLimit struct {
 	Replaces  []string
 }
 
-// Diagnostic is one mistake, or one likely mistake.
+// Diagnostic is an error or a warning about a line of a configuration file.
 type Diagnostic struct {
 	File string
 	Line int
@@ -74,17 +77,19 @@ func location(file string, line int) string {
 	return fmt.Sprintf("%s:%d", file, line)
 }
 
-// maxDiagnostics bounds a list of faults: a program that writes one mistake writes it everywhere.
+// maxDiagnostics limits the length of a report, because a generated file tends to repeat the same
+// error many times.
 const maxDiagnostics = 20
 
-// diagnostics keeps the first faults, and one more that stands for all others.
+// diagnostics collects up to maxDiagnostics entries, plus a final one that says that there are
+// more.
 type diagnostics struct{ list []Diagnostic }
 
 func (n *diagnostics) add(file string, line int, format string, args ...any) {
 	if len(n.list) > maxDiagnostics {
 		return
 	}
-	// An alias repeats the faults of its anchor.
+	// Skip duplicates, since every YAML alias repeats the errors of its anchor.
 	f := Diagnostic{file, line, fmt.Sprintf(format, args...)}
 	if slices.Contains(n.list, f) {
 		return

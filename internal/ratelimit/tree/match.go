@@ -9,22 +9,24 @@ import (
 // Entry is one key and value of a request's descriptor.
 type Entry struct{ Key, Value string }
 
-// Match is the result for one descriptor. It refers to the entries that it was made from.
+// Match is the result of looking up one descriptor. It retains the slice of entries that was looked
+// up.
 type Match struct {
 	Limit *Limit // nil if none applies
 
 	domain  string
 	entries []Entry
-	leaf    *node // nil for an override
-	// Bit i says how entry i matched. With neither, it was by its exact value.
+	leaf    *node // the matched node; nil if the request supplied its own limit
+	// Bit i is set if entry i matched by wildcard, or by its key alone. If neither is set, it
+	// matched by its exact value.
 	byWildcard, byKey uint32
 }
 
-// Match finds the limit for a descriptor. Each entry takes the descriptor with its exact
-// value, else the first wildcard that fits, else the one with only its key, and never
-// goes back. Only a limit at the last entry applies.
+// Match finds the limit for a descriptor. At each level it chooses the child with the entry's exact
+// value, else the first matching wildcard, else the child with only the entry's key. It never
+// backtracks. Only a limit on the node of the last entry applies.
 //
-// It allocates nothing, unless an entry has over 512 bytes.
+// It does not allocate, unless an entry is longer than 512 bytes.
 func (t *Tree) Match(domain string, entries []Entry) Match {
 	m := Match{domain: domain, entries: entries}
 	if t == nil {
@@ -51,14 +53,15 @@ func (t *Tree) Match(domain string, entries []Entry) Match {
 	return m
 }
 
-// Override is the match of a descriptor that brings its own limit.
+// Override returns the match for a descriptor that supplies its own limit.
 func Override(domain string, entries []Entry, limit *Limit) Match {
 	return Match{Limit: limit, domain: domain, entries: entries}
 }
 
-// AppendCounter appends the name of the counter: the domain and the entries, with the
-// pattern in place of a value that shares its threshold. Each text follows its length,
-// so different descriptors never have the same name. The unit is not part of it.
+// AppendCounter appends the counter's name, which consists of the domain and the entries. With
+// share_threshold, the wildcard pattern replaces the entry's value. Each string is prefixed with
+// its length, so different descriptors never have the same name. The name does not include the time
+// unit.
 func (m Match) AppendCounter(to []byte) []byte {
 	to = appendSized(to, m.domain)
 	for i, e := range m.entries {
@@ -77,7 +80,8 @@ func appendSized(to []byte, s string) []byte {
 // AppendMetric appends the name under which envoyproxy/ratelimit keeps the statistics of
 // this match, before it replaces the characters that statsd cannot carry.
 func (m Match) AppendMetric(to []byte) []byte {
-	// A detailed name keeps the _ before an empty value, unless any threshold is shared.
+	// With detailed_metric, an empty value keeps its leading underscore, unless some entry uses
+	// share_threshold.
 	alwaysJoin := m.leaf != nil && m.leaf.detailedMetric
 	for i := 0; alwaysJoin && i < len(m.entries); i++ {
 		alwaysJoin = m.shared(i) == ""
@@ -108,7 +112,8 @@ func (m Match) metricValue(i int) string {
 	}
 }
 
-// shared returns the pattern by which entry i is counted, or "" if it is by its value.
+// shared returns the wildcard pattern under which entry i is counted if it has share_threshold, or
+// else "".
 func (m Match) shared(i int) string {
 	if m.leaf == nil || m.byWildcard&(1<<i) == 0 || !m.node(i).shareThreshold {
 		return ""
@@ -134,7 +139,7 @@ func (m Match) node(i int) *node {
 	return n
 }
 
-// wildcard is a descriptor's id, cut at each *.
+// wildcard is a descriptor's ID, split at each *.
 type wildcard struct {
 	first, last []byte
 	middle      [][]byte

@@ -39,7 +39,7 @@ func TestADescriptorGetsItsLimitAndItsMetric(t *testing.T) {
 		"path=/a/c/z":       "middle shop.path_/a/*/z",
 		"path=/a/z":         "prefix shop.path_/a/z",
 		"path=/b":           "any shop.path",
-		"path=/deep":        "", // it does not go back to the bare key
+		"path=/deep":        "", // matching does not backtrack to the descriptor with only the key
 		"path=/deep user=u": "deep shop.path_/deep.user",
 		"path=/b user=u":    "",
 		"Path=/b":           "",
@@ -129,7 +129,7 @@ func TestFilesOfOneDomainJoinOnlyIfAsked(t *testing.T) {
 	}
 }
 
-// customers has a descriptor for each of n values.
+// customers returns a configuration with one descriptor for each of n values.
 func customers(n int, suffix string) string {
 	var b strings.Builder
 	b.WriteString("domain: shop\ndescriptors:\n")

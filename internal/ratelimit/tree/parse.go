@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Parse reads one file. The error has one line for each fault, as FILE:LINE: text.
-// A file with nothing in it parses, and [New] refuses it for its lack of a domain.
+// Parse parses one file. The error has one line per problem, as FILE:LINE: text. An empty file
+// parses successfully, and [New] then rejects it because it has no domain.
 func Parse(src Source) (File, error) {
 	r := reader{file: src.Name}
 	f := File{Name: src.Name, Line: 1}
@@ -41,8 +41,8 @@ func Parse(src Source) (File, error) {
 	return f, nil
 }
 
-// Recognize reports whether text is meant as a file of this format, with or without mistakes.
-// A Kubernetes manifest counts, since [Parse] says what to do with one.
+// Recognize reports whether text looks like an envoyproxy/ratelimit configuration, valid or not. It
+// also accepts a Kubernetes manifest, because [Parse] has a helpful error message for that case.
 func Recognize(text []byte) bool {
 	for line := range bytes.Lines(text) {
 		for _, field := range []string{"domain:", "descriptors:", "apiVersion:"} {
@@ -55,7 +55,7 @@ func Recognize(text []byte) bool {
 	return f.Domain != ""
 }
 
-// fieldLocations has every field of the format, and where it belongs.
+// fieldLocations maps each field of the format to a description of where it belongs.
 var fieldLocations = map[string]string{
 	"domain": "at the top of the file", "descriptors": "beside domain or key", "key": "in an item of descriptors",
 	"value": besideKey, "rate_limit": besideKey, "metadata": besideKey, "shadow_mode": besideKey, "quota_mode": besideKey,
@@ -65,8 +65,8 @@ var fieldLocations = map[string]string{
 
 const besideKey, inLimit = "beside key", "inside rate_limit"
 
-// checkFields applies the rules that hold anywhere outside metadata. The format checks
-// that a field exists, but not where it stands.
+// checkFields applies the checks that hold everywhere outside metadata. Like the original service,
+// it rejects unknown field names, but accepts known fields in the wrong position.
 func (r *reader) checkFields(n *yaml.Node, what string) {
 	type field struct{ key, value *yaml.Node }
 	kept := make([]field, 0, 8)
@@ -79,7 +79,7 @@ func (r *reader) checkFields(n *yaml.Node, what string) {
 		case i < 0:
 			kept = append(kept, field{key, value})
 		default:
-			if slices.Contains(n.Content, kept[i].key) { // to override what << brought is no mistake
+			if slices.Contains(n.Content, kept[i].key) { // overriding a field from a YAML merge (<<) is intentional, and gets no warning
 				r.warn(kept[i].key, "%s is overridden by line %d; is a dash missing?", key.Value, key.Line)
 			}
 			kept[i] = field{key, value}
@@ -170,8 +170,8 @@ func (r *reader) descriptor(n *yaml.Node) Descriptor {
 	return d
 }
 
-// rateLimit reads into the limit that d may already have from <<, which keeps its other
-// fields. It reports whether it met a number of requests.
+// rateLimit parses a rate_limit block into d. If d already has a limit from a YAML merge (<<), the
+// fields that the block does not set are kept. It reports whether the block sets requests_per_unit.
 func (r *reader) rateLimit(d *Descriptor, key, n *yaml.Node) (counted bool) {
 	if isNull(n) {
 		d.RateLimit = nil
@@ -236,7 +236,8 @@ func (r *reader) metadata(d *Descriptor, n *yaml.Node) {
 	})
 }
 
-// suggestion names the field that was meant, if only case, dashes or a plural differ.
+// suggestion returns a fix for an unknown field. It names a known field if only case, dashes or a
+// plural differ.
 func suggestion(name string) string {
 	plain := strings.NewReplacer("_", "", "-", "", "s", "").Replace
 	for field := range fieldLocations {

@@ -26,7 +26,7 @@ func mustLoad(t testing.TB, text string) *Tree {
 	return tree
 }
 
-// file has one descriptor on each line, from line 3 on.
+// file returns a configuration with one descriptor per line, starting at line 3.
 func file(descriptors ...string) string {
 	return "domain: shop\ndescriptors:\n- {" + strings.Join(descriptors, "}\n- {") + "}\n"
 }

@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// Rule is a descriptor of the files that has a limit. Its callers are told apart by the values of
-// their open entries: those for which the files name no value, or a wildcard that is not shared.
-// If there is no such entry, the last one counts as open, so that the rule's one caller has a name.
+// Rule is a configured descriptor that has a limit. Its callers are distinguished by the values of
+// its open entries: those with no configured value, or with a wildcard without share_threshold. If
+// there is no such entry, the last entry is treated as open, so that the rule's only caller has a
+// name.
 //
-// Rules are comparable. The zero value is no rule.
+// Rules are comparable. The zero value means no rule.
 type Rule struct{ leaf *node }
 
 // Rule returns the rule that has matched, or the zero value.
@@ -36,13 +37,13 @@ func (r Rule) Path() string { return r.leaf.path() }
 // Limit returns the rule's limit.
 func (r Rule) Limit() *Limit { return r.leaf.limit }
 
-// Step is one entry that a rule asks for.
+// Step is one entry of the descriptor that a rule matches.
 type Step struct {
-	Entry // as the files have it
+	Entry // the configured key and value
 	Open  bool
-	// Fixed says that all of the rule's callers are counted under the value in the files.
+	// Fixed is set if all callers of the rule are counted under the configured value.
 	Fixed bool
-	// InMetrics says that the files ask for the entry's values in the names of metrics.
+	// InMetrics is set if the configuration includes the entry's values in metric names.
 	InMetrics bool
 }
 

@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Tree is a checked configuration. The nil Tree has no domains.
+// Tree is a validated configuration. A nil Tree has no domains.
 type Tree struct {
 	domains  map[string]*node
-	warnings diagnostics // of the files
+	warnings diagnostics // collected while parsing the files
 }
 
-// Limit is what applies to a descriptor. It is shared: do not change it.
+// Limit is the rate limit of a descriptor. It is shared, and must not be modified.
 type Limit struct {
 	Requests uint32
 	Unit     Unit // 0 if Unlimited
@@ -29,8 +29,8 @@ type Limit struct {
 
 // node is a domain or a descriptor.
 type node struct {
-	// id is KEY_VALUE, or KEY, or the domain. The format compares this joined text, so
-	// key a_b matches the entry a=b, and a * works in a key too.
+	// id is KEY_VALUE, KEY, or the domain name. The original service compares this joined string,
+	// so the key a_b matches the entry a=b, and * also works in a key.
 	id     string
 	keyLen int
 	file   string
@@ -44,11 +44,12 @@ type node struct {
 
 	detailedMetric, valueToMetric, shareThreshold bool
 
-	ownFields []string // for warnings
+	ownFields []string // used only for warnings; see the function ownFields
 }
 
-// New checks files and joins them. With merge, several files may have the same domain;
-// their order then decides between wildcards. The error has one line for each fault.
+// New validates files and combines them into a tree. With merge, several files may have the same
+// domain, and their order then determines the precedence of wildcards. The error has one line per
+// problem.
 func New(files []File, merge bool) (*Tree, error) {
 	t := &Tree{domains: map[string]*node{}}
 	var b builder

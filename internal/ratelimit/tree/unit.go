@@ -2,11 +2,11 @@ package tree
 
 import "strings"
 
-// Unit is the length of a limit's window. It is numbered as in an answer of the
-// rate limit protocol; 0 is no unit.
+// Unit is the length of a limit's window. Its values are those of the rate limit protocol's
+// responses; 0 means no unit.
 type Unit uint8
 
-// The units. The protocol gained the week last.
+// The time units. Week comes last because it was added to the protocol later.
 const (
 	Second Unit = iota + 1
 	Minute
@@ -33,7 +33,7 @@ var units = [...]struct {
 	Week:   {"WEEK", 7 * day},
 }
 
-// Seconds is 0 for a number that is no unit.
+// Seconds returns the unit's length, or 0 for an invalid unit.
 func (u Unit) Seconds() int64 { return units[u.known()].seconds }
 
 // String is the protocol's name, in upper case.

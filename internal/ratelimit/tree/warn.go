@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Warnings names what is allowed but likely a mistake, each as FILE:LINE: text.
+// Warnings describes the parts of the configuration that are valid but probably mistakes, each as
+// FILE:LINE: text.
 func (t *Tree) Warnings() []string {
 	if t == nil {
 		return nil
@@ -39,21 +40,22 @@ func (t *Tree) Warnings() []string {
 	return texts
 }
 
-// linter looks at the descriptors of one domain.
+// linter checks the descriptors of one domain for likely mistakes.
 type linter struct {
 	found *diagnostics
-	names map[string]bool // of its limits, "" included
+	names map[string]bool // the names of the domain's limits, including ""
 }
 
 func (d linter) warn(n *node, format string, args ...any) {
 	d.found.add(n.file, n.line, format, args...)
 }
 
-// maxComparedWildcards is how many wildcards each descriptor is compared with. All would take quadratic time.
+// maxComparedWildcards limits how many wildcards each descriptor is compared with, to avoid
+// quadratic time.
 const maxComparedWildcards = 200
 
-// checkReachable warns if one wildcard takes every value from n. A pattern that fits the text of
-// another, stars included, fits all that the other does.
+// checkReachable warns if a wildcard shadows n completely. If a pattern matches the literal text of
+// another pattern, including its stars, then it matches every value that the other pattern does.
 func (d linter) checkReachable(n *node) {
 	const what = "no request reaches %.200q, because %.200q in %s takes them all; fix: %s"
 	wildcards := n.parent.wildcards[:min(maxComparedWildcards, len(n.parent.wildcards))]
@@ -94,8 +96,8 @@ func (d linter) checkLimit(n *node) {
 	}
 }
 
-// checkInheritance warns of a field that n seems to pass on to a limit below. Envoy Gateway
-// repeats such fields at every level, which does no harm.
+// checkInheritance warns if n sets a field that a descendant's limit lacks, because such fields are
+// not inherited. Envoy Gateway repeats these fields at every level, which causes no warning.
 func (d linter) checkInheritance(n *node) {
 	for _, field := range n.ownFields {
 		if !n.walk(func(below *node) bool { return below.limit == nil || slices.Contains(below.ownFields, field) }) {
@@ -104,7 +106,8 @@ func (d linter) checkInheritance(n *node) {
 	}
 }
 
-// ownFields names the fields of d that apply only to its own limit.
+// ownFields returns the names of the fields set on d that apply only to its own limit, and are not
+// inherited.
 func ownFields(d *Descriptor) (names []string) {
 	if d.Shadow {
 		names = append(names, "shadow_mode")

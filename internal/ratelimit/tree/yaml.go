@@ -16,15 +16,17 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
-// This file reads YAML as envoyproxy/ratelimit's library, yaml.v2, does. yaml.v3 has
-// the same scanner and also tells lines, and its time is linear in the size of a file.
-// Where it gives values another meaning, we take its nodes and give them the old one.
+// This file interprets YAML in the same way as yaml.v2, the library of envoyproxy/ratelimit. It
+// uses yaml.v3, which has the same scanner, reports line numbers, and runs in linear time. Where
+// yaml.v3 interprets values differently, this file applies the rules of yaml.v2 to the raw nodes.
 
 const (
-	// marksMax bounds the library's memory, which is some 200 bytes for each value, before
-	// it starts. A descriptor with a limit has about six marks.
+	// marksMax limits the YAML punctuation marks in a file. It is checked before parsing, to limit
+	// the library's memory use of about 200 bytes per value. A descriptor with a limit has about
+	// six marks.
 	marksMax = 2_000_000
-	// Aliases can multiply values without end, or contain themselves.
+	// These limits are needed because YAML aliases can expand exponentially, or refer to
+	// themselves.
 	valuesMax  = 2 * marksMax
 	nestingMax = 4 * MaxDepth
 )
@@ -35,7 +37,7 @@ type reader struct {
 	errs, warnings  diagnostics
 	values, nesting int
 	descriptors     int
-	stopped         bool // by a bound
+	stopped         bool // parsing was aborted, for example at a size limit
 }
 
 func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
@@ -118,7 +120,7 @@ func explain(err error, text []byte) (line int, what string) {
 	return 1, what + fix
 }
 
-// follow returns the node that n stands for, and counts it.
+// follow resolves n if it is an alias, and counts it towards valuesMax.
 func (r *reader) follow(n *yaml.Node) *yaml.Node {
 	if r.values++; r.values > valuesMax {
 		r.stop(n, "with its aliases written out, the file has too many values; fix: use fewer aliases inside anchors")
@@ -129,7 +131,7 @@ func (r *reader) follow(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// enter must be followed by leave.
+// enter increases and checks the nesting depth. Each call must be paired with leave.
 func (r *reader) enter(n *yaml.Node) {
 	if r.nesting++; r.nesting > nestingMax {
 		r.stop(n, "this is nested too deeply, or is an anchor that contains itself; fix: write it flatter")
@@ -153,8 +155,8 @@ func (r *reader) items(n *yaml.Node, what string, visit func(*yaml.Node)) {
 	}
 }
 
-// fields visits the fields of a mapping, so that a later visit overrides an earlier one.
-// That holds for << too: it overrides the fields above it. Null has no fields.
+// fields visits the fields of a mapping in order, so that later fields override earlier ones. A
+// merge (<<) likewise overrides the fields above it. Null has no fields.
 func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.Node)) {
 	if n.Kind != yaml.MappingNode {
 		if !isNull(n) {
@@ -225,7 +227,7 @@ func (r *reader) scalar(n *yaml.Node) any {
 	return nil
 }
 
-// text reads a field of text. Numbers and booleans are taken as they are spelled.
+// text reads a string field. Numbers and booleans are returned as they are written.
 func (r *reader) text(key, n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode {
 		r.errorf(n, "%s must be text; fix: put it in quotes", key.Value)
@@ -248,7 +250,7 @@ func (r *reader) flag(key, n *yaml.Node) bool {
 	return on
 }
 
-// jsonValue reads a value of metadata into the types of encoding/json.
+// jsonValue converts a metadata value to the types that encoding/json uses.
 func (r *reader) jsonValue(n *yaml.Node) any {
 	switch n.Kind {
 	case yaml.MappingNode:
