@@ -22,7 +22,7 @@ const (
 	refusalsMax = 3
 )
 
-// totalsTransfer passes the tenants' totals to and from other nodes; internal/usage/pass.go has the
+// totalsTransfer passes the tenants' totals to and from other nodes; internal/usage/handover.go has the
 // rules. It works beside the loop, because a taker waits for its disk.
 type totalsTransfer struct {
 	deps               Deps
