@@ -6,7 +6,7 @@ BIN         := bin/subak
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS     := -s -w -X main.version=$(VERSION)
 GOLANGCI    := bin/golangci-lint
-# A count, not a time: at the end of a time the fuzzer may report its own deadline.
+# A count of runs: with a duration, the fuzzer may report its own deadline as a failure.
 FUZZTIME    ?= 20000x
 BENCHTIME   ?= 300ms
 # Seeds of make sim and make sim-timed.
@@ -24,20 +24,29 @@ export GOFLAGS     += -trimpath
 .PHONY: help setup build demo demo-short changes test test-long race baseline fuzz-smoke bench golden lint fmt sim demo-changes demo-tokens sim-timed \
     sim-smoke mutants explore figures scale evaluation evaluation-check bench-peers bench-peers-smoke bench-gateway recorded quota-floods testbed testbed-ci testbed-check contention docker ci clean
 
-help: ## list the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+EVERYDAY = build demo test lint fmt reference ci sim mutants bench-peers install clean
 
-setup: ## install what a test needs (root on Debian; elsewhere says what is missing)
+help: ## list the everyday targets
+	@for target in $(EVERYDAY); do sed -n "s/^$$target:.*## /$$target\t/p" $(MAKEFILE_LIST); done | $(COLUMNS_OF_HELP)
+	@echo; echo "make help-all describes the other targets."
+
+.PHONY: help-all
+help-all: ## list all targets
+	@sed -nE 's/^([a-z0-9-]+):.*## /\1\t/p' $(MAKEFILE_LIST) | sort | $(COLUMNS_OF_HELP)
+
+COLUMNS_OF_HELP = awk -F'\t' '{printf "  %-20s %s\n", $$1, $$2}'
+
+setup: ## install the programs that tests need (as root on Debian; elsewhere it lists what is missing)
 	@scripts/setup.sh
 
-build: ## build bin/subak, static
+build: ## build the static binary bin/subak
 	@$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/subak
 	@echo "build: ok, $$(du -h $(BIN) | cut -f1) $(BIN)"
 
 .PHONY: install package package-test release
 
 # sudo often has no Go on its PATH; it then installs what make build left.
-install: $(if $(shell command -v $(GO)),build) ## binary, manual, completions and unit into PREFIX (/usr/local), under DESTDIR
+install: $(if $(shell command -v $(GO)),build) ## install the binary, manual, completions and systemd unit into PREFIX (/usr/local)
 	@scripts/packaging/install.sh $(BIN)
 
 package: ## deb, rpm, tarballs, images, SBOMs and checksums in bin/dist; fewer with PLATFORMS=linux/amd64
@@ -50,17 +59,17 @@ package-test: ## the deb from install to purge, under systemd in a clean Debian 
 release: ## test the tag VERSION=vX.Y.Z, then write its packages, chart and notes to bin/release
 	@scripts/release.sh '$(VERSION)'
 
-demo: build ## five nodes, one origin, a flood: about a minute, ends with the verdict
+demo: build ## run five nodes under a flood for a minute, and check that the budget holds
 	@$(BIN) demo
 
 # Tests have small heaps, so that by default collections would take a quarter of their time.
 test test-long race bench-once: export GOGC := 400
-# More packages than cores, since many mostly wait; less so under the race detector. make lint vets.
+# Run more packages than there are cores, since many tests mostly wait. make lint runs vet.
 GO_TEST = $(GO) test -shuffle=on -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(if $(RACE),1,2)))
-# All packages. The longest begin, so that none of them ends alone.
+# All packages, the slowest first, so that no core is idle at the end.
 SLOW_FIRST = ./testbed/scaling ./testbed/proxies ./internal/admin/web ./testbed/... ./...
 
-test: setup ## every test, with short random searches; RACE=1 as in CI
+test: setup ## run all tests, with short random searches; RACE=1 adds the race detector, as in CI
 ifdef RACE
 	@$(MAKE) --no-print-directory race
 	@scripts/check.sh test-pure $(GO_TEST) -short $(NOT_LONG) $$($(GO) list ./... | grep -E $(IS_PURE))
@@ -73,12 +82,12 @@ endif
 NAMES    = git ls-files '*_test.go' ':!testbed/peers' | $(GO) run internal/tools/testnames/main.go $(1)
 NOT_LONG = -skip "$$($(call NAMES,long) | cut -d' ' -f2)"
 
-test-long: setup ## the random searches, at full length
+test-long: setup ## run the random searches at full length
 	@scripts/check.sh test-long $(GO_TEST) $$($(call NAMES,long))
 
-# A pure package starts no goroutine (make lint holds it to that), so that there is
-# nothing to race; their tests are the longest, ten times so under the detector. The one
-# exception is the ledger's explorer, whose workers each have ledgers of their own.
+# A pure package starts no goroutine, which make lint checks, so its tests run without the race
+# detector. They are the longest tests, and the detector would make them ten times slower. The one
+# exception is the ledger's explorer, whose workers share no ledger.
 PURE  = allocator allocator/ledger(/.*)? allocator/steer gossip/wire enforce/(drf|glob|wide)
 PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios|schedule|timed) testbed/(checker|render|scenario)
 PURE += internal/sim/(bound|contention|engine|topology) internal/admin/(scaffold|snippet) internal/cluster/lineage
@@ -88,10 +97,10 @@ PURE += internal/core internal/core/(allowance|change|chunked|drift|local|member
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(subst $() ,|,$(PURE)))$$'
 
 # By default the detector makes each package wait a second before it exits.
-race: ## every test under the race detector, but for the pure packages
+race: ## run the tests of all packages that start goroutines under the race detector
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/check.sh race $(GO_TEST) -short -race $$($(GO) list $(SLOW_FIRST) | grep -vE $(IS_PURE))
 
-baseline: ## the build that is compared with: its code is not in the shipped one
+baseline: ## test the comparison build, whose code is not in the shipped binary
 	@$(GO) vet -tags baseline ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node
 	@scripts/check.sh baseline $(GO) test -tags baseline -run Baseline ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node
 
@@ -100,16 +109,16 @@ fuzz-smoke: ## each fuzz target FUZZTIME times (or e.g. FUZZTIME=60s)
 
 BENCHED = $$(git grep -l '^func Benchmark' -- '*_test.go' ':!testbed/peers' | xargs dirname | sort -u | sed 's|^|./|')
 
-bench: ## benchmarks: ns/op, allocs, ns/cell, bytes per row (figures, no verdict on time)
+bench: ## run the Go benchmarks; they print figures and check no target
 	@scripts/check.sh bench $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(BENCHED)
 
-bench-peers: ## ours beside other limiters and bare servers, as ratios: a quarter of an hour, a report
+bench-peers: ## compare speed with other limiters and bare servers; 15 minutes on a quiet machine
 	@scripts/bench-peers.sh
 
-recorded: ## check the meter against the VCR cassettes in DIR; see docs/reference/costs.md
+recorded: ## check token counting against the recorded provider responses (VCR cassettes) in DIR
 	$(GO) test -tags recorded -count 1 -v -run Recorded ./enforce/cost -cassettes "$(abspath $(DIR))"
 
-bench-gateway: ## a gateway's latency and CPU beside those of the program LITELLM: two minutes
+bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM; two minutes
 	@scripts/bench-gateway.sh "$(LITELLM)"
 
 quota-floods: setup ## nginx and HAProxy under ten times their limit: two minutes, on a quiet machine
@@ -124,10 +133,10 @@ golden: ## golden hashes on amd64 v1, amd64 v3, 386, and arm64 (emulated where p
 bin/sim: $(shell git ls-files '*.go' go.mod go.sum)
 	@$(GO) build -ldflags '-s -w' -o $@ ./chaos/sim
 
-sim: bin/sim ## the fault campaign, messages in any order: SEEDS=n seeds over all modes
+sim: bin/sim ## run the fault campaign against the ledger, with messages in any order; SEEDS=n
 	@bin/sim --seeds $(SEEDS)
 
-sim-timed: bin/sim ## the fault campaign with time and a network: TIMEDSEEDS=n seeds of whole nodes
+sim-timed: bin/sim ## run the fault campaign with a simulated clock and network; TIMEDSEEDS=n
 	@bin/sim --adversary timed --seeds $(TIMEDSEEDS)
 
 .PHONY: sim-takeover
@@ -136,17 +145,17 @@ sim-takeover: bin/sim ## both campaigns with takeover and planned stops: SEEDS=n
 	@bin/sim --takeover --adversary timed --faults 12 --seeds $(TIMEDSEEDS)
 
 .PHONY: sim-mixed sim-mixed-smoke
-sim-mixed: bin/sim ## the campaign in which features meet: SEEDS=n runs from the seed FIRST
+sim-mixed: bin/sim ## run the fault campaign that combines features; SEEDS=n, from the seed FIRST
 	@bin/sim --adversary mixed --first $(or $(FIRST),1) --seeds $(SEEDS)
 
-sim-mixed-smoke: bin/sim ## a slice of it, as in CI
+sim-mixed-smoke: bin/sim ## the part of sim-mixed that CI runs
 	@bin/sim --adversary mixed --seeds 3000
 
 .PHONY: sim-keys sim-keys-smoke
 sim-keys: ## the campaign against strict key limits: SEEDS=n runs from the seed FIRST
 	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keylimits -first $(or $(FIRST),1) -seeds $(SEEDS)
 
-sim-keys-smoke: ## a slice of it, as in CI
+sim-keys-smoke: ## the part of sim-keys that CI runs
 	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=2000
 
 .PHONY: sim-nodes sim-nodes-smoke
@@ -157,7 +166,7 @@ sim-nodes: ## the campaign of whole nodes with their files: SEEDS=n runs from th
 sim-nodes-smoke: ## a slice of it; it joins CI once the campaign has no known failures
 	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=100
 
-sim-smoke: bin/sim ## a slice of both campaigns, as in CI
+sim-smoke: bin/sim ## the part of sim and sim-timed that CI runs
 	@bin/sim --seeds 36000
 	@bin/sim --adversary timed --seeds 140
 
@@ -166,10 +175,10 @@ sim-takeover-smoke: bin/sim ## a slice of sim-takeover, as in CI
 	@bin/sim --takeover --seeds 10000
 	@bin/sim --takeover --adversary timed --faults 12 --seeds 40
 
-mutants: ## switch off each rule of the protocol in the simulator: all must be caught
+mutants: ## disable each protocol rule in turn, and check that a test or simulator notices
 	@$(GO) run ./chaos/mutants
 
-explore: ## every interleaving of small worlds, some minutes for each
+explore: ## check every interleaving of small models; some minutes for each
 	@EXPLORE_WORLD=all scripts/check.sh explore $(GO) test ./allocator/ledger -run TestExploreLong -count=1 -v -timeout 0
 
 .PHONY: explore-voting
@@ -178,35 +187,35 @@ explore-voting: ## its part on strict key limits: every sequence of restarts, pa
 	@scripts/check.sh $@ $(GO) test ./internal/keylimit/replication -run TestExploreVoting -count=1 -v -timeout 0 -deep
 
 .PHONY: adapt adapt-claims
-adapt: ## a limit that follows its origin beside the rules of others, at 1, 5 and 50 simulated nodes
+adapt: ## compare adapt with other algorithms at 1, 5 and 50 simulated nodes
 	@$(GO) run ./chaos/adapt -seeds 6
 
-adapt-claims: ## every claim about adapt at 1, 5 and 50 simulated nodes: some minutes
+adapt-claims: ## check all expectations of adapt at 1, 5 and 50 simulated nodes; some minutes
 	@scripts/check.sh $@ $(GO) test ./chaos/adapt -count=1 -timeout 0 -seeds 2
 
-figures: ## reaction, use and healing over 22 cities, simulated with whole nodes
+figures: ## measure reaction time, utilization and recovery of simulated nodes in 22 cities
 	@$(GO) run ./chaos/figures
 
-scale: ## bytes and reaction of 22, 100 and 330 simulated nodes: some minutes
+scale: ## measure traffic and reaction time of 22, 100 and 330 simulated nodes; some minutes
 	@$(GO) run ./chaos/figures scale
 
 evaluation: build ## write the tables in docs/internals/reports/evaluation.md
 	@scripts/evaluation.sh
 
-evaluation-check: build ## the evaluation's tables are what the command prints
+evaluation-check: build ## check that the evaluation's tables match the command's output
 	@scripts/evaluation.sh --check
 
-changes: build ## everything about a running cluster is changed under load: a minute
+changes: build ## change the budget, classes and nodes of a running cluster under load; one minute
 	@$(BIN) demo --changes
 
 bin/testbed: $(shell git ls-files '*.go' '*.yaml' go.mod go.sum)
 	@$(GO) build -ldflags '-s -w' -o $@ ./testbed/cmd
 
-testbed: bin/testbed ## real processes over an emulated WAN, as root: every scenario but those of contention and adapt, or SCENARIO=name; a report
+testbed: bin/testbed ## run real nodes on an emulated WAN and write a report, as root; SCENARIO=name runs one scenario
 	@bin/testbed run $(SCENARIO) --out $(REPORTS)/testbed
 
 .PHONY: testbed-report
-testbed-report: bin/testbed ## the same, and write docs/internals/reports/testbed.md and its pictures, also if a claim is broken
+testbed-report: bin/testbed ## run the testbed and update docs/internals/reports/testbed.md, even if an expectation fails
 	@rm -f $(REPORTS)/testbed/summary.md
 	@bin/testbed run --out $(REPORTS)/testbed || status=$$?; \
 	    cp $(REPORTS)/testbed/summary.md docs/internals/reports/testbed.md; \
@@ -244,7 +253,7 @@ upgrade-test: released build ## upgrade a cluster of each release under load, wi
 install-test: released ## go install, go get and compat/ from a local git URL, run as one cluster
 	@$(RELEASE_TEST) ./testbed/install
 
-docker: build ## five PoPs in containers: up, cut, healed, killed, judged
+docker: build ## run five nodes in containers through a partition and a crash, and check the budget
 	@scripts/docker-smoke.sh
 
 .PHONY: chart-test
@@ -261,7 +270,7 @@ recovery-test: released ## accidents on real processes: nothing is lost, and ser
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
 
 .PHONY: joint-test
-joint-test: ## three real nodes act as one bucket at a model's provider: four minutes
+joint-test: ## check that three real nodes act as one shared bucket at a model provider; four minutes
 	@scripts/check.sh joint-test $(GO) test -tags joint -count=1 -v ./testbed/sharedbucket
 
 .PHONY: wait-test
@@ -277,7 +286,7 @@ sdk-test: ## the Node SDKs of OpenAI and Anthropic against the three nodes of su
 	@SETUP_WITH=sdks scripts/setup.sh
 	@PATH="$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh sdk-test $(GO) test -tags sdks -count=1 -timeout 30m -v -run '$(RUN)' ./testbed/sdks $(FLAGS)
 
-sdk-figures: ## the same, and judge its delays and its use of the limit; needs two free cores
+sdk-figures: ## run sdk-test and also check its delays and utilization; needs two free cores
 	@$(MAKE) --no-print-directory sdk-test FLAGS=-timing
 
 .PHONY: side-by-side costs-afterwards
@@ -288,7 +297,7 @@ side-by-side: ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/bi
 costs-afterwards: ## gateways that report costs afterwards, against one real node and three: over a minute
 	@$(BY_HAND) -run CostsAfterwards
 
-# Without -stay it claims the limit and the rosters but not the use, which needs an idle machine.
+# Without -stay it checks the limit and the rosters, but not the utilization, which needs an idle machine.
 .PHONY: scale-smoke
 scale-smoke: ## 3 to 20 to 2 real nodes under load, as in CI
 	@scripts/check.sh scale-smoke $(GO) test -count=1 -v ./testbed/scaling -nodes 20 -limit 150
@@ -301,7 +310,7 @@ chart-test: build ## the Helm chart against a real API server, its pods as proce
 $(GOLANGCI): internal/tools/go.mod
 	@$(GO) build -modfile=internal/tools/go.mod -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
-lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, citations
+lint: $(GOLANGCI) ## check formatting, vet, import direction, clocks in pure packages and links in the docs
 	@scripts/layers.sh
 	@scripts/citations.sh
 	@! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$($(GO) list -f '{{.ImportPath}}' ./... | grep -E $(IS_PURE) | sed 's|.*subak/|:(glob)|; s|$$|/*.go|') \
@@ -310,21 +319,21 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, cita
 	@$(GOLANGCI) run ./... && echo "lint: ok"
 
 .PHONY: reference
-reference: ## write the pages on fields, commands and metrics, the JSON Schema and the OpenAPI description from the source
+reference: ## regenerate the reference pages, the JSON Schema and the OpenAPI description
 	@$(GO) run ./cmd/internal/reference && echo "reference: ok"
 
-fmt: ## format the tree
+fmt: ## format the Go sources
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-# What runs beside only computes, and gets the CPU that the others leave. The fuzzer takes a long wait
-# for a hang, so it starts when the others mostly wait for real processes.
+# Steps marked "beside:" only compute, and run in the background at low priority. The fuzzer reports
+# a long delay as a hang, so it starts when the foreground steps mostly wait for real processes.
 CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
     test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test demo-short demo-changes testbed-ci docker
 
-ci: ## what CI runs, with the time of each step
+ci: ## run everything that CI runs, and print the time of each step
 	@RACE=1 MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
 
-# Each of these keeps about one core busy, and none judges a time.
+# Each of these keeps about one core busy, and none depends on timing.
 .PHONY: in-pairs
 in-pairs: released
 	@$(MAKE) --no-print-directory -j 2 -O bench-peers-smoke install-test package-test bench-once api-check baseline
@@ -343,5 +352,5 @@ demo-tokens: build ## three gateways share a provider's account: keys, dollars, 
 demo-changes: build
 	@$(BIN) demo --plain --changes
 
-clean: ## remove what was built
+clean: ## remove bin/
 	@rm -rf bin && echo "clean: ok"
