@@ -1,4 +1,5 @@
-// Command node is cmd/subak under its first name, which build scripts may use.
+// Command node is the same program as cmd/subak, kept under its original name for build scripts
+// that use it.
 package main
 
 import "github.com/subak-io/subak/cmd/internal/cli"

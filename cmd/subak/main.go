@@ -1,4 +1,5 @@
-// Command subak shares capacity budgets across many locations without a controller.
+// Command subak is a distributed rate limiter that shares capacity budgets across many nodes by
+// gossip, without a controller.
 package main
 
 import "github.com/subak-io/subak/cmd/internal/cli"

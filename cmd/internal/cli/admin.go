@@ -18,7 +18,8 @@ import (
 
 const defaultAdmin = "127.0.0.1:7947"
 
-// nodeCommand is the common part of the commands that query a running node.
+// nodeCommand holds the flags and the client setup shared by the commands that call a running
+// node's admin API.
 type nodeCommand struct {
 	*program
 	address, tokenFile string
@@ -49,8 +50,8 @@ func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// token is that of the flag's file, or else of the environment's, or else of the file given;
-// "" without any.
+// token reads the admin token from the file named by --token-file, or else by the environment, or
+// else from the file named by otherwise. It returns "" if no file is named.
 func (a *nodeCommand) token(otherwise string) (string, error) {
 	if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile), otherwise); file != "" {
 		return config.ReadToken(file)
@@ -58,8 +59,8 @@ func (a *nodeCommand) token(otherwise string) (string, error) {
 	return "", nil
 }
 
-// locate returns the node's address and token. Flags win over the environment, and an address
-// over a file that names one.
+// locate returns the node's admin address and token. Flags take precedence over environment
+// variables, and an explicit address over the address in a configuration file.
 func (a *nodeCommand) locate() (address, token string, err error) {
 	address, named := a.address, len(a.configs) > 0
 	if !named {
@@ -67,7 +68,8 @@ func (a *nodeCommand) locate() (address, token string, err error) {
 	}
 	var admin config.Admin
 	if files := a.files(nil); len(files) > 0 && (named || address == "") {
-		// The environment's file may be for root alone, while anybody may ask the node.
+		// An unreadable file is an error only if --config named it. The file named by the
+		// environment may be readable only by root, while any user may query the node.
 		if admin, err = config.LoadAdmin(files, a.env); err != nil && named && address == "" {
 			return "", "", err
 		}
@@ -97,14 +99,14 @@ func (a *nodeCommand) withClient(ctx context.Context, call func(context.Context,
 	return call(ctx, c)
 }
 
-// runWithClient is ask as the body of a command.
+// runWithClient adapts withClient for use as a cobra command's RunE.
 func (a *nodeCommand) runWithClient(call func(ctx context.Context, c *api.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return a.withClient(cmd.Context(), func(ctx context.Context, c *api.Client) error { return call(ctx, c, args) })
 	}
 }
 
-// show prints a result: the value with --json, and otherwise the page.
+// show prints a result: value as JSON with --json, and text otherwise.
 func (p *program) show(value any, text *page) error {
 	if p.json {
 		return printJSON(p.out, value)

@@ -20,16 +20,17 @@ import (
 
 const (
 	followEvery       = 200 * time.Millisecond
-	followWithoutWait = 10 * time.Second // without --wait
+	followWithoutWait = 10 * time.Second // how long a change is followed without --wait
 	maxFileBytes      = 1 << 20
 )
 
-// changeRunner is the common part of the commands that change the cluster and show progress.
+// changeRunner holds the flags and the progress output shared by the commands that change the
+// cluster's configuration.
 type changeRunner struct {
 	*nodeCommand
 	wait    bool
 	waitMax time.Duration
-	trial   time.Duration // of the canary, if one was asked for
+	trial   time.Duration // length of the canary's trial; 0 without a canary
 }
 
 func (p *program) newChangeRunner() *changeRunner {
@@ -190,7 +191,7 @@ func readChange(file string, in io.Reader) (name, text string, err error) {
 	return name, string(data), nil
 }
 
-// change asks for a change, prints its plan and follows it.
+// change submits a configuration change, prints its plan and follows its progress.
 func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err error) {
 	if r.Values, err = config.ValuesOf(cmp.Or(r.Name, "the change"), []byte(r.File), c.env); err != nil {
 		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
@@ -214,17 +215,18 @@ func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err err
 	})
 }
 
-// refusedChange passes on the node's message, which already includes the fix.
+// refusedChange converts the node's rejection of a change into a failure. The node's message
+// already includes the suggested fix.
 func refusedChange(err error) error {
 	refused, ok := errors.AsType[*api.Refused](err)
 	if !ok {
 		return err
 	}
 	switch refused.Status {
-	case http.StatusBadRequest: // errors in the file, each with its fix
+	case http.StatusBadRequest: // the message lists the file's errors, each with its fix
 		return &failure{exitBroken, errors.New(refused.Message), ""}
 	case http.StatusConflict, http.StatusNotFound:
-		// Nodes of the first release write "mend" for "fix".
+		// Nodes of the first release label the suggested fix "mend:" instead of "fix:".
 		what, fix, _ := strings.Cut(strings.Replace(refused.Message, "; mend: ", "; fix: ", 1), "; fix: ")
 		return &failure{exitRefused, errors.New(what), fix}
 	}
@@ -240,8 +242,8 @@ func planPage(c *api.Change) *page {
 	return p.lines("warning: ", c.Warnings)
 }
 
-// follow prints the progress of a change until it is done or the time is up. It keeps
-// trying while the node does not answer.
+// follow prints the progress of a change until the change finishes or the time limit passes. It
+// keeps polling while the node is unreachable.
 func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.Change) error {
 	began, printed, kept := time.Now(), "", *now
 	for {
@@ -274,7 +276,7 @@ func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.
 		switch refused, ok := errors.AsType[*api.Refused](err); {
 		case err == nil:
 			*now = next
-		case ok && refused.Status != http.StatusServiceUnavailable: // 503: the node is busy
+		case ok && refused.Status != http.StatusServiceUnavailable: // 503 means that the node is busy, so poll again
 			return refusedChange(err)
 		default:
 			now.Reason = "the node does not answer: " + err.Error()
@@ -292,7 +294,7 @@ func progressKey(c *api.Change) string {
 	return strings.Join(key, " ")
 }
 
-// progressWords is the state of a change in one line.
+// progressWords describes the state of a change in one line.
 func progressWords(c *api.Change) string {
 	var adopted, acked, force int
 	for _, n := range c.Nodes {
@@ -311,7 +313,7 @@ func progressWords(c *api.Change) string {
 		words += fmt.Sprintf(": adopted by %d of %d, acknowledged by %d, in force at %d", adopted, len(c.Nodes), acked, force)
 	}
 	named := false
-	for _, n := range c.Nodes { // a node that has acknowledged only waits for the others
+	for _, n := range c.Nodes { // list only the nodes that delay the change, which have not acknowledged it
 		if !n.InForce && !n.Acked && n.Waits != "" {
 			words += fmt.Sprintf("; %s: %s", n.Name, n.Waits)
 			named = true
@@ -375,7 +377,7 @@ func (c *changeRunner) printLine(format string, args ...any) error {
 	return c.print(newPage(format, args...))
 }
 
-// statePage shows the state of a change that is not followed.
+// statePage formats the current state of a change, for subak change without --wait.
 func statePage(now *api.Change) *page {
 	p := newPage("%s", progressWords(now))
 	p.labelled("state", string(now.State), now.Reason)

@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// serveChange serves the routes of a change: the answer to apply, then one answer
-// after the other to questions for the progress.
+// serveChange starts a fake admin API that responds to apply with made, and to successive progress
+// requests with the elements of then.
 func serveChange(t *testing.T, status int, made any, then ...api.Change) (address string, asked *api.ChangeRequest) {
 	t.Helper()
 	asked = &api.ChangeRequest{}
@@ -80,7 +80,7 @@ func TestApplyShowsThePlanAndFollowsTheChangeIntoForce(t *testing.T) {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 	var shown []string
-	for line := range strings.Lines(got.out) { // the times are the machine's
+	for line := range strings.Lines(got.out) { // the elapsed times vary between runs
 		if at := strings.Index(line, "epoch 4-"); at > 0 && strings.HasPrefix(line, " ") {
 			line = "TIME  " + line[at:]
 		}
@@ -136,7 +136,7 @@ func TestAChangeThatDoesNotComeIntoForceFailsWithTheReason(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			address, _ := serveChange(t, tc.status, tc.made, tc.then)
 			args := []string{"apply", "-f", file(t, "budgets: []\n"), "--wait", "--admin", address}
-			if !tc.then.State.Done() { // a change that ends must not race the limit
+			if !tc.then.State.Done() { // shorten the time limit only for a change that never finishes, so that others cannot race it
 				args = append(args, "--wait-max", "1ms")
 			}
 			got := subak(t, nil, args...)

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/audit"
 )
 
-// auditResult is what subak audit prints.
+// auditResult is the output of subak audit.
 type auditResult struct {
 	*audit.Report
 	Baselines []audit.TextbookResult `json:"baselines"`

@@ -16,7 +16,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// chartHookCommand is what the Jobs of the Helm chart run; make chart-test tests it.
+// chartHookCommand returns the hidden command that the Helm chart's hook Jobs run. make chart-test
+// tests it.
 func (p *program) chartHookCommand() *cobra.Command {
 	c := p.newChangeRunner()
 	cmd := &cobra.Command{
@@ -28,7 +29,8 @@ func (p *program) chartHookCommand() *cobra.Command {
 			if err != nil {
 				return &failure{exitBroken, err, "correct config in the chart's values"}
 			}
-			// The pods get this field from their environment. The rest of the Job's is not a node's.
+			// The pods get admin.read_token_file from an environment variable, so apply that
+			// variable here too. The Job's other variables do not configure a node and are ignored.
 			cfg.Admin.ReadTokenFile = cmp.Or(p.getenv(config.EnvPrefix+"ADMIN_READ_TOKEN_FILE"), cfg.Admin.ReadTokenFile)
 			if _, err := cfg.Secrets(); err != nil {
 				return &failure{exitBroken, err, "create or correct the release's Secret: its entries gossip-keys, admin-token and, with a ServiceMonitor, read-token each need a line from subak keygen"}
@@ -40,7 +42,8 @@ func (p *program) chartHookCommand() *cobra.Command {
 			case "shrink":
 				return c.shrinkRoster(cmd.Context(), cfg.Nodes)
 			case "apply":
-				// Pods that restart before their ConfigMap is updated never see it change.
+				// Apply the file explicitly: a pod that restarts before the ConfigMap is updated
+				// never sees the file change.
 				_, text, err := readChange(file, nil)
 				if err != nil {
 					return err
@@ -53,8 +56,8 @@ func (p *program) chartHookCommand() *cobra.Command {
 	return c.withFlags(cmd)
 }
 
-// shrinkRoster removes nodes from the roster while their pods still run to acknowledge it.
-// It refuses a roster that grows too fast.
+// shrinkRoster removes nodes from the membership roster before a scale-down, while their pods still
+// run and can acknowledge the change. It rejects a scale-up to twice the current size or more.
 func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) error {
 	var status api.Status
 	err := c.withClient(ctx, func(ctx context.Context, client *api.Client) (err error) {
@@ -67,7 +70,8 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 		return err
 	})
 	if _, down := errors.AsType[*api.Unreachable](err); down {
-		// This upgrade may be the repair, or Argo CD's first sync.
+		// An unreachable cluster must not fail the hook: this upgrade may be meant to repair the
+		// cluster, or may be Argo CD's first sync.
 		return c.printLine("no pod is ready, so the roster is left as it is: %v", err)
 	}
 	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusUnauthorized {
@@ -91,9 +95,10 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 	return c.applyWithRetries(ctx, "nodes:\n"+roster.String(), true)
 }
 
-// applyWithRetries puts a file in force, also an older one. During a rolling restart
-// the pod that answers may be unable to make or follow the change. Without replace it waits
-// for a change under way.
+// applyWithRetries applies a configuration file, even one that reverts to an earlier configuration.
+// It retries until --wait-max, because during a rolling restart the pod that responds may be unable
+// to start or follow the change. Unless replace is set, it waits for a change that is already in
+// progress.
 func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
 	for deadline := time.Now().Add(c.waitMax); ; time.Sleep(time.Second) {
 		err := c.change(ctx, api.ChangeRequest{File: file, Revert: true, Replace: replace})

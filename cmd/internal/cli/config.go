@@ -23,13 +23,13 @@ func (p *program) configCommand() *cobra.Command {
 	return cmd
 }
 
-// checkResult is the JSON output of config check.
+// checkResult is the JSON output of subak config check.
 type checkResult struct {
 	OK       bool            `json:"ok"`
 	Faults   config.Faults   `json:"faults"`
 	Warnings []string        `json:"warnings"`
 	Summary  *config.Summary `json:"summary,omitempty"`
-	// Domains are those of envoyproxy/ratelimit's files.
+	// Domains lists the domains defined in envoyproxy/ratelimit configuration files.
 	Domains []domainSummary `json:"ratelimit_domains,omitempty"`
 }
 
@@ -63,7 +63,8 @@ them. So is the ratelimit.dir of a door, if it exists on this machine.`,
 	return p.withJSON(cmd)
 }
 
-// addConfig takes the result of loading a configuration. It returns an error that is no fault of it.
+// addConfig records the result of loading a configuration. Validation errors become part of the
+// result; any other error is returned.
 func (c *checkResult) addConfig(cfg *config.Config, err error) error {
 	if faults, ok := errors.AsType[config.Faults](err); ok {
 		c.Faults = faults
@@ -116,7 +117,8 @@ func rosterPart(p *page, s *config.Summary) {
 	p.table("  ", header, rows)
 }
 
-// withoutMajorityPart is no warning: each of the choices gives something up.
+// withoutMajorityPart explains the configured value of membership.without_majority. The text is not
+// a warning, because every value has a drawback.
 func withoutMajorityPart(p *page, choice config.WithoutMajority) {
 	switch choice {
 	case config.Refuse:

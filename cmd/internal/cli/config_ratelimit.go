@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// domainSummary is what config check says of a domain in envoyproxy/ratelimit's files.
+// domainSummary describes one envoyproxy/ratelimit domain in the output of subak config check.
 type domainSummary struct {
 	Name   string         `json:"name"`
 	Limits []limitSummary `json:"limits"`
@@ -26,18 +26,18 @@ type limitSummary struct {
 	Limit      string `json:"limit"`
 }
 
-// isRateLimit reports whether path is to be read as envoyproxy/ratelimit reads it.
+// isRateLimit reports whether path is a directory or a file in the format of envoyproxy/ratelimit.
 func isRateLimit(path string) bool {
 	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+	if err != nil || !info.Mode().IsRegular() { // do not inspect a pipe, which can be read only once
 		return err == nil && info.IsDir()
 	}
 	text, err := textfile.ReadFile(path, tree.MaxBytes)
 	return err == nil && tree.Recognize(text)
 }
 
-// addEnvoyFrontends checks the directories that doors name. A file is often checked far from
-// where it will run, so a missing directory is no fault.
+// addEnvoyFrontends checks the ratelimit.dir of each Envoy frontend. A missing directory is only a
+// warning, because a configuration is often checked on another machine than the one that runs it.
 func (c *checkResult) addEnvoyFrontends(frontends []config.Envoy) {
 	for _, e := range frontends {
 		r := e.RateLimit
@@ -71,7 +71,8 @@ func (c *checkResult) addRateLimit(how source.Dir, paths []string) {
 	}
 }
 
-// addFaults takes an error apart. One that names no line is put down to path.
+// addFaults records each of the errors joined in err. An error without a file position is
+// attributed to path.
 func (c *checkResult) addFaults(err error, path string) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
@@ -105,7 +106,7 @@ func limitWords(l *tree.Limit) string {
 	return words
 }
 
-// limitsShown is how many limits of a domain are printed for people.
+// limitsShown is the maximum number of limits per domain in the text output.
 const limitsShown = 12
 
 func domainsPart(p *page, domains []domainSummary) {

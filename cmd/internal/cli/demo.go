@@ -38,7 +38,7 @@ The demo picks free ports and leaves no processes or files behind.`,
 			if o.Exe, err = os.Executable(); err != nil {
 				return err
 			}
-			if o.JSON = p.json; short && !changes { // the protocol's own times do not shrink
+			if o.JSON = p.json; short && !changes { // --changes cannot be shortened, because it waits for the protocol's timeouts
 				o.Scale = shortScale
 			}
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
@@ -67,10 +67,11 @@ The demo picks free ports and leaves no processes or files behind.`,
 	return p.withJSON(cmd)
 }
 
-// shortScale makes the demo's minute a third as long: enough for every phase.
+// shortScale shortens the one-minute demo to a third, which is still enough for every phase.
 const shortScale = 1.0 / 3
 
-// originCommand is the demo's origin in a process of its own.
+// originCommand returns the hidden command that runs the demo's origin server as a separate
+// process.
 func (p *program) originCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: demo.OriginCommand, Hidden: true, Args: cobra.NoArgs,

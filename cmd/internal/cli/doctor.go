@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// doctorResult is the JSON output of doctor.
+// doctorResult is the JSON output of subak doctor.
 type doctorResult struct {
 	OK     bool           `json:"ok"`
 	Checks []doctor.Check `json:"checks"`

@@ -57,7 +57,8 @@ func (a *nodeCommand) explainShare(ctx context.Context, c *api.Client, budget, c
 	if a.json {
 		return printJSON(a.out, e)
 	}
-	// Only the status has the unit. The figures are useful without it.
+	// The explanation lacks the budget's unit, so fetch the unit from the status. If that fails,
+	// print the figures per second.
 	unit := "/s"
 	if s, err := c.Page(ctx, api.PageQuery{Budget: e.Budget}); err == nil {
 		unit = unitOf(&s, e.Budget)
@@ -65,7 +66,7 @@ func (a *nodeCommand) explainShare(ctx context.Context, c *api.Client, budget, c
 	return explainPage(&e, unit).writeTo(a.out)
 }
 
-// classOf returns the class that was named, or else the only one of the budget.
+// classOf returns named if it is not empty, and otherwise the budget's only class.
 func classOf(ctx context.Context, c *api.Client, budget, named string) (string, error) {
 	if named != "" {
 		return named, nil

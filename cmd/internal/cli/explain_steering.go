@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// routesExplanation says why one node splits a listener's requests as it does.
+// routesExplanation explains how one node splits a listener's requests among the backends.
 type routesExplanation struct {
 	Listener string           `json:"listener"`
 	Node     string           `json:"node"`
@@ -22,7 +22,8 @@ type routesExplanation struct {
 	Words    []string         `json:"words"`
 }
 
-// explainedRoute has times in milliseconds, which are -1 for a route that is down.
+// explainedRoute describes the route from a node to one backend. Times are in milliseconds, and are
+// -1 if the route is down.
 type explainedRoute struct {
 	Backend string  `json:"backend"`
 	Load    float64 `json:"load"`
@@ -31,10 +32,11 @@ type explainedRoute struct {
 	Cost    float64 `json:"cost_ms"`
 }
 
-// minUsedFraction is the least fraction of a node's requests that is more than exploration.
+// minUsedFraction is the fraction of a node's requests from which a route counts as used. Less
+// traffic than that only measures the route.
 const minUsedFraction = 0.02
 
-// namesListener reports whether the node has a steered listener of that name, and no such budget.
+// namesListener reports whether name refers to a listener with steering and not also to a budget.
 func namesListener(ctx context.Context, c *api.Client, name string) bool {
 	s, err := c.Page(ctx, api.PageQuery{Budget: name})
 	return err == nil && s.Budget(name) == nil &&
@@ -79,7 +81,8 @@ func findNamed[T any](what, name string, all []T, nameOf func(T) string) (int, e
 	return 0, &failure{exitRefused, fmt.Errorf("there is no %s %q", what, name), "name one of " + list(names)}
 }
 
-// explainRoutes lists all routes of a node, and gives the reasons for the one to backend j.
+// explainRoutes lists all routes of the node from, and explains how much traffic that node sends to
+// backend j.
 func explainRoutes(l *api.SteeredListener, from *api.SteeringNode, j int) *routesExplanation {
 	e := &routesExplanation{Listener: l.Name, Node: from.Name, Rate: floats.Sum(from.Load)}
 	for k, b := range l.Backends {
@@ -111,7 +114,7 @@ func (e *routesExplanation) addLine(format string, args ...any) {
 	e.Words = append(e.Words, fmt.Sprintf(format, args...))
 }
 
-// compare sets route j beside the cheapest of the others.
+// compare adds sentences that compare route j with the cheapest other route.
 func (e *routesExplanation) compare(l *api.SteeredListener, j int) {
 	r, k := e.Routes[j], -1
 	for i, other := range e.Routes {
@@ -148,7 +151,7 @@ func (e *routesExplanation) compare(l *api.SteeredListener, j int) {
 	}
 }
 
-// tippingPoint says at which load a backend's price has risen by so many milliseconds.
+// tippingPoint describes the load at which a backend's price would be higher by rise milliseconds.
 func tippingPoint(b *api.SteeredBackend, rise float64) string {
 	load := steer.Backend{Capacity: b.Capacity, Queue: b.QueueMillis / 1000}.LoadAt((b.PriceMillis + rise) / 1000)
 	load = min(load, steer.AllowedUtilization*b.Capacity) - b.OtherLoad

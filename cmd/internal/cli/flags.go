@@ -13,15 +13,16 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// This file has the flags that several commands share, so that each means the same in all.
+// This file defines the flags that several commands share, so that a flag means the same in every
+// command.
 
 // withConfig adds --config.
 func (p *program) withConfig(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&p.configs, "config", "c", nil, "the node's configuration `FILE`; a later one overrides an earlier one (env "+config.EnvConfig+")")
 }
 
-// withFields adds --config, and a flag for each field of the configuration. Help lists only
-// those that are named.
+// withFields adds --config and one flag for each configuration field. --help lists only the fields
+// named in shown; --help-all lists the rest.
 func (p *program) withFields(cmd *cobra.Command, shown ...string) {
 	p.withConfig(cmd)
 	fields := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -32,14 +33,14 @@ func (p *program) withFields(cmd *cobra.Command, shown ...string) {
 			hideInShortHelp(cmd, f.Name)
 		}
 	})
-	// These are the fields that people set by flag, so their names alone are too little.
+	// These flags are used often, so their help gets a description in front of the field's name.
 	for name, meaning := range map[string]string{"node": "the `NAME` of this node: ", "watch": "reload whenever a file changes: "} {
 		fields.Lookup(name).Usage = meaning + fields.Lookup(name).Usage
 	}
 }
 
-// files returns the configuration files of a command: those of --config and the arguments, or
-// else that of the environment.
+// files returns a command's configuration files: the --config values followed by the arguments or,
+// if there are none, the file named by SUBAK_CONFIG.
 func (p *program) files(args []string) []string {
 	files := slices.Concat(p.configs, args)
 	if len(files) == 0 && p.getenv(config.EnvConfig) != "" {
@@ -48,7 +49,7 @@ func (p *program) files(args []string) []string {
 	return files
 }
 
-// needsFiles checks the arguments of a command that cannot do without a configuration.
+// needsFiles is the argument validator for commands that require a configuration file.
 func (p *program) needsFiles(_ *cobra.Command, args []string) error {
 	if len(p.files(args)) == 0 {
 		return &failure{exitUsage, errors.New("no configuration file given"), "pass --config FILE or set " + config.EnvConfig + "; subak init writes one"}
@@ -56,7 +57,8 @@ func (p *program) needsFiles(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// perSecond is a flag for a whole number of requests a second, written as a rate or as that number.
+// perSecond is a flag value for an integer number of requests per second, written as a rate (500/s)
+// or as a plain number (500).
 type perSecond int64
 
 func (r *perSecond) Type() string   { return "rate" }

@@ -12,14 +12,14 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// healthTimeout is short because container engines probe every few seconds, and a probe
-// that fails gives a reason while one that hangs does not.
+// healthTimeout is the default timeout of subak health. It is short because container engines probe
+// every few seconds, and a probe that fails reports a reason while a probe that hangs does not.
 const healthTimeout = 2 * time.Second
 
-// healthPoll is the pause between two questions of --wait.
+// healthPoll is the polling interval of subak health --wait.
 const healthPoll = 200 * time.Millisecond
 
-// healthCommand is the probe for images that have no HTTP client.
+// healthCommand returns subak health, a probe for container images that have no HTTP client.
 func (p *program) healthCommand() *cobra.Command {
 	a := &nodeCommand{program: p}
 	var live, wait bool
@@ -59,7 +59,7 @@ The node's address is the first of: --admin, admin.listen in the --config file,
 	return p.withJSON(cmd)
 }
 
-// awaitHealth returns when the node passes the check, or the time is over.
+// awaitHealth polls until the node passes the check or the timeout expires.
 func awaitHealth(ctx context.Context, c *api.Client, live bool, timeout time.Duration) {
 	check := c.Ready
 	if live {
@@ -78,8 +78,8 @@ func awaitHealth(ctx context.Context, c *api.Client, live bool, timeout time.Dur
 	}
 }
 
-// probe prints the node's answer. Every failure exits with 1, the only failure code
-// that container engines accept.
+// probe runs one readiness or liveness check and prints the result. Every failure exits with 1, the
+// only failure code that container engines accept.
 func (a *nodeCommand) probe(ctx context.Context, c *api.Client, live bool) error {
 	check, yes, no := c.Ready, "ready", "not ready"
 	if live {

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// serveProbes serves the probes of a live node that answers as told whether it is
-// ready.
+// serveProbes starts a fake admin API whose liveness probe passes and whose readiness probe returns
+// the given status and text.
 func serveProbes(t *testing.T, network, address string, readyStatus int, ready string) net.Listener {
 	t.Helper()
 	listener, err := net.Listen(network, address)

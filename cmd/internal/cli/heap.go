@@ -11,50 +11,56 @@ import (
 	"github.com/subak-io/subak/internal/node"
 )
 
-// GOGC values. A node has about a megabyte of live heap and makes a few kilobytes of
-// garbage per request, mostly in net/http. By default Go would collect at 4 MB, fifty
-// times a second under load, using a twelfth of the CPU time; with garbageAllowance for
-// garbage it uses about a hundredth. An idle node collects only every few seconds, so
-// it gets less room than the default; still less would cost more CPU time than it
-// is worth. A large live heap (many tenants) gets the default.
+// Parameters of GOGC tuning.
+//
+// A node has about 1 MB of live heap and allocates a few kilobytes of garbage per request, mostly
+// in net/http. With the default GOGC, Go would collect whenever the heap reaches 4 MB: fifty times
+// a second under load, using a twelfth of the CPU time. Allowing garbageAllowance bytes of garbage
+// between collections reduces that to about a hundredth.
+//
+// An idle node collects only every few seconds, so it gets a GOGC below the default to save memory;
+// a still lower value would cost more CPU time than it is worth. A node with a large live heap
+// (many tenants) gets the default.
 const (
 	idleGOGC         = 85
-	minIdleGOGC      = 15  // the minimum while calm
-	defaultGOGC      = 100 // under load, with a large live heap
-	maxBusyGOGC      = 800 // the maximum, but for a home in a rush
+	minIdleGOGC      = 15  // minimum GOGC while the node is idle
+	defaultGOGC      = 100 // GOGC under load with a large live heap
+	maxBusyGOGC      = 800 // maximum GOGC, except for a key owner during a surge
 	garbageAllowance = 32 << 20
 
-	busyCycles       = 3    // a node is busy from this many collections per second
-	busyUnits        = 1000 // and this many units requested, which rules out start-up
-	ownerBusyUnits   = 100  // the same for a home of keys, for which one collection is enough
-	ownerSurgeUnits  = 2000 // from here on a home has twice the room
-	idleAfterSeconds = 10   // quiet seconds until it is calm again
-	peakSeconds      = 5    // live bytes count as a peak until they have lasted so long
+	busyCycles       = 3    // a node is busy at this many collections per second or more
+	busyUnits        = 1000 // a busy node also sees this many cost units per second, unlike one that is starting
+	ownerBusyUnits   = 100  // replaces busyUnits for a key owner, which is busy at one collection per second
+	ownerSurgeUnits  = 2000 // units per second from which a key owner's garbage allowance doubles
+	idleAfterSeconds = 10   // seconds without load or collections after which a node is idle
+	peakSeconds      = 5    // a rise in live bytes is treated as a transient peak for this many seconds
 )
 
-// gcTuner chooses GOGC once a second.
+// gcTuner chooses GOGC once a second, from the node's load and the size of its live heap.
 type gcTuner struct {
-	percent     int // by the load
-	idleSeconds int // seconds in a row with no collection and few units requested
-	// Requests at other nodes wait for the home of their key, so its collections hold up the whole
-	// cluster. It is busy sooner, and then uses all of its room.
+	percent     int // GOGC for the current load, before adjustments for peaks and tables
+	idleSeconds int // consecutive seconds with no collection and little load
+	// ownsKeys is set if this node counts keys for the cluster. Requests at other nodes wait for a
+	// key's owner, so the owner's collections add latency everywhere. An owner therefore counts as
+	// busy at a lower load, and then uses its entire garbage allowance.
 	ownsKeys     bool
-	surgeSeconds int // seconds for which a home keeps the room of its last rush
-	// shedsByMemory means that a listener sheds by memory. Garbage counts for that, so no rush gets more room.
+	surgeSeconds int // remaining seconds for which the garbage allowance stays doubled
+	// shedsByMemory is set if a listener sheds load by memory use. Garbage counts as used memory,
+	// so a surge must not raise the garbage allowance.
 	shedsByMemory bool
 
-	recentLive []uint64 // the live bytes in the last peakSeconds
+	recentLive []uint64 // live heap bytes in each of the last peakSeconds seconds
 }
 
-// next returns GOGC for the next second, given the units requested and the collections
-// in the last one, and the live bytes. Under load it has few values, so that it does not
-// change with every collection.
+// next returns GOGC for the next second, given the cost units requested and the collections run in
+// the last second, and the live heap bytes. Under load the result is rounded to coarse steps, so
+// that it does not change after every collection.
 func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	loaded, often := requested >= busyUnits, cycles >= busyCycles
 	if h.ownsKeys {
 		loaded, often = requested >= ownerBusyUnits, cycles > 0
 	}
-	if h.idleSeconds++; cycles > 0 || loaded { // memory that is given back between bursts is slow to get again
+	if h.idleSeconds++; cycles > 0 || loaded { // stay busy between bursts: memory returned to the OS is slow to get back
 		h.idleSeconds = 0
 	}
 	if h.idleSeconds >= idleAfterSeconds {
@@ -73,14 +79,15 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	}
 	if h.ownsKeys {
 		const step = 50
-		// Go lets any heap grow to 4 MB times the percentage, so a smaller one counts as that.
+		// Go's minimum heap target is 4 MB times GOGC/100, so treat a smaller live heap as 4 MB.
 		h.percent = max(h.percent, int(h.maxGarbage()*100/max(live, 4<<20)/step*step))
 	}
 	return h.percent
 }
 
-// maxGarbage returns the most bytes for garbage. In a rush, a home would otherwise collect so often that
-// one request in a hundred waits for it.
+// maxGarbage returns how many bytes of garbage may accumulate between collections. The amount
+// doubles during a surge, when a key owner would otherwise collect so often that one request in a
+// hundred is delayed.
 func (h *gcTuner) maxGarbage() uint64 {
 	if h.surgeSeconds > 0 {
 		return 2 * garbageAllowance
@@ -88,8 +95,9 @@ func (h *gcTuner) maxGarbage() uint64 {
 	return garbageAllowance
 }
 
-// gogcIgnoringPeak returns the percentage at which the heap grows only as far as its usual live bytes
-// would let it. A collection during a scrape finds the whole scrape alive, and would add room for it.
+// gogcIgnoringPeak returns the GOGC that gives the current live heap the same heap target as the
+// usual live heap would have. A collection during a metrics scrape finds all of the scrape's data
+// live, and would otherwise raise the target.
 func gogcIgnoringPeak(live, usual uint64) int {
 	if usual == 0 { // before the first collection
 		return idleGOGC
@@ -97,9 +105,10 @@ func gogcIgnoringPeak(live, usual uint64) int {
 	return max(int(usual*(100+idleGOGC)/live)-100, minIdleGOGC)
 }
 
-// gogcIgnoringTables lowers a percentage until live bytes without pointers, such as the counts of
-// millions of keys, get no more than room. A collection does not read them, so it costs
-// no more for them, and their size would otherwise double.
+// gogcIgnoringTables lowers percent so that large pointer-free tables, such as the counters of
+// millions of keys, add only about allowance bytes to the heap target. The collector does not scan
+// such tables, so they do not make collections more expensive, but GOGC=100 would double the memory
+// that they need.
 func gogcIgnoringTables(percent int, live, scanned, allowance uint64) int {
 	const minPercent = 5
 	allowance = max(allowance, scanned*uint64(percent)/100)

@@ -21,9 +21,9 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	seconds(100, busyCycles-1, little, idleGOGC)
 	seconds(1, busyCycles, little, maxBusyGOGC)
 	seconds(idleAfterSeconds-1, 0, little, maxBusyGOGC)
-	seconds(100, 1, little, maxBusyGOGC) // rarer, because it may grow
+	seconds(100, 1, little, maxBusyGOGC) // collections become rarer once the heap may grow
 	seconds(1, 1, 10<<20, 200)
-	seconds(1, 1, 100<<20, defaultGOGC) // as much again is room enough
+	seconds(1, 1, 100<<20, defaultGOGC) // with a large live heap, the default GOGC allows enough garbage
 	seconds(1, busyCycles, little, maxBusyGOGC)
 	seconds(100, 0, little, maxBusyGOGC)
 	asked = busyUnits - 1

@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// helpAllOnly is the annotation of a flag that --help leaves out. Unlike a hidden flag, it is in the
-// manual pages, the reference and the completions.
+// helpAllOnly is the annotation of a flag that --help omits and --help-all lists. Unlike a hidden
+// flag, such a flag appears in the manual pages, the reference and the shell completions.
 const helpAllOnly = "folded"
 
 const helpAll = "help-all"
 
-// hideInShortHelp leaves a flag to --help-all.
+// hideInShortHelp omits a flag from --help, and adds --help-all to list it.
 func hideInShortHelp(cmd *cobra.Command, name string) {
 	flags := cmd.Flags()
 	flags.Lookup(name).Annotations = map[string][]string{helpAllOnly: nil}
@@ -24,10 +24,11 @@ func hideInShortHelp(cmd *cobra.Command, name string) {
 	}
 }
 
-// optionalValueHint is how the library shows that a flag which needs no value may have one.
+// optionalValueHint matches the text that pflag prints after a flag whose value is optional. Help
+// output omits that text.
 var optionalValueHint = regexp.MustCompile(`\[=true\|false\]| string\[="true"\]`)
 
-// shortenHelp makes the help of all commands leave out the folded flags.
+// shortenHelp makes --help omit the flags annotated with helpAllOnly, in all commands.
 func shortenHelp(root *cobra.Command) {
 	whole := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {

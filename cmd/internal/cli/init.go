@@ -22,14 +22,14 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// initRun is one `subak init`.
+// initRun holds the state of one invocation of subak init.
 type initRun struct {
 	*program
 	scaffold.Options
 	force, yes bool
 }
 
-// initResult is the JSON output of init.
+// initResult is the JSON output of subak init.
 type initResult struct {
 	Written  []string        `json:"written"`
 	Kept     []string        `json:"kept"`
@@ -85,7 +85,7 @@ func jobList() string {
 	return strings.Join(lines, "\n")
 }
 
-// canListen tries TCP and UDP, because gossip needs both.
+// canListen reports whether an address is free for both TCP and UDP, since gossip needs both.
 func canListen(a netip.AddrPort) bool {
 	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(a))
 	if err != nil {
@@ -98,7 +98,7 @@ func canListen(a netip.AddrPort) bool {
 
 func (n *initRun) run() error {
 	if n.in != nil && !n.yes && !n.json {
-		// Nobody should answer questions in vain.
+		// Fail on an existing file before the interview, so that the user's answers are not wasted.
 		if err := n.mayWrite(scaffold.SharedFile); err != nil {
 			return err
 		}
@@ -129,7 +129,8 @@ func (n *initRun) run() error {
 	return page.writeTo(n.out)
 }
 
-// interview asks each open question until its answer can be used.
+// interview prompts for each setting that no flag provides, and repeats a prompt until the answer
+// is valid.
 func (n *initRun) interview() error {
 	lines, flags := bufio.NewScanner(n.in), maps.Clone(n.Answers)
 	for _, q := range scaffold.Questions() {
@@ -149,7 +150,7 @@ func (n *initRun) interview() error {
 			_, err := scaffold.New(n.Options)
 			m, ok := errors.AsType[*scaffold.AnswerError](err)
 			if !ok || m.Question != q.Name {
-				break // a later answer may mend another mistake
+				break // an error in another setting may be resolved by a later answer
 			}
 			fmt.Fprintf(n.err, "  %s\n  fix: %s\n", m.What, m.Fix)
 		}
@@ -191,7 +192,8 @@ func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
 	}
 	for _, secret := range secretFiles(start) {
 		name := secret.Name
-		// Running nodes may depend on a key, and a lost one cannot be written again.
+		// Never overwrite a key file: running nodes may use the key, and a random key cannot be
+		// recreated.
 		if exists(name) {
 			done.Kept = append(done.Kept, name)
 			continue
@@ -211,7 +213,7 @@ func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
 	return done, nil
 }
 
-// secretFiles returns the files that hold random keys.
+// secretFiles generates the files that hold random keys.
 func secretFiles(start *scaffold.Setup) (files []scaffold.File) {
 	for _, name := range start.Secrets {
 		files = append(files, scaffold.File{Name: name, Text: newKey() + "\n"})
@@ -221,12 +223,13 @@ func secretFiles(start *scaffold.Setup) (files []scaffold.File) {
 	}
 	text := "# A team and its key on each line. Remove a line to revoke its key.\n"
 	for _, team := range start.Teams {
-		text += team + " sk-team-" + rand.Text() + "\n" // some tools want sk- at the start of a key
+		text += team + " sk-team-" + rand.Text() + "\n" // some client tools require the prefix sk-
 	}
 	return append(files, scaffold.File{Name: scaffold.TeamFile, Text: text})
 }
 
-// warnings are what the first node will say when it starts, and what is left of an earlier cluster.
+// warnings returns the warnings that the first node will log at startup, and warns if an earlier
+// cluster left a data directory.
 func (n *initRun) warnings(start *scaffold.Setup) []string {
 	names := []string{start.Files[0].Name}
 	if len(start.Files) > 1 {
@@ -234,7 +237,7 @@ func (n *initRun) warnings(start *scaffold.Setup) []string {
 	}
 	env := []string{config.EnvPrefix + "NODE=" + start.First}
 	for _, name := range start.Variables {
-		env = append(env, name+"=sk-0a1b2c3d4e5f6a7b") // the user sets the real one later
+		env = append(env, name+"=sk-0a1b2c3d4e5f6a7b") // a placeholder for the provider's key, which the user sets later
 	}
 	cfg, err := config.Load(names, env, nil)
 	if err == nil {

@@ -28,7 +28,7 @@ func TestInitDoesNotMisreadTeamsOrMoney(t *testing.T) {
 
 func TestKeySetWarnsOfASuspiciousAmount(t *testing.T) {
 	for amount, want := range map[string]string{"500USD/m": "m means a minute", "20000/m": "m means a minute", "$1.500/month": "decimal point", "1.000/s": "decimal point"} {
-		// The warning comes before the node is asked, so none needs to run.
+		// The warning is printed before the node is contacted, so the test needs no node.
 		if got := subak(t, nil, "key", "set", "spend", "search", amount, "--admin", "unix:"+t.TempDir()+"/none"); !strings.Contains(got.err, want) {
 			t.Errorf("%s: got %+v", amount, got)
 		}

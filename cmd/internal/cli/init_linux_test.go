@@ -70,7 +70,8 @@ func followInit(t terminal, flag string) {
 	var arrived atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Add(1) }))
 	t.Cleanup(service.Close)
-	// At a loopback address of its own, no other test wants the ports that follow these.
+	// Use a random loopback address, so that no other test competes for the consecutive ports that
+	// init picks.
 	at, err := rig.FreePorts(fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(250), rand.IntN(250)), 3)
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +90,8 @@ func followInit(t terminal, flag string) {
 		t.enter(fmt.Sprintf("subak health --wait -c n%d.yaml", i+1))
 	}
 
-	// Each node must both pass and refuse, for long enough that three limits would show.
+	// Keep sending until every node has both admitted and refused requests, and for long enough to
+	// detect three separate limits in place of a shared one.
 	seen, began, before := map[string]bool{}, time.Now(), arrived.Load()
 	for len(seen) < 6 || arrived.Load()-before < 3*limit {
 		if time.Since(began) > time.Minute {
@@ -103,7 +105,8 @@ func followInit(t terminal, flag string) {
 			}
 		}
 	}
-	// A burst of one second, and the few requests that a small limit lets each node save up.
+	// Allow for a burst of one second, plus the few tokens that each node may store when the limit
+	// is small.
 	if got, most := float64(arrived.Load()-before), limit*(time.Since(began).Seconds()+1)+3*8; got > most {
 		t.Errorf("%.0f requests arrived, and the limit allows %.0f", got, most)
 	}

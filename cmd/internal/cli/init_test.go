@@ -18,7 +18,7 @@ func contentOf(t *testing.T, name string) string {
 
 const machines = "a.example,b.example,c.example"
 
-// runInteractive runs a command at a terminal at which somebody types the text.
+// runInteractive runs a command as if a user typed the given text at a terminal.
 func runInteractive(t *testing.T, typed string, args ...string) result {
 	var out, errs bytes.Buffer
 	code := (&program{in: strings.NewReader(typed), out: &out, err: &errs}).main(t.Context(), args)

@@ -21,7 +21,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// maxKeyBytes is above the longest key that a door accepts.
+// maxKeyBytes is larger than the longest key that any frontend accepts.
 const maxKeyBytes = 80 << 10
 
 const keyArguments = `NAME is that of an entry of key_limits. KEY is one of:
@@ -48,7 +48,7 @@ func (p *program) keyCommand() *cobra.Command {
   subak key block login 192.0.2.1 --for 24h
   subak key list`,
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 { // not repeated, since it may be a key
+			if len(args) > 0 { // the error omits the argument, which may be a secret key
 				return errors.New("expected one of show, set, block, unset, reset and list")
 			}
 			return nil
@@ -120,7 +120,7 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 	return a.withFlags(cmd)
 }
 
-// durationWithDays is a flag for a duration that may also be whole days.
+// durationWithDays is a duration flag that also accepts whole days, such as 7d.
 type durationWithDays time.Duration
 
 func (d *durationWithDays) Type() string { return "duration" }
@@ -138,7 +138,8 @@ func (d *durationWithDays) Set(text string) error {
 	return err
 }
 
-// readKey sets the request's key from an argument. The node tells what standard input has.
+// readKey sets the request's key or fingerprint from a command-line argument. For "-" it reads
+// standard input and sends the text as a key, leaving the node to interpret it.
 func (p *program) readKey(r *api.KeyRequest, argument string) error {
 	switch {
 	case policy.HasFingerprintPrefix(argument):
@@ -148,7 +149,7 @@ func (p *program) readKey(r *api.KeyRequest, argument string) error {
 		r.Key = argument
 	case p.in != nil:
 		fmt.Fprint(p.err, "key: ")
-		r.Key, _ = bufio.NewReader(p.in).ReadString('\n') // an error leaves it empty
+		r.Key, _ = bufio.NewReader(p.in).ReadString('\n') // a read error leaves the key empty, which is rejected below
 	case p.piped != nil:
 		text, err := io.ReadAll(io.LimitReader(p.piped, maxKeyBytes+1))
 		if err != nil {
@@ -164,21 +165,23 @@ func (p *program) readKey(r *api.KeyRequest, argument string) error {
 		return &failure{exitUsage, errors.New("the key is empty"), "give one; subak top shows the fingerprint of requests without a key"}
 	case strings.ContainsAny(r.Key, "\r\n"):
 		return &failure{exitUsage, errors.New("the key has several lines"), "run the command once for each key"}
-	case strings.ToValidUTF8(r.Key, "") != r.Key: // JSON would change it into another key
+	case strings.ToValidUTF8(r.Key, "") != r.Key: // JSON encoding would replace the invalid bytes and so name another key
 		return &failure{exitUsage, errors.New("the key is not UTF-8"), "save it as UTF-8, or give its fingerprint from subak top"}
 	}
 	return nil
 }
 
-// resolveKeyID handles an argument of 16 hexadecimal digits for which the node knows neither a key nor
-// a key_id. Showing the key_id is harmless. A change could miss, and would store a secret as if it were a hash.
+// resolveKeyID handles an argument of 16 hexadecimal digits, which may be either a key or a key_id
+// from the access log. If the node has data for neither, show and unset treat the argument as a
+// key_id, which is harmless. The other actions fail: they could change the wrong key, and could
+// store a secret as if it were a hash.
 func resolveKeyID(ctx context.Context, c *api.Client, action api.KeyAction, r *api.KeyRequest, argument string) error {
 	id, isID := policy.ParseKeyID(argument)
 	if _, isFingerprint := policy.ParseFingerprint(r.Name, argument); !isID || isFingerprint || r.Key == "" {
 		return nil
 	}
 	k, err := c.ShowKey(ctx, api.KeyRequest{Name: r.Name, Key: r.Key})
-	if k.ID == "" { // an older node knows neither key_id nor Unused
+	if k.ID == "" { // an older node reports neither key_id nor Unused
 		k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most })
 	}
 	switch {
@@ -196,7 +199,8 @@ func resolveKeyID(ctx context.Context, c *api.Client, action api.KeyAction, r *a
 	return nil
 }
 
-// keyFailure replaces the advice that is meant for budgets.
+// keyFailure replaces the generic advice for API errors, which refers to budgets, with advice for
+// the key commands.
 func keyFailure(err error, action api.KeyAction) error {
 	if no, ok := errors.AsType[*api.Refused](err); ok && no.Status == http.StatusNotFound {
 		return &failure{exitRefused, err, ""}
@@ -238,11 +242,11 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 
 func (p *page) key(k *api.Key, plan string) *page {
 	name := strings.TrimSpace(k.Address+" "+k.Fingerprint) + " of " + k.Name
-	if k.ID != "" { // an older node does not send it
+	if k.ID != "" { // an older node does not report the key_id
 		name += ", key_id " + k.ID
 	}
 	p.labelled("key", name)
-	if k.Source == "" { // the limit is gone
+	if k.Source == "" { // the key limit has been removed from the configuration
 		return p
 	}
 	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "plan": "by the plan " + plan, "default": "the default"}[k.Source]

@@ -92,7 +92,7 @@ func TestAKeyThatNamesNoTeamIsRefusedWithTheNearestOne(t *testing.T) {
 	if status := p.statusWith("Authorization", "Bearer "+supportKey); status != http.StatusTooManyRequests {
 		t.Errorf("the blocked team gets %d", status)
 	}
-	// A team that is gone can still be unblocked.
+	// The key of a team that was removed from the key file can still be unblocked.
 	p.must(os.WriteFile(file, []byte("search sk-team-jihgfedcba9876543210\n"), 0o600))
 	p.await(p.log, `teams=1`)
 	p.prints(`^exit 0\nunset`, "key", "unset", "spend", "support")
@@ -122,7 +122,8 @@ func TestAKeyThatNoRequestCanHaveIsRefused(t *testing.T) {
 	}
 	p.prints(`0 overrides`, "key", "list")
 	p.prints(`^exit 0\nblocked.*had no count`, "key", "block", "pair", "bearer alice, /API/a/")
-	// Requests prove that an odd key exists, and a fingerprint insists on one.
+	// An implausible key is accepted if requests have used it, or if it is given by its
+	// fingerprint.
 	p.statusWith("X-Key", "Bearer bob")
 	p.prints(`^exit 0\nblocked`, "key", "block", "per-key", "Bearer bob")
 	p.prints(`^exit 0\nblocked`, "key", "block", "per-key", p.prints(`give (fp:\w+)`, "key", "block", "per-key", "a,b")[1])
@@ -197,7 +198,7 @@ func TestTopKeyAndTheAccessLogCoverTheLimitsOfReplicas(t *testing.T) {
 		r.await(r.page(r.debug+"/metrics", ""), `budget_key_live_members 2\n`)
 	}
 	show := func(r replicaProcess) string { return r.run("key", "show", "shop.user", "ada") }
-	a.await(func() string { return fmt.Sprint(show(a) == show(b), " ", show(a)) }, `^true exit 0`) // they share the secret
+	a.await(func() string { return fmt.Sprint(show(a) == show(b), " ", show(a)) }, `^true exit 0`) // wait until both replicas use the same secret to hash keys
 	a.await(a.hit("1000001"), `^429`)
 	fingerprint := b.await(func() string { return b.run("top") }, `key limit shop.user, 1000000/365d per descriptor user: refused [1-9].* (fp:\w+)\n.*SUBAK_USAGE_NAMES`)[1]
 	line := a.await(readerOf(file), `^[^\n]*"key_limit":"shop.user","key_id":"(\w+)"[^\n]*`+fingerprint+`","key_amount":"1000000/365d"[^\n]*\n`)

@@ -26,7 +26,7 @@ key_limits:
 listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 `
 
-// pipe is ask with a standard input.
+// pipe is like run, but supplies standard input.
 func (p *process) pipe(input string, args ...string) string {
 	var out bytes.Buffer
 	code := (&program{piped: strings.NewReader(input), out: &out, err: &out}).main(p.t.Context(), append(args, "--admin", p.admin, "--timeout", "20s"))
@@ -43,8 +43,8 @@ func TestKeyCommandsWorkAtAnyOfThreeProcesses(t *testing.T) {
 	t.Error("no try had the right counts")
 }
 
-// keyAdminScenario returns false if a count was wrong after a process was seen to pause, as on a busy
-// machine. Two nodes may count a key then.
+// keyAdminScenario runs the key commands against three nodes. It returns false if a count was wrong
+// after a process paused, as happens on a busy machine; two nodes may then count the same key.
 func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	const key = "sk-secret"
 	ports, err := rig.FreePorts("127.0.0.1", 3)
@@ -73,14 +73,15 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 			_ = nodes[i].cmd.Wait()
 		}
 	}
-	// awaitOutput repeats a command until it prints the pattern.
+	// awaitOutput repeats a command until its output matches the pattern.
 	awaitOutput := func(i int, command, pattern string) []string {
 		t.Helper()
 		found := nodes[i].await(func() string { return nodes[i].pipe("\ufeff"+key+"\r\n", strings.Fields(command)...) }, "^(?:"+pattern+").*")
 		seen += found[0]
 		return found
 	}
-	// everywhere waits until all nodes reach each other, hash the key alike, and have that limit for it.
+	// everywhere waits until all nodes reach each other, compute the same fingerprint for the key,
+	// and report the given limit for it.
 	everywhere := func(limit string) {
 		t.Helper()
 		for _, n := range nodes {
@@ -122,7 +123,8 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 		return false
 	}
 	awaitOutput(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
-	// Only the first try ends that override, and a node may confirm it late.
+	// Accept any number of confirming nodes: a node may confirm late, and a retry would not print
+	// that the earlier override ends.
 	awaitOutput(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
 	if everywhere("blocked, by an override"); !admitted(0) {
 		return false

@@ -14,7 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// envMain makes the test binary the program itself, for tests of a whole process.
+// envMain is the environment variable that makes the test binary run as subak, for tests that need
+// a separate process.
 const envMain = "SUBAK_TEST_MAIN"
 
 const loneNode = `
@@ -27,8 +28,8 @@ budgets:
     classes: [{name: a, reserve: 50%}, {name: b, reserve: 50%}]
 `
 
-// A log goes through a pipe to journald, a container's runtime or `| tee`. Whatever
-// reads it may end or stand still; the node goes on.
+// A node's log usually goes through a pipe to journald, a container runtime or tee. The node must
+// keep running if that reader exits or stalls.
 func TestANodeOutlivesTheReaderOfItsLog(t *testing.T) {
 	dir := t.TempDir()
 	file, admin := filepath.Join(dir, "subak.yaml"), "unix:"+filepath.Join(dir, "admin.sock")
@@ -59,7 +60,7 @@ func TestANodeOutlivesTheReaderOfItsLog(t *testing.T) {
 			t.Fatal("the node never came up")
 		}
 	}
-	for range 3 { // each is answered by lines in the log
+	for range 3 { // each iteration makes the node write log lines
 		if err := cmd.Process.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}

@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// This part writes log lines to a reader that may be slow, stopped or gone.
-// The caller never waits for that reader: a node goes on deciding while a
-// terminal is paused, a pipe is full or a disk hangs. Lines that do not fit in the
-// queue are lost, and are reported when the reader resumes.
+// This file decouples logging from the reader of the log, which may be slow, stopped or gone. A
+// logging goroutine never blocks, so the node keeps serving requests while a terminal is paused, a
+// pipe is full or a disk hangs. Lines that do not fit in the queue are dropped, and their number is
+// reported when the reader resumes.
 
-// logQueueSize is how many lines wait for the reader at most, each of up to a few
-// hundred bytes.
+// logQueueSize is the maximum number of buffered log lines. A line has up to a few hundred bytes.
 const logQueueSize = 4096
 
-// asyncLogWriter is an [io.Writer] for whole lines that never blocks and never fails. It
-// may be used from several goroutines. Make it with [newAsyncLogWriter].
+// asyncLogWriter is an [io.Writer] for complete log lines that never blocks and never fails. It is
+// safe for concurrent use. Create it with [newAsyncLogWriter].
 type asyncLogWriter struct {
 	to     io.Writer
 	report func(lost int)
@@ -28,16 +27,16 @@ type asyncLogWriter struct {
 	lost   int
 }
 
-// newAsyncLogWriter returns a writer to w and starts the goroutine that serves it. It ends with
-// Close, or with the process if w never takes another byte. When the reader resumes
-// after lines were lost, report gets their number; it may log.
+// newAsyncLogWriter returns a writer to w and starts its output goroutine. The goroutine ends after
+// Close, or with the process if w blocks forever. When w accepts data again after lines were
+// dropped, report is called with their number; report may log.
 func newAsyncLogWriter(w io.Writer, report func(lost int)) *asyncLogWriter {
 	l := &asyncLogWriter{to: w, report: report, lines: make(chan []byte, logQueueSize), done: make(chan struct{})}
 	go l.serve()
 	return l
 }
 
-// Write takes a copy of one or more whole lines, or counts them as lost.
+// Write queues a copy of one or more complete lines, or counts them as lost if the queue is full.
 func (l *asyncLogWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,8 +70,8 @@ func (l *asyncLogWriter) takeLost() int {
 	return n
 }
 
-// Close ends the writer and waits for what is queued, at most for the given time.
-// What is written later is dropped.
+// Close waits for the queued lines to be written, for at most the duration within. Later writes are
+// dropped.
 func (l *asyncLogWriter) Close(within time.Duration) {
 	l.mu.Lock()
 	if !l.closed {

@@ -29,7 +29,7 @@ func TestLinesArriveInOrderAndCloseWaitsForThem(t *testing.T) {
 
 func TestAStalledLogReaderBlocksNoWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, w := io.Pipe() // takes a byte only when somebody reads
+		r, w := io.Pipe() // writes block until the test reads
 		l := newAsyncLogWriter(w, func(int) {})
 		for range 2 * logQueueSize {
 			fmt.Fprintln(l, "a line")
@@ -50,7 +50,7 @@ func TestDroppedLogLinesAreReported(t *testing.T) {
 		lost := 0
 		l := newAsyncLogWriter(w, func(n int) { lost += n })
 		fmt.Fprintln(l, "first")
-		synctest.Wait() // it waits for the reader, with an empty queue
+		synctest.Wait() // the output goroutine has emptied the queue and is blocked on the reader
 		for range logQueueSize + 7 {
 			fmt.Fprintln(l, "a line")
 		}

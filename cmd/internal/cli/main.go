@@ -1,8 +1,15 @@
-// Package cli implements the commands of the subak program.
+// Package cli implements the subak command line; cmd/subak and cmd/node only call [Main].
 //
-// A command only parses and prints; other packages do the work. Commands write to the
-// writers of their [program] and return errors. Only [program.main] prints an error and
+// A command parses its arguments and prints results, and other packages do the work. Commands write
+// to the writers of their [program] and return errors. Only [program.main] prints an error and
 // turns it into an exit code.
+//
+// Most files are named after their command. main.go has the command tree and the exit codes,
+// flags.go the shared flags, admin.go the connection to a node's admin API, and text.go the output
+// formatting. start.go starts a node for subak run and subak ratelimit, with the process tuning in
+// heap.go, pages_linux.go and slack_linux.go.
+//
+// make reference generates docs/reference/commands.md from the help texts in this package.
 package cli
 
 import (
@@ -45,16 +52,15 @@ const exitCodes = `Exit codes:
 // program is the environment and output of one invocation.
 type program struct {
 	env      []string  // NAME=VALUE
-	in       io.Reader // nil unless a person answers there
-	piped    io.Reader // standard input, whatever it is
+	in       io.Reader // standard input if it is an interactive terminal, otherwise nil
+	piped    io.Reader // standard input, whether or not it is a terminal
 	out, err io.Writer
-	json     bool     // --json, of whichever command runs
-	configs  []string // --config, likewise
-	started  bool     // a command has begun; errors before that are usage errors
+	json     bool     // value of --json
+	configs  []string // values of --config
+	started  bool     // set once a command runs; earlier errors are usage errors
 }
 
-// Main runs the command line of the process and exits. linked is the version that the
-// linker set, if any.
+// Main runs the process's command line and exits. linked is the version set by the linker, if any.
 func Main(linked string) {
 	buildinfo.Linked = linked
 	p := &program{env: os.Environ(), piped: os.Stdin, out: os.Stdout, err: os.Stderr}
@@ -82,7 +88,7 @@ func (p *program) main(ctx context.Context, args []string) int {
 	return f.code
 }
 
-// failure is an error with an exit code and advice.
+// failure is an error with an exit code and a suggested fix.
 type failure struct {
 	code int
 	what error // nil if the command has printed the problem itself
@@ -96,7 +102,8 @@ func (f *failure) Error() string {
 	return f.what.Error()
 }
 
-// failUnless ends a command that has printed its verdict, unless err came first.
+// failUnless returns err if it is not nil, and otherwise exit code 1 without a message unless ok.
+// It is for commands that have already printed their result.
 func failUnless(err error, ok bool) error {
 	if err == nil && !ok {
 		return &failure{code: exitBroken}
@@ -106,7 +113,7 @@ func failUnless(err error, ok bool) error {
 
 func (f *failure) Unwrap() error { return f.what }
 
-// failure chooses the exit code and the advice for an error.
+// failure maps an error to an exit code and a suggested fix.
 func (p *program) failure(ran *cobra.Command, err error) *failure {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f
@@ -149,7 +156,7 @@ func count(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// getenv looks name up as os.Getenv does.
+// getenv is os.Getenv for the program's environment.
 func (p *program) getenv(name string) string {
 	for _, pair := range slices.Backward(p.env) {
 		if value, ok := strings.CutPrefix(pair, name+"="); ok {

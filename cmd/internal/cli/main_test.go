@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 
 var update *bool
 
-// result is what one command line did.
+// result is the exit code and output of one command line.
 type result struct {
 	code     int
 	out, err string
@@ -61,7 +61,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// healthy is a node in the best of states.
+// healthy returns the status of a node without any problem.
 func healthy() api.Status {
 	return api.Status{
 		Node: "ams", Cluster: "edge", Version: "1.2.3", Uptime: 11520, Ready: true, Reason: "joined, base in force",
@@ -85,7 +85,7 @@ func healthy() api.Status {
 	}
 }
 
-// troubled is a node that an operator is woken up for.
+// troubled returns the status of a node with many problems at once.
 func troubled() api.Status {
 	s := healthy()
 	s.Ready, s.Reason, s.Join = false, "no base in force", api.LostPeers
@@ -109,7 +109,7 @@ func troubled() api.Status {
 	return s
 }
 
-// joining is a node that remembers nothing, a moment after its start.
+// joining returns the status of a node that has just started without persisted state.
 func joining() api.Status {
 	s := healthy()
 	s.Provisional, s.Ready, s.Reason = true, false, "no epoch yet: this node remembers none, and peers are being asked"
@@ -123,7 +123,8 @@ func joining() api.Status {
 	return s
 }
 
-// fileDiffers is a node whose file is not what is in force.
+// fileDiffers returns the status of a node whose file differs from the cluster's active
+// configuration.
 func fileDiffers() api.Status {
 	s := healthy()
 	s.FileDiffers = []string{"node ams: weight 55 in the cluster, 60 in the file", "node fra (weight 80) is in the cluster but not in the file", "3", "4", "5", "6", "7"}
@@ -131,7 +132,8 @@ func fileDiffers() api.Status {
 	return s
 }
 
-// shortOfPeers is a node with a dead peer, which gossip has not given up yet, and a deaf one.
+// shortOfPeers returns the status of a node with two peers that are not live: one is dead but not
+// yet declared so by gossip, and the other does not receive this node's messages.
 func shortOfPeers() api.Status {
 	s := healthy()
 	s.Time, s.TermMillis = time.Date(2026, 3, 2, 12, 5, 0, 0, time.UTC), 3000
@@ -149,7 +151,7 @@ func shortOfPeers() api.Status {
 	return s
 }
 
-// underWay is a node that waits for others to take an epoch up.
+// underWay returns the status of a node that waits for its peers to acknowledge a new config epoch.
 func underWay() api.Status {
 	s := healthy()
 	s.Epoch = api.Epoch{Version: 4, Hash: "b1b2c3d4e5f60718", Acked: true}
@@ -166,7 +168,7 @@ func explanation() api.Explanation {
 	}
 }
 
-// serve serves the admin interface with fixed answers and notes what was asked.
+// serve starts a fake admin API with fixed responses, and records the requests.
 func serve(t *testing.T, status func() api.Status) (address string, asked *[]string) {
 	t.Helper()
 	asked = &[]string{}
@@ -389,7 +391,7 @@ func TestKeysAreLongAndDifferent(t *testing.T) {
 	}
 }
 
-// What libraries print must not break a log of JSON lines.
+// Output that libraries write to the standard logger must not corrupt a log of JSON lines.
 func TestTheStandardLoggerWritesIntoOurs(t *testing.T) {
 	was, flags := stdlog.Writer(), stdlog.Flags()
 	defer func() { stdlog.SetOutput(was); stdlog.SetFlags(flags) }()

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// secretRotationLines says which nodes have which gossip keys and admin tokens, so that an operator
-// sees when a step of a rotation has reached all of them.
+// secretRotationLines lists which nodes have which gossip keys and admin tokens, so that an
+// operator can see when a step of a rotation has reached all nodes.
 func secretRotationLines(members []api.Member) []string {
 	keys := func(m *api.Member) string {
 		if len(m.Keys) < 2 {
@@ -22,7 +22,8 @@ func secretRotationLines(members []api.Member) []string {
 	return slices.Concat(groupBySecret("gossip keys", members, keys), groupBySecret("admin tokens", members, func(m *api.Member) string { return m.Tokens }))
 }
 
-// groupBySecret groups the members by a secret. It says nothing if none has one.
+// groupBySecret groups the members by the ID of a secret and formats the groups. It returns nil if
+// no member has the secret.
 func groupBySecret(what string, members []api.Member, secret func(*api.Member) string) []string {
 	groups, some := map[string][]string{}, false
 	for i := range members {

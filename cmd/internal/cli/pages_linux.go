@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dropStartupPages returns the garbage of start-up to the system, and releases the pages of the
-// executable that it touched (commands, protocol descriptors, library tables). It does so at once,
-// and at growing intervals while the node meets its peers. Pages still in use return from the page
-// cache, at the cost of a few hundred page faults.
+// dropStartupPages reduces resident memory after startup. It returns garbage to the OS and releases
+// the executable's pages that startup touched (commands, protocol descriptors, library tables). It
+// does so immediately, and again at growing intervals while the node connects to its peers. Pages
+// that are still needed are reloaded from the page cache, at the cost of a few hundred page faults.
 func dropStartupPages(ctx context.Context) {
 	for _, wait := range []time.Duration{0, time.Second, 2 * time.Second, 4 * time.Second} {
 		select {
@@ -40,14 +40,15 @@ func dropPages() {
 	}
 	defer maps.Close()
 	for _, m := range readOnlyMappings(maps, self) {
-		// This is only a hint: if it fails, the pages stay.
+		// madvise is only a hint: if it fails, the pages stay resident.
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, m.from, m.to-m.from, unix.MADV_DONTNEED)
 	}
 }
 
 type addressRange struct{ from, to uintptr }
 
-// readOnlyMappings returns the read-only mappings of file in /proc/PID/maps.
+// readOnlyMappings parses the contents of /proc/PID/maps and returns the read-only mappings of
+// file.
 func readOnlyMappings(maps io.Reader, file string) (all []addressRange) {
 	lines := bufio.NewScanner(maps)
 	for lines.Scan() {

@@ -71,7 +71,7 @@ func (p *process) hangUp(text string) {
 	p.must(p.cmd.Process.Signal(syscall.SIGHUP))
 }
 
-// await reads until the pattern matches, and returns the match and its groups.
+// await calls read until its result matches the pattern, and returns the match and its groups.
 func (p *process) await(read func() string, pattern string) []string {
 	p.t.Helper()
 	re, end := regexp.MustCompile("(?s)"+pattern), time.Now().Add(30*time.Second)
@@ -180,8 +180,9 @@ func TestAScraperMayUseTheNamesInAdminHosts(t *testing.T) {
 	}
 }
 
-// withExtraConnection opens one more connection to the door before each read. It takes the place of a
-// descriptor that was freed late, such as that of an earlier status request.
+// withExtraConnection wraps read so that every call first opens another connection to the listener.
+// The connection uses up any file descriptor that the node freed in the meantime, such as that of
+// an earlier status request.
 func (p *process) withExtraConnection(listener string, read func() string) func() string {
 	return func() string {
 		c, err := net.Dial("tcp", listener)

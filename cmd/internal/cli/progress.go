@@ -11,8 +11,8 @@ import (
 	"golang.org/x/term"
 )
 
-// How often progress is shown. A terminal has one line that changes; a log gets a new line
-// each time, and none from work that ends soon.
+// Intervals between progress updates. On a terminal, one line is overwritten. In a log, every
+// update adds a line, so the interval is long enough that short runs print nothing.
 const (
 	progressOnTerminal = 100 * time.Millisecond
 	progressInLog      = 5 * time.Second
@@ -23,12 +23,14 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// progress shows a counter on standard error, until stop is called. tell is nil if nobody reads it.
+// progress shows a counter on standard error until stop is called. onProgress updates the counter;
+// it is nil if quiet is set or standard error is not a file.
 func (p *program) progress(what string, quiet bool) (onProgress func(done, all int), stop func()) {
 	return progressAs(p, what+": %d of %d, %s", quiet)
 }
 
-// progressAs is progress with a format, whose arguments are the two counts and the time taken.
+// progressAs is progress with a custom format, whose arguments are the completed count, the total
+// and the elapsed time.
 func progressAs(p *program, format string, quiet bool) (onProgress func(done, all int), stop func()) {
 	if _, ok := p.err.(*os.File); quiet || !ok {
 		return nil, func() {}
@@ -43,7 +45,8 @@ func progressAs(p *program, format string, quiet bool) (onProgress func(done, al
 	}
 }
 
-// printPeriodically prints by the clock and not by the count, so that one long step is not silent.
+// printPeriodically prints the latest counts on a timer rather than when they change, so that
+// output continues during one long step.
 func printPeriodically(w io.Writer, format string, every time.Duration) (onProgress func(done, all int), stop func()) {
 	var latest atomic.Pointer[[2]int]
 	var printer sync.WaitGroup

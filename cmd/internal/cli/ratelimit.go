@@ -13,13 +13,14 @@ import (
 	"github.com/subak-io/subak/internal/node/dropin"
 )
 
-// arguments returns the command line without the program. Under the name ratelimit, that is the
-// command. It then ignores arguments, as envoyproxy/ratelimit does, because manifests have some.
+// arguments returns the command line without the program's name. If the program is invoked under
+// the name ratelimit, it returns the ratelimit command and ignores the arguments.
+// envoyproxy/ratelimit ignores them too, and existing manifests pass some.
 func arguments(p *program, args []string) []string {
 	switch {
 	case len(args) == 0:
 		return []string{}
-	case len(args) > 1 && args[1] == "/bin/ratelimit": // Docker puts a command behind the image's entry point
+	case len(args) > 1 && args[1] == "/bin/ratelimit": // Docker appends the container's command to the image's entry point
 		return arguments(p, args[1:])
 	case filepath.Base(args[0]) != "ratelimit":
 		return args[1:]
@@ -59,7 +60,8 @@ Replicas share their counts over port 7946, TCP and UDP. These variables are new
 	}
 }
 
-// sidecar runs beside a node. It is closed even if the node does not start.
+// sidecar is a component that runs alongside a node in the same process. Close is called even if
+// the node fails to start.
 type sidecar interface {
 	Start(*node.Node, *slog.Logger)
 	Close()

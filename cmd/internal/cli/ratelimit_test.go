@@ -16,14 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// replicaProcess is the program under the name ratelimit, with nothing but its environment.
+// replicaProcess is subak running under the name ratelimit, configured only by environment
+// variables.
 type replicaProcess struct {
 	*process
 	http, debug string
 }
 
-// replicaLauncher returns a function that starts the i-th of n replicas. All are told of
-// the first three. Variables in more replace the usual ones.
+// replicaLauncher returns a function that starts the i-th of n replicas. Every replica gets the
+// first three as its peers. Variables in more override the defaults.
 func replicaLauncher(t *testing.T, n int, more ...string) func(i int) replicaProcess {
 	root := t.TempDir()
 	files := &process{t: t, dir: root}
@@ -82,7 +83,7 @@ func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing
 	}
 	const spent = `"limitRemaining": ?9\d{5}\b`
 	spender := all[0]
-	for _, r := range all[1:] { // they only look, so what they see was counted elsewhere
+	for _, r := range all[1:] { // these replicas send a cost of 0, so any count that they report comes from the first replica
 		r.await(func() string { spender.hit("1")(); return r.hit("0")() }, spent)
 	}
 	spender.await(spender.page(spender.debug+"/rlconfig", ""), `shop\.user: unit=YEAR`)
@@ -90,7 +91,7 @@ func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing
 	if page := spender.page(spender.debug+"/metrics", "")(); strings.Count(page, "\nratelimit_service_rate_limit_total_hits{") != 1 {
 		t.Errorf("one limit must have one series of hits:\n%s", page)
 	}
-	// A deploy. Nobody spends any more, so a count that is lost stays lost.
+	// Simulate a rolling deployment. No more hits are added, so a lost count would stay visible.
 	next := []replicaProcess{launch(3), launch(4), launch(5)}
 	for _, r := range next {
 		r.await(r.page(r.http+"/healthcheck", ""), `^200`)

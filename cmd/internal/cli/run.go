@@ -35,7 +35,8 @@ environment, which overrides the file. "subak config example" explains each fiel
 			names := p.files(args)
 			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }
 			cfg, err := load()
-			if err != nil && p.getenv("RUNTIME_ROOT")+p.getenv("CONFIG_GRPC_XDS_SERVER_URL") != "" { // only the image was changed
+			// The user probably replaced envoyproxy/ratelimit's image but did not set the command.
+			if err != nil && p.getenv("RUNTIME_ROOT")+p.getenv("CONFIG_GRPC_XDS_SERVER_URL") != "" {
 				err = &failure{exitBroken, err, "to run in place of envoyproxy/ratelimit, set the container's command to /bin/ratelimit"}
 			}
 			if err != nil {
@@ -52,8 +53,8 @@ environment, which overrides the file. "subak config example" explains each fiel
 	return cmd
 }
 
-// untilSignal runs f with a context that ends on SIGINT or SIGTERM; after the
-// first signal the second one kills as usual.
+// untilSignal runs f with a context that is canceled on SIGINT or SIGTERM. A second signal
+// terminates the process as usual.
 func untilSignal(ctx context.Context, f func(context.Context) error) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

@@ -31,7 +31,7 @@ func (p *program) openAPICommand() *cobra.Command {
 	})
 }
 
-// withJSONText makes cmd print a text that is JSON, with or without --json.
+// withJSONText makes cmd print a fixed JSON document, with or without --json.
 func (p *program) withJSONText(text func() string, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(*cobra.Command, []string) error {

@@ -83,7 +83,7 @@ func (p *program) simMethodsCommand() *cobra.Command {
 	return p.withJSON(cmd)
 }
 
-// simRun is one `subak sim run`.
+// simRun holds the state of one invocation of subak sim run or subak sim ablate.
 type simRun struct {
 	*program
 	methods, lags             string
@@ -95,11 +95,11 @@ type simRun struct {
 	change                    evaluation.WhatIfChange
 	csv, markdown, quiet      bool
 	protocol                  bool
-	report                    string // file
+	report                    string // path of the HTML report
 	decimal                   string
 	tables                    bool
-	topo                      topology.Topology        // of the scenarios, once they are read
-	traceBudget               *evaluation.WhatIfBudget // the budget of a trace, once it is read
+	topo                      topology.Topology        // the scenarios' topology, once loaded
+	traceBudget               *evaluation.WhatIfBudget // the budget for --trace, once loaded
 }
 
 func (p *program) simRunCommand() *cobra.Command {
@@ -125,7 +125,7 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
   subak sim run --trace my.csv --config subak.yaml --without fra --set-limit 15000/s
   subak sim run all --json > figures.json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// These flags say what the tables hold, or how they are written.
+			// These flags affect only the detailed tables, so any of them implies --tables.
 			s.tables = s.tables || slices.ContainsFunc([]string{"method", "lag", "json", "csv", "markdown", "report"}, cmd.Flags().Changed)
 			if err := s.findBudget(); err != nil {
 				return err
@@ -212,7 +212,8 @@ func claimsError(broken, all int) error {
 	return nil
 }
 
-// fromNoon is S7 with its day begun at noon, by the paper's rule at lag 1.
+// fromNoon runs scenario S7 with its day starting at noon, using the method "paper" with a lag of
+// one cycle.
 func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*evaluation.Line, error) {
 	one, err := contention.Find("S7")
 	if err != nil {
@@ -231,12 +232,13 @@ func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*evaluati
 	return evaluation.NewReport(noon, rows).Find("S7", "paper", 1), nil
 }
 
-// vertexEvery is how many cycles apart the two-class LP is solved by the simplex: it
-// takes milliseconds where the closed forms take nothing.
+// vertexEvery is the number of cycles between simplex solutions of the two-class linear program.
+// The simplex method takes milliseconds, far longer than the closed-form methods.
 const vertexEvery = 60
 
-// vertices adds what the simplex's vertex of the two-class LP serves, where that LP
-// is played with two classes and few enough cells.
+// vertices adds to the report how much demand is served by the simplex (vertex) solution of the
+// two-class linear program. It does so only if the plan includes the method lp2, and stops at a
+// case that does not have two classes or has more than 100 nodes.
 func (s *simRun) vertices(r *evaluation.Report, plan *evaluation.Plan) error {
 	if !slices.ContainsFunc(plan.Methods, func(m evaluation.Method) bool { return m.Name == "lp2" }) {
 		return nil
@@ -265,8 +267,8 @@ func (s *simRun) budgetWords() string {
 	return fmt.Sprintf("%d/s", s.limit)
 }
 
-// protocolLimit is the budget of the plays in which every request is decided: as in
-// the testbed.
+// protocolLimit is the budget, in requests per second, of the runs that simulate entire nodes and
+// decide every request. The testbed uses the same value.
 const protocolLimit = 1100
 
 func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]evaluation.ProtocolRow, error) {
@@ -281,8 +283,9 @@ func simUsageError(format string, args ...any) error {
 	return &failure{exitUsage, fmt.Errorf(format, args...), "see subak sim run --help"}
 }
 
-// plan turns the command line into what is played, and says whether the claims about
-// the eight scenarios can be judged by it.
+// plan builds the simulation plan from the command line. checkable reports whether the plan uses
+// the published settings of the eight built-in scenarios, so that the documented results can be
+// checked against it.
 func (s *simRun) plan(args []string) (plan *evaluation.Plan, checkable bool, err error) {
 	plan = &evaluation.Plan{Workers: s.workers}
 	if plan.Workers <= 0 {
@@ -320,7 +323,8 @@ func (s *simRun) plan(args []string) (plan *evaluation.Plan, checkable bool, err
 	return plan, published && slices.Equal(args, []string{"all"}), err
 }
 
-// selectMethods returns the methods asked for. "configured" needs a budget file.
+// selectMethods returns the methods named by --method, or all methods. The method "configured" is
+// included by default only if there is a budget file.
 func (s *simRun) selectMethods() ([]evaluation.Method, error) {
 	if s.methods != "" {
 		return evaluation.Find(strings.Split(s.methods, ","))
@@ -332,7 +336,7 @@ func (s *simRun) selectMethods() ([]evaluation.Method, error) {
 	return all, nil
 }
 
-// scenarios are the cases of names and files.
+// scenarios returns one case for each argument, which names a built-in scenario or a scenario file.
 func (s *simRun) scenarios(args []string) ([]evaluation.Case, error) {
 	if len(args) == 0 {
 		return nil, simUsageError("name scenarios, files of your own, or all")
@@ -363,7 +367,7 @@ func (s *simRun) scenarios(args []string) ([]evaluation.Case, error) {
 	return cases, nil
 }
 
-// readScenario finds one of the eight, or reads a file.
+// readScenario returns a built-in scenario, or reads a scenario file if arg looks like a path.
 func (s *simRun) readScenario(arg string, top topology.Topology) (contention.Scenario, error) {
 	if !strings.ContainsAny(arg, "./") {
 		return contention.Find(arg)

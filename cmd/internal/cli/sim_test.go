@@ -27,7 +27,8 @@ budgets:
     classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]
 `
 
-// simTrace asks for 80/s of the high class at fra, more than twice its base.
+// simTrace is a trace in which the demand of the high class at fra is more than twice that node's
+// base share.
 const simTrace = `time,location,class,demand
 0,fra,high,100
 0,ams,low,90
@@ -56,7 +57,8 @@ func TestATraceIsSimulatedWithTheGivenAndTheChangedBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]float64{
-		"as-is static": 30, "as-is configured": 80, // its base; and all unused base, whatever its class
+		// A static split serves only the node's base; Subak adds the unused base of all classes.
+		"as-is static": 30, "as-is configured": 80,
 		"what-if static": 60, "what-if configured": 100,
 	}
 	for _, x := range r.Results {

@@ -54,7 +54,7 @@ func (s *simRun) ablate(ctx context.Context) (*evaluation.Ablation, error) {
 	return evaluation.NewAblation(scenarios, troughs), nil
 }
 
-// troughs are S6 with ever deeper troughs of the flood.
+// troughs returns variants of scenario S6 in which the demand between floods drops lower and lower.
 func (s *simRun) troughs() (cases []evaluation.Case, err error) {
 	for _, percent := range []config.Percent{150, 100, 75, 50, 40, 30, 23, 15, 5, 0} {
 		one, err := contention.Find("S6")
@@ -68,7 +68,7 @@ func (s *simRun) troughs() (cases []evaluation.Case, err error) {
 	return cases, nil
 }
 
-// runPlan plays a plan with progress.
+// runPlan runs the simulations of a plan and shows their progress.
 func (s *simRun) runPlan(ctx context.Context, plan *evaluation.Plan, what string) (*evaluation.Report, error) {
 	var stop func()
 	plan.Progress, stop = s.progress(what, s.quiet)

@@ -14,17 +14,18 @@ import (
 	"github.com/subak-io/subak/internal/sim/routing"
 )
 
-// The claims are made for these values of --stale and --ticks.
+// The default values of --stale and --ticks. The documented results are checked only with these
+// values.
 const steerStale, steerTicks = 2, 300
 
-// simSteer is one `subak sim steer`.
+// simSteer holds the state of one invocation of subak sim steer.
 type simSteer struct {
 	*program
 	input               routing.Input
 	change              routing.Change
 	methods             []string
 	stale, ticks, seeds int
-	report              string // file
+	report              string // path of the HTML report
 	quiet               bool
 }
 

@@ -11,14 +11,16 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation"
 )
 
-// warn tells how a file was read. --quiet does not hide it: the figures depend on it.
+// warn prints warnings about the input to standard error. --quiet does not suppress them, because
+// they affect the results.
 func (p *program) warn(warnings ...string) {
 	for _, w := range warnings {
 		fmt.Fprintln(p.err, "warning:", w)
 	}
 }
 
-// findBudget leaves the file of a trace's budget in budget, and its name in budgetName.
+// findBudget resolves --config and --budget. Afterwards s.budget is the path of the configuration
+// file and s.budgetName is the budget's name.
 func (s *simRun) findBudget() error {
 	files := s.configs
 	if s.trace != "" && s.budget == "" {
@@ -72,7 +74,8 @@ func (s *simRun) readTrace(names evaluation.Names) (*evaluation.Recorded, error)
 	return trace, nil
 }
 
-// traceCases are the cases of a user's trace: as it is, and as changed.
+// traceCases loads the user's trace and returns its cases: one with the configured budget, and one
+// with the what-if changes if there are any.
 func (s *simRun) traceCases() (cases []evaluation.Case, err error) {
 	s.traceBudget, err = s.readBudget(s.budget)
 	if err == nil && s.against != "" {
@@ -94,8 +97,8 @@ func (s *simRun) traceCases() (cases []evaluation.Case, err error) {
 	return cases, nil
 }
 
-// summarize prints what each class of a trace gets if every node keeps a fixed part
-// of the limit, what it gets with Subak, and what it would get after the change.
+// summarize prints how much of each class's demand in a trace is served by a fixed split of the
+// limit among the nodes, by Subak, and by Subak with the what-if changes.
 func (s *simRun) summarize(ctx context.Context, plan *evaluation.Plan) (err error) {
 	if plan.Methods, err = evaluation.Find([]string{"static", evaluation.Configured}); err != nil {
 		return err

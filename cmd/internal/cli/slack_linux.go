@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// timerSlack is how long the kernel may delay the process's timers. The node needs only
-// tens of milliseconds of precision, but Go's sysmon wakes every 20 us while anything
-// runs: several times per packet, and a tenth of an idle node's CPU time. With this
-// slack it wakes once.
+// timerSlack is how long the kernel may delay the process's timers. The node needs only tens of
+// milliseconds of precision, but Go's sysmon thread wakes every 20 us while any goroutine runs.
+// That is several wakeups per packet, and a tenth of an idle node's CPU time. With this slack,
+// sysmon wakes once per packet.
 const timerSlack = 500 * time.Microsecond
 
 // setTimerSlack applies timerSlack to every thread; new threads inherit it. It has no

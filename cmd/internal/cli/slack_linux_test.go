@@ -26,6 +26,6 @@ func TestEveryThreadGetsTheTimerSlack(t *testing.T) {
 		if want := strconv.Itoa(int(timerSlack)); err != nil || strings.TrimSpace(string(got)) != want {
 			t.Errorf("thread %s: %q, %v; want %s", thread.Name(), got, err, want)
 		}
-		_ = os.WriteFile(path, []byte(strings.TrimSpace(string(before))), 0) // other tests go on as they were
+		_ = os.WriteFile(path, []byte(strings.TrimSpace(string(before))), 0) // restore the timer slack for other tests
 	}
 }

@@ -22,9 +22,11 @@ import (
 )
 
 const (
-	// snapshotTimeout is longer than a node waits for any one of its peers.
+	// snapshotTimeout is the default --timeout of the snapshot commands. It is longer than a node
+	// waits for any one peer.
 	snapshotTimeout = 2 * time.Minute
-	// restoreAttempts is how often a restore is made while nodes keep starting and stopping.
+	// restoreAttempts is the maximum number of attempts at a restore, which is repeated if nodes
+	// start or stop while it runs.
 	restoreAttempts = 3
 	standardStream  = "-"
 )
@@ -53,7 +55,8 @@ func oneFile(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// withTransferFlags is withFlags for a command that may take long.
+// withTransferFlags is withFlags with a longer default timeout, for commands that transfer a
+// snapshot.
 func withTransferFlags(a *nodeCommand, cmd *cobra.Command) *cobra.Command {
 	timeout := a.withFlags(cmd).Flags().Lookup("timeout")
 	a.timeout, timeout.DefValue = snapshotTimeout, snapshotTimeout.String()
@@ -61,13 +64,14 @@ func withTransferFlags(a *nodeCommand, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// savedSnapshot is what subak snapshot save prints.
+// savedSnapshot is the output of subak snapshot save.
 type savedSnapshot struct {
 	api.Snapshot
 	File string `json:"file"`
-	// Kept is where the file that had the requested name is now, if it was not replaced.
+	// Kept is the current path of the file that previously had the requested name, if that file was
+	// preserved.
 	Kept string `json:"kept,omitempty"`
-	why  string // it was kept
+	why  string // why the previous file was preserved
 }
 
 func saveCommand(p *program) *cobra.Command {
@@ -82,7 +86,7 @@ exit code is 1. If FILE exists, it is then left alone, and FILE.incomplete is wr
 		Example: "  subak snapshot save backup.snap",
 		Args:    oneFile,
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // to remove the temporary file
+			ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // catch signals so that the temporary file is removed
 			defer stop()
 			save, report := saveToFile, *p
 			if args[0] == standardStream {
@@ -103,7 +107,7 @@ exit code is 1. If FILE exists, it is then left alone, and FILE.incomplete is wr
 	})
 }
 
-// fetchSnapshot copies a snapshot from the node to out, and verifies it on the way.
+// fetchSnapshot copies a snapshot from the node to out, and verifies it while copying.
 func fetchSnapshot(ctx context.Context, p *program, c *api.Client, out io.Writer) (info snapshot.Info, err error) {
 	onProgress, stop := progressAs(p, "saving: %[1]d KiB, %[3]s", false)
 	defer stop()
@@ -122,7 +126,8 @@ func saveToOutput(name string, out io.Writer, fetch func(io.Writer) (snapshot.In
 	return savedSnapshot{Snapshot: info.Describe(), File: name}, err
 }
 
-// saveToFile never replaces a snapshot by one that is known to have less.
+// saveToFile writes a snapshot to path. It preserves an existing file if the new snapshot is
+// incomplete, is from another cluster, or was taken after the cluster lost its state.
 func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, error)) (saved savedSnapshot, err error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil && isSymlink(path) {
 		path = target
@@ -141,7 +146,8 @@ func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, 
 		if exists && !saved.Complete {
 			saved.File, saved.Kept, saved.why = path+".incomplete", path, "because the new snapshot is incomplete"
 		} else if before, ok := headerOf(path); ok && (before.Cluster != info.Cluster || before.Since.Before(info.Since)) {
-			// A regular backup that runs just after a disaster must not destroy the file that repairs it.
+			// A scheduled backup that runs just after a data loss must not overwrite the snapshot
+			// needed for recovery.
 			saved.Kept = path + "." + before.Taken.UTC().Format("20060102T150405Z")
 			saved.why = "because it is of another cluster, or from before this one lost its state"
 			err = os.Rename(path, saved.Kept)
@@ -149,7 +155,7 @@ func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, 
 		return saved.File, err
 	})
 	if cause, ok := errors.AsType[*fs.PathError](err); ok {
-		err = fmt.Errorf("cannot write %s: %w", path, cause.Err) // the temporary name means nothing to a user
+		err = fmt.Errorf("cannot write %s: %w", path, cause.Err) // report the requested path instead of the temporary file's
 	}
 	return saved, err
 }
@@ -273,7 +279,7 @@ func restoreFile(ctx context.Context, p *program, c *api.Client, path, oldOverri
 	return restored, err
 }
 
-// snapshotFailure replaces the advice that does not fit snapshots.
+// snapshotFailure replaces the generic advice for API errors with advice for the snapshot commands.
 func snapshotFailure(err error) error {
 	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusNotFound {
 		return &failure{exitRefused, fmt.Errorf("the node at %s has no snapshots", refused.Address), "upgrade it, or ask a node that runs this release"}
@@ -294,7 +300,7 @@ func readWithProgress(p *program, what string, in io.Reader, size int64, read fu
 	return read(&progressReader{in: in, size: size, onProgress: onProgress})
 }
 
-// progressReader tells how many KiB have been read. tell may be nil.
+// progressReader reports how many KiB have been read to onProgress, which may be nil.
 type progressReader struct {
 	in         io.Reader
 	read, size int64

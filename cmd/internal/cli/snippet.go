@@ -39,7 +39,7 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 		},
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				args[0] = strings.ToLower(args[0]) // HAProxy, as its makers spell it
+				args[0] = strings.ToLower(args[0]) // accept the spelling "HAProxy"
 			}
 			if len(args) == 0 || !slices.Contains(proxies, args[0]) {
 				return fmt.Errorf("name a proxy first: %s", strings.Join(proxies, ", "))
@@ -88,7 +88,8 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 	return p.withJSON(cmd)
 }
 
-// writeSnippet also checks the Lua module, because nginx -t does not.
+// writeSnippet generates a proxy's configuration. It also warns if the Lua module is missing or
+// outdated, which nginx -t does not detect.
 func writeSnippet(proxy string, cfg *config.Config, o snippet.Options) (s snippet.Snippet, err error) {
 	if o.Module == "" {
 		o.Module = installedModule(proxy)
@@ -103,7 +104,8 @@ func writeSnippet(proxy string, cfg *config.Config, o snippet.Options) (s snippe
 	return s, err
 }
 
-// installedModule looks under the prefix of this program, then where the packages install.
+// installedModule returns the path of a proxy's Lua module: under this executable's installation
+// prefix if the file exists there, and otherwise where the OS packages install it.
 func installedModule(proxy string) string {
 	if self, err := os.Executable(); err == nil {
 		path := filepath.Join(filepath.Dir(self), "../share/subak", proxy+".lua")

@@ -25,8 +25,8 @@ func readInto(f *snippet.File) (err error) {
 	return nil
 }
 
-// saveInto writes the file in place, which keeps its owner, its mode and links to it. A copy of
-// the old text comes first.
+// saveInto backs up the file to FILE.bak and then overwrites it in place, which preserves its
+// owner, its mode and links to it.
 func (p *program) saveInto(f snippet.File, s snippet.Snippet) error {
 	done := f.Path + " is up to date\n"
 	if s.Text != f.Text {

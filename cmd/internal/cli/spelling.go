@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// respelledFlag brings a flag's text into the spelling that the flag's own type reads.
+// respelledFlag normalizes a flag's text before passing it to the flag's own parser.
 type respelledFlag struct {
 	pflag.Value
 	respell func(string) string
@@ -34,7 +34,8 @@ func acceptFileSpellings(cmd *cobra.Command) {
 	}
 }
 
-// goDuration leaves a text that is no duration as it is, so that the flag reports it.
+// goDuration converts a duration in the configuration file's syntax to Go's syntax. It returns
+// invalid text unchanged, so that the flag's parser reports the error.
 func goDuration(text string) string {
 	if d, err := yamlfile.ParseDuration(text); err == nil {
 		return d.String()

@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/node"
 )
 
-// startNode runs a node until ctx ends. SIGHUP makes it read its configuration
-// again, by opts.Load.
+// startNode runs a node until ctx ends. On SIGHUP the node reloads its configuration with
+// opts.Load.
 func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Options, beside ...sidecar) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
@@ -27,7 +27,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	})
 	defer lines.Close(time.Second)
 	for _, c := range beside {
-		defer c.Close() // while it can still log
+		defer c.Close() // runs before the log writer closes, so that Close can still log
 	}
 	opts.Level = new(slog.LevelVar)
 	opts.Level.Set(cfg.Log.Level.Level())

@@ -63,7 +63,7 @@ Of more than 20 budgets, it sums up all and lists a page; name one to see it in 
 	return a.withFlags(cmd)
 }
 
-// Bounds of --watch. A node takes at most four snapshots a second.
+// Bounds of the --watch interval. A node refreshes its status at most four times a second.
 const (
 	watchMin = 100 * time.Millisecond
 	watchMax = time.Hour
@@ -72,7 +72,7 @@ const (
 // clearScreen moves a terminal's cursor to the top and clears what is below.
 const clearScreen = "\x1b[H\x1b[2J"
 
-// watchStatus prints the status, or the reason why there is none, until ctx ends.
+// watchStatus repeatedly prints the status, or the error from fetching it, until ctx ends.
 func (a *nodeCommand) watchStatus(ctx context.Context, c *api.Client, q statusQuery, every time.Duration) error {
 	before := ""
 	if f, ok := a.out.(*os.File); ok && term.IsTerminal(int(f.Fd())) && !a.json {
@@ -109,7 +109,8 @@ func (a *nodeCommand) printStatus(s *api.Status) error {
 	return statusPage(s).writeTo(a.out)
 }
 
-// statusExitError turns a status into an exit code. The page has already given the reason.
+// statusExitError returns the exit code for a status as an error without a message, since the
+// printed status already gives the reason.
 func statusExitError(s *api.Status) error {
 	switch {
 	case s.Epoch.Active && summaryOf(s).Over.Count > 0:
@@ -151,8 +152,9 @@ func statusPage(s *api.Status) *page {
 	return p
 }
 
-// dedupeRemedy returns a filter that lets the remedy for silent nodes through the first time, and
-// refers to it after that. Several facts end with it, and it can take five lines.
+// dedupeRemedy returns a filter that keeps the first occurrence of the advice about unresponsive
+// nodes and replaces later ones with "see above". Several sections of the status end with that
+// advice, which can take five lines.
 func dedupeRemedy(s *api.Status) func([]string) []string {
 	const again = "If they are gone, see above"
 	remedy, said := "", false
@@ -181,7 +183,7 @@ func readyWords(s *api.Status) []string {
 		words[0] += ": " + s.Reason
 	}
 	if s.Provisional || s.Membership != nil {
-		return words // the rest applies only to a node that an operator has listed
+		return words // the remaining hints apply only to a node in a manually listed roster
 	}
 	switch s.Join {
 	case api.NeverJoined:
@@ -207,7 +209,7 @@ func alarmWords(alarms []api.Alarm) (words []string) {
 	return words
 }
 
-// viewWords says whether the live nodes see the same demand, and names the exceptions.
+// viewWords reports whether the live nodes see the same demand, and names the nodes that disagree.
 func viewWords(s *api.Status) []string {
 	live, listed := 0, 0
 	var differ, notes []string
@@ -233,8 +235,8 @@ func viewWords(s *api.Status) []string {
 	return append([]string{head, labelledList("nodes with a different view", differ)}, api.Abbreviate(notes, 8)...)
 }
 
-// idleWords lists idle capacity. A dead node affects every budget, so each fix is
-// printed only once.
+// idleWords lists the capacity that no node can use. A dead node affects every budget, so each
+// suggested fix is printed only once.
 func idleWords(s *api.Status) []string {
 	var words, fixes []string
 	for i := range s.Budgets {
@@ -252,7 +254,7 @@ func idleWords(s *api.Status) []string {
 	return append(api.Abbreviate(words, 8), fixes...)
 }
 
-// labelledList is empty without names.
+// labelledList formats "label: a, b", or returns "" if names is empty.
 func labelledList(label string, names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -260,14 +262,14 @@ func labelledList(label string, names []string) string {
 	return label + ": " + list(names)
 }
 
-// configWords describes the epoch and how the node's file differs from it.
+// configWords describes the config epoch and how the node's file differs from it.
 func configWords(s *api.Status) []string {
 	words := []string{epochWords(s), reloadWords(s), labelledList("these changes need a restart", s.Reload.NeedRestart)}
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
 	words = append(words, "this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
-	if len(s.Reload.Problems) == 0 { // the problems include their own fix
+	if len(s.Reload.Problems) == 0 { // reload errors come with their own suggested fix
 		words = append(words, "update the file and reload, or apply it: subak apply -f FILE (an older one needs --revert)")
 	}
 	return words
@@ -326,7 +328,7 @@ func budgetPart(p *page, b *api.Budget) {
 	if b.RefusesMore {
 		refused = "or more " + refused + " (ask the busy nodes for exact figures)"
 	}
-	if api.PerPeriod(b.SumAdmitted+b.SumRefused, unit) >= 0.01 { // estimates decay slowly towards 0
+	if api.PerPeriod(b.SumAdmitted+b.SumRefused, unit) >= 0.01 { // hide tiny rates: the estimates decay slowly towards 0
 		p.line("  traffic     about %s admitted, %s %s", rate(b.SumAdmitted, unit), rate(b.SumRefused, unit), refused)
 	}
 	p.line("  live nodes  enforce %s (%s), demand %s%s", rate(b.SumShare, unit), percent(b.SumShare, b.Limit), rate(b.SumDemand, unit), demandWords(b))
@@ -353,7 +355,8 @@ func budgetPart(p *page, b *api.Budget) {
 	p.table("  ", []string{"CLASS HERE", ">RESERVED OF ALL", ">DEMAND", ">TARGET", ">SHARE", ">REFUSING", ">ADMITTED", ">REFUSED"}, rows)
 }
 
-// demandWords explains a demand that is far from the traffic.
+// demandWords returns a clause that explains why the reported demand differs from the actual
+// traffic, or "".
 func demandWords(b *api.Budget) string {
 	if b.Refills {
 		return " to refill their buckets"

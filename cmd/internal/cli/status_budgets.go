@@ -7,17 +7,18 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// budgetsPerPage is how many budgets subak status shows in full. Of more, it shows a line each.
+// budgetsPerPage is the maximum number of budgets that subak status shows in detail. With more
+// budgets, it shows pages of this many, one line each.
 const budgetsPerPage = 20
 
-// pageMax keeps the offset from overflowing.
+// pageMax bounds --page so that the offset cannot overflow.
 const pageMax = 1 << 20
 
-// statusQuery is the arguments of subak status.
+// statusQuery holds the arguments of subak status.
 type statusQuery struct {
 	budget     string
-	page       int  // from 1; 0 if none was asked for
-	allBudgets bool // scripts get every budget unless they ask for less
+	page       int  // 1-based; 0 without --page
+	allBudgets bool // with --json, all budgets are returned unless a budget or page is given
 }
 
 func (q statusQuery) fetch(ctx context.Context, c *api.Client) (api.Status, error) {
@@ -47,14 +48,15 @@ func summaryOf(s *api.Status) *api.Summary {
 	return s.Summary
 }
 
-// budgetSummaryLines says whether any budget is over its limit, by the shares in the node's view.
+// budgetSummaryLines reports whether the shares of the live nodes exceed the limit of any budget,
+// as seen by the queried node.
 func budgetSummaryLines(s *api.Status) []string {
 	sum := summaryOf(s)
 	figures := func(names ...string) (words []string) {
 		for _, name := range names {
 			if b := s.Budget(name); b != nil && b.Blocked {
 				name += " blocked"
-			} else if b != nil && b.Lowered() && b.SumShare <= 1.01*b.Adapt.Rate { // more if some nodes do not adapt
+			} else if b != nil && b.Lowered() && b.SumShare <= 1.01*b.Adapt.Rate { // the sum exceeds the lowered rate if some nodes do not apply adapt
 				name += fmt.Sprintf(" %s of %s (lowered from %s)", rate(b.SumShare, b.ShownUnit()), rate(b.Adapt.Rate, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
 			} else if b != nil {
 				name += fmt.Sprintf(" %s of %s", rate(b.SumShare, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
@@ -92,7 +94,7 @@ func budgetSummaryLines(s *api.Status) []string {
 	return words
 }
 
-// loweredWords says which budgets follow their origins below the limit, why, and since when.
+// loweredWords lists the budgets whose limit adapt has lowered, with the reason and the start time.
 func loweredWords(s *api.Status) (words []string) {
 	const shown = 8
 	for i := range s.Budgets {
@@ -115,7 +117,8 @@ func adaptPart(p *page, b *api.Budget) {
 	}
 }
 
-// budgetsPart writes the budgets in full, or a line for each if they are a page of many.
+// budgetsPart writes the budgets in detail, or one line for each if the status holds one page of
+// many budgets.
 func budgetsPart(p *page, s *api.Status) {
 	sum := summaryOf(s)
 	if sum.Listed == sum.Budgets || sum.Listed == 0 {

@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// takeoverWords lists what is taken over or given up.
+// takeoverWords lists the capacity that has been taken over from absent nodes or given up for lack
+// of a majority.
 func takeoverWords(s *api.Status) (words []string) {
 	for i := range s.Budgets {
 		if b := &s.Budgets[i]; b.Takeover != nil {

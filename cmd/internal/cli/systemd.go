@@ -17,7 +17,7 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// exitNeedsOperator (EX_CONFIG) tells systemd that another start would fail in the same way.
+// exitNeedsOperator (EX_CONFIG) signals to systemd that a restart would fail in the same way.
 const exitNeedsOperator = 78
 
 // systemd reports the state of a node that runs as a unit of Type=notify; see sd_notify(3).
@@ -28,8 +28,9 @@ func (p *program) systemd() systemd {
 	return systemd{p.getenv("NOTIFY_SOCKET"), p.getenv("USER"), p.getenv("STATE_DIRECTORY")}
 }
 
-// started lets systemctl start return once the node is ready. It waits little longer than
-// the quarantine of one term: a node may need peers that are started after it.
+// started sends READY=1 once the node is ready, which lets systemctl start return. It waits at most
+// two seconds longer than the startup quarantine of one loan term, because readiness may depend on
+// peers that are started later.
 func (s systemd) started(ctx context.Context, ready func() (bool, string), term time.Duration) {
 	if s.socket == "" {
 		return
@@ -52,12 +53,13 @@ func (s systemd) stopping(atMost time.Duration) {
 	}
 }
 
-// ended shows the node's error in systemctl status, and chooses the exit code.
+// ended reports the node's error to systemctl status, and chooses the exit code.
 func (s systemd) ended(err error) error {
 	if s.socket == "" || err == nil {
 		return err
 	}
-	// systemd corrects the directory's owner, but not that of files left by sudo subak run.
+	// systemd fixes the ownership of the state directory, but not of files that an earlier "sudo
+	// subak run" left in it.
 	if e, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(e, fs.ErrPermission) && filepath.Dir(e.Path) == s.stateDir {
 		err = fmt.Errorf("%w, or run: chown -R %s: %s", err, s.user, s.stateDir)
 	}
@@ -69,16 +71,18 @@ func (s systemd) ended(err error) error {
 	return err
 }
 
-// needsOperator is false for errors that may pass, such as an address that is not up yet.
+// needsOperator reports whether err is permanent. It is false for errors that may be transient,
+// such as an address that is not up yet.
 func needsOperator(err error) bool {
 	_, invalid := errors.AsType[config.Faults](err)
 	lasting := []error{fs.ErrPermission, fs.ErrNotExist, syscall.EROFS, syscall.ENOTDIR,
 		state.ErrLocked, state.ErrForeign, state.ErrFormat, epoch.ErrNewer}
 	return invalid || slices.ContainsFunc(lasting, func(e error) bool { return errors.Is(err, e) }) ||
-		strings.Contains(err.Error(), syscall.EADDRINUSE.Error()) // memberlist passes on only the text
+		strings.Contains(err.Error(), syscall.EADDRINUSE.Error()) // memberlist does not wrap the error, so match its text
 }
 
-// notify ignores errors, because systemd itself reports a start that it never hears of.
+// notify sends a message to systemd. It ignores errors, because systemd itself reports a unit that
+// never signals readiness.
 func (s systemd) notify(message string) {
 	if conn, err := net.Dial("unixgram", s.socket); err == nil {
 		defer conn.Close()

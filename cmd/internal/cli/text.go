@@ -11,12 +11,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// page collects what a command prints for people and writes it at once.
+// page buffers the human-readable output of a command, to be written in one piece.
 type page struct{ text strings.Builder }
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
 
-// lines writes a line for each of the texts.
+// lines writes each text on its own line, after prefix.
 func (p *page) lines(prefix string, texts []string) *page {
 	for _, text := range texts {
 		p.line("%s%s", prefix, text)
@@ -24,7 +24,7 @@ func (p *page) lines(prefix string, texts []string) *page {
 	return p
 }
 
-// newPage begins a page.
+// newPage returns a page that starts with one formatted line.
 func newPage(format string, args ...any) *page {
 	return new(page).lines("", []string{fmt.Sprintf(format, args...)})
 }
@@ -45,8 +45,8 @@ func (p *page) table(indent string, header []string, rows [][]string) {
 	p.text.WriteString(report.Table(rows).Headed(indent, header...))
 }
 
-// writeTo strips control characters: names and reasons come from another process, which
-// must not be able to control the terminal.
+// writeTo writes the page without control characters. Names and messages come from another process,
+// which must not be able to control the terminal.
 func (p *page) writeTo(w io.Writer) error {
 	clean := strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' || r >= 0x7f && r < 0xa0 {
@@ -69,7 +69,7 @@ func percent(part, whole float64) string {
 	return fmt.Sprintf("%.1f%%", 100*part/whole)
 }
 
-// formatSeconds writes a time in seconds in the two largest units.
+// formatSeconds formats a duration in seconds using at most its two largest units, such as 3h20m.
 func formatSeconds(seconds float64) string {
 	if math.IsNaN(seconds) || seconds < 0 || seconds > 1e9 {
 		return "?"
@@ -90,7 +90,7 @@ func formatSeconds(seconds float64) string {
 	return fmt.Sprintf("%dd%02dh", int(d.Hours())/24, int(d.Hours())%24)
 }
 
-// millis writes a time in milliseconds; a negative one is unknown.
+// millis formats a duration in milliseconds. A negative duration means unknown and is shown as "-".
 func millis(ms float64) string {
 	switch {
 	case math.IsNaN(ms) || ms < 0:
@@ -110,7 +110,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// list joins a few words, and says how many more there are.
+// list joins the first eight words with commas and appends the number of remaining words.
 func list(words []string) string {
 	const most = 8
 	if len(words) > most {

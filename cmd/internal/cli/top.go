@@ -57,7 +57,8 @@ The limits of ratelimit are listed in the same way, under names such as shop.use
 	return a.withFlags(cmd)
 }
 
-// showTenants tries otherIDs in turn if the node does not know q.ID.
+// showTenants prints the explanation of the tenant q.ID. If the node has no such tenant, it tries
+// each of otherIDs.
 func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args []string, otherIDs ...string) error {
 	args = append(args, "", "")
 	q.Budget, q.Class = args[0], args[1]
@@ -79,8 +80,8 @@ func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args [
 	})
 }
 
-// explainTenants adds --tenant and --tenant-id to the explain command. Only the id is sent
-// to the node.
+// explainTenants adds --tenant and --tenant-id to the explain command. A tenant's name may be a
+// secret, so only its hashed ID is sent to the node.
 func explainTenants(cmd *cobra.Command, a *nodeCommand) {
 	flags, cellArgs, cellRun := cmd.Flags(), cmd.Args, cmd.RunE
 	name := flags.String("tenant", "", "explain the tenant with this name instead; BUDGET and CLASS are then optional")
@@ -107,8 +108,9 @@ func explainTenants(cmd *cobra.Command, a *nodeCommand) {
 	}
 }
 
-// idsShownAs returns the tenant that subak top shows by a text other than its name. Sixteen
-// hexadecimal digits are not taken for an id: they may be a secret name, which is never sent.
+// idsShownAs returns the ID of the tenant that subak top displays as text although its real name
+// differs, because the name is empty or has been escaped. Sixteen hexadecimal digits are not
+// treated as an ID, because they may be a secret name, which must not be sent to the node.
 func idsShownAs(text string) []string {
 	if text == api.Unnamed {
 		return []string{epoch.IDOf("").String()}
@@ -186,7 +188,7 @@ func (p *page) tenantTable(c *api.TenantClass) {
 		rows = append(rows, []string{
 			c.RateWords(t.Rate), c.RateWords(t.RefusedRate), fmt.Sprint(t.Nodes), number(t.Weight), limit,
 			number(float64(t.Total.Requests)), api.AmountWords(t.Total.Used, c.Unit), number(float64(t.Total.Refusals)),
-			cmp.Or(t.Name, t.ID), // last, because a long, wide or right-to-left name would displace what follows
+			cmp.Or(t.Name, t.ID), // the last column, because a long, wide or right-to-left name would misalign later columns
 		})
 	}
 	if len(rows) > 0 {
@@ -195,7 +197,8 @@ func (p *page) tenantTable(c *api.TenantClass) {
 	p.line("")
 }
 
-// refusedTable writes a class that is not fair.
+// refusedTable writes the most refused tenants of a class without fair sharing, for which only this
+// node's refusals are counted.
 func (p *page) refusedTable(node string, c *api.TenantClass) {
 	p.line("%s / %s: %s has refused %s; for their use and other nodes, set tenants.fair", c.Budget, c.Class, node, count(c.Known, "tenant", "tenants"))
 	var rows [][]string

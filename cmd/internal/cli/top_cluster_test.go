@@ -28,11 +28,11 @@ listeners: [{name: edge, listen: %q, check: {enabled: true}, default: {budget: a
 
 type tenantLoad struct {
 	name      string
-	perSecond int // at each door
+	perSecond int // requests per second sent to each listener
 	listeners []string
 }
 
-// offer counts what each tenant is admitted after a warm-up.
+// offer sends the loads and measures each tenant's admitted traffic after a warm-up.
 func offer(t *testing.T, warm, counted time.Duration, loads ...tenantLoad) map[string]float64 {
 	var mu sync.Mutex
 	var senders sync.WaitGroup
@@ -67,7 +67,7 @@ func offer(t *testing.T, warm, counted time.Duration, loads ...tenantLoad) map[s
 	return got
 }
 
-// This test measures real time, so it needs a quiet machine.
+// This test measures rates in real time, so it needs an otherwise idle machine.
 func TestTenantsOverFiveProcesses(t *testing.T) {
 	ports, err := rig.FreePorts("127.0.0.1", 10)
 	if err != nil {

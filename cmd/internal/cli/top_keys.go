@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// topResult is what subak top shows. Without key limits its JSON is that of the tenants.
+// topResult is the output of subak top. Without key limits, its JSON equals that of api.Tenants.
 type topResult struct {
 	*api.Tenants
 	Keys *api.RefusedKeys `json:"keys,omitempty"`
@@ -28,7 +28,7 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 	return a.withClient(ctx, func(ctx context.Context, c *api.Client) error {
 		var all topResult
 		if q.Class == "" {
-			// A released node does not know the route.
+			// Nodes of older releases lack this route, so ignore a 404.
 			if keys, err := c.RefusedKeys(ctx, q.Budget, min(q.Top, api.RefusedKeysMax)); err == nil && len(keys.Limits) > 0 {
 				all.Keys = &keys
 			} else if err != nil && !notFound(err) {

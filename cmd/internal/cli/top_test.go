@@ -40,7 +40,7 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	t.Parallel()
 	_, end := calendar.Calendar{}.Window(calendar.Month, time.Now())
 	if left := time.Until(end); left < time.Minute {
-		<-time.After(left) // both start from 0 then
+		<-time.After(left) // wait for the next month, so that the counts do not reset during the test
 	}
 	dir, id, admitted := t.TempDir(), epoch.IDOf("sk-secret").String(), 0
 	text := fmt.Sprintf(billedNode, dir)

@@ -28,14 +28,14 @@ func (p *program) traceCommand() *cobra.Command {
 	return cmd
 }
 
-// recording is one `subak trace record`.
+// recording holds the state of one invocation of subak trace record.
 type recording struct {
 	*nodeCommand
 	budget, out     string
 	every, duration time.Duration
 }
 
-// How often demand may be read: a node makes four snapshots a second at most.
+// Bounds of --every. A node refreshes its status at most four times a second.
 const (
 	minRecordInterval = 250 * time.Millisecond
 	maxRecordInterval = time.Hour
@@ -74,13 +74,13 @@ file appear. A location has no rows while the node does not hear it.`,
 	return r.withFlags(cmd)
 }
 
-// recordSummary summarizes a recording.
+// recordSummary summarizes a finished recording.
 type recordSummary struct {
 	File    string `json:"file"`
 	Budget  string `json:"budget"`
 	Times   int    `json:"times"`
-	Missed  int    `json:"missed"`  // readings without an answer
-	Unheard int    `json:"unheard"` // locations not heard, over all times
+	Missed  int    `json:"missed"`  // polls that failed
+	Unheard int    `json:"unheard"` // nodes that were not live, summed over all polls
 }
 
 func (r *recording) record(ctx context.Context, c *api.Client) error {
@@ -122,7 +122,7 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 	return r.show(sum, page)
 }
 
-// selectBudget is the budget to record.
+// selectBudget returns the budget named by --budget, or the only budget.
 func (r *recording) selectBudget(s *api.Status) (*api.Budget, error) {
 	var names []string
 	for i := range s.Budgets {
@@ -138,8 +138,8 @@ func (r *recording) selectBudget(s *api.Status) (*api.Budget, error) {
 	return nil, &failure{exitRefused, what, "name one by --budget: " + strings.Join(names, ", ")}
 }
 
-// read writes a cycle for every reading until ctx ends. A change of nodes or classes
-// ends it with an error: a trace is of one budget.
+// read polls the node and writes one time step per poll until ctx ends. It fails if the budget's
+// nodes or classes change, because a trace has a fixed set of both.
 func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.CSVWriter, names evaluation.Names, s *api.Status, sum *recordSummary) error {
 	ticks := time.NewTicker(r.every)
 	defer ticks.Stop()
@@ -177,7 +177,8 @@ func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.C
 	}
 }
 
-// fillDemand fills dst, class by class, with -1 where a location is not heard.
+// fillDemand writes the demand of each class at each node into dst, ordered by class, with -1 for
+// nodes that are not live. It returns the number of such nodes.
 func fillDemand(dst []allocator.Rate, s *api.Status, budget string, names evaluation.Names) (unheard int, err error) {
 	b := s.Budget(budget)
 	if b == nil || len(b.Cells) != len(names.Nodes) || len(b.Classes) != len(names.Classes) {

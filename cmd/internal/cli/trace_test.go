@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation"
 )
 
-// risingDemand is a cluster of two locations whose demand goes up by one with every
-// answer; fra is not heard the second time.
+// risingDemand returns a status source for two nodes whose demand rises by one with every call. In
+// the second status, fra is not live.
 func risingDemand() func() api.Status {
 	asked := 0
 	return func() api.Status {

@@ -35,7 +35,7 @@ With fair classes, a second table has what their heaviest tenants have used at a
   subak usage --month 2026-03 --csv > march.csv
   subak usage --tenants --csv > tenants.csv`,
 		Args: func(_ *cobra.Command, args []string) error {
-			if month == thisMonth { // the flag's value is optional, so one after a space is an argument
+			if month == thisMonth { // --month has an optional value, so "--month 2026-03" leaves the month in args
 				if month = ""; len(args) > 0 {
 					month, args = args[0], args[1:]
 				}
@@ -117,7 +117,8 @@ func (r *usageRow) cells(team, model string) []string {
 	return []string{team, model, humanize.Comma(r.calls), humanize.Comma(r.input), humanize.Comma(r.cached), humanize.Comma(r.written), humanize.Comma(r.output), dollars}
 }
 
-// usagePage leaves out the bill of a cluster that counts only tenants.
+// usagePage formats the bill and the usage by tenant. It omits the bill if the cluster counts only
+// tenants.
 func usagePage(all *api.Usage) *page {
 	switch {
 	case all.Tenants == nil:

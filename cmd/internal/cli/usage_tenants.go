@@ -8,10 +8,11 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// tenantsShown is how many tenants of a class the table has without --tenants.
+// tenantsShown is the maximum number of tenants listed per class without --tenants.
 const tenantsShown = 20
 
-// tenantUsage adds a table with the first tenants of each class, and the sum of all.
+// tenantUsage adds a table with the first maxPerClass tenants of each class, and each class's
+// total.
 func (p *page) tenantUsage(month string, u *api.TenantUsage, maxPerClass int) *page {
 	if len(u.Lines) == 0 {
 		p.line("No request of a tenant is counted in %s. Months with requests: %s.", month, cmp.Or(list(u.Months), "none"))

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// checkClock checks the clock that loans depend on. Only its rate matters, not the time
-// that it shows.
+// checkClock checks the clock that times loans (capacity leases). Only the clock's rate matters,
+// not its absolute time.
 func (x *examination) checkClock() {
 	const name = "clock"
 	var boot, mono unix.Timespec

@@ -2,7 +2,8 @@
 
 package doctor
 
-// checkClock warns: without CLOCK_BOOTTIME a suspend is not seen.
+// checkClock warns that this system lacks CLOCK_BOOTTIME, so the node cannot detect time spent
+// suspended.
 func (x *examination) checkClock() {
 	x.warn("clock", "run nodes on Linux", "this system has no CLOCK_BOOTTIME: after a suspend, the node may use loans that expired while the machine slept")
 }

@@ -1,14 +1,15 @@
-// Package doctor diagnoses a node's deployment: an address that peers cannot reach, a
-// seed that does not answer, a directory that cannot be written.
+// Package doctor diagnoses a node's deployment for subak doctor. It finds problems such as an
+// address that peers cannot reach, a seed that does not respond, or an unwritable directory.
 //
-// [Examine] returns the findings in the order in which an operator would fix them. Fail
-// means that something will not work; Warn that it may be intended.
+// [Examine] returns the findings in the order in which an operator would fix them. Fail means that
+// something will not work; Warn means that the setup may be intended.
 //
-// The network checks need the gossip port. A running node is therefore asked to perform
-// them. Otherwise a visitor named NODE.doctor binds the port, joins the cluster without
-// a share for a few seconds, and leaves.
+// The network checks need the gossip port, so a running node is asked to perform them through its
+// admin API. If the node is stopped, a temporary member named NODE.doctor binds the port, joins the
+// cluster without a share for a few seconds, and leaves.
 //
-// Examine may be called from any goroutine and stops everything that it starts.
+// doctor.go sequences the checks, and the other files are named after what they check. Examine is
+// safe for concurrent use and stops every goroutine that it starts.
 package doctor
 
 import (
@@ -23,7 +24,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Verdict is what a check found.
+// Verdict is the outcome of a check.
 type Verdict string
 
 // The verdicts.
@@ -45,7 +46,7 @@ type Check struct {
 type Options struct {
 	// Admin and Token override the admin address and token of the configuration.
 	Admin, Token string
-	// Log receives the visitor's log; nil discards it.
+	// Log receives the gossip log of the temporary member; nil discards it.
 	Log *slog.Logger
 }
 
@@ -99,7 +100,7 @@ func Examine(ctx context.Context, cfg *config.Config, opts Options) []Check {
 	return x.checks
 }
 
-// Faults are the findings about a configuration that cannot be used.
+// Faults converts the error from loading a configuration into findings.
 func Faults(err error) []Check {
 	var faults config.Faults
 	if !errors.As(err, &faults) {
@@ -116,8 +117,8 @@ func Faults(err error) []Check {
 	return checks
 }
 
-// checkSecrets reads the keys and the token, and reports whether the network can
-// be tried.
+// checkSecrets reads the gossip keys and the admin token. It reports whether they are usable, which
+// the network checks require.
 func (x *examination) checkSecrets() bool {
 	x.checkPermissions()
 	secrets, err := x.cfg.Secrets()
@@ -141,7 +142,8 @@ func (x *examination) checkSecrets() bool {
 	return true
 }
 
-// checkNetwork tests the network through the running node, or else as a visitor.
+// checkNetwork tests the network through the running node or, if the node is stopped, through a
+// temporary gossip member.
 func (x *examination) checkNetwork(ctx context.Context) {
 	c, err := api.NewClient(api.ClientConfig{Address: x.opts.Admin, Token: x.opts.Token, Timeout: reachTimeout})
 	if err != nil {

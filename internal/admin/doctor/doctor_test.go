@@ -67,7 +67,8 @@ func peers(t *testing.T) (addrs []string) {
 	return addrs
 }
 
-// verdicts lists the findings as VERDICT name, those of OK only if all.
+// verdicts formats each finding as "VERDICT name". Findings with OK are included only if all is
+// set.
 func verdicts(checks []Check, all bool) (out []string) {
 	for _, c := range checks {
 		if all || c.Verdict != OK {
@@ -92,13 +93,13 @@ func says(t *testing.T, checks []Check, name string, words ...string) {
 	}
 }
 
-const nobody = "unix:/nonexistent/s" // no node runs there
+const nobody = "unix:/nonexistent/s" // an admin address at which no node runs
 
 func TestChecksPassForAHealthyStoppedNode(t *testing.T) {
 	seeds := peers(t)
 	cfg := parsed(t, fmt.Sprintf("listen: 127.0.0.63:0, seeds: [%q, %q], keys: [%q], profile: local", seeds[0], seeds[1], testKey), nobody, t.TempDir())
 	checks := Examine(t.Context(), cfg, Options{})
-	if bad := verdicts(checks, false); fmt.Sprint(bad) != "[warn address]" { // a port of chance
+	if bad := verdicts(checks, false); fmt.Sprint(bad) != "[warn address]" { // the test's random gossip port causes this warning
 		t.Errorf("got %v, want but the warning of the free port\n%+v", bad, checks)
 	}
 	all := fmt.Sprint(verdicts(checks, true))
@@ -133,7 +134,7 @@ func TestAPortInUseIsReported(t *testing.T) {
 	says(t, checks, "network", "already in use", "--admin")
 }
 
-// A node that runs has its port, so it is the one that is asked.
+// A running node holds the gossip port, so doctor asks that node to perform the network checks.
 func TestARunningNodePerformsTheNetworkChecks(t *testing.T) {
 	status := api.Status{Node: "a", Cluster: "test", Ready: true, Reason: "in the cluster"}
 	reach := api.Reach{Advertised: "192.0.2.1:7946", Peers: []api.PeerReach{{Peer: "b", Address: "192.0.2.2:7946", UDP: true, Error: "refused"}}}

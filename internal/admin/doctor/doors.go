@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// frontend is one address that the node opens for requests.
+// frontend is an address on which the node accepts requests: an HTTP listener or an Envoy service.
 type frontend struct {
 	field, listen string
 	tls           *tlsfiles.Config // nil without TLS
@@ -45,8 +45,8 @@ func (x *examination) checkTLS() {
 	}
 }
 
-// checkTraffic warns if no requests arrive: a proxy that bypasses the node shows no
-// error.
+// checkTraffic warns if the node has received no requests, because a proxy that bypasses the node
+// causes no visible error.
 func (x *examination) checkTraffic(s *api.Status) {
 	var admitted, refused uint64
 	for _, b := range s.Budgets {
@@ -86,7 +86,7 @@ func decidedByKeyLimits(s *api.Status) (n int64) {
 	return n
 }
 
-// checkFrontends checks that the addresses of a stopped node are free.
+// checkFrontends checks that the listen addresses of a stopped node are free.
 func (x *examination) checkFrontends(ctx context.Context) {
 	for _, e := range frontends(x.cfg) {
 		x.checkFree(ctx, e.field+".listen", e.listen)

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// What keeps a door from opening is found before the node starts.
+// Problems that would keep a frontend from listening are reported before the node starts.
 func TestFrontendsThatCannotStartAreReported(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// minOpenFiles is the recommended limit of open files. A node needs two per request in
-// progress and a few hundred for itself.
+// minOpenFiles is the recommended limit of open files. A node needs two per request in progress and
+// a few hundred for itself.
 const minOpenFiles = 4096
 
-// checkDataDir does not create a missing directory, because the node's user must own
-// it.
+// checkDataDir checks that the data directory is writable or can be created. It does not create the
+// directory, which must be owned by the node's user.
 func (x *examination) checkDataDir() {
 	const name = "data_dir"
 	dir := x.cfg.Cluster.DataDir
@@ -74,7 +74,7 @@ func userName() string {
 	return fmt.Sprintf("user %d", os.Getuid())
 }
 
-// checkFiles reads the limit of this process; the node's may differ.
+// checkFiles checks this process's limit of open files. The node's limit may differ.
 func (x *examination) checkFiles() {
 	const name = "files"
 	var limit unix.Rlimit

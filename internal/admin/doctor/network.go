@@ -61,7 +61,7 @@ func (x *examination) checkEncryption(adv netip.Addr) {
 			"there is no key, and the node advertises the public address %v: anyone who reaches it can forge shares", adv)
 	case adv.IsLoopback():
 		x.ok(name, "none; gossip stays on this machine")
-	} // other cases are already a configuration warning
+	} // config.Warnings already covers the other cases
 }
 
 func port(a netip.AddrPort) string { return strconv.Itoa(int(a.Port())) }
@@ -84,7 +84,7 @@ func (x *examination) anySeed(ctx context.Context, kind func(netip.Addr) bool) b
 	for _, seed := range x.cfg.Gossip.Seeds {
 		host, _, err := net.SplitHostPort(seed)
 		if err != nil {
-			continue // checked when loaded
+			continue // seeds were validated when the configuration was loaded
 		}
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err == nil && slices.ContainsFunc(ips, func(ip netip.Addr) bool { return kind(ip.Unmap()) }) {
@@ -94,14 +94,14 @@ func (x *examination) anySeed(ctx context.Context, kind func(netip.Addr) bool) b
 	return false
 }
 
-// ownAddress reports whether a is one of this machine's.
+// ownAddress reports whether a is an address of this machine.
 func ownAddress(a netip.Addr) bool {
 	if a.IsLoopback() {
-		return true // all of 127.0.0.0/8, of which one is listed
+		return true // all of 127.0.0.0/8 is local, although the interface lists one address
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return true // unknown: a wrong address will fail at start
+		return true // cannot check; a wrong address will fail when the node starts
 	}
 	for _, x := range addrs {
 		if n, ok := x.(*net.IPNet); ok {
@@ -113,7 +113,8 @@ func ownAddress(a netip.Addr) bool {
 	return false
 }
 
-// checkFromTemporaryMember joins the cluster in place of the stopped node for a few seconds.
+// checkFromTemporaryMember joins the cluster for a few seconds on the stopped node's gossip port,
+// and runs the network checks from there.
 func (x *examination) checkFromTemporaryMember(ctx context.Context) {
 	g := &x.cfg.Gossip
 	profile, err := gossip.ParseProfile(string(g.Profile))
@@ -129,7 +130,7 @@ func (x *examination) checkFromTemporaryMember(ctx context.Context) {
 		Key: func([]byte) (string, [2]uint64, bool) { return "", [2]uint64{}, false },
 	}, x.opts.Log, nil)
 	switch {
-	case err != nil && strings.Contains(err.Error(), syscall.EADDRINUSE.Error()): // memberlist does not wrap it
+	case err != nil && strings.Contains(err.Error(), syscall.EADDRINUSE.Error()): // memberlist does not wrap the error, so match its text
 		x.fail("network", "if the node is running, pass its admin address with --admin; otherwise free the port or change gossip.listen", "%v", err)
 		return
 	case err != nil:
@@ -138,7 +139,7 @@ func (x *examination) checkFromTemporaryMember(ctx context.Context) {
 	}
 	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
-	go func() { _ = member.Run(runCtx); close(done) }() // it fails only when misused
+	go func() { _ = member.Run(runCtx); close(done) }() // Run fails only on a programming error
 	r, err := member.Reach(ctx)
 	if err == nil {
 		found := status.ReachOf(r)
@@ -146,14 +147,14 @@ func (x *examination) checkFromTemporaryMember(ctx context.Context) {
 	} else {
 		x.fail("network", "try again", "%v", err)
 	}
-	_ = member.Leave(time.Second) // peers that miss the message time out
+	_ = member.Leave(time.Second) // peers that miss the leave message detect the departure by timeout
 	end()
 	<-done
 }
 
 func (x *examination) reportReach(r *api.Reach) {
 	others, streams := 0, 0
-	first := x.stopped // and no seed is up: some node has to start first
+	first := x.stopped // stays true if no seed is up, which is normal before the cluster's first start
 	for _, s := range r.Seeds {
 		first = first && (s.Self || down(&s))
 		if !s.Self {
@@ -184,14 +185,14 @@ func (x *examination) reportReach(r *api.Reach) {
 	}
 }
 
-// down reports whether nothing answers at a seed, as opposed to something that turns this
-// node away. The name of a container has no address before it starts.
+// down reports whether a seed is unreachable, as opposed to running and rejecting this node. A name
+// that does not resolve counts as down, because a container has no address before it starts.
 func down(s *api.SeedReach) bool {
 	return s.ResolveError != "" || s.UDPError != "" && (s.TCPError == s.UDPError || strings.Contains(s.TCPError, "dial tcp"))
 }
 
-// reportSeed reports on one seed. A seed that is down is only a warning while others
-// answer, or before the first start.
+// reportSeed adds the finding for one seed. A seed that is down is only a warning while other seeds
+// respond, or before the cluster's first start.
 func (x *examination) reportSeed(s *api.SeedReach, advertised string, mayBeDown bool) {
 	name := "seed " + s.Seed
 	bad := x.fail
@@ -215,7 +216,7 @@ func (x *examination) reportSeed(s *api.SeedReach, advertised string, mayBeDown 
 	}
 }
 
-// reportPeer reports whether a peer could connect to the advertised address.
+// reportPeer adds the finding on whether a peer could connect to this node's advertised address.
 func (x *examination) reportPeer(p *api.PeerReach, advertised string, others bool) {
 	name := "from " + p.Peer
 	bad := x.fail
@@ -234,7 +235,7 @@ func (x *examination) reportPeer(p *api.PeerReach, advertised string, others boo
 		bad(name, "TCP to "+advertised+" does not arrive"+forward, "%s reaches %s by UDP, not by TCP%s", p.Address, advertised, why)
 	case p.TCP:
 		bad(name, "UDP to "+advertised+" does not arrive"+forward, "%s reaches %s by TCP, not by UDP", p.Address, advertised)
-	case others: // so the advertised address is right
+	case others: // other peers reach this node, so the advertised address is correct
 		bad(name, "other peers reach this node: check that "+p.Peer+" is running, and then the network and firewalls between the two",
 			"%s is down, or cannot reach %s by UDP or TCP", p.Address, advertised)
 	default:

@@ -11,9 +11,9 @@ const (
 	othersWrite fs.FileMode = 0o002
 )
 
-// checkPermissions warns of keys and tokens that every local user can read or replace. A group may
-// have access, because the packages give it to the node that way. A private directory is no
-// excuse: a file keeps its mode when it is copied to the other nodes.
+// checkPermissions warns about key and token files that every local user can read or replace. Group
+// access is allowed, because the OS packages grant the node access that way. A file in a private
+// directory is reported too, because it keeps its mode when it is copied to other nodes.
 func (x *examination) checkPermissions() {
 	for _, f := range x.cfg.GuardedFiles() {
 		info, err := os.Stat(f.Path)

@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// checkRoster warns of listed rosters in which one failure strands capacity despite takeover.
+// checkRoster warns about static node lists in which a single failure leaves capacity unusable even
+// though takeover is enabled.
 func (x *examination) checkRoster() {
 	nodes := x.cfg.Roster()
 	var soft []config.Percent
@@ -24,7 +25,7 @@ func (x *examination) checkRoster() {
 	for _, n := range nodes {
 		weights += n.Weight
 	}
-	// The first node of the largest weight also breaks ties.
+	// The first node with the largest weight is also the tie-breaker in takeover votes.
 	largest := slices.MaxFunc(nodes, func(a, b config.Node) int { return cmp.Compare(a.Weight, b.Weight) })
 	maxTakeover, minTakeover, found := slices.Max(soft), slices.Min(soft), len(x.checks)
 	switch {

@@ -11,7 +11,7 @@ import (
 
 const (
 	gatewayJob = "gateway"
-	// maxGatewayLines is the most that a gateway's file has.
+	// maxGatewayLines is the maximum number of lines in a generated gateway configuration.
 	maxGatewayLines = 15
 )
 
@@ -33,11 +33,11 @@ listeners:
 	}
 }
 
-// provider says how a provider is called.
+// provider describes how to call a model provider's API.
 type provider struct {
 	name, url        string
-	header, variable string // for its key
-	path, body       string // of a first call, with the rest of curl's arguments
+	header, variable string // the HTTP header and the environment variable for the API key
+	path, body       string // URL path and remaining curl arguments of an example call
 }
 
 func providers() []provider {
@@ -50,7 +50,7 @@ func providers() []provider {
 	}
 }
 
-// provider returns the zero value for an unknown name.
+// provider returns the chosen provider, or the zero value if the name is unknown.
 func (a Answers) provider() provider {
 	all := providers()
 	if i := slices.IndexFunc(all, func(p provider) bool { return strings.EqualFold(p.name, a.get(Provider)) }); i >= 0 {
@@ -59,7 +59,8 @@ func (a Answers) provider() provider {
 	return provider{}
 }
 
-// planGateway checks the answers that are not in the configuration.
+// planGateway validates the gateway's provider, backend and team names, which loading the generated
+// configuration would not check.
 func (p *plan) planGateway() error {
 	if !p.job.gateway {
 		return nil
@@ -98,7 +99,7 @@ func (p *plan) planGateway() error {
 	return nil
 }
 
-// addGateway adds what the templates of a gateway use.
+// addGateway adds the template values that the gateway job needs.
 func (p *plan) addGateway(v values) {
 	if !p.job.gateway {
 		return
@@ -113,7 +114,8 @@ func (p *plan) addGateway(v values) {
 	v[Backend], v[Tokens] = scalar(providerURL(p.answers.get(Backend))), scalar(inTokens(p.answers.get(Tokens)))
 }
 
-// providerURL never lets a key go to a bare name, such as api.example.com, without TLS.
+// providerURL completes a provider's URL. A bare domain name such as api.example.com gets https, so
+// that the API key is not sent without TLS.
 func providerURL(text string) string {
 	host, _, _ := strings.Cut(text, "/")
 	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ".") && !strings.Contains(host, ":") {
@@ -122,7 +124,7 @@ func providerURL(text string) string {
 	return backendURL(text)
 }
 
-// inTokens gives 200k/min its unit.
+// inTokens adds the unit to a rate that has none: 200k/min becomes "200k tokens/min".
 func inTokens(rate string) string {
 	if amount, period, ok := strings.Cut(strings.Replace(rate, " per ", "/", 1), "/"); ok && !strings.Contains(amount, "token") && !strings.Contains(amount, "$") && !strings.Contains(strings.ToUpper(amount), "USD") {
 		return strings.TrimSpace(amount) + " tokens/" + period
@@ -139,12 +141,14 @@ func (p *plan) variables() []string {
 	return []string{p.answers.provider().variable}
 }
 
-// withAnyKey makes a file that can be checked without the provider's key.
+// withAnyKey replaces the reference to the provider's API key with a placeholder, so that the file
+// can be validated without the key.
 func (p *plan) withAnyKey(file string) string {
 	return strings.ReplaceAll(file, p.answers.provider().reference(), "key")
 }
 
-// withSchema adds the comment for editors, unless that would make a gateway too long.
+// withSchema prepends the schema comment for editors, unless a gateway's file would then exceed
+// maxGatewayLines.
 func (p *plan) withSchema(file string) string {
 	if p.job.gateway && strings.Count(file, "\n") >= maxGatewayLines {
 		return file

@@ -6,20 +6,23 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Job is something that a first cluster does. Its texts are templates over [values].
+// Job is a use case for which subak init can generate a configuration. Its file and command are
+// templates over [values].
 type Job struct {
 	Name, About string
-	// Asks names the questions that only some jobs have.
+	// Asks lists the job-specific questions that apply to this job.
 	Asks []string
-	// file is the budgets and the doors.
+	// file is the template for the budgets, key limits and frontends.
 	file string
-	// port is where its door listens by default. A door that is for a proxy on the same
-	// machine stays on loopback; a public one takes every address of a machine of its own.
+	// port is the frontend's default port. If public is set, a node on its own machine listens on
+	// all addresses; otherwise the frontend serves a local proxy and stays on loopback.
 	port   uint16
 	public bool
-	// purpose says what the lines of command do, once the nodes run.
+	// command is the template for the commands to run once the nodes are up, and purpose describes
+	// those commands.
 	purpose, command string
-	// gateway says that it stands between teams and a provider; see gateway.go.
+	// gateway is set for the job that shares a model provider's account among teams; see
+	// gateway.go.
 	gateway bool
 }
 
@@ -61,7 +64,8 @@ func perKey() Job {
 	return job
 }
 
-// proxy is a job in which the node forwards requests itself. The file ends with its listener.
+// proxy returns a job in which the node is the reverse proxy. file must end with the listener, to
+// which the backend is appended.
 func proxy(name, about, file string, asks ...string) Job {
 	return Job{
 		Name: name, About: about, Asks: append(asks, Backend), port: 8080, public: true,
@@ -71,7 +75,7 @@ func proxy(name, about, file string, asks ...string) Job {
 	}
 }
 
-// externalProxy is a job in which the node decides for the proxy of that name.
+// externalProxy returns a job in which the node makes the decisions for the named proxy.
 func externalProxy(name, about, frontend, output string) Job {
 	return Job{
 		Name: name, About: about, Asks: []string{Limit}, file: budget("") + frontend, port: 8081,
@@ -80,7 +84,8 @@ func externalProxy(name, about, frontend, output string) Job {
 	}
 }
 
-// withQuotas is a job for a proxy that loads a Lua module. Without a package, none is installed.
+// withQuotas returns a job for a proxy that enforces quotas with a Lua module. The job's commands
+// write that module, since only the OS packages install it.
 func withQuotas(name, about, output string) Job {
 	job, module := externalProxy(name, about, quotaListener, output), "subak-"+name+".lua"
 	job.purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +

@@ -16,13 +16,14 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// maxLocalNodes bounds the nodes on one machine, each of which is a command to type.
+// maxLocalNodes is the maximum number of nodes on one machine. It is small because the user types
+// one command per node.
 const maxLocalNodes = 9
 
-// node is where one node runs.
+// node holds the name and the addresses of one node.
 type node struct {
 	name string
-	// host is its machine, and empty for this one.
+	// host is the node's machine, or "" for the local machine.
 	host                    string
 	frontend, gossip, admin netip.AddrPort
 }
@@ -35,14 +36,14 @@ func (n node) seed() string {
 	return net.JoinHostPort(n.host, strconv.Itoa(int(n.gossip.Port())))
 }
 
-// dial is where this machine reaches an address on which it listens.
+// dial returns the address at which a local client reaches the listen address a.
 func dial(a netip.AddrPort) string {
 	return config.Endpoint{Network: "tcp", Address: a.String()}.Dial().Address
 }
 
 var hostName = regexp.MustCompile(`^[A-Za-z][\w.-]*$|^\d[\w.-]*[A-Za-z][\w.-]*$`)
 
-// readNodes reads a number, or a list of HOST and NAME=HOST.
+// readNodes parses --nodes: a number of local nodes, or a list of HOST and NAME=HOST entries.
 func readNodes(text string) (nodes []node, err error) {
 	const fix = "write a number of nodes for this machine, such as 3, or list machines, such as ams=10.0.0.1,fra=10.0.0.2,sin=10.0.0.3"
 	if count, err := strconv.Atoi(text); err == nil || text == "" {
@@ -84,16 +85,17 @@ func readNodes(text string) (nodes []node, err error) {
 	return nodes, nil
 }
 
-// ports hands out the addresses of this machine, each once.
+// ports allocates free ports on the local machine, each at most once.
 type ports struct {
 	free  func(netip.AddrPort) bool
 	taken []uint16
 }
 
-// maxPortsTried is how many ports are tried. If all fail, the address is to blame, and the node says so.
+// maxPortsTried bounds the search for a free port. If all attempts fail, the IP address is probably
+// unusable, and the node reports that when it starts.
 const maxPortsTried = 200
 
-// next returns the first free address from a port on.
+// next allocates the first free port at or above that of from.
 func (p *ports) next(from netip.AddrPort) netip.AddrPort {
 	var unused []netip.AddrPort
 	for port := int(from.Port()); port <= math.MaxUint16 && len(unused) < maxPortsTried; port++ {
@@ -108,7 +110,7 @@ func (p *ports) next(from netip.AddrPort) netip.AddrPort {
 	return from
 }
 
-// choose replaces an address by the user's answer, which may be only a port.
+// choose sets address from the user's answer, which is IP:PORT or only a port.
 func (p *ports) choose(address *netip.AddrPort, question, text string) error {
 	if onlyPort.MatchString(text) {
 		text = net.JoinHostPort(address.Addr().String(), strings.TrimPrefix(text, ":"))
@@ -127,8 +129,8 @@ func (p *ports) choose(address *netip.AddrPort, question, text string) error {
 	return nil
 }
 
-// assignAddresses gives every node its addresses. On this machine they are free ones; machines of their
-// own all have the same.
+// assignAddresses gives every node its frontend, gossip and admin addresses. Nodes on the local
+// machine get distinct free ports; nodes on separate machines all use the same ports.
 func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	defaults, loopback := config.Default(), netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	frontend, gossip := netip.AddrPortFrom(loopback, p.job.port), defaults.Gossip.Listen
@@ -146,7 +148,7 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	}
 	first := &p.nodes[0]
 	first.frontend, first.gossip, first.admin = frontend, gossip, netip.MustParseAddrPort(defaults.Admin.Listen.Address)
-	// The service may not be running yet, so its port can look free.
+	// Reserve the backend's port, which looks free if the user's service is not running yet.
 	here := &ports{free, []uint16{p.servicePort()}}
 	var open []*netip.AddrPort
 	for _, a := range []struct {

@@ -26,14 +26,15 @@ const (
 	Gossip    = "gossip-listen"
 )
 
-// Question is one thing that a user may say.
+// Question is one setting of subak init, given as a flag or at an interactive prompt.
 type Question struct {
 	Name, Default string
-	// Prompt is how a terminal asks. Without it, the question is only a flag.
+	// Prompt is the text of the interactive prompt. If it is empty, the setting is only a flag.
 	Prompt string
-	// Help is the text of its flag.
+	// Help is the flag's help text.
 	Help string
-	// field matches the paths in the configuration that the answer goes to.
+	// field is a regular expression for the paths of the configuration fields that the answer
+	// fills.
 	field string
 }
 
@@ -58,7 +59,7 @@ func Questions() []Question {
 	}
 }
 
-// Answers are what the user has said, by the name of the question.
+// Answers holds the user's answers, by question name.
 type Answers map[string]string
 
 // get returns the answer or its default.
@@ -83,21 +84,21 @@ func (a Answers) Default(name string) string {
 	return all[slices.IndexFunc(all, func(q Question) bool { return q.Name == name })].Default
 }
 
-// Applies reports whether the chosen job has a question.
+// Applies reports whether a question applies to the chosen job.
 func (a Answers) Applies(question string) bool {
 	asks := func(job Job) bool { return slices.Contains(job.Asks, question) }
 	job, _ := findJob(a.get(JobName))
 	return asks(job) || !slices.ContainsFunc(Jobs(), asks)
 }
 
-// AnswerError is an answer that cannot be used.
+// AnswerError describes an invalid answer and how to fix it.
 type AnswerError struct{ Question, What, Fix string }
 
 func (m *AnswerError) Error() string {
 	return fmt.Sprintf("--%s: %s; fix: %s", m.Question, m.What, m.Fix)
 }
 
-// questionOf returns the question whose answer is at a path of the configuration.
+// questionOf returns the name of the question whose answer fills the configuration field at path.
 func questionOf(path string) string {
 	for _, q := range Questions() {
 		if q.field != "" && regexp.MustCompile(q.field).MatchString(path) {
@@ -113,7 +114,7 @@ var (
 	onlyPort    = regexp.MustCompile(`^:?\d+$`)
 )
 
-// scalar writes a user's text so that every YAML parser reads it as that text.
+// scalar quotes text if necessary, so that every YAML parser reads it as the same string.
 func scalar(text string) string {
 	if plainScalar.MatchString(text) && !yamlWord.MatchString(text) {
 		return text

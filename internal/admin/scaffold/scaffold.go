@@ -1,8 +1,10 @@
-// Package scaffold turns a few answers into the files of a first cluster, and the commands
-// that start it. It is what subak init decides; it reads and writes nothing itself.
+// Package scaffold generates the configuration files and start commands of a first cluster from the
+// user's answers to subak init. It does no I/O: cmd/internal/cli prompts for the answers and writes
+// the files.
 //
-// A new job is a row in [Jobs], with its own rows in [Questions] if it needs any. Answers
-// are checked by loading the file that they give, so that no rule is stated twice.
+// To add a use case, add a row to [Jobs], and rows to [Questions] if it needs new settings. Answers
+// are validated by loading the generated configuration, so that the rules of package config are not
+// duplicated here.
 package scaffold
 
 import (
@@ -26,10 +28,11 @@ const (
 	DataDir    = "data"
 )
 
-// listenVariable gives each node on one machine its own door, which no flag can do.
+// listenVariable is the environment variable that gives each local node its own frontend address.
+// Fields inside lists have no flags.
 const listenVariable = "LISTEN"
 
-// Options are what a cluster is made from.
+// Options are the inputs of [New].
 type Options struct {
 	Answers Answers
 	// Auto lets nodes join by starting and leave by stopping.
@@ -38,40 +41,40 @@ type Options struct {
 	Free func(netip.AddrPort) bool
 }
 
-// Setup is a first cluster, not yet written.
+// Setup holds the generated files and instructions for a first cluster.
 type Setup struct {
-	// Files are the configuration. The first is the one that all nodes read.
+	// Files are the configuration files. The first is shared by all nodes.
 	Files []File
-	// Secrets name the files that must each have a random key.
+	// Secrets names the files that the caller must create, each with a random key.
 	Secrets []string
 	Steps   []Step
 	// First is the name of the first node.
 	First string
-	// Teams must each have a random key in TeamFile.
+	// Teams names the teams for which the caller must write a random key to TeamFile.
 	Teams []string
-	// Variables name what the user must put into a node's environment.
+	// Variables names the environment variables that the user must set for a node.
 	Variables []string
 }
 
-// File is a name and a text.
+// File is the name and the content of a generated file.
 type File struct{ Name, Text string }
 
-// Step is something that the user does next.
+// Step is one instruction to the user: shell commands and their purpose.
 type Step struct {
 	Purpose  string   `json:"purpose"`
 	Commands []string `json:"commands"`
 }
 
-// plan is the answers, understood.
+// plan holds the parsed and validated answers.
 type plan struct {
 	answers Answers
 	job     Job
 	auto    bool
 	nodes   []node
-	teams   []string // of a gateway
+	teams   []string // only for the gateway job
 }
 
-// New makes a cluster. The error has a [*AnswerError] if an answer is to blame.
+// New generates the setup of a cluster. If an answer is invalid, the error is an [*AnswerError].
 func New(o Options) (*Setup, error) {
 	p := &plan{answers: o.Answers, auto: o.Auto}
 	var err error
@@ -81,7 +84,7 @@ func New(o Options) (*Setup, error) {
 	for _, q := range Questions() {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
 			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
-			if q.Name == Limit { // most jobs have it, so the user meant the limit of this one
+			if q.Name == Limit { // only per-key lacks --limit, so the user probably meant --each
 				return nil, &AnswerError{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
 			}
 			return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
@@ -99,11 +102,12 @@ func New(o Options) (*Setup, error) {
 	if err := p.assignAddresses(o.Free); err != nil {
 		return nil, err
 	}
-	// The check is of the first node's view, and knows no environment.
+	// Validate the file with the first node's address filled in, because Parse does not read
+	// environment variables.
 	if _, err := config.Parse(SharedFile, []byte(p.withAnyKey(p.sharedFile(quote(p.nodes[0].frontend.String()))))); err != nil {
 		return nil, toAnswerError(err)
 	}
-	for _, n := range p.nodes { // with auto, the file does not name them
+	for _, n := range p.nodes { // with nodes: auto the names are not in the file, so check them separately
 		if err := config.CheckNodeName(n.name); err != nil {
 			return nil, &AnswerError{Nodes, quote(n.name) + " cannot be a node's name", "write NAME=HOST, with a name of letters, digits, dots and dashes"}
 		}
@@ -111,7 +115,7 @@ func New(o Options) (*Setup, error) {
 	return &Setup{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables()}, nil
 }
 
-// toAnswerError names the answer behind the first error of a file.
+// toAnswerError attributes the first error in a generated file to the answer that caused it.
 func toAnswerError(err error) error {
 	faults, ok := errors.AsType[config.Faults](err)
 	if !ok {
@@ -122,7 +126,8 @@ func toAnswerError(err error) error {
 
 func (p *plan) local() bool { return p.nodes[0].host == "" }
 
-// severalLocalNodes reports whether several nodes share this machine, and so need a file each.
+// severalLocalNodes reports whether several nodes run on this machine. Each then needs a file with
+// its own addresses.
 func (p *plan) severalLocalNodes() bool { return p.local() && len(p.nodes) > 1 }
 
 func (p *plan) needsToken() bool { return !p.nodes[0].admin.Addr().IsLoopback() }
@@ -161,7 +166,7 @@ func (p *plan) adminSection(n node) string {
 	return fmt.Sprintf("admin: {listen: %q}\n", n.admin)
 }
 
-// sharedFile writes the file that all nodes read.
+// sharedFile returns the content of the configuration file that all nodes read.
 func (p *plan) sharedFile(frontend string) string {
 	var b strings.Builder
 	first, name := p.nodes[0], scalar(p.answers.get(Cluster))
@@ -198,8 +203,8 @@ func (p *plan) sharedFile(frontend string) string {
 	return b.String() + p.fill(p.job.file, frontend) + "\n"
 }
 
-// values are what a job's templates can use: each answer as YAML, the first node's url, and
-// a sample of a key's header for a shell.
+// values are the data for a job's templates: each answer as a YAML scalar, the first node's URL
+// ("url"), and a shell-quoted sample of the API key header ("sample").
 type values map[string]string
 
 func (p *plan) fill(text, frontend string) string {
@@ -262,13 +267,14 @@ func (p *plan) startSteps() []Step {
 	}
 	start := Step{Purpose: fmt.Sprintf("%s each machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
 	for _, n := range p.nodes {
-		// Without advertise, a machine with several addresses may tell its peers the wrong one.
+		// Without --gossip-advertise, a machine with several addresses may advertise the wrong one.
 		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, shellQuote(n.seed()), firstStart))
 	}
 	return []Step{start}
 }
 
-// shellQuote quotes an IPv6 address, whose brackets are a pattern to a shell.
+// shellQuote quotes text that contains an IPv6 address, whose brackets a shell would treat as a
+// glob.
 func shellQuote(text string) string {
 	if strings.Contains(text, "[") {
 		return "'" + text + "'"

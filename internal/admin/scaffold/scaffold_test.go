@@ -17,7 +17,8 @@ import (
 
 func allFree(netip.AddrPort) bool { return true }
 
-// loadAll writes a start's files, and loads them as each of its commands "subak run" would.
+// loadAll writes a setup's files, and loads the configuration as each of its "subak run" commands
+// would.
 func loadAll(t *testing.T, o Options) (nodes []*config.Config) {
 	t.Helper()
 	t.Chdir(t.TempDir())
@@ -66,7 +67,8 @@ func TestEveryJobLoadsByItsCommandsWithAKeyAndNoWarning(t *testing.T) {
 					t.Fatalf("%s on %s: %d nodes", job.Name, nodes, len(all))
 				}
 				for _, w := range all[count-1].Warnings() {
-					// Only the user knows who may name a tenant.
+					// The warning that clients can choose their tenant is expected, because only
+					// the user can decide whom to trust.
 					if !strings.Contains(w, "choose its tenant") {
 						t.Errorf("%s on %s, auto %v: %s", job.Name, nodes, auto, w)
 					}

@@ -1,8 +1,8 @@
-// Package schemas holds the descriptions that programs read: a JSON Schema of the
-// configuration, and an OpenAPI description of the admin API.
+// Package schemas embeds two machine-readable descriptions: the JSON Schema of the configuration
+// and the OpenAPI description of the admin API.
 //
-// make reference writes both files from the types and their comments. They are stored because
-// a binary has no comments to read.
+// make reference generates both files from the Go types and their comments. They are checked in
+// because comments are not available at run time.
 package schemas
 
 import _ "embed"

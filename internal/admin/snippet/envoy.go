@@ -21,7 +21,7 @@ const clientKey = "remote_address"
 type envoyPlan struct {
 	Name, Domain, Address string
 	Quotas, Pass          bool
-	Actions               []string // RLS
+	Actions               []string // only for the rate limit service (RLS), not for quotas
 	Buckets               []envoyBucket
 	Rest                  envoyBucket
 }
@@ -34,7 +34,7 @@ type envoyBucket struct {
 type object = map[string]any
 
 func inline(v any) string {
-	text, _ := json.Marshal(v) // maps, lists and strings only
+	text, _ := json.Marshal(v) // cannot fail: v has only maps, lists and strings
 	return string(text)
 }
 
@@ -49,7 +49,7 @@ func (w *writer) envoy() (*envoyPlan, error) {
 		}
 		w.warn("the snippet knows nothing of the door's ratelimit: a limit there applies only once the rate limit filter has actions that send its keys, in its order")
 	}
-	d := &config.Domain{Name: cmp.Or(w.Domain, e.Name)} // without domains, everything goes to the default
+	d := &config.Domain{Name: cmp.Or(w.Domain, e.Name)} // without configured domains, the frontend's default applies to any domain
 	if len(e.Domains) > 0 {
 		if d, err = choose(e.Domains, "domain", "--domain", w.Domain, func(d *config.Domain) (string, string) { return d.Name, "" }); err != nil {
 			return nil, err
@@ -90,7 +90,7 @@ func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.CertFile == "" {
 		return fmt.Sprintf("{pipe: {path: %s}}", inline(e.Listen.Address)), nil
 	}
-	listen, _ := netip.ParseAddrPort(e.Listen.Address) // reach does not use that of a unix socket
+	listen, _ := netip.ParseAddrPort(e.Listen.Address) // a unix socket yields the zero value, which frontendAddress does not use
 	at, err := w.frontendAddress(listen, e.TLS)
 	return fmt.Sprintf("{socket_address: {address: %q, port_value: %d}}", at.Addr(), at.Port()), err
 }
@@ -104,15 +104,15 @@ func (w *writer) headerOf(key string) string {
 		return ":authority"
 	default:
 		name = strings.ReplaceAll(name, "_", "-")
-		if !methodoverride.IsHeader(name) { // an override only ever adds a charge
+		if !methodoverride.IsHeader(name) { // no warning for a method override header, which can only add a charge
 			w.warn("descriptor key %s is read from the header %s, which clients can set; edit the snippet if it has another source", key, name)
 		}
 		return name
 	}
 }
 
-// envoyActions builds one descriptor with all keys that the door reads. The path is always
-// there, because a request without a descriptor would pass unlimited.
+// envoyActions returns the rate limit actions for one descriptor with all keys that the frontend
+// reads. The path is always included, because Envoy does not limit a request without a descriptor.
 func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []string) {
 	keys := append(keyEntries(w.cfg.KeyPolicy()), "path", e.ClientKey)
 	for _, r := range d.Rules {
@@ -135,7 +135,8 @@ func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []stri
 	return actions
 }
 
-// bucketID names a rule's bucket by its patterns, since a pattern matches itself.
+// bucketID returns the ID of a rule's quota bucket. The ID consists of the rule's patterns: a
+// pattern matches its own text, so the node maps the ID back to the rule.
 func bucketID(match map[string]string) string {
 	id := object{}
 	for key, pattern := range match {

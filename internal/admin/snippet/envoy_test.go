@@ -1,6 +1,7 @@
 //go:build !race
 
-// Nothing here is concurrent, and Envoy's types take long to compile a second time.
+// This file is excluded from race builds: it has no concurrency, and Envoy's types take long to
+// compile a second time.
 
 package snippet
 
@@ -25,7 +26,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// validate reads a snippet into Envoy's types and applies their rules, inside of Any too.
+// validate parses a snippet into Envoy's protobuf types and runs their validation, including on
+// messages nested in Any.
 func validate(text string) error {
 	raw, err := yaml.YAMLToJSON([]byte(text))
 	if err != nil {

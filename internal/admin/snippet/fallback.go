@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// fallback is what a proxy admits without its node. The zero value refuses.
+// fallback is a proxy's policy while the node is unreachable: pass everything, or admit a fixed
+// rate. The zero value refuses everything.
 type fallback struct {
 	pass bool
 	rate allocator.Rate
@@ -34,7 +35,8 @@ func (w *writer) parseFallback() error {
 	return nil
 }
 
-// passOrRefuse returns the fallback of a proxy that has only these two choices.
+// passOrRefuse returns the fallback for a proxy that can only pass all requests or refuse all
+// requests.
 func (w *writer) passOrRefuse(byDefault bool) (pass bool, err error) {
 	pass = byDefault
 	for class, f := range w.fallback {
@@ -46,7 +48,7 @@ func (w *writer) passOrRefuse(byDefault bool) (pass bool, err error) {
 	return pass, nil
 }
 
-// setFallbacks divides the rate of each class among its buckets.
+// setFallbacks divides the fallback rate of each class evenly among the class's buckets.
 func (w *writer) setFallbacks(buckets []*bucket) error {
 	parts := map[string]int64{}
 	for _, b := range buckets {

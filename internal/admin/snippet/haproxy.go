@@ -12,11 +12,13 @@ import (
 const (
 	// ticketSpacing is SPACING in lua/haproxy.lua.
 	ticketSpacing int64 = 10_000_000_000
-	// wordsMax is the most that HAProxy reads in a line, and valuesMax leaves room for the rest of one.
+	// wordsMax is HAProxy's limit on the words in a line. valuesMax is the number of ACL values
+	// written per line, which leaves space for the other words.
 	wordsMax, valuesMax = 64, 40
-	// peerPort is next to that of gossip.
+	// peerPort is the port of HAProxy's peers section, chosen near the gossip port.
 	peerPort = 7949
-	// tickets and refusals are the lists that the module fills.
+	// tickets and refusals are the file names of the pattern lists that the Lua module fills at run
+	// time. Both are spellings of /dev/null, so the lists start empty.
 	tickets, refusals = "/dev/./null", "/dev/././null"
 )
 
@@ -51,7 +53,8 @@ func (f *frontend) set(name, expression, condition string) {
 	f.do("set-var(txn.subak_"+name+") "+expression, condition)
 }
 
-// anyOf returns the condition that a sample has one of some values. It declares a long list first.
+// anyOf returns an HAProxy condition that holds if sample equals one of values. For more than four
+// values it first declares a named ACL.
 func (f *frontend) anyOf(sample string, values []string) string {
 	if len(values) <= 4 {
 		return " { " + sample + " " + strings.Join(values, " ") + " }"
@@ -73,7 +76,8 @@ func haproxyQuoteAll[T any](prefix string, list []T) (quoted []string) {
 	return quoted
 }
 
-// HAProxyFrontend returns the lines of a frontend that is limited.
+// HAProxyFrontend returns the lines to add to an HAProxy frontend section that is to be rate
+// limited.
 func (p *plan) HAProxyFrontend() ([]string, error) {
 	f := &frontend{plan: p}
 	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " in this frontend and its backends. Use another counter there.")
@@ -105,8 +109,9 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	return f.lines, nil
 }
 
-// trackActions names the actions that the user's rules must not have. Only the first rule that
-// tracks a counter has an effect, so a limit of the user's own on that counter would be lost.
+// trackActions names the track-sc actions that the user's own rules must not use. HAProxy honours
+// only the first rule that tracks a sticky counter, so a user's limit on the same counter would be
+// ignored.
 func (p *plan) trackActions() string {
 	if p.HasTenants() {
 		return fmt.Sprintf("track-sc%d or track-sc%d", p.counters.tenant, p.counters.bucket)
@@ -127,11 +132,11 @@ func countWords(line string) (n int) {
 	return n + 1
 }
 
-// classify finds the request's bucket and tenant. A later line overrides an earlier one, so the
-// routes come in reverse.
+// classify emits the rules that determine a request's bucket and tenant. In HAProxy a later rule
+// overrides an earlier one, so the routes are emitted in reverse order.
 func (f *frontend) classify() {
 	malformed := malformedPath
-	if f.matchesPaths() { // HAProxy does not resolve them, so they would avoid the rules
+	if f.matchesPaths() { // HAProxy does not resolve . and .. segments, so such paths could bypass the rules
 		malformed += "|" + dotSegment
 	}
 	f.do("deny deny_status 400", " { path -m reg -i "+haproxyQuote(malformed)+" }")
@@ -175,7 +180,7 @@ func (f *frontend) condition(r route) (text string) {
 			text += " !{ path -m reg -i " + haproxyQuote(ambiguousPath) + " }"
 		}
 	}
-	for _, h := range headerPatterns(m) { // every value must match
+	for _, h := range headerPatterns(m) { // every value of a repeated header must match
 		values := haproxyQuote("req.fhdr(" + headerArgument(h[0]) + ")")
 		text += " { " + values + " -m found } !{ " + values + " -m reg " + haproxyQuote("^(?!"+h[1]+")") + " }"
 	}
@@ -196,9 +201,10 @@ func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
 	f.do(action, condition)
 }
 
-// HAProxyPeer returns the address at which a new process gets the tables of the one that it
-// replaces, or "" if there is nothing to keep. Each file gets a loopback address of its own. A
-// unix socket cannot be reached from a chroot, and an abstract one crashes HAProxy 2.6.12 on -sf.
+// HAProxyPeer returns the local peer address over which a reloaded HAProxy receives the stick
+// tables of the old process, or "" if there are no tenant limits to preserve. Each configuration
+// file gets its own loopback address. A unix socket would be unreachable from a chroot, and an
+// abstract socket crashes HAProxy 2.6.12 on -sf.
 func (p *plan) HAProxyPeer() string {
 	if !slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.limits()) > 0 }) {
 		return ""

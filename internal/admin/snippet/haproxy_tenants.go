@@ -7,49 +7,57 @@ import (
 	"strings"
 )
 
-// A tenant's limit in HAProxy is a token bucket without Lua. The tenant's entry in a stick table
-// gives the time by which its requests so far are paid for: base + admitted x step, where a step
-// is the time that earns one request. A request passes unless that time is too far ahead.
-// Admitting is one atomic increment, so no thread's request is lost. The base moves only after a
-// pause. Each cost of a class has its own table, and the latest of their times counts.
+// This file implements a per-tenant token bucket in plain HAProxy rules, without Lua.
 //
-// Tags have 32 bits, so times are counted in ticks and wrap around.
+// The tenant's stick table entry encodes the time by which the bucket will have refilled all
+// admitted requests: base + admitted * step, where step is the refill time of one request. A
+// request passes unless that time is too far in the future. Admission is one atomic increment, so
+// no thread's request is lost. base is rewritten only after the tenant has been idle. Each request
+// cost within a class has its own table, and the latest time among those tables applies.
+//
+// HAProxy's general purpose tags have 32 bits, so times are counted in ticks and wrap around.
 
-// The tags of an entry. The module reads the first.
+// Indexes of the general purpose tags (gpt) in a tenant's stick table entry. The Lua module reads
+// tagCreated.
 const (
-	tagCreated = iota // when the entry was made
+	tagCreated = iota // when the entry was created
 	tagBase
 	tagStep
-	tagLimit // a checksum of the limit; with another, the tenant is new
-	tagClock // when the base last moved, in milliseconds
+	tagLimit // checksum of the limit; on a mismatch the tenant is treated as new
+	tagClock // when tagBase was last written, in milliseconds
 	tags
 )
 
 const (
-	// ticksMax is the most ticks in a full bucket.
+	// ticksMax is the maximum number of ticks needed to refill an empty bucket.
 	ticksMax = 1 << 27
-	// wrapBuckets is how many full buckets a time can be ahead before it is taken for one in the past.
+	// wrapBuckets detects wraparound: a time that is ahead by more than this many full refills is
+	// treated as a time in the past.
 	wrapBuckets = 8
 	// lagMax is how many milliseconds the clock of one thread may be behind that of another.
 	lagMax = 10_000
-	// listedTenantsMax bounds a table that the Lua task reads whole, once a second.
+	// listedTenantsMax bounds the size of a stick table that the Lua task reads in full once a
+	// second.
 	listedTenantsMax = 10_000
-	// expireMin and expireMax are milliseconds. HAProxy's timers end at 24 days.
+	// expireMin and expireMax bound the expiry of stick table entries, in milliseconds. HAProxy's
+	// timers are limited to 24 days.
 	expireMin, expireMax = 10_000, 20 * 24 * 3600_000
-	// overLimit holds for a request that its tenant's limit refuses.
+	// overLimit is the HAProxy condition for a request that exceeds its tenant's limit.
 	overLimit = " { var(txn.subak) -m int lt 0 }"
-	// tenantName has "=" before it, because HAProxy takes an empty text for none.
+	// tenantName is the HAProxy variable with the tenant's name. The value starts with "=", because
+	// HAProxy treats an empty string as unset.
 	tenantName = "var(txn.subak_tenant)"
 )
 
-// limitParams are a limit's numbers for one bucket, by the names in paramNames:
+// limitParams are the parameters of a tenant limit for one bucket, keyed by the names in
+// paramNames. "The time" is the time by which the tenant's token bucket will have refilled.
 //
-//	tick      microseconds; the next four are in ticks
-//	step      earns a request
-//	room      how far the time may be ahead when a request passes
-//	fresh     how far it is ahead for a new tenant
-//	most      how far it can be ahead at all
-//	checksum  for tagLimit
+//	tick      length of a tick in microseconds; the next four are in ticks
+//	step      refill time of one request
+//	room      how far ahead the time may be for a request to pass
+//	fresh     how far ahead the time is for a new tenant
+//	most      how far ahead the time can be before it counts as wrapped
+//	checksum  value of tagLimit
 type limitParams map[string]string
 
 func paramNames() []string {
@@ -71,10 +79,11 @@ func (l *tenantLimit) params(b *bucket) limitParams {
 	return t
 }
 
-// Table names the stick table of a bucket's tenants. The name stays when rules are added.
+// Table returns the name of the stick table for a bucket's tenants. The name does not change when
+// rules are added.
 func (b *bucket) Table() string { return fmt.Sprintf("subak:%s:%s:%d", b.budget, b.class, b.Cost) }
 
-// TableType returns the arguments of that table's declaration.
+// TableType returns the arguments of the stick-table declaration for a bucket's tenants.
 func (b *bucket) TableType() string {
 	size, expire, peers := b.keys, float64(expireMin), ""
 	if b.usage {
@@ -96,7 +105,7 @@ func (f *frontend) nameTenant(source, condition string) {
 		sample = "req.fhdr(host),field(1,:),rtrim(.),lower"
 	}
 	f.do("set-var-fmt(txn.subak_tenant) "+haproxyQuote("=%["+sample+"]"), condition)
-	if source == byClient { // the rules of clientaddr.Unwrap
+	if source == byClient { // extract embedded IPv4 addresses as clientaddr.Unwrap does
 		for _, embedded := range [][2]string{
 			{"bytes(12,4),be2dec(.,1)", " { src 64:ff9b::/96 64:ff9b:1::/48 } { src,bytes(8,4),hex -m str 00000000 }"},
 			{"bytes(2,4),be2dec(.,1)", " { src 2002::/16 }"},
@@ -105,12 +114,13 @@ func (f *frontend) nameTenant(source, condition string) {
 			f.do("set-var-fmt(txn.subak_tenant) "+haproxyQuote("=%[src,"+embedded[0]+"]"), condition+embedded[1])
 		}
 	}
-	if source != byClient && source != "host" { // a repeated header names nobody
+	if source != byClient && source != "host" { // a request that repeats the header gets the empty tenant name
 		f.set("tenant", "str(=)", condition+" { "+haproxyQuote("req.fhdr_cnt("+headerArgument(source)+")")+" gt 1 }")
 	}
 }
 
-// tenants counts and limits them. A request over its tenant's limit gets a negative bucket.
+// tenants emits the rules that count and limit tenants. For a request over its tenant's limit, the
+// rules negate the bucket ID in txn.subak.
 func (f *frontend) tenants() {
 	if !f.HasTenants() {
 		return
@@ -125,7 +135,8 @@ func (f *frontend) tenants() {
 		here := fmt.Sprint(" subak_", b.Number)
 		f.lines = append(f.lines, fmt.Sprintf("acl%s var(txn.subak_bucket) -m int %d # %s", here, b.id(), b.name()))
 		f.do(fmt.Sprintf("track-sc%d %s table %s", f.counters.tenant, tenantName, b.Table()), here)
-		// The module lists this number while the budget is in shadow mode.
+		// While the budget is in shadow mode, the Lua module adds this marker number to the ticket
+		// list.
 		enforced := fmt.Sprintf(" !{ int(%d) -m int -f %s }", b.id()+1<<32, tickets)
 		if len(b.limits()) > 0 {
 			limited := f.limit(b, here)
@@ -143,8 +154,8 @@ func (f *frontend) tenants() {
 	f.do(fmt.Sprintf("sc-inc-gpc1(%d)", sc), overLimit)
 }
 
-// choose finds the limit of the request's tenant. It returns its terms, as numbers or as names of
-// variables, and the condition that there is one.
+// choose emits the rules that select the limit of the request's tenant. It returns the limit's
+// parameters, as literals or variable names, and the condition under which the tenant has a limit.
 func (f *frontend) choose(b *bucket, here string) (t limitParams, limited string) {
 	if len(b.named) == 0 {
 		t = b.each.params(b)
@@ -170,22 +181,25 @@ func (f *frontend) choose(b *bucket, here string) (t limitParams, limited string
 	return t, limited
 }
 
-// limit sets txn.subak_wait to the seconds until the tenant can pay, if the returned condition holds.
+// limit emits the token bucket rules, which set txn.subak_wait to the seconds until the tenant has
+// enough tokens. The variable is valid only if the returned condition holds.
 func (f *frontend) limit(b *bucket, here string) (limited string) {
-	// "time" and "ahead" are offset by present, which leaves room for two other values. They are
-	// never negative, because HAProxy 2.6.12 adds two negative numbers wrongly.
+	// The variables "time" and "ahead" are offset by present, so that 0 and 1 can mean unknown and
+	// past. They must never be negative, because HAProxy 2.6.12 adds two negative numbers
+	// incorrectly.
 	const unknown, past, present = 0, 1, 2
 	offset := fmt.Sprintf("(%d)", present)
 	t, limited := f.choose(b, here)
 	value := func(n int) string { return fmt.Sprintf("int(%d)", n) }
 	tag := func(of *bucket, n int) string { return fmt.Sprintf("%s,table_gpt(%d,%s)", tenantName, n, of.Table()) }
-	// A thread reads the clock once for many requests. If time stepped back, a burst would lose its last request.
+	// Each HAProxy thread caches the clock, so time can appear to step back between threads. Never
+	// use a time before the stored one, or the last request of a burst would be refused.
 	f.set("clock", "date(0,ms)", limited)
 	f.set("lag", tag(b, tagClock)+",sub(txn.subak_clock),and(4294967295)", limited)
 	f.set("clock", "var(txn.subak_clock),add(txn.subak_lag)", limited+fmt.Sprintf(" { var(txn.subak_lag) -m int 1:%d } { %s gt 0 }", lagMax, tag(b, tagClock)))
 	f.set("now", "var(txn.subak_clock),mul(1000),div("+t["tick"]+")", limited)
 	f.set("ahead", value(unknown), limited)
-	for _, of := range append(f.otherCosts(b), b) { // its own table is last, and leaves "count" and "time"
+	for _, of := range append(f.otherCosts(b), b) { // b comes last, so that "count" and "time" end up with the values of b's table
 		f.set("count", tenantName+",table_gpc0("+of.Table()+")", limited)
 		f.set("time", tag(of, tagStep)+",mul(txn.subak_count),sub(txn.subak_now)", limited)
 		f.set("time", tag(of, tagBase)+",add(txn.subak_time),and(4294967295),add"+offset, limited)

@@ -20,13 +20,13 @@ const (
 	blockEnd   = "# subak: end"
 )
 
-// File is a file of the user's.
+// File is the path and the content of the user's HAProxy configuration.
 type File struct{ Path, Text string }
 
 // counters are the numbers of the sticky counters that the rules use.
 type counters struct{ tenant, bucket int }
 
-// usersLines returns a file without the blocks of an earlier run.
+// usersLines returns the lines of a file without the blocks that an earlier run inserted.
 func usersLines(f File) (lines []string, err error) {
 	begun := 0
 	for i, line := range strings.Split(strings.TrimSuffix(f.Text, "\n"), "\n") {
@@ -75,8 +75,8 @@ func freeCounters(lines []string, tenants bool) (counters, error) {
 	return counters{tenant: free[len(free)-need], bucket: free[len(free)-1]}, nil
 }
 
-// firstLimited returns the line before which Subak's sections go: that of the first frontend with
-// a marker, or the comment above it.
+// firstLimited returns the index of the line before which Subak's sections are inserted: the start
+// of the first frontend that has the marker, including the comment above it.
 func firstLimited(lines []string) (at int, err error) {
 	sections := strings.Fields("global defaults frontend listen backend peers resolvers userlist mailers cache program ring http-errors fcgi-app log-forward crt-store")
 	at, section, kind := -1, 0, ""

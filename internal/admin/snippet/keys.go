@@ -9,11 +9,13 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// exemptID is HAProxy's txn.subak for requests that nothing limits. Its tickets pass like those of 0.
+// exemptID is the value of HAProxy's txn.subak for requests that are exempt from all limits. They
+// pass the ticket check just as requests with the value 0 do.
 const exemptID = 1
 
-// proxyPlan returns which requests the proxy asks about. Without its node it refuses those of a strict
-// limit, and all of them if the operator has asked for that.
+// proxyPlan returns the conditions under which the proxy must query the node, because a key limit
+// may match. While the node is unreachable, the proxy refuses the requests that match a strict
+// limit, or all such requests with --fallback refuse.
 func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 	p = policy.PlanForProxy(w.cfg.KeyPolicy())
 	digest = p.Digest()
@@ -25,10 +27,10 @@ func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 	return p, digest
 }
 
-// Asks reports whether the proxy asks about any request.
+// Asks reports whether the proxy queries the node for any request.
 func (p *plan) Asks() bool { return len(p.delegated.When) > 0 || p.chargesByMethod() }
 
-// LuaKeys returns the settings of a module for key limits.
+// LuaKeys returns the Lua module's settings for key limits, as a Lua table.
 func (p *plan) LuaKeys() string {
 	names := make([]string, len(p.delegated.Headers))
 	for i, name := range p.delegated.Headers {
@@ -38,10 +40,12 @@ func (p *plan) LuaKeys() string {
 		p.digest, strings.Join(names, ", "), p.delegated.Path, p.delegated.Query, p.delegated.Client)
 }
 
-// wordPattern finds a word in a path, and all that could hide it.
+// wordPattern returns a regular expression that matches a path which contains word, or contains
+// escapes or non-ASCII bytes that could disguise word.
 func wordPattern(word string) string { return word + `|%(?!20)|[^\x00-\x7f]` }
 
-// NginxAsks returns the body of the Lua function that says whether to ask about a request.
+// NginxAsks returns the body of the Lua function that decides whether nginx queries the node for a
+// request.
 func (p *plan) NginxAsks() (lines []string) {
 	despiteExemption := ""
 	if p.chargesByMethod() || slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 }) {
@@ -71,7 +75,8 @@ func (p *plan) NginxAsks() (lines []string) {
 	return lines
 }
 
-// delegateToNode has the node decide the requests that a key limit may match. They then need no ticket.
+// delegateToNode emits the rules that send a request to the node for a decision if a key limit may
+// match. Such a request is not also charged to the proxy's local quota.
 func (f *frontend) delegateToNode() {
 	if !f.Asks() {
 		return
@@ -100,7 +105,7 @@ func (f *frontend) delegateToNode() {
 	}
 }
 
-// quotaFields lists the headers that tell an admitted client its limit.
+// quotaFields lists the response headers that report the rate limit to an admitted client.
 func (p *plan) quotaFields() []string {
 	switch p.Headers {
 	case "ietf":
@@ -113,7 +118,8 @@ func (p *plan) quotaFields() []string {
 	return nil
 }
 
-// keyEntries lists the entries that an Envoy's descriptor needs for some key limits.
+// keyEntries lists the entries that Envoy's descriptor must contain for the given key limits to
+// work.
 func keyEntries(limits []policy.Limit) (entries []string) {
 	for _, l := range limits {
 		m := l.Match

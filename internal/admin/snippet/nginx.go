@@ -53,7 +53,8 @@ func luaCondition(r route) string {
 	return strings.Join(all, " and ")
 }
 
-// luaPath avoids a regular expression for the usual pattern, a prefix.
+// luaPath returns the Lua condition for a route's path. For a plain prefix, the usual case, it
+// avoids a regular expression.
 func luaPath(r route) string {
 	matches := "subak.matches(var.uri, [[" + r.pathPattern() + "]])"
 	if r.exempt {
@@ -65,10 +66,11 @@ func luaPath(r route) string {
 	return matches
 }
 
-// beforeQuery returns a pattern in Lua that looks for another in the path of a request's target.
+// beforeQuery returns a Lua string literal with a regular expression that searches for pattern only
+// in the part of a request target before the query.
 func beforeQuery(pattern string) string { return `[[(?i)^[^?]*?(?:` + pattern + `)]]` }
 
-// NginxMalformed returns the pattern of the targets that get 400.
+// NginxMalformed returns the pattern of the request targets that nginx rejects with 400.
 func (*plan) NginxMalformed() string { return beforeQuery(malformedPath) }
 
 func luaAny[T any](list []T, condition func(T) string) string {
@@ -102,7 +104,7 @@ func luaString(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`, "\x00", `\000`).Replace(text) + "'"
 }
 
-// NginxModule returns the module's path in Lua.
+// NginxModule returns the module's path as a Lua string literal.
 func (p *plan) NginxModule() string { return luaString(p.Module) }
 
 // NginxRefusal returns the entries of a Lua table with the headers of a refusal.
@@ -120,7 +122,7 @@ func luaHeaders(headers [][2]string) (lines []string) {
 	return lines
 }
 
-// TenantMegabytes returns the shared memory that the tenants' limits need.
+// TenantMegabytes returns the size of the nginx shared memory zone that the tenant limits need.
 func (p *plan) TenantMegabytes() int {
 	const perMegabyte = 4000 // entries of 256 bytes
 	keys, seen := 0, map[string]bool{}

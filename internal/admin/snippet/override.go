@@ -8,10 +8,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// A request with a method override may have to pay two classes, but nginx and HAProxy charge only one
-// bucket. So where the method matters, they ask the node about such a request.
+// A request with a method override may be charged to two classes, but nginx and HAProxy can charge
+// only one bucket. If any rule depends on the method, they therefore let the node decide such
+// requests.
 
-// overriddenACL is the name of HAProxy's condition for these requests.
+// overriddenACL is the name of the HAProxy ACL that matches requests with a method override.
 const overriddenACL = "subak_overridden"
 
 // chargesByMethod reports whether a rule that charges depends on the method.
@@ -25,7 +26,8 @@ func (p *plan) readsMethod() bool {
 		slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 })
 }
 
-// luaOverridden returns nginx's condition. Its variables for headers make no difference between - and _.
+// luaOverridden returns the Lua condition that matches requests with a method override in nginx.
+// nginx's header variables do not distinguish - from _.
 func luaOverridden() string {
 	var each []string
 	for _, name := range methodoverride.Headers() {

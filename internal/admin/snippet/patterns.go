@@ -10,22 +10,25 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// These look at a path as it was sent, and ignore case. enforce/internal/match/path.go has the
-// reasons.
+// These patterns apply to the raw, undecoded path and are used case-insensitively.
+// enforce/internal/match/path.go explains why such paths are special.
 const (
 	dots = `(?:\.|%2e){1,2}`
-	// malformedPath finds what a node answers with 400: a broken escape, a control character, a
-	// backslash, a fragment, or a dot segment behind an escape or a parameter.
+	// malformedPath matches the paths that a node rejects with 400: those with a broken escape, a
+	// control character, a backslash, a fragment, or a dot segment hidden by an escape or a
+	// parameter.
 	malformedPath = `%(?![0-9a-f]{2})|%[01]|%7f|[\x00-\x1f\x7f\x5c\x23]|` +
 		`/` + dots + `(?:%2f|%5c|;)|(?:%2f|%5c)` + dots + `(?:[/;?]|%2f|%5c|$)`
 	dotSegment = `/` + dots + `(?:[/?]|$)`
-	// ambiguousPath finds what origins read in different ways. No such path is exempt.
+	// ambiguousPath matches paths that different origin servers interpret differently. Such a path
+	// is never exempt from limits.
 	ambiguousPath = `;|%2f|%5c|` + dotSegment
 )
 
-// pcre translates a pattern of a rule; end is what may follow it. The result has no quotes,
-// blanks or closing double brackets. Inner parts match at their first occurrence only,
-// which keeps a long path from taking polynomial time.
+// pcre translates a rule's wildcard pattern into a regular expression; end matches the text allowed
+// after the pattern. The result has no quotes, blanks or closing double brackets, so it can be
+// embedded in Lua and HAProxy files. The parts between wildcards match only at their first
+// occurrence, so that a long path cannot cause polynomial backtracking.
 func pcre(flags, pattern, slash, end string) string {
 	parts := strings.Split(cmp.Or(pattern, "*"), "*")
 	text := "(?" + flags + ")^" + literal(parts[0], slash)
@@ -59,8 +62,9 @@ func literal(text, slash string) string {
 	return out.String()
 }
 
-// pathPattern ignores case, repeated slashes and a trailing one, as many origins do. A path is
-// exempt only as it is written.
+// pathPattern returns the regular expression for a route's path. Like many origin servers, it
+// ignores case, repeated slashes and a trailing slash. For an exempt route, case and a trailing
+// slash must match exactly.
 func (r route) pathPattern() string {
 	if r.exempt {
 		return pcre("s", r.match.Path, "/++", "")

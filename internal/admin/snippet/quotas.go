@@ -13,27 +13,28 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// plan is a listener as nginx and HAProxy enforce it.
+// plan is the template data with which nginx or HAProxy enforces a listener's rules.
 type plan struct {
 	*config.Listener
 	Module    string
 	Buckets   []*bucket
 	node      netip.AddrPort
-	routes    []route // the first that matches decides; the last matches everything
+	routes    []route // the first matching route applies; the last route matches every request
 	delegated policy.ProxyPlan
-	digest    string // of asks
+	digest    string // digest of delegated
 
-	counters counters // of HAProxy
+	counters counters // HAProxy's sticky counters
 	into     string   // the path of HAProxy's file, if it is known
 }
 
-// bucket is the requests of one class that have the same cost. HAProxy counts only by one.
+// bucket groups the requests of one class that have the same cost. Each cost needs its own bucket
+// because HAProxy can increment a counter only by one.
 type bucket struct {
-	Number        int // from 1
+	Number        int // 1-based
 	Cost          int64
-	largestCost   int64 // of the class
+	largestCost   int64 // largest cost in the class
 	budget, class string
-	fallback      string // in Lua
+	fallback      string // a Lua expression
 	tenants
 }
 
@@ -41,16 +42,17 @@ type route struct {
 	match  config.Match
 	bucket *bucket // nil: the request passes uncharged, or is denied
 	deny   bool
-	exempt bool   // by a rule that says allow, or as a free preflight
+	exempt bool   // matched by an allow rule or by free_preflights
 	tenant string // a header in lower case, byClient, or "" for none
 }
 
 const (
 	plainLetters = "abcdefghijklmnopqrstuvwxyz0123456789-"
-	// byClient is no header's name.
+	// byClient marks a tenant that is identified by the client's address. It is not a valid header
+	// name.
 	byClient = "(client)"
-	// A tenant's name of more than nameMax bytes is cut to nameKept, and gets a hash of the whole.
-	// lua/common.lua has the same numbers.
+	// A tenant name longer than nameMax bytes is truncated to nameKept bytes and suffixed with a
+	// hash of the full name. lua/common.lua has the same constants.
 	nameMax, nameKept = 128, 64
 )
 
@@ -96,7 +98,8 @@ func (w *writer) quotas() (*plan, error) {
 	return p, w.setFallbacks(p.Buckets)
 }
 
-// warnOfDifferences says where the proxy answers otherwise than the listener would.
+// warnOfDifferences warns about the cases in which the proxy would respond differently from the
+// node's own listener.
 func (w *writer) warnOfDifferences(p *plan) {
 	if p.RetryJitter > 0 {
 		w.ignored("retry_jitter")
@@ -120,7 +123,7 @@ func (p *plan) matchesPaths() bool {
 	return slices.ContainsFunc(p.routes, func(r route) bool { return r.match.Path != "" })
 }
 
-// HasTenants reports whether the proxy tells any tenants apart.
+// HasTenants reports whether the proxy counts or limits tenants in any bucket.
 func (p *plan) HasTenants() bool { return slices.ContainsFunc(p.Buckets, (*bucket).HasTenants) }
 
 // Blocks reports whether any tenant is blocked.
@@ -162,7 +165,7 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 	p.routes = append(p.routes, to)
 }
 
-// Lua returns the bucket's fields in the settings of a module.
+// Lua returns the bucket's fields for the Lua module's settings table.
 func (b *bucket) Lua() string {
 	text := fmt.Sprintf("budget = %q, class = %q, cost = %d, fallback = %s", b.budget, b.class, b.Cost, b.fallback)
 	if b.usage {
@@ -171,7 +174,7 @@ func (b *bucket) Lua() string {
 	return text
 }
 
-// Node returns the node's address in the settings of a module.
+// Node returns the node's address as fields for the Lua module's settings table.
 func (p *plan) Node() string {
 	host := p.node.Addr().String()
 	if p.node.Addr().Is6() {
@@ -201,7 +204,7 @@ func (p *plan) refusalHeaders() [][2]string {
 	return p.withAdded(list)
 }
 
-// blockedHeaders is refusalHeaders for a tenant that no wait helps.
+// blockedHeaders is refusalHeaders for a blocked tenant, which gets no Retry-After.
 func (p *plan) blockedHeaders() [][2]string {
 	list := [][2]string{{"Cache-Control", "no-store"}}
 	switch p.Headers {

@@ -1,8 +1,11 @@
-// Package snippet writes the configuration of a proxy for one door of a node.
+// Package snippet generates the configuration that connects an external proxy to one frontend of a
+// node, for subak snippet.
 //
-// nginx and HAProxy decide by themselves, so the listener's rules are translated for them,
-// and they load a Lua module that this package also contains. Envoy gets what the rules of
-// its door need. Caddy and Traefik ask the node about each request.
+// nginx and HAProxy decide locally, from quotas that the node assigns. The listener's rules are
+// translated into their configuration (quotas.go, nginx.go, haproxy.go), and they load a Lua module
+// from the lua directory. Envoy gets a filter that sends the descriptors which the frontend's rules
+// need (envoy.go). Caddy and Traefik query the node for each request. The text of each snippet is
+// in the templates directory.
 package snippet
 
 import (
@@ -23,17 +26,19 @@ var files embed.FS
 // Proxies lists the proxies for which there is a snippet.
 func Proxies() []string { return []string{"nginx", "haproxy", "caddy", "traefik", "envoy"} }
 
-// Options are what the node's configuration does not say. Empty fields have defaults.
+// Options are the settings that the node's configuration does not contain. Empty fields have
+// defaults.
 type Options struct {
-	Frontend string   // name of the listener or door for Envoy
-	Domain   string   // of a door for Envoy
-	Address  string   // IP:PORT at which the proxy reaches the door
+	Frontend string   // name of the listener or Envoy frontend
+	Domain   string   // rate limit domain, for Envoy only
+	Address  string   // IP:PORT at which the proxy reaches the frontend
 	Module   string   // path of the Lua module; required for nginx and HAProxy
 	Fallback []string // each [BUDGET/CLASS=]refuse|pass|RATE
 	Into     File     // HAProxy's own file, if the snippet is to go into it
 }
 
-// Snippet is a proxy's configuration, and where its behaviour differs from the node's file.
+// Snippet is a proxy's configuration, with warnings about settings of the node that the proxy does
+// not reproduce.
 type Snippet struct {
 	Text     string   `json:"text"`
 	Warnings []string `json:"warnings"`
@@ -99,8 +104,8 @@ func (w *writer) warn(format string, args ...any) {
 	}
 }
 
-// choose returns the entry with the wanted name, or the only one that fits. judge returns an
-// entry's name and what it lacks.
+// choose returns the entry named want or, if want is empty, the only suitable entry. inspect
+// returns an entry's name and the settings that the entry lacks, or "" if it is suitable.
 func choose[T any](list []T, kind, flag, want string, inspect func(*T) (name, lacks string)) (*T, error) {
 	var all, fitting, problems []string
 	var chosen *T
@@ -128,7 +133,7 @@ func choose[T any](list []T, kind, flag, want string, inspect func(*T) (name, la
 	return nil, fmt.Errorf("the configuration has no %s; add one as in subak config example", kind)
 }
 
-// frontendAddress returns the address at which the proxy finds a door.
+// frontendAddress returns the address at which the proxy connects to a frontend.
 func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.AddrPort, error) {
 	switch {
 	case tls.CertFile != "":
@@ -147,7 +152,8 @@ func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.A
 	return listen, nil
 }
 
-// listener chooses a listener that lacks nothing.
+// listener selects the listener for the snippet and returns it with its address. lacks returns the
+// required settings that a listener is missing.
 func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener, netip.AddrPort, error) {
 	l, err := choose(w.cfg.Listeners, "listener", "--door", w.Frontend, func(l *config.Listener) (string, string) { return l.Name, lacks(l) })
 	if err != nil {
@@ -166,9 +172,10 @@ func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener
 	return l, at, err
 }
 
-// caddyFallbackPort is where Caddy answers its own checks when the node does not. A failed check must
-// end in a response and not in an error: handle_errors cannot tell that error from the site's own
-// refusals, and runs without the directives that would have followed the check.
+// caddyFallbackPort is the port on which Caddy responds to its own rate limit checks when the node
+// is down. A failed check must end in a response and not in an error: handle_errors cannot
+// distinguish that error from the site's own refusals, and skips the directives that would have
+// followed the check.
 const caddyFallbackPort = 7950
 
 // forwardAuth returns the data of the templates for Caddy and Traefik.

@@ -50,7 +50,8 @@ func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
 	}
 }
 
-// The tests of the doors run no HAProxy that needs this setting, and older ones refuse it.
+// This test checks only the text, because the proxy tests run an HAProxy older than 3.2, which
+// rejects this setting.
 func TestHAProxyFrom32OnNeverPausesAmongTheRules(t *testing.T) {
 	guarded := regexp.MustCompile(`\nglobal\n(    .*\n)*\.if version_atleast\(3\.2\)\n(    #.*\n)*    tune\.max-rules-at-once \d{6,}\n\.endif\n`)
 	for _, o := range []Options{{}, into("frontend f\n# subak\n")} {

@@ -12,24 +12,27 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// tenants is what a proxy does about the tenants of a class. The zero value ignores them.
+// tenants describes how a proxy counts and limits the tenants of a class. The zero value ignores
+// tenants.
 type tenants struct {
-	each    *tenantLimit // or nil
+	each    *tenantLimit // the default limit of every tenant, or nil
 	named   []*tenantLimit
 	blocked []string
 	keys    int
-	usage   bool // the node wants their counts by name
+	usage   bool // the proxy reports per-tenant counts to the node
 }
 
-// tenantLimit is a token bucket that each of some tenants has.
+// tenantLimit holds the token bucket parameters for a group of tenants. Each tenant has its own
+// bucket.
 type tenantLimit struct {
 	rate   float64 // units per second
-	burst  int64   // the units that a new tenant has
-	policy string  // its name in the RateLimit field
+	burst  int64   // initial tokens of a new tenant
+	policy string  // policy name in the RateLimit header
 	names  []string
 }
 
-// limits lists the limit for all tenants first, if there is one.
+// limits returns the default tenant limit, if there is one, followed by the limits of named
+// tenants.
 func (t tenants) limits() []*tenantLimit {
 	if t.each == nil {
 		return t.named
@@ -39,11 +42,12 @@ func (t tenants) limits() []*tenantLimit {
 
 func (t tenants) refuses() bool { return len(t.limits())+len(t.blocked) > 0 }
 
-// HasTenants reports whether the proxy tells the bucket's tenants apart.
+// HasTenants reports whether the proxy counts or limits the bucket's tenants.
 func (t tenants) HasTenants() bool { return t.usage || t.refuses() }
 
-// sizes returns the units that a new tenant has, and the most that it can save up. That is at
-// least two requests, so that a client which keeps to the rate is not refused for its jitter.
+// sizes returns a new tenant's initial tokens and the capacity of its token bucket. The capacity is
+// at least two requests, so that jitter does not cause refusals for a client that stays within the
+// rate.
 func (l *tenantLimit) sizes(b *bucket) (start, depth float64) {
 	return float64(max(l.burst, b.Cost)), float64(max(l.burst, 2*b.largestCost))
 }
@@ -98,7 +102,8 @@ func wholeUnits(rate allocator.Rate, in time.Duration) int64 {
 	return units
 }
 
-// base returns the base of a class at this node, or its average if no node is named.
+// base returns a class's base share at this node, or the average over all nodes if the
+// configuration names no node.
 func (w *writer) base(budget, class int) allocator.Rate {
 	spec := w.cfg.Specs()[budget]
 	if a, err := allocator.New(spec); err == nil {
@@ -135,5 +140,6 @@ func (b *bucket) NginxLimits() (lines []string) {
 	return lines
 }
 
-// validTenantName reports whether a name can be that of a request's tenant.
+// validTenantName reports whether a request could carry this tenant name, which rules out NUL and
+// line breaks.
 func validTenantName(name string) bool { return !strings.ContainsAny(name, "\x00\r\n") }

@@ -14,7 +14,8 @@ import (
 
 func fractionOf(ppm int64) float64 { return float64(ppm) / adapt.One }
 
-// percentWords rounds down, so that a lowered limit never reads as 100 %.
+// percentWords formats parts per million as a percentage. It rounds down, so that a lowered limit
+// never reads as 100 %.
 func percentWords(ppm int64) string {
 	if ppm < adapt.One/10 {
 		return fmt.Sprintf("%g %%", float64(ppm/1000)/10)
@@ -22,12 +23,13 @@ func percentWords(ppm int64) string {
 	return fmt.Sprintf("%d %%", ppm/10_000)
 }
 
-// wallTime converts an instant of the lease clock.
+// wallTime converts a timestamp of the monotonic lease clock to wall-clock time.
 func (v *view) wallTime(at int64) time.Time {
 	return time.Now().Add(time.Duration(at - v.Now)).Round(time.Second)
 }
 
-// adaptStatus returns nil for a budget without adapt.
+// adaptStatus returns the state of a budget's adaptive limit, or nil if the budget does not use
+// adapt.
 func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 	s, ok := v.Core.Adapting().State(b)
 	if !ok {
@@ -62,7 +64,8 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 	return a
 }
 
-// nonAdaptingPeers returns the positions of the live peers that ignore the factor of a lowered budget.
+// nonAdaptingPeers returns the roster positions of the live peers that do not apply a budget's
+// lowered limit: those that run an older release, and those on a config epoch without adapt.
 func (v *view) nonAdaptingPeers(b *core.Budget) (older, otherEpoch []int) {
 	if s, _ := v.Core.Adapting().State(b); s.Factor >= adapt.One {
 		return nil, nil
@@ -79,8 +82,8 @@ func (v *view) nonAdaptingPeers(b *core.Budget) (older, otherEpoch []int) {
 	return older, otherEpoch
 }
 
-// olderPeers names those whose version has no greetings, and so no adapt. It names none
-// unless a budget has adapt.
+// olderPeers returns the peers whose release is too old to support adapt, recognized by their lack
+// of gossip greetings. It returns nil unless some budget uses adapt.
 func (v *view) olderPeers() (names []string) {
 	if !slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.Adapt.On() }) {
 		return nil
@@ -109,8 +112,8 @@ func (v *view) nonAdaptingWords(b *core.Budget) (words string) {
 	return words
 }
 
-// logLowered says when adapt takes a budget below nine tenths, and when the whole limit is back.
-// A factor that wavers just under 1 would otherwise fill the log.
+// logLowered logs when adapt lowers a budget below 90 % of its limit, and when the full limit is
+// restored. The threshold keeps a factor that fluctuates just under 1 from flooding the log.
 func (b *Reporter) logLowered(v *view) {
 	was := b.lowered
 	b.lowered = nil
@@ -155,7 +158,8 @@ func latencyWords(d time.Duration) string {
 	return fmt.Sprintf("%.1f ms", 1000*d.Seconds())
 }
 
-// throttledWords says that the origin refuses what a budget without adapt admits, or is empty.
+// throttledWords returns the alarm text if the origin is throttling requests that a budget without
+// adapt has admitted, and "" otherwise.
 func (v *view) throttledWords(b *core.Budget) string {
 	t, ok := v.Core.Adapting().Throttling(b)
 	if !ok {
@@ -175,7 +179,8 @@ func (v *view) throttledAlarms() []api.Alarm {
 	return api.AlarmOf(api.AlarmThrottled, problems)
 }
 
-// originWords are the sentences of an explanation on what the origin takes. k is the class, and i the node's position.
+// originWords returns the sentences of subak explain on how the origin's capacity restricts class k
+// at the node with roster position i.
 func (v *view) originWords(b *core.Budget, k, i int, node string) (words []string) {
 	unit := v.shownUnit(b)
 	s := api.Budget{ShedTo: Units(b.ShedTo()), Adapt: v.adaptStatus(b)}
@@ -202,7 +207,8 @@ func (v *view) originWords(b *core.Budget, k, i int, node string) (words []strin
 	return words
 }
 
-// adaptFamilies have series only for budgets with adapt.
+// adaptFamilies returns the metrics of adaptive limits, which have series only for budgets with
+// adapt.
 func adaptFamilies() []Family[Scrape] {
 	budget := Each(func(s *Scrape, f func(*api.Adapt, ...string)) {
 		for i := range s.Budgets {

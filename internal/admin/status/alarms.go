@@ -11,10 +11,10 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// An alarm is a problem that needs an operator: a twin, a drifting clock, a failing disk,
-// an old state file, or no free file descriptors. It is logged when it begins, once a
-// minute, and when it ends. It also shows in the status, the metrics and, if traffic
-// should go elsewhere, the readiness.
+// An alarm is a problem that needs an operator, such as two processes with one node name, a
+// drifting clock, a failing disk, an outdated state file, or running out of file descriptors. An
+// alarm is logged when it begins, then once a minute, and when it ends. It also appears in the
+// status and the metrics, and fails the readiness probe if traffic should go to other nodes.
 
 // alarmEvery is the time between two log lines of one alarm.
 const alarmEvery = int64(time.Minute)
@@ -22,7 +22,7 @@ const alarmEvery = int64(time.Minute)
 type alarmKey struct {
 	kind    api.AlarmKind
 	peer    string
-	yielded bool // this process gave way to its twin
+	yielded bool // this process has stopped serving in favour of a duplicate node
 }
 
 // alarms lists the active alarms.
@@ -32,7 +32,7 @@ func (v *view) alarms() (list []api.Alarm) {
 	return slices.Concat(list, v.Alarms, v.clockAlarms(), v.throttledAlarms())
 }
 
-// duplicateWords says that another process uses this node's name.
+// duplicateWords returns the alarm text if another process uses this node's name, and "" otherwise.
 func (v *view) duplicateWords() string {
 	t := v.Core.Duplicate()
 	if !t.Yielded && !t.Recent(v.Now) {
@@ -52,7 +52,8 @@ func (v *view) duplicateWords() string {
 	return seen + ". This one has taken the name over; fix: stop one of the two, or give it another node.name"
 }
 
-// staleStateWords says that the data directory held an old copy.
+// staleStateWords returns the alarm text if the data directory held an outdated copy of the node's
+// state, and "" otherwise.
 func (v *view) staleStateWords() string {
 	if !v.Core.StateOutdated(v.Now) {
 		return ""
@@ -60,7 +61,8 @@ func (v *view) staleStateWords() string {
 	return fmt.Sprintf("the durable state in %s was an old copy: peers know of a later start of this node. The copy is ignored; the node has its part of the limit again once most other nodes have heard from it; fix: do not restore backups of cluster.data_dir", v.Config.Cluster.DataDir)
 }
 
-// clockAlarms names the peers whose clocks are proven wrong.
+// clockAlarms returns an alarm for each peer whose clock provably drifts from this node's by more
+// than protocol.eps.
 func (v *view) clockAlarms() (list []api.Alarm) {
 	known := 0
 	for _, m := range v.Core.Epoch().Roster {
@@ -81,7 +83,8 @@ func (v *view) clockAlarms() (list []api.Alarm) {
 	return list
 }
 
-// clockOf is a member's clock for the status, nil while nothing is known of it.
+// clockOf converts the drift bounds of a peer's clock for the status. It returns nil until both
+// bounds are known.
 func clockOf(b drift.Bounds) *api.Clock {
 	if b.LowPPM == drift.NoLow || b.HighPPM == drift.NoHigh {
 		return nil
@@ -98,7 +101,7 @@ func clockWords(peer string, b drift.Bounds, cfg *config.Config) string {
 		"fix: correct that machine's clock, or raise protocol.eps above the drift on all nodes", peer, float64(least)/10_000, b.Verdict, cfg.Protocol.Eps)
 }
 
-// DiskWords says that the durable state cannot be saved, or is empty.
+// DiskWords returns the alarm text if the node cannot persist its state, and "" otherwise.
 func DiskWords(c *core.Core, cfg *config.Config) string {
 	failing, silent := c.Unsaved()
 	if !failing {
@@ -115,10 +118,10 @@ func (v *view) diskWords() string { return DiskWords(v.Core, v.Config) }
 
 // logAlarms logs new, continuing and ended alarms.
 func (b *Reporter) logAlarms(v *view) {
-	active := map[alarmKey]int64{} // when it was logged last
+	active := map[alarmKey]int64{} // when each active alarm was last logged
 	for _, a := range v.alarms() {
 		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
-			continue // the outbox does, with the system's error; and so does the watch of the replicas
+			continue // logged elsewhere: by the outbox with the OS error, and by the replica watcher
 		}
 		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Duplicate().Yielded}
 		at, known := b.alarmed[key]

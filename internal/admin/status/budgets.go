@@ -13,11 +13,11 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// Units converts a rate for people.
+// Units converts a fixed-point rate to units per second.
 func Units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
 
-// ownCell is this node's entry of a table by class and roster position; a node
-// outside the roster has none.
+// ownCell returns this node's entry in a table indexed by class and roster position, or 0 if the
+// node is not in the roster.
 func ownCell(table []allocator.Rate, position, class, nodes int) allocator.Rate {
 	if position < 0 {
 		return 0
@@ -64,7 +64,7 @@ func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
 	return s
 }
 
-// loansOf returns the loans of a budget that the rows show.
+// loansOf returns a budget's loans (capacity leases), as reported in the nodes' gossip rows.
 func (v *view) loansOf(b *core.Budget) []ledger.LoanStatus {
 	if v.loans == nil {
 		v.loans = make([][]ledger.LoanStatus, len(v.ledger.Budgets))
@@ -75,8 +75,9 @@ func (v *view) loansOf(b *core.Budget) []ledger.LoanStatus {
 	return v.loans[b.Index]
 }
 
-// shares estimates each roster node's share from the rows: its ceiling, plus loans in,
-// less loans out. This node's entry is exact. They are of different ages; see enforced for their sum.
+// shares estimates the share of each roster node from its latest gossip row: its ceiling, plus
+// borrowed capacity, minus lent capacity. This node's entry is exact. The estimates differ in age
+// and must not be summed; use enforced for the total.
 func (v *view) shares(b *core.Budget, unlowered []int) []float64 {
 	shares := make([]float64, len(b.Total))
 	for _, loan := range v.loansOf(b) {
@@ -100,7 +101,8 @@ func (v *view) shares(b *core.Budget, unlowered []int) []float64 {
 	return shares
 }
 
-// repeats is what repeated requests ask of a cell beyond its demand.
+// repeats returns the rate of early retries for a class at a node. The node's reported demand does
+// not include them.
 func repeats(v *ledger.View, class, position int) allocator.Rate {
 	for _, p := range v.Pressures {
 		if p.Position == position && p.Repeats != nil {
@@ -110,8 +112,8 @@ func repeats(v *ledger.View, class, position int) allocator.Rate {
 	return 0
 }
 
-// cells adds up the traffic of all roster nodes, by the rows seen. If keep, it also lists each
-// node's figures and the loans.
+// cells sums the traffic of all roster nodes, from their latest gossip rows. If keep is set, it
+// also lists each node's figures and the loans.
 func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 	unlowered := slices.Concat(v.nonAdaptingPeers(b))
 	shares := v.shares(b, unlowered)
@@ -123,7 +125,7 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 			s.Loans = append(s.Loans, api.Loan{From: v.Core.NodeName(loan.From), To: v.Core.NodeName(loan.To), Amount: Units(loan.Amount)})
 		}
 	}
-	figures := make([]float64, 3*kept*classes) // of all cells in one piece
+	figures := make([]float64, 3*kept*classes) // one allocation for the figures of all cells
 	for i, m := range v.Core.Epoch().Roster {
 		c := api.Location{Node: v.Core.NodeName(m.ID), Live: b.View.Live[i], Ceiling: Units(b.View.Ceilings[i]), Share: shares[i]}
 		if i == v.Core.Position() {
@@ -135,7 +137,7 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 		if slices.Contains(unlowered, i) {
 			targets, total = b.Target, Units(b.Total[i])
 		}
-		reached := 1.0 // of its target: loans may be on their way, or never come
+		reached := 1.0 // fraction of its target that the node has; loans may be delayed or never arrive
 		if c.Share < total {
 			reached = c.Share / total
 		}
@@ -148,7 +150,7 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 				admitted, c.Refused[k] = s.Classes[k].AdmittedRate, s.Classes[k].RefusedRate
 			} else if t, ok := v.Core.PeerTraffic(m.ID, b, k); ok && c.Live {
 				admitted, c.Refused[k] = Units(t.Admitted), Units(t.Refused)
-			} else if asked > demand && asked >= 0.99*s.Limit { // rows carry repeats up to the limit, rounded down
+			} else if asked > demand && asked >= 0.99*s.Limit { // gossip rows cap the retry rate at the limit, so the true rate may be higher
 				s.RefusesMore = true
 			}
 			s.SumAdmitted += admitted
@@ -161,7 +163,8 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 	}
 }
 
-// Shares reads the limiters directly, so it works while the loop is stalled.
+// Shares returns the rates that this node enforces. It reads the limiters directly, so it works
+// while the decision loop is stalled.
 func Shares(now int64, budgets gate.Budgets) api.Shares {
 	s := api.Shares{Time: time.Now(), Budgets: []api.Share{}}
 	for _, b := range budgets {

@@ -23,8 +23,8 @@ func NewFamily[T any](name, help string, read func(*T, Add), labels ...string) F
 	return Family[T]{promseries.NewFamily(name, help, labels...), read}
 }
 
-// Each returns a maker of families with one series for each X that all finds in a T. A value
-// of NaN leaves the series out.
+// Each returns a constructor of metric families that have one series for each X that all yields
+// from a T. A value of NaN omits the series.
 func Each[T, X any](all func(*T, func(x *X, labels ...string)), labels ...string) func(name, help string, value func(*X) float64) Family[T] {
 	return func(name, help string, value func(*X) float64) Family[T] {
 		return NewFamily(name, help, func(t *T, add Add) {
@@ -62,7 +62,7 @@ func (c *Collector[T]) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// valueIf is a value for [Each] that leaves the series out unless ok.
+// valueIf returns value if ok, and otherwise NaN, which makes [Each] omit the series.
 func valueIf(ok bool, value float64) float64 {
 	if ok {
 		return value

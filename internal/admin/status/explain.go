@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Explain says why the cell of a class at a node ("" for this one) has its target, by this
-// node's view.
+// Explain explains the allocation target of a class at a node, from this node's view of the
+// cluster. An empty node name means this node.
 func (b *Reporter) Explain(f Facts, budget, class, node string) (api.Explanation, error) {
 	return b.view(f).explain(budget, class, node)
 }

@@ -11,36 +11,38 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// absence is why, and since when, a node's base is not wholly in the pool.
+// absence records why and since when part of a node's base share is unavailable to the cluster.
 type absence struct {
 	cause api.Cause
 	since time.Time
 }
 
-// missingBase is how much of its base the node at roster position i does not bring to the pool.
+// missingBase returns how much of its base share the node at roster position i does not make
+// available.
 func (v *view) missingBase(b *core.Budget, i int) allocator.Rate {
 	base := v.Core.Epoch().Budgets[b.Index].Base[i]
 	switch m := &v.ledger.Members[i]; {
-	case m.Self: // not by the view, which leaves a frozen node out
+	case m.Self: // use the ledger, because the allocation's view omits a frozen node
 		return max(0, base-v.ledger.Budgets[b.Index].Ceiling)
 	case !m.Live:
 		return base
-	case !b.View.Live[i]: // just back: the next pass sees it
+	case !b.View.Live[i]: // the node has just returned, and the next allocation will include it
 		return 0
 	}
 	return max(0, base-b.View.Ceilings[i])
 }
 
-// absences returns who is absent now, with the start times of those that were before.
+// absences returns the nodes whose base share is partly or entirely unavailable. A node that is in
+// before with the same cause keeps its start time.
 func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]absence {
 	absent := map[ledger.NodeID]absence{}
 	if v.Provisional || v.Core.Position() < 0 {
-		return absent // from outside the cluster everybody looks absent
+		return absent // to a node outside the cluster, every member would appear absent
 	}
 	var seen api.Status
 	for i, m := range v.ledger.Members {
 		if !m.Self && v.ledger.Quarantine > 0 && !v.Fenced() {
-			continue // too soon after the start to blame a peer
+			continue // during the startup quarantine, a peer's messages may not have arrived yet
 		}
 		if !slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return v.outOfPool(b, i) > 0 }) {
 			continue
@@ -60,7 +62,8 @@ func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]abse
 	return absent
 }
 
-// missingBaseCause says why the live node at position i brings less than its base.
+// missingBaseCause returns why the live node at roster position i makes less than its base share
+// available.
 func (v *view) missingBaseCause(i int) api.Cause {
 	m := &v.ledger.Members[i]
 	bringsSome := slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.View.Ceilings[i] > 0 })
@@ -81,7 +84,7 @@ func (v *view) missingBaseCause(i int) api.Cause {
 	return api.CauseWithheld
 }
 
-// idle lists what of a budget is not in the pool, by cause, the largest part first.
+// idle lists the capacity of a budget that no node can use, grouped by cause, largest first.
 func (v *view) idle(b *core.Budget) (list []api.Idle) {
 	for i, m := range v.ledger.Members {
 		a, absent := v.absent[m.Node]
@@ -95,7 +98,7 @@ func (v *view) idle(b *core.Budget) (list []api.Idle) {
 		x := &list[at]
 		x.Rate += Units(v.outOfPool(b, i))
 		x.Nodes = append(x.Nodes, v.Core.NodeName(m.Node))
-		if a.since.After(x.Since) { // from then on it is true of all of them
+		if a.since.After(x.Since) { // use the latest start time, from which the cause holds for all listed nodes
 			x.Since = a.since
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// members lists the roster, then strangers that gossip knows.
+// members lists the roster's nodes, followed by the nodes that are known to gossip but not in the
+// roster.
 func (v *view) members(s *api.Status) {
 	known := map[string]gossip.Member{}
 	for _, m := range v.Gossip.Members() {
@@ -63,7 +64,8 @@ func (v *view) fromGossip(x *api.Member, g gossip.Member) {
 
 func setSecretIDs(x *api.Member, h gossip.Held) { x.Keys, x.Tokens = strings.Fields(h.Keys), h.Stamp }
 
-// describeMembership adds an automatic roster to a status that has its members.
+// describeMembership adds the state of automatic membership (nodes: auto) to a status whose Members
+// are already filled in.
 func (v *view) describeMembership(s *api.Status) {
 	if !v.Automatic() {
 		return
@@ -93,7 +95,7 @@ func (v *view) describeMembership(s *api.Status) {
 	}
 	s.Membership = m
 
-	// Gossip remembers nodes that have gone for minutes, which says nothing here.
+	// Gossip retains departed nodes for minutes. Hide those that are not in the roster.
 	s.Members = slices.DeleteFunc(s.Members, func(x api.Member) bool {
 		return !x.Listed && x.Refused == "" && x.Gossip != "alive"
 	})
@@ -109,7 +111,8 @@ func (v *view) describeMembership(s *api.Status) {
 	}
 }
 
-// describeReplicas makes members of the peers of a replica. One that has gone is not missed.
+// describeReplicas lists the peers of a subak ratelimit replica as live members, since replicas
+// have no shared roster. Peers that have died or left are omitted.
 func (v *view) describeReplicas(s *api.Status) {
 	if !v.Replica {
 		return
@@ -122,7 +125,8 @@ func (v *view) describeReplicas(s *api.Status) {
 	}
 }
 
-// removeAfter is 0 unless the members remove silent nodes.
+// removeAfter returns how long a node may be unresponsive before the members remove it, or 0 if
+// they never do.
 func (v *view) removeAfter() time.Duration {
 	if !v.Automatic() {
 		return 0
@@ -130,7 +134,8 @@ func (v *view) removeAfter() time.Duration {
 	return v.Core.Document().Auto.RemoveAfter
 }
 
-// RemovedAsSilent names the nodes that the adopted epoch forces out.
+// RemovedAsSilent returns the names of the nodes that the adopted config epoch removes from the
+// roster as unresponsive.
 func RemovedAsSilent(c *core.Core) (names []string) {
 	for id := range c.Epoch().Forced {
 		names = append(names, c.NodeName(id))

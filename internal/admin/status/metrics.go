@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Scrape is a status, and the figures that must be current even while the loop is stalled.
+// Scrape is the input of the node's metrics: a status, plus the figures that must stay current
+// while the decision loop is stalled.
 type Scrape struct {
 	api.Status
 	Stalls            uint64
@@ -20,7 +21,8 @@ type Scrape struct {
 	Limiters          gate.Budgets
 }
 
-// NewCollector returns the node's own metrics. No label depends on clients.
+// NewCollector returns the collector of the node's own metrics. No label value depends on client
+// input.
 func NewCollector(read func() *Scrape) prometheus.Collector {
 	return &Collector[Scrape]{read, slices.Concat(nodeFamilies(), memberFamilies(), budgetFamilies(), adaptFamilies(), steeringFamilies())}
 }
@@ -82,7 +84,8 @@ func readAlarms(s *Scrape, add Add) {
 	}
 }
 
-// memberFamilies cover the peers and the roster. Those of automatic membership are 0 where it is off.
+// memberFamilies returns the metrics of peers and the roster. The metrics of automatic membership
+// are 0 if it is off.
 func memberFamilies() []Family[Scrape] {
 	members := func(which func(*api.Member) bool) func(*Scrape, func(*api.Member, ...string)) {
 		return func(s *Scrape, f func(*api.Member, ...string)) {
@@ -174,7 +177,8 @@ func budgetFamilies() []Family[Scrape] {
 	}
 }
 
-// steeringFamilies have series only for listeners that steer.
+// steeringFamilies returns the steering metrics, which have series only for listeners with
+// steering.
 func steeringFamilies() []Family[Scrape] {
 	listener := Each(func(s *Scrape, f func(*api.SteeredListener, ...string)) {
 		for i := range s.Steering {

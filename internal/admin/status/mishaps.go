@@ -13,16 +13,18 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// reportAlarmDuration is how long the alarm outlasts a report that was cut.
+// reportAlarmDuration is how long the alarm stays active after a proxy reported more usage than its
+// quotas allowed.
 const reportAlarmDuration = 5 * time.Minute
 
-// descriptorAlarmDuration is how long the alarm for file descriptors outlasts the shortage: at the
-// limit some are free now and then, and that is one incident.
+// descriptorAlarmDuration is how long the file descriptor alarm stays active after a shortage. At
+// the limit, descriptors are freed intermittently, and that should count as one incident.
 const descriptorAlarmDuration = 30 * time.Second
 
 const maxIncidents = 16
 
-// Incidents keeps an alarm raised for a while after an event. It is safe for concurrent use.
+// Incidents keeps an alarm active for some time after a momentary event. It is safe for concurrent
+// use.
 type Incidents struct {
 	now func() int64
 
@@ -32,11 +34,11 @@ type Incidents struct {
 
 type incident struct {
 	kind         api.AlarmKind
-	about, words string // a later one about the same replaces it
+	about, words string // a later incident with the same kind and about replaces this one
 	until        int64
 }
 
-// NewIncidents takes the lease clock.
+// NewIncidents returns an empty Incidents. now reads the monotonic lease clock.
 func NewIncidents(now func() int64) *Incidents { return &Incidents{now: now} }
 
 func (m *Incidents) note(kind api.AlarmKind, about, words string, lasts time.Duration) {
@@ -47,7 +49,7 @@ func (m *Incidents) note(kind api.AlarmKind, about, words string, lasts time.Dur
 	m.list = append(m.list[max(0, len(m.list)-maxIncidents):], x)
 }
 
-// Alarms lists those that still stand.
+// Alarms returns the alarms of the incidents that have not expired.
 func (m *Incidents) Alarms(now int64) (list []api.Alarm) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -63,29 +65,31 @@ func (m *Incidents) Alarms(now int64) (list []api.Alarm) {
 	return list
 }
 
-// Cut says that a proxy's usage report was not believed.
+// Cut records that a proxy reported more usage than its quotas allowed, and that the excess was
+// ignored.
 func (m *Incidents) Cut(c quota.Cut) {
 	class := c.Budget + "/" + c.Class
 	m.note(api.AlarmReport, class, fmt.Sprintf("the proxy %+q reported %d admitted units of %s, but its quotas allowed %d, and only those are counted; "+
 		"fix: correct that proxy's reports", c.Holder, c.Reported, class, c.Believed), reportAlarmDuration)
 }
 
-// Shortage says that no file descriptor is free.
+// Shortage records that the process has run out of file descriptors.
 func (m *Incidents) Shortage() {
 	m.note(api.AlarmDescriptors, "", fmt.Sprintf(
 		"out of file descriptors (the limit is %d): new client connections are closed, and new backend connections may fail. "+
 			"Raise the limit (LimitNOFILE= in systemd, --ulimit nofile= in Docker), or set limits.connections on the listeners", fdlimit.Limit()), descriptorAlarmDuration)
 }
 
-// Drops counts what the core refused or could not do, by reason. Reasons are words of our
-// own code, so their number is bounded. The zero value is ready for use.
+// Drops counts, by reason, the packets that the protocol core dropped and the actions that it could
+// not complete. Reasons are constants in the code, so their number is bounded. The zero value is
+// ready for use.
 type Drops struct {
 	mu     sync.Mutex
 	counts map[string]uint64
 }
 
-// Count notes one drop. The packages below write their reasons with dashes or underscores;
-// operators see one way.
+// Count counts one drop. It replaces dashes in the reason with underscores, because callers use
+// both spellings.
 func (d *Drops) Count(reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -95,7 +99,7 @@ func (d *Drops) Count(reason string) {
 	d.counts[strings.ReplaceAll(reason, "-", "_")]++
 }
 
-// Counts returns a copy, which is never nil.
+// Counts returns a copy of the counts, which is never nil.
 func (d *Drops) Counts() map[string]uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// logPeers names each member that stops taking part, and each that returns or leaves the roster.
+// logPeers logs each member that stops being live, becomes live again, or leaves the roster.
 func (b *Reporter) logPeers(v *view) {
 	if v.Provisional || v.Leaving {
 		return
@@ -16,7 +16,7 @@ func (b *Reporter) logPeers(v *view) {
 	for i, m := range v.ledger.Members {
 		name := v.Core.NodeName(m.Node)
 		was, known := b.live[name]
-		if m.Self || !known && !m.Live { // readiness reports those that were never heard
+		if m.Self || !known && !m.Live { // peers that were never live are reported by the readiness check
 			continue
 		}
 		switch live[name] = m.Live; {

@@ -9,15 +9,16 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Periods finds the time for which a limit was written, so that 100/min is not shown as 1.7/s.
-// The zero value is ready. It has one owner.
+// Periods looks up the period in which a limit was configured, so that 100/min is not displayed as
+// 1.7/s. The zero value is ready for use. It is not safe for concurrent use.
 type Periods struct {
 	file    *config.Config
 	written map[string]time.Duration // by budget
 }
 
-// Seconds returns a budget's period, or 0 for a second. The epoch has none for a budget with a
-// burst of one second, so the node's file is asked too.
+// Seconds returns the length of a budget's period, or 0 for a per-second limit. The config epoch
+// stores no period for a budget with a burst of one second, so Seconds falls back to the node's
+// file.
 func (p *Periods) Seconds(file *config.Config, b *core.Budget) int64 {
 	if t := b.Doc.Tenant; t != nil {
 		return int64(cmp.Or(t.Period, b.Pace().Period, p.of(file)[t.Budget]) / time.Second)
@@ -30,7 +31,8 @@ func (p *Periods) of(file *config.Config) map[string]time.Duration {
 		p.file, p.written = file, map[string]time.Duration{}
 		sizes := file.Sizes()
 		for i := range file.Budgets {
-			// A period that the epoch would have may since have been changed by subak apply.
+			// Use the file only for budgets whose period the epoch does not store. For other
+			// budgets, subak apply may have made the file outdated.
 			if b := &file.Budgets[i]; sizes[b.Name].Period == 0 {
 				p.written[b.Name] = b.Limit.Period
 			}

@@ -9,11 +9,11 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// The core decides whether a node is ready ([core.Core.Obstacle]), and what can be done about
-// silent nodes ([core.Core.Silent]). This file only finds the words. They name no time and no
-// command that the node cannot vouch for.
+// This file only phrases the readiness messages. The core decides whether a node is ready
+// ([core.Core.Obstacle]) and what can be done about unresponsive nodes ([core.Core.Silent]). A
+// message must not promise a time or suggest a command unless the node can confirm that it applies.
 
-// readiness says whether this node should get traffic, and why.
+// readiness reports whether this node should receive traffic, and why.
 func (v *view) readiness(join api.JoinState) (bool, string) {
 	switch {
 	case v.Leaving:
@@ -87,7 +87,7 @@ func (v *view) unprovedWords() string {
 	return prefix + "about half of the other nodes must hear of it first" + v.silentWords() + v.Lineage.Duplicate
 }
 
-// outsideWords says why this node is no member.
+// outsideWords explains why this node is not a member of the cluster.
 func (v *view) outsideWords() string {
 	const prefix = "not a member yet: "
 	if !v.Automatic() {
@@ -111,12 +111,13 @@ func (v *view) outsideWords() string {
 	return "joining: all members answer, and add this node after its quarantine"
 }
 
-// pendingWords says what the adopted epoch waits for.
+// pendingWords explains why the adopted config epoch is not in force yet.
 func (v *view) pendingWords() string {
 	return fmt.Sprintf("epoch %v %s (see subak change)", v.Core.Epoch().ID, v.Change.Reason)
 }
 
-// silentWords are sentences to append: who is not heard, and what to do. They are empty if all are.
+// silentWords returns sentences to append to a readiness message, which name the unresponsive nodes
+// and suggest a fix. It returns "" if all nodes respond.
 func (v *view) silentWords() string {
 	names, _ := v.silent()
 	if names == nil {
@@ -125,7 +126,8 @@ func (v *view) silentWords() string {
 	return ". Not heard here: " + Names(names) + ". " + api.RepairWords + v.remedyWords()
 }
 
-// remedyWords says what to do if the silent nodes are gone, or "" if there are none.
+// remedyWords returns the advice for the case that the unresponsive nodes are permanently gone, or
+// "" if all nodes respond.
 func (v *view) remedyWords() string {
 	names, remedy := v.silent()
 	switch remedy {
@@ -148,7 +150,8 @@ func (v *view) remedyWords() string {
 		"Restarting or adding other nodes does not help. With membership.without_majority: regroup or witness, a cluster recovers from this by itself"
 }
 
-// servingWords says how a ready node serves.
+// servingWords returns the readiness message of a ready node, which describes the capacity that it
+// serves with.
 func (v *view) servingWords(join api.JoinState) string {
 	switch tenure := v.Core.Ledger().Tenure(v.Now); {
 	case v.Replica && join == api.Joined:

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// refusalWords names each cause for which this node has lately refused requests of a class.
+// refusalWords returns a sentence for each cause for which this node refused requests of a class in
+// the last minute.
 func refusalWords(b *share.Budget, class int, now int64) (words []string) {
 	verb := "refused"
 	if b.Doc.Shadow {

@@ -1,15 +1,20 @@
-// Package status says how a node is doing: as the JSON of the admin interface, in words, as
-// alarms, as readiness and as metrics.
+// Package status reports the state of a node: as the admin API's JSON, as alarms, as readiness, as
+// log messages and as metrics.
 //
 // # Model
 //
-// It decides nothing. The loop gathers [Facts], and a [Reporter] derives an [api.Status] from
-// them. The board remembers only since when nodes are absent and what it has logged. Metrics
-// are read from a finished status, so all views agree.
+// The package makes no decisions. The node's decision loop gathers [Facts], and a [Reporter]
+// derives an [api.Status] from them. The Reporter keeps only the times since which nodes have been
+// absent, and a record of what it has logged. Metrics are read from a finished status, so the API,
+// the dashboard and the metrics agree.
+//
+// status.go assembles the status, and the other files are named after their part of it. Functions
+// whose names end in Words return text for operators.
 //
 // # Concurrency
 //
-// A Board belongs to the loop. [Incidents], [Drops] and the collectors are safe for concurrent use.
+// Only the decision loop may use a Reporter. [Incidents], [Drops] and the collectors are safe for
+// concurrent use.
 package status
 
 import (
@@ -27,63 +32,66 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Facts are what a node knows in one turn of its loop. Nothing here changes them.
+// Facts is the node's state in one iteration of its decision loop. This package only reads it.
 type Facts struct {
 	loop.Turn
-	Config  *config.Config // as at the start
-	File    *config.Config // as last loaded
+	Config  *config.Config // the configuration at startup
+	File    *config.Config // the most recently loaded configuration
 	Gossip  *gossip.Gossip
-	Replica bool // it is a single node that shares the counts of keys with its peers
+	Replica bool // a subak ratelimit replica: a single-node cluster that shares key counts with peers
 	Leaving bool
-	Unready string // what another part of the node still waits for
+	Unready string // why another component of the node is not ready, or ""
 	Lineage Lineage
 	Change  Change
-	// Alarms are those that the node's other parts raise.
+	// Alarms are the alarms raised by the node's other components.
 	Alarms []api.Alarm
-	// Prefilled has the fields of the status that need no words: Version, Baseline, Uptime,
-	// Dropped, FileDiffers, Reload, Tenants and Keys.
+	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
+	// FileDiffers, Reload, Tenants and Keys.
 	Prefilled api.Status
 }
 
-// Lineage is what a node without an epoch or a majority waits for, in words.
+// Lineage holds the messages that explain what a node waits for when it has no config epoch or no
+// majority.
 type Lineage struct {
 	Stopped   string // why a provisional node is not ready
-	Regroup   string // when the nodes without a majority begin anew
-	Duplicate string // a clause to append if the peers know this name at another address
+	Regroup   string // when the nodes without a majority will form a new cluster
+	Duplicate string // a clause to append if peers have seen this node's name at another address
 }
 
-// Change is the change of the configuration that is under way. It is zero if there is none.
+// Change describes the configuration change in progress. It is the zero value if there is none.
 type Change struct {
 	Words   string
-	Reason  string   // why it is not in force
-	Awaited []string // the nodes that it waits for
+	Reason  string   // why the change is not in force yet
+	Awaited []string // the nodes that the change waits for
 }
 
-// Reporter turns facts into answers. Only the loop may use it.
+// Reporter derives a node's status from [Facts], and logs changes in it. Only the decision loop may
+// use it.
 type Reporter struct {
 	log         *slog.Logger
-	ledger      ledger.Status // scratch
+	ledger      ledger.Status // reused buffer
 	absent      map[ledger.NodeID]absence
-	alarmed     map[alarmKey]int64 // when each active alarm was logged last, lease clock
-	live        map[string]bool    // the peers that were ever live, and whether they are
-	lowered     []string           // the budgets of which the log has said that adapt lowers them
-	older       []string           // see olderPeers; as of the last Watch, because Sums cannot ask gossip
+	alarmed     map[alarmKey]int64 // when each active alarm was last logged, on the lease clock
+	live        map[string]bool    // whether each peer is live, for the peers that have been live before
+	lowered     []string           // the budgets that have been logged as lowered by adapt
+	older       []string           // olderPeers as of the last Watch; cached because Sums has no access to gossip
 	periods     Periods
-	loggedReady *bool // the readiness logged last
+	loggedReady *bool // the readiness that was last logged
 }
 
-// NewReporter returns a board that logs the changes of readiness, alarms and peers.
+// NewReporter returns a Reporter that logs changes in readiness, alarms and peers.
 func NewReporter(log *slog.Logger) *Reporter { return &Reporter{log: log} }
 
-// view is the facts of one turn, with what most answers derive from them. Its methods change nothing.
+// view is the Facts of one loop iteration, plus derived data that most parts of the status need.
+// Its methods do not modify the node.
 type view struct {
 	Facts
 	ledger  *ledger.Status
 	absent  map[ledger.NodeID]absence
 	periods *Periods
-	// silent is [core.Core.Silent], which is too costly to ask for each budget.
+	// silent memoizes [core.Core.Silent], which is too expensive to call for each budget.
 	silent func() ([]string, core.Remedy)
-	older  []string              // as in Board
+	older  []string              // see Reporter.older
 	loans  [][]ledger.LoanStatus // by budget; see loansOf
 }
 
@@ -96,8 +104,8 @@ func (b *Reporter) view(f Facts) *view {
 	return v
 }
 
-// Watch logs what has changed. Call it about once a second, so that the times since when
-// nodes are absent are right whenever somebody asks.
+// Watch logs changes in readiness, alarms, peers and adaptive limits. Call it about once a second,
+// so that the start times of node absences are accurate whenever the status is requested.
 func (b *Reporter) Watch(f Facts) {
 	v := b.view(f)
 	if ready, reason := v.readiness(v.join()); b.loggedReady == nil || *b.loggedReady != ready {
@@ -110,10 +118,11 @@ func (b *Reporter) Watch(f Facts) {
 	b.older = v.olderPeers()
 }
 
-// AllBudgets is no name of a budget, and stands for all.
+// AllBudgets stands for all budgets. It is not a valid budget name.
 const AllBudgets = "\x00"
 
-// Status returns a snapshot that the caller may keep. Only some budgets have cells and loans.
+// Status returns a snapshot that the caller may keep. Per-node figures and loans are included only
+// for the budgets that withCells selects.
 func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Status {
 	v, c, s := b.view(f), f.Core, new(f.Prefilled)
 	s.Time, s.Node, s.Cluster = time.Now(), f.Config.Node.Name, f.Config.Cluster.Name
@@ -121,7 +130,7 @@ func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Stat
 	s.Join, s.Frozen, s.Change = v.join(), c.Frozen(), f.Change.Words
 	s.Proved, s.Quarantine = v.ledger.Proved, v.ledger.Quarantine.Seconds()
 	s.Provisional, s.Member = f.Provisional, !f.Provisional && c.Position() >= 0
-	if l := v.ledger; !f.Provisional { // the epoch of the file is not in force
+	if l := v.ledger; !f.Provisional { // a provisional node has only its file's epoch, which is not in force
 		s.Epoch = api.Epoch{
 			Version: l.Epoch.Version, Hash: fmt.Sprintf("%016x", l.Epoch.Hash),
 			Fingerprint: fmt.Sprintf("%016x", c.Epoch().Root), Acked: l.Acked, Active: l.Active == l.Epoch,
@@ -142,7 +151,8 @@ func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Stat
 	return s
 }
 
-// Sums returns what Status says of whole budgets, without its cells. It is cheap.
+// Sums returns each budget's cluster-wide limit, share and demand, without per-node figures. It is
+// much cheaper than Status.
 func (b *Reporter) Sums(t loop.Turn) []api.Sum {
 	t.Core.Ledger().Status(t.Now, &b.ledger)
 	v := view{Facts: Facts{Turn: t}, ledger: &b.ledger, older: b.older}
@@ -166,16 +176,16 @@ func (v *view) join() api.JoinState {
 	return api.NeverJoined
 }
 
-// Millis converts a duration for the admin interface.
+// Millis converts a duration to milliseconds for the admin API.
 func Millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// Seconds says a time in nanoseconds to the second.
+// Seconds formats a duration in nanoseconds, rounded to the second.
 func Seconds(ns int64) string { return time.Duration(max(ns, 0)).Round(time.Second).String() }
 
-// Names lists the first few of them.
+// Names joins names with commas, abbreviating a list of more than eight.
 func Names(names []string) string { return strings.Join(api.Abbreviate(names, 8), ", ") }
 
-// ReachOf puts what gossip found into the form of the admin interface.
+// ReachOf converts the result of gossip's reachability test to the admin API's type.
 func ReachOf(r gossip.Reach) api.Reach {
 	out := api.Reach{Advertised: r.Advertised, Seeds: []api.SeedReach{}, Peers: []api.PeerReach{}}
 	for _, s := range r.Seeds {

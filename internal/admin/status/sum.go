@@ -9,32 +9,37 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// The nodes' shares cannot simply be added up. What this node knows of them is of different
-// ages, so capacity that has just moved would count at the node that had it and at the node that
-// has it. Instead, capacity counts where it comes from: a loan at its lender, whoever uses it
-// now. Each term of the sum then rests on one row, and its age does not matter.
+// This file computes the total rate that the live nodes enforce.
 //
-// The sum exceeds the limit if a node has more than its base, lends more than it has, or if this
-// node's limiter is above its books. One row proves that, so no waiting is needed.
+// Adding up the nodes' shares would be wrong. Their gossip rows differ in age, so capacity that has
+// just moved would count at both the old and the new holder. Instead, capacity is counted at its
+// source: a loan counts at the lender, whichever node uses it. Each term of the sum then depends on
+// a single row, whose age does not matter.
+//
+// The sum exceeds the limit only if a node has more than its base, lends more than it has, or if
+// this node's limiter enforces more than its ledger allows. A single row proves such a violation,
+// so it can be reported without delay.
 
-// contribution is the capacity that comes from one node: what it uses of its own, and what it lends.
+// contribution is the capacity that originates at one node: the part that the node uses itself plus
+// the part that it lends.
 type contribution struct {
-	ceiling allocator.Rate // as far as it is claimed
-	excess  allocator.Rate // what exceeds the ceiling
+	ceiling allocator.Rate // the part within the node's ceiling
+	excess  allocator.Rate // the part above the node's ceiling, which is a violation
 }
 
 func contributionOf(total, ceiling allocator.Rate) contribution {
 	return contribution{min(total, ceiling), max(total-ceiling, 0)}
 }
 
-// contribution reads the newest row of the live node at roster position i, or this node's own figures.
+// contribution computes the contribution of the live node at roster position i: from its newest
+// gossip row or, for this node, from the ledger and the limiter.
 func (v *view) contribution(b *core.Budget, i int) contribution {
 	m := &v.ledger.Members[i]
 	if m.Self {
 		own := &v.ledger.Budgets[b.Index]
 		return contributionOf(max(b.Limiter.ShareWithCarved(v.Now, nil)-own.Borrowed, 0)+own.Lent, max(own.Ceiling, own.Lent))
 	}
-	if m.Epoch != v.ledger.Epoch { // its sections may be in another order
+	if m.Epoch != v.ledger.Epoch { // under another epoch, the row may list the budgets in another order
 		return contribution{ceiling: b.View.Ceilings[i]}
 	}
 	section := &v.Core.Ledger().PeerRow(m.Node).Sections[b.Index]
@@ -45,7 +50,7 @@ func (v *view) contribution(b *core.Budget, i int) contribution {
 	return contributionOf(max(lent, section.Ceiling), section.Ceiling)
 }
 
-// enforced returns what the live nodes enforce of a budget together.
+// enforced returns the total rate that the live nodes enforce for a budget.
 func (v *view) enforced(b *core.Budget) allocator.Rate {
 	var ceilings, beyond allocator.Rate
 	add := func(sum *allocator.Rate, x allocator.Rate) { *sum += min(x, ledger.MaxRate/2-*sum) }
@@ -58,8 +63,9 @@ func (v *view) enforced(b *core.Budget) allocator.Rate {
 			add(&beyond, max(c.ceiling-limit, 0))
 		}
 	}
-	// With takeover, bases move too, and rows do not say whose base a ceiling contains. An
-	// older and a newer row may then claim the same base, which counts once.
+	// With takeover, base shares move between nodes too, and a gossip row does not show whose base
+	// its ceiling includes. An older and a newer row may then include the same base, so cap the sum
+	// at the limit.
 	if b.Doc.TakeoverPPM != nil {
 		ceilings = min(ceilings, limit)
 	}

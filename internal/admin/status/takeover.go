@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// takeoverStatus is nil for a budget without takeover.
+// takeoverStatus returns a budget's takeover state, or nil if the budget does not use takeover.
 func (v *view) takeoverStatus(b *core.Budget) *api.Takeover {
 	led := v.Core.Ledger()
 	tenure := led.Tenure(v.Now)
@@ -41,7 +41,8 @@ func (v *view) takeoverStatus(b *core.Budget) *api.Takeover {
 	return t
 }
 
-// takeoverWords are the sentences that explain adds for the node at roster position i.
+// takeoverWords returns the sentences of subak explain about takeover, for the node at roster
+// position i.
 func (v *view) takeoverWords(b *core.Budget, i int) (words []string) {
 	t, e := v.takeoverStatus(b), v.Core.Epoch()
 	if t == nil {
@@ -57,7 +58,8 @@ func (v *view) takeoverWords(b *core.Budget, i int) (words []string) {
 	return words
 }
 
-// inMinority reports whether this node hears at most half of a roster in which majorities matter.
+// inMinority reports whether at most half of the roster is live from this node's view, in a cluster
+// that needs majorities (automatic membership or takeover).
 func (v *view) inMinority() bool {
 	live := 0
 	for _, m := range v.ledger.Members {
@@ -68,7 +70,8 @@ func (v *view) inMinority() bool {
 	return 2*live <= len(v.ledger.Members) && (v.Automatic() || v.Core.Epoch().HasTakeover())
 }
 
-// markUnreachable keeps a node that is cut off from calling all others down.
+// markUnreachable labels unresponsive peers as unreachable from here instead of down if this node
+// is in a minority, since this node may be the one that is cut off.
 func (v *view) markUnreachable(s *api.Status) {
 	if !v.inMinority() {
 		return
@@ -80,7 +83,8 @@ func (v *view) markUnreachable(s *api.Status) {
 	}
 }
 
-// adviseOnAbsence completes the advice on absent nodes with what can be done in this cluster.
+// adviseOnAbsence adds to an idle-capacity entry the advice that applies to this cluster's
+// membership and takeover settings.
 func (v *view) adviseOnAbsence(b *core.Budget, idle *api.Idle) {
 	if !idle.Cause.Silent() && idle.Cause != api.CauseStopped {
 		return
@@ -97,8 +101,8 @@ func (v *view) adviseOnAbsence(b *core.Budget, idle *api.Idle) {
 	idle.Advise(v.remedyWords())
 }
 
-// outOfPool is how much of the base at roster position i neither that node nor others
-// bring to the pool.
+// outOfPool returns how much of the base share at roster position i is unavailable: neither
+// provided by that node nor taken over by other nodes.
 func (v *view) outOfPool(b *core.Budget, i int) allocator.Rate {
 	out := v.missingBase(b, i)
 	if out == 0 {
@@ -106,14 +110,16 @@ func (v *view) outOfPool(b *core.Budget, i int) allocator.Rate {
 	}
 	for _, p := range v.Core.Ledger().Portions(v.Now, b.Index) {
 		if p.From == v.ledger.Members[i].Node {
-			out -= p.Amount + 1 // portions are rounded down
+			out -= p.Amount + 1 // add 1 because taken-over portions are rounded down
 		}
 	}
 	return max(out, 0)
 }
 
-// lacksVotes reports whether a live member is without its soft part. Peers do not say so,
-// but they share this node's side of a partition, or have yet to get its vote.
+// lacksVotes reports whether a live member lacks the majority vote that it needs to use the part of
+// its base that is subject to takeover. Peers do not report this, so it is inferred: a live peer
+// lacks a majority if this node does, being on the same side of a partition, or if this node has
+// not voted for it yet.
 func (v *view) lacksVotes(m *ledger.MemberStatus) bool {
 	led := v.Core.Ledger()
 	t := led.Tenure(v.Now)

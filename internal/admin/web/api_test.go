@@ -90,7 +90,7 @@ func TestAnOpenAddressNeedsATokenOrAnExplicitInsecure(t *testing.T) {
 	}
 }
 
-// serveUntilNow runs a server and stops it, which gives up its address.
+// serveUntilNow starts a server and stops it immediately, which releases its address.
 func serveUntilNow(t *testing.T, s *Server) {
 	t.Helper()
 	runUntil(t, s)()

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// files are the dashboard: plain HTML, CSS and ES modules, served as they are.
+// files holds the dashboard: plain HTML, CSS and ES modules, served without a build step.
 //
 //go:embed ui
 var files embed.FS
 
-// serveFile answers with one embedded file. The names are flat: no directory of
-// the binary or the machine can be reached.
+// serveFile returns a handler for one embedded file. It uses only the base name, so a request
+// cannot reach any other directory.
 func serveFile(name string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		data, err := files.ReadFile(path.Join("ui", path.Base(name)))

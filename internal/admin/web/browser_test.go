@@ -18,12 +18,12 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// stepTimeout bounds each step in the browser. It only keeps a broken page from
-// hanging the tests; their total time depends on the machine and has no bound.
+// stepTimeout bounds each step in the browser, only so that a broken page cannot hang the tests.
+// The total time depends on the machine and is not bounded.
 const stepTimeout = 2 * time.Minute
 
-// programPath finds a program by one of its names, or skips; where
-// CI=true a skip is a failure.
+// programPath finds a program by one of its names, or skips the test. With CI=true, a missing
+// program fails the test instead.
 func programPath(t *testing.T, names ...string) string {
 	t.Helper()
 	for _, name := range names {
@@ -62,7 +62,7 @@ func startBrowser(t *testing.T) *browser {
 	return b
 }
 
-// browser is one tab, and everything its page complained of.
+// browser is one browser tab, with the errors that its page has reported.
 type browser struct {
 	t   *testing.T
 	ctx context.Context
@@ -72,7 +72,7 @@ type browser struct {
 	pageErrors []string
 }
 
-// blank gives a test the tab as if it were new. A new one would cost a second of CPU time.
+// blank resets the tab for the next test. Opening a new tab would cost a second of CPU time.
 func (b *browser) blank(t *testing.T) *browser {
 	b.t, b.url = t, ""
 	b.do(chromedp.Navigate("about:blank"))
@@ -84,8 +84,8 @@ func (b *browser) blank(t *testing.T) *browser {
 	return b
 }
 
-// listen notes errors of scripts, of the console and of the browser's log, which
-// has refusals by the content security policy and failed loads.
+// listen records script exceptions, console errors and entries of the browser's log, which reports
+// content security policy violations and failed loads.
 func (b *browser) listen(event any) {
 	text := ""
 	switch e := event.(type) {
@@ -110,7 +110,7 @@ func (b *browser) listen(event any) {
 	}
 }
 
-// expectNoErrors fails if the page complained of anything but what the test expects.
+// expectNoErrors fails the test if the page reported any error other than the expected ones.
 func (b *browser) expectNoErrors(expected ...string) {
 	b.t.Helper()
 	b.mu.Lock()
@@ -146,7 +146,7 @@ func (b *browser) size(width, height int64, phone bool) {
 	b.do(chromedp.EmulateViewport(width, height, options...))
 }
 
-// scheme prefers light or dark, or neither.
+// scheme sets prefers-color-scheme to light, dark or no preference.
 func (b *browser) scheme(value string) {
 	b.t.Helper()
 	b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
@@ -166,7 +166,7 @@ func (b *browser) wait(expression string) {
 	}
 }
 
-// waitForText waits until the first element that selector finds has want in its text.
+// waitForText waits until the text of the first element matching selector contains want.
 func (b *browser) waitForText(selector, want string) {
 	b.t.Helper()
 	b.wait(fmt.Sprintf("(%s).includes(%q)", textOf(selector), want))
@@ -182,7 +182,7 @@ func (b *browser) text(selector string) string {
 	return evaluate[string](b, textOf(selector))
 }
 
-// screenshot writes a picture of the whole page to $SUBAK_SCREENSHOTS, if set.
+// screenshot writes a picture of the entire page to $SUBAK_SCREENSHOTS, if that is set.
 func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("SUBAK_SCREENSHOTS")

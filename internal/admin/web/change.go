@@ -10,10 +10,12 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// applyPath reads the largest body.
+// applyPath is the route that applies a configuration change. It accepts bodies of up to
+// changeBytesMax.
 const applyPath = "/v1/apply"
 
-// serveChange takes few files at once, because parsing one takes many times its size.
+// serveChange limits the number of concurrent change requests, because parsing a file takes many
+// times its size in memory.
 func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) {
 	withSlot(s.changing, w, r, s.takeChange)
 }

@@ -47,8 +47,8 @@ func runUntil(t *testing.T, s *Server) (stop func()) {
 	}
 }
 
-// setUpDashboard is a server with five minutes of history and a browser on its page. The
-// script stands still, so that figures can be read.
+// setUpDashboard starts a server with five minutes of history and points the browser at it. The
+// scripted backend is paused, so that the figures stay constant.
 func setUpDashboard(t *testing.T, b *browser, sc scene, cfg Config, edit func(*api.Status)) *scripted {
 	t.Helper()
 	backend := &scripted{scene: sc, sec: 300, paused: true, ready: true, edit: edit}
@@ -63,7 +63,8 @@ func setUpDashboard(t *testing.T, b *browser, sc scene, cfg Config, edit func(*a
 	return backend
 }
 
-// TestDashboard drives the page in Chromium: one tab, and a server for each claim.
+// TestDashboard drives the dashboard in Chromium, with one shared tab and a new server for each
+// subtest.
 func TestDashboard(t *testing.T) {
 	b := startBrowser(t)
 	for _, c := range []struct {
@@ -99,7 +100,7 @@ func TestDashboard(t *testing.T) {
 func testTheDashboardShowsTheCluster(t *testing.T, b *browser) {
 	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
-	b.wait(`document.querySelector('.line-demand').getAttribute('d').length > 2000`) // the history
+	b.wait(`document.querySelector('.line-demand').getAttribute('d').length > 2000`) // wait until the history is plotted
 
 	for _, c := range []struct{ name, selector, want string }{
 		{"admitted and refused come first", "#verdict-line", "19,763/s admitted, limit 20,000/s; 6,784/s refused (25\u00a0%)"},
@@ -172,7 +173,7 @@ func testFiguresShowUnderThePointerAndTheCursor(t *testing.T, b *browser) {
 	at := evaluate[map[string]float64](b, `(({ x, y }) => ({ x, y }))(document.querySelector('#heat .cell').getBoundingClientRect())`)
 	b.do(chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, at["x"]+9, at["y"]+9))
 	b.wait(`!document.querySelector('#tip').hidden && document.querySelector('#tip').innerText.startsWith('ams / confirmed')`)
-	// And it stays while fresh data comes in.
+	// The tooltip must stay visible while new data arrives.
 	backend.set(func(s *scripted) { s.paused = false })
 	first := b.text("#plot-legend")
 	b.wait("document.querySelector('#plot-legend').innerText !== " + strconv.Quote(first))
@@ -197,7 +198,7 @@ func testTheHeatMapSwitchesItsFigure(t *testing.T, b *browser) {
 	b.screenshot("web-refused-tablet")
 	b.do(chromedp.Click(`#heat-order [data-value="high"]`))
 	b.wait(`document.querySelector('#heat tbody th').innerText.startsWith('lon')`)
-	// The keyboard alone: into the table, one cell on, and open it.
+	// Using only the keyboard, focus the table, move between cells and open one.
 	b.do(chromedp.Focus(`#heat .cell[tabindex="0"]`), chromedp.KeyEvent(kb.ArrowRight), chromedp.KeyEvent(kb.ArrowLeft), chromedp.KeyEvent(kb.Enter))
 	b.wait(`document.querySelectorAll('#explain-body .words li').length === 3`)
 	b.expectNoErrors()

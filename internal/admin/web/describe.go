@@ -14,26 +14,28 @@ import (
 // Operation is a route of the API, as its OpenAPI description shows it.
 type Operation struct {
 	Method, Path string
-	// Open says that it needs no token.
+	// Open reports whether the route needs no token.
 	Open bool
-	// ID is the name of its function in a generated client.
+	// ID is the operation's function name in a generated client.
 	ID, Summary string
 	Query       []Parameter
-	// Body and Answer are the types of the JSON. Without Answer, Text is the answer's media type.
+	// Body and Response are the Go types of the JSON request and response. If Response is nil, Text
+	// is the response's media type.
 	Body, Response reflect.Type
 	Text           string
-	// File says that the body is a snapshot.
+	// File reports whether the request body is a snapshot file.
 	File bool
 }
 
-// Parameter is one key of a query.
+// Parameter is a query parameter of an Operation.
 type Parameter struct {
 	Name, About      string
 	Required, Number bool
 	Choices          []string
 }
 
-// descriptions says what routes() cannot: the meaning and the types, by path.
+// descriptions returns the summary, parameters and JSON types of each route, by path. The methods
+// and permissions come from Server.routes.
 func descriptions() map[string]Operation {
 	const plain = "text/plain"
 	change, frozen := reflect.TypeFor[api.Change](), reflect.TypeFor[api.Frozen]()
@@ -114,7 +116,8 @@ func descriptions() map[string]Operation {
 	}
 }
 
-// Operations describes the routes that a server has. It fails if one lacks a description.
+// Operations describes all routes of the admin API. It fails if a route has no description or a
+// description has no route.
 func Operations() ([]Operation, error) {
 	s := &Server{cfg: Config{Gatherer: prometheus.NewRegistry()}, backend: struct{ Backend }{}}
 	return describe(s.routes())
@@ -123,7 +126,7 @@ func Operations() ([]Operation, error) {
 func describe(routes []route) (all []Operation, err error) {
 	unused := descriptions()
 	for _, r := range routes {
-		// The dashboard's files and Go's profiles are no part of the API.
+		// The dashboard's files and the pprof routes are not part of the API.
 		if r.scope == public || strings.HasPrefix(r.path, "/debug/") {
 			continue
 		}

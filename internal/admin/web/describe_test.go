@@ -21,7 +21,7 @@ func TestARouteWithoutADescriptionIsNamed(t *testing.T) {
 }
 
 func TestEveryKeyThatIsReadFromAQueryIsDescribed(t *testing.T) {
-	described := map[string]bool{"seconds": true} // of Go's profiles
+	described := map[string]bool{"seconds": true} // a parameter of the pprof routes
 	for _, op := range descriptions() {
 		for _, p := range op.Query {
 			described[p.Name] = true

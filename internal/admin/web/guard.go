@@ -14,15 +14,16 @@ import (
 type scope uint8
 
 const (
-	probe      scope = iota // anyone, by any host name: health checks
-	public                  // anyone: the dashboard's files, which contain no data
-	private                 // any token, and never another web site
-	privileged              // likewise, but not a token that only reads
+	probe      scope = iota // no token and any Host header: health checks
+	public                  // no token: the dashboard's files, which contain no data
+	private                 // any valid token, and no cross-origin requests
+	privileged              // like private, but read-only tokens are rejected
 )
 
-// requiredScope returns the scope of a route. No route can forget to keep readers out: all but a GET is
-// privileged, except the POST that shows a key. So are profiles, which slow the node and show its
-// command line, and snapshots, which contain the secrets of the key hash.
+// requiredScope returns the permission that a route requires. It is derived here so that a new
+// route cannot accidentally accept read-only tokens. Every private route other than a GET is
+// privileged, except the POST that shows a key. Profiles are privileged because they slow the node
+// and expose its command line, and snapshots because they contain the secrets used to hash keys.
 func (rt *route) requiredScope() scope {
 	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
 		return privileged
@@ -30,17 +31,17 @@ func (rt *route) requiredScope() scope {
 	return rt.scope
 }
 
-// refusal is why a request was turned away; the reason is a metric label.
+// refusal describes why the guard rejected a request.
 type refusal struct {
 	status int
-	reason string // of a small fixed set
+	reason string // a metric label, from a small fixed set
 	text   string
 }
 
 // guard decides whether a request may reach its route.
 type guard struct {
 	tokens atomic.Pointer[tokenHashes]
-	socket bool // a unix socket, which browsers cannot reach
+	socket bool // the server listens on a unix socket, which browsers cannot reach
 	site   *samesite.Guard
 }
 
@@ -50,7 +51,7 @@ func newGuard(cfg *Config, addr address) *guard {
 	return g
 }
 
-// check returns nil when the request may go on to a route of the given scope.
+// check returns nil if the request may access a route with the given scope.
 func (g *guard) check(r *http.Request, s scope) *refusal {
 	if s == probe {
 		return nil
@@ -69,8 +70,8 @@ func (g *guard) check(r *http.Request, s scope) *refusal {
 	return tokens.authorize(r, s)
 }
 
-// contentSecurityPolicy is the Content-Security-Policy: only our own files. It permits the styles that
-// scripts set on elements.
+// contentSecurityPolicy allows only the dashboard's own files. Scripts may still set styles on
+// elements.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " +
 	"connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'"
 

@@ -10,11 +10,11 @@ import (
 
 const (
 	historyPoints  = 600 // five minutes at the default interval; ten while no stream is open
-	historyBudgets = 512 // budgets kept; 512 x 600 x 32 B is 10 MB at most
+	historyBudgets = 512 // maximum number of budgets; 512 x 600 x 32 B is 10 MB
 )
 
-// history keeps the last points of every budget. The zero value is not usable;
-// see newHistory. Safe for concurrent use.
+// history keeps the latest samples of every budget for the dashboard's plot. Create it with
+// newHistory. It is safe for concurrent use.
 type history struct {
 	mu    sync.Mutex
 	rings map[string]*ring // by budget; guarded by mu
@@ -36,8 +36,8 @@ type ring struct {
 
 func newHistory() *history { return &history{rings: map[string]*ring{}} }
 
-// record adds one point of every budget and forgets budgets that sums no longer
-// has. It returns how many budgets found no room.
+// record adds one point for every budget in sums, and deletes the history of all other budgets. It
+// returns how many budgets were skipped because historyBudgets was reached.
 func (h *history) record(millis int64, sums []api.Sum) (dropped int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

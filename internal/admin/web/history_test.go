@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// historyModel is an obviously right history: all points ever, cut on reading.
+// historyModel is a simple reference implementation of history: it stores all points and truncates
+// them on reading.
 type historyModel map[string][]point
 
 func (m historyModel) of(budget string) api.History {

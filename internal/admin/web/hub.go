@@ -21,7 +21,7 @@ type hub struct {
 	start   time.Time
 	history *history
 	metrics *metrics
-	wake    chan struct{} // ask for a sample now; one waiting nudge is enough
+	wake    chan struct{} // requests an immediate sample; one pending request is enough
 
 	mu      sync.Mutex
 	streams map[*stream]struct{} // guarded by mu
@@ -29,15 +29,16 @@ type hub struct {
 
 const unwatchedEach = 2
 
-// A stream of pages skips a sample for each pageBytesPerSample of its last one, which many nodes
-// make long. It skips at most skipMax in a row, or the dashboard would call its figures old.
+// A paged stream skips one sample for every pageBytesPerSample bytes in its previous event, which
+// is large in a cluster of many nodes. It skips at most skipMax samples in a row, or the dashboard
+// would mark its data as stale.
 const pageBytesPerSample, skipMax = 32 << 10, 2
 
 // stream is one subscriber. frames is closed when the stream must end; the hub
 // alone closes it, under its lock.
 type stream struct {
 	selection
-	skip   int // samples; guarded by hub.mu
+	skip   int // number of samples to skip; guarded by hub.mu
 	frames chan []byte
 }
 
@@ -73,11 +74,11 @@ func (h *hub) run(ctx context.Context) {
 	}
 }
 
-// millis adds monotonic time to one reading of the wall clock, so that plots never run
-// backwards when the clock is stepped.
+// millis returns the current Unix time in milliseconds. It adds monotonic time to one reading of
+// the wall clock, so that plots never run backwards when the clock is stepped.
 func (h *hub) millis() int64 { return h.start.UnixMilli() + time.Since(h.start).Milliseconds() }
 
-// sampleSoon asks for a sample before the next interval ends.
+// sampleSoon requests a sample without waiting for the next interval.
 func (h *hub) sampleSoon() {
 	select {
 	case h.wake <- struct{}{}:
@@ -85,7 +86,7 @@ func (h *hub) sampleSoon() {
 	}
 }
 
-// sample records the present and offers a snapshot to the streams whose turn it is.
+// sample adds a point to the history, and sends a status snapshot to the streams that are due.
 func (h *hub) sample(millis int64) {
 	var sums []api.Sum
 	frames := map[selection][]byte{} // encoded once per sample
@@ -113,8 +114,8 @@ func (h *hub) sample(millis int64) {
 		select {
 		case s.frames <- frame:
 		default:
-			// It lags by streamQueue snapshots. The page reconnects and is then
-			// up to date; queueing more would only grow the lag.
+			// The stream is streamQueue snapshots behind, so close it. The dashboard reconnects and
+			// gets current data, whereas a longer queue would only increase the lag.
 			h.metrics.streamsClosed.WithLabelValues("slow").Inc()
 			h.removeLocked(s)
 		}

@@ -12,17 +12,21 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// keyBytesMax bounds a request about a key. It fits any key that a door accepts, every byte escaped.
+// keyBytesMax bounds the body of a request about a key. It fits the longest key that any frontend
+// accepts, even with every byte escaped.
 const keyBytesMax = 512 << 10
 
-// KeyAdmin is what support staff may ask of key limits. Its errors never repeat a key.
+// KeyAdmin lets operators inspect and override individual keys of key limits. Its errors never
+// contain a key, which may be a secret.
 type KeyAdmin interface {
 	Show(context.Context, api.KeyRequest) (api.Key, error)
-	// Change waits up to a second for the other nodes.
+	// Change sets, blocks, unsets or resets a key. It waits up to a second for the other nodes to
+	// confirm.
 	Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyChange, error)
 	// List returns a page of one limit's overrides, or of all for "".
 	List(name, after string) (api.Overrides, error)
-	// MostRefused asks the other nodes, likewise.
+	// MostRefused collects the most refused keys from all nodes. Like Change, it waits briefly for
+	// the other nodes.
 	MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error)
 }
 
@@ -84,7 +88,7 @@ func (s *Server) serveRefusedKeys(w http.ResponseWriter, r *http.Request) {
 	if !queryName(w, r, "name", &limit) {
 		return
 	}
-	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), strconv.Itoa(api.RefusedKeysDefault))) // 0 is refused below
+	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), strconv.Itoa(api.RefusedKeysDefault))) // a parse error yields 0, which is rejected below
 	if top < 1 || top > api.RefusedKeysMax {
 		fail(w, http.StatusBadRequest, fmt.Sprintf("top must be a number from 1 to %d", api.RefusedKeysMax))
 		return

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// someKeys has one key of each kind.
+// someKeys is a fake KeyAdmin that reports one refused key of each kind.
 type someKeys struct{}
 
 func (someKeys) Show(context.Context, api.KeyRequest) (api.Key, error) { return api.Key{}, nil }

@@ -43,7 +43,7 @@ func parseListen(text string) (address, error) {
 
 func (a address) String() string { return a.text }
 
-// exposed says whether another machine could connect.
+// exposed reports whether another machine could connect to the address.
 func (a address) exposed() bool { return a.tcp != nil && !a.tcp.IP.IsLoopback() }
 
 func (a address) listen(open func(string) (net.Listener, error)) (l net.Listener, err error) {

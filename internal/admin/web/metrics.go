@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the admin server's own. Their labels come from fixed sets.
+// metrics are the admin server's own metrics. Their label values come from fixed sets.
 type metrics struct {
 	streams        prometheus.Gauge
 	streamsClosed  *prometheus.CounterVec // by reason: slow, limit

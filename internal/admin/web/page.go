@@ -8,13 +8,13 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// selection is what a request wants of the status.
+// selection describes which part of the status a request wants.
 type selection struct {
 	api.PageQuery
-	paged bool // otherwise it gets all budgets
+	paged bool // if false, the request gets all budgets
 }
 
-// selectionOf reads the query. On failure it writes the response.
+// selectionOf parses the query parameters. On failure it writes the error response.
 func selectionOf(w http.ResponseWriter, r *http.Request) (sel selection, ok bool) {
 	values := r.URL.Query()
 	if !queryName(w, r, "budget", &sel.Budget) || !queryName(w, r, "match", &sel.Match) {
@@ -42,13 +42,15 @@ func selectionOf(w http.ResponseWriter, r *http.Request) (sel selection, ok bool
 	return sel, true
 }
 
-// source gives statuses, and asks the node for no more cells than are wanted.
+// source fetches statuses from the node, computing per-node figures only for the budgets that need
+// them.
 type source struct {
 	Backend
 	brief func(budget string) api.Status
 }
 
-// status returns a status with all budgets, and at least the cells that sel wants.
+// status returns a status with all budgets, and with per-node figures for at least the budget that
+// sel names.
 func (s source) status(sel selection) api.Status {
 	if s.brief == nil || !sel.paged && sel.Budget == "" {
 		return s.Status()
@@ -56,8 +58,8 @@ func (s source) status(sel selection) api.Status {
 	return s.brief(sel.Budget)
 }
 
-// filter returns what a stream is sent of a status. With a budget named, the cells and loans of the
-// others are left out.
+// filter returns the selected part of a status. If a budget is named, the per-node figures and
+// loans of the other budgets are omitted.
 func (sel selection) filter(st *api.Status) api.Status {
 	if sel.paged {
 		return st.Page(sel.PageQuery)

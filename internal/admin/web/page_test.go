@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// thousand is a calm scene, in which one budget is over its limit.
+// thousand returns a scene of 1000 budgets without a flood, and an edit that puts one budget over
+// its limit.
 func thousand() (scene, func(*api.Status)) {
 	s := scene{nodes: []string{"ams", "fra"}, classes: []string{"all"}, limit: 100}
 	for i := range 1000 {

@@ -15,7 +15,7 @@ import (
 // proxyHost is a name that the tests' browser resolves to 127.0.0.1.
 const proxyHost = "ops.test"
 
-// nginxFile has the location of docs/operate/monitor.md behind a login by cookie.
+// nginxFile is the nginx location block from docs/operate/monitor.md, behind a cookie-based login.
 const nginxFile = `daemon off; master_process off; pid pid; events {}
 http {
   access_log off;
@@ -51,7 +51,7 @@ func startNginx(t *testing.T, upstream string) int {
 	must(cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	for poll, end := time.Tick(10*time.Millisecond), time.Now().Add(stepTimeout); time.Now().Before(end); <-poll {
-		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil { // written once it listens
+		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil { // nginx writes its pid file once it listens
 			return l.Addr().(*net.TCPAddr).Port
 		}
 	}
@@ -66,9 +66,9 @@ func testTheDashboardWorksUnderAPathBehindNginx(t *testing.T, b *browser) {
 	b.clickCell("lon", "uncleared")
 	b.wait(`document.querySelectorAll('#explain-body .words li').length === 3`)
 	b.do(chromedp.Click("#freeze"), chromedp.WaitVisible("#confirm-yes"), chromedp.Click("#confirm-yes"))
-	b.wait(`!document.querySelector('#frozen').hidden`) // that comes by the event stream
+	b.wait(`!document.querySelector('#frozen').hidden`) // the frozen state arrives through the event stream
 	if stray := evaluate[string](b, `[...document.querySelectorAll('[href], [src]')].map((e) => e.href ?? e.src).filter((u) => !u.includes('/subak/')).join()`); stray != "" {
 		t.Errorf("links that leave the path: %s", stray)
 	}
-	b.expectNoErrors("Cross-Origin-Opener-Policy") // browsers ignore it without TLS, and say so
+	b.expectNoErrors("Cross-Origin-Opener-Policy") // browsers ignore this header without TLS, and log an error
 }

@@ -8,17 +8,18 @@ import (
 	"sync"
 )
 
-// connLimiter bounds the connections without ever making a new one wait: that one may be a probe, and
-// a probe without an answer gets the process restarted. When the room is full, the connection
-// that has been unused for longest is closed. Only a request that has passed the guard protects
-// its connection, and too few of those run at once to fill the room.
+// connLimiter bounds the number of connections without ever making a new connection wait. A new
+// connection may be a liveness probe, and a probe that times out gets the process restarted. At the
+// limit, the least recently used connection is closed instead. A connection is protected from
+// eviction only while it serves an authorized request, and requestsMax is too small for such
+// connections to reach the limit.
 type connLimiter struct {
-	slots   chan struct{} // a slot for each protected request
+	slots   chan struct{} // semaphore for requests on protected connections
 	evicted func()
 
 	mu       sync.Mutex // guards the rest
 	elements map[net.Conn]*list.Element
-	unused   list.List // of net.Conn, the oldest first; protected ones are not in it
+	unused   list.List // of net.Conn, least recently used first; excludes protected connections
 }
 
 func newConnLimiter(evicted func()) *connLimiter {
@@ -42,7 +43,7 @@ func (m *connLimiter) track(c net.Conn, state http.ConnState) {
 		if len(m.elements) >= connectionsMax {
 			oldest := m.unused.Remove(m.unused.Front()).(net.Conn)
 			delete(m.elements, oldest)
-			_ = oldest.Close() // its goroutine ends on the error
+			_ = oldest.Close() // the connection's goroutine ends on the resulting I/O error
 			m.evicted()
 		}
 		m.elements[c] = m.unused.PushBack(c)
@@ -55,7 +56,8 @@ func (m *connLimiter) track(c net.Conn, state http.ConnState) {
 	}
 }
 
-// serveProtected waits for a slot, and serves a request on a protected connection.
+// serveProtected waits for a request slot, and serves the request while its connection is protected
+// from eviction.
 func (m *connLimiter) serveProtected(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
 	withSlot(m.slots, w, r, func(w http.ResponseWriter, r *http.Request) {
 		c, _ := r.Context().Value(connKey{}).(net.Conn)
@@ -75,7 +77,8 @@ func (m *connLimiter) protect(c net.Conn, on bool) {
 	}
 }
 
-// withSlot serves a request once it has one of the slots, or answers 503 if that takes too long.
+// withSlot serves a request after acquiring one of the slots, or responds with 503 after
+// slotTimeout.
 func withSlot(slots chan struct{}, w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
 	ctx, cancel := context.WithTimeout(r.Context(), slotTimeout)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// hold opens a connection that sends a text and then stays.
+// hold opens a connection, sends text and keeps the connection open.
 func hold(t *testing.T, s *Server, text string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", s.Addr())
@@ -44,7 +44,7 @@ func TestProbesAnswerHoweverManyClientsKeepAConnection(t *testing.T) {
 				hold(t, s, text)
 			}
 			probe := hold(t, s, "GET /healthz HTTP/1.0\r\n\r\n")
-			_ = probe.SetReadDeadline(time.Now().Add(headerTimeout - time.Second)) // before a timeout makes room
+			_ = probe.SetReadDeadline(time.Now().Add(headerTimeout - time.Second)) // expires before a server timeout could free a connection
 			if got, err := io.ReadAll(probe); !strings.Contains(string(got), " 200 ") {
 				t.Errorf("the probe got %q, %v", got, err)
 			}

@@ -74,7 +74,8 @@ func (s *Server) handler() http.Handler {
 	return mux
 }
 
-// guarded wraps one route: security headers, the guard, the method.
+// guarded wraps a route's handler with the security headers, the authorization check, the method
+// check and the body size limit.
 func (s *Server) guarded(rt route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
@@ -97,7 +98,7 @@ func (s *Server) guarded(rt route) http.Handler {
 		} else if strings.HasPrefix(rt.path, api.KeysPath) {
 			maxBytes = keyBytesMax
 		} else if strings.HasPrefix(rt.path, api.SnapshotPath) {
-			maxBytes = math.MaxInt64 // it is streamed
+			maxBytes = math.MaxInt64 // a snapshot is streamed, so its size needs no limit
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxBytes)
 		if rt.scope == private {
@@ -112,7 +113,7 @@ func (s *Server) serveShares(w http.ResponseWriter, _ *http.Request) {
 	reply(w, http.StatusOK, s.backend.Shares())
 }
 
-// serveReach is a POST because it sends packets.
+// serveReach runs the reachability test. The route is a POST because the test sends packets.
 func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 	found, err := s.backend.Reach(r.Context())
 	writeResult(w, found, err, http.StatusInternalServerError)
@@ -196,15 +197,15 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		case <-r.Context().Done():
 			return
 		case data, ok := <-sub.frames:
-			if !ok || s.guard.check(r, private) != nil || !send(data) { // its token may have been removed
+			if !ok || s.guard.check(r, private) != nil || !send(data) { // check again, because the client's token may have been revoked
 				return
 			}
 		}
 	}
 }
 
-// firstFrames starts a new stream: the reconnection delay, the history
-// of the budget asked for (or of all), and the newest snapshot.
+// firstFrames returns the start of a new event stream: the reconnection delay, the history of the
+// selected budget (or of all budgets), and the current status.
 func (s *Server) firstFrames(sel selection) []byte {
 	names := []string{sel.Budget}
 	if sel.Budget == "" && !sel.paged {
@@ -220,7 +221,7 @@ func (s *Server) firstFrames(sel selection) []byte {
 	return append(out, frame("status", millis, sel.filter(&st))...)
 }
 
-// serveProbe answers 200 or 503, with the reason as text.
+// serveProbe responds with 200 or 503, and the reason as text.
 func serveProbe(ask func() (bool, string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		ok, reason := ask()
@@ -256,7 +257,8 @@ func profile(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// queryName reads a query parameter of bounded length. On failure it writes the response.
+// queryName reads a query parameter of bounded length into v. On failure it writes the error
+// response and returns false.
 func queryName(w http.ResponseWriter, r *http.Request, key string, v *string) bool {
 	*v = r.URL.Query().Get(key)
 	if len(*v) > nameBytesMax || strings.ContainsRune(*v, 0) {
@@ -266,7 +268,8 @@ func queryName(w http.ResponseWriter, r *http.Request, key string, v *string) bo
 	return true
 }
 
-// writeResult writes what the backend has returned. otherwise is the status of an unknown error.
+// writeResult writes the value or the error that the backend returned. otherwise is the HTTP status
+// for an unclassified error.
 func writeResult(w http.ResponseWriter, value any, err error, otherwise int) {
 	switch {
 	case err == nil:

@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// scene is a scripted cluster: calm, then a flood of the lowest class at the
-// third location. Every figure is a function of the second asked for.
+// scene is a scripted cluster: normal load, then a flood of the lowest class at the third node.
+// Every figure is a function of the script's time in seconds.
 type scene struct {
 	nodes   []string
 	classes []string
@@ -21,7 +21,8 @@ type scene struct {
 	flood   float64 // second at which the flood starts; 0 = never
 }
 
-// fiveCities is the scene of most tests. One name is hostile.
+// fiveCities returns the scene that most tests use. One node name contains markup, to test
+// escaping.
 func fiveCities() scene {
 	return scene{
 		nodes:   []string{"ams", "fra", "lon", "nyc", hostileName},
@@ -34,7 +35,7 @@ func fiveCities() scene {
 
 const hostileName = `<img src=x onerror=alert(1)>`
 
-// largeScene is a scene of many nodes, classes and budgets.
+// largeScene returns a scene with many nodes, classes and budgets.
 func largeScene() scene {
 	s := scene{limit: 250e6, flood: 200, classes: []string{"latency-critical", "interactive", "batch", "scavenger"}}
 	for i := range 100 {
@@ -120,7 +121,8 @@ func (s scene) budget(name string, index int, sec float64) api.Budget {
 	return b
 }
 
-// lend moves spare base to the hot location, and the rest is refused there.
+// lend lends the other nodes' spare capacity to the flooded node, which refuses the demand that
+// remains.
 func (s scene) lend(b *api.Budget, hot int, spare []float64, needy float64) {
 	k := len(s.classes) - 1
 	cell := &b.Cells[hot]
@@ -140,11 +142,11 @@ func (s scene) lend(b *api.Budget, hot int, spare []float64, needy float64) {
 	cell.Refused[k] = math.Max(0, needy)
 }
 
-// scripted is a Backend that plays a scene: half a second for each snapshot.
-// edit, if set, changes a snapshot before it goes out.
+// scripted is a Backend that runs a scene, advancing half a second for each snapshot. edit, if set,
+// modifies each snapshot before it is returned.
 type scripted struct {
 	scene   scene
-	reached atomic.Bool // it was asked how far it reaches
+	reached atomic.Bool // Reach has been called
 
 	mu        sync.Mutex
 	sec       float64
@@ -153,7 +155,7 @@ type scripted struct {
 	freezeErr error
 	ready     bool
 	edit      func(*api.Status)
-	explained []string // cells asked for
+	explained []string // the arguments of the calls to Explain
 	changes   []api.ChangeRequest
 	changeErr error
 }
@@ -251,7 +253,7 @@ func (b *scripted) Shares() (s api.Shares) {
 	return s
 }
 
-// Reach is busy the second time, as if it went on.
+// Reach succeeds once and then reports a conflict, as if the first test were still running.
 func (b *scripted) Reach(context.Context) (api.Reach, error) {
 	if b.reached.Swap(true) {
 		return api.Reach{}, fmt.Errorf("%w: busy", ErrConflict)
@@ -261,12 +263,12 @@ func (b *scripted) Reach(context.Context) (api.Reach, error) {
 
 func (b *scripted) Healthy() (bool, string) { return true, "" }
 
-// prefill gives the server the five minutes that led up to the script's second.
+// prefill fills the server's history with the five minutes before the script's current time.
 func prefill(s *Server, b *scripted) {
 	now := time.Now().UnixMilli()
 	var st api.Status
 	for i := range historyPoints {
-		if i%4 == 0 { // a large scene takes a while to write
+		if i%4 == 0 { // reuse each status four times, because a large scene is slow to compute
 			st = b.scene.at(math.Max(0, b.sec-float64(historyPoints-i)*0.5))
 		}
 		s.hub.history.record(now-int64(historyPoints-i)*500, st.Sums())

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// snapshotsMax is how many snapshots are transferred at once; more wait.
+	// snapshotsMax is the maximum number of concurrent snapshot transfers; further requests wait.
 	snapshotsMax = 2
-	// stallTimeout takes the place of the server's timeouts: a snapshot may take any time while it moves.
+	// stallTimeout replaces the server's timeouts for snapshot transfers, which may take any time
+	// as long as they make progress.
 	stallTimeout = 45 * time.Second
 )
 
@@ -56,7 +57,7 @@ func (s *Server) serveSave(w http.ResponseWriter, r *http.Request) {
 		writeSnapshotResult(w, nil, err)
 	default:
 		s.log.Warn("the save of a snapshot was interrupted", "err", err, "from", r.RemoteAddr)
-		panic(http.ErrAbortHandler) // or a client that does not verify the file would take it for whole
+		panic(http.ErrAbortHandler) // otherwise a client that does not verify the file would consider it complete
 	}
 }
 
@@ -112,7 +113,7 @@ func (d *download) Write(p []byte) (int, error) {
 type upload struct {
 	w    http.ResponseWriter
 	body io.Reader
-	err  error // once the body has ended, a deadline would cancel the request's context
+	err  error // stops deadline updates after EOF, when a deadline would cancel the request's context
 }
 
 func (u *upload) Read(p []byte) (n int, err error) {
@@ -123,5 +124,6 @@ func (u *upload) Read(p []byte) (n int, err error) {
 	return n, u.err
 }
 
-// discardRest lets the client finish sending. Otherwise it may see a reset connection instead of the answer.
+// discardRest reads the rest of the body. Otherwise the client may see a connection reset instead
+// of the response.
 func (u *upload) discardRest() { _, _ = io.Copy(io.Discard, u) }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// socketGet asks a server on a unix socket.
+// socketGet sends a GET to a server on a unix socket and returns the status code.
 func socketGet(t *testing.T, path, route string) int {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{

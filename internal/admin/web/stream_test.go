@@ -58,8 +58,7 @@ func readEvent(t *testing.T, r *bufio.Reader) event {
 	}
 }
 
-// pipes is an in-memory listener, so that a server can run in a bubble of
-// virtual time.
+// pipes is an in-memory listener, so that a server can run on virtual time in a synctest bubble.
 type pipes struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -126,11 +125,11 @@ func response(t *testing.T, conn net.Conn) *bufio.Reader {
 func TestAStreamStartsWithTheHistoryAndOutlivesEveryTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
-		time.Sleep(10*time.Second + 100*time.Millisecond) // virtual: a past to tell of, and no sample at this very moment
+		time.Sleep(10*time.Second + 100*time.Millisecond) // virtual time: build up some history, and stop between two samples
 		conn := p.dial(t, "/v1/events")
 		events := response(t, conn)
 		past := readEvent(t, events)
-		if n := len(past.past.Millis); past.kind != "history" || past.past.Budget != "origin" || n < 10 || n > 11 { // nobody looked: one a second
+		if n := len(past.past.Millis); past.kind != "history" || past.past.Budget != "origin" || n < 10 || n > 11 { // without a stream, the hub samples once a second
 			t.Fatalf("first event: %s of %q with %d points, want a history of 10 or 11", past.kind, past.past.Budget, n)
 		}
 		last := readEvent(t, events)
@@ -187,17 +186,17 @@ func TestAFreezeShowsInTheStreamAtOnce(t *testing.T) {
 func TestAStreamThatStopsReadingIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
-		conn := p.dial(t, "/v1/events") // and never reads
+		conn := p.dial(t, "/v1/events") // the client never reads from this connection
 		synctest.Wait()
 		if n := testutil.ToFloat64(s.metrics.streams); n != 1 {
 			t.Fatalf("%v streams, want 1", n)
 		}
-		time.Sleep(500 * time.Millisecond * (streamQueue + 1)) // virtual
+		time.Sleep(500 * time.Millisecond * (streamQueue + 1)) // virtual time
 		synctest.Wait()
 		if n, dropped := testutil.ToFloat64(s.metrics.streams), testutil.ToFloat64(s.metrics.streamsClosed.WithLabelValues("slow")); n != 0 || dropped != 1 {
 			t.Errorf("%v streams and %v dropped, want 0 and 1", n, dropped)
 		}
-		// Its request ends too, by the deadline of the write that hangs.
+		// The handler must end too, when its blocked write reaches the deadline.
 		time.Sleep(writeTimeout + time.Second)
 		synctest.Wait()
 		if _, err := io.Copy(io.Discard, conn); err != nil {
@@ -227,7 +226,7 @@ func TestTooManyStreamsAreRefusedUntilOneCloses(t *testing.T) {
 		}
 		conns[0].Close()
 		refused.Close()
-		time.Sleep(time.Second) // virtual: the server notices
+		time.Sleep(time.Second) // virtual time for the server to detect the closed stream
 		fresh := p.dial(t, "/v1/events")
 		readEvent(t, response(t, fresh))
 		for _, c := range append(conns, fresh) {

@@ -19,7 +19,7 @@ func (s *Server) serveTenants(w http.ResponseWriter, r *http.Request) {
 	}
 	values := r.URL.Query()
 	q.ID, q.By = strings.ToLower(values.Get("id")), cmp.Or(values.Get("by"), "use")
-	q.Top, _ = strconv.Atoi(cmp.Or(values.Get("top"), strconv.Itoa(api.TenantsDefault))) // 0 is refused below
+	q.Top, _ = strconv.Atoi(cmp.Or(values.Get("top"), strconv.Itoa(api.TenantsDefault))) // a parse error yields 0, which is rejected below
 	switch _, isID := epoch.ParseID(q.ID); {
 	case q.ID != "" && !isID:
 		fail(w, http.StatusBadRequest, "id must be the first 16 hexadecimal digits of the SHA-256 of the tenant's name")

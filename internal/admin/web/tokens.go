@@ -10,13 +10,15 @@ import (
 // Tokens are the bearer tokens of the admin interface. Several are valid at once, so that
 // clients can move to a new one.
 type Tokens struct {
-	// Admin open all routes. None is accepted on a loopback address and a unix socket only.
+	// Admin tokens grant access to all routes. The list may be empty only on a loopback address or
+	// a unix socket, or with Config.Insecure.
 	Admin []string
-	// Read open the routes that only show something.
+	// Read tokens grant access to the read-only routes.
 	Read []string
 }
 
-// tokenHashes are hashes, so that a comparison takes the same time for a token of any length.
+// tokenHashes holds the SHA-256 hashes of the tokens, so that a comparison takes the same time for
+// a token of any length.
 type tokenHashes struct{ admin, read [][sha256.Size]byte }
 
 func (t Tokens) hashes() *tokenHashes {
@@ -32,7 +34,7 @@ func (t Tokens) hashes() *tokenHashes {
 // open reports whether no token is needed.
 func (t *tokenHashes) open() bool { return len(t.admin) == 0 }
 
-// authorize returns nil if the request's token opens a route of the scope.
+// authorize returns nil if the request's token grants access to routes with scope s.
 func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	sum := sha256.Sum256([]byte(strings.TrimSpace(given)))
@@ -54,8 +56,8 @@ func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
 	return nil
 }
 
-// SetTokens replaces the tokens, and ends the event streams of those that are gone. It refuses
-// to leave an exposed address without one.
+// SetTokens replaces the tokens, which ends the event streams that use a removed token. It fails if
+// a non-loopback address would be left without an admin token.
 func (s *Server) SetTokens(t Tokens) error {
 	if s.address.exposed() && len(t.Admin) == 0 && !s.cfg.Insecure {
 		return errExposed(s.address)

@@ -167,9 +167,9 @@ func testTheDashboardWorksWithAToken(t *testing.T, b *browser) {
 		t.Errorf("the token is in the address or a cookie: %s", url)
 	}
 	b.do(chromedp.Reload())
-	b.wait(`document.querySelector('#link').innerText === 'Live'`) // the tab remembers
+	b.wait(`document.querySelector('#link').innerText === 'Live'`) // the tab has kept the token
 	b.do(chromedp.Click("#sign-out"), chromedp.WaitVisible("#token"))
-	b.do(chromedp.Reload(), chromedp.WaitVisible("#token")) // and forgets
+	b.do(chromedp.Reload(), chromedp.WaitVisible("#token")) // after signing out, the tab asks for the token again
 	b.expectNoErrors("401")
 }
 
@@ -186,8 +186,8 @@ func testAPhoneNeedsNoSidewaysScrolling(t *testing.T, b *browser) {
 	b.expectNoErrors()
 }
 
-// expectNoOverflow fails if anything sticks out of the viewport sideways, but for what
-// scrolls in its own box.
+// expectNoOverflow fails the test if any element extends horizontally beyond the viewport, except
+// inside a scrollable box.
 func (b *browser) expectNoOverflow() {
 	b.t.Helper()
 	wide := evaluate[string](b, `(() => {

@@ -1,20 +1,21 @@
-// Package web is the admin interface of one node: a small HTTP API, metrics,
-// probes, profiles, and the dashboard, which is embedded and needs no network.
+// Package web is the admin HTTP server of a node. It serves the admin API, metrics, health probes,
+// pprof profiles and the embedded dashboard (the ui directory), which loads nothing from other
+// hosts.
 //
-// One goroutine, the hub, takes a snapshot of the node (a Backend) twice a second for
-// the open event streams, and keeps five to ten minutes of each budget's sums. All
-// other routes query the Backend when they are called.
+// The node implements [Backend]. One goroutine (hub.go) takes a status snapshot twice a second for
+// the open event streams, and keeps five to ten minutes of each budget's totals. All other routes
+// (routes.go) call the Backend on demand. describe.go documents the routes for the OpenAPI
+// description.
 //
-// The listener must be loopback or a unix socket unless a token or Insecure is set. With
-// a token, every route requires it in an Authorization header, except the probes and
-// the dashboard's static files. Without one, the Host header must be a name that an
-// attacker's DNS cannot own. Cross-site browser requests are refused.
+// The server must listen on loopback or a unix socket unless a token or Insecure is set. With a
+// token, every route requires it in an Authorization header, except the probes and the dashboard's
+// static files. Without a token, the Host header must be a name that an attacker cannot control by
+// DNS rebinding. Cross-site browser requests are refused. See guard.go.
 //
-// Connections, header and body bytes, event streams, budgets in the
-// history and the length of a profile are bounded by the constants below; a
-// stream that does not keep up is closed and counted.
+// The constants below bound the connections, header and body sizes, event streams, budgets in the
+// history and the length of a profile. A stream that does not keep up is closed and counted.
 //
-// A Server's methods may be called from any goroutine. Run may be called once.
+// A Server's methods are safe for concurrent use. Run may be called once.
 package web
 
 import (
@@ -36,27 +37,27 @@ import (
 // DefaultListen is the admin address when none is configured.
 const DefaultListen = "127.0.0.1:7947"
 
-// The bounds of the server.
+// Resource limits and timeouts of the server.
 const (
-	connectionsMax    = 256              // open at once; one more closes the longest unused, see room
-	requestsMax       = 96               // private ones at once, streams included; more wait
-	changesMax        = 1                // files that are read and checked at once; more wait
-	slotTimeout       = 4 * time.Second  // for either wait; the client's default timeout is longer
+	connectionsMax    = 256              // open connections; one more evicts the least recently used, see connLimiter
+	requestsMax       = 96               // concurrent authorized requests, including streams; more wait
+	changesMax        = 1                // concurrent change requests; more wait
+	slotTimeout       = 4 * time.Second  // maximum wait for a request or change slot; below the client's default timeout
 	headerBytesMax    = 16 << 10         // request line and headers
 	bodyBytesMax      = 4 << 10          // on routes that expect no body
-	changeBytesMax    = 4 << 20          // of a change: a file of 1 MiB in JSON, every byte escaped
+	changeBytesMax    = 4 << 20          // body of a change request: a 1 MiB file in JSON with every byte escaped
 	nameBytesMax      = 256              // of a budget, class or node in a query
 	streamsMax        = 32               // event streams open at once
 	streamQueue       = 4                // snapshots a stream may lag before it is closed
 	headerTimeout     = 5 * time.Second  // for the request's headers
-	readTimeout       = 10 * time.Second // for the whole request; the server lifts it once that is read
+	readTimeout       = 10 * time.Second // for reading the entire request; lifted once the request is read
 	writeTimeout      = 15 * time.Second // for a response; streams and profiles extend it
 	idleTimeout       = 60 * time.Second // of a kept-alive connection
 	shutdownTimeout   = 3 * time.Second  // for open requests once Run's context ends
 	profileSecondsMax = 60               // of a CPU profile or trace
 )
 
-// The errors that a Backend wraps to choose the status of the answer.
+// Errors that a Backend wraps to select the HTTP status of the response.
 var (
 	ErrNotFound = errors.New("not found")      // 404: no such budget, class, node or epoch
 	ErrInvalid  = errors.New("invalid change") // 400: the request is wrong
@@ -75,41 +76,42 @@ type Backend interface {
 	// Shares returns the rates enforced now. It never waits, and may be called a hundred
 	// times a second.
 	Shares() api.Shares
-	// Explain says why one cell has its target; node "" means this node.
+	// Explain explains the allocation target of a class at a node; "" means this node.
 	Explain(budget, class, node string) (api.Explanation, error)
-	// Freeze turns the kill switch on or off. The new state has to show in
-	// Status soon, not at once.
+	// Freeze stops or resumes borrowing and lending. Status may reflect the new state after a short
+	// delay.
 	Freeze(on bool) error
 	// Change starts or plans a change of nodes or budgets. It does not wait until the
 	// change is in force.
 	Change(api.ChangeRequest) (api.Change, error)
-	// Progress says how far an epoch has come, by VERSION-HASH; "" is the newest.
+	// Progress returns the rollout state of the config epoch VERSION-HASH; "" means the newest
+	// epoch.
 	Progress(epoch string) (api.Change, error)
 	// EndTrial promotes or rolls back the change that a canary is trying.
 	EndTrial(promote bool) (api.Change, error)
 	// Reach tests the network to and from this node, for up to eleven seconds.
 	Reach(ctx context.Context) (api.Reach, error)
-	// Steering says where all nodes send their requests.
+	// Steering returns how each node distributes its requests among the backends.
 	Steering() (api.Steering, error)
 	// Tenants lists the heaviest tenants and the allowances.
 	Tenants(api.TenantQuery) (api.Tenants, error)
-	// Correct sets the count of an allowance, and waits a few seconds for a majority.
+	// Correct sets the used amount of an allowance, and waits a few seconds for a majority of nodes
+	// to confirm.
 	Correct(context.Context, api.Correction) (api.Corrected, error)
-	// Ready says whether the node should get traffic, and why.
+	// Ready reports whether the node should receive traffic, and why.
 	Ready() (ok bool, reason string)
-	// Healthy says whether the process works; it is false only where a restart
-	// would help.
+	// Healthy reports whether the process works. It is false only if a restart would help.
 	Healthy() (ok bool, reason string)
 }
 
-// Config says where the admin interface listens and whom it trusts.
+// Config sets the admin server's address, access control and optional routes.
 type Config struct {
 	// Listen is host:port, or unix:/path of a socket. "" means DefaultListen.
 	// Port 0 picks a free one; see Server.Addr.
 	Listen string
-	// Open, if set, opens that address in place of the system.
+	// Open, if set, is called instead of net.Listen to open the listen address.
 	Open func(address string) (net.Listener, error)
-	// Tokens are those at the start; see Server.SetTokens.
+	// Tokens are the initial tokens; see Server.SetTokens.
 	Tokens Tokens
 	// Insecure accepts a non-loopback address without a token: anyone who reaches
 	// the port can then freeze the node.
@@ -117,12 +119,13 @@ type Config struct {
 	// Hosts are further names by which browsers and scrapers may reach a server
 	// without a token, besides IP addresses, localhost and the name in Listen.
 	Hosts []string
-	// Brief is Backend.Status with the cells and loans of one budget at least, or of none for "".
-	// It spares a large node the rest. nil means Backend.Status.
+	// Brief is a cheaper Backend.Status that needs to include per-node figures and loans only for
+	// the named budget, or for none if the name is "". If Brief is nil, Backend.Status is used.
 	Brief func(budget string) api.Status
-	// Keys serves the routes of key limits; nil means that there are none.
+	// Keys serves the routes of key limits. It is nil if the node has no key limits.
 	Keys KeyAdmin
-	// Usage returns the bill of a month, or of the present one for "". nil means that there are none.
+	// Usage returns the bill for a month, or for the current month if month is "". It is nil if the
+	// node keeps no bills.
 	Usage func(ctx context.Context, month string) (api.Usage, error)
 	// Losses and Snapshots may be nil.
 	Losses    Losses
@@ -138,7 +141,7 @@ type Config struct {
 	SampleEvery time.Duration
 }
 
-// Server is the admin interface, listening since New and serving during Run.
+// Server is the admin HTTP server. It listens from New on, and serves requests during Run.
 type Server struct {
 	cfg      Config
 	backend  Backend
@@ -147,14 +150,14 @@ type Server struct {
 	address  address
 	guard    *guard
 	conns    *connLimiter
-	changing chan struct{} // a slot for each of changesMax
+	changing chan struct{} // semaphore of size changesMax
 	metrics  metrics
 	hub      *hub
 	http     *http.Server
 }
 
-// New binds the address and returns the server. It fails
-// on an address that is open to others without a token.
+// New binds the address and returns the server. It fails if other machines can reach the address
+// and neither a token nor Insecure is set.
 func New(cfg Config, b Backend) (*Server, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.SampleEvery = cmp.Or(cfg.SampleEvery, 500*time.Millisecond)
@@ -191,8 +194,8 @@ func New(cfg Config, b Backend) (*Server, error) {
 	return s, nil
 }
 
-// allow refuses an exposed address unless a token or Insecure is set, and warns
-// otherwise.
+// allow rejects a non-loopback address unless a token or Insecure is set. If it accepts such an
+// address, it logs a warning.
 func (c *Config) allow(addr address) error {
 	switch {
 	case !addr.exposed():
