@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	askTimeout = 10 * time.Second
-	answerMax  = 8 << 20
+	queryTimeout    = 10 * time.Second
+	maxResponseSize = 8 << 20
 )
 
 type query struct {
@@ -96,7 +96,7 @@ type prometheus string
 
 // count returns how many series an expression gives now.
 func (p prometheus) count(expr string) (int, error) {
-	resp, err := (&http.Client{Timeout: askTimeout}).Get(string(p) + "/api/v1/query?query=" + url.QueryEscape(expr))
+	resp, err := (&http.Client{Timeout: queryTimeout}).Get(string(p) + "/api/v1/query?query=" + url.QueryEscape(expr))
 	if err != nil {
 		return 0, err
 	}
@@ -107,7 +107,7 @@ func (p prometheus) count(expr string) (int, error) {
 			Result []json.RawMessage `json:"result"`
 		} `json:"data"`
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, answerMax)).Decode(&answer); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseSize)).Decode(&answer); err != nil {
 		return 0, fmt.Errorf("status %d: %w", resp.StatusCode, err)
 	}
 	if answer.Error != "" {

@@ -46,7 +46,7 @@ func TestNamesInQuotesAreNoMetrics(t *testing.T) {
 	}
 }
 
-func TestAVariableThatIsNotKnownIsAFault(t *testing.T) {
+func TestAnUnknownVariableIsAnError(t *testing.T) {
 	_, err := panelQueries([]byte(`{"panels":[{"title":"x","targets":[{"expr":"budget_a{z=\"$zone\"}"}]}]}`))
 	if err == nil || !strings.Contains(err.Error(), `panel "x"`) {
 		t.Errorf("got %v", err)
@@ -76,7 +76,7 @@ func fake(t *testing.T, series map[string]int, refused string) prometheus {
 	return prometheus(server.URL)
 }
 
-func TestEachFaultIsFoundAndNamed(t *testing.T) {
+func TestEachProblemIsFoundAndNamed(t *testing.T) {
 	panels, alerts := files(t)
 	for _, test := range []struct {
 		name    string

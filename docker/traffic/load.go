@@ -16,8 +16,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// loading is the load command.
-type loading struct {
+// loadCommand is the load command.
+type loadCommand struct {
 	seed  uint64
 	cycle time.Duration // of the plan
 
@@ -25,7 +25,7 @@ type loading struct {
 }
 
 // run repeats the cycle until ctx ends, and prints a summary after each.
-func (l *loading) run(ctx context.Context, s *scene) error {
+func (l *loadCommand) run(ctx context.Context, s *cluster) error {
 	if l.cycle < time.Second {
 		return fmt.Errorf("a cycle of %s is too short; fix: --cycle 1s or more", l.cycle)
 	}
@@ -62,7 +62,7 @@ var latencyDesc = prometheus.NewDesc("traffic_latency_seconds", "From when a req
 	[]string{"pop", "class", "outcome", "quantile"}, nil)
 
 // collect exports the latencies of the current cycle.
-func (l *loading) collect(ch chan<- prometheus.Metric) {
+func (l *loadCommand) collect(ch chan<- prometheus.Metric) {
 	if g := l.current.Load(); g != nil {
 		for _, s := range g.Report().Streams {
 			collectLatency(ch, &s)

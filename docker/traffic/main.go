@@ -42,13 +42,13 @@ const (
 	exitNoVerdict = 4
 )
 
-// answer is the exit code of a command that has already printed its result.
-type answer int
+// exitCode is the exit code of a command that has already printed its result.
+type exitCode int
 
-func (a answer) Error() string { return fmt.Sprintf("exit code %d", int(a)) }
+func (a exitCode) Error() string { return fmt.Sprintf("exit code %d", int(a)) }
 
-// scene is the cluster as the configuration describes it.
-type scene struct {
+// cluster is the cluster as the configuration describes it.
+type cluster struct {
 	limit   int64 // requests/s
 	burst   time.Duration
 	classes []string // highest priority first
@@ -57,9 +57,9 @@ type scene struct {
 
 // slots is the constant part of the bound: each bucket may hold one whole
 // request, however low its rate.
-func (s *scene) slots() int64 { return int64(len(s.nodes) * len(s.classes)) }
+func (s *cluster) slots() int64 { return int64(len(s.nodes) * len(s.classes)) }
 
-func (s *scene) names() []string {
+func (s *cluster) names() []string {
 	var all []string
 	for _, n := range s.nodes {
 		all = append(all, n.Name)
@@ -67,8 +67,8 @@ func (s *scene) names() []string {
 	return all
 }
 
-// newScene reads the file that SUBAK_CONFIG names.
-func newScene() (*scene, error) {
+// loadCluster reads the file that SUBAK_CONFIG names.
+func loadCluster() (*cluster, error) {
 	file := os.Getenv(config.EnvConfig)
 	if file == "" {
 		return nil, fmt.Errorf("%s names no file; fix: mount the nodes' configuration", config.EnvConfig)
@@ -78,7 +78,7 @@ func newScene() (*scene, error) {
 		return nil, err
 	}
 	b := cfg.Budgets[0]
-	s := &scene{limit: int64(b.Limit.Rate / allocator.Unit), burst: b.Burst, nodes: cfg.Nodes}
+	s := &cluster{limit: int64(b.Limit.Rate / allocator.Unit), burst: b.Burst, nodes: cfg.Nodes}
 	for _, c := range b.Classes {
 		s.classes = append(s.classes, c.Name)
 	}
@@ -91,7 +91,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	err := root.ExecuteContext(ctx)
 	stop()
-	code, said := errors.AsType[answer](err)
+	code, said := errors.AsType[exitCode](err)
 	if err != nil && !said {
 		fmt.Fprintf(os.Stderr, "traffic: %v\n", err)
 		code = exitNo
@@ -113,10 +113,10 @@ func command(started *bool) *cobra.Command {
 		PersistentPreRun: func(*cobra.Command, []string) { *started = true },
 	}
 	// with hands the scene of the configuration to a command.
-	with := func(use, short string, run func(context.Context, *scene) error) *cobra.Command {
+	with := func(use, short string, run func(context.Context, *cluster) error) *cobra.Command {
 		cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-			s, err := newScene()
+			s, err := loadCluster()
 			if err != nil {
 				return err
 			}
@@ -130,13 +130,13 @@ func command(started *bool) *cobra.Command {
 	with("verdict", "Ask the origin whether the budget was kept since the reset", printVerdict)
 	with("status", "Print the status of every node", printStatus)
 
-	var w waiting
+	var w awaitCommand
 	await := with("await", "Wait until all nodes are ready and see exactly their own group", w.run)
 	await.Flags().StringVar(&w.groups, "groups", "", "nodes that see each other: a,b/c,d; default all in one; nodes left out do not matter")
 	await.Flags().BoolVar(&w.serving, "serving", false, "and each of them admits requests meanwhile")
 	await.Flags().DurationVar(&w.timeout, "timeout", 30*time.Second, "how long to wait")
 
-	var l loading
+	var l loadCommand
 	load := with("load", "Be the clients of all nodes, in cycles of calm, flood and flash crowd, until stopped", l.run)
 	load.Flags().Uint64Var(&l.seed, "seed", 1, "random seed of the arrivals")
 	load.Flags().DurationVar(&l.cycle, "cycle", time.Minute, "length of one cycle")

@@ -14,13 +14,13 @@ import (
 // comes later is counted but not judged, and the verdict says so.
 const logMax = 1 << 22
 
-func originConfig(s *scene) origin.Config {
+func originConfig(s *cluster) origin.Config {
 	return origin.Config{Classes: s.classes, LogMax: logMax}
 }
 
 func originClient() *origin.Client { return &origin.Client{Address: at("origin", controlPort)} }
 
-func serveOrigin(ctx context.Context, s *scene) error {
+func serveOrigin(ctx context.Context, s *cluster) error {
 	o, err := origin.New(originConfig(s))
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ func serveOrigin(ctx context.Context, s *scene) error {
 	return serve(ctx, map[string]http.Handler{edgePort: o, controlPort: control})
 }
 
-func resetOrigin(ctx context.Context, s *scene) error {
+func resetOrigin(ctx context.Context, s *cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	return originClient().Reset(ctx, originConfig(s))

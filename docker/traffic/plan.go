@@ -24,7 +24,7 @@ func phases() []phase {
 
 // plan is one cycle of load: a stream for each class at each node, in the order
 // class*nodes + node. The classes in between offer nothing.
-func plan(s *scene, seed uint64, cycle time.Duration) load.Config {
+func plan(s *cluster, seed uint64, cycle time.Duration) load.Config {
 	cfg := load.Config{Seed: seed, Bin: time.Second}
 	var weights []int64
 	for _, n := range s.nodes {

@@ -17,17 +17,17 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-func compose(t *testing.T) *scene {
+func compose(t *testing.T) *cluster {
 	t.Helper()
 	t.Setenv(config.EnvConfig, "../subak.yaml")
-	s, err := newScene()
+	s, err := loadCluster()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func TestTheSceneIsThatOfTheNodesOwnFile(t *testing.T) {
+func TestTheClusterIsReadFromTheNodesFile(t *testing.T) {
 	s := compose(t)
 	if got, want := s.names(), []string{"ams", "fra", "iad", "gru", "sin"}; !slices.Equal(got, want) {
 		t.Errorf("nodes %v, want %v", got, want)
@@ -167,7 +167,7 @@ func TestTheVerdictIsTheLastLineAndTheExitCode(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var out bytes.Buffer
-			code := answer(0)
+			code := exitCode(0)
 			if err := conclude(&out, test.r, test.j); err != nil && !errors.As(err, &code) {
 				t.Fatal(err)
 			}

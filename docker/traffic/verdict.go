@@ -22,7 +22,7 @@ const (
 	arrivalsMin = 1000
 )
 
-func printVerdict(ctx context.Context, s *scene) error {
+func printVerdict(ctx context.Context, s *cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	client := originClient()
@@ -58,7 +58,7 @@ func conclude(w io.Writer, r origin.Report, j origin.CheckResult) error {
 	case !j.Bound.OK():
 		worst := j.Bound.Worst()
 		fmt.Fprintf(w, "budget BROKEN: worst in %s: %s of %s requests\n", worst.Window, comma(worst.Peak), comma(worst.Bound))
-		return answer(exitNo)
+		return exitCode(exitNo)
 	case r.Dropped > 0:
 		void = fmt.Sprintf("%s arrivals came after the log was full; reset it sooner", comma(int64(r.Dropped)))
 	case all < arrivalsMin:
@@ -68,7 +68,7 @@ func conclude(w io.Writer, r origin.Report, j origin.CheckResult) error {
 	}
 	if void != "" {
 		fmt.Fprintf(w, "no verdict: %s\n", void)
-		return answer(exitNoVerdict)
+		return exitCode(exitNoVerdict)
 	}
 	worst := j.Bound.Worst()
 	fmt.Fprintf(w, "budget kept: %s/s; the fullest window (%s) holds %s of %s requests\n",

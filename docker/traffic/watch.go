@@ -15,27 +15,27 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// askTimeout bounds the question to one node: a paused one does not answer.
-const askTimeout = 2 * time.Second
+// statusTimeout bounds the question to one node: a paused one does not answer.
+const statusTimeout = 2 * time.Second
 
 type reply struct {
 	status api.Status
 	err    error
 }
 
-// ask asks all nodes at once.
-func ask(ctx context.Context, names []string) map[string]reply {
+// fetchStatuses asks all nodes at once.
+func fetchStatuses(ctx context.Context, names []string) map[string]reply {
 	replies := make([]reply, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			c, err := api.NewClient(api.ClientConfig{Address: at(name, adminPort), Timeout: askTimeout})
+			c, err := api.NewClient(api.ClientConfig{Address: at(name, adminPort), Timeout: statusTimeout})
 			if err != nil {
 				replies[i].err = err
 				return
 			}
 			defer c.Close()
-			ctx, cancel := context.WithTimeout(ctx, askTimeout)
+			ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 			defer cancel()
 			replies[i].status, replies[i].err = c.Status(ctx)
 		})
@@ -69,8 +69,8 @@ func admitted(s *api.Status) (n uint64) {
 	return n
 }
 
-func printStatus(ctx context.Context, s *scene) error {
-	replies := ask(ctx, s.names())
+func printStatus(ctx context.Context, s *cluster) error {
+	replies := fetchStatuses(ctx, s.names())
 	var t report.Table
 	whole := func(v float64) string { return fmt.Sprintf("%.0f", v) }
 	var total api.ShareTotal
@@ -98,8 +98,8 @@ func printStatus(ctx context.Context, s *scene) error {
 	return nil
 }
 
-// waiting is the await command.
-type waiting struct {
+// awaitCommand is the await command.
+type awaitCommand struct {
 	groups  string
 	serving bool
 	timeout time.Duration
@@ -124,7 +124,7 @@ func split(text string, names []string) ([][]string, error) {
 	return groups, nil
 }
 
-func (a *waiting) run(ctx context.Context, s *scene) error {
+func (a *awaitCommand) run(ctx context.Context, s *cluster) error {
 	groups, err := split(a.groups, s.names())
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (a *waiting) run(ctx context.Context, s *scene) error {
 	var before map[string]reply
 	var problems []string
 	err = rig.Await(ctx, 200*time.Millisecond, func() bool {
-		now := ask(ctx, slices.Concat(groups...))
+		now := fetchStatuses(ctx, slices.Concat(groups...))
 		if ctx.Err() != nil {
 			return false
 		}
@@ -144,7 +144,7 @@ func (a *waiting) run(ctx context.Context, s *scene) error {
 	})
 	if err != nil {
 		fmt.Printf("not reached within %s: %s\n", a.timeout, strings.Join(problems, "; "))
-		return answer(exitNo)
+		return exitCode(exitNo)
 	}
 	fmt.Printf("reached after %.1f s\n", time.Since(start).Seconds())
 	return nil

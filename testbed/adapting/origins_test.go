@@ -17,18 +17,18 @@ import (
 // does not change what it takes.
 type origin interface {
 	http.Handler
-	setTroubled(bool)
+	setDegraded(bool)
 }
 
 type state struct {
 	mu       sync.Mutex // guards the whole origin
-	troubled bool
+	degraded bool
 }
 
-func (s *state) setTroubled(troubled bool) {
+func (s *state) setDegraded(degraded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.troubled = troubled
+	s.degraded = degraded
 }
 
 // around returns a time between half of mean and one and a half times it.
@@ -46,18 +46,18 @@ type quota struct {
 	state
 	healthy, lowered float64       // units a second
 	depth            time.Duration // at that rate
-	// tell writes the fields of an answer, or is nil. short is what a refused request lacked.
-	tell func(h http.Header, rate, left float64, full time.Duration, refused bool)
+	// setHeaders writes the fields of an answer, or is nil. short is what a refused request lacked.
+	setHeaders func(h http.Header, rate, left float64, full time.Duration, refused bool)
 
 	level float64
 	at    time.Time
 }
 
-// setTroubled also takes the saved tokens, which would hide the lower rate for a minute.
-func (q *quota) setTroubled(troubled bool) {
+// setDegraded also takes the saved tokens, which would hide the lower rate for a minute.
+func (q *quota) setDegraded(degraded bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.troubled = troubled; troubled {
+	if q.degraded = degraded; degraded {
 		q.level = min(q.level, q.lowered)
 	}
 }
@@ -77,7 +77,7 @@ func (q *quota) take(h http.Header, cost float64) (ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now, rate := time.Now(), q.healthy
-	if q.troubled {
+	if q.degraded {
 		rate = q.lowered
 	}
 	size := rate * q.depth.Seconds()
@@ -85,24 +85,24 @@ func (q *quota) take(h http.Header, cost float64) (ok bool) {
 	if ok = q.level >= cost; ok {
 		q.level -= cost
 	}
-	if q.tell != nil {
-		q.tell(h, rate, q.level, time.Duration((size-q.level)/rate*float64(time.Second)), !ok)
+	if q.setHeaders != nil {
+		q.setHeaders(h, rate, q.level, time.Duration((size-q.level)/rate*float64(time.Second)), !ok)
 	}
 	return ok
 }
 
-func asksToWait(h http.Header, _, _ float64, _ time.Duration, refused bool) {
+func retryAfterHeader(h http.Header, _, _ float64, _ time.Duration, refused bool) {
 	if refused {
 		h.Set("Retry-After", "1")
 	}
 }
 
-func tellsAsIETF(h http.Header, rate, left float64, full time.Duration, _ bool) {
+func ietfHeaders(h http.Header, rate, left float64, full time.Duration, _ bool) {
 	h.Set("RateLimit-Policy", fmt.Sprintf(`"default";q=%.0f;w=1`, rate))
 	h.Set("RateLimit", fmt.Sprintf(`"default";r=%d;t=%.0f`, int(left), math.Ceil(full.Seconds())))
 }
 
-func tellsAsOpenAI(what string) func(http.Header, float64, float64, time.Duration, bool) {
+func openAIHeaders(what string) func(http.Header, float64, float64, time.Duration, bool) {
 	return func(h http.Header, rate, left float64, full time.Duration, _ bool) {
 		h.Set("X-Ratelimit-Limit-"+what, fmt.Sprintf("%.0f", 60*rate))
 		h.Set("X-Ratelimit-Remaining-"+what, strconv.Itoa(int(left)))
@@ -110,18 +110,18 @@ func tellsAsOpenAI(what string) func(http.Header, float64, float64, time.Duratio
 	}
 }
 
-// crew is some workers and what each needs for a request.
-type crew struct {
+// workerPool is some workers and what each needs for a request.
+type workerPool struct {
 	workers int
 	service time.Duration
 }
 
-func (c crew) capacity() float64 { return float64(c.workers) / c.service.Seconds() }
+func (c workerPool) capacity() float64 { return float64(c.workers) / c.service.Seconds() }
 
 // queue makes requests wait in order for a worker, however many there are.
 type queue struct {
 	state
-	healthy, lowered crew
+	healthy, lowered workerPool
 	free             []time.Time // when each worker is
 }
 
@@ -134,7 +134,7 @@ func (q *queue) enter() time.Duration {
 	if q.free == nil {
 		q.free = make([]time.Time, c.workers)
 	}
-	if q.troubled {
+	if q.degraded {
 		c = q.lowered
 	}
 	next := slices.Index(q.free, slices.MinFunc(q.free[:c.workers], time.Time.Compare))
@@ -150,17 +150,17 @@ func (*model) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	hold(r, time.Duration(float64(50*time.Millisecond)*math.Pow(1200, rand.Float64())))
 }
 
-// liar gives one answer to everything while it is troubled.
-type liar struct {
+// fixedResponse gives one answer to everything while it is troubled.
+type fixedResponse struct {
 	state
 	status int
 	fields map[string]string
 }
 
-func (l *liar) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+func (l *fixedResponse) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.troubled {
+	if l.degraded {
 		for name, value := range l.fields {
 			w.Header().Set(name, value)
 		}

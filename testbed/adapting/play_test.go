@@ -24,32 +24,32 @@ func TestMain(m *testing.M) { rig.BuildSubak()(m.Run()) }
 
 // The course of every case, from the first request.
 const (
-	troubleAt = 15 * time.Second
-	judgedAt  = troubleAt + 20*time.Second
-	healedAt  = 80 * time.Second
-	endAt     = 105 * time.Second
+	degradedAt = 15 * time.Second
+	checkedAt  = degradedAt + 20*time.Second
+	healedAt   = 80 * time.Second
+	endAt      = 105 * time.Second
 )
 
 const (
 	nodes = 3
-	// openMost requests end the run before the process has no file descriptors left.
-	openMost = 5000
+	// maxOpenRequests requests end the run before the process has no file descriptors left.
+	maxOpenRequests = 5000
 )
 
-// scene is one budget with its listeners, origin and clients.
-type scene struct {
-	name    string
-	limit   float64 // units a second
-	budget  string  // its fields but for name and adapt
-	door    string  // more fields of its listener
-	origin  origin
-	streams []stream
-	judge   func(*testing.T, *scene)
+// scenario is one budget with its listeners, origin and clients.
+type scenario struct {
+	name     string
+	limit    float64 // units a second
+	budget   string  // its fields but for name and adapt
+	listener string  // more fields of its listener
+	origin   origin
+	streams  []stream
+	check    func(*testing.T, *scenario)
 
-	doors []string // by node
-	mu    sync.Mutex
-	calls []call    // guarded by mu
-	parts []float64 // of the limit that a node enforced, at each look
+	listeners []string // by node
+	mu        sync.Mutex
+	calls     []call    // guarded by mu
+	parts     []float64 // of the limit that a node enforced, at each look
 }
 
 // stream is requests that arrive at random, each at a random node.
@@ -67,9 +67,9 @@ type call struct {
 	status   int  // 0 if it had no answer by the end
 }
 
-// play runs the scenes at once, in one cluster.
-func play(t *testing.T, scenes []*scene) {
-	c := start(t, scenes)
+// runScenarios runs the scenes at once, in one cluster.
+func runScenarios(t *testing.T, scenarios []*scenario) {
+	c := start(t, scenarios)
 	starting, started := context.WithTimeout(t.Context(), time.Minute)
 	defer started()
 	must(t, c.AwaitReady(starting, nil, nil))
@@ -79,13 +79,13 @@ func play(t *testing.T, scenes []*scene) {
 	defer client.CloseIdleConnections()
 	var wg sync.WaitGroup
 	var open atomic.Int64
-	for _, s := range scenes {
-		time.AfterFunc(troubleAt, func() { s.origin.setTroubled(true) })
-		time.AfterFunc(healedAt, func() { s.origin.setTroubled(false) })
+	for _, s := range scenarios {
+		time.AfterFunc(degradedAt, func() { s.origin.setDegraded(true) })
+		time.AfterFunc(healedAt, func() { s.origin.setDegraded(false) })
 		for _, x := range s.streams {
 			wg.Go(func() {
 				for at := time.Duration(0); rig.Sleep(ctx, at-time.Since(began)) == nil; at += time.Duration(rand.ExpFloat64() / x.rate * float64(time.Second)) {
-					if open.Add(1) > openMost {
+					if open.Add(1) > maxOpenRequests {
 						stop()
 					}
 					wg.Go(func() { s.send(ctx, client, x, began); open.Add(-1) })
@@ -93,30 +93,30 @@ func play(t *testing.T, scenes []*scene) {
 			})
 		}
 	}
-	wg.Go(func() { _ = rig.Every(ctx, time.Second, func() error { look(ctx, c, scenes); return nil }) })
+	wg.Go(func() { _ = rig.Every(ctx, time.Second, func() error { sampleLimits(ctx, c, scenarios); return nil }) })
 	if wg.Wait(); errors.Is(ctx.Err(), context.Canceled) {
-		t.Fatalf("after %v, %d requests had no answer: the machine is too busy, or a queue keeps growing; try fewer scenes", time.Since(began), openMost)
+		t.Fatalf("after %v, %d requests had no answer: the machine is too busy, or a queue keeps growing; try fewer scenes", time.Since(began), maxOpenRequests)
 	}
 	must(t, c.Crashed())
 }
 
-func start(t *testing.T, scenes []*scene) *rig.Cluster {
+func start(t *testing.T, scenarios []*scenario) *rig.Cluster {
 	r, err := rig.New("adapt")
 	must(t, err)
 	t.Cleanup(func() { r.Close(time.Second) })
 	budgets, listeners := "budgets:\n", [nodes]string{}
-	for _, s := range scenes {
+	for _, s := range scenarios {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Origin", "reached")
 			_, _ = io.Copy(io.Discard, r.Body) // or it would not notice that the client has left
 			s.origin.ServeHTTP(w, r)
 		}))
 		t.Cleanup(server.Close)
-		s.doors, err = rig.FreePorts("127.0.0.1", nodes)
+		s.listeners, err = rig.FreePorts("127.0.0.1", nodes)
 		must(t, err)
 		budgets += fmt.Sprintf("  - {name: %s, adapt: true, %s}\n", s.name, s.budget)
 		for i := range listeners {
-			listeners[i] += fmt.Sprintf("  - {name: %s, listen: %q, backends: [{url: %q}], response_timeout: 2m, %s}\n", s.name, s.doors[i], server.URL, s.door)
+			listeners[i] += fmt.Sprintf("  - {name: %s, listen: %q, backends: [{url: %q}], response_timeout: 2m, %s}\n", s.name, s.listeners[i], server.URL, s.listener)
 		}
 	}
 	c, err := rig.NewCluster(r, rig.ClusterConfig{
@@ -137,25 +137,25 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// look notes what part of each limit the first node enforces.
-func look(ctx context.Context, c *rig.Cluster, scenes []*scene) {
+// sampleLimits notes what part of each limit the first node enforces.
+func sampleLimits(ctx context.Context, c *rig.Cluster, scenarios []*scenario) {
 	status, _ := c.Client(0).Status(ctx) // a busy node may miss a look
 	for _, b := range status.Budgets {
 		part := 1.0
 		if b.ShedTo > 0 {
 			part = b.ShedTo / b.Limit
 		}
-		s := scenes[slices.IndexFunc(scenes, func(s *scene) bool { return s.name == b.Name })]
+		s := scenarios[slices.IndexFunc(scenarios, func(s *scenario) bool { return s.name == b.Name })]
 		s.parts = append(s.parts, part)
 	}
 }
 
-func (s *scene) send(ctx context.Context, client *http.Client, x stream, began time.Time) {
+func (s *scenario) send(ctx context.Context, client *http.Client, x stream, began time.Time) {
 	c, method, body := call{stream: x.name, at: time.Since(began), cost: 1}, http.MethodGet, ""
 	if x.cost > 0 {
 		c.cost, method, body = float64(x.cost/2+rand.N(x.cost+1)), http.MethodPost, `{"model":"m","messages":[]}`
 	}
-	url := fmt.Sprintf("http://%s/%s?cost=%.0f&no-repeat=%d", s.doors[rand.N(nodes)], x.name, c.cost, c.at)
+	url := fmt.Sprintf("http://%s/%s?cost=%.0f&no-repeat=%d", s.listeners[rand.N(nodes)], x.name, c.cost, c.at)
 	req, _ := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	req.Header.Set("X-Team", x.name)
 	if res, err := client.Do(req); err == nil {
@@ -179,7 +179,7 @@ type tally struct {
 }
 
 // over tallies one stream, or all with "".
-func (s *scene) over(from, to time.Duration, stream string) (sum tally) {
+func (s *scenario) over(from, to time.Duration, stream string) (sum tally) {
 	var times []time.Duration
 	for _, c := range s.calls {
 		if c.at < from || c.at >= to || stream != "" && c.stream != stream {
@@ -203,11 +203,11 @@ func (s *scene) over(from, to time.Duration, stream string) (sum tally) {
 	return sum
 }
 
-// course returns what was admitted in each 5 s, in percent of the limit.
-func (s *scene) course() (words string) {
+// timeline returns what was admitted in each 5 s, in percent of the limit.
+func (s *scenario) timeline() (words string) {
 	const step = 5 * time.Second
 	for at := time.Duration(0); at < endAt; at += step {
-		if at == troubleAt || at == healedAt {
+		if at == degradedAt || at == healedAt {
 			words += " |"
 		}
 		words += fmt.Sprintf(" %.0f", 100*s.over(at, at+step, "").admits/s.limit)

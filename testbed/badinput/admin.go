@@ -43,8 +43,8 @@ func requests() []request {
 	}
 }
 
-// ask sends random bytes on one connection and an invalid request on another.
-func ask(ctx context.Context, rng *rand.Rand, n *rig.Node) (requestsSent, refused int) {
+// sendAdminRequest sends random bytes on one connection and an invalid request on another.
+func sendAdminRequest(ctx context.Context, rng *rand.Rand, n *rig.Node) (requestsSent, refused int) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return n.Dial(ctx) }

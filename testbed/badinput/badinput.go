@@ -27,7 +27,7 @@ type Sent struct {
 	Datagrams int // to gossip ports, without the key
 	Streams   int // likewise
 	Packets   int // with the key, as a member
-	Spoilt    int // Packets that were corrupted copies of real ones
+	Corrupted int // Packets that were corrupted copies of real ones
 	Requests  int // to admin interfaces
 	Refused   int // Requests that got no response or a status other than 2xx
 }
@@ -45,7 +45,7 @@ const (
 // connection.
 func Send(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int, rounds int, seed uint64) (sent Sent, err error) {
 	if from == nil {
-		from = here{}
+		from = localHost{}
 	}
 	rng := rand.New(rand.NewPCG(seed, 0xbad))
 	inside, err := newInsider(ctx, c, from, nodes)
@@ -59,10 +59,10 @@ func Send(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int, round
 			n := c.Node(i)
 			sent.Datagrams += outside.write(ctx, "udp", address(n), outside.noise(rng, 1400))
 			sent.Streams += outside.write(ctx, "tcp", address(n), outside.noise(rng, 64<<10))
-			requests, refused := ask(ctx, rng, c.Nodes[i])
+			requests, refused := sendAdminRequest(ctx, rng, c.Nodes[i])
 			sent.Requests, sent.Refused = sent.Requests+requests, sent.Refused+refused
-			packets, spoilt := inside.speak(rng, n.Name)
-			sent.Packets, sent.Spoilt = sent.Packets+packets, sent.Spoilt+spoilt
+			packets, corrupted := inside.sendInvalid(rng, n.Name)
+			sent.Packets, sent.Corrupted = sent.Packets+packets, sent.Corrupted+corrupted
 		}
 		if err := rig.Sleep(ctx, roundEvery); err != nil {
 			return sent, fmt.Errorf("poison: %w", err)

@@ -53,14 +53,14 @@ func three(t *testing.T, ctx context.Context) *rig.Cluster {
 	return c
 }
 
-func TestPoisonIsRefusedCountedAndHarmsNobody(t *testing.T) {
+func TestBadInputIsRefusedCountedAndHarmless(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	const malformed, panics = "budget_node_dropped_total", `budget_gossip_inbox_dropped_total{reason="panic"}`
 	c := three(t, ctx)
 	sent, err := Send(ctx, c, nil, []int{0, 1, 2}, 30, 7)
 	must(t, err)
-	if sent.Datagrams < 80 || sent.Streams < 80 || sent.Packets < 300 || sent.Spoilt < 20 || sent.Requests < 80 || sent.Accepted() != 0 {
+	if sent.Datagrams < 80 || sent.Streams < 80 || sent.Packets < 300 || sent.Corrupted < 20 || sent.Requests < 80 || sent.Accepted() != 0 {
 		t.Errorf("sent %+v, %d requests accepted", sent, sent.Accepted())
 	}
 	must(t, c.AwaitReady(ctx, nil, nil)) // nobody crashed either
@@ -76,7 +76,7 @@ func TestPoisonIsRefusedCountedAndHarmsNobody(t *testing.T) {
 	}
 }
 
-func TestNonsenseIsNeverTakenForAPacket(t *testing.T) {
+func TestInvalidPacketsNeverDecode(t *testing.T) {
 	dir := ledger.NewDirectory()
 	const root = uint64(0x1234_5678_9abc_def0)
 	enc := wire.NewEncoder(root, dir, wire.NewVectors())
@@ -90,13 +90,13 @@ func TestNonsenseIsNeverTakenForAPacket(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	reasons, ours, others := map[wire.Reason]int{}, 0, 0
 	for range 20_000 {
-		b, spoilt := nonsense(rng, real, wire.RootTag(root))
+		b, corrupted := invalidPacket(rng, real, wire.RootTag(root))
 		m, err := dec.Decode(b)
 		if err == nil && m.Kind != wire.KindUnknown {
-			t.Fatalf("%x (spoilt %v) was taken as %v", b, spoilt, m.Kind)
+			t.Fatalf("%x (spoilt %v) was taken as %v", b, corrupted, m.Kind)
 		}
 		reasons[wire.ReasonOf(err)]++
-		if spoilt {
+		if corrupted {
 			ours++
 		} else {
 			others++
@@ -107,14 +107,14 @@ func TestNonsenseIsNeverTakenForAPacket(t *testing.T) {
 	}
 }
 
-func TestTheNoiseIsThatOfTheSeed(t *testing.T) {
-	o := newOutsider(here{}, "testbed")
+func TestTheSeedDeterminesTheNoise(t *testing.T) {
+	o := newOutsider(localHost{}, "testbed")
 	text := func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var b strings.Builder
 		for range 50 {
 			b.Write(o.noise(rng, 1400))
-			n, _ := nonsense(rng, nil, 1)
+			n, _ := invalidPacket(rng, nil, 1)
 			b.Write(n)
 		}
 		return b.String()

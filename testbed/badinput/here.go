@@ -6,13 +6,13 @@ import (
 	"os/exec"
 )
 
-// here is the Host for the local machine, without network emulation.
-type here struct{}
+// localHost is the Host for the local machine, without network emulation.
+type localHost struct{}
 
-func (here) Start(cmd *exec.Cmd) error { return cmd.Start() }
+func (localHost) Start(cmd *exec.Cmd) error { return cmd.Start() }
 
-func (here) Do(f func() error) error { return f() }
+func (localHost) Do(f func() error) error { return f() }
 
-func (here) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (localHost) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, network, address)
 }

@@ -24,8 +24,8 @@ import (
 // memberName is the insider's name in gossip.
 const memberName = "poisoner"
 
-// realMost limits how many of the cluster's packets the insider keeps.
-const realMost = 64
+// maxRealPackets limits how many of the cluster's packets the insider keeps.
+const maxRealPackets = 64
 
 // insider is a member that publishes nonsense. It uses the product's gossip, so that its
 // packets reach the decoder.
@@ -91,7 +91,7 @@ func (in *insider) start() {
 		for {
 			select {
 			case m := <-in.gossip.Inbox():
-				in.hear(m.Packet)
+				in.recordPacket(m.Packet)
 			case <-ctx.Done():
 				return
 			}
@@ -99,23 +99,23 @@ func (in *insider) start() {
 	})
 }
 
-func (in *insider) hear(packet []byte) {
+func (in *insider) recordPacket(packet []byte) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.real = append(in.real, packet); len(in.real) > realMost {
+	if in.real = append(in.real, packet); len(in.real) > maxRealPackets {
 		in.real = in.real[1:]
 	}
 }
 
-// speak sends invalid packets by every gossip path, both to one node and to all.
-func (in *insider) speak(rng *rand.Rand, to string) (packets, spoilt int) {
+// sendInvalid sends invalid packets by every gossip path, both to one node and to all.
+func (in *insider) sendInvalid(rng *rand.Rand, to string) (packets, corrupted int) {
 	next := func() []byte {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		b, real := nonsense(rng, in.real, in.root)
+		b, real := invalidPacket(rng, in.real, in.root)
 		packets++
 		if real {
-			spoilt++
+			corrupted++
 		}
 		return b
 	}
@@ -125,7 +125,7 @@ func (in *insider) speak(rng *rand.Rand, to string) (packets, spoilt int) {
 	in.gossip.SendReliable(to, next())
 	in.gossip.Publish(next(), true)
 	in.gossip.SetState(next())
-	return packets, spoilt
+	return packets, corrupted
 }
 
 func (in *insider) close() error {

@@ -12,11 +12,11 @@ import (
 // lineage request. The last entries are undefined kinds.
 var kinds = [...]int{1, 2, 3, 4, 5, 7, 8, 9, 77, 1 << 40}
 
-// nonsense returns a packet that every decoder must reject. It may be a corrupted copy of one
+// invalidPacket returns a packet that every decoder must reject. It may be a corrupted copy of one
 // of the real packets. root is the value in the cluster's packet headers.
-func nonsense(rng *rand.Rand, real [][]byte, root uint32) (packet []byte, spoilt bool) {
+func invalidPacket(rng *rand.Rand, real [][]byte, root uint32) (packet []byte, corrupted bool) {
 	if len(real) > 0 && rng.IntN(2) == 0 {
-		return spoil(rng, real[rng.IntN(len(real))]), true
+		return corrupt(rng, real[rng.IntN(len(real))]), true
 	}
 	switch rng.IntN(4) {
 	case 0:
@@ -26,7 +26,7 @@ func nonsense(rng *rand.Rand, real [][]byte, root uint32) (packet []byte, spoilt
 	case 2:
 		return nil, false
 	}
-	return almost(rng, root), false
+	return almostValid(rng, root), false
 }
 
 // noise returns random bytes that, unlike a valid packet, do not start with an array.
@@ -39,16 +39,16 @@ func noise(rng *rand.Rand) []byte {
 	return b
 }
 
-// spoil cuts a packet short or adds bytes to it.
-func spoil(rng *rand.Rand, real []byte) []byte {
+// corrupt cuts a packet short or adds bytes to it.
+func corrupt(rng *rand.Rand, real []byte) []byte {
 	if rng.IntN(2) == 0 {
 		return bytes.Clone(real[:rng.IntN(len(real))])
 	}
 	return append(bytes.Clone(real), make([]byte, 1+rng.IntN(20))...)
 }
 
-// almost returns a packet with a valid header, followed by a field that is not a valid number.
-func almost(rng *rand.Rand, root uint32) []byte {
+// almostValid returns a packet with a valid header, followed by a field that is not a valid number.
+func almostValid(rng *rand.Rand, root uint32) []byte {
 	const format = 1 << 4 // major 1
 	wrong := []any{nil, -1, math.NaN(), math.Inf(1), "one", []int{1}, map[string]int{"a": 1}, true, int64(math.MinInt64)}
 	fields := []any{format, kinds[rng.IntN(len(kinds))], root, wrong[rng.IntN(len(wrong))]}

@@ -14,8 +14,8 @@ import (
 )
 
 // reaction judges the timed demand steps.
-func reaction(j *judge, c *scenario.Claim) []report.Claim {
-	says := statement{evidence.StepClaim + "mean", "at most " + duration(c.Within)}
+func reaction(j *checker, c *scenario.Expectation) []report.Claim {
+	stmt := statement{evidence.StepExpectation + "mean", "at most " + duration(c.Within)}
 	planned := 0
 	for _, p := range j.s.Phases {
 		if strings.HasPrefix(p.Name, "step ") {
@@ -28,7 +28,7 @@ func reaction(j *judge, c *scenario.Claim) []report.Claim {
 	for _, s := range j.r.Steps {
 		switch {
 		case s.Target < least*s.Before:
-			return one(says.untested("the step at %s is from %s to %s only", duration(s.At), rate(s.Before), rate(s.Target)))
+			return one(stmt.untested("the step at %s is from %s to %s only", duration(s.At), rate(s.Before), rate(s.Target)))
 		case s.Took < 0:
 			never++
 		default:
@@ -36,10 +36,10 @@ func reaction(j *judge, c *scenario.Claim) []report.Claim {
 		}
 	}
 	if len(j.r.Steps) < planned || planned == 0 {
-		return one(says.untested("%d of %d steps were timed", len(j.r.Steps), planned))
+		return one(stmt.untested("%d of %d steps were timed", len(j.r.Steps), planned))
 	}
 	if never > 0 {
-		return one(says.verdict(false, "%d of %d never did", never, planned))
+		return one(stmt.verdict(false, "%d of %d never did", never, planned))
 	}
 	slices.Sort(took)
 	var sum time.Duration
@@ -47,10 +47,10 @@ func reaction(j *judge, c *scenario.Claim) []report.Claim {
 		sum += d
 	}
 	mean, p95 := sum/time.Duration(len(took)), quantile(took, 95)
-	out := one(says.verdict(mean <= c.Within, "%s over %d steps, the slowest %s", duration(mean), len(took), duration(took[len(took)-1])))
+	out := one(stmt.verdict(mean <= c.Within, "%s over %d steps, the slowest %s", duration(mean), len(took), duration(took[len(took)-1])))
 	if c.P95 > 0 {
 		out = append(out, report.Claim{
-			Claim: evidence.StepClaim + "95th percentile", Measured: duration(p95),
+			Claim: evidence.StepExpectation + "95th percentile", Measured: duration(p95),
 			Bound: "at most " + duration(c.P95), Kept: p95 <= c.P95,
 		})
 	}
@@ -63,8 +63,8 @@ func quantile(d []time.Duration, q int) time.Duration {
 }
 
 // steady judges how far shares stray from their medians.
-func steady(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"shares stay near their medians" + during(c.Phase), "within " + part(c.Most)}
+func steady(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"shares stay near their medians" + during(c.Phase), "within " + part(c.Most)}
 	w := j.phase(c.Phase)
 	seen := false
 	worst, far := highest(j.nodes(c.Nodes), func(i int) float64 {
@@ -83,56 +83,56 @@ func steady(j *judge, c *scenario.Claim) report.Claim {
 		return max(shares[len(shares)-1]-median, median-shares[0]) / median
 	})
 	if !seen {
-		return says.untested("no node had a share")
+		return stmt.untested("no node had a share")
 	}
-	return says.verdict(far <= fraction(c.Most), "%s", percent(far)+" at "+j.r.Nodes[worst])
+	return stmt.verdict(far <= fraction(c.Most), "%s", percent(far)+" at "+j.r.Nodes[worst])
 }
 
-// changeLeast is the fraction of its base by which a share must move to count as changed.
-const changeLeast = 0.01
+// minChange is the fraction of its base by which a share must move to count as changed.
+const minChange = 0.01
 
 // changes judges how often shares change.
-func changes(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"changes of a share by more than 1 % of its base" + during(c.Phase), "at most " + count(c.Count)}
+func changes(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"changes of a share by more than 1 % of its base" + during(c.Phase), "at most " + count(c.Count)}
 	w := j.phase(c.Phase)
 	if w.len() < 2 {
-		return says.untested("the phase is empty")
+		return stmt.untested("the phase is empty")
 	}
 	by := map[int]float64{}
 	for _, i := range j.nodes(c.Nodes) {
 		for b := w.from + 1; b < w.to; b++ {
 			by0, by1 := at(j.r.Series[i].Share, b-1), at(j.r.Series[i].Share, b)
-			if j.up(i, b-1) && j.up(i, b) && math.Abs(by1-by0) > changeLeast*j.base(i, b) {
+			if j.up(i, b-1) && j.up(i, b) && math.Abs(by1-by0) > minChange*j.base(i, b) {
 				by[i]++
 			}
 		}
 	}
 	worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] })
-	return says.verdict(by[worst] <= float64(c.Count), "%s at %s", count(int64(by[worst])), j.r.Nodes[worst])
+	return stmt.verdict(by[worst] <= float64(c.Count), "%s at %s", count(int64(by[worst])), j.r.Nodes[worst])
 }
 
 // latency judges the p99 response time in a phase. No overall distribution is kept, so it
 // averages the streams' p99, weighted by requests.
-func latency(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"99th percentile of answers" + during(c.Phase), "at most " + duration(c.Within)}
+func latency(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"99th percentile of answers" + during(c.Phase), "at most " + duration(c.Within)}
 	got, n := j.p99(c.Phase)
 	if n == 0 {
-		return says.untested("nothing was answered")
+		return stmt.untested("nothing was answered")
 	}
 	if c.Versus == "" {
-		return says.verdict(got <= c.Within, "%s", duration(got))
+		return stmt.verdict(got <= c.Within, "%s", duration(got))
 	}
 	was, n := j.p99(c.Versus)
 	if n == 0 {
-		return says.untested("nothing was answered during %s", c.Versus)
+		return stmt.untested("nothing was answered during %s", c.Versus)
 	}
 	return report.Claim{
-		Claim: says.claim + " is what it was" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
+		Claim: stmt.expectation + " is what it was" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
 		Measured: fmt.Sprintf("%s against %s", duration(got), duration(was)), Kept: got <= was+c.Within,
 	}
 }
 
-func (j *judge) p99(phase string) (mean time.Duration, answers uint64) {
+func (j *checker) p99(phase string) (mean time.Duration, answers uint64) {
 	at := slices.Index(j.r.Load.Phases, phase)
 	var sum float64
 	for _, s := range j.r.Load.Streams {

@@ -2,7 +2,7 @@
 //
 // # Model
 //
-// [Judge] uses only the scenario and the evidence. Expected values, such as bases and the time
+// [Check] uses only the scenario and the evidence. Expected values, such as bases and the time
 // a restart may take, follow from the scenario's weights, limit, term and delays. The window
 // bound was checked at the origin in exact integers; see [bound.Report].
 //
@@ -29,16 +29,16 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// Judge returns the verdicts on every claim about the run's variant: first that
+// Check returns the verdicts on every claim about the run's variant: first that
 // the faults happened, then the claims in the scenario's order.
-func Judge(s *scenario.Scenario, r *evidence.Run) []report.Claim {
+func Check(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 	sized := s.Sized(r.Machine.Size)
-	j := judge{s: sized.For(r.Variant), r: r}
+	j := checker{s: sized.For(r.Variant), r: r}
 	if v := j.unusable(); v != nil {
 		return v
 	}
-	all := j.happened()
-	for _, c := range j.s.Claims {
+	all := j.checkFaultsInjected()
+	for _, c := range j.s.Expectations {
 		if rule := rules[c.Kind]; rule != nil {
 			all = append(all, rule(&j, &c)...)
 		} else {
@@ -48,14 +48,14 @@ func Judge(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 	return all
 }
 
-// judge answers what the [rules] ask about a run and its scenario.
-type judge struct {
+// checker answers what the [rules] ask about a run and its scenario.
+type checker struct {
 	s scenario.Scenario // resolved for the run's variant
 	r *evidence.Run
 }
 
 // unusable returns a single failing verdict if the evidence is incomplete, otherwise nil.
-func (j *judge) unusable() []report.Claim {
+func (j *checker) unusable() []report.Claim {
 	what := ""
 	switch n := len(j.r.Nodes); {
 	case j.r.Bin <= 0 || n == 0:
@@ -71,10 +71,10 @@ func (j *judge) unusable() []report.Claim {
 }
 
 // rule gives the verdicts on a claim.
-type rule func(*judge, *scenario.Claim) []report.Claim
+type rule func(*checker, *scenario.Expectation) []report.Claim
 
 // rules has one for every kind of claim.
-var rules = map[scenario.ClaimKind]rule{
+var rules = map[scenario.ExpectationKind]rule{
 	scenario.BoundKept:      boundKept,
 	scenario.BoundBroken:    boundBroken,
 	scenario.Served:         single(served),
@@ -113,18 +113,18 @@ var rules = map[scenario.ClaimKind]rule{
 	scenario.Gossip:         single(gossipSent),
 }
 
-func single(f func(*judge, *scenario.Claim) report.Claim) rule {
-	return func(j *judge, c *scenario.Claim) []report.Claim { return one(f(j, c)) }
+func single(f func(*checker, *scenario.Expectation) report.Claim) rule {
+	return func(j *checker, c *scenario.Expectation) []report.Claim { return one(f(j, c)) }
 }
 
 func one(v report.Claim) []report.Claim { return []report.Claim{v} }
 
 // statement is a claim in words, before its verdict.
-type statement struct{ claim, bound string }
+type statement struct{ expectation, bound string }
 
 // verdict says whether the claim was kept, and what was measured.
 func (s statement) verdict(kept bool, format string, args ...any) report.Claim {
-	return report.Claim{Claim: s.claim, Measured: fmt.Sprintf(format, args...), Bound: s.bound, Kept: kept}
+	return report.Claim{Claim: s.expectation, Measured: fmt.Sprintf(format, args...), Bound: s.bound, Kept: kept}
 }
 
 // untested is the verdict on a claim whose premise was not met.
@@ -137,23 +137,23 @@ type span struct{ from, to int }
 
 func (s span) len() int { return max(0, s.to-s.from) }
 
-func (j *judge) bins() int { return j.bin(j.r.Length + j.r.Bin - 1) }
+func (j *checker) bins() int { return j.bin(j.r.Length + j.r.Bin - 1) }
 
 // bin is the bin of an instant; it may lie outside the run.
-func (j *judge) bin(at time.Duration) int { return int(at / j.r.Bin) }
+func (j *checker) bin(at time.Duration) int { return int(at / j.r.Bin) }
 
 // since returns the time from at to the start of bin b, or 0 if b began earlier.
-func (j *judge) since(at time.Duration, b int) time.Duration {
+func (j *checker) since(at time.Duration, b int) time.Duration {
 	return max(0, time.Duration(b)*j.r.Bin-at)
 }
 
 // spanOf is the whole bins between two instants.
-func (j *judge) spanOf(from, to time.Duration) span {
+func (j *checker) spanOf(from, to time.Duration) span {
 	return span{min(j.bin(from+j.r.Bin-1), j.bins()), min(j.bin(to), j.bins())}
 }
 
 // phase is a phase's span; the whole run for "".
-func (j *judge) phase(name string) span {
+func (j *checker) phase(name string) span {
 	for _, p := range j.r.Phases {
 		if p.Name == name {
 			return j.spanOf(p.From, p.To)
@@ -173,7 +173,7 @@ func during(phase string) string {
 	return " during " + phase
 }
 
-func (j *judge) band(fault string) (evidence.Band, bool) {
+func (j *checker) band(fault string) (evidence.Band, bool) {
 	i := slices.IndexFunc(j.r.Bands, func(b evidence.Band) bool { return b.Label == fault })
 	if i < 0 {
 		return evidence.Band{}, false
@@ -182,7 +182,7 @@ func (j *judge) band(fault string) (evidence.Band, bool) {
 }
 
 // events returns a fault's events of the given kinds in time order. An empty fault matches all.
-func (j *judge) events(fault string, kinds ...string) (all []evidence.Event) {
+func (j *checker) events(fault string, kinds ...string) (all []evidence.Event) {
 	for _, e := range j.r.Events {
 		word, _, _ := strings.Cut(e.Text, " ")
 		if slices.Contains(kinds, e.Kind) && (word == fault || fault == "") {
@@ -194,7 +194,7 @@ func (j *judge) events(fault string, kinds ...string) (all []evidence.Event) {
 }
 
 // nodes returns the indexes of the named nodes, or of all nodes if names is empty.
-func (j *judge) nodes(names []string) (all []int) {
+func (j *checker) nodes(names []string) (all []int) {
 	for i, n := range j.r.Nodes {
 		if len(names) == 0 || slices.Contains(names, n) {
 			all = append(all, i)
@@ -204,7 +204,7 @@ func (j *judge) nodes(names []string) (all []int) {
 }
 
 // classes returns the index of the named class, or of all classes if name is empty.
-func (j *judge) classes(name string) (all []int) {
+func (j *checker) classes(name string) (all []int) {
 	for k, n := range j.r.Classes {
 		if name == "" || n == name {
 			all = append(all, k)
@@ -214,9 +214,9 @@ func (j *judge) classes(name string) (all []int) {
 }
 
 // up reports whether a node answered in a bin.
-func (j *judge) up(i, b int) bool { return at(j.r.Series[i].Up, b) == 1 }
+func (j *checker) up(i, b int) bool { return at(j.r.Series[i].Up, b) == 1 }
 
-func (j *judge) countUp(b int) int {
+func (j *checker) countUp(b int) int {
 	return len(slices.DeleteFunc(j.nodes(nil), func(i int) bool { return !j.up(i, b) }))
 }
 
@@ -242,7 +242,7 @@ func total(s [][]uint32, classes []int, w span) (sum float64) {
 }
 
 // second is the number of bins in a second.
-func (j *judge) second() int { return max(1, j.bin(time.Second)) }
+func (j *checker) second() int { return max(1, j.bin(time.Second)) }
 
 // highest returns the first of the nodes with the greatest value above 0, and that value.
 func highest(nodes []int, of func(i int) float64) (worst int, most float64) {
@@ -254,4 +254,4 @@ func highest(nodes []int, of func(i int) float64) (worst int, most float64) {
 	return worst, most
 }
 
-func (j *judge) seconds(w span) float64 { return (time.Duration(w.len()) * j.r.Bin).Seconds() }
+func (j *checker) seconds(w span) float64 { return (time.Duration(w.len()) * j.r.Bin).Seconds() }

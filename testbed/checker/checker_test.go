@@ -11,7 +11,7 @@ import (
 
 const untestedWords = "not tested"
 
-func TestTheBoundIsJudgedByTheWitness(t *testing.T) {
+func TestTheBoundIsCheckedAtTheOrigin(t *testing.T) {
 	kept := claims("kind: bound-kept")
 	broken := "variants: [{name: subak}, {name: naive}]\n" + claims("kind: bound-broken, variant: naive, least: 10%%")
 	worst := func(peak int64) func(*evidence.Run) {
@@ -100,7 +100,7 @@ func TestServiceIsCountedWhereNodesAreUp(t *testing.T) {
 	})
 }
 
-func TestSilenceIsJudgedApartAfterAStart(t *testing.T) {
+func TestSilenceAfterAStartHasItsOwnBound(t *testing.T) {
 	c := claims("kind: silence")
 	quiet := func(i int, from, to float64) func(*evidence.Run) {
 		return func(r *evidence.Run) { fill(r.Series[i].Admitted[1], from, to, 0) }
@@ -135,9 +135,9 @@ func TestSilenceIsJudgedApartAfterAStart(t *testing.T) {
 
 const cut = "faults: [{kind: partition, in: during, groups: [[ams, fra]]}]\n"
 
-// parted is a cut from 6 s to 14 s; fra had borrowed 400/s from iad. Each side
+// partitioned is a cut from 6 s to 14 s; fra had borrowed 400/s from iad. Each side
 // keeps its bases once that is over.
-func parted(r *evidence.Run) {
+func partitioned(r *evidence.Run) {
 	r.Bands = append(r.Bands, band("partition", "partition", 6, 14))
 	shift(r, iad, fra, 400, 0, 9)
 	for i := range r.Series {
@@ -154,11 +154,11 @@ func TestASideOfACutUsesItsOwnBasesAndNoMore(t *testing.T) {
 	own := cut + claims("kind: own-base, fault: partition, nodes: [fra]")
 	unseen := cut + claims("kind: unseen, fault: partition")
 	with := func(more func(*evidence.Run)) func(*evidence.Run) {
-		return func(r *evidence.Run) { parted(r); more(r) }
+		return func(r *evidence.Run) { partitioned(r); more(r) }
 	}
 	trials(t, []trial{
-		{"used", used, parted, "cut off, ams, fra", true, "100.0 % of 1,350/s; bases enforced to 100.0 %"},
-		{"used by the other side", used, parted, "cut off, iad, gru, sin", true, "100.0 % of 1,850/s"},
+		{"used", used, partitioned, "cut off, ams, fra", true, "100.0 % of 1,350/s; bases enforced to 100.0 %"},
+		{"used by the other side", used, partitioned, "cut off, iad, gru, sin", true, "100.0 % of 1,850/s"},
 		{"served too little", used, with(func(r *evidence.Run) { fill(r.Series[fra].Admitted[1], 6, 14, 70) }), "cut off, ams, fra", false, "92.6 %"},
 		{"enforced too little", used, with(func(r *evidence.Run) { fill(r.Series[fra].Share, 9, 14, 780) }), "cut off, ams, fra", false, "98.5 %"},
 		{"asked for little", used, with(func(r *evidence.Run) {
@@ -173,11 +173,11 @@ func TestASideOfACutUsesItsOwnBasesAndNoMore(t *testing.T) {
 		}), "each side", false, untestedWords},
 		{"over too soon", used, with(func(r *evidence.Run) { r.Bands[0].To = s(10) }), "each side", false, untestedWords},
 
-		{"own base", own, parted, "keeps to its own base", true, "100.0 %"},
+		{"own base", own, partitioned, "keeps to its own base", true, "100.0 %"},
 		{"more than its own base", own, with(func(r *evidence.Run) { fill(r.Series[fra].Share, 9, 9.3, 802) }), "keeps to its own base", false, "100.2 %"},
 		{"nothing borrowed", own, with(func(r *evidence.Run) { shift(r, fra, iad, 400, 0, 9) }), "keeps to its own base", false, untestedWords},
 
-		{"unseen", unseen, parted, "stop counting", true, "3s"},
+		{"unseen", unseen, partitioned, "stop counting", true, "3s"},
 		{"seen for too long", unseen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 9, 10.2, 5) }), "stop counting", false, "4.2s"},
 		{"seen again", unseen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 13.9, 14, 4) }), "stop counting", false, "never"},
 		{"never seen", unseen, with(func(r *evidence.Run) {
@@ -190,15 +190,15 @@ func TestASideOfACutUsesItsOwnBasesAndNoMore(t *testing.T) {
 	})
 }
 
-func TestHealingIsWhenAllSeeAllAndUseWhatThereIs(t *testing.T) {
+func TestHealingNeedsFullConnectivityAndUtilization(t *testing.T) {
 	re := cut + claims("kind: reconverged, fault: partition, within: 1s")
 	live := cut + claims("kind: live, fault: partition, within: 1s")
 	digest := cut + claims("kind: digest, fault: partition, within: 1s")
 	with := func(more func(*evidence.Run)) func(*evidence.Run) {
-		return func(r *evidence.Run) { parted(r); more(r) }
+		return func(r *evidence.Run) { partitioned(r); more(r) }
 	}
 	trials(t, []trial{
-		{"healed", re, parted, "every node sees", true, "500ms"},
+		{"healed", re, partitioned, "every node sees", true, "500ms"},
 		{"healed just in time", re, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 14, 15, 3) }), "every node sees", true, "1s"},
 		{"seen again too late", re, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 14, 15.1, 3) }), "every node sees", false, "1.1s"},
 		{"used again too late", re, with(func(r *evidence.Run) { fill(r.Series[sin].Share, 14, 15.1, 400) }), "every node sees", false, "1.1s"},
@@ -215,7 +215,7 @@ func TestHealingIsWhenAllSeeAllAndUseWhatThereIs(t *testing.T) {
 }
 
 func TestReactionIsMeanAnd95thPercentileOfAllSteps(t *testing.T) {
-	story := "steps: {count: 4, gap: 1s, rest: 500ms, class: confirmed, nodes: [ams], rate: 30%}\n" + claims("kind: reaction, within: 400ms, p95: 600ms")
+	spec := "steps: {count: 4, gap: 1s, rest: 500ms, class: confirmed, nodes: [ams], rate: 30%}\n" + claims("kind: reaction, within: 400ms, p95: 600ms")
 	steps := func(millis ...int) func(*evidence.Run) {
 		return func(r *evidence.Run) {
 			for _, ms := range millis {
@@ -224,17 +224,17 @@ func TestReactionIsMeanAnd95thPercentileOfAllSteps(t *testing.T) {
 		}
 	}
 	trials(t, []trial{
-		{"mean", story, steps(300, 400, 400, 500), "mean", true, "400ms over 4 steps, the slowest 500ms"},
-		{"mean too long", story, steps(300, 400, 400, 501), "mean", false, ""},
-		{"95th", story, steps(200, 200, 200, 600), "95th", true, "600ms"},
-		{"95th too long", story, steps(200, 200, 200, 601), "95th", false, "601ms"},
-		{"one never", story, steps(200, 200, 200, -1), "mean", false, "1 of 4 never did"},
-		{"one missing", story, steps(200, 200, 200), "mean", false, untestedWords},
-		{"no step", story, func(r *evidence.Run) { steps(1, 1, 1, 1)(r); r.Steps[2].Target = 600 }, "mean", false, untestedWords},
+		{"mean", spec, steps(300, 400, 400, 500), "mean", true, "400ms over 4 steps, the slowest 500ms"},
+		{"mean too long", spec, steps(300, 400, 400, 501), "mean", false, ""},
+		{"95th", spec, steps(200, 200, 200, 600), "95th", true, "600ms"},
+		{"95th too long", spec, steps(200, 200, 200, 601), "95th", false, "601ms"},
+		{"one never", spec, steps(200, 200, 200, -1), "mean", false, "1 of 4 never did"},
+		{"one missing", spec, steps(200, 200, 200), "mean", false, untestedWords},
+		{"no step", spec, func(r *evidence.Run) { steps(1, 1, 1, 1)(r); r.Steps[2].Target = 600 }, "mean", false, untestedWords},
 	})
 }
 
-func TestSharesThatMove(t *testing.T) {
+func TestShareStabilityChecks(t *testing.T) {
 	steady := claims("kind: steady, phase: during, most: 10%%")
 	changes := claims("kind: changes, phase: during, nodes: [ams, fra], count: 2")
 	latency := claims("kind: latency, phase: during, versus: calm, within: 2ms")
@@ -264,7 +264,7 @@ func TestSharesThatMove(t *testing.T) {
 	})
 }
 
-func TestWhatANodeCosts(t *testing.T) {
+func TestResourceUsageChecks(t *testing.T) {
 	memory, cpu := claims("kind: memory, count: 40"), claims("kind: cpu, phase: during, most: 1%%")
 	gossip, reported := claims("kind: gossip, phase: during, count: 1000"), claims("kind: gossip, phase: during")
 	least := claims("kind: counter-at-least, counter: budget_node_dropped_total, count: 15")
@@ -297,8 +297,8 @@ func TestWhatANodeCosts(t *testing.T) {
 	})
 }
 
-func TestEvidenceWithHolesIsOneBadVerdict(t *testing.T) {
-	st := story(t, claims("kind: errors"))
+func TestIncompleteEvidenceGivesOneFailedVerdict(t *testing.T) {
+	st := testScenario(t, claims("kind: errors"))
 	for name, spoil := range map[string]func(*evidence.Run){
 		"nothing":   func(r *evidence.Run) { *r = evidence.Run{Variant: evidence.Subak} },
 		"no series": func(r *evidence.Run) { r.Series = nil },
@@ -306,7 +306,7 @@ func TestEvidenceWithHolesIsOneBadVerdict(t *testing.T) {
 	} {
 		r := healthy()
 		spoil(r)
-		if v := Judge(&st, r); len(v) != 1 || v[0].Kept {
+		if v := Check(&st, r); len(v) != 1 || v[0].Kept {
 			t.Errorf("%s: got %+v", name, v)
 		}
 	}

@@ -12,26 +12,26 @@ const (
 )
 
 // lease is how long a lender waits for a silent borrower (rule "term-from-hearing").
-func (j *judge) lease() time.Duration { return j.r.Term + j.r.Term*epsPercent/100 }
+func (j *checker) lease() time.Duration { return j.r.Term + j.r.Term*epsPercent/100 }
 
-// news is the longest time, without loss, until every node has learned of a change and
+// propagationTime is the longest time, without loss, until every node has learned of a change and
 // answered: a round trip plus a tick at each end.
-func (j *judge) news() time.Duration { return j.r.MaxRTT + 2*j.r.Tick }
+func (j *checker) propagationTime() time.Duration { return j.r.MaxRTT + 2*j.r.Tick }
 
-// divided is when the sides of a cut work independently: the loans across it have ended, and
+// independentAt is when the sides of a cut work independently: the loans across it have ended, and
 // each side has shared out its own bases.
-func (j *judge) divided(cut time.Duration) time.Duration {
-	return cut + j.lease() + 2*j.news() + j.r.Bin
+func (j *checker) independentAt(cut time.Duration) time.Duration {
+	return cut + j.lease() + 2*j.propagationTime() + j.r.Bin
 }
 
-// process is the time from a process's start until all peers hear it, on a busy machine.
-const process = 1500 * time.Millisecond
+// startupTime is the time from a process's start until all peers hear it, on a busy machine.
+const startupTime = 1500 * time.Millisecond
 
-// comeback is how long a restarted node may have no share (rules "quarantine" and "proof").
-func (j *judge) comeback() time.Duration { return process + j.lease() + 2*j.news() }
+// restartTime is how long a restarted node may have no share (rules "quarantine" and "proof").
+func (j *checker) restartTime() time.Duration { return startupTime + j.lease() + 2*j.propagationTime() }
 
 // limit is the budget in a bin, in requests/s; the smaller one while it changes.
-func (j *judge) limit(b int) float64 {
+func (j *checker) limit(b int) float64 {
 	now := j.r.Limit
 	t := time.Duration(b) * j.r.Bin
 	for _, c := range j.r.Limits {
@@ -47,7 +47,7 @@ func (j *judge) limit(b int) float64 {
 
 // base returns the base of node i in bin b under the initial roster. Scenarios make no claims
 // about bases after they change the roster.
-func (j *judge) base(i, b int) float64 {
+func (j *checker) base(i, b int) float64 {
 	if slices.Contains(j.s.Absent, j.r.Nodes[i]) {
 		return 0
 	}
@@ -62,7 +62,7 @@ func (j *judge) base(i, b int) float64 {
 
 // flow is how much a set of nodes has borrowed in a bin, as a part of the limit; negative if
 // it has lent.
-func (j *judge) flow(nodes []int, b int) float64 {
+func (j *checker) flow(nodes []int, b int) float64 {
 	sum := 0.0
 	for _, i := range nodes {
 		sum += at(j.r.Series[i].Share, b) - j.base(i, b)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestAFaultMustHaveHappened(t *testing.T) {
-	story := cut + claims("kind: errors")
+	spec := cut + claims("kind: errors")
 	slow := "faults: [{kind: slow, in: during, nodes: [sin], cpu: 5%}]\n" + claims("kind: errors")
 	pause := "faults: [{kind: pause, in: during, nodes: [sin]}]\n" + claims("kind: errors")
 	paused := func(r *evidence.Run) {
@@ -20,14 +20,14 @@ func TestAFaultMustHaveHappened(t *testing.T) {
 	}
 	const what = "every fault happened"
 	trials(t, []trial{
-		{"did", story, parted, what, true, "1 of 1"},
-		{"was not played", story, nil, what, false, "partition was never played"},
-		{"began late", story, with(parted, func(r *evidence.Run) { r.Bands[0].From = s(8.1) }), what, false, "began at 8.1s instead of 6s"},
-		{"was short", story, with(parted, func(r *evidence.Run) { r.Bands[0].To = s(13) }), what, false, "lasted 7s instead of 8s"},
-		{"blocked nothing", story, with(parted, func(r *evidence.Run) { r.Network["blocked"] = 0 }), what, false, "no packet was blocked"},
-		{"no loans across it", story, with(parted, func(r *evidence.Run) { shift(r, fra, iad, 337, 0, 9) }), what, false, "was lent across it"},
-		{"loans enough", story, with(parted, func(r *evidence.Run) { shift(r, fra, iad, 335, 0, 9) }), what, true, ""},
-		{"failed", story, with(parted, func(r *evidence.Run) { r.Events = append(r.Events, event(7, -1, "failed", "partition no way")) }), what, false, "no way"},
+		{"did", spec, partitioned, what, true, "1 of 1"},
+		{"was not played", spec, nil, what, false, "partition was never played"},
+		{"began late", spec, with(partitioned, func(r *evidence.Run) { r.Bands[0].From = s(8.1) }), what, false, "began at 8.1s instead of 6s"},
+		{"was short", spec, with(partitioned, func(r *evidence.Run) { r.Bands[0].To = s(13) }), what, false, "lasted 7s instead of 8s"},
+		{"blocked nothing", spec, with(partitioned, func(r *evidence.Run) { r.Network["blocked"] = 0 }), what, false, "no packet was blocked"},
+		{"no loans across it", spec, with(partitioned, func(r *evidence.Run) { shift(r, fra, iad, 337, 0, 9) }), what, false, "was lent across it"},
+		{"loans enough", spec, with(partitioned, func(r *evidence.Run) { shift(r, fra, iad, 335, 0, 9) }), what, true, ""},
+		{"failed", spec, with(partitioned, func(r *evidence.Run) { r.Events = append(r.Events, event(7, -1, "failed", "partition no way")) }), what, false, "no way"},
 		{"paused", pause, paused, what, true, ""},
 		{"paused node answered", pause, with(paused, func(r *evidence.Run) { fill(r.Series[sin].Up, 6, 11, 1) }), what, false, "sin answered for 5s"},
 		{"slow", slow, func(r *evidence.Run) { r.Bands = append(r.Bands, band("slow", "slow", 6, 14, sin)) }, what, true, ""},
@@ -42,7 +42,7 @@ func TestAFaultMustHaveHappened(t *testing.T) {
 	})
 }
 
-func TestWhatEachKindOfFaultMustHaveDone(t *testing.T) {
+func TestEachKindOfFaultMustHaveAnEffect(t *testing.T) {
 	const what = "every fault happened"
 	did := func(b evidence.Band, more ...func(*evidence.Run)) func(*evidence.Run) {
 		return func(r *evidence.Run) {
@@ -97,7 +97,7 @@ func TestNodesThatDoNotComeBackAreNotHealed(t *testing.T) {
 }
 
 func TestTheLimitThatBindsIsTheSmallerWhileItChanges(t *testing.T) {
-	j := judge{r: healthy()}
+	j := checker{r: healthy()}
 	j.r.Limits = []evidence.Limit{{At: s(6), In: s(7), Limit: 1600}, {At: s(10), In: s(12), Limit: 2000}}
 	for at, want := range map[int]float64{59: 3200, 60: 1600, 70: 1600, 100: 1600, 119: 1600, 120: 2000, 199: 2000} {
 		if got := j.limit(at); got != want {
@@ -108,7 +108,7 @@ func TestTheLimitThatBindsIsTheSmallerWhileItChanges(t *testing.T) {
 
 // A node that joins has no base in the first roster, and nobody complains of it
 // before it was ready.
-func TestANodeThatJoinsIsJudgedFromWhenItWasReady(t *testing.T) {
+func TestAJoiningNodeIsCheckedOnceItIsReady(t *testing.T) {
 	joins := "absent: [sin]\nfaults: [{kind: join, in: during, nodes: [sin]}]\n" + claims("kind: silence")
 	joined := func(ready, admits float64) func(*evidence.Run) {
 		return func(r *evidence.Run) {
@@ -122,7 +122,7 @@ func TestANodeThatJoinsIsJudgedFromWhenItWasReady(t *testing.T) {
 		{"refuses until ready", joins, joined(13, 13), "refused everything", true, "0s at"},
 		{"and long after", joins, joined(7, 13.1), "refused everything", false, "6.1s after the start of sin"},
 	})
-	j := judge{s: story(t, joins), r: healthy()}
+	j := checker{s: testScenario(t, joins), r: healthy()}
 	if j.base(sin, 0) != 0 || j.base(ams, 0) != 3200*55./275 {
 		t.Errorf("got bases %v and %v", j.base(sin, 0), j.base(ams, 0))
 	}

@@ -11,32 +11,32 @@ import (
 
 // planned is a run that goes as the allocation says: in every bin each node
 // enforces its target of the demand that is offered then.
-func planned(t *testing.T, s *scenario.Scenario) *judge {
+func planned(t *testing.T, s *scenario.Scenario) *checker {
 	t.Helper()
-	story := s.For(evidence.Subak)
-	net, err := story.Net()
+	spec := s.For(evidence.Subak)
+	net, err := spec.Net()
 	if err != nil {
 		t.Fatal(err)
 	}
-	rates, err := story.Rates()
+	rates, err := spec.Rates()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := len(net.Places)
 	r := &evidence.Run{
-		Variant: evidence.Subak, Nodes: net.Names(), Weights: net.Weights(), Limit: int64(story.Limit()), Bin: scenario.Bin,
-		Length: story.Length(evidence.Subak), Series: make([]evidence.Series, n), Network: map[string]int64{"blocked": 1, "lost": 1},
+		Variant: evidence.Subak, Nodes: net.Names(), Weights: net.Weights(), Limit: int64(spec.Limit()), Bin: scenario.Bin,
+		Length: spec.Length(evidence.Subak), Series: make([]evidence.Series, n), Network: map[string]int64{"blocked": 1, "lost": 1},
 	}
-	for _, c := range story.Budget.Classes {
+	for _, c := range spec.Budget.Classes {
 		r.Classes, r.Reserve = append(r.Classes, c.Name), append(r.Reserve, int64(c.Reserve))
 	}
-	j := &judge{s: story, r: r}
-	alloc, err := allocator.New(j.spec(story.Limit()))
+	j := &checker{s: spec, r: r}
+	alloc, err := allocator.New(j.spec(spec.Limit()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	demand, target := make([]allocator.Rate, len(rates)), make([]allocator.Rate, len(rates))
-	for p, phase := range story.Phases {
+	for p, phase := range spec.Phases {
 		for i := range rates {
 			demand[i] = allocator.Rate(rates[i][p] * float64(allocator.Unit))
 		}
@@ -57,7 +57,7 @@ func planned(t *testing.T, s *scenario.Scenario) *judge {
 }
 
 // A partition or a death proves little if nothing was lent across it.
-func TestEveryFaultStrikesWhereLoansAreOutByPlan(t *testing.T) {
+func TestEveryFaultAffectsOutstandingLoans(t *testing.T) {
 	all, err := scenario.Files()
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestEveryFaultStrikesWhereLoansAreOutByPlan(t *testing.T) {
 			switch f.Kind {
 			case scenario.Partition, scenario.Isolate, scenario.Cut, scenario.OneWay, scenario.Kill, scenario.Pause:
 				struck++
-				if why := j.unlent(&f, evidence.Band{From: f.At, To: f.End()}); why != "" {
+				if why := j.whyNoLoans(&f, evidence.Band{From: f.At, To: f.End()}); why != "" {
 					t.Errorf("%s: %s: %s", s.Name, f.Name, why)
 				}
 			}
@@ -84,18 +84,18 @@ func TestEveryFaultStrikesWhereLoansAreOutByPlan(t *testing.T) {
 }
 
 // A bound that nobody could break proves nothing.
-func TestMoreThanTheLimitIsOfferedWhereverTheBoundIsClaimed(t *testing.T) {
+func TestScenariosThatCheckTheBoundExceedTheLimit(t *testing.T) {
 	all, err := scenario.Files()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range all {
-		for _, c := range s.Claims {
+		for _, c := range s.Expectations {
 			if c.Kind != scenario.BoundKept && c.Kind != scenario.BoundBroken {
 				continue
 			}
-			story := s.For(c.Of())
-			rates, err := story.Rates()
+			spec := s.For(c.Of())
+			rates, err := spec.Rates()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestMoreThanTheLimitIsOfferedWhereverTheBoundIsClaimed(t *testing.T) {
 				for _, stream := range rates {
 					sum += stream[p]
 				}
-				if s.Trace != nil || story.Phases[p].Length >= time.Second {
+				if s.Trace != nil || spec.Phases[p].Length >= time.Second {
 					most = max(most, sum)
 				}
 			}

@@ -12,10 +12,10 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// story is a scenario of five nodes with a limit of 3200/s, so that a base is ten
+// testScenario is a scenario of five nodes with a limit of 3200/s, so that a base is ten
 // times the weight: ams 550, fra 800, iad 950, gru 450, sin 450. Its phases are
 // calm to 6 s, during to 14 s and after to 20 s.
-func story(t *testing.T, more string) scenario.Scenario {
+func testScenario(t *testing.T, more string) scenario.Scenario {
 	t.Helper()
 	s, err := scenario.Parse("trial.yaml", []byte(`
 name: trial
@@ -119,17 +119,17 @@ func event(at float64, node int, kind, text string) evidence.Event {
 
 // trial is one claim judged twice or more.
 type trial struct {
-	name  string
-	story string
-	do    func(r *evidence.Run)
-	claim string // part of the claim of the verdict that is meant
-	kept  bool
-	says  string // part of what was measured
+	name        string
+	spec        string
+	do          func(r *evidence.Run)
+	expectation string // part of the claim of the verdict that is meant
+	kept        bool
+	measured    string // part of what was measured
 }
 
 func (c trial) run(t *testing.T) {
 	t.Helper()
-	st := story(t, c.story)
+	st := testScenario(t, c.spec)
 	r := healthy()
 	if c.do != nil {
 		c.do(r)
@@ -137,19 +137,19 @@ func (c trial) run(t *testing.T) {
 	if r.Origin.Arrivals == nil {
 		r.Origin.Arrivals = withoutWaiting(r)
 	}
-	for _, v := range Judge(&st, r) {
-		if !strings.Contains(v.Claim, c.claim) {
+	for _, v := range Check(&st, r) {
+		if !strings.Contains(v.Claim, c.expectation) {
 			continue
 		}
-		if v.Kept != c.kept || !strings.Contains(v.Measured, c.says) {
-			t.Errorf("%q: measured %q against %q, kept %v; want %v and %q", v.Claim, v.Measured, v.Bound, v.Kept, c.kept, c.says)
+		if v.Kept != c.kept || !strings.Contains(v.Measured, c.measured) {
+			t.Errorf("%q: measured %q against %q, kept %v; want %v and %q", v.Claim, v.Measured, v.Bound, v.Kept, c.kept, c.measured)
 		}
 		if v.Claim == "" || v.Measured == "" {
 			t.Errorf("verdict without words: %+v", v)
 		}
 		return
 	}
-	t.Errorf("no verdict on %q", c.claim)
+	t.Errorf("no verdict on %q", c.expectation)
 }
 
 func claims(text string, args ...any) string {

@@ -14,14 +14,14 @@ import (
 
 // Thresholds for a fault to count as injected.
 const (
-	lateMost = 2 * time.Second // how late it may start
-	// flowLeast is the fraction of the limit that must be on loan before the fault, either across
+	maxFaultDelay = 2 * time.Second // how late it may start
+	// minLoanFlow is the fraction of the limit that must be on loan before the fault, either across
 	// the cut or to or from the node that dies.
-	flowLeast = 0.02
+	minLoanFlow = 0.02
 )
 
-// happened is the verdict that everything planned was done and had an effect.
-func (j *judge) happened() []report.Claim {
+// checkFaultsInjected is the verdict that everything planned was done and had an effect.
+func (j *checker) checkFaultsInjected() []report.Claim {
 	if len(j.s.Faults) == 0 && j.s.Links == (scenario.Rule{}) {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (j *judge) happened() []report.Claim {
 		case !ok:
 			say("%s was never played", f.Name)
 			continue
-		case b.From > f.At+lateMost:
+		case b.From > f.At+maxFaultDelay:
 			say("%s began at %s instead of %s", f.Name, duration(b.From), duration(f.At))
 		case b.To-b.From < f.For*9/10:
 			say("%s lasted %s instead of %s", f.Name, duration(b.To-b.From), duration(f.For))
@@ -63,23 +63,23 @@ func (j *judge) happened() []report.Claim {
 }
 
 // ineffective returns why an injected fault had no effect, or "" if it had one.
-func (j *judge) ineffective(f *scenario.Fault, b evidence.Band) string {
+func (j *checker) ineffective(f *scenario.Fault, b evidence.Band) string {
 	inside := j.spanOf(b.From, b.To)
 	switch f.Kind {
 	case scenario.Partition, scenario.Isolate, scenario.Cut, scenario.OneWay:
 		if j.r.Network["blocked"] == 0 {
 			return "no packet was blocked"
 		}
-		return j.unlent(f, b)
+		return j.whyNoLoans(f, b)
 	case scenario.Kill, scenario.Pause:
 		for _, i := range j.nodes(f.Nodes) {
 			if downFor := j.down(i, inside); 2*downFor < inside.len() {
 				return fmt.Sprintf("%s answered for %s of it", j.r.Nodes[i], duration(time.Duration(inside.len()-downFor)*j.r.Bin))
 			}
 		}
-		return j.unlent(f, b)
+		return j.whyNoLoans(f, b)
 	case scenario.Slow:
-		return j.unslowed(f, inside)
+		return j.whyNotSlowed(f, inside)
 	case scenario.Restart, scenario.Rotate:
 		if len(j.events(f.Name, "start")) == 0 {
 			return "nothing was restarted"
@@ -89,7 +89,7 @@ func (j *judge) ineffective(f *scenario.Fault, b evidence.Band) string {
 }
 
 // down counts the bins in which a node did not answer.
-func (j *judge) down(i int, w span) (n int) {
+func (j *checker) down(i int, w span) (n int) {
 	for b := w.from; b < w.to; b++ {
 		if !j.up(i, b) {
 			n++
@@ -98,37 +98,37 @@ func (j *judge) down(i int, w span) (n int) {
 	return n
 }
 
-// unlent returns a reason if too little was on loan across the fault in the second before it,
+// whyNoLoans returns a reason if too little was on loan across the fault in the second before it,
 // otherwise "". Baselines have no loans and are exempt. So is takeover, where votes cross
 // every fault.
-func (j *judge) unlent(f *scenario.Fault, b evidence.Band) string {
+func (j *checker) whyNoLoans(f *scenario.Fault, b evidence.Band) string {
 	before := j.spanOf(max(0, b.From-time.Second), b.From)
 	if j.r.Variant != evidence.Subak || j.s.Budget.Takeover != nil || before.len() == 0 {
 		return ""
 	}
 	for _, side := range j.struck(f) {
 		for k := before.from; k < before.to; k++ {
-			if flow := j.flow(side, k); flow >= flowLeast || flow <= -flowLeast {
+			if flow := j.flow(side, k); flow >= minLoanFlow || flow <= -minLoanFlow {
 				return ""
 			}
 		}
 	}
-	return fmt.Sprintf("less than %s of the limit was lent across it before", percent(flowLeast))
+	return fmt.Sprintf("less than %s of the limit was lent across it before", percent(minLoanFlow))
 }
 
 // struck returns the sets of nodes that the fault separates from the rest.
-func (j *judge) struck(f *scenario.Fault) [][]int {
+func (j *checker) struck(f *scenario.Fault) [][]int {
 	switch f.Kind {
 	case scenario.Partition, scenario.Isolate:
 		return j.sides(f)
 	case scenario.Cut, scenario.OneWay:
-		return apart(append(j.nodes(f.From), j.nodes(f.To)...))
+		return singletons(append(j.nodes(f.From), j.nodes(f.To)...))
 	}
-	return apart(j.nodes(f.Nodes))
+	return singletons(j.nodes(f.Nodes))
 }
 
-// apart puts each node in a separate set.
-func apart(nodes []int) (sets [][]int) {
+// singletons puts each node in a separate set.
+func singletons(nodes []int) (sets [][]int) {
 	for _, i := range nodes {
 		sets = append(sets, []int{i})
 	}
@@ -137,7 +137,7 @@ func apart(nodes []int) (sets [][]int) {
 
 // sides returns the sets of nodes that stay connected during a cut. In a one-way cut, each
 // sender is a side, and all other nodes form one more.
-func (j *judge) sides(f *scenario.Fault) [][]int {
+func (j *checker) sides(f *scenario.Fault) [][]int {
 	if f.Kind == scenario.Partition {
 		var sides [][]int
 		for _, g := range f.Groups {
@@ -149,7 +149,7 @@ func (j *judge) sides(f *scenario.Fault) [][]int {
 	if f.Kind == scenario.OneWay {
 		alone = f.From
 	}
-	sides := apart(j.nodes(alone))
+	sides := singletons(j.nodes(alone))
 	rest := slices.DeleteFunc(j.nodes(nil), func(i int) bool { return slices.Contains(alone, j.r.Nodes[i]) })
 	if len(rest) > 0 {
 		sides = append(sides, rest)
@@ -157,8 +157,8 @@ func (j *judge) sides(f *scenario.Fault) [][]int {
 	return sides
 }
 
-// unslowed returns a reason if a node exceeded its CPU limit, otherwise "".
-func (j *judge) unslowed(f *scenario.Fault, w span) string {
+// whyNotSlowed returns a reason if a node exceeded its CPU limit, otherwise "".
+func (j *checker) whyNotSlowed(f *scenario.Fault, w span) string {
 	const tolerance = config.Whole / 20 // CPU time is accounted in coarse steps
 	for _, i := range j.nodes(f.Nodes) {
 		if used := j.coreUse(i, w); used > fraction(f.CPU+tolerance) {
@@ -169,7 +169,7 @@ func (j *judge) unslowed(f *scenario.Fault, w span) string {
 }
 
 // coreUse is the part of a core that a node used.
-func (j *judge) coreUse(i int, w span) float64 {
+func (j *checker) coreUse(i int, w span) float64 {
 	if w.len() < 2 {
 		return 0
 	}

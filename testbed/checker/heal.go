@@ -15,24 +15,24 @@ import (
 // stableFor is how long a condition must hold before the cluster counts as healed.
 const stableFor = 500 * time.Millisecond
 
-// convergedLeast is the default for the part of the usable capacity that must be in use.
-const convergedLeast = 0.99
+// minConverged is the default for the part of the usable capacity that must be in use.
+const minConverged = 0.99
 
 // healed judges how soon after the end of a fault a condition holds.
-func healed(j *judge, c *scenario.Claim) report.Claim {
-	claim, holds := j.condition(c)
-	says := statement{claim, "within " + duration(c.Within)}
+func healed(j *checker, c *scenario.Expectation) report.Claim {
+	expectation, holds := j.condition(c)
+	stmt := statement{expectation, "within " + duration(c.Within)}
 	b, ok := j.band(c.Fault)
 	if !ok {
-		return says.untested("%s was not played", c.Fault)
+		return stmt.untested("%s was not played", c.Fault)
 	}
 	start, end := j.bin(b.To), j.bins()
 	f, _ := j.s.FaultNamed(c.Fault)
 	if (f.Kind == scenario.Partition || f.Kind == scenario.Isolate) && c.Kind != scenario.Digest && j.allLive(start-1) {
-		return says.untested("the nodes saw each other all the time")
+		return stmt.untested("the nodes saw each other all the time")
 	}
 	if !j.allUp(&f, b) {
-		return says.verdict(false, "not all nodes were up again")
+		return stmt.verdict(false, "not all nodes were up again")
 	}
 	need := 1
 	if c.Kind != scenario.Digest {
@@ -44,27 +44,27 @@ func healed(j *judge, c *scenario.Claim) report.Claim {
 		}
 		if run == need {
 			took := j.since(b.To, k-need+1)
-			return says.verdict(took <= c.Within, "%s", duration(took))
+			return stmt.verdict(took <= c.Within, "%s", duration(took))
 		}
 	}
-	return says.verdict(false, "not within %s", duration(j.r.Length-b.To))
+	return stmt.verdict(false, "not within %s", duration(j.r.Length-b.To))
 }
 
 // condition returns the wording of a recovery claim and its test for bin k.
-func (j *judge) condition(c *scenario.Claim) (claim string, holds func(k int) bool) {
+func (j *checker) condition(c *scenario.Expectation) (expectation string, holds func(k int) bool) {
 	switch c.Kind {
 	case scenario.Digest:
 		return "after " + c.Fault + " all views agree", j.agreed
 	case scenario.Live:
 		return "after " + c.Fault + " every node sees all others", j.allLive
 	}
-	least := cmp.Or(fraction(c.Least), convergedLeast)
-	claim = fmt.Sprintf("after %s every node sees all others and %s of the usable capacity is in use", c.Fault, percent(least))
-	return claim, func(k int) bool { return j.allLive(k) && j.useful(k) >= least }
+	least := cmp.Or(fraction(c.Least), minConverged)
+	expectation = fmt.Sprintf("after %s every node sees all others and %s of the usable capacity is in use", c.Fault, percent(least))
+	return expectation, func(k int) bool { return j.allLive(k) && j.useful(k) >= least }
 }
 
 // allUp reports whether the nodes that the fault took down came back.
-func (j *judge) allUp(f *scenario.Fault, b evidence.Band) bool {
+func (j *checker) allUp(f *scenario.Fault, b evidence.Band) bool {
 	if f.Kind == scenario.Leave || f.Kind == scenario.Forget || f.Kind == scenario.Kill && b.To >= j.r.Length {
 		return true
 	}
@@ -73,7 +73,7 @@ func (j *judge) allUp(f *scenario.Fault, b evidence.Band) bool {
 }
 
 // allLive reports whether each node that is up sees as many live nodes as are up.
-func (j *judge) allLive(k int) bool {
+func (j *checker) allLive(k int) bool {
 	n := j.countUp(k)
 	for i := range j.r.Nodes {
 		if j.up(i, k) && at(j.r.Series[i].Live, k) != n {
@@ -84,7 +84,7 @@ func (j *judge) allLive(k int) bool {
 }
 
 // agreed reports whether all nodes that are up show one digest.
-func (j *judge) agreed(k int) bool {
+func (j *checker) agreed(k int) bool {
 	first := ""
 	for i := range j.r.Nodes {
 		if !j.up(i, k) {
@@ -101,7 +101,7 @@ func (j *judge) agreed(k int) bool {
 
 // useful is the part of the usable capacity that is in use. A node can use its ideal target up
 // to its demand, so headroom and insurance do not count.
-func (j *judge) useful(k int) float64 {
+func (j *checker) useful(k int) float64 {
 	n := len(j.r.Nodes)
 	alloc, err := allocator.New(j.spec(j.limit(k)))
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 )
 
 // keysAtHand counts the decisions by the clients' answers, and the waits by the nodes' metrics.
-func keysAtHand(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"decisions on keys that wait for no other node", "at least " + part(c.Least)}
+func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"decisions on keys that wait for no other node", "at least " + part(c.Least)}
 	var all int64
 	for _, k := range j.r.Keys {
 		all += k.Admitted + k.Refused
@@ -20,15 +20,15 @@ func keysAtHand(j *judge, c *scenario.Claim) report.Claim {
 		waits, decided = waits+s.Counters[evidence.KeyWaits], decided+s.Counters[evidence.KeyDecisions]
 	}
 	if all == 0 || decided < 0.9*float64(all) { // the last sample may be a few seconds old
-		return says.untested("the nodes counted %s decisions for %s answers", count(int64(decided)), count(all))
+		return stmt.untested("the nodes counted %s decisions for %s answers", count(int64(decided)), count(all))
 	}
 	atHand := 1 - waits/decided
-	return says.verdict(atHand >= fraction(c.Least), "%s of %s", percent(atHand), count(int64(decided)))
+	return stmt.verdict(atHand >= fraction(c.Least), "%s of %s", percent(atHand), count(int64(decided)))
 }
 
 // keysKept allows for the debt of the last window, which the run ends too early to see repaid: each
 // node may have advanced one request.
-func keysKept(j *judge, _ *scenario.Claim) []report.Claim {
+func keysKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	k := j.s.Keys
 	limit := k.Limit * int64((j.r.Length+k.Window-1)/k.Window)
 	debt := int64(len(j.r.Nodes))

@@ -12,27 +12,27 @@ import (
 const megabyte = 1_000_000
 
 // counter judges the sum of a Prometheus counter over nodes.
-func counter(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{c.Counter, "at least " + count(c.Count)}
+func counter(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{c.Counter, "at least " + count(c.Count)}
 	sum, known := 0.0, false
 	for _, i := range j.nodes(c.Nodes) {
 		v, ok := j.r.Series[i].Counters[c.Counter]
 		sum, known = sum+v, known || ok
 	}
 	if !known {
-		return says.untested("no node has this counter")
+		return stmt.untested("no node has this counter")
 	}
-	return says.verdict(sum >= float64(c.Count), "%s", count(int64(sum)))
+	return stmt.verdict(sum >= float64(c.Count), "%s", count(int64(sum)))
 }
 
 // memory judges the resident memory of the largest node.
-func memory(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"resident memory of a node", fmt.Sprintf("at most %d MB", c.Count)}
+func memory(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"resident memory of a node", fmt.Sprintf("at most %d MB", c.Count)}
 	worst, most := highest(j.nodes(nil), func(i int) float64 { return float64(slices.Max(slices.Concat(j.r.Series[i].RSS, []int64{0}))) })
 	if most == 0 {
-		return says.untested("none was measured")
+		return stmt.untested("none was measured")
 	}
-	return says.verdict(most <= float64(c.Count*megabyte), "%.1f MB at %s", most/megabyte, j.r.Nodes[worst])
+	return stmt.verdict(most <= float64(c.Count*megabyte), "%.1f MB at %s", most/megabyte, j.r.Nodes[worst])
 }
 
 // referenceCost is the CPU time of a bare request on the core for which claims about
@@ -40,26 +40,26 @@ func memory(j *judge, c *scenario.Claim) report.Claim {
 const referenceCost = 60 * time.Microsecond
 
 // cpu judges the busiest node.
-func cpu(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"part of a core used by a node" + during(c.Phase), "at most " + part(c.Most)}
+func cpu(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"part of a core used by a node" + during(c.Phase), "at most " + part(c.Most)}
 	worst, most := highest(j.nodes(nil), func(i int) float64 { return j.coreUse(i, j.phase(c.Phase)) })
 	if most == 0 {
-		return says.untested("none was measured")
+		return stmt.untested("none was measured")
 	}
 	measured := fmt.Sprintf("%.2f %% at %s", 100*most, j.r.Nodes[worst])
 	if cost := j.r.Machine.Cost; cost > referenceCost {
 		most *= float64(referenceCost) / float64(cost)
 		measured += fmt.Sprintf(", which is %.2f %% of the reference core", 100*most)
 	}
-	return says.verdict(most <= fraction(c.Most), "%s", measured)
+	return stmt.verdict(most <= fraction(c.Most), "%s", measured)
 }
 
 // gossipSent judges the bytes/s that a node sends to its peers. If c.Count is 0, it only reports
 // them.
-func gossipSent(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"gossip sent by a node" + during(c.Phase), "reported"}
+func gossipSent(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"gossip sent by a node" + during(c.Phase), "reported"}
 	if c.Count > 0 {
-		says.bound = fmt.Sprintf("at most %s bytes/s", count(c.Count))
+		stmt.bound = fmt.Sprintf("at most %s bytes/s", count(c.Count))
 	}
 	w := j.phase(c.Phase)
 	sum := 0.0
@@ -70,7 +70,7 @@ func gossipSent(j *judge, c *scenario.Claim) report.Claim {
 		return per
 	})
 	if w.len() < 2 || most == 0 {
-		return says.untested("none was measured")
+		return stmt.untested("none was measured")
 	}
-	return says.verdict(c.Count == 0 || most <= float64(c.Count), "%s bytes/s, mean %s; most at %s", count(int64(most)), count(int64(sum/float64(len(j.r.Nodes)))), j.r.Nodes[worst])
+	return stmt.verdict(c.Count == 0 || most <= float64(c.Count), "%s bytes/s, mean %s; most at %s", count(int64(most)), count(int64(sum/float64(len(j.r.Nodes)))), j.r.Nodes[worst])
 }

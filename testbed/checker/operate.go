@@ -18,7 +18,7 @@ type gap struct {
 }
 
 // gaps pairs each event of one kind with the next of another at the same node.
-func (j *judge) gaps(fault, from, to string) (all []gap) {
+func (j *checker) gaps(fault, from, to string) (all []gap) {
 	for _, a := range j.events(fault, from) {
 		g := gap{node: a.Node, never: true}
 		for _, b := range j.events("", to) {
@@ -33,10 +33,10 @@ func (j *judge) gaps(fault, from, to string) (all []gap) {
 }
 
 // slowest judges the longest of some gaps.
-func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing string) report.Claim {
-	says := statement{claim, "within " + duration(within)}
+func (j *checker) slowest(expectation string, all []gap, within time.Duration, nothing string) report.Claim {
+	stmt := statement{expectation, "within " + duration(within)}
 	if len(all) == 0 {
-		return says.untested("%s", nothing)
+		return stmt.untested("%s", nothing)
 	}
 	worst := all[0]
 	for _, g := range all {
@@ -46,26 +46,26 @@ func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing s
 	}
 	switch where := j.r.Nodes[max(0, worst.node)]; {
 	case worst.never:
-		return says.verdict(false, "never at %s", where)
+		return stmt.verdict(false, "never at %s", where)
 	case len(all) > 1:
-		return says.verdict(worst.took <= within, "%s at %s, the last of %d", duration(worst.took), where, len(all))
+		return stmt.verdict(worst.took <= within, "%s at %s, the last of %d", duration(worst.took), where, len(all))
 	}
-	return says.verdict(worst.took <= within, "%s", duration(worst.took))
+	return stmt.verdict(worst.took <= within, "%s", duration(worst.took))
 }
 
 // ready judges how soon restarted nodes are ready.
-func ready(j *judge, c *scenario.Claim) report.Claim {
-	within := cmp.Or(c.Within, j.comeback())
+func ready(j *checker, c *scenario.Expectation) report.Claim {
+	within := cmp.Or(c.Within, j.restartTime())
 	return j.slowest("nodes started by "+c.Fault+" are ready", j.gaps(c.Fault, "start", "ready"), within, "nothing was started")
 }
 
 // exit judges how soon a process told to stop has ended.
-func exit(j *judge, c *scenario.Claim) report.Claim {
+func exit(j *checker, c *scenario.Expectation) report.Claim {
 	return j.slowest("a node stopped by "+c.Fault+" has ended", j.gaps(c.Fault, "stop", "exit"), c.Within, "nothing was stopped")
 }
 
 // inForce judges how soon a change is in force at every node.
-func inForce(j *judge, c *scenario.Claim) report.Claim {
+func inForce(j *checker, c *scenario.Expectation) report.Claim {
 	var all []gap
 	for _, a := range j.events(c.Fault, "apply") {
 		g := gap{node: a.Node, never: true}
@@ -80,7 +80,7 @@ func inForce(j *judge, c *scenario.Claim) report.Claim {
 }
 
 // leaveSeen judges how soon the others stop counting a node that was told to stop.
-func leaveSeen(j *judge, c *scenario.Claim) report.Claim {
+func leaveSeen(j *checker, c *scenario.Expectation) report.Claim {
 	var all []gap
 	for _, e := range j.events(c.Fault, "stop") {
 		g := gap{node: e.Node, never: true}
@@ -100,7 +100,7 @@ func leaveSeen(j *judge, c *scenario.Claim) report.Claim {
 
 // uncounted reports whether no other node counts node n as live in bin k. Node n may still be
 // up, if it has left or its rows are stale.
-func (j *judge) uncounted(n, k int) bool {
+func (j *checker) uncounted(n, k int) bool {
 	others := j.countUp(k)
 	if j.up(n, k) {
 		others--
@@ -118,14 +118,14 @@ const reuseSlack = 0.01
 
 // reuse judges when the others use what a killed node had borrowed: not before
 // its leases have run out everywhere, and soon after.
-func reuse(j *judge, c *scenario.Claim) []report.Claim {
+func reuse(j *checker, c *scenario.Expectation) []report.Claim {
 	const not, after = "what a killed node borrowed is not used before its lease is over", "and is used soon after"
 	b, ok := j.band(c.Fault)
 	// The last row that a lender received was sent up to a tick before the kill.
 	first := j.spanOf(b.From, b.From+j.lease()-j.r.Tick)
-	within := j.lease() + guard + 2*j.news() + 2*j.r.Bin
+	within := j.lease() + guard + 2*j.propagationTime() + 2*j.r.Bin
 	if !ok || b.To < b.From+within {
-		return one(statement{claim: not}.untested("%s was back before its lease was over", c.Fault))
+		return one(statement{expectation: not}.untested("%s was back before its lease was over", c.Fault))
 	}
 	k := first.from - 1
 	dead := map[int]bool{}
@@ -141,19 +141,19 @@ func reuse(j *judge, c *scenario.Claim) []report.Claim {
 	}
 	limit := j.limit(k)
 	// What it released after its last sample shows only at the others.
-	for m := first.from; m <= j.bin(b.From+j.news()); m++ {
+	for m := first.from; m <= j.bin(b.From+j.propagationTime()); m++ {
 		held = min(held, limit-j.others(dead, m))
 	}
-	if held-base < flowLeast*limit {
-		return one(statement{claim: not}.untested("%s had borrowed less than %s of the limit", j.list(b.Nodes), percent(flowLeast)))
+	if held-base < minLoanFlow*limit {
+		return one(statement{expectation: not}.untested("%s had borrowed less than %s of the limit", j.list(b.Nodes), percent(minLoanFlow)))
 	}
-	most := j.fullestShares(dead, first)
+	most := j.peakShares(dead, first)
 	allowed := limit - held
 	early := report.Claim{
 		Claim: not, Measured: "others at most " + rate(most), Kept: most <= allowed+reuseSlack*limit,
 		Bound: fmt.Sprintf("at most %s for %s", rate(allowed+reuseSlack*limit), duration(j.lease()-j.r.Tick)),
 	}
-	full := (limit - base) * convergedLeast
+	full := (limit - base) * minConverged
 	late := report.Claim{Claim: after, Bound: fmt.Sprintf("others at %s within %s", rate(full), duration(within)), Measured: "never"}
 	for m := first.from; m < j.bin(b.To); m++ {
 		if j.others(dead, m) >= full {
@@ -165,13 +165,13 @@ func reuse(j *judge, c *scenario.Claim) []report.Claim {
 	return []report.Claim{early, late}
 }
 
-// sampled is the period over which a sum of shares is averaged. Nodes are polled at different
+// shareAveragingWindow is the period over which a sum of shares is averaged. Nodes are polled at different
 // instants, so capacity that is moving may be counted twice or not at all.
-const sampled = time.Second
+const shareAveragingWindow = time.Second
 
-// fullestShares returns the peak of [judge.others] in w, averaged over [sampled].
-func (j *judge) fullestShares(but map[int]bool, w span) (most float64) {
-	n := max(1, int(sampled/j.r.Bin))
+// peakShares returns the peak of [judge.others] in w, averaged over [sampled].
+func (j *checker) peakShares(but map[int]bool, w span) (most float64) {
+	n := max(1, int(shareAveragingWindow/j.r.Bin))
 	for b := w.from; b+n <= w.to; b++ {
 		sum := 0.0
 		for k := b; k < b+n; k++ {
@@ -183,7 +183,7 @@ func (j *judge) fullestShares(but map[int]bool, w span) (most float64) {
 }
 
 // others sums the shares in bin k, except those of the excluded nodes.
-func (j *judge) others(but map[int]bool, k int) (sum float64) {
+func (j *checker) others(but map[int]bool, k int) (sum float64) {
 	for i := range j.r.Nodes {
 		if !but[i] {
 			sum += at(j.r.Series[i].Share, k)
@@ -193,14 +193,14 @@ func (j *judge) others(but map[int]bool, k int) (sum float64) {
 }
 
 // refused checks that all invalid input was refused and that the nodes end on the same epoch.
-func refused(j *judge, c *scenario.Claim) []report.Claim {
-	says := statement{"everything that " + c.Fault + " sent was refused", "all of it"}
+func refused(j *checker, c *scenario.Expectation) []report.Claim {
+	stmt := statement{"everything that " + c.Fault + " sent was refused", "all of it"}
 	f, _ := j.s.FaultNamed(c.Fault)
 	no, yes := j.events(c.Fault, "refused"), j.events(c.Fault, "accepted")
 	if len(no)+len(yes) < len(f.Poison) {
-		return one(says.untested("%d of %d were sent", len(no)+len(yes), len(f.Poison)))
+		return one(stmt.untested("%d of %d were sent", len(no)+len(yes), len(f.Poison)))
 	}
-	v := says.verdict(len(yes) == 0, "%d of %d", len(no), len(no)+len(yes))
+	v := stmt.verdict(len(yes) == 0, "%d of %d", len(no), len(no)+len(yes))
 	for _, e := range yes {
 		v.Measured += ", not " + strings.TrimSpace(strings.TrimPrefix(e.Text, c.Fault))
 	}
@@ -218,11 +218,11 @@ func refused(j *judge, c *scenario.Claim) []report.Claim {
 }
 
 // doctored judges what subak doctor said.
-func doctored(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"subak doctor finds no problem", "ok at every node asked"}
+func doctored(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"subak doctor finds no problem", "ok at every node asked"}
 	said := j.events(c.Fault, "doctor")
 	if len(said) == 0 {
-		return says.untested("nobody was asked")
+		return stmt.untested("nobody was asked")
 	}
 	complaints, sick := "", 0
 	for _, e := range said {
@@ -230,5 +230,5 @@ func doctored(j *judge, c *scenario.Claim) report.Claim {
 			complaints, sick = complaints+"; "+j.r.Nodes[max(0, e.Node)]+": "+words, sick+1
 		}
 	}
-	return says.verdict(sick == 0, "ok at %d of %d%s", len(said)-sick, len(said), complaints)
+	return stmt.verdict(sick == 0, "ok at %d of %d%s", len(said)-sick, len(said), complaints)
 }

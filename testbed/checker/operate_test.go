@@ -75,7 +75,7 @@ func TestALeaveIsSeenAndTheProcessEnds(t *testing.T) {
 	})
 }
 
-func TestWhatOperatorsDo(t *testing.T) {
+func TestOperatorActionChecks(t *testing.T) {
 	apply := "faults: [{kind: apply, in: during, edit: {limit: 1600/s}}]\n" + claims("kind: in-force, fault: apply, within: 1s")
 	poison := "faults: [{kind: poison, in: during, poison: [garbage, broken-file]}]\n" + claims("kind: refused, fault: poison")
 	doctor := "faults: [{kind: doctor, in: during, nodes: [ams, sin]}]\n" + claims("kind: doctored, fault: doctor")

@@ -9,11 +9,11 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// At most one in slowerMost arrivals may be excluded because its transit exceeded the spread.
-const slowerMost = 100
+// At most one in slowArrivalsOneIn arrivals may be excluded because its transit exceeded the spread.
+const slowArrivalsOneIn = 100
 
 // fullest returns the most requests offered in any second.
-func (j *judge) fullest() float64 {
+func (j *checker) fullest() float64 {
 	second := j.second()
 	sum, most := 0.0, 0.0
 	all, classes := j.nodes(nil), j.classes("")
@@ -31,20 +31,20 @@ func (j *judge) fullest() float64 {
 }
 
 // boundKept judges the arrivals at the origin, in windows of all lengths.
-func boundKept(j *judge, _ *scenario.Claim) []report.Claim {
+func boundKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	o := &j.r.Origin
 	worst := o.Bound.Worst()
-	says := statement{"the origin never got more than the bound", fmt.Sprintf("at most %s in %v", count(worst.Bound), worst.Window)}
+	stmt := statement{"the origin never got more than the bound", fmt.Sprintf("at most %s in %v", count(worst.Bound), worst.Window)}
 	switch fullest := j.fullest(); {
 	case o.Bound.Total == 0:
-		says.bound = "the bound"
-		return one(says.untested("nothing reached the origin"))
+		stmt.bound = "the bound"
+		return one(stmt.untested("nothing reached the origin"))
 	case fullest <= float64(j.r.Limit):
-		return one(says.untested("at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(float64(j.r.Limit))))
-	case o.Slower*slowerMost > uint64(o.Bound.Total):
-		return one(says.verdict(false, "cannot be told: %s of %s arrivals were under way for more than %s", count(int64(o.Slower)), count(o.Bound.Total+int64(o.Slower)), duration(o.Spread)))
+		return one(stmt.untested("at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(float64(j.r.Limit))))
+	case o.Slower*slowArrivalsOneIn > uint64(o.Bound.Total):
+		return one(stmt.verdict(false, "cannot be told: %s of %s arrivals were under way for more than %s", count(int64(o.Slower)), count(o.Bound.Total+int64(o.Slower)), duration(o.Spread)))
 	}
-	v := says.verdict(o.Bound.OK(), "%s in the fullest %v", count(worst.Peak), worst.Window)
+	v := stmt.verdict(o.Bound.OK(), "%s in the fullest %v", count(worst.Peak), worst.Window)
 	if worst.OK() && !o.Bound.LevelOK {
 		v.Measured = fmt.Sprintf("a window of another length has %s more than its part of the limit", count(o.Bound.Level))
 		v.Bound = "at most " + count(o.Bound.LevelMax)
@@ -53,14 +53,14 @@ func boundKept(j *judge, _ *scenario.Claim) []report.Claim {
 }
 
 // boundBroken judges by how much a baseline exceeded the bound in its worst window.
-func boundBroken(j *judge, c *scenario.Claim) []report.Claim {
-	says := statement{fmt.Sprintf("%s lets more than the bound through", j.r.Variant), "above the bound by at least " + part(c.Least)}
+func boundBroken(j *checker, c *scenario.Expectation) []report.Claim {
+	stmt := statement{fmt.Sprintf("%s lets more than the bound through", j.r.Variant), "above the bound by at least " + part(c.Least)}
 	if fullest, most := j.fullest(), float64(j.r.Limit); fullest <= most*(1+fraction(c.Least)) {
-		return one(says.untested("at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(most)))
+		return one(stmt.untested("at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(most)))
 	}
 	worst := furthest(j.r.Origin.Bound.Results)
 	above := float64(worst.Peak-worst.Bound) / max(1, float64(worst.Bound))
-	v := says.verdict(worst.Bound > 0 && beyond(worst, int64(c.Least)), "%s above: %s in %v where %s are allowed", percent(above), count(worst.Peak), worst.Window, count(worst.Bound))
+	v := stmt.verdict(worst.Bound > 0 && beyond(worst, int64(c.Least)), "%s above: %s in %v where %s are allowed", percent(above), count(worst.Peak), worst.Window, count(worst.Bound))
 	if worst.OK() {
 		v.Measured = fmt.Sprintf("never above: %s in the fullest %v", count(worst.Peak), worst.Window)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// who describes the class and the nodes of a claim.
-func (j *judge) who(c *scenario.Claim) string {
+// describeRequests describes the class and the nodes of a claim.
+func (j *checker) describeRequests(c *scenario.Expectation) string {
 	what := "requests"
 	if c.Class != "" {
 		what = c.Class
@@ -24,18 +24,18 @@ func (j *judge) who(c *scenario.Claim) string {
 }
 
 // served judges what part of the requests to nodes that were up was admitted.
-func served(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{j.who(c) + " served" + during(c.Phase), "at least " + part(c.Least)}
+func served(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{j.describeRequests(c) + " served" + during(c.Phase), "at least " + part(c.Least)}
 	offered, admitted := j.service(c.Nodes, c.Class, j.phase(c.Phase))
 	if offered == 0 {
-		return says.untested("nothing was offered")
+		return stmt.untested("nothing was offered")
 	}
 	got := admitted / offered
-	return says.verdict(got >= fraction(c.Least), "%s of %s", percent(got), count(int64(offered)))
+	return stmt.verdict(got >= fraction(c.Least), "%s of %s", percent(got), count(int64(offered)))
 }
 
 // service sums what was offered to nodes that were up, and what they admitted.
-func (j *judge) service(nodes []string, class string, w span) (offered, admitted float64) {
+func (j *checker) service(nodes []string, class string, w span) (offered, admitted float64) {
 	classes := j.classes(class)
 	for _, i := range j.nodes(nodes) {
 		for b := w.from; b < w.to; b++ {
@@ -53,11 +53,11 @@ func (j *judge) service(nodes []string, class string, w span) (offered, admitted
 //
 // Use is counted at the origin. The generator books an admission under the time at which it sent the
 // request, which is too early for one that waits for a new node's first share.
-func idle(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
+func idle(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
 	insured := fraction(j.s.Budget.Insurance)
 	if insured > 0 {
-		says.bound += ", and the insurance"
+		stmt.bound += ", and the insurance"
 	}
 	w, second := j.phase(c.Phase), j.second()
 	could, used := 0.0, 0.0
@@ -75,18 +75,18 @@ func idle(j *judge, c *scenario.Claim) report.Claim {
 		}
 	}
 	if could == 0 {
-		return says.untested("in no second more than the limit was offered")
+		return stmt.untested("in no second more than the limit was offered")
 	}
 	got := 1 - used/could
-	return says.verdict(got <= fraction(c.Most), "%s", percent(got))
+	return stmt.verdict(got <= fraction(c.Most), "%s", percent(got))
 }
 
-// leastAsked is how many requests a node must refuse for a silence to count.
-const leastAsked = 3
+// minRefusedForSilence is how many requests a node must refuse for a silence to count.
+const minRefusedForSilence = 3
 
 // silences returns the longest period in which node i ran and admitted none of its requests: in
 // normal operation, and beginning with a process start.
-func (j *judge) silences(i int) (longest, afterStart time.Duration) {
+func (j *checker) silences(i int) (longest, afterStart time.Duration) {
 	classes, run, asked := j.classes(""), 0, 0.0
 	restart := false
 	end := func() {
@@ -94,7 +94,7 @@ func (j *judge) silences(i int) (longest, afterStart time.Duration) {
 		if restart {
 			worst = &afterStart
 		}
-		if asked >= leastAsked {
+		if asked >= minRefusedForSilence {
 			*worst = max(*worst, time.Duration(run)*j.r.Bin)
 		}
 		run, asked = 0, 0
@@ -121,7 +121,7 @@ func (j *judge) silences(i int) (longest, afterStart time.Duration) {
 
 // begins reports whether node i was started in bin b. It reads the events, because the series
 // misses a restart that takes less than a bin.
-func (j *judge) begins(i, b int) bool {
+func (j *checker) begins(i, b int) bool {
 	return slices.ContainsFunc(j.r.Events, func(e evidence.Event) bool {
 		return e.Kind == "start" && e.Node == i && j.bin(e.At) == b
 	})
@@ -129,7 +129,7 @@ func (j *judge) begins(i, b int) bool {
 
 // serves reports whether a node is up and expected to serve. A joining node is expected to
 // serve once it has been ready.
-func (j *judge) serves(i, b int) bool {
+func (j *checker) serves(i, b int) bool {
 	if !j.up(i, b) {
 		return false
 	}
@@ -140,14 +140,14 @@ func (j *judge) serves(i, b int) bool {
 	return true
 }
 
-// silenceMost is how long a node that was not restarted may admit nothing.
-const silenceMost = time.Second
+// maxSilence is how long a node that was not restarted may admit nothing.
+const maxSilence = time.Second
 
 // silence judges how long any node was without service.
-func silence(j *judge, c *scenario.Claim) report.Claim {
-	most := cmp.Or(c.Within, silenceMost)
-	says := statement{claim: "longest time in which a running node refused everything"}
-	says.bound = fmt.Sprintf("at most %s; %s after a start", duration(most), duration(j.comeback()))
+func silence(j *checker, c *scenario.Expectation) report.Claim {
+	most := cmp.Or(c.Within, maxSilence)
+	stmt := statement{expectation: "longest time in which a running node refused everything"}
+	stmt.bound = fmt.Sprintf("at most %s; %s after a start", duration(most), duration(j.restartTime()))
 	asked := false
 	longest, afterStart := map[int]time.Duration{}, map[int]time.Duration{}
 	for _, i := range j.nodes(c.Nodes) {
@@ -155,11 +155,11 @@ func silence(j *judge, c *scenario.Claim) report.Claim {
 		longest[i], afterStart[i] = j.silences(i)
 	}
 	if !asked {
-		return says.untested("nothing was offered")
+		return stmt.untested("nothing was offered")
 	}
 	worst, _ := highest(j.nodes(c.Nodes), func(i int) float64 { return float64(longest[i]) })
 	start, _ := highest(j.nodes(c.Nodes), func(i int) float64 { return float64(afterStart[i]) })
-	v := says.verdict(longest[worst] <= most && afterStart[start] <= j.comeback(), "%s at %s", duration(longest[worst]), j.r.Nodes[worst])
+	v := stmt.verdict(longest[worst] <= most && afterStart[start] <= j.restartTime(), "%s at %s", duration(longest[worst]), j.r.Nodes[worst])
 	if afterStart[start] > 0 {
 		v.Measured += fmt.Sprintf("; %s after the start of %s", duration(afterStart[start]), j.r.Nodes[start])
 	}
@@ -168,16 +168,16 @@ func silence(j *judge, c *scenario.Claim) report.Claim {
 
 // failures judges the requests that got no response or a status of 500 or above. A bin counts
 // only if the node was also up in the bins before and after it.
-func failures(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"requests to nodes that are up fail" + during(c.Phase), "none"}
+func failures(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"requests to nodes that are up fail" + during(c.Phase), "none"}
 	if c.Count > 0 {
-		says.bound = "at most " + count(c.Count)
+		stmt.bound = "at most " + count(c.Count)
 	}
 	w, classes := j.phase(c.Phase), j.classes("")
 	failed, offered := 0.0, 0.0
 	by := map[int]float64{}
 	for _, i := range j.nodes(c.Nodes) {
-		leaving := j.goes(i)
+		leaving := j.drainedBins(i)
 		for b := w.from; b < w.to; b++ {
 			if !j.up(i, b) || !j.up(i, b-1) && b > 0 || !j.up(i, b+1) && b+1 < j.bins() || leaving[b] {
 				continue
@@ -188,18 +188,18 @@ func failures(j *judge, c *scenario.Claim) report.Claim {
 		failed += by[i]
 	}
 	if offered == 0 {
-		return says.untested("nothing was offered")
+		return stmt.untested("nothing was offered")
 	}
-	v := says.verdict(failed <= float64(c.Count), "%s of %s", count(int64(failed)), count(int64(offered)))
+	v := stmt.verdict(failed <= float64(c.Count), "%s of %s", count(int64(failed)), count(int64(offered)))
 	if worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] }); failed > 0 {
 		v.Measured += ", most at " + j.r.Nodes[worst]
 	}
 	return v
 }
 
-// goes marks the bins in which the balancer avoids node i: from one bin before it stops until
+// drainedBins marks the bins in which the balancer avoids node i: from one bin before it stops until
 // it is up again.
-func (j *judge) goes(i int) []bool {
+func (j *checker) drainedBins(i int) []bool {
 	out := make([]bool, j.bins()+1)
 	for _, e := range j.events("", "stop", "kill") {
 		if e.Node != i {

@@ -11,20 +11,20 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// By default, a side must use usedLeast of what it can reach and enforce baseLeast of its
+// By default, a side must use minUsed of what it can reach and enforce minBase of its
 // bases.
 const (
-	usedLeast = 0.95
-	baseLeast = 0.99
-	// fullLeast is the demand that at least one side must have, as a fraction of its bases.
-	fullLeast = 0.98
+	minUsed = 0.95
+	minBase = 0.99
+	// minFullDemand is the demand that at least one side must have, as a fraction of its bases.
+	minFullDemand = 0.98
 )
 
 // cut returns the band and the sides of the claim's fault.
-func (j *judge) cut(c *scenario.Claim) (b evidence.Band, sides [][]int, ok bool) {
+func (j *checker) cut(c *scenario.Expectation) (b evidence.Band, sides [][]int, ok bool) {
 	f, found := j.s.FaultNamed(c.Fault)
-	b, played := j.band(c.Fault)
-	return b, j.sides(&f), found && played
+	b, injected := j.band(c.Fault)
+	return b, j.sides(&f), found && injected
 }
 
 // side is the measurements of one side of a cut while it was separated.
@@ -38,24 +38,24 @@ type side struct {
 
 // used judges what each side of a cut served and enforced. With more than two sides, it
 // reports only the worst.
-func used(j *judge, c *scenario.Claim) []report.Claim {
-	least := cmp.Or(fraction(c.Least), usedLeast)
-	says := statement{claim: "each side of " + c.Fault + " uses what it can reach"}
-	says.bound = fmt.Sprintf("at least %s of what is asked or its bases allow; its bases enforced to %s", percent(least), percent(baseLeast))
+func used(j *checker, c *scenario.Expectation) []report.Claim {
+	least := cmp.Or(fraction(c.Least), minUsed)
+	stmt := statement{expectation: "each side of " + c.Fault + " uses what it can reach"}
+	stmt.bound = fmt.Sprintf("at least %s of what is asked or its bases allow; its bases enforced to %s", percent(least), percent(minBase))
 	b, sides, ok := j.cut(c)
-	w := j.spanOf(j.divided(b.From), b.To)
+	w := j.spanOf(j.independentAt(b.From), b.To)
 	if !ok || w.len() < int(time.Second/j.r.Bin) {
-		return one(says.untested("it was over before the loans across it were"))
+		return one(stmt.untested("it was over before the loans across it were"))
 	}
 	var all []side
 	full := false
 	for _, nodes := range sides {
 		s := j.side(nodes, w)
-		full = full || s.could >= fullLeast*s.base
+		full = full || s.could >= minFullDemand*s.base
 		all = append(all, s)
 	}
 	if !full {
-		return one(says.untested("no side was asked for more than its own bases"))
+		return one(stmt.untested("no side was asked for more than its own bases"))
 	}
 	if len(all) > 2 {
 		slices.SortStableFunc(all, func(a, b side) int { return int(1e6*a.reached) - int(1e6*b.reached) })
@@ -64,16 +64,16 @@ func used(j *judge, c *scenario.Claim) []report.Claim {
 	var out []report.Claim
 	for _, s := range all {
 		out = append(out, report.Claim{
-			Claim: fmt.Sprintf("cut off, %s use what they can reach", j.list(s.nodes)), Bound: says.bound,
+			Claim: fmt.Sprintf("cut off, %s use what they can reach", j.list(s.nodes)), Bound: stmt.bound,
 			Measured: fmt.Sprintf("%s of %s; bases enforced to %s", percent(s.reached), rate(s.could), percent(s.share/s.base)),
-			Kept:     s.reached >= least && s.share >= baseLeast*s.base,
+			Kept:     s.reached >= least && s.share >= minBase*s.base,
 		})
 	}
 	return out
 }
 
 // side measures a set of nodes over a span.
-func (j *judge) side(nodes []int, w span) side {
+func (j *checker) side(nodes []int, w span) side {
 	s := side{nodes: nodes}
 	all, second := j.classes(""), j.second()
 	served, n := 0.0, 0.0
@@ -101,19 +101,19 @@ func (j *judge) side(nodes []int, w span) side {
 
 // ownBase judges that nodes that are cut off enforce no more than their own base
 // once what they borrowed has run out.
-func ownBase(j *judge, c *scenario.Claim) report.Claim {
+func ownBase(j *checker, c *scenario.Expectation) report.Claim {
 	const rounding = 1.001
 	nodes := j.nodes(c.Nodes)
-	says := statement{claim: "cut off, " + j.list(nodes) + " keeps to its own base"}
-	says.bound = fmt.Sprintf("at most %s of it, %s after the cut", percent(1), duration(j.lease()+j.r.Bin))
+	stmt := statement{expectation: "cut off, " + j.list(nodes) + " keeps to its own base"}
+	stmt.bound = fmt.Sprintf("at most %s of it, %s after the cut", percent(1), duration(j.lease()+j.r.Bin))
 	b, _, ok := j.cut(c)
 	w := j.spanOf(b.From+j.lease()+j.r.Bin, b.To)
 	if !ok || w.len() == 0 {
-		return says.untested("it was over before the loans across it were")
+		return stmt.untested("it was over before the loans across it were")
 	}
 	before := j.bin(b.From) - 1
 	if j.flow(nodes, before) <= 0 {
-		return says.untested("%s had borrowed nothing", j.list(nodes))
+		return stmt.untested("%s had borrowed nothing", j.list(nodes))
 	}
 	most := 0.0
 	for _, i := range nodes {
@@ -123,17 +123,17 @@ func ownBase(j *judge, c *scenario.Claim) report.Claim {
 			}
 		}
 	}
-	return says.verdict(most <= rounding, "%s", percent(most))
+	return stmt.verdict(most <= rounding, "%s", percent(most))
 }
 
 // unseen judges how soon nodes that are cut off stop counting one another.
-func unseen(j *judge, c *scenario.Claim) report.Claim {
+func unseen(j *checker, c *scenario.Expectation) report.Claim {
 	// A peer counts as live for one term; add the time until the next sample.
-	within := cmp.Or(c.Within, j.r.Term+j.news()+3*j.r.Bin)
-	says := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
+	within := cmp.Or(c.Within, j.r.Term+j.propagationTime()+3*j.r.Bin)
+	stmt := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
 	b, sides, ok := j.cut(c)
 	if !ok {
-		return says.untested("%s was not played", c.Fault)
+		return stmt.untested("%s was not played", c.Fault)
 	}
 	apart := func(k int) bool {
 		for _, nodes := range sides {
@@ -146,7 +146,7 @@ func unseen(j *judge, c *scenario.Claim) report.Claim {
 		return true
 	}
 	if apart(j.bin(b.From) - 1) {
-		return says.untested("they did not count on each other before")
+		return stmt.untested("they did not count on each other before")
 	}
 	w := j.spanOf(b.From, b.To)
 	last := w.to
@@ -154,8 +154,8 @@ func unseen(j *judge, c *scenario.Claim) report.Claim {
 		last--
 	}
 	if last == w.to {
-		return says.verdict(false, "never while it lasted")
+		return stmt.verdict(false, "never while it lasted")
 	}
 	took := j.since(b.From, last)
-	return says.verdict(took <= within, "%s", duration(took))
+	return stmt.verdict(took <= within, "%s", duration(took))
 }

@@ -12,23 +12,23 @@ import (
 
 // simulated compares the demand served for a class with what the allocator alone serves on the
 // same trace, one cycle late. Processes, network and loans may cost up to c.Most.
-func simulated(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{c.Class + " served beside the simulated allocation, one cycle late", "at most " + part(c.Most) + " of its demand less"}
+func simulated(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{c.Class + " served beside the simulated allocation, one cycle late", "at most " + part(c.Most) + " of its demand less"}
 	want, err := j.simulate(j.classes(c.Class))
 	if err != nil {
-		return says.untested("%v", err)
+		return stmt.untested("%v", err)
 	}
 	offered, admitted := j.service(nil, c.Class, j.phase(""))
 	if offered == 0 {
-		return says.untested("nothing was offered")
+		return stmt.untested("nothing was offered")
 	}
 	got := admitted / offered
-	return says.verdict(got >= want-fraction(c.Most), "%s against %s", percent(got), percent(want))
+	return stmt.verdict(got >= want-fraction(c.Most), "%s against %s", percent(got), percent(want))
 }
 
 // simulate returns the fraction of the classes' demand that is served if each cycle is
 // allocated from the previous cycle's demand.
-func (j *judge) simulate(classes []int) (float64, error) {
+func (j *checker) simulate(classes []int) (float64, error) {
 	if j.s.Trace == nil {
 		return 0, fmt.Errorf("there is no trace")
 	}
@@ -60,7 +60,7 @@ func (j *judge) simulate(classes []int) (float64, error) {
 
 // spec returns the nodes' budget at a limit in requests/s, with defaults for everything that
 // the scenario does not set. It includes nodes that join later.
-func (j *judge) spec(limit float64) allocator.Spec {
+func (j *checker) spec(limit float64) allocator.Spec {
 	spec := allocator.Spec{
 		Budget: micro(limit), Weights: j.r.Weights,
 		InsurancePPM: allocator.PPM(j.s.Budget.Insurance),

@@ -39,9 +39,9 @@ claims: [{kind: simulated, class: confirmed, most: 4%%}]
 	return s, r
 }
 
-func TestRealProcessesAreSetBesideTheSimulatedAllocation(t *testing.T) {
+func TestRealProcessesAreComparedWithTheSimulatedAllocation(t *testing.T) {
 	s, r := traced(t, "five", "S2", 60)
-	j := judge{s: s.For(evidence.Subak), r: r}
+	j := checker{s: s.For(evidence.Subak), r: r}
 	want, err := j.simulate([]int{0})
 	if err != nil || want < 0.8 || want > 1 {
 		t.Fatalf("simulated %v, %v", want, err)
@@ -54,7 +54,7 @@ func TestRealProcessesAreSetBesideTheSimulatedAllocation(t *testing.T) {
 	}
 	for points, kept := range map[float64]bool{0.05: true, 0: true, -0.039: true, -0.041: false} {
 		serve(want + points)
-		if v := Judge(&s, r); len(v) != 1 || v[0].Kept != kept {
+		if v := Check(&s, r); len(v) != 1 || v[0].Kept != kept {
 			t.Errorf("%+.3f: got %+v, want kept %v", points, v, kept)
 		}
 	}
@@ -65,7 +65,7 @@ func TestRealProcessesAreSetBesideTheSimulatedAllocation(t *testing.T) {
 func TestTheSimulationGivesTheFiguresOfTheEvaluation(t *testing.T) {
 	for name, want := range map[string]float64{"S1": 0.898, "S2": 0.996, "S3": 0.995, "S8": 0.684} {
 		s, r := traced(t, "cities22", name, 600)
-		j := judge{s: s.For(evidence.Subak), r: r}
+		j := checker{s: s.For(evidence.Subak), r: r}
 		got, err := j.simulate([]int{0})
 		if err != nil || math.Abs(got-want) > 0.02 {
 			t.Errorf("%s: simulated %.3f, %v; want %.3f", name, got, err, want)

@@ -10,20 +10,20 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-func faster(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{fmt.Sprintf("the mean latency%s is below that of %s", during(c.Phase), c.Than), "at most " + part(c.Most)}
+func faster(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{fmt.Sprintf("the mean latency%s is below that of %s", during(c.Phase), c.Than), "at most " + part(c.Most)}
 	own, other := j.r.MeanLatencies()[c.Phase], j.r.Earlier[evidence.Variant(c.Than)][c.Phase]
 	if own == 0 || other == 0 {
-		return says.untested("it needs answers in this run and in a run of %s before it", c.Than)
+		return stmt.untested("it needs answers in this run and in a run of %s before it", c.Than)
 	}
 	ratio := float64(own) / float64(other)
-	return says.verdict(ratio <= fraction(c.Most), "%s: %s against %s", percent(ratio), duration(own), duration(other))
+	return stmt.verdict(ratio <= fraction(c.Most), "%s: %s against %s", percent(ratio), duration(own), duration(other))
 }
 
 func arrivals(b *evidence.Backend, w span) float64 { return total([][]uint32{b.Arrivals}, []int{0}, w) }
 
-func capacityKept(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{fmt.Sprintf("no backend got more than its capacity in any %v%s", c.Within, during(c.Phase)), "at most 100 %"}
+func capacityKept(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{fmt.Sprintf("no backend got more than its capacity in any %v%s", c.Within, during(c.Phase)), "at most 100 %"}
 	phase, bins := j.phase(c.Phase), max(1, j.bin(c.Within))
 	highest, where := 0.0, ""
 	for _, b := range j.r.Backends {
@@ -34,13 +34,13 @@ func capacityKept(j *judge, c *scenario.Claim) report.Claim {
 		}
 	}
 	if highest == 0 {
-		return says.untested("nothing reached a backend")
+		return stmt.untested("nothing reached a backend")
 	}
-	return says.verdict(highest <= 1, "%s", percent(highest)+" at "+where)
+	return stmt.verdict(highest <= 1, "%s", percent(highest)+" at "+where)
 }
 
-func ejected(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{"requests to the dead backend stop until it is back", "within " + duration(c.Within)}
+func ejected(j *checker, c *scenario.Expectation) report.Claim {
+	stmt := statement{"requests to the dead backend stop until it is back", "within " + duration(c.Within)}
 	f, _ := j.s.FaultNamed(c.Fault)
 	band, _ := j.band(c.Fault)
 	dead, before, after := j.spanOf(band.From, band.To), 0.0, 0.0
@@ -57,7 +57,7 @@ func ejected(j *judge, c *scenario.Claim) report.Claim {
 		}
 	}
 	if before == 0 {
-		return says.untested("it had no requests before")
+		return stmt.untested("it had no requests before")
 	}
-	return says.verdict(last <= c.Within && (after > 0 || f.End() >= j.r.Length), "none after %s, %s since its return", duration(last), count(int64(after)))
+	return stmt.verdict(last <= c.Within && (after > 0 || f.End() >= j.r.Length), "none after %s, %s since its return", duration(last), count(int64(after)))
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-func TestEachSteeringClaimCanBreak(t *testing.T) {
-	st := story(t, `
+func TestEachSteeringExpectationCanFail(t *testing.T) {
+	st := testScenario(t, `
 variants: [{name: nearest}, {name: subak}]
 backends: [{at: fra, capacity: 50%}]
 faults: [{kind: lose-backend, nodes: [fra], in: during}]
@@ -36,7 +36,7 @@ claims:
 		r.Load.Streams[0].Cells[0].AdmittedTime = time.Minute
 		r.Earlier = map[evidence.Variant]map[string]time.Duration{evidence.Nearest: {"calm": 100 * time.Millisecond}}
 		c.do(r)
-		for i, v := range Judge(&st, r) {
+		for i, v := range Check(&st, r) {
 			if v.Kept == (i == c.broken) {
 				t.Errorf("%s: %+v", name, v)
 			}

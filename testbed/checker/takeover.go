@@ -18,7 +18,7 @@ const (
 )
 
 // takenOver judges what each side enforces and serves while a fault lasts.
-func takenOver(j *judge, c *scenario.Claim) (out []report.Claim) {
+func takenOver(j *checker, c *scenario.Expectation) (out []report.Claim) {
 	f, _ := j.s.FaultNamed(c.Fault)
 	b, sides, ok := j.cut(c)
 	rest := j.spanOf(b.From+c.Within+scenario.Burst, b.To)
@@ -57,7 +57,7 @@ func takenOver(j *judge, c *scenario.Claim) (out []report.Claim) {
 }
 
 // isMajority is rule "majority".
-func (j *judge) isMajority(nodes []int) bool {
+func (j *checker) isMajority(nodes []int) bool {
 	if 2*len(nodes) != len(j.r.Nodes) {
 		return 2*len(nodes) > len(j.r.Nodes)
 	}
@@ -71,7 +71,7 @@ func (j *judge) isMajority(nodes []int) bool {
 }
 
 // enforced is the sum of the shares of those nodes that are up in bin k.
-func (j *judge) enforced(nodes []int, k int) (sum float64) {
+func (j *checker) enforced(nodes []int, k int) (sum float64) {
 	for _, i := range nodes {
 		if j.up(i, k) {
 			sum += at(j.r.Series[i].Share, k)
@@ -81,19 +81,19 @@ func (j *judge) enforced(nodes []int, k int) (sum float64) {
 }
 
 // baseBack judges the nodes that start again at the end of a fault. They need demand.
-func baseBack(j *judge, c *scenario.Claim) report.Claim {
+func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	f, _ := j.s.FaultNamed(c.Fault)
 	nodes := j.nodes(f.Nodes)
-	says := statement{claim: fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))}
-	says.bound = fmt.Sprintf("borrowed within half a term and without a gap, back within %s", duration(c.Within))
+	stmt := statement{expectation: fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))}
+	stmt.bound = fmt.Sprintf("borrowed within half a term and without a gap, back within %s", duration(c.Within))
 	b, ok := j.band(c.Fault)
 	if !ok || b.To+c.Within >= j.r.Length {
-		return says.untested("the run ended too soon")
+		return stmt.untested("the run ended too soon")
 	}
 	// from returns the time after which the nodes always have their bases in a series.
 	from := func(series func(*evidence.Series) []float64) time.Duration {
 		k := j.bins() - 1
-		lacks := func(i int) bool { return !j.up(i, k-1) || at(series(&j.r.Series[i]), k-1) < baseLeast*j.base(i, k-1) }
+		lacks := func(i int) bool { return !j.up(i, k-1) || at(series(&j.r.Series[i]), k-1) < minBase*j.base(i, k-1) }
 		for k > j.bin(b.To) && !slices.ContainsFunc(nodes, lacks) {
 			k--
 		}
@@ -101,11 +101,11 @@ func baseBack(j *judge, c *scenario.Claim) report.Claim {
 	}
 	borrowed := from(func(s *evidence.Series) []float64 { return s.Share })
 	back := from(func(s *evidence.Series) []float64 { return s.Ceiling })
-	return says.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
+	return stmt.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
 }
 
 // oneShort judges for how long the shares lack more than the largest base.
-func oneShort(j *judge, c *scenario.Claim) report.Claim {
+func oneShort(j *checker, c *scenario.Expectation) report.Claim {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
 	run, longest := 0, 0
 	for k := w.from; k < w.to; k++ {

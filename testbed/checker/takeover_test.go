@@ -21,7 +21,7 @@ func sinDies(taken float64, served uint32) func(*evidence.Run) {
 const sinKilled = "faults: [{kind: kill, in: during, nodes: [sin]}]\n"
 
 func TestASoftPartMustBeEnforcedInTimeAndServed(t *testing.T) {
-	st, half := story(t, sinKilled+claims("kind: taken-over, fault: kill, within: 4s")), config.Whole/2
+	st, half := testScenario(t, sinKilled+claims("kind: taken-over, fault: kill, within: 4s")), config.Whole/2
 	st.Budget.Takeover = &half
 	for _, c := range []struct {
 		taken  float64
@@ -30,7 +30,7 @@ func TestASoftPartMustBeEnforcedInTimeAndServed(t *testing.T) {
 	}{{9, 22, true}, {10.2, 22, false}, {9, 10, false}, {9, 45, false}} {
 		r := healthy()
 		sinDies(c.taken, c.served)(r)
-		all := Judge(&st, r)
+		all := Check(&st, r)
 		if v := all[len(all)-1]; v.Kept != c.kept {
 			t.Errorf("%+v: %+v", c, v)
 		}

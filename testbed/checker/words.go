@@ -34,7 +34,7 @@ func duration(d time.Duration) string {
 }
 
 // list joins the nodes' names and abbreviates a long list.
-func (j *judge) list(nodes []int) string {
+func (j *checker) list(nodes []int) string {
 	const most = 4
 	if len(nodes) > most {
 		return fmt.Sprintf("%s and %d more", j.list(nodes[:most-1]), len(nodes)-most+1)

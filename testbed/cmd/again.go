@@ -10,15 +10,15 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-const triesMost = 3
+const maxTries = 3
 
-// untilTelling plays until a run says something about the product, or the tries are used up. The
+// retryUntilConclusive plays until a run says something about the product, or the tries are used up. The
 // last run is the outcome, and lists what broke in those before it.
-func untilTelling(say func(format string, args ...any), play func() evidence.Outcome) evidence.Outcome {
+func retryUntilConclusive(say func(format string, args ...any), runOnce func() evidence.Outcome) evidence.Outcome {
 	var discarded []string
 	for try := 1; ; try++ {
-		o := play()
-		if o.Run.Discarded = discarded; try == triesMost || telling(&o) {
+		o := runOnce()
+		if o.Run.Discarded = discarded; try == maxTries || conclusive(&o) {
 			return o
 		}
 		for _, v := range o.Verdicts {
@@ -26,14 +26,14 @@ func untilTelling(say func(format string, args ...any), play func() evidence.Out
 				discarded = append(discarded, fmt.Sprintf("%s (%s)", v.Claim, v.Measured))
 			}
 		}
-		say("a claim broke while the machine was too busy: try %d of %d", try+1, triesMost)
+		say("a claim broke while the machine was too busy: try %d of %d", try+1, maxTries)
 	}
 }
 
-// telling reports whether a busy machine cannot explain a run's verdicts. It explains lateness, but
+// conclusive reports whether a busy machine cannot explain a run's verdicts. It explains lateness, but
 // never an origin that got too much.
-func telling(o *evidence.Outcome) bool {
+func conclusive(o *evidence.Outcome) bool {
 	return o.Kept() || len(o.Run.Busy) == 0 ||
 		o.Run.Variant == evidence.Subak && !o.Run.Origin.Bound.OK() ||
-		slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return v.Claim == wentThrough })
+		slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return v.Claim == runCompleted })
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-func TestOnlyWhatABusyMachineExplainsIsPlayedAgain(t *testing.T) {
+func TestOnlyFailuresOnABusyMachineAreRetried(t *testing.T) {
 	try := func(kept, busy, withinBound bool) evidence.Outcome {
 		o := outcome("a", true, kept)
 		if o.Run.Origin.Bound.LevelOK = withinBound; busy {
@@ -18,7 +18,7 @@ func TestOnlyWhatABusyMachineExplainsIsPlayedAgain(t *testing.T) {
 		return o
 	}
 	good, late, failed := try(true, false, true), try(false, true, true), try(false, true, true)
-	failed.Verdicts[1].Claim = wentThrough
+	failed.Verdicts[1].Claim = runCompleted
 	for name, c := range map[string]struct {
 		tries []evidence.Outcome
 		kept  bool
@@ -31,7 +31,7 @@ func TestOnlyWhatABusyMachineExplainsIsPlayedAgain(t *testing.T) {
 		"always late":               {[]evidence.Outcome{late, late, late}, false},
 	} {
 		played := 0
-		o := untilTelling(t.Logf, func() evidence.Outcome {
+		o := retryUntilConclusive(t.Logf, func() evidence.Outcome {
 			if played++; played > len(c.tries) {
 				return good
 			}

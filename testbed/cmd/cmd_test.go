@@ -53,7 +53,7 @@ func TestWithoutNamesTheListIsEverythingButContentionAndAdapt(t *testing.T) {
 	}
 }
 
-func TestNamesArePlayedInTheirOrderWhateverTheirGroup(t *testing.T) {
+func TestNamedScenariosRunInTheGivenOrder(t *testing.T) {
 	picked, err := choice{names: []string{"steady", "contention-five-s2", "nat"}, ci: true}.pick(scenarios(t))
 	if got := names(picked); err != nil || !slices.Equal(got, []string{"steady", "contention-five-s2", "nat"}) {
 		t.Errorf("picked %v (%v)", got, err)
@@ -90,7 +90,7 @@ func outcome(name string, kept ...bool) evidence.Outcome {
 	return o
 }
 
-func TestTheLastLineSaysHowManyClaimsWereKept(t *testing.T) {
+func TestTheLastLineCountsTheExpectationsMet(t *testing.T) {
 	line, kept := verdict([]evidence.Outcome{outcome("a", true, true), outcome("b", true)}, 90*time.Second)
 	if !kept || line != "testbed kept: 3 of 3 claims kept in 2 runs, 1.5 minutes" {
 		t.Errorf("%q, %v", line, kept)
@@ -153,7 +153,7 @@ func TestTheSimulatorIsAskedForTheSameTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range picked {
-		c, err := (&options{}).contest(s)
+		c, err := (&options{}).simulation(s)
 		if err != nil || c.Topology.Name != s.Topology || !strings.HasSuffix(s.Name, strings.ToLower(c.Scenario)) || float64(c.Limit) != s.Limit() ||
 			c.Cycle != s.Trace.Cycle || c.Cycles != s.Trace.Cycles || c.Speedup != s.Trace.Hasten || c.InsurancePPM != 100_000 {
 			t.Errorf("%s: asked for %+v (%v)", s.Name, c, err)
@@ -166,7 +166,7 @@ func TestTheSimulatorIsAskedForTheSameTrace(t *testing.T) {
 	}
 }
 
-func TestProgressTellsWhoIsDown(t *testing.T) {
+func TestProgressListsNodesThatAreDown(t *testing.T) {
 	line := progressLine(run.Progress{Phase: "dead", At: 3 * time.Second, Length: 10 * time.Second, Shares: 1500, Origin: 1400, Limit: 2000, Down: []string{"ams", "fra"}})
 	if line != "dead, 7 s left, shares 1500, origin 1400 of 2000/s, down: ams fra" {
 		t.Errorf("%q", line)

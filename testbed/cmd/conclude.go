@@ -24,10 +24,10 @@ import (
 // verdict returns the summary line and whether every claim was kept.
 func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool) {
 	t, word := render.Count(all), "kept"
-	if kept = t.Kept == t.Claims; !kept {
+	if kept = t.Kept == t.Expectations; !kept {
 		word = "BROKEN"
 	}
-	line = fmt.Sprintf("testbed %s: %d of %d claims kept in %d runs, %.1f minutes", word, t.Kept, t.Claims, len(all), took.Minutes())
+	line = fmt.Sprintf("testbed %s: %d of %d claims kept in %d runs, %.1f minutes", word, t.Kept, t.Expectations, len(all), took.Minutes())
 	if t.Reduced > 0 {
 		line += fmt.Sprintf("; %d at a reduced size", t.Reduced)
 	}
@@ -73,7 +73,7 @@ with those of the claims as they are now.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := restore(args[0])
 			if err == nil && again {
-				err = rejudge(args[0], all)
+				err = recheck(args[0], all)
 			}
 			if err != nil {
 				return err
@@ -85,9 +85,9 @@ with those of the claims as they are now.`,
 	return cmd
 }
 
-// rejudge judges stored runs against the current claims. It skips incomplete runs and those
+// recheck judges stored runs against the current claims. It skips incomplete runs and those
 // whose scenario no longer exists.
-func rejudge(dir string, outcomes []evidence.Outcome) error {
+func recheck(dir string, outcomes []evidence.Outcome) error {
 	all, err := scenario.Files()
 	if err != nil {
 		return err
@@ -95,10 +95,10 @@ func rejudge(dir string, outcomes []evidence.Outcome) error {
 	for i := range outcomes {
 		o := &outcomes[i]
 		k := slices.IndexFunc(all, func(s scenario.Scenario) bool { return s.Name == o.Run.Scenario })
-		if k < 0 || slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return v.Claim == wentThrough }) {
+		if k < 0 || slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return v.Claim == runCompleted }) {
 			continue
 		}
-		o.Verdicts = checker.Judge(&all[k], &o.Run)
+		o.Verdicts = checker.Check(&all[k], &o.Run)
 		if err := store(dir, o); err != nil {
 			return err
 		}

@@ -32,8 +32,8 @@ const (
 	versionVariable = "SUBAK_TESTBED_VERSION"
 )
 
-// wentThrough is the claim reported as broken when a run fails to complete.
-const wentThrough = "the run goes through"
+// runCompleted is the claim reported as broken when a run fails to complete.
+const runCompleted = "the run goes through"
 
 // options are the flags and arguments of testbed run.
 type options struct {
@@ -83,7 +83,7 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	b, err := o.outside(ctx, out, picked)
+	b, err := o.buildAndIsolate(ctx, out, picked)
 	if err != nil {
 		return &failure{exitUsage, err}
 	}
@@ -92,7 +92,7 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	}
 	defer rig.RaisePriority()()
 	started := time.Now()
-	outcomes, err := o.playAll(ctx, out, picked, b.names(picked))
+	outcomes, err := o.runAll(ctx, out, picked, b.names(picked))
 	if len(outcomes) > 0 {
 		fmt.Fprintln(out)
 		err = errors.Join(err, conclude(out, o.out, outcomes, "testbed "+strings.Join(os.Args[1:], " ")))
@@ -108,9 +108,9 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// outside prepares the run and then restarts the program in new namespaces without a network.
+// buildAndIsolate prepares the run and then restarts the program in new namespaces without a network.
 // It returns only in the restarted process.
-func (o *options) outside(ctx context.Context, out io.Writer, picked []scenario.Scenario) (*builder, error) {
+func (o *options) buildAndIsolate(ctx context.Context, out io.Writer, picked []scenario.Scenario) (*builder, error) {
 	b, err := newBuilder()
 	if err != nil {
 		return nil, err
@@ -130,9 +130,9 @@ func (o *options) outside(ctx context.Context, out io.Writer, picked []scenario.
 	return b, wan.Isolate()
 }
 
-// playAll plays every variant of every scenario. It continues after a failed run, unless ctx
+// runAll plays every variant of every scenario. It continues after a failed run, unless ctx
 // has ended.
-func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.Scenario, bins run.Binaries) (all []evidence.Outcome, err error) {
+func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.Scenario, bins run.Binaries) (all []evidence.Outcome, err error) {
 	total := 0
 	for i := range picked {
 		total += len(o.variants(&picked[i]))
@@ -150,8 +150,8 @@ func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.
 					return all, err
 				}
 			}
-			outcome := untilTelling(s.say, func() evidence.Outcome {
-				outcome := o.playOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
+			outcome := retryUntilConclusive(s.say, func() evidence.Outcome {
+				outcome := o.runOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
 				if s.End(); ctx.Err() == nil {
 					s.conclude(&outcome)
 				}
@@ -170,12 +170,12 @@ func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.
 	return all, nil
 }
 
-// playOne plays and judges one run. An incomplete run counts as a broken claim.
-func (o *options) playOne(ctx context.Context, s *screen, sc *scenario.Scenario, opt run.Options) evidence.Outcome {
+// runOne plays and judges one run. An incomplete run counts as a broken claim.
+func (o *options) runOne(ctx context.Context, s *screen, sc *scenario.Scenario, opt run.Options) evidence.Outcome {
 	var verdicts []report.Claim
 	opt.Seed, opt.Say, opt.Progress, opt.Logs = o.seed, s.say, s.progress, filepath.Join(o.out, "logs")
 	opt.Keep = func(r *evidence.Run) bool {
-		verdicts = checker.Judge(sc, r)
+		verdicts = checker.Check(sc, r)
 		broken := evidence.Outcome{Verdicts: verdicts}
 		return o.keepLogs || !broken.Kept()
 	}
@@ -184,7 +184,7 @@ func (o *options) playOne(ctx context.Context, s *screen, sc *scenario.Scenario,
 		if r.Scenario == "" {
 			r.Scenario, r.Title, r.Variant, r.Started = sc.Name, sc.Title, opt.Variant, time.Now()
 		}
-		verdicts = append(verdicts, report.Claim{Claim: wentThrough, Measured: err.Error(), Bound: "no failure"})
+		verdicts = append(verdicts, report.Claim{Claim: runCompleted, Measured: err.Error(), Bound: "no failure"})
 	}
 	return evidence.Outcome{Run: r, Verdicts: verdicts}
 }
@@ -195,7 +195,7 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 	if sc.Trace == nil || v != evidence.Subak && v != evidence.Static {
 		return nil
 	}
-	c, err := o.contest(sc.Sized(o.size))
+	c, err := o.simulation(sc.Sized(o.size))
 	if err != nil {
 		return err
 	}
@@ -206,8 +206,8 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 	return err
 }
 
-// contest gives the simulator the same budget, trace and seed as the real run.
-func (o *options) contest(s scenario.Scenario) (c contention.Simulation, err error) {
+// simulation gives the simulator the same budget, trace and seed as the real run.
+func (o *options) simulation(s scenario.Scenario) (c contention.Simulation, err error) {
 	c = contention.DefaultSimulation()
 	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, scenario.Seed)
 	c.Cycle, c.Cycles, c.First, c.Speedup = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)

@@ -30,10 +30,10 @@ func Limit(p *rig.Process, percent int) (how string, lift func() error, err erro
 	if q, err := newQuota(p.PID(), percent); err == nil {
 		return "quota", q.lift, nil
 	}
-	return "turns", takeTurns(p, percent), nil
+	return "turns", dutyCycle(p, percent), nil
 }
 
-func takeTurns(p *rig.Process, percent int) (lift func() error) {
+func dutyCycle(p *rig.Process, percent int) (lift func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	turn := func(sig syscall.Signal, length time.Duration) {
 		_ = p.Signal(sig) // it may have ended

@@ -30,13 +30,13 @@ func burner(t *testing.T) *rig.Process {
 	return p
 }
 
-func TestALimitBitesAndCanBeLifted(t *testing.T) {
+func TestALimitThrottlesAndCanBeLifted(t *testing.T) {
 	p := burner(t)
 	how, lift, err := Limit(p, 10)
 	must(t, err)
 	t.Logf("limited by %s", how)
 	burn(t, p, 20*time.Millisecond) // what the kernel had granted before
-	checkBite(t, p, 10)
+	checkThrottled(t, p, 10)
 	must(t, lift())
 	burn(t, p, 50*time.Millisecond)
 	if _, _, err := Limit(p, -1); err == nil {
@@ -48,13 +48,13 @@ func TestALimitBitesAndCanBeLifted(t *testing.T) {
 	}
 }
 
-func TestTurnsStandInWhereThereAreNoQuotas(t *testing.T) {
+func TestDutyCyclingWorksWithoutQuotas(t *testing.T) {
 	p := burner(t)
-	lift := takeTurns(p, 10)
-	checkBite(t, p, 10)
+	lift := dutyCycle(p, 10)
+	checkThrottled(t, p, 10)
 	must(t, lift())
 	burn(t, p, 20*time.Millisecond)
-	lift = takeTurns(p, 50)
+	lift = dutyCycle(p, 50)
 	p.Kill() // in either turn
 	must(t, lift())
 }
@@ -97,7 +97,7 @@ func TestTheGroupsForQuotasAreFound(t *testing.T) {
 	}
 }
 
-func TestAGroupIsToldItsQuotaBeforeTheProcess(t *testing.T) {
+func TestTheQuotaIsSetBeforeTheProcessJoins(t *testing.T) {
 	var got []string
 	for _, g := range []cpuGroups{{v2: true}, {}} {
 		for _, w := range g.writes(25, 42) {
@@ -110,9 +110,9 @@ func TestAGroupIsToldItsQuotaBeforeTheProcess(t *testing.T) {
 	}
 }
 
-// checkBite fails if a child that wants more gets more than its part. That it gets
+// checkThrottled fails if a child that wants more gets more than its part. That it gets
 // less on a busy machine proves nothing.
-func checkBite(t *testing.T, p *rig.Process, percent int) {
+func checkThrottled(t *testing.T, p *rig.Process, percent int) {
 	t.Helper()
 	used, took := burn(t, p, 40*time.Millisecond)
 	// One period's part may have been left, and /proc counts in 10 ms.

@@ -17,9 +17,9 @@ import (
 // quota is a control group with a CPU quota and one process. A parent that is
 // killed leaves it behind, empty.
 type quota struct {
-	dir  string
-	home string // the group to which lift returns the process
-	pid  int
+	dir      string
+	original string // the group to which lift returns the process
+	pid      int
 }
 
 // newQuota moves a process into a new control group. It fails if control groups are not
@@ -41,7 +41,7 @@ func newQuota(pid, percent int) (*quota, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := &quota{dir: dir, home: at.home, pid: pid}
+	q := &quota{dir: dir, original: at.original, pid: pid}
 	for _, w := range at.writes(percent, pid) {
 		// write does not create the file: a missing file means a missing controller.
 		if err := write(filepath.Join(dir, w.file), w.text); err != nil {
@@ -62,7 +62,7 @@ func write(name, text string) error {
 
 func (q *quota) lift() error {
 	// The move fails harmlessly if the process has exited.
-	moved := write(filepath.Join(q.home, "cgroup.procs"), strconv.Itoa(q.pid))
+	moved := write(filepath.Join(q.original, "cgroup.procs"), strconv.Itoa(q.pid))
 	if err := os.Remove(q.dir); err != nil {
 		return fmt.Errorf("end the quota: %w", errors.Join(moved, err))
 	}
@@ -71,9 +71,9 @@ func (q *quota) lift() error {
 
 // cpuGroups is where groups with a CPU quota can be made.
 type cpuGroups struct {
-	v2     bool
-	parent string // directory in which to create groups
-	home   string // directory of this process's own group
+	v2       bool
+	parent   string // directory in which to create groups
+	original string // directory of this process's own group
 }
 
 type groupWrite struct{ file, text string }
@@ -109,10 +109,10 @@ func findCPU(mounts, groups []byte) (cpuGroups, error) {
 		root, point := before[3], before[4]
 		switch {
 		case after[0] == "cgroup" && slices.Contains(strings.Split(after[2], ","), "cpu"):
-			home := groupDir(groups, "cpu", root, point)
-			return cpuGroups{parent: home, home: home}, nil
+			original := groupDir(groups, "cpu", root, point)
+			return cpuGroups{parent: original, original: original}, nil
 		case after[0] == "cgroup2" && second == nil:
-			second = &cpuGroups{v2: true, parent: point, home: groupDir(groups, "", root, point)}
+			second = &cpuGroups{v2: true, parent: point, original: groupDir(groups, "", root, point)}
 		}
 	}
 	if second == nil {

@@ -185,8 +185,8 @@ type Step struct {
 	Took   time.Duration `json:"took_ns"` // -1: never
 }
 
-// StepClaim begins each claim about the time that demand steps take.
-const StepClaim = "a demand step reaches 99 % of its target, "
+// StepExpectation begins each claim about the time that demand steps take.
+const StepExpectation = "a demand step reaches 99 % of its target, "
 
 // Outcome is a run with its verdicts.
 type Outcome struct {

@@ -16,9 +16,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// Door is the listener that [Node.Check] and [Fleet.Offer] ask, for a budget named origin.
+// ListenerConfig is the listener that [Node.Check] and [Fleet.Offer] ask, for a budget named origin.
 // In a configuration, $DOOR stands for the node's own address.
-const Door = `
+const ListenerConfig = `
 listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, default: {budget: origin}}]
 `
 
@@ -88,7 +88,7 @@ func (f *Fleet) Node(name string) *Node {
 	}
 	n, err := f.rig.Node(name, f.FreeAddress(), web.Timeout)
 	f.check(err)
-	f.nodes = append(f.nodes, &Node{Node: n, Gossip: f.FreeAddress(), Door: f.FreeAddress(), fleet: f})
+	f.nodes = append(f.nodes, &Node{Node: n, Gossip: f.FreeAddress(), Listener: f.FreeAddress(), fleet: f})
 	return f.nodes[len(f.nodes)-1]
 }
 

@@ -33,8 +33,8 @@ type Counts struct{ Offered, Admitted, Refused int }
 
 var web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
 
-// Ask sends a GET and returns the status code, or 0 without an answer. The header may be nil.
-func Ask(c *http.Client, url string, header http.Header) int {
+// Get sends a GET and returns the status code, or 0 without an answer. The header may be nil.
+func Get(c *http.Client, url string, header http.Header) int {
 	req, err := http.NewRequest(http.MethodGet, url, nil)
 	if err != nil {
 		return 0
@@ -57,10 +57,10 @@ type Admissions struct {
 	refused  int
 }
 
-// Ask is the function [Ask], and records the answer.
-func (a *Admissions) Ask(c *http.Client, url string, header http.Header) int {
+// Get is the function [Get], and records the answer.
+func (a *Admissions) Get(c *http.Client, url string, header http.Header) int {
 	sent := time.Now()
-	code := Ask(c, url, header)
+	code := Get(c, url, header)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if code/100 == 2 {
@@ -107,7 +107,7 @@ func (a *Admissions) CheckBound(t testing.TB, rate, burst float64) {
 	}
 }
 
-// Load sends requests to the [Door] of the running nodes, until it or the test ends.
+// Load sends requests to the [Listener] of the running nodes, until it or the test ends.
 type Load struct {
 	fleet *Fleet
 	end   func()
@@ -171,7 +171,7 @@ func (l *Load) send(n *Node, tenant string, balanced bool) {
 	if tenant != "" {
 		header.Set("X-Tenant", tenant)
 	}
-	code := l.seen.Ask(web, "http://"+n.Door+"/check", header)
+	code := l.seen.Get(web, "http://"+n.Listener+"/check", header)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if balanced {

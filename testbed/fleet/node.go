@@ -29,7 +29,7 @@ type Options struct {
 // Node is a node of the rig with addresses, which last over restarts.
 type Node struct {
 	*rig.Node
-	Gossip, Door string
+	Gossip, Listener string
 
 	fleet  *Fleet
 	binary string      // of the latest start
@@ -75,7 +75,7 @@ func (n *Node) seeds(chosen []*Node) string {
 // Configure rewrites the node's file. A running node reads it at SIGHUP.
 func (n *Node) Configure(text string) {
 	n.fleet.t.Helper()
-	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$DOOR", n.Door)))
+	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$DOOR", n.Listener)))
 }
 
 // probe follows the readiness of a process, as a load balancer does.
@@ -104,9 +104,9 @@ func (n *Node) Wait() int { return n.Process().Wait() }
 // LoseDisk deletes the data directory.
 func (n *Node) LoseDisk() { n.fleet.check(os.RemoveAll(n.DataDir)) }
 
-// Check sends one request to the [Door], and returns the status code, or 0 without an answer.
+// Check sends one request to the [Listener], and returns the status code, or 0 without an answer.
 // The header may be nil.
-func (n *Node) Check(header http.Header) int { return Ask(web, "http://"+n.Door+"/check", header) }
+func (n *Node) Check(header http.Header) int { return Get(web, "http://"+n.Listener+"/check", header) }
 
 // Status returns the node's status. The node must answer.
 func (n *Node) Status() api.Status {

@@ -51,7 +51,7 @@ func (f *Fleet) WatchPauses() *Pauses {
 // Watch observes a node by the delay of its /healthz, which waits for no peer and no lock. If
 // expected is not nil, it says whether the node should have run at an instant.
 func (p *Pauses) Watch(admin string, expected func(time.Time) bool) {
-	p.probe(func() bool { return Ask(web, "http://"+admin+"/healthz", nil) == http.StatusOK }, expected)
+	p.probe(func() bool { return Get(web, "http://"+admin+"/healthz", nil) == http.StatusOK }, expected)
 }
 
 // probe records the long times between two answers. A start or a stop is no pause, so both must have come.

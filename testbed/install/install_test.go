@@ -160,7 +160,7 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 90%%}, {na
 				u.t.Fatalf("%s: answers %v, share %v/s\n%s", p.name, answers, share, nodes[i].Process().Last(10))
 			}
 			for range 5 {
-				answers[fleet.Ask(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", door[i], "/", rand.Uint64()), nil)]++
+				answers[fleet.Get(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", door[i], "/", rand.Uint64()), nil)]++
 			}
 			metrics = nodes[i].Metrics()
 			share, _ = metrics.Sum("budget_share_rate")

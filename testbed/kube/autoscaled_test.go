@@ -12,8 +12,8 @@ import (
 
 const slower = "--set=config.gossip.term=2s,config.gossip.tick=200ms"
 
-// found gives all pods of a Deployment without a witness the name of one as the founder.
-func (r release) found() {
+// annotateFounder gives all pods of a Deployment without a witness the name of one as the founder.
+func (r release) annotateFounder() {
 	r.Helper()
 	r.awaitNodes(3, "the pods ask for a founder", func(_ *pod, s api.Status) bool { return strings.Contains(s.Reason, "subak.io/bootstrap=NAME") })
 	for _, p := range r.nodes() {

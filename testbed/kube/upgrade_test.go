@@ -36,7 +36,7 @@ func TestAnOldReleaseGetsAWitnessOnlyWhenAsked(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(release){
 		"gateway":    func(r release) { r.awaitUnstarted(3); r.annotate() },
-		"autoscaled": release.found,
+		"autoscaled": release.annotateFounder,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

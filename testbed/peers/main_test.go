@@ -31,7 +31,7 @@ func TestCommandLinesThatMakeNoSenseExitWith2(t *testing.T) {
 	}
 }
 
-func TestTheListNamesWhatTheIssueClaims(t *testing.T) {
+func TestTheListNamesTheMainExpectations(t *testing.T) {
 	code, out, errs := call(t, "--list")
 	if code != 0 {
 		t.Fatalf("exit code %d, %s", code, errs)

@@ -114,14 +114,14 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 func (o *options) cases() ([]measure.Case, place.Place, error) {
 	lib := library.Scale{Batch: 4 * time.Millisecond, Batches: 10}
 	span := 10 * time.Second
-	door := frontends.Scale{Batch: 125 * time.Millisecond, Batches: 8, Keys: 1_000_000}
+	frontendScale := frontends.Scale{Batch: 125 * time.Millisecond, Batches: 8, Keys: 1_000_000}
 	perKey := perkey.Scale{Decisions: 200_000, Batches: 4, Few: 100_000, Many: 10_000_000, Flood: 2_000_000}
 	if o.smoke {
 		o.rounds = 1
 		perKey = perkey.Scale{Decisions: 2000, Batches: 1, Few: 1000, Many: 10_000, Flood: 30_000, Smoke: true}
 		lib = library.Scale{Batch: time.Millisecond, Batches: 2}
 		span = time.Second
-		door = frontends.Scale{Batch: 50 * time.Millisecond, Batches: 2, Keys: 20_000, Smoke: true}
+		frontendScale = frontends.Scale{Batch: 50 * time.Millisecond, Batches: 2, Keys: 20_000, Smoke: true}
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -131,7 +131,7 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 	if err != nil {
 		return nil, place.Place{}, err
 	}
-	b := &frontends.Bench{Self: self, Node: node, Repo: o.repo, Place: place.Find(), Scale: door}
+	b := &frontends.Bench{Self: self, Node: node, Repo: o.repo, Place: place.Find(), Scale: frontendScale}
 	if o.floors {
 		return b.Floors(), b.Place, nil
 	}
@@ -144,7 +144,7 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 func list(w io.Writer, cases []measure.Case) {
 	for _, c := range cases {
 		fmt.Fprintf(w, "%s: %s\n", c.ID, c.What)
-		for _, cl := range c.Claims {
+		for _, cl := range c.Expectations {
 			fmt.Fprintf(w, "  %-28s %-12s %s\n", cl.ID, cl.BoundText(), cl.What)
 		}
 	}
@@ -171,7 +171,7 @@ func (r *run) all(ctx context.Context, cases []measure.Case) bool {
 		r.results = append(r.results, r.one(ctx, &cases[i])...)
 	}
 	r.report.Seconds = math.Round(time.Since(began).Seconds()*10) / 10
-	r.report.AddClaims(r.results)
+	r.report.AddResults(r.results)
 	r.report.Verdict, r.report.OK = measure.Verdict(r.results)
 	if r.smoke {
 		r.report.Verdict += "; everything was run, without a verdict on speed"
@@ -189,8 +189,8 @@ func (r *run) one(ctx context.Context, c *measure.Case) []measure.Result {
 	f, err := c.Run(ctx, r.rounds, func(int) { fmt.Fprint(r.progress, ".") })
 	fmt.Fprintln(r.progress)
 	var results []measure.Result
-	for _, cl := range c.Claims {
-		res := cl.Judge(f)
+	for _, cl := range c.Expectations {
+		res := cl.Check(f)
 		if err != nil {
 			res = cl.Fail(err.Error())
 		}

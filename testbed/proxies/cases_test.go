@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// A doorCase is some requests, and what every door answers to them. It has a budget of its name,
+// A frontendCase is some requests, and what every door answers to them. It has a budget of its name,
 // with plenty of tokens in the class "c". Requests for /NAME are charged to it, those for
 // /NAME/3 at a cost of 3 if the case has such a step. X-Tenant names their tenant.
-type doorCase struct {
+type frontendCase struct {
 	name    string
 	tenants string   // of the class
 	budget  string   // further fields
@@ -65,15 +65,15 @@ func (s step) but(want, warning string, kinds ...string) step {
 	return s
 }
 
-func doorCases() []doorCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
+func frontendCases() []frontendCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
 
-func tenantCases() []doorCase {
+func tenantCases() []frontendCase {
 	token := "Bearer " + strings.Repeat("eyJhbGciOiJSUzI1NiJ9", 30) // tokens differ only at their ends
 	var many []string
 	for i := range 70 {
 		many = append(many, fmt.Sprintf("{name: bad-%d, limit: blocked}, {name: good-%[1]d, limit: 100/s}", i))
 	}
-	return []doorCase{
+	return []frontendCase{
 		{name: "page", tenants: "{each: 30/s}", steps: []step{passes(30, "GET /page|X-Tenant: a")}},
 		{name: "login", tenants: "{each: 5/min}", steps: []step{
 			passes(5, "POST /login|X-Tenant: a"), waits("POST /login|X-Tenant: a", "login/c/each", 12), passes(5, "POST /login|X-Tenant: b"),
@@ -119,13 +119,13 @@ func tenantCases() []doorCase {
 	}
 }
 
-func ruleCases() []doorCase {
+func ruleCases() []frontendCase {
 	const empty = "empty/default"
 	var networks []string
 	for i := range 130 {
 		networks = append(networks, fmt.Sprintf("10.%d.0.0/16", i))
 	}
-	return []doorCase{
+	return []frontendCase{
 		{
 			name: "exempt", needs: patterns,
 			rules: []string{`{match: {path: /exempt/health}, allow: true}`, `{match: {path: "/exempt/*.css"}, allow: true}`, `{match: {path: "/exempt/*"}, budget: empty}`},

@@ -13,11 +13,11 @@ func TestAProxyWithQuotasReadsClientsAndOverridesAsItsNodeDoes(t *testing.T) {
     tenant: {client: true}
     rules: [{match: {method: [DELETE]}, budget: empty}, {match: {path: /plain}, allow: true}]
 `
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, budgets, listener)
 		r.waits = true
 		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
-		d := r.decider(name)
+		d := r.quotaProxy(name)
 		// The proxy takes the client's address from X-Real-IP, because a test has no such addresses.
 		if text, added := r.snippet(name, "--module", r.module(name)); name == "nginx" {
 			d.startNginx(1, text+"set_real_ip_from 127.0.0.1;\n")
@@ -36,7 +36,7 @@ func TestAProxyWithQuotasReadsClientsAndOverridesAsItsNodeDoes(t *testing.T) {
 			}
 		}
 		d.await("/plain", http.StatusOK)
-		for _, a := range []answer{d.get("/plain?_method=DELETE"), d.get("/", "X-Method-Override: delete")} {
+		for _, a := range []response{d.get("/plain?_method=DELETE"), d.get("/", "X-Method-Override: delete")} {
 			if verdict(a) != "empty/default" {
 				t.Errorf("%v: got %s, want the answer for DELETE", a.Request.URL, verdict(a))
 			}
@@ -44,7 +44,7 @@ func TestAProxyWithQuotasReadsClientsAndOverridesAsItsNodeDoes(t *testing.T) {
 	})
 }
 
-func TestANodeTellsOfUnknownPlansAndOfAnUntrustedProxy(t *testing.T) {
+func TestANodeReportsUnknownPlansAndAnUntrustedProxy(t *testing.T) {
 	t.Parallel()
 	r := prepareStage(t)
 	r.write("subak.yaml", fmt.Sprintf(`
@@ -55,7 +55,7 @@ gossip: {listen: %q, profile: Local}
 admin: {listen: "unix:%s/admin.sock"}
 key_limits: [{name: k, per: {client: true}, limit: 100 calls/min, plans: {header: X-Plan, limits: {pro: unlimited}}}]
 listeners: [{name: edge, listen: %q}]
-`, r.doors[nginxDoor], r.dir, r.site))
+`, r.listeners[nginxListener], r.dir, r.site))
 	r.launchReady()
 	for i, plan := range []string{"Pro", "a", "b", "c", "d", "e", "gold", "gold", strings.Repeat("x", 99)} {
 		if _, err := request(http.DefaultClient, "GET", r.url("/v1/check"), "", "X-Plan: "+plan, fmt.Sprint("X-Forwarded-For: 192.0.2.", i), "Connection: close"); err != nil {

@@ -22,7 +22,7 @@ import (
 )
 
 // All that is said in the files for Envoy of what must fit the node's.
-func TestTheFilesForEnvoyAskWhatTheNodeAnswers(t *testing.T) {
+func TestTheEnvoyFilesMatchTheNodeConfiguration(t *testing.T) {
 	t.Parallel()
 	node := flat(t, "envoy-node.yaml")
 	for _, tc := range []struct {
@@ -117,22 +117,22 @@ func flat(t *testing.T, name string) map[string]string {
 func prepareEnvoyRig(t *testing.T) *stage {
 	t.Helper()
 	r := prepareStage(t)
-	r.doors[envoyAddr] = freePorts(t, 1)[0]
+	r.listeners[envoyAddr] = freePorts(t, 1)[0]
 	r.configure(func(text string) string {
-		return once(t, text, "term: 200ms", "term: 3s") + r.envoyDoor()
+		return replaceOnce(t, text, "term: 200ms", "term: 3s") + r.envoyFrontend()
 	})
 	return r
 }
 
-// envoyDoor is the documented door with a shorter ttl, which a first start has to wait for.
-func (r *stage) envoyDoor() string {
-	return once(r.t, r.addressed("envoy-node.yaml"), "ttl: 10s", "ttl: 2s")
+// envoyFrontend is the documented door with a shorter ttl, which a first start has to wait for.
+func (r *stage) envoyFrontend() string {
+	return replaceOnce(r.t, r.addressed("envoy-node.yaml"), "ttl: 10s", "ttl: 2s")
 }
 
 // connect is a connection to the door that Envoys ask.
 func connect(t *testing.T, r *stage) (*grpc.ClientConn, context.Context) {
 	t.Helper()
-	c, err := grpc.NewClient(r.doors[envoyAddr], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c, err := grpc.NewClient(r.listeners[envoyAddr], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,10 +142,10 @@ func connect(t *testing.T, r *stage) (*grpc.ClientConn, context.Context) {
 	return c, ctx
 }
 
-func TestWhatEnvoysAskIsAnsweredByGRPC(t *testing.T) {
+func TestTheEnvoyServicesRespondOverGRPC(t *testing.T) {
 	t.Parallel()
 	r := prepareEnvoyRig(t)
-	ways := r.moreEnvoyDoors()
+	ways := r.moreEnvoyFrontends()
 	r.startNode()
 	c, ctx := connect(t, r)
 	t.Run("a client finds the services and their health", func(t *testing.T) { testServices(ctx, t, c) })

@@ -19,7 +19,7 @@ func TestFloodOfOneProxy(t *testing.T) {
 	for _, name := range []string{"nginx", "haproxy"} {
 		for _, workers := range []int{1, 4} {
 			t.Run(fmt.Sprint(name, "/", workers), func(t *testing.T) {
-				d := floodStage(t).decide(name, workers)
+				d := floodStage(t).startQuotaProxy(name, workers)
 				d.await("/plain", http.StatusOK)
 				time.Sleep(time.Second) // the bucket fills
 				var seen admissions
@@ -38,10 +38,10 @@ func TestFloodOfOneProxy(t *testing.T) {
 
 func TestFloodOfTwoProxies(t *testing.T) {
 	r := floodStage(t)
-	nginx, haproxy := r.decide("nginx", 4), r.decide("haproxy", 4)
+	nginx, haproxy := r.startQuotaProxy("nginx", 4), r.startQuotaProxy("haproxy", 4)
 	haproxy.await("/plain", http.StatusOK)
 	var seen admissions
-	for _, d := range []*decider{nginx, haproxy, nginx, haproxy, nginx} {
+	for _, d := range []*quotaProxy{nginx, haproxy, nginx, haproxy, nginx} {
 		start, stop := time.Now(), seen.load(t, d.url("/plain"), 10_000)
 		for seen.Rate(100*time.Millisecond) < 850 && time.Since(start) < 5*time.Second {
 		}
@@ -53,7 +53,7 @@ func TestFloodOfTwoProxies(t *testing.T) {
 		stop()
 	}
 	stops := []func(){
-		seen.load(t, nginx.url("/plain"), 5000), seen.load(t, haproxy.url("/plain"), 5000), seen.load(t, "http://"+r.doors[proxyDoor]+"/v1/check", 1000),
+		seen.load(t, nginx.url("/plain"), 5000), seen.load(t, haproxy.url("/plain"), 5000), seen.load(t, "http://"+r.listeners[proxyListener]+"/v1/check", 1000),
 	}
 	for _, step := range []struct {
 		what        string
@@ -80,8 +80,8 @@ func TestFloodOfTwoProxies(t *testing.T) {
 }
 
 func TestFloodlessReloadsRefuseNothing(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
-		d := quotaStage(t, "[{name: b, limit: 1000/s}]", "    budget: b\n").decide(name, 2)
+	eachQuotaProxy(t, func(t *testing.T, name string) {
+		d := quotaStage(t, "[{name: b, limit: 1000/s}]", "    budget: b\n").startQuotaProxy(name, 2)
 		d.await("/plain", http.StatusOK)
 		time.Sleep(time.Second)
 		var seen admissions

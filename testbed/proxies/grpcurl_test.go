@@ -13,15 +13,15 @@ import (
 
 const rateLimitService = "envoy.service.ratelimit.v3.RateLimitService"
 
-// moreEnvoyDoors adds the same door at a unix socket and with mutual TLS. It returns
+// moreEnvoyFrontends adds the same door at a unix socket and with mutual TLS. It returns
 // what grpcurl has to be told to come by each of the three.
-func (r *stage) moreEnvoyDoors() map[string][]string {
+func (r *stage) moreEnvoyFrontends() map[string][]string {
 	r.t.Helper()
-	tcp, socket, secure := r.doors[envoyAddr], "unix:"+r.dir+"/envoy.sock", freePorts(r.t, 1)[0]
+	tcp, socket, secure := r.listeners[envoyAddr], "unix:"+r.dir+"/envoy.sock", freePorts(r.t, 1)[0]
 	cert, key := r.certify()
-	_, door, _ := strings.Cut(r.envoyDoor(), "envoy:\n")
+	_, frontendText, _ := strings.Cut(r.envoyFrontend(), "envoy:\n")
 	again := func(name, listen string) string {
-		return once(r.t, once(r.t, door, "name: envoys", "name: "+name), "listen: "+tcp, "listen: "+listen)
+		return replaceOnce(r.t, replaceOnce(r.t, frontendText, "name: envoys", "name: "+name), "listen: "+tcp, "listen: "+listen)
 	}
 	r.configure(func(text string) string {
 		return text + again("socket", fmt.Sprintf("%q", socket)) +
@@ -83,14 +83,14 @@ func TestANodeThatIsNotReadySaysSoByGRPCToo(t *testing.T) {
 	r := prepareEnvoyRig(t)
 	// One of two that has no memory and meets nobody may not use its share.
 	r.configure(func(text string) string {
-		text = once(t, text, "single: true, ", "")
-		text = once(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q]", freePorts(t, 1)[0]))
-		return once(t, text, "nodes: [{name: here, weight: 1}]", "nodes: [{name: here, weight: 1}, {name: there, weight: 1}]")
+		text = replaceOnce(t, text, "single: true, ", "")
+		text = replaceOnce(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q]", freePorts(t, 1)[0]))
+		return replaceOnce(t, text, "nodes: [{name: here, weight: 1}]", "nodes: [{name: here, weight: 1}, {name: there, weight: 1}]")
 	})
 	r.launchNode()
 	r.until(r.node, "answers", func() bool { return r.readyz() != 0 })
 	if got := r.readyz(); got != http.StatusServiceUnavailable {
 		t.Errorf("/readyz: status %d, want 503", got)
 	}
-	wantHealth(t, []string{"-plaintext", r.doors[envoyAddr]}, "NOT_SERVING")
+	wantHealth(t, []string{"-plaintext", r.listeners[envoyAddr]}, "NOT_SERVING")
 }

@@ -53,7 +53,7 @@ func caddyIntegrations() (all []integration) {
 		add("guide", integration{node: newStage}, func(g *guardedStage) (string, string) {
 			text := caddyFile(g.t, g.stage, g.policy)
 			site := between(g.t, text, "example.com {\n", "\n}\n")
-			return once(g.t, text, "example.com {\n"+site+"\n}\n", ""), site
+			return replaceOnce(g.t, text, "example.com {\n"+site+"\n}\n", ""), site
 		})
 		add("snippet", integration{node: newStage}, func(g *guardedStage) (string, string) {
 			text, added := g.snippet("caddy", g.fallbackFlag())

@@ -86,7 +86,7 @@ func nginxIntegrations() (all []integration) {
 			shared, _, _ := strings.Cut(text, "\nserver {")
 			server := between(g.t, text, "listen "+g.site+";", "\n}\n")
 			forward := "proxy_pass       http://" + g.origin.addr
-			return shared, "OUTER" + once(g.t, server, forward+between(g.t, server, forward, "}"), "INNER")
+			return shared, "OUTER" + replaceOnce(g.t, server, forward+between(g.t, server, forward, "}"), "INNER")
 		})
 		quotas := func(g *guardedStage) (string, string) {
 			text, added := g.snippet("nginx", g.fallbackFlag(), "--module", g.module("nginx"))
@@ -121,7 +121,7 @@ func TestNginxRefusesASnippetThatWouldReplaceTheSitesLua(t *testing.T) {
 	for _, current := range []bool{false, true} {
 		r := prepareStage(t)
 		r.current = current
-		r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.doors[nginxDoor], r.dir+"/admin.sock", "[]", r.doors[proxyDoor])+everyKey)
+		r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.listeners[nginxListener], r.dir+"/admin.sock", "[]", r.listeners[proxyListener])+everyKey)
 		snippet, added := r.snippet("nginx", "--module", r.module("nginx"))
 		modules, text := r.withNginxLua("server_rewrite_by_lua_block { ngx.exit(403) }\n" + snippet + fmt.Sprintf(nginxSite, r.site, added, r.origin.addr))
 		said, err := exec.CommandContext(t.Context(), r.program("nginx"), "-t", "-e", "stderr", "-p", r.dir, "-c", nginxMain(r, modules, 1, text)).CombinedOutput()

@@ -184,7 +184,7 @@ func (g *guardedStage) eachSite(t *testing.T, state string, check func(*testing.
 }
 
 // visit sends a request with the site's credentials, and with a forged user if the site sets one.
-func (g *guardedStage) visit(t *testing.T, s guardedSite, method, path string) answer {
+func (g *guardedStage) visit(t *testing.T, s guardedSite, method, path string) response {
 	header := []string{"Host: " + s.host, cmp.Or(s.credentials, "Accept: */*")}
 	if s.user != "" {
 		header = append(header, "X-User: forged")
@@ -193,23 +193,23 @@ func (g *guardedStage) visit(t *testing.T, s guardedSite, method, path string) a
 }
 
 // intrude sends a request that the site refuses. With POST, the node has tokens for it.
-func (g *guardedStage) intrude(t *testing.T, s guardedSite, method string, r refusal) answer {
+func (g *guardedStage) intrude(t *testing.T, s guardedSite, method string, r refusal) response {
 	return send(t, method, g.url(r.path), "a body", "Host: "+s.host, cmp.Or(r.header, "Accept: */*"),
 		fmt.Sprintf("X-Must-Be-Refused: %s %s%s %s", method, s.host, r.path, r.header))
 }
 
-func (r refusal) matches(a answer) bool {
+func (r refusal) matches(a response) bool {
 	return a.StatusCode == r.status && strings.Contains(a.body, r.page)
 }
 
 // bySubak reports whether a response is one that an integration gives when it has no tokens or no node.
-func bySubak(a answer) bool {
+func bySubak(a response) bool {
 	return slices.Contains([]int{429, 500, 502, 503, 504}, a.StatusCode) && !strings.Contains(a.body, "origin:")
 }
 
 // await repeats a request until done accepts the response. The files keep their real timeouts, so
 // on a busy machine any single check may be too late. Leaks are recorded at the origin regardless.
-func (g *guardedStage) await(t *testing.T, what string, ask func() answer, done func(answer) bool) (a answer) {
+func (g *guardedStage) await(t *testing.T, what string, ask func() response, done func(response) bool) (a response) {
 	t.Helper()
 	looks := -1
 	err := g.proxy.Await(t.Context(), what, func() bool {
@@ -232,7 +232,7 @@ func (g *guardedStage) wantAdmission(t *testing.T, s guardedSite) {
 }
 
 func (g *guardedStage) wantOrigin(t *testing.T, s guardedSite, method, path string) {
-	a := g.await(t, "an admission", func() answer { return g.visit(t, s, method, path) }, func(a answer) bool { return !bySubak(a) })
+	a := g.await(t, "an admission", func() response { return g.visit(t, s, method, path) }, func(a response) bool { return !bySubak(a) })
 	if want := "origin: user=" + s.user + "."; a.StatusCode != http.StatusOK || a.body != want {
 		t.Errorf("%s %s with credentials: %d %q, want 200 %q", method, path, a.StatusCode, a.body, want)
 	}
@@ -241,8 +241,8 @@ func (g *guardedStage) wantOrigin(t *testing.T, s guardedSite, method, path stri
 // wantOwnRefusals wants the site's own status and error page.
 func (g *guardedStage) wantOwnRefusals(t *testing.T, s guardedSite) {
 	for _, r := range s.refusals {
-		a := g.await(t, fmt.Sprint("the refusal ", r), func() answer { return g.intrude(t, s, "POST", r) },
-			func(a answer) bool { return r.matches(a) || !bySubak(a) })
+		a := g.await(t, fmt.Sprint("the refusal ", r), func() response { return g.intrude(t, s, "POST", r) },
+			func(a response) bool { return r.matches(a) || !bySubak(a) })
 		if !r.matches(a) {
 			t.Errorf("%s %s: %d %q, want %d %q", r.path, r.header, a.StatusCode, a.body, r.status, r.page)
 		}
@@ -261,8 +261,8 @@ func (g *guardedStage) wantSomeRefusal(t *testing.T, s guardedSite, method strin
 // wantLimit uses GET, which is charged to the class without tokens.
 func (g *guardedStage) wantLimit(t *testing.T, s guardedSite) {
 	if !s.closed {
-		g.await(t, "the limit", func() answer { return g.visit(t, s, "GET", "/page") },
-			func(a answer) bool { return a.StatusCode == http.StatusTooManyRequests })
+		g.await(t, "the limit", func() response { return g.visit(t, s, "GET", "/page") },
+			func(a response) bool { return a.StatusCode == http.StatusTooManyRequests })
 	}
 	g.wantSomeRefusal(t, s, "GET")
 }
@@ -271,7 +271,7 @@ func (g *guardedStage) wantLimit(t *testing.T, s guardedSite) {
 func (g *guardedStage) wantFallback(t *testing.T, s guardedSite) {
 	if g.policy == closed {
 		if !s.closed {
-			g.await(t, "a refusal without the node", func() answer { return g.visit(t, s, "POST", "/api/x") }, bySubak)
+			g.await(t, "a refusal without the node", func() response { return g.visit(t, s, "POST", "/api/x") }, bySubak)
 		}
 		g.wantSomeRefusal(t, s, "POST")
 		return

@@ -58,7 +58,7 @@ func traefikIntegrations() (all []integration) {
 	add := func(name, release string, in integration, form func(g *guardedStage) (static, dynamic, middlewares string)) {
 		in.name = name
 		in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
-			g.doors[traefikAddr] = freePorts(g.t, 1)[0]
+			g.listeners[traefikAddr] = freePorts(g.t, 1)[0]
 			static, dynamic, middlewares := form(g)
 			return g.startTraefikSites(release, static, dynamic, middlewares), traefikSites()
 		}
@@ -73,13 +73,13 @@ func traefikIntegrations() (all []integration) {
 	})
 	add("traefik/snippet", "traefik", integration{node: newStage}, func(g *guardedStage) (string, string, string) {
 		text, added := g.snippet("traefik", g.fallbackFlag())
-		free := strings.NewReplacer(traefikAddr, g.doors[traefikAddr])
+		free := strings.NewReplacer(traefikAddr, g.listeners[traefikAddr])
 		return free.Replace(added), free.Replace(text), "subak@file,"
 	})
 	add("traefik old/without Subak", oldTraefik, integration{only: open}, without)
 	// Its forwardAuth waits 30 s for a node that hangs, and has no setting for that. A relay ends the wait sooner.
 	add("traefik old/guide", oldTraefik, integration{node: newStage, only: closed}, func(g *guardedStage) (string, string, string) {
-		g.doors[proxyDoor] = impatientRelay(g.t, g.doors[proxyDoor])
+		g.listeners[proxyListener] = impatientRelay(g.t, g.listeners[proxyListener])
 		return "entryPoints:\n", g.addressed("traefik-old.yaml"), "unforged, subak,"
 	})
 	return all
@@ -101,7 +101,7 @@ func (g *guardedStage) startTraefikSites(release, static, dynamic, middlewares s
 	proxy := launchTraefik(g.t, g.stage, release, static)
 	g.until(proxy, "its routes", func() bool { return send(g.t, "GET", g.url("/"), "", "Host: anywhere").StatusCode == http.StatusOK })
 	if strings.Contains(static, "subak:") {
-		g.wantNoSiteAt(proxy, g.doors[traefikAddr])
+		g.wantNoSiteAt(proxy, g.listeners[traefikAddr])
 	}
 	return proxy
 }

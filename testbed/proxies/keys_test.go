@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-func (c doorCase) keyLimit() string {
+func (c frontendCase) keyLimit() string {
 	if strings.Contains(c.keys, "match:") {
 		return fmt.Sprintf("  - {name: %s, %s}\n", c.name, c.keys)
 	}
 	return fmt.Sprintf("  - {name: %s, match: {path: \"/%[1]s*\"}, %s}\n", c.name, c.keys)
 }
 
-func keyCases() []doorCase {
+func keyCases() []frontendCase {
 	const byKey = "per: {header: X-Key}, "
 	long := strings.Repeat("k", 3000)
-	return []doorCase{
+	return []frontendCase{
 		{name: "keys", keys: byKey + "limit: 3/hour, plans: {header: X-Level, limits: {pro: 5/hour, staff: unlimited}}, keys: {big: 6/hour, bad: blocked}", steps: []step{
 			passes(3, "GET /keys|X-Key: a"), waits("GET /keys|X-Key: a", "keys", 3600), passes(3, "GET /keys|X-Key: b"),
 			gets("GET /keys|X-Key: a|X-Level: invented", "keys"), passes(2, "GET /keys|X-Key: a|X-Level: pro"), gets("GET /keys|X-Key: a|X-Level: pro", "keys"),
@@ -72,11 +72,11 @@ const onlyKeyLimits = `key_limits:
 `
 
 func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[]", onlyKeyLimits)
 		r.waits = true
 		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
-		d := r.decide(name, 2)
+		d := r.startQuotaProxy(name, 2)
 		d.await("/api/x", http.StatusOK, "X-Key: first")
 		if a := d.get("/api/x", "X-Key: b"); a.Header.Get("RateLimit") != `"per-key";r=39;t=3600` || a.Header.Get("X-Subak-Keep") != "" {
 			t.Errorf("an admitted request has the headers %v", a.Header)
@@ -107,7 +107,7 @@ func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
 		if err := r.node.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
-		d.seldom("the warning of an old snippet", func() bool { return strings.Contains(r.node.Last(200), stale) })
+		d.pollSlowly("the warning of an old snippet", func() bool { return strings.Contains(r.node.Last(200), stale) })
 
 		r.node.Kill()
 		d.await("/api/x", http.StatusOK, "X-Key: a")

@@ -17,8 +17,8 @@ import (
 
 // proxy is a way to put another proxy in front of the origin.
 type proxy struct {
-	name string
-	door string // the listener that it asks, as in its file
+	name     string
+	listener string // the listener that it asks, as in its file
 	// start runs it with the stage's addresses.
 	start func(t *testing.T, r *stage, p policy) *rig.Process
 	// keeps is whether it uses connections to the node again.
@@ -30,10 +30,10 @@ type proxy struct {
 
 func proxies() []proxy {
 	return []proxy{
-		{"nginx", nginxDoor, startNginx, true, 503, 503},
-		{"caddy", proxyDoor, startCaddy, false, 502, 502},
-		{"haproxy", proxyDoor, startHAProxy, true, 503, 503},
-		{"traefik", proxyDoor, startTraefik, true, 504, 502},
+		{"nginx", nginxListener, startNginx, true, 503, 503},
+		{"caddy", proxyListener, startCaddy, false, 502, 502},
+		{"haproxy", proxyListener, startHAProxy, true, 503, 503},
+		{"traefik", proxyListener, startTraefik, true, 504, 502},
 	}
 }
 
@@ -48,8 +48,8 @@ func each(t *testing.T, f func(t *testing.T, p proxy)) {
 	}
 }
 
-// within starts a stage with the proxy in it.
-func within(t *testing.T, p proxy) *stage {
+// stageWithProxy starts a stage with the proxy in it.
+func stageWithProxy(t *testing.T, p proxy) *stage {
 	t.Helper()
 	r := newStage(t)
 	p.start(t, r, patient)
@@ -59,7 +59,7 @@ func within(t *testing.T, p proxy) *stage {
 func (r *stage) url(path string) string { return "http://" + r.site + path }
 
 // wantAdmitted checks that a request reached the origin.
-func wantAdmitted(t *testing.T, a answer, want string) {
+func wantAdmitted(t *testing.T, a response, want string) {
 	t.Helper()
 	if a.StatusCode != http.StatusOK || !strings.HasPrefix(a.body, "origin: "+want) {
 		t.Errorf("status %d, body %q; want 200 and the origin's answer to %s", a.StatusCode, a.body, want)
@@ -67,7 +67,7 @@ func wantAdmitted(t *testing.T, a answer, want string) {
 }
 
 // wantRefused checks everything that a refused client is told.
-func wantRefused(t *testing.T, a answer, class string) {
+func wantRefused(t *testing.T, a response, class string) {
 	t.Helper()
 	if a.StatusCode != http.StatusTooManyRequests {
 		t.Errorf("status %d, want 429", a.StatusCode)
@@ -89,7 +89,7 @@ func wantRefused(t *testing.T, a answer, class string) {
 
 func TestAProxysClientsGetTheOriginOr429(t *testing.T) {
 	each(t, func(t *testing.T, p proxy) {
-		r := within(t, p)
+		r := stageWithProxy(t, p)
 		wantAdmitted(t, send(t, "POST", r.url("/api/x?y=1"), ""), "POST /api/x?y=1 ")
 		before := r.origin.requests.Load()
 		for _, method := range []string{"GET", "POST", "PUT", "DELETE"} {
@@ -104,9 +104,9 @@ func TestAProxysClientsGetTheOriginOr429(t *testing.T) {
 	})
 }
 
-// insist posts as a client that reads what it is told though it could not send all:
+// postIgnoringWriteError posts as a client that reads what it is told though it could not send all:
 // a proxy that answers early may close before it has read the body.
-func insist(t *testing.T, url, body string) answer {
+func postIgnoringWriteError(t *testing.T, url, body string) response {
 	t.Helper()
 	req, err := http.NewRequest("POST", url, strings.NewReader(body))
 	if err != nil {
@@ -125,17 +125,17 @@ func insist(t *testing.T, url, body string) answer {
 	}
 	defer func() { _ = res.Body.Close() }()
 	told, _ := io.ReadAll(res.Body)
-	return answer{res, string(told)}
+	return response{res, string(told)}
 }
 
 func TestBodiesPassAProxyThatAsks(t *testing.T) {
 	each(t, func(t *testing.T, p proxy) {
-		r := within(t, p)
+		r := stageWithProxy(t, p)
 		for _, size := range []int{1, 4000, 100_000, 500_000} {
 			body := strings.Repeat("x", size)
 			wantAdmitted(t, send(t, "POST", r.url("/api/x"), body), "POST /api/x "+body)
 			if size <= 100_000 { // Caddy hangs up on a client that goes on sending more
-				wantRefused(t, insist(t, r.url("/page"), body), "uncleared")
+				wantRefused(t, postIgnoringWriteError(t, r.url("/page"), body), "uncleared")
 			}
 		}
 	})
@@ -153,7 +153,7 @@ var forged = []string{
 
 func TestAClientsForgeriesChangeNothing(t *testing.T) {
 	each(t, func(t *testing.T, p proxy) {
-		r := within(t, p)
+		r := stageWithProxy(t, p)
 		for _, line := range append([]string{"Accept: a/b"}, forged...) {
 			t.Run(line, func(t *testing.T) {
 				wantRefused(t, send(t, "GET", r.url("/page"), "", line), "uncleared")
@@ -174,8 +174,8 @@ func TestAClientsForgeriesChangeNothing(t *testing.T) {
 func relayed(t *testing.T, p proxy) (*stage, *relay) {
 	t.Helper()
 	r := newStage(t)
-	relay := newRelay(t, r.doors[p.door])
-	r.doors[p.door] = relay.addr
+	relay := newRelay(t, r.listeners[p.listener])
+	r.listeners[p.listener] = relay.addr
 	p.start(t, r, patient)
 	return r, relay
 }

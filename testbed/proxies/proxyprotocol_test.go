@@ -37,7 +37,7 @@ func TestBehindATCPBalancerEachClientHasItsOwnAddress(t *testing.T) {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {
 			t.Parallel()
 			haproxy, r := program(t, "haproxy"), prepareStage(t)
-			door, secure, roots := freePorts(t, 1)[0], "", x509.NewCertPool()
+			frontendText, secure, roots := freePorts(t, 1)[0], "", x509.NewCertPool()
 			if tc.scheme == "https" {
 				cert, key := r.certify()
 				pem, _ := os.ReadFile(cert)
@@ -45,15 +45,15 @@ func TestBehindATCPBalancerEachClientHasItsOwnAddress(t *testing.T) {
 				secure = fmt.Sprintf("tls: {cert_file: %q, key_file: %q},", cert, key)
 			}
 			r.configure(func(text string) string {
-				return once(t, text, "\nlisteners:\n", fmt.Sprintf(`
+				return replaceOnce(t, text, "\nlisteners:\n", fmt.Sprintf(`
 listeners:
   - {name: balanced, listen: %q, proxy_protocol_from: [127.0.0.1/32], %s backends: [{url: "http://%s"}],
      on_unknown: deny, rules: [{match: {network: [127.0.0.7/32]}, budget: origin, class: confirmed}]}
-`, door, secure, r.origin.addr))
+`, frontendText, secure, r.origin.addr))
 			})
 			r.startNode()
-			r.startProxy(haproxy, "-db", "-f", r.write("haproxy.cfg", fmt.Sprintf(tcpBalancer, r.site, door, tc.option+" check")))
-			from := func(address string) answer {
+			r.startProxy(haproxy, "-db", "-f", r.write("haproxy.cfg", fmt.Sprintf(tcpBalancer, r.site, frontendText, tc.option+" check")))
+			from := func(address string) response {
 				dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
 				tr := &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots}, Protocols: new(http.Protocols)}
 				defer tr.CloseIdleConnections()

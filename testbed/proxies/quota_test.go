@@ -17,20 +17,20 @@ import (
 
 // The table of cases has the rules. These are a listener's other settings.
 func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		d := quotaStage(t, "[{name: b, limit: 0.001/s}, {name: tried, limit: 0.001/s, shadow: true}]", `
     budget: b
     on_unknown: deny
     add_headers: {Access-Control-Allow-Origin: $http_origin, X-Note: "it's 100% {\"full\"} \\ # $x"}
     rules: [{match: {path: /shadow}, budget: tried}, {match: {path: "/re*", header: {"X-It's#": "*"}}}, {match: {path: "/re*"}}, {match: {path: /near}}]
-`).decide(name, 1)
+`).startQuotaProxy(name, 1)
 		d.await("/shadow", http.StatusOK)
 		for path, want := range map[string]int{"/other": 403, "/rewritten": 429, "/redirected": 429} {
 			if got := d.get(path).StatusCode; got != want {
 				t.Errorf("%s: %d, want %d", path, got, want)
 			}
 		}
-		d.seldom("a wait that fits the rate", func() bool { return d.get("/near").Header.Get("Retry-After") == "60" })
+		d.pollSlowly("a wait that fits the rate", func() bool { return d.get("/near").Header.Get("Retry-After") == "60" })
 		h := d.get("/near", "Origin: https://a.example").Header
 		if h.Get("Access-Control-Allow-Origin") != "https://a.example" || h.Get("X-Note") != `it's 100% {"full"} \ # $x` {
 			t.Errorf("the refusal's headers are %v", h)
@@ -41,10 +41,10 @@ func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *test
 func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 	t.Parallel()
 	r := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n")
-	nginx, haproxy := r.decide("nginx", 4), r.decide("haproxy", 4)
+	nginx, haproxy := r.startQuotaProxy("nginx", 4), r.startQuotaProxy("haproxy", 4)
 	var seen admissions
 	flood := func(during ...func()) {
-		for _, d := range []*decider{nginx, haproxy} {
+		for _, d := range []*quotaProxy{nginx, haproxy} {
 			d.await("/plain", http.StatusOK)
 			defer seen.load(t, d.url("/plain"), 200)()
 		}
@@ -52,7 +52,7 @@ func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 			f()
 		}
 		before := seen.Admitted()
-		nginx.seldom("admissions", func() bool { return seen.Admitted() > before+40 })
+		nginx.pollSlowly("admissions", func() bool { return seen.Admitted() > before+40 })
 	}
 	flood(nginx.reload, haproxy.reload)
 	flood(r.node.Kill, func() { r.launchNode("--bootstrap") })
@@ -61,23 +61,23 @@ func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 }
 
 func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[{name: refuse, limit: 1000/s}, {name: rate, limit: 0.001/s}, {name: pass, limit: 0.001/s, classes: [{name: all, reserve: 100%}]}]", `
     budget: refuse
     rules: [{match: {path: /rate}, budget: rate, cost: 2}, {match: {path: /pass}, budget: pass}]
 `)
-		d := r.decide(name, 1, "--fallback=20/s", "--fallback=pass/all=pass", "--fallback=refuse/default=refuse")
+		d := r.startQuotaProxy(name, 1, "--fallback=20/s", "--fallback=pass/all=pass", "--fallback=refuse/default=refuse")
 		withNode := func() {
 			d.await("/", http.StatusOK)
 			for _, path := range []string{"/pass", "/rate"} {
-				d.seldom("the node's rate", func() bool { return d.get(path).Header.Get("Retry-After") == "60" })
+				d.pollSlowly("the node's rate", func() bool { return d.get(path).Header.Get("Retry-After") == "60" })
 			}
 		}
 		withNode()
 		r.node.Kill()
 		d.await("/pass", http.StatusOK)
 		var seen admissions
-		d.until(d.process, "the stated rate", func() bool { seen.Ask(d.client, d.url("/rate"), nil); return seen.Admitted() > 25 })
+		d.until(d.process, "the stated rate", func() bool { seen.Get(d.client, d.url("/rate"), nil); return seen.Admitted() > 25 })
 		seen.CheckBound(t, 10, 10+1)
 		d.await("/", http.StatusTooManyRequests)
 		for range 20 {
@@ -89,31 +89,31 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 		r.launchNode("--bootstrap")
 		withNode()
 		stop()
-		d.seldom("a line in the log", func() bool { return strings.Contains(d.process.Last(50), "assigns quotas again") })
+		d.pollSlowly("a line in the log", func() bool { return strings.Contains(d.process.Last(50), "assigns quotas again") })
 	})
 }
 
-func TestAFloodInShadowModeIsBelievedAfterARestart(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+func TestReportsOfAShadowModeFloodAreAcceptedAfterARestart(t *testing.T) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[{name: b, limit: 1/s, shadow: true}]", "    budget: b\n")
-		d := r.decide(name, 1)
+		d := r.startQuotaProxy(name, 1)
 		d.await("/plain", http.StatusOK)
 		var seen admissions
 		defer seen.load(t, d.url("/plain"), 100)()
 		counted := func() bool { return r.metric(`budget_class_offered_units_total{budget="b"`) > 50 }
-		d.seldom("the counts", counted)
+		d.pollSlowly("the counts", counted)
 		r.node.Kill()
 		r.launchNode("--bootstrap")
-		d.seldom("the new node", func() bool {
+		d.pollSlowly("the new node", func() bool {
 			conn, err := net.Dial("unix", r.dir+"/admin.sock")
 			return err == nil && conn.Close() == nil
 		})
-		d.seldom("the counts at the new node", counted)
+		d.pollSlowly("the counts at the new node", counted)
 	})
 }
 
 func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, `[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]},
     {name: empty, limit: 0.001/s}, {name: other, limit: 1000/s}]`, `
     budget: other
@@ -122,7 +122,7 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
       - {match: {path: /client}, budget: b, cost: 3, tenant: {client: true}}
       - {match: {path: /empty}, budget: empty}
 `)
-		d := r.decide(name, 2)
+		d := r.startQuotaProxy(name, 2)
 		d.await("/", http.StatusOK)
 		counts := func() [3]float64 {
 			return [3]float64{
@@ -136,7 +136,7 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 			{"/redirected", "X-Team: a", "a"}, {"/redirected", `X-Team: "é", \`, `"é", \`}, {"/redirected", "X-Other: 1", ""}, {"/client", "X-Team: a", "127.0.0.1"},
 		} {
 			var used api.Totals
-			d.seldom("the tenant's limit", func() bool {
+			d.pollSlowly("the tenant's limit", func() bool {
 				a := d.get(request[0], request[1])
 				if a.StatusCode == http.StatusOK {
 					used.Requests++
@@ -153,8 +153,8 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 			usage[fmt.Sprintf("%x", sha256.Sum256([]byte(request[2])))[:16]] = used
 			want = [3]float64{want[0] + float64(used.Used), want[1] + float64(used.Refused), want[2] + 1}
 		}
-		d.seldom(fmt.Sprint("the counts ", want), func() bool { return counts() == want || d.lostCounts() })
-		d.seldom(fmt.Sprint("the usage ", usage), func() bool { return maps.Equal(r.usage(), usage) || d.lostCounts() })
+		d.pollSlowly(fmt.Sprint("the counts ", want), func() bool { return counts() == want || d.lostCounts() })
+		d.pollSlowly(fmt.Sprint("the usage ", usage), func() bool { return maps.Equal(r.usage(), usage) || d.lostCounts() })
 	})
 }
 
@@ -172,29 +172,29 @@ func (r *stage) usage() map[string]api.Totals {
 }
 
 // lostCounts reports whether a question failed after the start, as on a machine that stalls.
-func (d *decider) lostCounts() bool {
+func (d *quotaProxy) lostCounts() bool {
 	return strings.Contains(d.process.Last(50), "timeout") || strings.Contains(d.process.Last(50), "closed")
 }
 
 // At 50,000 requests a second, a counter wraps once a day.
 func TestHAProxysCountersMayWrapAndBeCleared(t *testing.T) {
 	t.Parallel()
-	d := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n").decide("haproxy", 1)
+	d := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n").startQuotaProxy("haproxy", 1)
 	d.await("/plain", http.StatusOK)
 	for _, command := range []string{"set table subak_buckets key 1410065408 data.gpc0 4294967290 data.gpc1 4294967280", "clear table subak_buckets"} {
 		if said := d.askHAProxy(command); len(said) > 1 {
 			t.Fatalf("%s: %s", command, said)
 		}
 		var seen admissions
-		d.until(d.process, "admissions", func() bool { seen.Ask(d.client, d.url("/plain"), nil); return seen.Admitted() > 30 })
+		d.until(d.process, "admissions", func() bool { seen.Get(d.client, d.url("/plain"), nil); return seen.Admitted() > 30 })
 		seen.CheckBound(t, 40, 2*10+1)
 	}
 }
 
 func TestOnlyTrustedPeersGetQuotas(t *testing.T) {
 	t.Parallel()
-	d := quotaStage(t, "[{name: b, limit: 40/s}]", "    budget: b\n    trusted_peers: [127.0.0.2/32]\n").decide("nginx", 1)
-	d.seldom("the reason in the log", func() bool {
+	d := quotaStage(t, "[{name: b, limit: 40/s}]", "    budget: b\n    trusted_peers: [127.0.0.2/32]\n").startQuotaProxy("nginx", 1)
+	d.pollSlowly("the reason in the log", func() bool {
 		return strings.Contains(d.process.Last(20), "status 403: 127.0.0.1 is not in the listener's trusted_peers")
 	})
 }

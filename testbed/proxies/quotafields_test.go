@@ -8,7 +8,7 @@ import (
 )
 
 func TestAProxyWithQuotasKeepsTheTighterSetOfQuotaFields(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if left := r.Header.Get("X-Left"); left != "" {
 				w.Header()["X-RateLimit-Limit"], w.Header()["X-RateLimit-Remaining"], w.Header()["X-RateLimit-Used"] = []string{"900"}, []string{left}, []string{"7"}
@@ -21,15 +21,15 @@ func TestAProxyWithQuotasKeepsTheTighterSetOfQuotaFields(t *testing.T) {
 		r := quotaStage(t, "[]", "    headers: x\n"+onlyKeyLimits)
 		r.waits, r.origin.addr = true, backend.Listener.Addr().String()
 		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
-		d := r.decider(name)
+		d := r.quotaProxy(name)
 		if name == "nginx" {
 			text, _ := r.snippet(name, "--module", d.module(name))
 			d.startNginx(1, text+"header_filter_by_lua_block { package.loaded.subak.tell() }\n")
 			d.checkWith(r, false)
 		} else {
-			d = r.decide(name, 1)
+			d = r.startQuotaProxy(name, 1)
 		}
-		d.seldom("the node's quota fields", func() bool { return d.get("/api/x", "X-Key: first").Header.Get("X-RateLimit-Limit") != "" })
+		d.pollSlowly("the node's quota fields", func() bool { return d.get("/api/x", "X-Key: first").Header.Get("X-RateLimit-Limit") != "" })
 		for _, row := range [][3]string{ // path, what the backend has left; limit, remaining and used
 			{"/api/x", "", "40|39|"},
 			{"/api/x", "800", "40|38|"},

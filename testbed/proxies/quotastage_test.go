@@ -34,7 +34,7 @@ listeners:
 func quotaStage(t *testing.T, budgets, listener string) *stage {
 	t.Helper()
 	r := prepareStage(t)
-	r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.doors[nginxDoor], r.dir+"/admin.sock", budgets, r.doors[proxyDoor])+listener)
+	r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.listeners[nginxListener], r.dir+"/admin.sock", budgets, r.listeners[proxyListener])+listener)
 	r.launchNode("--bootstrap")
 	return r
 }
@@ -72,20 +72,20 @@ func linesToAdd(snippet string) (added string) {
 func (r *stage) module(proxy string) string {
 	text := r.subak("snippet", proxy, "--lua")
 	if r.waits { // or a node that stalls for a second would let requests pass their key limits
-		text = once(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
+		text = replaceOnce(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
 	}
 	return r.write(proxy+".lua", text)
 }
 
-// decider is a proxy that decides by itself, with a directory and an address of its own.
-type decider struct {
+// quotaProxy is a proxy that decides by itself, with a directory and an address of its own.
+type quotaProxy struct {
 	*stage
 	name    string
 	process *rig.Process
 	client  *http.Client
 }
 
-func eachDecider(t *testing.T, f func(t *testing.T, name string)) {
+func eachQuotaProxy(t *testing.T, f func(t *testing.T, name string)) {
 	t.Parallel()
 	for _, name := range []string{"nginx", "haproxy"} {
 		t.Run(name, func(t *testing.T) {
@@ -128,8 +128,8 @@ backend site
     server origin %s
 `
 
-// decide starts nginx or HAProxy on the unchanged output of subak snippet.
-func (r *stage) decide(name string, workers int, fallbacks ...string) *decider {
+// startQuotaProxy starts nginx or HAProxy on the unchanged output of subak snippet.
+func (r *stage) startQuotaProxy(name string, workers int, fallbacks ...string) *quotaProxy {
 	r.t.Helper()
 	own := *r
 	own.site = freePorts(r.t, 1)[0]
@@ -137,7 +137,7 @@ func (r *stage) decide(name string, workers int, fallbacks ...string) *decider {
 	if own.dir, err = os.MkdirTemp(r.dir, ""); err != nil {
 		r.t.Fatal(err)
 	}
-	d := own.decider(name)
+	d := own.quotaProxy(name)
 	flags := append(fallbacks, "--module", d.module(name))
 	if text, added := r.snippet(name, flags...); name == "nginx" {
 		d.startNginx(workers, text)
@@ -150,11 +150,11 @@ func (r *stage) decide(name string, workers int, fallbacks ...string) *decider {
 	return d
 }
 
-func (r *stage) decider(name string) *decider {
-	return &decider{stage: r, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+func (r *stage) quotaProxy(name string) *quotaProxy {
+	return &quotaProxy{stage: r, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 }
 
-func (d *decider) startNginx(workers int, snippet string) {
+func (d *quotaProxy) startNginx(workers int, snippet string) {
 	modules, text := d.withNginxLua(snippet + fmt.Sprintf(nginxSite, d.site, linesToAdd(snippet), d.origin.addr))
 	d.process = runNginx(d.stage, modules, workers, text)
 }
@@ -170,11 +170,11 @@ func (r *stage) withNginxLua(block string) (modules, text string) {
 }
 
 // checkWith ends the test with a look at what the stage's node thinks of the proxy.
-func (d *decider) checkWith(r *stage, fallback bool) {
+func (d *quotaProxy) checkWith(r *stage, fallback bool) {
 	r.t.Cleanup(func() {
 		d.client.CloseIdleConnections()
 		if r.server.Running() {
-			r.wantBelieved(fallback)
+			r.wantReportsAccepted(fallback)
 		}
 		r.node.Kill() // it would wait until its quotas have run out
 		if r.t.Failed() {
@@ -183,8 +183,8 @@ func (d *decider) checkWith(r *stage, fallback bool) {
 	})
 }
 
-// wantBelieved fails if the node has doubted a proxy. Only what a fallback admits may be cut.
-func (r *stage) wantBelieved(fallback bool) {
+// wantReportsAccepted fails if the node has doubted a proxy. Only what a fallback admits may be cut.
+func (r *stage) wantReportsAccepted(fallback bool) {
 	if cut := r.metric("budget_quota_cut_reports_total"); cut > 0 && !fallback {
 		r.t.Errorf("%.0f reports of honest proxies were cut", cut)
 	}
@@ -193,7 +193,7 @@ func (r *stage) wantBelieved(fallback bool) {
 	}
 }
 
-func (d *decider) get(path string, header ...string) answer {
+func (d *quotaProxy) get(path string, header ...string) response {
 	d.t.Helper()
 	a, err := request(d.client, "GET", d.url(path), "", header...)
 	if err != nil {
@@ -203,24 +203,24 @@ func (d *decider) get(path string, header ...string) answer {
 }
 
 // await asks until the answer has a status.
-func (d *decider) await(path string, status int, header ...string) (a answer) {
+func (d *quotaProxy) await(path string, status int, header ...string) (a response) {
 	d.t.Helper()
-	d.seldom(fmt.Sprint("status ", status, " for ", path), func() bool {
+	d.pollSlowly(fmt.Sprint("status ", status, " for ", path), func() bool {
 		a = d.get(path, header...)
 		return a.StatusCode == status
 	})
 	return a
 }
 
-// seldom is until for what takes seconds.
-func (d *decider) seldom(what string, holds func() bool) {
+// pollSlowly is until for what takes seconds.
+func (d *quotaProxy) pollSlowly(what string, holds func() bool) {
 	d.t.Helper()
 	looks := -1
 	d.until(d.process, what, func() bool { looks++; return looks%10 == 0 && holds() })
 }
 
 // workers returns the process ids of the master's children.
-func (d *decider) workers() []string {
+func (d *quotaProxy) workers() []string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", d.process.PID()))
 	if err != nil {
 		d.t.Fatal(err)
@@ -229,13 +229,13 @@ func (d *decider) workers() []string {
 }
 
 // reload returns when the old workers have ended.
-func (d *decider) reload() {
+func (d *quotaProxy) reload() {
 	d.t.Helper()
 	old := d.workers()
 	d.client.CloseIdleConnections()
 	signal := map[string]syscall.Signal{"nginx": syscall.SIGHUP, "haproxy": syscall.SIGUSR2}[d.name]
 	var sent time.Time
-	d.seldom("the end of the old workers", func() bool {
+	d.pollSlowly("the end of the old workers", func() bool {
 		if time.Since(sent) > 5*time.Second && slices.Equal(old, d.workers()) { // a master that is still starting ignores it
 			sent = time.Now()
 			_ = d.process.Signal(signal) // seldom notices a process that is gone
@@ -273,7 +273,7 @@ func (a *admissions) load(t *testing.T, url string, rate int) (stop func()) {
 			defer c.CloseIdleConnections()
 			for tick := time.Tick(every); ctx.Err() == nil; <-tick {
 				for range rate / 50 / clients {
-					a.Ask(c, url, nil)
+					a.Get(c, url, nil)
 				}
 			}
 		})

@@ -4,8 +4,8 @@ import "testing"
 
 func TestARequestThatNginxRedirectsInternallyPaysOnce(t *testing.T) {
 	r := newStage(t)
-	text := once(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";")
-	text = once(t, text, "location @site {", "location @site {\n root "+r.dir+"; try_files $uri /subak.yaml;")
+	text := replaceOnce(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";")
+	text = replaceOnce(t, text, "location @site {", "location @site {\n root "+r.dir+"; try_files $uri /subak.yaml;")
 	runNginx(r, "", 1, patient.waits(t, text, "proxy_connect_timeout", "proxy_read_timeout"))
 	admitted := func() float64 { return r.metric(`budget_class_admitted_units_total{class="confirmed"}`) }
 	before := admitted()

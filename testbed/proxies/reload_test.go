@@ -15,7 +15,7 @@ func TestHAProxySurvivesEveryUsualReload(t *testing.T) {
 			t.Parallel()
 			path, r := program(t, "haproxy"), newStage(t)
 			stats := r.dir + "/stats"
-			text := once(t, haproxyFile(t, r, patient), "global\n", "global\n    stats socket "+stats+" level admin expose-fd listeners\n")
+			text := replaceOnce(t, haproxyFile(t, r, patient), "global\n", "global\n    stats socket "+stats+" level admin expose-fd listeners\n")
 			args := []string{"-db", "-f", r.write("haproxy.cfg", text)}
 			if way == "-W" { // as systemd and the container images run it
 				args = append(args, "-W")

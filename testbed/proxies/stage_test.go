@@ -20,24 +20,24 @@ import (
 
 // The addresses in the files that users are shown.
 const (
-	nginxDoor   = "127.0.0.1:8081" // refuses by 403
-	proxyDoor   = "127.0.0.1:8082" // refuses by 429
-	envoyAddr   = "127.0.0.1:8083"
-	traefikAddr = "127.0.0.1:8084" // where Traefik asks itself
-	haproxyAddr = "127.0.0.1:8085" // where HAProxy asks itself
-	originAddr  = "127.0.0.1:9000"
+	nginxListener = "127.0.0.1:8081" // refuses by 403
+	proxyListener = "127.0.0.1:8082" // refuses by 429
+	envoyAddr     = "127.0.0.1:8083"
+	traefikAddr   = "127.0.0.1:8084" // where Traefik asks itself
+	haproxyAddr   = "127.0.0.1:8085" // where HAProxy asks itself
+	originAddr    = "127.0.0.1:9000"
 )
 
 // stage is a node, an origin and, once started, a proxy.
 type stage struct {
-	t      *testing.T
-	dir    string
-	rig    *rig.Rig
-	server *rig.Node
-	origin *origin
-	node   *rig.Process      // the latest of server
-	doors  map[string]string // where the node listens, by the address in the files
-	site   string            // where the proxy listens
+	t         *testing.T
+	dir       string
+	rig       *rig.Rig
+	server    *rig.Node
+	origin    *origin
+	node      *rig.Process      // the latest of server
+	listeners map[string]string // where the node listens, by the address in the files
+	site      string            // where the proxy listens
 
 	current  bool   // nginx and HAProxy are the current releases, not the machine's
 	waits    bool   // the Lua modules wait as long for the node as the policy patient
@@ -72,7 +72,7 @@ func prepareStage(t *testing.T) *stage {
 		t.Fatal(err)
 	}
 	ports := freePorts(t, 4)
-	r.site, r.doors = ports[0], map[string]string{nginxDoor: ports[1], proxyDoor: ports[2]}
+	r.site, r.listeners = ports[0], map[string]string{nginxListener: ports[1], proxyListener: ports[2]}
 	r.write("subak.yaml", fmt.Sprintf(clusterPart, r.dir+"/data", ports[3], r.dir+"/admin.sock")+r.addressed("listeners.yaml"))
 	return r
 }
@@ -131,8 +131,8 @@ func (r *stage) addressed(name string) string {
 		r.t.Fatal(err)
 	}
 	from := []string{originAddr, r.origin.addr}
-	for file, here := range r.doors {
-		if r.doors[file] != "" {
+	for file, here := range r.listeners {
+		if r.listeners[file] != "" {
 			from = append(from, file, here)
 		}
 	}
@@ -180,7 +180,7 @@ func (r *stage) startNode() {
 	r.launchNode("--bootstrap")
 	r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
 	// A bucket starts empty; from here on the class with plenty has some.
-	r.until(r.node, "tokens", func() bool { return ask(r.t, "http://"+r.doors[proxyDoor]+"/v1/check") == http.StatusOK })
+	r.until(r.node, "tokens", func() bool { return ask(r.t, "http://"+r.listeners[proxyListener]+"/v1/check") == http.StatusOK })
 }
 
 // ask makes the check of a POST that is charged to the class with plenty.
@@ -288,14 +288,14 @@ func absolute(t *testing.T, path string) string {
 	return path
 }
 
-// answer is what a client got.
-type answer struct {
+// response is what a client got.
+type response struct {
 	*http.Response
 	body string
 }
 
 // send makes one request on a connection of its own; header lines are "Name: value".
-func send(t *testing.T, method, url, body string, header ...string) answer {
+func send(t *testing.T, method, url, body string, header ...string) response {
 	t.Helper()
 	a, err := request(&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, method, url, body, header...)
 	if err != nil {
@@ -304,10 +304,10 @@ func send(t *testing.T, method, url, body string, header ...string) answer {
 	return a
 }
 
-func request(c *http.Client, method, url, body string, header ...string) (answer, error) {
+func request(c *http.Client, method, url, body string, header ...string) (response, error) {
 	req, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	for _, line := range header {
 		name, value, _ := strings.Cut(line, ": ")
@@ -318,12 +318,12 @@ func request(c *http.Client, method, url, body string, header ...string) (answer
 	}
 	res, err := c.Do(req)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	defer func() { _ = res.Body.Close() }()
 	var b bytes.Buffer
 	if _, err := b.ReadFrom(res.Body); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return answer{res, b.String()}, nil
+	return response{res, b.String()}, nil
 }

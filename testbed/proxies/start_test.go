@@ -33,13 +33,13 @@ func (p policy) waits(t *testing.T, text string, times ...string) string {
 		if old == "" {
 			t.Fatalf("no time %q", line)
 		}
-		text = once(t, text, old, line+" 30s")
+		text = replaceOnce(t, text, old, line+" 30s")
 	}
 	return text
 }
 
-// once replaces what must be there exactly once.
-func once(t *testing.T, text, old, with string) string {
+// replaceOnce replaces what must be there exactly once.
+func replaceOnce(t *testing.T, text, old, with string) string {
 	t.Helper()
 	if n := strings.Count(text, old); n != 1 {
 		t.Fatalf("%q is there %d times, want once", old, n)
@@ -52,9 +52,9 @@ func startNginx(t *testing.T, r *stage, p policy) *rig.Process {
 }
 
 func nginxFile(t *testing.T, r *stage, p policy) string {
-	text := once(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";")
+	text := replaceOnce(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";")
 	if p == closed {
-		text = once(t, text, "return 204;", "return 403;")
+		text = replaceOnce(t, text, "return 204;", "return 403;")
 	}
 	return p.waits(t, text, "proxy_connect_timeout", "proxy_read_timeout")
 }
@@ -88,14 +88,14 @@ http {
 }
 
 func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
-	text := once(t, caddyFile(t, r, p), "example.com {", "http://"+r.site[strings.IndexByte(r.site, ':'):]+" {\n\tbind 127.0.0.1") // for any host
+	text := replaceOnce(t, caddyFile(t, r, p), "example.com {", "http://"+r.site[strings.IndexByte(r.site, ':'):]+" {\n\tbind 127.0.0.1") // for any host
 	return r.runCaddy("caddy", "{\n\tadmin off\n\tauto_https off\n}\n"+text)
 }
 
 func caddyFile(t *testing.T, r *stage, p policy) string {
 	text := r.withCaddyFallbackPort(r.addressed("Caddyfile"))
 	if p == closed {
-		text = once(t, text, "respond 200", "respond 502")
+		text = replaceOnce(t, text, "respond 200", "respond 502")
 	}
 	return p.waits(t, text, "dial_timeout", "response_header_timeout")
 }
@@ -120,27 +120,27 @@ func startHAProxy(t *testing.T, r *stage, p policy) *rig.Process {
 }
 
 func haproxyFile(t *testing.T, r *stage, p policy) string {
-	r.doors[haproxyAddr] = freePorts(t, 1)[0]
-	text := once(t, r.addressed("haproxy.cfg"), "bind :80", "bind "+r.site)
-	text = once(t, text, "/etc/haproxy/subak.lua", absolute(t, "subak.lua"))
+	r.listeners[haproxyAddr] = freePorts(t, 1)[0]
+	text := replaceOnce(t, r.addressed("haproxy.cfg"), "bind :80", "bind "+r.site)
+	text = replaceOnce(t, text, "/etc/haproxy/subak.lua", absolute(t, "subak.lua"))
 	if p == closed {
-		text = once(t, text, "# http-request return status 503", "http-request return status 503")
+		text = replaceOnce(t, text, "# http-request return status 503", "http-request return status 503")
 	}
 	return p.waits(t, text, "timeout connect", "timeout server")
 }
 
 func startTraefik(t *testing.T, r *stage, p policy) *rig.Process {
-	r.doors[traefikAddr] = freePorts(t, 1)[0]
-	site := once(t, traefikFile(t, r, p), "Host(`example.com`)", "PathPrefix(`/`)")
-	static := once(t, r.addressed("traefik.yaml"), "address: :80", "address: "+r.site)
-	static = once(t, static, "/etc/traefik/site.yaml", r.write("site.yaml", site))
+	r.listeners[traefikAddr] = freePorts(t, 1)[0]
+	site := replaceOnce(t, traefikFile(t, r, p), "Host(`example.com`)", "PathPrefix(`/`)")
+	static := replaceOnce(t, r.addressed("traefik.yaml"), "address: :80", "address: "+r.site)
+	static = replaceOnce(t, static, "/etc/traefik/site.yaml", r.write("site.yaml", site))
 	return runTraefik(t, r, static)
 }
 
 func traefikFile(t *testing.T, r *stage, p policy) string {
 	site := r.addressed("traefik-site.yaml")
 	if p == closed {
-		site = once(t, site, "service: subak-or-pass", "service: subak")
+		site = replaceOnce(t, site, "service: subak-or-pass", "service: subak")
 	}
 	return p.waits(t, site, "dialTimeout:", "responseHeaderTimeout:")
 }
@@ -153,7 +153,7 @@ func runTraefik(t *testing.T, r *stage, static string) *rig.Process {
 
 // launchTraefik returns when Traefik listens, which is before it has read its dynamic configuration.
 func launchTraefik(t *testing.T, r *stage, release, static string) *rig.Process {
-	static = once(t, static, "providers:", "providers:\n  providersThrottleDuration: 1ms")
+	static = replaceOnce(t, static, "providers:", "providers:\n  providersThrottleDuration: 1ms")
 	static += "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
 	proxy := r.startProxy(program(t, release), "--configFile="+r.write("traefik.yaml", static))
 	t.Cleanup(proxy.Kill) // it would take a second to take leave of itself

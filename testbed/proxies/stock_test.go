@@ -94,12 +94,12 @@ func stockHAProxyKeeps(t *testing.T, way string, current bool) {
 	if way == "-W" {
 		args = append(args, way)
 	}
-	d := r.decider("haproxy")
+	d := r.quotaProxy("haproxy")
 	d.process = r.startProxy(r.program("haproxy"), args...)
 	d.checkWith(r, false)
 
 	// For 5 s after a cold start, HAProxy waits for peers, and would hand over nothing.
-	d.seldom("its tables", func() bool {
+	d.pollSlowly("its tables", func() bool {
 		flags := regexp.MustCompile(`id=subak .*flags=0x([0-9a-f]+)`).FindStringSubmatch(r.askHAProxy("show peers"))
 		return flags != nil && strings.ContainsAny(flags[1][len(flags[1])-1:], "37bf")
 	})
@@ -133,7 +133,7 @@ func stockHAProxyKeeps(t *testing.T, way string, current bool) {
 	}
 }
 
-func (d *decider) reloadBy(way string, args []string) {
+func (d *quotaProxy) reloadBy(way string, args []string) {
 	if way == "-W" {
 		d.reload()
 		return
@@ -141,7 +141,7 @@ func (d *decider) reloadBy(way string, args []string) {
 	d.client.CloseIdleConnections()
 	old := d.process
 	d.process = d.startProxy(d.program("haproxy"), append(args, way, strconv.Itoa(old.PID()))...)
-	d.seldom("the end of the old process", func() bool { ended, _ := old.Ended(); return ended })
+	d.pollSlowly("the end of the old process", func() bool { ended, _ := old.Ended(); return ended })
 	if _, err := old.Ended(); err != nil {
 		d.t.Errorf("the old process crashed: %v\n%s", err, old.Last(20))
 	}
@@ -149,15 +149,15 @@ func (d *decider) reloadBy(way string, args []string) {
 
 // A package replaces the Lua modules, and leaves the snippets as they are.
 func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
+	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]}]", "    budget: b\n")
 		released, err := os.ReadFile("../../internal/admin/snippet/testdata/released." + name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, port, _ := net.SplitHostPort(r.doors[proxyDoor])
+		_, port, _ := net.SplitHostPort(r.listeners[proxyListener])
 		text := strings.NewReplacer("8082", port, "/usr/share/subak/"+name+".lua", r.module(name)).Replace(string(released))
-		d := r.decider(name)
+		d := r.quotaProxy(name)
 		if name == "nginx" {
 			d.startNginx(1, text)
 		} else {
@@ -170,6 +170,6 @@ func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
 		if a := d.get("/", "X-Tenant: a"); a.StatusCode != http.StatusTooManyRequests || len(a.Header.Get("Retry-After")) < 3 {
 			t.Errorf("the third request got %d, %v", a.StatusCode, a.Header)
 		}
-		d.seldom("the tenant's counts", func() bool { return len(r.usage()) == 1 || d.lostCounts() })
+		d.pollSlowly("the tenant's counts", func() bool { return len(r.usage()) == 1 || d.lostCounts() })
 	})
 }

@@ -35,45 +35,45 @@ const (
 )
 
 // A door is one way to have requests decided. Each gets a node of its own.
-type door struct {
+type frontend struct {
 	kind    string
 	current bool // the proxy's current release
 	has     ability
-	open    func(r *stage, cases []doorCase) asker
+	open    func(r *stage, cases []frontendCase) requester
 }
 
 // An asker sends a step's request. Its error is for a door that is not open yet.
-type asker func(request string) (answer, error)
+type requester func(request string) (response, error)
 
-func allDoors() []door {
-	doors := []door{{kind: "proxy", has: requests, open: openProxy}, {kind: rls, has: patterns, open: openRLS}, {kind: "library", open: openLibrary}}
+func allFrontends() []frontend {
+	frontends := []frontend{{kind: "proxy", has: requests, open: openProxy}, {kind: rls, has: patterns, open: openRLS}, {kind: "library", open: openLibrary}}
 	for _, p := range proxies() {
-		doors = append(doors, door{kind: p.name + " forward-auth", has: requests, open: p.openForwardAuth})
+		frontends = append(frontends, frontend{kind: p.name + " forward-auth", has: requests, open: p.openForwardAuth})
 	}
 	for _, name := range []string{"nginx", "haproxy"} {
-		doors = append(doors, door{kind: name + " quotas", has: requests, open: func(r *stage, cases []doorCase) asker { return openQuotas(r, cases, name) }})
+		frontends = append(frontends, frontend{kind: name + " quotas", has: requests, open: func(r *stage, cases []frontendCase) requester { return openQuotas(r, cases, name) }})
 	}
-	for _, d := range doors {
+	for _, d := range frontends {
 		if d.current = true; strings.HasPrefix(d.kind, "nginx") || strings.HasPrefix(d.kind, "haproxy") {
-			doors = append(doors, d)
+			frontends = append(frontends, d)
 		}
 	}
-	return doors
+	return frontends
 }
 
-func TestEveryDoorGivesTheSameAnswers(t *testing.T) {
+func TestEveryFrontendGivesTheSameResponses(t *testing.T) {
 	t.Parallel()
 	var all sync.WaitGroup // not t.Parallel, which would let only a few wait for their nodes at once
-	for _, d := range allDoors() {
+	for _, d := range allFrontends() {
 		all.Go(func() { t.Run(withRelease(d.kind, d.current), d.answers) })
 	}
 	all.Wait()
 }
 
-func (d door) answers(t *testing.T) {
+func (d frontend) answers(t *testing.T) {
 	r := prepareStage(t)
 	r.current, r.origin.addr = d.current, serveAnything(t)
-	cases := slices.DeleteFunc(doorCases(), func(c doorCase) bool { return c.needs > d.has })
+	cases := slices.DeleteFunc(frontendCases(), func(c frontendCase) bool { return c.needs > d.has })
 	ask := d.open(r, cases)
 	for _, c := range cases {
 		c.awaitTokens(t, ask)
@@ -112,7 +112,7 @@ func serveAnything(t *testing.T) (address string) {
 }
 
 // awaitTokens returns when new tenants pass. Buckets begin empty.
-func (c doorCase) awaitTokens(t *testing.T, ask asker) {
+func (c frontendCase) awaitTokens(t *testing.T, ask requester) {
 	deadline, round := time.Now().Add(time.Minute), 0
 	await := func(request func() string) {
 		for inRow := 0; inRow < 3; round++ {
@@ -137,7 +137,7 @@ func (c doorCase) awaitTokens(t *testing.T, ask asker) {
 }
 
 // paths lists a path for each cost.
-func (c doorCase) paths() []string {
+func (c frontendCase) paths() []string {
 	dear := "/" + c.name + "/3"
 	if slices.ContainsFunc(c.steps, func(s step) bool { return strings.Contains(s.request, dear) }) {
 		return []string{dear, "/" + c.name}
@@ -145,7 +145,7 @@ func (c doorCase) paths() []string {
 	return []string{"/" + c.name}
 }
 
-func (s step) check(t *testing.T, ask asker, start time.Time) {
+func (s step) check(t *testing.T, ask requester, start time.Time) {
 	if s.after > 0 {
 		s.awaitPass(t, ask, start)
 	}
@@ -166,7 +166,7 @@ func (s step) check(t *testing.T, ask asker, start time.Time) {
 	}
 }
 
-func (s step) awaitPass(t *testing.T, ask asker, start time.Time) {
+func (s step) awaitPass(t *testing.T, ask requester, start time.Time) {
 	const coarse = 20 * time.Millisecond // HAProxy reads the clock once for many requests
 	for tick := time.Tick(100 * time.Millisecond); time.Since(start) < time.Minute; <-tick {
 		if a, err := ask(s.request); err == nil && verdict(a) == "pass" {
@@ -179,7 +179,7 @@ func (s step) awaitPass(t *testing.T, ask asker, start time.Time) {
 	t.Errorf("%s never passed again", s.request)
 }
 
-func verdict(a answer) string {
+func verdict(a response) string {
 	policy, rest, _ := strings.Cut(strings.TrimPrefix(a.Header.Get("RateLimit"), `"`), `"`)
 	wait := a.Header.Values("Retry-After")
 	switch {
@@ -207,7 +207,7 @@ budgets:
 `
 
 // tableFile returns a node's file without doors, and the rules of the cases.
-func (r *stage) tableFile(cases []doorCase) (text string, rules []string) {
+func (r *stage) tableFile(cases []frontendCase) (text string, rules []string) {
 	text = fmt.Sprintf(tableNode, freePorts(r.t, 1)[0], r.dir)
 	var keyLimits []string
 	for _, c := range cases {
@@ -231,7 +231,7 @@ func (r *stage) tableFile(cases []doorCase) (text string, rules []string) {
 }
 
 // startListener starts a node with one listener for the cases.
-func (r *stage) startListener(cases []doorCase, address, fields string) {
+func (r *stage) startListener(cases []frontendCase, address, fields string) {
 	text, rules := r.tableFile(cases)
 	r.write("subak.yaml", text+fmt.Sprintf("listeners:\n  - {name: table, listen: %q, budget: rest, tenant: {header: X-Tenant}, free_preflights: true, %s, rules: [%s]}\n",
 		address, fields, strings.Join(rules, ", ")))
@@ -243,28 +243,28 @@ func (r *stage) launchReady() {
 	r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
 }
 
-func openProxy(r *stage, cases []doorCase) asker {
+func openProxy(r *stage, cases []frontendCase) requester {
 	r.startListener(cases, r.site, "backends: [{url: 'http://"+r.origin.addr+"'}]")
 	return overHTTP(r.site)
 }
 
-func (p proxy) openForwardAuth(r *stage, cases []doorCase) asker {
+func (p proxy) openForwardAuth(r *stage, cases []frontendCase) requester {
 	r.program(p.name)
-	status := map[string]int{nginxDoor: 403, proxyDoor: 429}[p.door]
-	r.startListener(cases, r.doors[p.door], fmt.Sprintf("check: {refusal_status: %d}, trusted_hops: 1", status))
+	status := map[string]int{nginxListener: 403, proxyListener: 429}[p.listener]
+	r.startListener(cases, r.listeners[p.listener], fmt.Sprintf("check: {refusal_status: %d}, trusted_hops: 1", status))
 	p.start(r.t, r, patient)
 	return overHTTP(r.site)
 }
 
-func openQuotas(r *stage, cases []doorCase, name string) asker {
+func openQuotas(r *stage, cases []frontendCase, name string) requester {
 	r.program(name)
-	r.startListener(cases, r.doors[proxyDoor], "quota: {enabled: true}")
+	r.startListener(cases, r.listeners[proxyListener], "quota: {enabled: true}")
 	r.waits = true
-	return overHTTP(r.decide(name, 2).site)
+	return overHTTP(r.startQuotaProxy(name, 2).site)
 }
 
 // openLibrary is a program whose handler is behind the middleware.
-func openLibrary(r *stage, cases []doorCase) asker {
+func openLibrary(r *stage, cases []frontendCase) requester {
 	text, _ := r.tableFile(cases)
 	node, err := subak.Open(r.t.Context(), subak.File(r.write("subak.yaml", text)), subak.Options{})
 	if err != nil {
@@ -286,7 +286,7 @@ func openLibrary(r *stage, cases []doorCase) asker {
 }
 
 // openRLS asks as an Envoy does that runs the snippet. Envoy itself is in no package source of the tests.
-func openRLS(r *stage, cases []doorCase) asker {
+func openRLS(r *stage, cases []frontendCase) requester {
 	text, rules := r.tableFile(cases)
 	for i, rule := range rules {
 		if !strings.Contains(rule, "allow: true") {
@@ -302,7 +302,7 @@ func openRLS(r *stage, cases []doorCase) asker {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { _ = conn.Close() })
-	return func(request string) (answer, error) {
+	return func(request string) (response, error) {
 		method, target, header := parseRequest(request)
 		header.Set(":method", method)
 		header.Set(":path", target)
@@ -317,7 +317,7 @@ func openRLS(r *stage, cases []doorCase) asker {
 		}
 		res, err := rlsv3.NewRateLimitServiceClient(conn).ShouldRateLimit(r.t.Context(),
 			&rlsv3.RateLimitRequest{Domain: "d", Descriptors: []*commonv3.RateLimitDescriptor{{Entries: entries}}})
-		a := answer{&http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{}}, ""}
+		a := response{&http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{}}, ""}
 		if res.GetOverallCode() == rlsv3.RateLimitResponse_OK {
 			a.StatusCode, a.body = http.StatusOK, "origin:"
 		}
@@ -340,13 +340,13 @@ func parseRequest(request string) (method, target string, header http.Header) {
 }
 
 // overHTTP writes requests by hand, because net/http would mend their targets.
-func overHTTP(site string) asker {
-	return func(request string) (answer, error) {
+func overHTTP(site string) requester {
+	return func(request string) (response, error) {
 		method, target, header := parseRequest(request)
 		from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(header.Get("From"))}}
 		conn, err := from.Dial("tcp", site)
 		if err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 		defer func() { _ = conn.Close() }()
 		_ = conn.SetDeadline(time.Now().Add(time.Minute))
@@ -356,10 +356,10 @@ func overHTTP(site string) asker {
 		fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nConnection: close\r\nContent-Length: 0\r\n%s\r\n", method, target, &head)
 		res, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 		defer func() { _ = res.Body.Close() }()
 		body, err := io.ReadAll(res.Body)
-		return answer{res, string(body)}, err
+		return response{res, string(body)}, err
 	}
 }

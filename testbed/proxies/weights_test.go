@@ -31,7 +31,7 @@ func newSteeredRig(t *testing.T, export func(dir string) string) *steeredRig {
 	}
 	r.near, r.far = serve("near"), serve("far")
 	r.configure(func(text string) string {
-		return once(t, text, "listeners:\n", fmt.Sprintf(`listeners:
+		return replaceOnce(t, text, "listeners:\n", fmt.Sprintf(`listeners:
   - name: site
     listen: 127.0.0.1:0
     default: {budget: origin, class: confirmed}
@@ -72,7 +72,7 @@ func TestNginxFollowsExportedWeights(t *testing.T) {
 	r := newSteeredRig(t, func(dir string) string {
 		return strings.ReplaceAll("nginx: {file: DIR/servers.conf, interval: 100ms, reload: ["+nginx+", -e, stderr, -p, DIR, -c, DIR/main.conf, -s, reload]}", "DIR", dir)
 	})
-	site := once(t, once(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";"), r.origin.addr, "site")
+	site := replaceOnce(t, replaceOnce(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";"), r.origin.addr, "site")
 	servers := r.write("servers.conf", fmt.Sprintf("server %s;\nserver %s;\n", r.near, r.far))
 	runNginx(r.stage, "", 1, patient.waits(t, site, "proxy_connect_timeout", "proxy_read_timeout")+"upstream site { include "+servers+"; }\n")
 	r.failsOverAndBack()
@@ -81,8 +81,8 @@ func TestNginxFollowsExportedWeights(t *testing.T) {
 func TestHAProxyFollowsExportedWeightsAfterItsRestartToo(t *testing.T) {
 	t.Parallel()
 	r := newSteeredRig(t, func(dir string) string { return "haproxy: {socket: " + dir + "/haproxy.sock, backend: site}" })
-	text := once(t, haproxyFile(t, r.stage, patient), "server origin "+r.origin.addr, fmt.Sprintf("balance roundrobin\n    server near %s\n    server far %s", r.near, r.far))
-	conf := r.write("haproxy.cfg", once(t, text, "global\n", "global\n    stats socket "+r.dir+"/haproxy.sock level admin\n"))
+	text := replaceOnce(t, haproxyFile(t, r.stage, patient), "server origin "+r.origin.addr, fmt.Sprintf("balance roundrobin\n    server near %s\n    server far %s", r.near, r.far))
+	conf := r.write("haproxy.cfg", replaceOnce(t, text, "global\n", "global\n    stats socket "+r.dir+"/haproxy.sock level admin\n"))
 	proxy := r.startProxy(program(t, "haproxy"), "-db", "-f", conf)
 	r.failsOverAndBack()
 	proxy.Kill()

@@ -32,7 +32,7 @@ listeners: [{name: g, listen: "$DOOR", tenant: {header: X-Tenant}, backends: [{u
 }
 
 func billedCall(n *fleet.Node) bool {
-	r, _ := http.NewRequest(http.MethodPost, "http://"+n.Door+"/v1/chat/completions", strings.NewReader(`{"model":"m","max_tokens":1000,"messages":[]}`))
+	r, _ := http.NewRequest(http.MethodPost, "http://"+n.Listener+"/v1/chat/completions", strings.NewReader(`{"model":"m","max_tokens":1000,"messages":[]}`))
 	r.Header, r.Close = http.Header{"X-Tenant": {"acme"}, "Content-Type": {"application/json"}}, true
 	res, err := http.DefaultClient.Do(r)
 	if err != nil {

@@ -123,7 +123,7 @@ func (c *processes) Drop(int) { c.t.Fatal("loopback loses no packets") }
 
 func (c *processes) DataDir(machine int) string   { return c.nodes[machine].DataDir }
 func (c *processes) Transport() http.RoundTripper { return c.transport }
-func (c *processes) Listener(machine int) string  { return c.nodes[machine].Door }
+func (c *processes) Listener(machine int) string  { return c.nodes[machine].Listener }
 func (c *processes) Admin(machine int) string     { return c.nodes[machine].AdminAddress }
 
 func (c *processes) ServeBackend(h http.Handler) string {

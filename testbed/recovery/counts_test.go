@@ -132,7 +132,7 @@ func TestThreeCrashesCostLittleOfAnAllowance(t *testing.T) {
 }
 
 func allowanceTrio(amount int) string {
-	return fmt.Sprintf("nodes: [{name: a}, {name: b}, {name: c}]\nbudgets: [{name: origin, limit: 300/s, allowances: [%d/month]}]", amount) + fleet.Door
+	return fmt.Sprintf("nodes: [{name: a}, {name: b}, {name: c}]\nbudgets: [{name: origin, limit: 300/s, allowances: [%d/month]}]", amount) + fleet.ListenerConfig
 }
 
 // awaitSpent waits until want requests are admitted and 100 more are refused.

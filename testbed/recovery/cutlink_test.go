@@ -134,7 +134,7 @@ func launchProxiedReplica(t *testing.T, f *fleet.Fleet, n *fleet.Node, advertise
 	port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
 	err := n.Node.Launch(rig.Launch{Path: cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), Args: []string{"ratelimit"}, Env: []string{
 		"RUNTIME_ROOT=" + root, "RUNTIME_SUBDIRECTORY=ratelimit", "USE_STATSD=false",
-		"HOST=127.0.0.1", "PORT=" + port(n.Door), "GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(f.FreeAddress()),
+		"HOST=127.0.0.1", "PORT=" + port(n.Listener), "GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(f.FreeAddress()),
 		"SUBAK_NODE_KEY_WAIT=1s", "SUBAK_ADMIN_LISTEN=" + n.AdminAddress, "SUBAK_PEERS=" + strings.Join(peers, ","),
 		"SUBAK_GOSSIP_KEYS=" + f.Key, "SUBAK_GOSSIP_LISTEN=" + n.Gossip, "SUBAK_GOSSIP_ADVERTISE=" + advertise,
 	}})
@@ -172,7 +172,7 @@ func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 	admitted, client := 0, &http.Client{Timeout: f.Patience}
 	for i := range 2 * keys * limit {
 		body := fmt.Sprintf(`{"domain": "edge", "descriptors": [{"entries": [{"key": "user", "value": "u%d"}]}]}`, i%keys)
-		response, err := client.Post("http://"+nodes[i/keys%2].Door+"/json", "application/json", strings.NewReader(body))
+		response, err := client.Post("http://"+nodes[i/keys%2].Listener+"/json", "application/json", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-func TestALongDrainKeepsTheAnswerButNotTheShare(t *testing.T) {
+func TestALongDrainKeepsTheResponseButNotTheShare(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(fleet.Rig(t).Dir, "notify")
 	systemd, err := net.ListenPacket("unixgram", socket)
@@ -81,7 +81,7 @@ listeners: [{name: door, listen: "$DOOR", backends: [{url: %q}], default: {budge
 	nodes := foundCluster(f, false, "a", "b")
 	var body io.ReadCloser
 	f.Await("the download is admitted", func() bool {
-		res, err := http.Get("http://" + nodes[1].Door)
+		res, err := http.Get("http://" + nodes[1].Listener)
 		if err != nil {
 			return false
 		}

@@ -65,7 +65,7 @@ func TestAWrongReportSpendsNoAllowance(t *testing.T) {
 	a := f.Start(firstWithDisk(), "a")[0]
 	admitExactly(f, a, 10)
 	for _, got := range []int{0, 17} {
-		r, err := http.Post("http://"+a.Door+"/v1/quota", "application/json", strings.NewReader(fmt.Sprintf(
+		r, err := http.Post("http://"+a.Listener+"/v1/quota", "application/json", strings.NewReader(fmt.Sprintf(
 			`{"holder":"h%d","got":%[1]d,"last":true,"buckets":[{"budget":"origin","class":"default","admitted":1000000000}]}`, got)))
 		if err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestAWrongReportSpendsNoAllowance(t *testing.T) {
 	awaitMetricOf(f, a, `budget_node_alarm{kind="report"`, 1)
 }
 
-func TestTornFilesForgetNothingAndLostOnesRaiseAnAlarm(t *testing.T) {
+func TestTornFilesLoseNothingAndLostOnesRaiseAnAlarm(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, fortyAMonth)
 	a := f.Start(firstWithDisk(), "a")[0]

@@ -50,12 +50,12 @@ func TestClientsThatKeepConnectionsDoNotSilenceTheProbes(t *testing.T) {
 	}
 }
 
-func TestQuestionsForQuotasCostLittleMemoryAndComeFromNoWebPage(t *testing.T) {
+func TestQuotaRequestsCostLittleMemoryAndComeFromNoWebPage(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, fortyAMonth+"\nadmin: {hosts: [subak.internal]}")
 	a := f.Start(firstWithDisk(), "a")[0]
 	ask := func(body string, header ...string) int {
-		return send(http.MethodPost, "http://"+a.Door+"/v1/quota", body, header...)
+		return send(http.MethodPost, "http://"+a.Listener+"/v1/quota", body, header...)
 	}
 	const question = `{"holder":"h"}`
 	f.Await("the node assigns quotas", func() bool { return ask(question) == http.StatusOK })

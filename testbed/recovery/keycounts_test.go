@@ -44,7 +44,7 @@ func (f *keyFleet) send(path, key string, requests int, nodes ...*fleet.Node) (a
 	f.t.Helper()
 	for i := range requests {
 		body := strings.NewReader(`{"model":"m","max_tokens":1,"messages":[]}`)
-		req, _ := http.NewRequestWithContext(f.t.Context(), http.MethodPost, "http://"+nodes[i%len(nodes)].Door+path, body)
+		req, _ := http.NewRequestWithContext(f.t.Context(), http.MethodPost, "http://"+nodes[i%len(nodes)].Listener+path, body)
 		req.Header = http.Header{"X-Key": {key}, "Content-Type": {"application/json"}}
 		answer, err := f.client.Do(req)
 		if err != nil {

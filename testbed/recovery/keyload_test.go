@@ -119,7 +119,7 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 		}
 	})
 	f.awaitCounting(f.members...)
-	f.nginx = nginxBefore(t, f.Fleet, append(f.spares, f.members...))
+	f.nginx = startNginxBalancer(t, f.Fleet, append(f.spares, f.members...))
 	return f
 }
 
@@ -162,7 +162,7 @@ func (f *keyFleet) awaitCounting(nodes ...*fleet.Node) {
 }
 
 func (f *keyFleet) ask(url, key string) int {
-	code := fleet.Ask(f.client, url, http.Header{"X-Key": {key}})
+	code := fleet.Get(f.client, url, http.Header{"X-Key": {key}})
 	if code == http.StatusForbidden && strings.HasSuffix(url, "/check") { // a refusal, as forward-auth says it
 		return http.StatusTooManyRequests
 	}

@@ -22,7 +22,7 @@ func TestKeyLimitsHoldOverAllNodes(t *testing.T) {
 	eachShape(t, func(_ *testing.T, f *keyFleet) {
 		f.step("a greedy key at all nodes", f.nginx+"/api", 400, 16, 1, 98, 100)
 		for _, n := range f.members[:3] { // whether or not it is the key's home
-			f.step("a greedy key at "+n.Name, "http://"+n.Door+"/api", 200, 16, 1, 98, 100)
+			f.step("a greedy key at "+n.Name, "http://"+n.Listener+"/api", 200, 16, 1, 98, 100)
 		}
 		f.step("60 parallel logins", f.nginx+"/login", 60, 60, 1, 5, 5)
 		f.step("60 parallel strict logins", f.nginx+"/strict-login", 60, 60, 1, 5, 5)
@@ -48,7 +48,7 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 		modest := f.trickle("/api", 10*time.Millisecond, 200*50, inTurn("modest", 200))
 		_ = rig.Sleep(f.t.Context(), time.Second)
 		victim, half := f.members[1], busy*large/2
-		f.expect("busy keys", f.burst("http://"+victim.Door+"/large", half, 8, inTurn("busy", busy)), half, half)
+		f.expect("busy keys", f.burst("http://"+victim.Listener+"/large", half, 8, inTurn("busy", busy)), half, half)
 		_ = rig.Sleep(f.t.Context(), 400*time.Millisecond) // it has reported what it spent, and still holds the rest
 		victim.Kill()
 		_ = rig.Sleep(f.t.Context(), 5*time.Second) // its keys move after 1.2 s
@@ -133,7 +133,7 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 		f.expect("a raised key", f.burst(f.nginx+"/hour", 25, 4, only("raised")), 25, 25)
 		f.rotate()
 		f.deploy(func(n *fleet.Node) {
-			f.expect("a blocked key at "+n.Name, f.burst("http://"+n.Door+"/hour", 2, 1, only("abuser")), 0, 0)
+			f.expect("a blocked key at "+n.Name, f.burst("http://"+n.Listener+"/hour", 2, 1, only("abuser")), 0, 0)
 		})
 		for _, path := range paths {
 			seen := ends[path]()
@@ -170,7 +170,7 @@ func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
 
 func keyLimitsComeAndGo(t *testing.T, f *keyFleet) {
 	const budget = "budgets: [{name: origin, limit: 1000/s}]\n"
-	f.frame = "nodes: [{name: a}, {name: b}, {name: c}]\n" + budget + fleet.Door
+	f.frame = "nodes: [{name: a}, {name: b}, {name: c}]\n" + budget + fleet.ListenerConfig
 	f.Config = f.frame
 	f.members = f.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "a", "b", "c")
 	f.AwaitShared(f.members...)
@@ -188,7 +188,7 @@ func keyLimitsComeAndGo(t *testing.T, f *keyFleet) {
 	limits := func(n int) string {
 		return fmt.Sprintf("key_limits: [{name: hour, per: {header: X-Key}, limit: %d/hour, strict: true}]\n", n)
 	}
-	check := func(n *fleet.Node) codes { return f.burst("http://"+n.Door+"/check", 30, 4, only("k")) }
+	check := func(n *fleet.Node) codes { return f.burst("http://"+n.Listener+"/check", 30, 4, only("k")) }
 
 	a.MustRun("apply", "-f", f.File(limits(10)), "--canary", canary.Name, "--trial", "20m")
 	f.Await("the canary has the limit", func() bool { k := canary.Status().Keys; return k != nil && len(k.Limits) > 0 })

@@ -13,7 +13,7 @@ import (
 // A busy machine can pause a node for so long that others take it for silent. That is a failure which
 // the test did not plan, and under which the product promises less. What misses its claim under such
 // a disturbance is tried again. What misses it without one, or every time, fails.
-const storyTries, stepTries = 4, 10
+const scenarioTries, stepTries = 4, 10
 
 // keyWatch is the missed claims of a test, and the signs of a disturbance.
 type keyWatch struct {
@@ -46,14 +46,14 @@ func (f *keyFleet) excused(since int, last bool) bool {
 }
 
 // undisturbed plays a story, each try on a new cluster.
-func undisturbed(t *testing.T, start func(*testing.T) *keyFleet, story func(*testing.T, *keyFleet)) {
+func undisturbed(t *testing.T, start func(*testing.T) *keyFleet, scenario func(*testing.T, *keyFleet)) {
 	for try, again := 1, true; again && !t.Failed(); try++ {
 		again = false
 		t.Run(fmt.Sprint("try ", try), func(t *testing.T) {
 			f := start(t)
 			f.pauses = f.WatchPauses()
-			story(t, f)
-			again = f.excused(0, try == storyTries)
+			scenario(t, f)
+			again = f.excused(0, try == scenarioTries)
 		})
 	}
 }

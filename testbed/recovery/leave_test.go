@@ -54,7 +54,7 @@ func (o *slowOrigin) hold(f *fleet.Fleet, n *fleet.Node) <-chan int {
 	f.Await("a slow request is admitted", func() bool {
 		code = make(chan int, 1)
 		go func() {
-			req, _ := http.NewRequest(http.MethodGet, "http://"+n.Door+"/slow", nil)
+			req, _ := http.NewRequest(http.MethodGet, "http://"+n.Listener+"/slow", nil)
 			req.Header.Set("X-Tenant", "acme")
 			resp, err := http.DefaultClient.Do(req)
 			if err != nil {

@@ -29,12 +29,12 @@ func lineageOf(n *fleet.Node) string { return n.Status().Epoch.Fingerprint }
 
 func TestAFounderThatKeepsItsFlagsJoinsItsCluster(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.Door)
+	f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.ListenerConfig)
 	a := f.Node("a")
 	founder := fleet.Options{Flags: asFounder("a"), Seeds: []*fleet.Node{a}}
 	nodes := f.Start(founder, "a", "b", "c")
 	f.AwaitShared(nodes...)
-	f.Config = "nodes: auto" + originOf(50) + fleet.Door
+	f.Config = "nodes: auto" + originOf(50) + fleet.ListenerConfig
 	a.MustRun("apply", "-f", f.File("nodes: auto"+originOf(50)), "--wait")
 	first, load := lineageOf(a), f.Offer(fleet.Traffic{Rate: 120, ToAll: true})
 	for restart := range 6 {
@@ -62,13 +62,13 @@ func TestLostMachinesThatBootJoinTheClusterThatReplacedThem(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			limit := tc.limit
-			f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.Door)
+			f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.ListenerConfig)
 			old := foundCluster(f, true, "a", "b", "c", "d", "e")
 			for _, n := range old {
 				n.Kill()
 			}
 			old[0].LoseDisk()
-			f.Config = "nodes: auto" + originOf(limit) + fleet.Door
+			f.Config = "nodes: auto" + originOf(limit) + fleet.ListenerConfig
 			fresh := foundCluster(f, true, "a", "x", "y")
 			live := lineageOf(fresh[0])
 
@@ -89,7 +89,7 @@ func TestLostMachinesThatBootJoinTheClusterThatReplacedThem(t *testing.T) {
 
 func TestTwoClustersThatMeetMergeAndJoinTheirCounts(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto\nbudgets: [{name: origin, limit: 60/s, allowances: [200/month]}]"+fleet.Door)
+	f := fleet.New(t, "nodes: auto\nbudgets: [{name: origin, limit: 60/s, allowances: [200/month]}]"+fleet.ListenerConfig)
 	a, b := f.Node("a"), f.Node("b")
 	for _, n := range []*fleet.Node{a, b} {
 		f.AwaitReady(n.Start(fleet.Options{Flags: asFounder(n.Name), Seeds: []*fleet.Node{n}}))
@@ -127,7 +127,7 @@ func regroupWithoutAMajority(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			f := fleet.New(t, tc.nodes+regroup+originOf(40)+fleet.Door)
+			f := fleet.New(t, tc.nodes+regroup+originOf(40)+fleet.ListenerConfig)
 			nodes := f.Start(fleet.Options{}, strings.Fields(tc.first)...) // no founder, no --bootstrap
 			f.AwaitShared(nodes...)
 			nodes[0].MustRun("apply", "-f", f.File(tc.nodes+originOf(60)), "--wait")
@@ -162,7 +162,7 @@ func regroupWithoutAMajority(t *testing.T) {
 
 func TestANodeThatIsLeftAloneKeepsItsBaseUntilItRegroups(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto"+regroup+originOf(60)+fleet.Door)
+	f := fleet.New(t, "nodes: auto"+regroup+originOf(60)+fleet.ListenerConfig)
 	nodes := foundCluster(f, false, "a", "b", "c")
 	c, before := nodes[2], lineageOf(nodes[2])
 	nodes[0].Kill()
@@ -179,7 +179,7 @@ func TestANodeThatIsLeftAloneKeepsItsBaseUntilItRegroups(t *testing.T) {
 
 func TestSurvivorsWinAgainstAReplacementThatBeganAlone(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto"+regroup+originOf(60)+fleet.Door)
+	f := fleet.New(t, "nodes: auto"+regroup+originOf(60)+fleet.ListenerConfig)
 	nodes := foundCluster(f, false, "a", "b")
 	nodes[1].MustRun("apply", "-f", f.File("nodes: auto"+originOf(45)), "--wait")
 	before := lineageOf(nodes[1])

@@ -13,11 +13,11 @@ func TestMain(m *testing.M) { fleet.Main(m) }
 // beginNow runs a long story that mostly waits. A parallel test could get its turn last, and its
 // whole length would be added to that of the others. The tests that are not parallel are in the last
 // file, so that such stories wait beside them.
-func beginNow(t *testing.T, story func(*testing.T)) {
+func beginNow(t *testing.T, scenario func(*testing.T)) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.Run("story", story)
+		t.Run("story", scenario)
 	}()
 	t.Parallel()
 	<-done

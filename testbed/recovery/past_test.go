@@ -45,7 +45,7 @@ func foundWithDisk(name string) fleet.Options {
 func TestANewNodeServesAtOnceAfterThreeThousandFormerNames(t *testing.T) {
 	t.Parallel()
 	const names, each = 3000, 10
-	f := fleet.New(t, "nodes: auto\nbudgets: [{name: origin, limit: 300/s, allowances: [100000/month]}]"+fleet.Door)
+	f := fleet.New(t, "nodes: auto\nbudgets: [{name: origin, limit: 300/s, allowances: [100000/month]}]"+fleet.ListenerConfig)
 	a := f.Start(foundWithDisk("a"), "a")[0]
 	admitExactly(f, a, 1)
 	a.Stop(f.Patience)
@@ -72,7 +72,7 @@ func TestANewNodeServesAtOnceAfterThreeThousandFormerNames(t *testing.T) {
 
 func TestARemovedNameReturnsWithItsClockTenMinutesBack(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.Door)
+	f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.ListenerConfig)
 	f.Start(foundWithDisk("a"), "a")
 	f.Start(fleet.Options{Disk: true}, "b", "c", "d")
 	f.AwaitShared(f.Running()...)

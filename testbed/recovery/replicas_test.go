@@ -36,7 +36,7 @@ func TestReplicasOfRateLimitKeepCountsAndBlocksOverARestartOfAllAndAsNodesWithAB
 		for _, n := range nodes {
 			err := n.Node.Launch(rig.Launch{Path: cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), Args: []string{"ratelimit"}, Env: []string{
 				"RUNTIME_ROOT=" + root, "USE_STATSD=false", "HOST=127.0.0.1", "GRPC_HOST=127.0.0.1", "DEBUG_HOST=127.0.0.1",
-				"PORT=" + port(n.Door), "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_PORT=" + port(f.FreeAddress()),
+				"PORT=" + port(n.Listener), "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_PORT=" + port(f.FreeAddress()),
 				"SUBAK_GOSSIP_LISTEN=" + n.Gossip, "SUBAK_ADMIN_LISTEN=" + n.AdminAddress, "SUBAK_PEERS=" + strings.Join(peers, ","),
 				"SUBAK_GOSSIP_KEYS=" + f.Key, "SUBAK_NODE_KEY_WAIT=1s", "SUBAK_CLUSTER_DATA_DIR=" + volume,
 			}})
@@ -55,7 +55,7 @@ func TestReplicasOfRateLimitKeepCountsAndBlocksOverARestartOfAllAndAsNodesWithAB
 		}
 	}
 	passes := func(n *fleet.Node, user string) bool {
-		return send(http.MethodPost, "http://"+n.Door+"/json", `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "`+user+`"}]}]}`) == http.StatusOK
+		return send(http.MethodPost, "http://"+n.Listener+"/json", `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "`+user+`"}]}]}`) == http.StatusOK
 	}
 	expect := func(when string, nodes []*fleet.Node, hits, want int) {
 		t.Helper()

@@ -22,23 +22,23 @@ import (
 )
 
 // The default is longer than the default drain, so a node that ignored node.drain would cut answers off.
-var longAnswer = flag.Int("answer", 20, "seconds that an answer takes in the rolling restart; the full size is 60")
+var longResponse = flag.Int("answer", 20, "seconds that an answer takes in the rolling restart; the full size is 60")
 
 // slowBackend answers /long line by line, and all else at once.
 func slowBackend(w http.ResponseWriter, r *http.Request) {
-	for i := 0; r.URL.Path == "/long" && i < *longAnswer && rig.Sleep(r.Context(), time.Second) == nil; i++ {
+	for i := 0; r.URL.Path == "/long" && i < *longResponse && rig.Sleep(r.Context(), time.Second) == nil; i++ {
 		fmt.Fprintln(w, i)
 		_ = http.NewResponseController(w).Flush() // the client notices what is missing
 	}
 	fmt.Fprint(w, "end")
 }
 
-// nginxBefore starts nginx as a balancer over the nodes, and returns its URL. Nothing but a
+// startNginxBalancer starts nginx as a balancer over the nodes, and returns its URL. Nothing but a
 // refused connection makes it try another node for a POST.
-func nginxBefore(t *testing.T, f *fleet.Fleet, nodes []*fleet.Node) string {
+func startNginxBalancer(t *testing.T, f *fleet.Fleet, nodes []*fleet.Node) string {
 	listen, servers := f.FreeAddress(), ""
 	for _, n := range nodes {
-		servers += "server " + n.Door + " max_fails=0; "
+		servers += "server " + n.Listener + " max_fails=0; "
 	}
 	dir := t.TempDir()
 	file := f.File(fmt.Sprintf(`daemon off; master_process off; pid %[1]s/pid; error_log stderr; events {}
@@ -140,7 +140,7 @@ listeners:
 		start(n, oldKey, oldToken, "--bootstrap")
 	}
 	f.AwaitReady(nodes...)
-	url := nginxBefore(t, f, nodes)
+	url := startNginxBalancer(t, f, nodes)
 	ctx, stop := context.WithCancel(t.Context())
 	clients := outcomes{seen: map[string]int{}}
 	defer clients.running.Wait()

@@ -13,7 +13,7 @@ import (
 func TestOneAMinutePassesOneAtOnceAndOneEachMinute(t *testing.T) { beginNow(t, oneAMinute) }
 
 func oneAMinute(t *testing.T) {
-	const budget = "\nbudgets: [{name: origin, limit: 1/min}]" + fleet.Door
+	const budget = "\nbudgets: [{name: origin, limit: 1/min}]" + fleet.ListenerConfig
 	const listed = "nodes: [{name: a}, {name: b}, {name: c}]"
 	// The clusters run side by side, because they only wait.
 	type trial struct {

@@ -17,7 +17,7 @@ import (
 func TestAnOldMachineWithAnotherSecretVoidsNoBlockAndNoCount(t *testing.T) {
 	t.Parallel()
 	const limit, blocks = 20, 5
-	config := "nodes: auto" + originOf(3000) + fleet.Door + fmt.Sprintf("key_limits: [{name: api, per: {header: X-Key}, limit: %d/1000h, strict: true}]\n", limit)
+	config := "nodes: auto" + originOf(3000) + fleet.ListenerConfig + fmt.Sprintf("key_limits: [{name: api, per: {header: X-Key}, limit: %d/1000h, strict: true}]\n", limit)
 	f := fleet.New(t, config)
 	spend := func(nodes []*fleet.Node, key string, requests int) (admitted int) {
 		for i := range requests {
@@ -84,7 +84,7 @@ func TestAnOldMachineWithAnotherSecretVoidsNoBlockAndNoCount(t *testing.T) {
 func TestASnapshotAddsToTheKeysOfAClusterWithAnotherSecret(t *testing.T) {
 	t.Parallel()
 	const limit = 20
-	config := "nodes: auto\nnode: {key_wait: 1s}" + originOf(3000) + fleet.Door + fmt.Sprintf("key_limits: [{name: api, per: {header: X-Key}, limit: %d/1000h}]\n", limit)
+	config := "nodes: auto\nnode: {key_wait: 1s}" + originOf(3000) + fleet.ListenerConfig + fmt.Sprintf("key_limits: [{name: api, per: {header: X-Key}, limit: %d/1000h}]\n", limit)
 	f, file := fleet.New(t, config), filepath.Join(t.TempDir(), "snapshot")
 	spend := func(key string, requests int) (admitted int) {
 		for i, nodes := 0, f.Running(); i < requests; i++ {

@@ -61,7 +61,7 @@ func TestALargeSnapshotIsRestoredAndSavedInLittleMemoryWhileTrafficGoesOn(t *tes
 	f := fleet.New(t, fmt.Sprintf(`nodes: [{name: a}, {name: b}, {name: c}]
 node: {key_wait: 1s, key_table: %d}
 budgets: [{name: origin, limit: 30000/s}]
-key_limits: [{name: day, per: {header: X-Key}, limit: 1M/day}]`, 2*keys+10_000)+fleet.Door)
+key_limits: [{name: day, per: {header: X-Key}, limit: 1M/day}]`, 2*keys+10_000)+fleet.ListenerConfig)
 	f.Patience = 2 * time.Minute
 	nodes := f.Start(firstWithDisk(), "a", "b", "c")
 	(&keyFleet{Fleet: f, t: t}).awaitCounting(nodes...)

@@ -84,7 +84,7 @@ func (b *backedUp) awaitCounting() {
 
 // ask sends a request to the nodes in turn, and reports whether it was admitted.
 func (b *backedUp) ask(turn int, path, header, value string) bool {
-	return fleet.Ask(b.client, "http://"+b.nodes[turn%len(b.nodes)].Door+path, http.Header{header: {value}}) == http.StatusOK
+	return fleet.Get(b.client, "http://"+b.nodes[turn%len(b.nodes)].Listener+path, http.Header{header: {value}}) == http.StatusOK
 }
 
 func (b *backedUp) admit(times int, path, header, value string) {

@@ -23,7 +23,7 @@ func bootstrapList(f *fleet.Fleet, names ...string) []*fleet.Node {
 
 func TestARestartDuringAStuckChangeHaltsTheRollout(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: [{name: a}, {name: b}, {name: c}]"+originOf(30)+fleet.Door)
+	f := fleet.New(t, "nodes: [{name: a}, {name: b}, {name: c}]"+originOf(30)+fleet.ListenerConfig)
 	nodes := bootstrapList(f, "a", "b", "c")
 	a, b := nodes[0], nodes[1]
 	nodes[2].Kill()
@@ -43,7 +43,7 @@ func TestARestartDuringAStuckChangeHaltsTheRollout(t *testing.T) {
 
 func TestOneOfAPairServesAgainWithoutTheOther(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: [{name: a}, {name: b}]"+originOf(30)+fleet.Door)
+	f := fleet.New(t, "nodes: [{name: a}, {name: b}]"+originOf(30)+fleet.ListenerConfig)
 	nodes := bootstrapList(f, "a", "b")
 	a, b := nodes[0], nodes[1]
 	load := f.Offer(fleet.Traffic{Rate: 60})
@@ -63,7 +63,7 @@ func TestOneOfAPairServesAgainWithoutTheOther(t *testing.T) {
 
 func TestNodesJoinAfterACanaryOnTheOnlyMember(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto"+originOf(30)+fleet.Door)
+	f := fleet.New(t, "nodes: auto"+originOf(30)+fleet.ListenerConfig)
 	a := foundCluster(f, false, "a")[0]
 	a.MustRun("apply", "-f", f.File(originOf(36)), "--canary", "a", "--wait")
 	b := f.Node("b").Start(fleet.Options{})
@@ -73,9 +73,9 @@ func TestNodesJoinAfterACanaryOnTheOnlyMember(t *testing.T) {
 	}
 }
 
-func TestATrialIsRolledBackWhenItsJudgeRestartsWithoutADisk(t *testing.T) {
+func TestATrialIsRolledBackWhenItsEvaluatorRestartsWithoutADisk(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto\nmembership: {remove_after: 2m}"+originOf(30)+fleet.Door)
+	f := fleet.New(t, "nodes: auto\nmembership: {remove_after: 2m}"+originOf(30)+fleet.ListenerConfig)
 	nodes := foundCluster(f, false, "a", "b", "c", "d")
 	a, canary := nodes[0], nodes[1]
 	a.MustRun("apply", "-f", f.File(originOf(20)), "--canary", "b", "--trial", "10m")
@@ -104,7 +104,7 @@ func TestATenantHasItsFirstLimitAtTheCanary(t *testing.T) {
 
 func TestNewNodesOfADeadRosterArePromisedNothing(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, "nodes: auto"+originOf(30)+fleet.Door)
+	f := fleet.New(t, "nodes: auto"+originOf(30)+fleet.ListenerConfig)
 	nodes := foundCluster(f, false, "a", "b", "c")
 	nodes[1].Kill()
 	nodes[2].Kill()

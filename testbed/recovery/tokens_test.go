@@ -34,7 +34,7 @@ func peakMiB(t *testing.T, n *fleet.Node) int {
 
 // chat returns the status of a call, or 0 unless its whole answer arrives.
 func chat(client *http.Client, n *fleet.Node, body io.Reader) int {
-	answer, err := client.Post("http://"+n.Door+"/v1/chat/completions", "application/json", body)
+	answer, err := client.Post("http://"+n.Listener+"/v1/chat/completions", "application/json", body)
 	if err != nil {
 		return 0
 	}
@@ -82,7 +82,7 @@ listeners: [{name: gateway, listen: "$DOOR", budget: calls, charges: [{budget: t
 			a := f.Start(firstWithDisk(), "a")[0]
 			f.AwaitReady(a)
 			for range tc.slow {
-				c, err := net.Dial("tcp", a.Door)
+				c, err := net.Dial("tcp", a.Listener)
 				if err != nil {
 					t.Fatal(err)
 				}

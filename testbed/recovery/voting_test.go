@@ -27,7 +27,7 @@ type voters struct {
 }
 
 func newVoters(t *testing.T, roster string) voters {
-	return voters{fleet.New(t, roster+strictLimit+originOf(100_000)+fleet.Door), t}
+	return voters{fleet.New(t, roster+strictLimit+originOf(100_000)+fleet.ListenerConfig), t}
 }
 
 // passes sends requests of a key one after the other, and returns how many are admitted.

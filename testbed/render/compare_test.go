@@ -45,7 +45,7 @@ func TestAScoreCountsWhatSomebodyCouldServe(t *testing.T) {
 	}
 }
 
-func TestABusyMachineIsTold(t *testing.T) {
+func TestABusyMachineIsReported(t *testing.T) {
 	all := campaign(2, 12*time.Second)
 	all[3].Run.Busy = []string{"the switch was 40 ms late"}
 	table, summary := forms(t, all, someAbout)

@@ -139,7 +139,7 @@ func TestARunOfManyPlacesStaysSmall(t *testing.T) {
 	}
 }
 
-func TestTheVerdictCountsEveryClaim(t *testing.T) {
+func TestTheVerdictCountsEveryExpectation(t *testing.T) {
 	page := page(t, campaign(5, 60*time.Second), someAbout)
 	for _, want := range []string{"7 of 8 claims kept, 1 BROKEN", "Broken in flood.", "v0.4.0-12-gabcdef0", "30 November 2026, 20:00 UTC", "make testbed"} {
 		if !strings.Contains(page, want) {

@@ -165,7 +165,7 @@ func reaction(r *evidence.Run) report.Series {
 // targets returns an upright line for each claim about the time of demand steps.
 func targets(verdicts []report.Claim) (all []report.Span) {
 	for _, v := range verdicts {
-		which, ok := strings.CutPrefix(v.Claim, evidence.StepClaim)
+		which, ok := strings.CutPrefix(v.Claim, evidence.StepExpectation)
 		if d, err := time.ParseDuration(strings.TrimPrefix(v.Bound, "at most ")); ok && err == nil {
 			all = append(all, report.Span{Name: which + " " + v.Bound, From: d.Seconds(), To: d.Seconds()})
 		}

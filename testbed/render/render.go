@@ -79,8 +79,8 @@ func Document(outcomes []evidence.Outcome, about About) report.Document {
 	return d
 }
 
-// textMost is the longest text that is shown, in characters. A failed run quotes logs.
-const textMost = 1000
+// maxTextLength is the longest text that is shown, in characters. A failed run quotes logs.
+const maxTextLength = 1000
 
 // clean makes the text of a section safe for a terminal. Notes are cleaned by [note].
 func clean(s *report.Section) {
@@ -94,7 +94,7 @@ func clean(s *report.Section) {
 		}
 	}
 	for _, text := range texts {
-		*text = report.Clean(*text, textMost)
+		*text = report.Clean(*text, maxTextLength)
 	}
 }
 
@@ -102,7 +102,7 @@ func clean(s *report.Section) {
 func note(paragraphs ...string) string {
 	var kept []string
 	for _, p := range paragraphs {
-		if p = report.Clean(p, textMost); p != "" {
+		if p = report.Clean(p, maxTextLength); p != "" {
 			kept = append(kept, p)
 		}
 	}
@@ -125,7 +125,7 @@ func preface(outcomes []evidence.Outcome, about About) string {
 	var broken, reduced, busy, again []string
 	for _, g := range groups(outcomes) {
 		r, t := &g[0].Run, Count(g)
-		if t.Kept < t.Claims {
+		if t.Kept < t.Expectations {
 			broken = append(broken, r.Scenario)
 		}
 		if t.Reduced > 0 {
@@ -148,14 +148,14 @@ func preface(outcomes []evidence.Outcome, about About) string {
 }
 
 // Tally counts claims, and the runs that were reduced, had too busy a machine, or were played again.
-type Tally struct{ Claims, Kept, Reduced, Busy, Again int }
+type Tally struct{ Expectations, Kept, Reduced, Busy, Again int }
 
 // Count returns the tally of some runs.
 func Count(outcomes []evidence.Outcome) (t Tally) {
 	for i := range outcomes {
 		o := &outcomes[i]
 		for _, v := range o.Verdicts {
-			if t.Claims++; v.Kept {
+			if t.Expectations++; v.Kept {
 				t.Kept++
 			}
 		}
@@ -171,12 +171,12 @@ func Count(outcomes []evidence.Outcome) (t Tally) {
 // String is the verdict on the claims.
 func (t Tally) String() string {
 	switch {
-	case t.Claims == 0:
+	case t.Expectations == 0:
 		return "Nothing was claimed"
-	case t.Kept == t.Claims:
-		return fmt.Sprintf("All %d claims kept", t.Claims)
+	case t.Kept == t.Expectations:
+		return fmt.Sprintf("All %d claims kept", t.Expectations)
 	}
-	return fmt.Sprintf("%d of %d claims kept, %d BROKEN", t.Kept, t.Claims, t.Claims-t.Kept)
+	return fmt.Sprintf("%d of %d claims kept, %d BROKEN", t.Kept, t.Expectations, t.Expectations-t.Kept)
 }
 
 // groups puts the outcomes of each scenario together, with the product first.

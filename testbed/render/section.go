@@ -16,7 +16,7 @@ import (
 func scenarioSections(g []evidence.Outcome) []report.Section {
 	r := &g[0].Run
 	head := report.Section{Title: r.Scenario + ": " + r.Title}
-	story := []string{r.Why, fmt.Sprintf("Topology %s: %d nodes with round trips of up to %s share %s/s with a burst of %s. Tick %s, term %s, length %s, seed %d.",
+	paragraphs := []string{r.Why, fmt.Sprintf("Topology %s: %d nodes with round trips of up to %s share %s/s with a burst of %s. Tick %s, term %s, length %s, seed %d.",
 		r.Topology, len(r.Nodes), report.Seconds(r.MaxRTT), count(r.Limit), report.Seconds(r.Burst),
 		report.Seconds(r.Tick), report.Seconds(r.Term), report.Seconds(r.Length), r.Seed)}
 	var details []report.Section
@@ -29,7 +29,7 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 			v.Claim = variant + v.Claim
 			head.Claims = append(head.Claims, v)
 		}
-		story = append(story, sentence(variant+"the machine was too slow for what was measured:", g[i].Run.Busy),
+		paragraphs = append(paragraphs, sentence(variant+"the machine was too slow for what was measured:", g[i].Run.Busy),
 			sentence(variant+"broken in an earlier try, on a machine that was too slow:", g[i].Run.Discarded))
 		for k, s := range runSections(&g[i].Run) {
 			s.Title, s.Minor, s.PageOnly, s.Folded = variant+s.Title, true, true, i+k > 0
@@ -37,7 +37,7 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 		}
 	}
 	all := []report.Section{head, {
-		Note: note(append(story, "The bound is judged exactly, on every arrival, and not on what is drawn. "+
+		Note: note(append(paragraphs, "The bound is judged exactly, on every arrival, and not on what is drawn. "+
 			"Nodes are asked one by one, so the sum of their shares may be off by what is moving.")...),
 		Plots: slices.Concat(originPlots(g), sharePlots(g), reactionPlots(g)), PageOnly: true,
 	}}

@@ -88,7 +88,7 @@ func TestTheLargerLimitBindsWhileAChangeIsUnderWay(t *testing.T) {
 	}
 }
 
-func TestTheBoundIsDrawnAsItWasJudged(t *testing.T) {
+func TestTheBoundIsDrawnAsItWasChecked(t *testing.T) {
 	r := evidence.Run{Limit: 1000, Length: 10 * time.Second, Bin: time.Second}
 	r.Origin.Bound.Results = []bound.Result{{Window: time.Second, Bound: 1537}}
 	if got := level(allowed(&r, time.Second), 5); math.Abs(got-1537) > 1e-9 {
@@ -96,7 +96,7 @@ func TestTheBoundIsDrawnAsItWasJudged(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatTheOriginJudgedBrokenIsMarkedSo(t *testing.T) {
+func TestOnlyViolationsFoundAtTheOriginAreMarked(t *testing.T) {
 	r := synthetic("x", evidence.Naive, 4, 60*time.Second)
 	spans := broken(&r)
 	if len(spans) == 0 {
@@ -145,7 +145,7 @@ func TestACounterMayRestartWithItsProcess(t *testing.T) {
 	}
 }
 
-func TestClaimedTimesOfStepsAreDrawn(t *testing.T) {
+func TestExpectedTimesOfStepsAreDrawn(t *testing.T) {
 	got := targets(outcome(synthetic("x", evidence.Subak, 2, 12*time.Second)).Verdicts)
 	want := []report.Span{{Name: "mean at most 500ms", From: 0.5, To: 0.5}, {Name: "95th percentile at most 800ms", From: 0.8, To: 0.8}}
 	if !slices.Equal(got, want) {

@@ -45,7 +45,7 @@ func synthetic(name string, variant evidence.Variant, n int, length time.Duratio
 		r.Series = append(r.Series, syntheticNode(&r, i, n, bins, rnd))
 	}
 	r.Network = map[string]int64{"packets_forwarded": 123456, "packets_lost": 1234}
-	judge(&r)
+	fillBoundReport(&r)
 	if variant == evidence.Subak {
 		for i := range 20 {
 			took := 250*time.Millisecond + time.Duration(i*i)*time.Millisecond
@@ -120,8 +120,8 @@ func fillLoad(r *evidence.Run, i, n int, s *evidence.Series) {
 	}
 }
 
-// judge fills in the origin's judgement from the arrivals by bin.
-func judge(r *evidence.Run) {
+// fillBoundReport fills in the origin's judgement from the arrivals by bin.
+func fillBoundReport(r *evidence.Run) {
 	sum := arrivals(r, r.Bin)
 	judged := bound.Report{LevelOK: true, LevelMax: int64(float64(r.Limit) * (r.Burst + r.Origin.Spread).Seconds())}
 	for _, w := range []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second} {

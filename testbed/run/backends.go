@@ -22,11 +22,11 @@ const queuedTime = 2 * time.Second
 func (r *session) backendHost(j int) int { return r.nodes + 1 + j }
 
 func (r *session) capacity(j int) float64 {
-	return math.Ceil(r.story.Limit() * float64(ppm(r.story.Backends[j].Capacity)) / 1e6)
+	return math.Ceil(r.spec.Limit() * float64(ppm(r.spec.Backends[j].Capacity)) / 1e6)
 }
 
 func (r *session) serveBackends() error {
-	for j := range r.story.Backends {
+	for j := range r.spec.Backends {
 		r.backends = append(r.backends, r.origin.NewQueue(r.capacity(j), r.seed+uint64(j)))
 		if err := r.serve(r.backendHost(j), r.backends[j]); err != nil {
 			return err
@@ -37,12 +37,12 @@ func (r *session) serveBackends() error {
 
 // routing returns the lines of node i's listener that choose a backend.
 func (r *session) routing(i int) []string {
-	if len(r.story.Backends) == 0 {
+	if len(r.spec.Backends) == 0 {
 		return nil
 	}
 	var weighted, steered []string
 	var distance []time.Duration
-	for j, b := range r.story.Backends {
+	for j, b := range r.spec.Backends {
 		url := "http://" + r.at(r.backendHost(j), originPort)
 		weighted = append(weighted, fmt.Sprintf("{url: %q, weight: %.0f}", url, r.capacity(j)))
 		steered = append(steered, fmt.Sprintf("{url: %q, name: %s, capacity: %.0f/s}", url, b.At, r.capacity(j)))
@@ -50,13 +50,13 @@ func (r *session) routing(i int) []string {
 	}
 	list := func(backends ...string) string { return "backends: [" + strings.Join(backends, ", ") + "]" }
 	switch {
-	case r.opt.Variant == evidence.ByCapacity, r.story.Budget.Adapt:
+	case r.opt.Variant == evidence.ByCapacity, r.spec.Budget.Adapt:
 		return []string{list(weighted...)}
 	case r.opt.Variant == evidence.Nearest:
 		return []string{list(weighted[slices.Index(distance, slices.Min(distance))])}
 	}
 	lines := []string{list(steered...), "steering: price"}
-	if slices.ContainsFunc(r.story.Faults, func(f scenario.Fault) bool { return f.Kind == scenario.LoseBackend }) {
+	if slices.ContainsFunc(r.spec.Faults, func(f scenario.Fault) bool { return f.Kind == scenario.LoseBackend }) {
 		lines = append(lines, "probe: {interval: 200ms, path: "+origin.HealthPath+"}")
 	}
 	return lines
@@ -64,19 +64,19 @@ func (r *session) routing(i int) []string {
 
 // impair sets a flaw of the fault's backends for as long as it lasts.
 func (d *activeFault) impair(ctx context.Context, set func(*origin.Queue, bool)) {
-	for j, b := range d.story.Backends {
+	for j, b := range d.spec.Backends {
 		if slices.Contains(d.Nodes, b.At) {
 			set(d.backends[j], true)
 			defer set(d.backends[j], false)
 		}
 	}
-	d.lasting(ctx)
+	d.waitForEnd(ctx)
 }
 
 func (r *session) addBackends(out *evidence.Run) {
 	for j, q := range r.backends {
 		out.Backends = append(out.Backends, evidence.Backend{
-			Name: r.story.Backends[j].At, Capacity: r.capacity(j), Arrivals: q.Arrivals(r.record.start, scenario.Bin, int(out.Length/scenario.Bin)),
+			Name: r.spec.Backends[j].At, Capacity: r.capacity(j), Arrivals: q.Arrivals(r.record.start, scenario.Bin, int(out.Length/scenario.Bin)),
 		})
 	}
 }

@@ -35,19 +35,19 @@ const (
 // build makes the network: a host for each node and one for the origin.
 func (r *session) build() error {
 	hosts := append(r.top.Names(), originName)
-	for _, name := range r.story.BackendNames() {
+	for _, name := range r.spec.BackendNames() {
 		hosts = append(hosts, "at-"+name)
 	}
 	cfg := wan.Config{Hosts: hosts, Seed: r.seed}
-	for _, i := range r.indices(r.story.Cluster.NAT) {
+	for _, i := range r.indices(r.spec.Cluster.NAT) {
 		cfg.NAT = append(cfg.NAT, wan.NAT{Host: i, Public: public(i), Ports: []wan.Port{{Public: publicPort + uint16(i), Inside: gossipPort}}})
 	}
 	var err error
 	if r.net, err = wan.New(cfg); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
-	r.fabric = newFabric(r.top, r.story.Links)
-	r.fabric.backends = r.indices(r.story.BackendNames())
+	r.fabric = newFabric(r.top, r.spec.Links)
+	r.fabric.backends = r.indices(r.spec.BackendNames())
 	r.fabric.apply(r.net.Set)
 	return nil
 }
@@ -60,7 +60,7 @@ func (r *session) host(i int) *wan.Host { return r.net.Hosts()[i] }
 // at returns the address of a port on host i.
 func (r *session) at(i int, port uint16) string {
 	ip := r.host(i).V4
-	if r.story.Cluster.IPv6 {
+	if r.spec.Cluster.IPv6 {
 		ip = r.host(i).V6
 	}
 	return netip.AddrPortFrom(ip, port).String()
@@ -97,14 +97,14 @@ func (r *session) originConfig() origin.Config {
 }
 
 func (r *session) classNames() (names []string) {
-	for _, c := range r.story.Budget.Classes {
+	for _, c := range r.spec.Budget.Classes {
 		names = append(names, c.Name)
 	}
 	return names
 }
 
 func (r *session) newCluster() error {
-	s := &r.story
+	s := &r.spec
 	cfg := rig.ClusterConfig{
 		Binary: r.opt.Binaries.Subak, Origin: r.at(r.nodes, originPort),
 		Limit: int64(math.Round(s.Limit())), Burst: scenario.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
@@ -143,7 +143,7 @@ func (r *session) newCluster() error {
 	if s.Keys != nil {
 		counters = []string{evidence.KeyDecisions, evidence.KeyWaits}
 	}
-	for _, c := range s.Claims {
+	for _, c := range s.Expectations {
 		if c.Counter != "" {
 			counters = append(counters, c.Counter)
 		}
@@ -166,8 +166,8 @@ func reserves(classes []scenario.Class) (all []int64) {
 // A stream gets enough connections that requests rarely wait, but few enough to allow many
 // streams.
 const (
-	connsLeast = 4
-	connsMost  = 64
+	minConns = 4
+	maxConns = 64
 	// requestTime is the latency that connsFor plans for. Above it, a stream runs out of
 	// connections.
 	requestTime = 40 * time.Millisecond
@@ -175,31 +175,31 @@ const (
 
 func connsFor(rates []float64) int {
 	peak := slices.Max(append([]float64{0}, rates...))
-	return min(max(connsLeast, int(math.Ceil(peak*requestTime.Seconds()))+connsLeast), connsMost)
+	return min(max(minConns, int(math.Ceil(peak*requestTime.Seconds()))+minConns), maxConns)
 }
 
 // newLoad prepares one stream per class and node, at index class*nodes + node.
 func (r *session) newLoad() error {
-	rates, err := r.story.Rates()
+	rates, err := r.spec.Rates()
 	if err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
 	cfg := load.Config{Seed: r.seed, Late: lateAfter, Bin: scenario.Bin}
-	for _, p := range r.story.Phases {
+	for _, p := range r.spec.Phases {
 		cfg.Phases = append(cfg.Phases, load.Phase{Name: p.Name, Length: p.Length})
 	}
 	for k, class := range r.classNames() {
 		for i := range r.nodes {
 			s := load.NewClassStream(r.name(i), class, r.at(i, proxyPort))
-			s.Rates, s.Every, s.Dial = rates[k*r.nodes+i], r.story.Every(), r.host(i).DialContext
+			s.Rates, s.Every, s.Dial = rates[k*r.nodes+i], r.spec.Every(), r.host(i).DialContext
 			s.Conns = connsFor(s.Rates)
-			if k := r.story.Keys; k != nil {
+			if k := r.spec.Keys; k != nil {
 				s.Draw, s.OnResponse = drawFrom(k.Sums(i, r.nodes)), r.keys.answered
 			}
 			if len(r.backends) > 0 {
 				s.Conns += int(slices.Max(s.Rates) * queuedTime.Seconds())
 			}
-			if r.story.Trace != nil || r.even(class) { // the simulator spaces a trace evenly too
+			if r.spec.Trace != nil || r.even(class) { // the simulator spaces a trace evenly too
 				s.Arrivals = load.Uniform
 			}
 			cfg.Streams = append(cfg.Streams, s)
@@ -208,7 +208,7 @@ func (r *session) newLoad() error {
 	if r.gen, err = load.New(cfg); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
-	for _, i := range r.indices(r.story.Absent) {
+	for _, i := range r.indices(r.spec.Absent) {
 		r.away(i, true)
 	}
 	return nil
@@ -218,15 +218,15 @@ func (r *session) newLoad() error {
 // whole class.
 func (r *session) even(class string) bool {
 	is := func(l scenario.Load) bool { return l.Class == class && l.Even }
-	if slices.ContainsFunc(r.story.Load, is) {
+	if slices.ContainsFunc(r.spec.Load, is) {
 		return true
 	}
-	return slices.ContainsFunc(r.story.Phases, func(p scenario.Phase) bool { return slices.ContainsFunc(p.Load, is) })
+	return slices.ContainsFunc(r.spec.Phases, func(p scenario.Phase) bool { return slices.ContainsFunc(p.Load, is) })
 }
 
 // away pauses or resumes the clients of node i.
 func (r *session) away(i int, away bool) {
-	for k := range r.story.Budget.Classes {
+	for k := range r.spec.Budget.Classes {
 		r.gen.Away(k*r.nodes+i, away)
 	}
 }
@@ -239,7 +239,7 @@ func (r *session) pace() sample.Pace {
 	if r.nodes > manyNodes {
 		p = sample.Pace{Status: 250 * time.Millisecond, Usage: 2 * time.Second, Metrics: 5 * time.Second}
 	}
-	if w := r.story.Watch; w > 0 {
+	if w := r.spec.Watch; w > 0 {
 		p.Status, p.Metrics = w, max(min(w, 10*time.Second), p.Metrics)
 	}
 	return p

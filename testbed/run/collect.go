@@ -17,22 +17,22 @@ import (
 // by a paused node are left out instead of lengthening all windows. If one in a hundred is
 // slower, the machine is slow, and the windows are lengthened.
 const (
-	spreadLeast = time.Millisecond
-	spreadMost  = 250 * time.Millisecond
-	spreadSlow  = time.Second
+	minSpread  = time.Millisecond
+	maxSpread  = 250 * time.Millisecond
+	spreadSlow = time.Second
 )
 
 func spreadOf(transit load.Latency) time.Duration {
-	most := spreadMost
-	if transit.P99 > spreadMost {
+	most := maxSpread
+	if transit.P99 > maxSpread {
 		most = spreadSlow
 	}
-	return min(max(transit.P999, spreadLeast), most)
+	return min(max(transit.P999, minSpread), most)
 }
 
 // outline returns the run's settings without any measurements.
 func (r *session) outline() evidence.Run {
-	s := &r.story
+	s := &r.spec
 	out := evidence.Run{
 		Scenario: s.Name, Title: s.Title, Why: s.Why, Variant: r.opt.Variant, Version: r.opt.Binaries.Version,
 		Started: r.record.start, Seed: r.seed, Topology: s.Topology, MaxRTT: r.top.MaxRTT(),
@@ -90,19 +90,19 @@ func (r *session) addLoad(out *evidence.Run) {
 
 // addLegit estimates the legitimate traffic in the last class of a trace.
 func (r *session) addLegit(out *evidence.Run) {
-	if r.story.Trace == nil {
+	if r.spec.Trace == nil {
 		return
 	}
-	trace, err := r.story.Contention(r.top)
+	trace, err := r.spec.Contention(r.top)
 	if err != nil {
 		r.record.event("trace", -1, failedKind, "%v", err)
 		return
 	}
 	demand, legit := make([]allocator.Rate, len(out.Classes)*r.nodes), make([]allocator.Rate, r.nodes)
-	per := int(r.story.Trace.Cycle / scenario.Bin)
-	for n := range r.story.Trace.Cycles {
-		trace.Cycle(r.story.Trace.First+n, demand)
-		trace.Legit(r.story.Trace.First+n, legit)
+	per := int(r.spec.Trace.Cycle / scenario.Bin)
+	for n := range r.spec.Trace.Cycles {
+		trace.Cycle(r.spec.Trace.First+n, demand)
+		trace.Legit(r.spec.Trace.First+n, legit)
 		for i := range out.Series {
 			low := len(out.Classes) - 1
 			all := demand[low*r.nodes+i]
@@ -131,11 +131,11 @@ func (r *session) addOrigin(out *evidence.Run) {
 	o := &out.Origin
 	o.Arrivals = r.origin.Arrivals(zero, scenario.Bin, int(out.Length/scenario.Bin))[:len(out.Classes)]
 	o.Spread = spreadOf(seen.Transit)
-	claim := origin.Expectation{
+	expectation := origin.Expectation{
 		Limit: out.Limit, Changes: limitChanges(out.Limit, out.Limits, zero), Burst: out.Burst,
 		Slots: int64(r.nodes * len(out.Classes)), Spread: o.Spread,
 	}
-	j, err := r.origin.Check(claim)
+	j, err := r.origin.Check(expectation)
 	if err != nil {
 		r.record.event("origin", -1, failedKind, "%v", err)
 		r.record.fill(out)

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// direct reports progress until loaded ends. It fails if a node crashes or ctx ends.
-func (r *session) direct(ctx, loaded context.Context) (crash error) {
+// monitor reports progress until loaded ends. It fails if a node crashes or ctx ends.
+func (r *session) monitor(ctx, loaded context.Context) (crash error) {
 	_ = rig.Every(loaded, 500*time.Millisecond, func() error { // it ends with the load or a crash
 		if crash = r.cluster.Crashed(); crash != nil {
 			r.record.event("crash", -1, "crash", "%v", crash)
@@ -50,5 +50,5 @@ func (r *session) progress() Progress {
 func (r *session) limitNow() int64 {
 	r.record.mu.Lock()
 	defer r.record.mu.Unlock()
-	return limitAt(int64(r.story.Limit()), r.record.limits, r.record.now())
+	return limitAt(int64(r.spec.Limit()), r.record.limits, r.record.now())
 }

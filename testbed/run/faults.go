@@ -23,13 +23,13 @@ import (
 type activeFault struct {
 	*session
 	*scenario.Fault
-	nodes []int // the affected nodes
-	ask   int   // the node that gets an operator's requests
+	nodes     []int // the affected nodes
+	adminNode int   // the node that gets an operator's requests
 }
 
-// act injects a fault at its time, ends it and records when both happened. Failures become
+// injectFault injects a fault at its time, ends it and records when both happened. Failures become
 // events.
-func (r *session) act(ctx context.Context, f *scenario.Fault) {
+func (r *session) injectFault(ctx context.Context, f *scenario.Fault) {
 	if r.until(ctx, f.At) != nil {
 		return
 	}
@@ -69,8 +69,8 @@ func (r *session) until(ctx context.Context, at time.Duration) error {
 	return rig.Sleep(ctx, time.Until(r.record.start.Add(at)))
 }
 
-// lasting waits for the fault's planned end and reports whether the run continues after it.
-func (d *activeFault) lasting(ctx context.Context) (more bool) {
+// waitForEnd waits for the fault's planned end and reports whether the run continues after it.
+func (d *activeFault) waitForEnd(ctx context.Context) (more bool) {
 	return d.until(ctx, min(d.At+d.For, d.length())) == nil && d.At+d.For < d.length()
 }
 
@@ -79,12 +79,12 @@ func (d *activeFault) lasting(ctx context.Context) (more bool) {
 func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	if c := cutOf(d.Fault, d.indices); c != nil {
 		undo := d.fabric.with(d.net.Set, c)
-		d.lasting(ctx)
+		d.waitForEnd(ctx)
 		undo()
 		return nil
 	}
 	operates := []scenario.FaultKind{scenario.Join, scenario.Leave, scenario.Forget, scenario.Apply, scenario.PoisonKind}
-	if d.ask = d.asked(); d.ask < 0 && slices.Contains(operates, d.Kind) {
+	if d.adminNode = d.pickAdminNode(); d.adminNode < 0 && slices.Contains(operates, d.Kind) {
 		return errors.New("no node is up that could be asked")
 	}
 	switch d.Kind {
@@ -165,7 +165,7 @@ func (d *activeFault) stream(ctx context.Context) error {
 			return nil
 		})
 	}()
-	d.lasting(ctx)
+	d.waitForEnd(ctx)
 	cancel()
 	return <-ended
 }

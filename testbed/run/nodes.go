@@ -86,7 +86,7 @@ func (d *activeFault) down(ctx context.Context, band *evidence.Band) error {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- each(d.nodes, func(_, i int) error { d.end(i, sig); return nil }) }()
-	more := d.lasting(ctx)
+	more := d.waitForEnd(ctx)
 	err := <-ended
 	if band.To = d.record.now(); !more {
 		return err
@@ -122,7 +122,7 @@ func (d *activeFault) during(ctx context.Context, do func(i int, p *rig.Process)
 		if err != nil {
 			return err
 		}
-		d.lasting(ctx)
+		d.waitForEnd(ctx)
 		return undo()
 	})
 }
@@ -136,9 +136,9 @@ func (d *activeFault) slow(i int, p *rig.Process) (undo func() error, err error)
 	return lift, err
 }
 
-// asked returns the node that receives admin requests: Via, or else the first running node of
+// pickAdminNode returns the node that receives admin requests: Via, or else the first running node of
 // the roster that the fault does not target, or else -1.
-func (d *activeFault) asked() int {
+func (d *activeFault) pickAdminNode() int {
 	if d.Via != "" {
 		return d.top.Index(d.Via)
 	}
@@ -157,16 +157,16 @@ func (d *activeFault) change(ctx context.Context, e rig.Edit) error {
 	d.changing.Lock()
 	defer d.changing.Unlock()
 	from := d.record.now()
-	d.record.event(d.Name, d.ask, "apply", "")
-	made, err := d.cluster.Apply(ctx, d.ask, e)
+	d.record.event(d.Name, d.adminNode, "apply", "")
+	made, err := d.cluster.Apply(ctx, d.adminNode, e)
 	if err != nil {
 		return err
 	}
 	in := time.Duration(1<<62 - 1) // never
-	_, err = d.cluster.AwaitChange(ctx, d.ask, made.Epoch)
+	_, err = d.cluster.AwaitChange(ctx, d.adminNode, made.Epoch)
 	if err == nil {
 		in = d.record.now()
-		d.record.event(d.Name, d.ask, "in-force", "epoch %s after %s", made.Epoch, (in - from).Round(time.Millisecond))
+		d.record.event(d.Name, d.adminNode, "in-force", "epoch %s after %s", made.Epoch, (in - from).Round(time.Millisecond))
 	}
 	if e.Limit > 0 {
 		note(d.record, &d.record.limits, evidence.Limit{At: from, In: in, Limit: e.Limit})
@@ -181,7 +181,7 @@ func (d *activeFault) join(ctx context.Context, band *evidence.Band) error {
 			return err
 		}
 		d.record.event(d.Name, i, "start", "")
-		return d.cluster.AwaitSeenAlive(ctx, i, d.ask)
+		return d.cluster.AwaitSeenAlive(ctx, i, d.adminNode)
 	})
 	if err != nil {
 		return err

@@ -22,8 +22,8 @@ func (d *activeFault) poison(ctx context.Context) error {
 		case scenario.BrokenFile:
 			err = d.sendFile(ctx, p, "broken.yaml", broken)
 		case scenario.OldFile: // the initial configuration, without Revert
-			_, err = d.cluster.Apply(ctx, d.ask, rig.Edit{Limit: int64(d.story.Limit()), Reserve: reserves(d.story.Budget.Classes)})
-			err = d.verdict(d.ask, p, err)
+			_, err = d.cluster.Apply(ctx, d.adminNode, rig.Edit{Limit: int64(d.spec.Limit()), Reserve: reserves(d.spec.Budget.Classes)})
+			err = d.verdict(d.adminNode, p, err)
 		case scenario.Conflict:
 			err = d.conflict(ctx)
 		case scenario.Garbage:
@@ -86,15 +86,15 @@ const foreign = "cluster: {name: elsewhere}\nnodes:\n  - {name: oslo, weight: 10
 const broken = "budgets:\n  - name: origin\n    limit: -5/s\n    classes:\n      - {name: only, reserve: 300%}\n  - name: origin\n    limit: oops\n"
 
 func (d *activeFault) sendFile(ctx context.Context, what scenario.Poison, name, text string) error {
-	_, err := d.cluster.Client(d.ask).Change(ctx, api.ChangeRequest{Name: name, File: text})
-	return d.verdict(d.ask, what, err)
+	_, err := d.cluster.Client(d.adminNode).Change(ctx, api.ChangeRequest{Name: name, File: text})
+	return d.verdict(d.adminNode, what, err)
 }
 
 // conflict applies two different edits at two nodes at once. Neither changes the
 // limit. One of them wins, or both are refused.
 func (d *activeFault) conflict(ctx context.Context) error {
 	roster := d.cluster.Roster()
-	if len(roster) < 2 || len(d.story.Budget.Classes) < 2 {
+	if len(roster) < 2 || len(d.spec.Budget.Classes) < 2 {
 		return errors.New("two nodes and two classes are needed")
 	}
 	asked := []int{roster[0], roster[len(roster)-1]}
@@ -129,7 +129,7 @@ func (d *activeFault) conflict(ctx context.Context) error {
 
 // tilted returns the reserves with percent points moved from the first class to the last.
 func (d *activeFault) tilted(percent int64) []int64 {
-	reserve := reserves(d.story.Budget.Classes)
+	reserve := reserves(d.spec.Budget.Classes)
 	move := min(percent*10_000, reserve[0])
 	reserve[0] -= move
 	reserve[len(reserve)-1] += move

@@ -174,7 +174,7 @@ func TestAStepIsReachedByTheFirstShareNearItsTarget(t *testing.T) {
 	}
 }
 
-func TestABusyMachineIsToldInWords(t *testing.T) {
+func TestABusyMachineIsDescribed(t *testing.T) {
 	healthy := func() evidence.Run {
 		return evidence.Run{
 			Network: map[string]int64{"delivered": 1000, "late": 5},
@@ -205,7 +205,7 @@ func TestABusyMachineIsToldInWords(t *testing.T) {
 
 func TestStrainIsHowLateASleeperIsWoken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &strain{}
+		s := &wakeLatency{}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { s.watch(ctx); close(done) }()
@@ -222,7 +222,7 @@ func TestConnectionsFollowTheRateWithinTheirBounds(t *testing.T) {
 	for _, c := range []struct {
 		rates []float64
 		want  int
-	}{{nil, connsLeast}, {[]float64{1, 5}, 5}, {[]float64{0, 500}, 24}, {[]float64{1e5}, connsMost}} {
+	}{{nil, minConns}, {[]float64{1, 5}, 5}, {[]float64{0, 500}, 24}, {[]float64{1e5}, maxConns}} {
 		if got := connsFor(c.rates); got != c.want {
 			t.Errorf("%v: %d connections, want %d", c.rates, got, c.want)
 		}
@@ -235,13 +235,13 @@ func TestTheLegitimatePartIsThatOfTheTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := slices.IndexFunc(all, func(s scenario.Scenario) bool { return s.Name == "contention-five-s2" })
-	r := &session{story: all[i].For(evidence.Subak), top: five(), nodes: 5, record: &recorder{}}
-	rates, err := r.story.Rates()
+	r := &session{spec: all[i].For(evidence.Subak), top: five(), nodes: 5, record: &recorder{}}
+	rates, err := r.spec.Rates()
 	if err != nil {
 		t.Fatal(err)
 	}
 	out := evidence.Run{Classes: r.classNames()}
-	per := int(r.story.Trace.Cycle / scenario.Bin)
+	per := int(r.spec.Trace.Cycle / scenario.Bin)
 	for i := range 5 {
 		var offered, half []uint32 // a hundred times what the trace has, against rounding
 		for _, rate := range rates[5+i] {

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 
 var isolated bool
 
-const story = `
+const spec = `
 name: story
 title: everything that a node can suffer, briefly
 why: whether it happens, and is taken down
@@ -83,11 +83,11 @@ func runFromMemory(t *testing.T) (binary string) {
 	return binary
 }
 
-func TestAStoryIsPlayedAndTakenDown(t *testing.T) {
+func TestAScenarioRunsAndIsTornDown(t *testing.T) {
 	if !isolated {
 		t.Skipf("no namespaces of our own here: %s", strings.Join(wan.Check(), "; "))
 	}
-	s, err := scenario.Parse("story.yaml", []byte(story))
+	s, err := scenario.Parse("story.yaml", []byte(spec))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ type relayNetwork struct {
 func TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne(t *testing.T) {
 	w := startRelayNetwork(t, strings.Split(*relayCities, ","))
 	_ = rig.Sleep(t.Context(), *relayWarmUp)
-	var direct, best, chosen, random, randomPair, switched []time.Duration
+	var monitor, best, chosen, random, randomPair, switched []time.Duration
 	for a := range w.names {
 		for b := range a {
 			relays, took := w.cut(a, b)
@@ -47,7 +47,7 @@ func TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne(t *testing.T) {
 			for _, relay := range relays {
 				chosen = append(chosen, w.roundTrip(a, relay)+w.roundTrip(relay, b))
 			}
-			direct, best, random = append(direct, w.roundTrip(a, b)), append(best, all[0]), append(random, all...)
+			monitor, best, random = append(monitor, w.roundTrip(a, b)), append(best, all[0]), append(random, all...)
 			for i := range all { // it is the faster of each pair with a later one
 				randomPair = append(randomPair, slices.Repeat(all[i:i+1], len(all)-1-i)...)
 			}
@@ -57,7 +57,7 @@ func TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne(t *testing.T) {
 		name  string
 		times []time.Duration
 	}{
-		{"direct", direct}, {"the best relay", best}, {"the chosen relay", chosen}, {"the faster of two random relays", randomPair},
+		{"direct", monitor}, {"the best relay", best}, {"the chosen relay", chosen}, {"the faster of two random relays", randomPair},
 		{"a random relay", random}, {"from the cut until both ends relay", switched},
 	} {
 		slices.Sort(row.times)

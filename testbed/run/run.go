@@ -93,7 +93,7 @@ const (
 // session is one run.
 type session struct {
 	opt   Options
-	story scenario.Scenario // resolved for the variant
+	spec  scenario.Scenario // resolved for the variant
 	top   topology.Topology
 	nodes int
 	seed  uint64
@@ -107,7 +107,7 @@ type session struct {
 	sampler  *sample.Sampler
 	gen      *load.Generator
 	record   *recorder
-	strain   *strain
+	strain   *wakeLatency
 	keys     keyClients
 	servers  []context.CancelFunc
 	served   sync.WaitGroup // the servers
@@ -125,7 +125,7 @@ func Run(ctx context.Context, s *scenario.Scenario, opt Options) (evidence.Run, 
 	if err := r.up(ctx); err != nil {
 		return r.outline(), r.keepLogs(nil, err)
 	}
-	out, err := r.play(ctx)
+	out, err := r.runLoad(ctx)
 	return out, r.keepLogs(&out, err)
 }
 
@@ -138,9 +138,9 @@ func newSession(s *scenario.Scenario, opt Options) (*session, error) {
 		opt.Progress = func(Progress) {}
 	}
 	sized := s.Sized(opt.Machine.Size)
-	r := &session{opt: opt, story: sized.For(opt.Variant), seed: cmp.Or(opt.Seed, scenario.Seed), record: &recorder{}, strain: &strain{}}
+	r := &session{opt: opt, spec: sized.For(opt.Variant), seed: cmp.Or(opt.Seed, scenario.Seed), record: &recorder{}, strain: &wakeLatency{}}
 	var err error
-	if r.top, err = r.story.Net(); err != nil {
+	if r.top, err = r.spec.Net(); err != nil {
 		return nil, fmt.Errorf("run: %w", err)
 	}
 	r.nodes = len(r.top.Places)
@@ -161,7 +161,7 @@ func (r *session) up(ctx context.Context) error {
 	if err := r.newCluster(); err != nil {
 		return err
 	}
-	present := r.indices(r.story.Present(r.top))
+	present := r.indices(r.spec.Present(r.top))
 	for _, i := range present {
 		if err := r.cluster.Start(i); err != nil {
 			return fmt.Errorf("run: %w", err)
@@ -176,8 +176,8 @@ func (r *session) up(ctx context.Context) error {
 	return r.newLoad()
 }
 
-// play offers the load and injects the faults.
-func (r *session) play(ctx context.Context) (evidence.Run, error) {
+// runLoad offers the load and injects the faults.
+func (r *session) runLoad(ctx context.Context) (evidence.Run, error) {
 	if err := rig.Sleep(ctx, warmUp); err != nil {
 		return r.outline(), err
 	}
@@ -201,11 +201,11 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 	<-r.gen.Started()
 	r.record.start = r.gen.Start()
 	var acts sync.WaitGroup
-	for i := range r.story.Faults {
-		acts.Go(func() { r.act(inner, &r.story.Faults[i]) })
+	for i := range r.spec.Faults {
+		acts.Go(func() { r.injectFault(inner, &r.spec.Faults[i]) })
 	}
 	acts.Go(func() { r.timeSteps(inner) })
-	err := r.direct(inner, loaded)
+	err := r.monitor(inner, loaded)
 	if err != nil {
 		cancel(err)
 	}
@@ -233,7 +233,7 @@ func (r *session) keepLogs(out *evidence.Run, err error) error {
 	if !wanted || r.opt.Logs == "" || r.cluster == nil {
 		return err
 	}
-	dir := filepath.Join(r.opt.Logs, r.story.Name+"-"+string(r.opt.Variant))
+	dir := filepath.Join(r.opt.Logs, r.spec.Name+"-"+string(r.opt.Variant))
 	if kept := r.rig.Keep(dir); kept != nil {
 		return errors.Join(err, kept)
 	}
@@ -255,6 +255,6 @@ func (r *session) indices(names []string) []int {
 }
 
 // length is how long the load lasts.
-func (r *session) length() time.Duration { return r.story.Length(r.opt.Variant) }
+func (r *session) length() time.Duration { return r.spec.Length(r.opt.Variant) }
 
 func (r *session) name(i int) string { return r.top.Places[i].Name }

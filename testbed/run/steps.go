@@ -30,7 +30,7 @@ func (r *session) timeSteps(ctx context.Context) {
 	next := 0
 	for _, p := range r.outline().Phases {
 		if p.Name == scenario.StepPhase(next) {
-			s, err := r.timeStep(ctx, r.top.Index(r.story.Steps.At(next)), p.From, p.To)
+			s, err := r.timeStep(ctx, r.top.Index(r.spec.Steps.At(next)), p.From, p.To)
 			if err != nil {
 				return // the run was cancelled
 			}

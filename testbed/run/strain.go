@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// strain measures how late a sleeping goroutine wakes up. The nodes share the same processors,
+// wakeLatency measures how late a sleeping goroutine wakes up. The nodes share the same processors,
 // so they are delayed as much.
-type strain struct {
+type wakeLatency struct {
 	mu   sync.Mutex // guards late
 	late load.Histogram
 }
@@ -22,7 +22,7 @@ type strain struct {
 const strainEvery = 5 * time.Millisecond
 
 // watch measures until ctx ends.
-func (s *strain) watch(ctx context.Context) {
+func (s *wakeLatency) watch(ctx context.Context) {
 	for asleep := time.Now(); rig.Sleep(ctx, strainEvery) == nil; asleep = time.Now() {
 		s.mu.Lock()
 		s.late.Add(time.Since(asleep) - strainEvery)
@@ -30,7 +30,7 @@ func (s *strain) watch(ctx context.Context) {
 	}
 }
 
-func (s *strain) latency() load.Latency {
+func (s *wakeLatency) latency() load.Latency {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.late.Latency()
@@ -38,28 +38,28 @@ func (s *strain) latency() load.Latency {
 
 // Above these thresholds the machine is too busy for reliable measurements.
 const (
-	wakeMost    = 20 * time.Millisecond  // p99 of the wake-up delay
-	packetsMost = 0.01                   // of all packets, more than 1 ms late
-	lateMost    = 0.03                   // of all requests, sent later than lateAfter
-	transitMost = 100 * time.Millisecond // p99 of the transit time to the origin
+	maxWakeDelay    = 20 * time.Millisecond  // p99 of the wake-up delay
+	maxLatePackets  = 0.01                   // of all packets, more than 1 ms late
+	maxLateRequests = 0.03                   // of all requests, sent later than lateAfter
+	maxTransit      = 100 * time.Millisecond // p99 of the transit time to the origin
 )
 
 // busy describes each threshold that the run exceeded.
 func busy(out *evidence.Run, wake load.Latency, transit load.Latency) (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if wake.P99 > wakeMost {
-		add("a sleeping goroutine was woken %s late (p99; at most %s)", wake.P99.Round(100*time.Microsecond), wakeMost)
+	if wake.P99 > maxWakeDelay {
+		add("a sleeping goroutine was woken %s late (p99; at most %s)", wake.P99.Round(100*time.Microsecond), maxWakeDelay)
 	}
-	if n, late := out.Network["delivered"], out.Network["late"]; n > 0 && float64(late) > packetsMost*float64(n) {
-		add("%.1f %% of the packets were more than 1 ms late (at most %.0f %%)", 100*float64(late)/float64(n), 100*packetsMost)
+	if n, late := out.Network["delivered"], out.Network["late"]; n > 0 && float64(late) > maxLatePackets*float64(n) {
+		add("%.1f %% of the packets were more than 1 ms late (at most %.0f %%)", 100*float64(late)/float64(n), 100*maxLatePackets)
 	}
 	sent := out.Load.Total()
 	offered, late := sent.Offered-sent.Away, sent.Late
-	if offered > 0 && float64(late) > lateMost*float64(offered) {
-		add("the generator sent %.1f %% of the requests more than %s late (at most %.0f %%)", 100*float64(late)/float64(offered), lateAfter, 100*lateMost)
+	if offered > 0 && float64(late) > maxLateRequests*float64(offered) {
+		add("the generator sent %.1f %% of the requests more than %s late (at most %.0f %%)", 100*float64(late)/float64(offered), lateAfter, 100*maxLateRequests)
 	}
-	if transit.P99 > transitMost && len(out.Backends) == 0 { // backends are far away
-		add("one request in a hundred took %s to the origin (at most %s)", transit.P99.Round(time.Millisecond), transitMost)
+	if transit.P99 > maxTransit && len(out.Backends) == 0 { // backends are far away
+		add("one request in a hundred took %s to the origin (at most %s)", transit.P99.Round(time.Millisecond), maxTransit)
 	}
 	return all
 }

@@ -55,7 +55,7 @@ func watched(t *testing.T) (c *rig.Cluster, s *Sampler, stop func()) {
 	return c, s, stop
 }
 
-func TestWhatIsDoneToANodeShowsInItsSeriesAndHoldsUpNobody(t *testing.T) {
+func TestFaultsShowInANodesSeriesAndDelayNoOtherNode(t *testing.T) {
 	start := time.Now()
 	c, sampler, stop := watched(t)
 	latest := func(i int) Point { p, _ := sampler.Latest(i); return p }

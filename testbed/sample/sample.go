@@ -94,7 +94,7 @@ func (s *Sampler) Watch(ctx context.Context) {
 			_ = rig.Sleep(ctx, d*time.Duration(k)/time.Duration(len(s.nodes)))
 			_ = rig.Every(ctx, d, func() error { f(); return nil })
 		}
-		wg.Go(func() { every(s.pace.Status, func() { n.askStatus(ctx) }) })
+		wg.Go(func() { every(s.pace.Status, func() { n.pollStatus(ctx) }) })
 		wg.Go(func() { every(s.pace.Usage, n.readUsage) })
 		wg.Go(func() {
 			every(s.pace.Metrics, n.scrape)
@@ -106,11 +106,11 @@ func (s *Sampler) Watch(ctx context.Context) {
 	wg.Wait()
 }
 
-// askable reports whether the node is alive and not paused.
-func (n *node) askable() bool { return n.Alive() && n.Process().RanAt(time.Now()) }
+// reachable reports whether the node is alive and not paused.
+func (n *node) reachable() bool { return n.Alive() && n.Process().RanAt(time.Now()) }
 
-func (n *node) askStatus(ctx context.Context) {
-	if !n.askable() {
+func (n *node) pollStatus(ctx context.Context) {
+	if !n.reachable() {
 		return
 	}
 	if s, err := n.Admin.Status(ctx); err == nil {
@@ -203,7 +203,7 @@ func (k counter) with(value float64, of *rig.Process) counter {
 }
 
 func (n *node) scrape() {
-	if !n.askable() {
+	if !n.reachable() {
 		return
 	}
 	of, page := n.Process(), n.Metrics()

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// answerAge is how long after its last answer a node still counts as up.
-const answerAge = time.Second
+// maxResponseAge is how long after its last answer a node still counts as up.
+const maxResponseAge = time.Second
 
 // Series returns each node's samples in bins that begin at start. It leaves Offered, Admitted,
 // Refused and Errors empty, since only the generator knows them. Each bin takes the last sample
@@ -16,7 +16,7 @@ const answerAge = time.Second
 func (s *Sampler) Series(start time.Time, bin time.Duration, bins, classes int) (all []evidence.Series) {
 	for _, n := range s.nodes {
 		series := blank(bins, classes)
-		n.fill(&series, start, bin, max(answerAge, 2*s.pace.Status), n.RanAt)
+		n.fill(&series, start, bin, max(maxResponseAge, 2*s.pace.Status), n.RanAt)
 		all = append(all, series)
 	}
 	return all

@@ -47,7 +47,7 @@ func TestASeriesHasTheLastValueOfEachBinAndKnowsWhenANodeWasDown(t *testing.T) {
 	}
 }
 
-func TestAnAnswerIsOfTheInstantItNamesUnlessThatCannotBe(t *testing.T) {
+func TestAStatusKeepsItsTimestampUnlessImplausible(t *testing.T) {
 	now := time.Unix(1000, 0)
 	answer := func(at time.Time) *api.Status {
 		return &api.Status{

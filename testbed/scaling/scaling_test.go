@@ -27,7 +27,7 @@ func TestScalingOutAndInKeepsTheLimit(t *testing.T) {
 gossip: {profile: wan}
 nodes: auto
 membership: {remove_after: 2m, joins_per_second: 16}
-budgets: [{name: origin, limit: %d/s, burst: 1s}]`, *limit)+fleet.Door)}
+budgets: [{name: origin, limit: %d/s, burst: 1s}]`, *limit)+fleet.ListenerConfig)}
 	s.fleet.Patience = 2 * time.Minute
 	s.fleet.Start(s.options(), s.founder)
 	s.scaleTo(3)

@@ -24,7 +24,7 @@ func (s *Scenario) BackendNames() (names []string) {
 	return names
 }
 
-func (c *checker) backends() {
+func (c *validator) backends() {
 	s, names := c.s, c.s.BackendNames()
 	c.nodes("backends", names)
 	for i, b := range s.Backends {
@@ -47,7 +47,7 @@ func (c *checker) backends() {
 	position := func(name VariantName) int {
 		return slices.IndexFunc(s.Variants, func(v Variant) bool { return v.Name == name })
 	}
-	for i, k := range s.Claims {
+	for i, k := range s.Expectations {
 		needed = needed || k.Kind == CapacityKept
 		if at := position(k.Than); k.Than != "" && (at < 0 || at >= position(k.Variant)) {
 			c.Fault(fmt.Sprintf("claims[%d].than", i), fmt.Sprintf("%q is not run before %q", k.Than, k.Variant), "list it first in variants")

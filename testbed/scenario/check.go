@@ -19,17 +19,17 @@ const (
 	maxCycles   = 5000
 )
 
-// checker judges a decoded scenario as a whole. It refuses what would leave a load, a fault or
+// validator judges a decoded scenario as a whole. It refuses what would leave a load, a fault or
 // a claim without effect. The nodes check the budget and the timing when a run starts.
-type checker struct {
+type validator struct {
 	*yamlfile.Report
 	s       *Scenario
 	names   []string // of all nodes; empty where the topology is wrong
 	classes []string
 }
 
-func (c *checker) check() {
-	c.story()
+func (c *validator) check() {
+	c.description()
 	c.topology()
 	c.variants()
 	for _, k := range c.s.Budget.Classes {
@@ -43,15 +43,15 @@ func (c *checker) check() {
 	for i := range c.s.Faults {
 		c.faultAt(i, seen)
 	}
-	for i := range c.s.Claims {
-		c.claimAt(i)
+	for i := range c.s.Expectations {
+		c.expectationAt(i)
 	}
-	if len(c.s.Claims) == 0 {
+	if len(c.s.Expectations) == 0 {
 		c.Fault("claims", "claims nothing", "write what is to be true, such as {kind: bound-kept}")
 	}
 }
 
-func (c *checker) story() {
+func (c *validator) description() {
 	s := c.s
 	if s.Name == "" {
 		c.Fault("name", "is missing", "write that of the file")
@@ -64,7 +64,7 @@ func (c *checker) story() {
 	}
 }
 
-func (c *checker) topology() {
+func (c *validator) topology() {
 	s := c.s
 	if !within(c, "replicas", s.Replicas, 1, maxReplicas, "write 1") {
 		return
@@ -82,7 +82,7 @@ func (c *checker) topology() {
 }
 
 // nodes checks a list of names of nodes.
-func (c *checker) nodes(path string, list []string) {
+func (c *validator) nodes(path string, list []string) {
 	if len(c.names) == 0 {
 		return // the topology is wrong already
 	}
@@ -96,7 +96,7 @@ func (c *checker) nodes(path string, list []string) {
 }
 
 // known checks a reference to something that has a name.
-func (c *checker) known(path, what, name string, names []string) bool {
+func (c *validator) known(path, what, name string, names []string) bool {
 	if name != "" && slices.Contains(names, name) {
 		return true
 	}
@@ -108,7 +108,7 @@ func (c *checker) known(path, what, name string, names []string) bool {
 	return false
 }
 
-func (c *checker) phaseNames() []string {
+func (c *validator) phaseNames() []string {
 	var names []string
 	for _, p := range c.s.phases(evidence.Subak) {
 		names = append(names, p.Name)
@@ -117,7 +117,7 @@ func (c *checker) phaseNames() []string {
 }
 
 // once checks that a name is given and not among those seen, and adds it.
-func (c *checker) once(path, name string, seen map[string]bool, fix string) {
+func (c *validator) once(path, name string, seen map[string]bool, fix string) {
 	if name == "" {
 		c.Fault(path, "is missing", fix)
 	} else if seen[name] {
@@ -126,7 +126,7 @@ func (c *checker) once(path, name string, seen map[string]bool, fix string) {
 	seen[name] = true
 }
 
-func (c *checker) variants() {
+func (c *validator) variants() {
 	seen := map[string]bool{}
 	for i, v := range c.s.Variants {
 		at := fmt.Sprintf("variants[%d]", i)
@@ -141,7 +141,7 @@ func (c *checker) variants() {
 }
 
 // length checks that a duration is a whole number of bins.
-func (c *checker) length(path string, d time.Duration) {
+func (c *validator) length(path string, d time.Duration) {
 	switch {
 	case d <= 0:
 		c.Fault(path, "is missing or not above 0", "write a time such as 5s")
@@ -151,14 +151,14 @@ func (c *checker) length(path string, d time.Duration) {
 }
 
 // within checks a range, and reports whether v is in it.
-func within[T cmp.Ordered](c *checker, path string, v, least, most T, fix string) bool {
+func within[T cmp.Ordered](c *validator, path string, v, least, most T, fix string) bool {
 	if v < least || v > most {
 		c.Fault(path, fmt.Sprintf("%v is not between %v and %v", v, least, most), fix)
 	}
 	return v >= least && v <= most
 }
 
-func (c *checker) cluster() {
+func (c *validator) cluster() {
 	k := &c.s.Cluster
 	c.nodes("cluster.nat", k.NAT)
 	if o := k.Older; o != nil {
@@ -171,7 +171,7 @@ func (c *checker) cluster() {
 	within(c, "links.jitter", c.s.Links.Jitter, 0, 10*time.Second, "write such as 20ms")
 }
 
-func (c *checker) load() {
+func (c *validator) load() {
 	s := c.s
 	if l := s.Budget.Limit; l.Unit != config.Requests || s.Limit() < 1 || l.Rate%allocator.Unit != 0 {
 		c.Fault("budget.limit", fmt.Sprintf("%v is no whole number of requests/s", l), "write such as 2000/s")
@@ -196,7 +196,7 @@ func (c *checker) load() {
 	}
 }
 
-func (c *checker) loads(path string, loads []Load) {
+func (c *validator) loads(path string, loads []Load) {
 	for i, l := range loads {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		c.known(at+".class", "class", l.Class, c.classes)
@@ -205,13 +205,13 @@ func (c *checker) loads(path string, loads []Load) {
 	}
 }
 
-func (c *checker) rate(path string, p config.Portion) {
+func (c *validator) rate(path string, p config.Portion) {
 	if p.Percent <= 0 && p.Amount.Rate <= 0 {
 		c.Fault(path, "is missing or 0", "write such as 150% of the limit or 800/s")
 	}
 }
 
-func (c *checker) trace(t *Trace) {
+func (c *validator) trace(t *Trace) {
 	s := c.s
 	for field, given := range map[string]bool{"phases": len(s.Phases) > 0, "load": len(s.Load) > 0, "steps": s.Steps != nil} {
 		if given {
@@ -237,7 +237,7 @@ func (c *checker) trace(t *Trace) {
 	}
 }
 
-func (c *checker) steps(st *Steps) {
+func (c *validator) steps(st *Steps) {
 	within(c, "steps.count", st.Count, 1, 100, "write 20")
 	c.length("steps.gap", st.Gap)
 	c.length("steps.rest", st.Rest)

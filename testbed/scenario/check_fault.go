@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// takes lists the fields that are specific to a kind of fault or claim.
-type takes struct {
+// kindFields lists the fields that are specific to a kind of fault or claim.
+type kindFields struct {
 	lasts  bool // faults: For
 	needs  []string
 	allows []string
@@ -20,7 +20,7 @@ type takes struct {
 }
 
 // choices lists the kinds of a table.
-func choices[K ~string](kinds map[K]takes) (all []string) {
+func choices[K ~string](kinds map[K]kindFields) (all []string) {
 	for k := range kinds {
 		all = append(all, string(k))
 	}
@@ -29,7 +29,7 @@ func choices[K ~string](kinds map[K]takes) (all []string) {
 }
 
 // faultKinds has every kind of fault.
-var faultKinds = map[FaultKind]takes{
+var faultKinds = map[FaultKind]kindFields{
 	Partition:   {lasts: true, needs: []string{"groups"}},
 	Cut:         {lasts: true, needs: []string{"from", "to"}},
 	OneWay:      {lasts: true, needs: []string{"from", "to"}},
@@ -74,7 +74,7 @@ func written[T any](v T) []string {
 }
 
 // fields checks that exactly the fields of this kind are given.
-func (c *checker) fields(at, kind string, common []string, t takes, written []string) {
+func (c *validator) fields(at, kind string, common []string, t kindFields, written []string) {
 	for _, need := range t.needs {
 		if !slices.Contains(written, need) {
 			c.Fault(at+"."+need, "is missing", fmt.Sprintf("kind %s needs it", kind))
@@ -87,7 +87,7 @@ func (c *checker) fields(at, kind string, common []string, t takes, written []st
 	}
 }
 
-func (c *checker) faultAt(i int, seen map[string]bool) {
+func (c *validator) faultAt(i int, seen map[string]bool) {
 	at, f := fmt.Sprintf("faults[%d]", i), &c.s.Faults[i]
 	if f.Kind == "" {
 		c.Fault(at+".kind", "is missing", yamlfile.Suggestion("", f.Kind.Choices()))
@@ -130,7 +130,7 @@ func (c *checker) faultAt(i int, seen map[string]bool) {
 }
 
 // when checks the times of a fault in every variant.
-func (c *checker) when(at string, f *Fault) {
+func (c *validator) when(at string, f *Fault) {
 	if f.In != "" && !c.known(at+".in", "phase", f.In, c.phaseNames()) {
 		return
 	}
@@ -161,7 +161,7 @@ func (c *checker) when(at string, f *Fault) {
 }
 
 // ends checks where a fault happens.
-func (c *checker) ends(at string, f *Fault) {
+func (c *validator) ends(at string, f *Fault) {
 	c.nodes(at+".nodes", f.Nodes)
 	c.nodes(at+".from", f.From)
 	c.nodes(at+".to", f.To)
@@ -181,8 +181,8 @@ func (c *checker) ends(at string, f *Fault) {
 	}
 }
 
-// claimKinds has every kind of claim, with what it takes beside its variant.
-var claimKinds = map[ClaimKind]takes{
+// expectationKinds has every kind of claim, with what it takes beside its variant.
+var expectationKinds = map[ExpectationKind]kindFields{
 	BoundKept:      {},
 	KeysKept:       {},
 	KeysAtHand:     {needs: []string{"least"}},
@@ -221,13 +221,13 @@ var claimKinds = map[ClaimKind]takes{
 	Idle:           {needs: []string{"phase", "most"}},
 }
 
-func (c *checker) claimAt(i int) {
-	at, k := fmt.Sprintf("claims[%d]", i), &c.s.Claims[i]
+func (c *validator) expectationAt(i int) {
+	at, k := fmt.Sprintf("claims[%d]", i), &c.s.Expectations[i]
 	if k.Kind == "" {
 		c.Fault(at+".kind", "is missing", yamlfile.Suggestion("", k.Kind.Choices()))
 		return
 	}
-	c.fields(at, string(k.Kind), []string{"kind", "variant"}, claimKinds[k.Kind], written(*k))
+	c.fields(at, string(k.Kind), []string{"kind", "variant"}, expectationKinds[k.Kind], written(*k))
 	if !c.s.Lists(k.Of()) {
 		c.Fault(at+".variant", fmt.Sprintf("%q is not run", k.Variant), "list it in variants")
 	}
@@ -253,7 +253,7 @@ func (c *checker) claimAt(i int) {
 }
 
 // reference checks the fault that a claim names.
-func (c *checker) reference(path string, k *Claim) {
+func (c *validator) reference(path string, k *Expectation) {
 	if k.Fault == "" {
 		return
 	}
@@ -265,7 +265,7 @@ func (c *checker) reference(path string, k *Claim) {
 		return
 	}
 	f, _ := c.s.FaultNamed(k.Fault)
-	if kinds := claimKinds[k.Kind].about; kinds != nil && !slices.Contains(kinds, f.Kind) {
+	if kinds := expectationKinds[k.Kind].about; kinds != nil && !slices.Contains(kinds, f.Kind) {
 		c.Fault(path, fmt.Sprintf("%q is a %s, of which %s says nothing", k.Fault, f.Kind, k.Kind), "name another fault")
 	}
 }

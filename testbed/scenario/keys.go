@@ -42,10 +42,10 @@ func (k *Keys) Sums(node, nodes int) []float64 {
 	return sums
 }
 
-func (c *checker) keys() {
+func (c *validator) keys() {
 	k := c.s.Keys
 	if k == nil {
-		if slices.ContainsFunc(c.s.Claims, func(cl Claim) bool { return cl.Kind == KeysKept || cl.Kind == KeysAtHand }) {
+		if slices.ContainsFunc(c.s.Expectations, func(cl Expectation) bool { return cl.Kind == KeysKept || cl.Kind == KeysAtHand }) {
 			c.Fault("keys", "is missing, but a claim is about keys", "write such as {count: 5000, limit: 100, window: 20s, local: 90%}")
 		}
 		return

@@ -75,8 +75,8 @@ func FuzzParseNeverPanics(f *testing.F) {
 		all := s.each()
 		for i := range all {
 			for _, v := range all[i].Variants {
-				story := all[i].For(evidence.Variant(v.Name))
-				if _, err := story.Rates(); err != nil {
+				resolved := all[i].For(evidence.Variant(v.Name))
+				if _, err := resolved.Rates(); err != nil {
 					t.Fatal(err)
 				}
 			}

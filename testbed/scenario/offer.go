@@ -63,8 +63,8 @@ func (s *Scenario) Rates() ([][]float64, error) {
 
 // Peak returns the most requests/s that the product is offered at once.
 func (s *Scenario) Peak() (float64, error) {
-	story := s.For(evidence.Subak)
-	rates, err := story.Rates()
+	resolved := s.For(evidence.Subak)
+	rates, err := resolved.Rates()
 	if err != nil {
 		return 0, err
 	}

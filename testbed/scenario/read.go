@@ -65,7 +65,7 @@ func Parse(name string, text []byte) (Scenario, error) {
 	r.Decode(name, text, &s)
 	s.fill()
 	if !r.Bad("") {
-		c := checker{Report: r, s: &s}
+		c := validator{Report: r, s: &s}
 		c.check()
 		if want := strings.TrimSuffix(path.Base(name), ".yaml"); s.Name != "" && s.Name != want {
 			c.Fault("name", fmt.Sprintf("%q is not the file's", s.Name), "write "+want+", or rename the file")
@@ -79,7 +79,7 @@ func Parse(name string, text []byte) (Scenario, error) {
 
 // Validate reports all problems of a scenario that was not read from a file.
 func (s *Scenario) Validate() error {
-	c := checker{Report: yamlfile.New(s.Name, ""), s: s}
+	c := validator{Report: yamlfile.New(s.Name, ""), s: s}
 	c.check()
 	if c.OK() {
 		return nil

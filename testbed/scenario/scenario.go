@@ -73,9 +73,9 @@ type Scenario struct {
 	Trace *Trace `yaml:"trace,omitempty"`
 	// Steps are demand steps to be timed, after the phases. They become the
 	// phases "rest 1", "step 1", "rest 2" and so on.
-	Steps  *Steps  `yaml:"steps,omitempty"`
-	Faults []Fault `yaml:"faults"`
-	Claims []Claim `yaml:"claims"`
+	Steps        *Steps        `yaml:"steps,omitempty"`
+	Faults       []Fault       `yaml:"faults"`
+	Expectations []Expectation `yaml:"claims"`
 
 	// Dropped are the nodes that [Scenario.Sized] has left out. No file has it.
 	Dropped []string

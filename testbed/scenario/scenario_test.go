@@ -7,15 +7,15 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-func TestEveryFileCanBePlayed(t *testing.T) {
+func TestEveryFileCanBeRun(t *testing.T) {
 	all, err := Files()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range all {
 		for _, v := range s.Variants {
-			story := s.For(evidence.Variant(v.Name))
-			if rates, err := story.Rates(); err != nil || len(rates) == 0 {
+			resolved := s.For(evidence.Variant(v.Name))
+			if rates, err := resolved.Rates(); err != nil || len(rates) == 0 {
 				t.Errorf("%s: rates %v, %v", s.Name, rates, err)
 			}
 		}

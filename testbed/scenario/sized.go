@@ -54,7 +54,7 @@ func (s *Scenario) spareNodes(percent int) (dropped []string) {
 	if s.Trace != nil {
 		return nil
 	}
-	spare := without(all, s.cast())
+	spare := without(all, s.namedNodes())
 	drop := min(len(spare), len(all)-max(fewNodes, len(all)*percent/100))
 	for i := range drop {
 		dropped = append(dropped, spare[i*len(spare)/drop])
@@ -62,8 +62,8 @@ func (s *Scenario) spareNodes(percent int) (dropped []string) {
 	return dropped
 }
 
-// cast are the nodes that the story names, and one of each side of a partition.
-func (s *Scenario) cast() []string {
+// namedNodes are the nodes that the story names, and one of each side of a partition.
+func (s *Scenario) namedNodes() []string {
 	names := slices.Concat(s.Absent, s.Cluster.NAT, s.BackendNames())
 	if s.Cluster.Older != nil {
 		names = append(names, s.Cluster.Older.Nodes...)
@@ -82,7 +82,7 @@ func (s *Scenario) cast() []string {
 			names = append(names, side[:min(1, len(side))]...)
 		}
 	}
-	for _, c := range s.Claims {
+	for _, c := range s.Expectations {
 		names = append(names, c.Nodes...)
 	}
 	return names

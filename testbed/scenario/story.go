@@ -38,7 +38,7 @@ func (s *Scenario) For(v evidence.Variant) Scenario {
 	for _, f := range s.Faults {
 		out.Faults = append(out.Faults, f.resolve(out.Phases, names, s.Absent))
 	}
-	out.Claims = slices.DeleteFunc(slices.Clone(s.Claims), func(c Claim) bool { return c.Of() != v })
+	out.Expectations = slices.DeleteFunc(slices.Clone(s.Expectations), func(c Expectation) bool { return c.Of() != v })
 	if out.Steps != nil {
 		steps := *s.Steps
 		steps.Count = 0 // they are phases now
@@ -180,7 +180,7 @@ func (s *Scenario) Net() (topology.Topology, error) {
 		return t, err
 	}
 	many := topology.Topology{Name: t.Name}
-	var home []int
+	var placeOf []int
 	for copy := 1; copy <= s.Replicas; copy++ {
 		for i, p := range t.Places {
 			if copy > 1 {
@@ -190,12 +190,12 @@ func (s *Scenario) Net() (topology.Topology, error) {
 				continue
 			}
 			many.Places = append(many.Places, p)
-			home = append(home, i)
+			placeOf = append(placeOf, i)
 		}
 	}
-	for i, from := range home {
-		row := make([]time.Duration, len(home))
-		for j, to := range home {
+	for i, from := range placeOf {
+		row := make([]time.Duration, len(placeOf))
+		for j, to := range placeOf {
 			switch {
 			case i == j:
 			case from == to:

@@ -35,11 +35,11 @@ faults:
   - {kind: cut, in: calm, from: [ams], to: [gru]}
 `
 
-func TestForWritesTheStoryOut(t *testing.T) {
+func TestForResolvesTheScenario(t *testing.T) {
 	s := read(t, tale)
-	story := s.For(evidence.Subak)
+	resolved := s.For(evidence.Subak)
 	var phases []string
-	for _, p := range story.Phases {
+	for _, p := range resolved.Phases {
 		phases = append(phases, p.Name+" "+p.Length.String())
 	}
 	if diff := cmp.Diff([]string{"calm 3s", "cut 10s", "after 4s", "rest 1 500ms", "step 1 1s", "rest 2 500ms", "step 2 1s", "rest 3 500ms", "step 3 1s"}, phases); diff != "" {
@@ -54,7 +54,7 @@ func TestForWritesTheStoryOut(t *testing.T) {
 		From    []string
 	}
 	var got []timed
-	for _, f := range story.Faults {
+	for _, f := range resolved.Faults {
 		if f.In != "" || f.Through != "" {
 			t.Errorf("%s still names phases", f.Name)
 		}
@@ -71,17 +71,17 @@ func TestForWritesTheStoryOut(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff(present, story.Load[0].Nodes); diff != "" {
+	if diff := cmp.Diff(present, resolved.Load[0].Nodes); diff != "" {
 		t.Error(diff)
 	}
-	if again := story.For(evidence.Subak); !cmp.Equal(story, again, cmp.AllowUnexported()) {
-		t.Error(cmp.Diff(story, again))
+	if again := resolved.For(evidence.Subak); !cmp.Equal(resolved, again, cmp.AllowUnexported()) {
+		t.Error(cmp.Diff(resolved, again))
 	}
 }
 
-func TestAVariantHasItsOwnLengthsAndClaims(t *testing.T) {
+func TestAVariantHasItsOwnLengthsAndExpectations(t *testing.T) {
 	s := read(t, tale)
-	s.Claims = append(s.Claims, Claim{Kind: BoundBroken, Variant: "naive"})
+	s.Expectations = append(s.Expectations, Expectation{Kind: BoundBroken, Variant: "naive"})
 	naive := s.For(evidence.Naive)
 	if naive.Phases[1].Length != 2*time.Second || s.Phases[1].Length != 10*time.Second {
 		t.Errorf("got lengths %v and %v", naive.Phases[1].Length, s.Phases[1].Length)
@@ -89,8 +89,8 @@ func TestAVariantHasItsOwnLengthsAndClaims(t *testing.T) {
 	if f, _ := naive.FaultNamed("partition"); f.At != 4*time.Second || f.For != time.Second {
 		t.Errorf("got a partition at %v for %v", f.At, f.For)
 	}
-	if len(naive.Claims) != 1 || naive.Claims[0].Kind != BoundBroken {
-		t.Errorf("got claims %+v", naive.Claims)
+	if len(naive.Expectations) != 1 || naive.Expectations[0].Kind != BoundBroken {
+		t.Errorf("got claims %+v", naive.Expectations)
 	}
 	if got, want := s.Planned(), 2*4*time.Second+21500*time.Millisecond+13500*time.Millisecond; got != want {
 		t.Errorf("planned %v, want %v", got, want)
@@ -108,8 +108,8 @@ phases:
       - {class: uncleared, nodes: [ams], rate: 1%}
 load: [{class: confirmed, rate: 16%}]
 `)
-	story := s.For(evidence.Subak)
-	got, err := story.Rates()
+	resolved := s.For(evidence.Subak)
+	got, err := resolved.Rates()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,13 +124,13 @@ load: [{class: confirmed, rate: 16%}]
 
 func TestATraceIsOfferedCycleByCycle(t *testing.T) {
 	s := read(t, "trace: {name: S2, cycle: 500ms, cycles: 7, first: 2}\n")
-	story := s.For(evidence.Subak)
-	got, err := story.Rates()
-	if err != nil || len(got) != 10 || len(got[0]) != 7 || story.Every() != 500*time.Millisecond {
-		t.Fatalf("got %d streams, every %v, %v", len(got), story.Every(), err)
+	resolved := s.For(evidence.Subak)
+	got, err := resolved.Rates()
+	if err != nil || len(got) != 10 || len(got[0]) != 7 || resolved.Every() != 500*time.Millisecond {
+		t.Fatalf("got %d streams, every %v, %v", len(got), resolved.Every(), err)
 	}
-	if len(story.Phases) != 1 || story.Phases[0].Length != 3500*time.Millisecond {
-		t.Errorf("got phases %+v", story.Phases)
+	if len(resolved.Phases) != 1 || resolved.Phases[0].Length != 3500*time.Millisecond {
+		t.Errorf("got phases %+v", resolved.Phases)
 	}
 	if got[6][0] < 2000 { // the flood of 150 % at fra
 		t.Errorf("got %v of the low class at fra", got[6])

@@ -106,7 +106,7 @@ func (g *gateway) plan(number int, tr traffic) (path string) {
 	calls := make([]call, tr.count)
 	for i := range calls {
 		at := tr.from + time.Duration(i)*tr.every
-		calls[i] = call{g.doors[tr.nodes[i%len(tr.nodes)]], g.keys[tr.team], tr.prompt, tr.output, i%2 == 1, at.Milliseconds()}
+		calls[i] = call{g.listeners[tr.nodes[i%len(tr.nodes)]], g.keys[tr.team], tr.prompt, tr.output, i%2 == 1, at.Milliseconds()}
 	}
 	text, _ := json.Marshal(map[string]any{"provider": g.sdk, "calls": calls})
 	path, err := g.rig.Write(fmt.Sprintf("plan%d.json", number), string(text))

@@ -24,8 +24,8 @@ key_limits:
   - {name: volume, per: {tenant: true}, limit: 10M tokens/366d}
 `
 
-// besideOthers lets a test that puts little load on the machine run with its like.
-func besideOthers(t *testing.T) {
+// parallelUnlessTimed lets a test that puts little load on the machine run with its like.
+func parallelUnlessTimed(t *testing.T) {
 	if !*timing {
 		t.Parallel()
 	}
@@ -40,7 +40,7 @@ func (g *gateway) addDeployment(first, second *account) {
 }
 
 func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T) {
-	besideOthers(t)
+	parallelUnlessTimed(t)
 	eachSDK(t, func(t *testing.T, sdk string) {
 		a, b := newAccount(t, roomy), newAccount(t, roomy)
 		g := newGateway(t, sdk, a.url, roomy)
@@ -73,7 +73,7 @@ func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T
 }
 
 func TestASpentAllowanceFailsAtOnceWithItsName(t *testing.T) {
-	besideOthers(t)
+	parallelUnlessTimed(t)
 	eachSDK(t, func(t *testing.T, sdk string) {
 		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy)
 		g.add("    wait: 2m\n" + teamLimits)
@@ -98,12 +98,12 @@ func TestASpentAllowanceFailsAtOnceWithItsName(t *testing.T) {
 }
 
 func TestARevokedKeyStopsWorkingAtEveryNodeWithoutARestart(t *testing.T) {
-	besideOthers(t)
+	parallelUnlessTimed(t)
 	eachSDK(t, func(t *testing.T, sdk string) {
 		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy).start()
 		everywhere := func(what, team string, status int) {
 			t.Helper()
-			for _, door := range g.doors {
+			for _, door := range g.listeners {
 				g.await(what, func() bool { return get(door+"/subak/limits", g.keys[team]).status == status })
 			}
 		}

@@ -80,16 +80,16 @@ func newAccount(t *testing.T, l provider.Limits) *account {
 
 // gateway is three nodes in a directory that subak init has written.
 type gateway struct {
-	t       *testing.T
-	rig     *rig.Rig
-	sdk     string
-	env     []string
-	starts  []string          // the commands that init has printed
-	doors   []string          // the URL of each node's listener
-	admins  []string          // and of its admin interface
-	keys    map[string]string // by team
-	nodes   []*rig.Process
-	stalled atomic.Bool
+	t         *testing.T
+	rig       *rig.Rig
+	sdk       string
+	env       []string
+	starts    []string          // the commands that init has printed
+	listeners []string          // the URL of each node's listener
+	admins    []string          // and of its admin interface
+	keys      map[string]string // by team
+	nodes     []*rig.Process
+	stalled   atomic.Bool
 }
 
 // newGateway runs subak init for an account, and starts nothing yet.
@@ -127,7 +127,7 @@ func newGateway(t *testing.T, sdk, backend string, l provider.Limits) *gateway {
 		own := fmt.Sprintf("n%d.yaml", i+1)
 		g.edit(own, move)
 		g.starts = append(g.starts, strings.TrimSuffix(move(command), " &"))
-		g.doors = append(g.doors, "http://"+loopback.FindString(g.starts[i]))
+		g.listeners = append(g.listeners, "http://"+loopback.FindString(g.starts[i]))
 		g.admins = append(g.admins, "http://"+loopback.FindAllString(g.read(own), -1)[1])
 	}
 	for line := range strings.Lines(g.read(scaffold.TeamFile)) {
@@ -219,24 +219,24 @@ func (g *gateway) unlessStalled(holds bool, format string, args ...any) {
 	if !holds && !*timing {
 		time.Sleep(stall) // until a probe that is stuck has noticed it
 	}
-	g.judge(holds, *timing || !g.stalled.Load(), "the machine has stalled", fmt.Sprintf(format, args...))
+	g.check(holds, *timing || !g.stalled.Load(), "the machine has stalled", fmt.Sprintf(format, args...))
 }
 
 // timed judges a figure that needs a quiet machine. It prints the figure in any case.
 func (g *gateway) timed(holds bool, format string, args ...any) {
 	g.t.Helper()
-	g.judge(holds, *timing, "make sdk-figures judges it", fmt.Sprintf(format, args...))
+	g.check(holds, *timing, "make sdk-figures judges it", fmt.Sprintf(format, args...))
 }
 
-func (g *gateway) judge(holds, counts bool, whyNot, claim string) {
+func (g *gateway) check(holds, counts bool, whyNot, expectation string) {
 	g.t.Helper()
 	switch {
 	case holds:
-		g.t.Log("holds: " + claim)
+		g.t.Log("holds: " + expectation)
 	case counts:
-		g.t.Error("BROKEN: " + claim)
+		g.t.Error("BROKEN: " + expectation)
 	default:
-		g.t.Logf("missed, and not judged (%s): %s", whyNot, claim)
+		g.t.Logf("missed, and not judged (%s): %s", whyNot, expectation)
 	}
 }
 
@@ -276,7 +276,7 @@ func (g *gateway) used(node int, team string) map[string]string {
 			Used json.Number
 		}
 	}
-	if r := get(g.doors[node]+"/subak/limits", g.keys[team]); r.status != http.StatusOK || json.Unmarshal(r.body, &own) != nil {
+	if r := get(g.listeners[node]+"/subak/limits", g.keys[team]); r.status != http.StatusOK || json.Unmarshal(r.body, &own) != nil {
 		return nil
 	}
 	used := map[string]string{}

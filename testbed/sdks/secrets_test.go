@@ -36,8 +36,8 @@ func (o *outputs) has(from, text string) bool {
 	return strings.Contains(o.all[from], text)
 }
 
-// careless is a backend that notes each request, and repeats it in an answer whose status ends the path.
-func (o *outputs) careless(t *testing.T, name string) string {
+// echoBackend is a backend that notes each request, and repeats it in an answer whose status ends the path.
+func (o *outputs) echoBackend(t *testing.T, name string) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		request, _ := httputil.DumpRequest(r, true)
 		o.add(name, string(request))
@@ -58,9 +58,9 @@ func (o *outputs) careless(t *testing.T, name string) string {
 
 func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	const fromFile, rotated, literal, stranger = "sk-file-7d2e9b4a6c1f3e5d", "sk-next-8e3f0c5b7d2a4f6e", "sk-literal-5a6b7c8d9e0f", "sk-stranger-1a2b3c4d5e6f"
-	besideOthers(t)
+	parallelUnlessTimed(t)
 	o := &outputs{all: map[string]string{}}
-	first, second := o.careless(t, "first backend"), o.careless(t, "second backend")
+	first, second := o.echoBackend(t, "first backend"), o.echoBackend(t, "second backend")
 	g := newGateway(t, "openai", first+"/base", roomy)
 	g.rig.Write("second.key", fromFile+"\n")
 	g.edit(scaffold.SharedFile, func(file string) string {
@@ -73,14 +73,14 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 
 	key := g.keys["search"]
 	for _, status := range []int{200, 1, 307, 400, 401, 429, 500} {
-		url := fmt.Sprintf("%s/v1/%d", g.doors[0], status)
+		url := fmt.Sprintf("%s/v1/%d", g.listeners[0], status)
 		for range 2 { // one for each backend
 			o.add("answers", do(http.MethodPost, url+"?key="+key, "", `{"model":"m","messages":[]}`).text)
 			o.add("answers", do(http.MethodGet, url, key, "").text+do(http.MethodTrace, url, key, "").text+do(http.MethodGet, url+"?key="+stranger, stranger, "").text)
 		}
 	}
 	g.await("the first backend's turn", func() bool { // a POST to an unknown path does not fail over
-		o.add("answers", do(http.MethodPost, g.doors[0]+"/v1/500", key, `{"model":"m","messages":[]}`).text)
+		o.add("answers", do(http.MethodPost, g.listeners[0]+"/v1/500", key, `{"model":"m","messages":[]}`).text)
 		return o.has("first backend", "POST /base/v1/500")
 	})
 	g.rig.Write("second.key", rotated+"\n")

@@ -28,8 +28,8 @@ const (
 
 // account is one key at the provider, with its own budgets and listeners.
 type account struct {
-	t     *testing.T
-	doors []string
+	t         *testing.T
+	listeners []string
 
 	mu            sync.Mutex
 	at            time.Time
@@ -74,7 +74,7 @@ type answer struct {
 // call sends about so many tokens. Below /patient, it may wait.
 func (a *account) call(ctx context.Context, node int, team, prefix string, tokens int) answer {
 	body := fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[{"role":"user","content":%q}]}`, output, strings.Repeat("the ", tokens-output))
-	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.doors[node]+prefix+"/v1/chat/completions", strings.NewReader(body))
+	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.listeners[node]+prefix+"/v1/chat/completions", strings.NewReader(body))
 	req.Header.Set("X-Team", team)
 	req.Header.Set("Content-Type", "application/json")
 	began := time.Now()
@@ -108,7 +108,7 @@ func (a *account) allPass(n int, gap time.Duration, tokens int, node func(i int)
 
 func inTurn(i int) int { return i % nodes }
 
-var scenes = map[string]func(*account){
+var scenarios = map[string]func(*account){
 	"one-node": func(a *account) { a.allPass(50, 0, 3000, func(int) int { return 0 }) },
 	"spread":   func(a *account) { a.allPass(50, 0, 3000, inTurn) },
 	"too-large": func(a *account) {
@@ -165,18 +165,18 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 	must(t, err)
 	defer r.Close(time.Second)
 	budgets, listeners, accounts := "budgets:\n", [nodes]string{}, map[string]*account{}
-	for name := range scenes {
+	for name := range scenarios {
 		a := &account{}
 		server := httptest.NewServer(a)
 		defer server.Close()
-		a.doors, err = rig.FreePorts("127.0.0.1", nodes)
+		a.listeners, err = rig.FreePorts("127.0.0.1", nodes)
 		must(t, err)
 		accounts[name] = a
 		budgets += fmt.Sprintf("  - {name: %s-calls, limit: %d/min, adapt: true, tenants: {fair: true}}\n", name, perMinute)
 		budgets += fmt.Sprintf("  - {name: %s, limit: %d tokens/min, adapt: true, tenants: {fair: true}}\n", name, tokensMin)
 		for i := range listeners {
 			listeners[i] += fmt.Sprintf("  - {name: %[1]s, listen: %[2]q, backends: [{url: %[3]q}], tenant: {header: X-Team}, budget: %[1]s-calls,\n"+
-				"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, a.doors[i], server.URL)
+				"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, a.listeners[i], server.URL)
 		}
 	}
 	c, err := rig.NewCluster(r, rig.ClusterConfig{
@@ -195,7 +195,7 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				a.t = t
-				if scenes[name](a); a.refused > 0 {
+				if scenarios[name](a); a.refused > 0 {
 					t.Errorf("the provider refused %d calls", a.refused)
 				}
 			})

@@ -55,7 +55,7 @@ func gateway(t *testing.T, s *side, domain, key string, cost, burst int64) {
 	var mu sync.Mutex
 	var used int64
 	var calls sync.WaitGroup
-	flying, peak := make([]int64, len(s.doors)), make([]int64, len(s.doors))
+	flying, peak := make([]int64, len(s.clients)), make([]int64, len(s.clients))
 	ask := func(node int, hits int64) bool {
 		res, err := s.ask(t.Context(), node, single(domain, key, fmt.Sprint(cost), hits))
 		if err != nil {
@@ -73,7 +73,7 @@ func gateway(t *testing.T, s *side, domain, key string, cost, burst int64) {
 	for i := range int(playFor / gap) {
 		time.Sleep(time.Until(start.Add(time.Duration(i) * gap)))
 		calls.Go(func() {
-			if node := i % len(s.doors); ask(node, 0) {
+			if node := i % len(s.clients); ask(node, 0) {
 				fly(node, cost)
 				time.Sleep(callTakes)
 				ask(node, cost)

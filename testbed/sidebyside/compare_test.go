@@ -46,18 +46,18 @@ type comparison struct {
 	t    *testing.T
 	tree *tree.Tree
 
-	mu     sync.Mutex           // guards the rest
-	units  map[window]tree.Unit // of its first call
-	marred map[window]string    // why its counts may differ
-	seen   map[string]int       // what the calls have covered
-	differ map[string]int       // calls, by cause and field
-	calls  map[string]int       // by cause
+	mu        sync.Mutex           // guards the rest
+	units     map[window]tree.Unit // of its first call
+	diffCause map[window]string    // why its counts may differ
+	seen      map[string]int       // what the calls have covered
+	differ    map[string]int       // calls, by cause and field
+	calls     map[string]int       // by cause
 }
 
 // compare plays the calls in lanes. A domain has one lane, so each counter gets one call at a time.
 func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, theirs, ours *side) {
 	c := &comparison{
-		t: t, tree: limits, units: map[window]tree.Unit{}, marred: map[window]string{},
+		t: t, tree: limits, units: map[window]tree.Unit{}, diffCause: map[window]string{},
 		seen: map[string]int{}, differ: map[string]int{}, calls: map[string]int{},
 	}
 	inLane, laneOf := make([][]int, *lanes), map[string]int{}
@@ -73,7 +73,7 @@ func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, the
 	for _, lane := range inLane {
 		running.Go(func() {
 			for k := 0; k < len(lane) && time.Since(start) < *within; k++ {
-				c.play(lane[k], calls[lane[k]], theirs, ours)
+				c.compareCall(lane[k], calls[lane[k]], theirs, ours)
 			}
 		})
 	}
@@ -89,8 +89,8 @@ func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, the
 	}
 }
 
-// play gives both sides a call, and waits for both.
-func (c *comparison) play(i int, call *rls.RateLimitRequest, theirs, ours *side) {
+// compareCall gives both sides a call, and waits for both.
+func (c *comparison) compareCall(i int, call *rls.RateLimitRequest, theirs, ours *side) {
 	if left := time.Second - time.Duration(time.Now().Nanosecond()); left < edgeGuard {
 		time.Sleep(left)
 	}
@@ -147,17 +147,17 @@ func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64, slow b
 		counter, length := string(m.AppendCounter(nil)), m.Limit.Unit.Seconds()
 		first, last := window{counter, began / length * length}, window{counter, ended / length * length}
 		if first != last {
-			c.marred[first], c.marred[last] = atEdge, atEdge
+			c.diffCause[first], c.diffCause[last] = atEdge, atEdge
 		}
-		if slow && c.marred[last] == "" {
-			c.marred[last] = slowCall
+		if slow && c.diffCause[last] == "" {
+			c.diffCause[last] = slowCall
 		}
 		if unit, ok := c.units[last]; !ok {
 			c.units[last] = m.Limit.Unit
-		} else if unit != m.Limit.Unit && c.marred[last] == "" {
-			c.marred[last] = sameStart
+		} else if unit != m.Limit.Unit && c.diffCause[last] == "" {
+			c.diffCause[last] = sameStart
 		}
-		causes[i] = c.marred[last]
+		causes[i] = c.diffCause[last]
 	}
 	c.count("calls across a whole second", began != ended)
 	c.count(fmt.Sprint("calls that took our nodes over ", slowAfter()), slow)

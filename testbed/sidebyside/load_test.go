@@ -17,7 +17,7 @@ import (
 
 // timing is one call of a load.
 type timing struct {
-	door        int
+	node        int
 	ended, took time.Duration
 	failed      bool
 }
@@ -33,7 +33,7 @@ func load(t *testing.T, s *side, calls []*rls.RateLimitRequest, clients int, pau
 				i := int(next.Add(1))
 				if call, began := calls[i%len(calls)], time.Now(); call.GetDomain() != "" && len(call.GetDescriptors()) > 0 {
 					_, err := s.ask(t.Context(), i, call)
-					results[k] = append(results[k], timing{i % len(s.doors), time.Since(start), time.Since(began), err != nil})
+					results[k] = append(results[k], timing{i % len(s.clients), time.Since(start), time.Since(began), err != nil})
 				}
 			}
 		})
@@ -121,7 +121,7 @@ func race(t *testing.T, calls []*rls.RateLimitRequest, sides ...*side) {
 // not judged: a gateway sends them elsewhere.
 func kill(t *testing.T, calls []*rls.RateLimitRequest, s *side) {
 	watchPauses(t)
-	victim, start, killed := len(s.doors)-1, time.Now(), make(chan time.Duration, 1)
+	victim, start, killed := len(s.clients)-1, time.Now(), make(chan time.Duration, 1)
 	time.AfterFunc(*phase, func() {
 		killed <- time.Since(start)
 		s.processes[victim].Kill()
@@ -129,7 +129,7 @@ func kill(t *testing.T, calls []*rls.RateLimitRequest, s *side) {
 	timings := load(t, s, calls, 16, 10*time.Millisecond, 2**phase)
 	at := <-killed
 	between := func(from, to time.Duration) summary {
-		return summarize(timings, func(x timing) bool { return x.door != victim && x.ended >= from && x.ended < to })
+		return summarize(timings, func(x timing) bool { return x.node != victim && x.ended >= from && x.ended < to })
 	}
 	before, after := between(0, at), between(at, time.Hour)
 	t.Logf("at the two survivors\nbefore SIGKILL: %v\nafter it: %v\nits first second: %v", before, after, between(at, at+time.Second))

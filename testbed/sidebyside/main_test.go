@@ -59,7 +59,7 @@ func TestSideBySide(t *testing.T) {
 // side is one of the two services.
 type side struct {
 	name      string
-	doors     []rls.RateLimitServiceClient
+	clients   []rls.RateLimitServiceClient
 	processes []*rig.Process
 }
 
@@ -70,14 +70,14 @@ const patience = 5 * time.Second
 func (s *side) ask(ctx context.Context, i int, r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	return s.doors[i%len(s.doors)].ShouldRateLimit(ctx, r)
+	return s.clients[i%len(s.clients)].ShouldRateLimit(ctx, r)
 }
 
 func (s *side) dial(t *testing.T, address string) {
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(t, err)
 	t.Cleanup(func() { conn.Close() })
-	s.doors = append(s.doors, rls.NewRateLimitServiceClient(conn))
+	s.clients = append(s.clients, rls.NewRateLimitServiceClient(conn))
 }
 
 func check(t *testing.T, err error) {
@@ -127,7 +127,7 @@ func startOurs(t *testing.T, count int, config string) (*side, []*fleet.Node) {
 			st, err := n.Admin.Status(t.Context())
 			return err == nil && st.Ready && st.Keys != nil && st.Keys.State == "serving" && st.Keys.Live == count
 		})
-		s.dial(t, n.Door)
+		s.dial(t, n.Listener)
 		s.processes = append(s.processes, n.Process())
 	}
 	return s, nodes

@@ -68,7 +68,7 @@ func newGateway(t *testing.T, roster string) *gateway {
 // call returns the status code of one call to a model.
 func call(t *testing.T, n *fleet.Node, key string, maxTokens int) int {
 	body := fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[]}`, maxTokens)
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.Door+"/v1/chat/completions", strings.NewReader(body))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.Listener+"/v1/chat/completions", strings.NewReader(body))
 	must(t, err)
 	req.Header = http.Header{"Authorization": {"Bearer " + key}, "Content-Type": {"application/json"}}
 	resp, err := (&http.Client{Timeout: patience}).Do(req)

@@ -16,7 +16,7 @@ func TestUpgradeThenKeyLimitsAndBack(t *testing.T) { between(t, v020, v020, adds
 
 func addsKeyLimits(t *testing.T, old release) {
 	const limits = "key_limits: [{name: api, per: {header: X-Key}, limit: 10/hour}]"
-	f := fleet.New(t, listed+"gossip: {tick: 100ms, term: 1s}\nbudgets: [{name: origin, limit: 3000/s}]"+fleet.Door)
+	f := fleet.New(t, listed+"gossip: {tick: 100ms, term: 1s}\nbudgets: [{name: origin, limit: 3000/s}]"+fleet.ListenerConfig)
 	change := func(file string) error {
 		_, err := f.Node("ams").Admin.Change(t.Context(), api.ChangeRequest{File: file, Revert: true})
 		return err

@@ -60,7 +60,7 @@ func (l *load) send(client *http.Client, address string) {
 	if page%10 == 0 {
 		page = 0
 	}
-	l.Ask(client, fmt.Sprintf("http://%s/high/%d", address, page), nil)
+	l.Get(client, fmt.Sprintf("http://%s/high/%d", address, page), nil)
 }
 
 // finish stops the load and checks the bound. Each node has two classes, whose buckets may be

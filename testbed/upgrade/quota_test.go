@@ -53,21 +53,21 @@ func TestUpgradeLetsAnEnvoyKeepItsQuota(t *testing.T) {
 // Only the quota file tells the next process what the Envoy has.
 func keepsQuota(t *testing.T, from, to string) {
 	f := fleet.New(t, "")
-	door := f.FreeAddress()
+	listener := f.FreeAddress()
 	f.Config = fmt.Sprintf(`
 cluster: {single: true}
 gossip: {term: 13s, seeds: []}
 nodes: [{name: ams}]
 budgets: [{name: origin, limit: 100/s}]
 envoy: [{name: envoys, listen: %q, default: {budget: origin}, quota: {enabled: true, ttl: 10s}}]
-`, door)
+`, listener)
 	n := f.Node("ams").Start(fleet.Options{Disk: true, Binary: from, Flags: first})
 	f.AwaitShared(n)
-	had := firstQuota(t, door, 0, 1000)
+	had := firstQuota(t, listener, 0, 1000)
 	n.Stop(patience)
 	n.Start(fleet.Options{Disk: true, Binary: to})
 	f.AwaitReady(n)
-	got := firstQuota(t, door, 500, 0)
+	got := firstQuota(t, listener, 500, 0)
 	if resumed, _ := n.Metric("budget_quota_resumed_total"); resumed != 1 || got < 0.99*had || got > had {
 		t.Errorf("%s resumed %v quotas of %s; the Envoy has %v/s and had %v/s", to, resumed, from, got, had)
 	}

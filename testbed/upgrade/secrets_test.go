@@ -16,7 +16,7 @@ import (
 func TestUpgradeKeepsLiveCountsAndBlocksOverAnOldMachineAndARollback(t *testing.T) {
 	between(t, v030, v030, func(t *testing.T, old release) {
 		const limit = 20
-		config := "nodes: auto\nnode: {key_wait: 1s}\nbudgets: [{name: origin, limit: 3000/s}]" + fleet.Door +
+		config := "nodes: auto\nnode: {key_wait: 1s}\nbudgets: [{name: origin, limit: 3000/s}]" + fleet.ListenerConfig +
 			fmt.Sprintf("key_limits: [{name: api, per: {header: X-Key}, limit: %d/1000h}]\n", limit)
 		f := fleet.New(t, config+fmt.Sprintf("gossip: {keys: [%q]}\n", rig.NewKey()))
 		spend := func(key string, requests int) (admitted int) {

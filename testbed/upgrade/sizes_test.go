@@ -120,6 +120,6 @@ func agreesOnSizes(t *testing.T, old release) {
 	says(ams.MustRun("status"), "file differs", "period 1s in the cluster, 1m0s in the file")
 	says(ams.MustRun("apply", "-f", perSecond), "nothing to change")
 
-	says(fra.MustRun("apply", "--wait", "-f", f.File(strings.NewReplacer("$DOOR", fra.Door, "cost: 5", "cost: 9").Replace(slowWithCosts))), "largest cost 2 -> 9")
+	says(fra.MustRun("apply", "--wait", "-f", f.File(strings.NewReplacer("$DOOR", fra.Listener, "cost: 5", "cost: 9").Replace(slowWithCosts))), "largest cost 2 -> 9")
 	agree(60, 9)
 }

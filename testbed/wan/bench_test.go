@@ -189,7 +189,7 @@ func BenchmarkSet(b *testing.B) {
 // BenchmarkCore is the cost of a packet in the pure part: in and out, with 1000
 // others under way.
 func BenchmarkCore(b *testing.B) {
-	c := newCore(22, inFlightMost, 1)
+	c := newCore(22, maxInFlight, 1)
 	rules := make([]Rule, 22*22)
 	rules[1] = Rule{Delay: time.Millisecond, Loss: 1000, Jitter: time.Microsecond}
 	if err := c.replace(rules); err != nil {

@@ -16,7 +16,7 @@ import (
 func Check() []string {
 	var missing []string
 	if fd, err := unix.Open(tunPath, unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
-		missing = append(missing, deviceTrouble(err).Error())
+		missing = append(missing, deviceError(err).Error())
 	} else {
 		_ = unix.Close(fd)
 	}
@@ -31,8 +31,8 @@ func Check() []string {
 	return missing
 }
 
-// deviceTrouble says why the TUN device cannot be used and what helps.
-func deviceTrouble(err error) error {
+// deviceError says why the TUN device cannot be used and what helps.
+func deviceError(err error) error {
 	fix := "see that the device is there and may be used"
 	switch {
 	case errors.Is(err, os.ErrNotExist):

@@ -104,7 +104,7 @@ func TestPairsAndSeedsDoNotShareTheirChances(t *testing.T) {
 	}
 }
 
-func TestChancesBiteAsOftenAsAsked(t *testing.T) {
+func TestLossRateMatchesTheRule(t *testing.T) {
 	l := newLink(5, 0, 1)
 	r := Rule{Loss: 300_000, Jitter: time.Millisecond, Delay: 2 * time.Millisecond}
 	const packets = 100_000
@@ -141,7 +141,7 @@ func TestCertainAndImpossibleChances(t *testing.T) {
 	}
 }
 
-func TestANewRuleIsANewWire(t *testing.T) {
+func TestANewRuleResetsPacketOrdering(t *testing.T) {
 	l := newLink(1, 0, 1)
 	slow := Rule{Delay: time.Second}
 	l.plan(&slow, 0)

@@ -125,7 +125,7 @@ func openTUN(name string) (int, error) {
 	// Not as an os.File: the runtime's poller would wake up for every packet.
 	fd, err := unix.Open(tunPath, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return -1, deviceTrouble(err)
+		return -1, deviceError(err)
 	}
 	request, err := unix.NewIfreq(name)
 	if err == nil {

@@ -51,9 +51,9 @@ var ErrNotIsolated = errors.New("wan: not in namespaces of its own")
 func Isolate() error {
 	switch os.Getenv(stageVariable) {
 	case stageInit:
-		os.Exit(beInit())
+		os.Exit(runInit())
 	case stageSwitch:
-		os.Exit(beSwitch())
+		os.Exit(runSwitch())
 	case stageInside:
 		if os.Getppid() != 1 {
 			return fmt.Errorf("%w: %s is set from outside", ErrNotIsolated, stageVariable)
@@ -123,8 +123,8 @@ func newNamespaces(user bool) *syscall.SysProcAttr {
 	return attr
 }
 
-// beInit runs the init. When it exits, the kernel kills all processes in its namespace.
-func beInit() int {
+// runInit runs the init. When it exits, the kernel kills all processes in its namespace.
+func runInit() int {
 	unix.CloseOnExec(outcomeFD)
 	outcome := os.NewFile(outcomeFD, "outcome")
 	signals := passedOn()

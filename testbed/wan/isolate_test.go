@@ -24,8 +24,8 @@ import (
 // watch from outside.
 const roleVariable = "WAN_TEST_ROLE"
 
-// play is the program. It is isolated from the first line on.
-func play(role string) int {
+// runRole is the program. It is isolated from the first line on.
+func runRole(role string) int {
 	if err := Isolate(); err != nil {
 		fmt.Println("error:", err)
 		fmt.Println("missing:", strings.Join(Check(), "; "))

@@ -78,7 +78,7 @@ func (n *nat) translate(host int, packet []byte) (dst int, ok bool) {
 	} else {
 		dst = host4(to[:])
 		if n.hosts[dst] != nil {
-			return nobody, false // the address that the translation hides
+			return noHost, false // the address that the translation hides
 		}
 	}
 	from := n.hosts[host]
@@ -87,12 +87,12 @@ func (n *nat) translate(host int, packet []byte) (dst int, ok bool) {
 	}
 	s, ok := segmentOf(packet)
 	if !ok {
-		return nobody, false
+		return noHost, false
 	}
 	if public {
 		port, mapped := n.hosts[dst].in[endpoint{s.protocol, s.port(2)}]
 		if !mapped {
-			return nobody, false
+			return noHost, false
 		}
 		s.rewrite(16, address4(dst).As4(), 2, port)
 	}

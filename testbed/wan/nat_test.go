@@ -153,16 +153,16 @@ func TestWhatATranslationLetsThrough(t *testing.T) {
 		{name: "mapped in", host: 2, from: at(c, 1), to: at(publicA, 80), dst: 0, fromIs: at(c, 1), toIs: at(a, 8080)},
 		{name: "unmapped out", host: 0, from: at(a, free), to: at(c, 1), dst: 2, fromIs: at(publicA, dynamicFirst), toIs: at(c, 1)},
 		{name: "answer", learned: true, host: 2, from: at(c, 5), to: at(publicA, dynamicFirst), dst: 0, fromIs: at(c, 5), toIs: at(a, free)},
-		{name: "other protocol", learned: true, protocol: protocolTCP, host: 2, from: at(c, 5), to: at(publicA, dynamicFirst), dst: nobody},
-		{name: "unmapped in", host: 2, from: at(c, 1), to: at(publicA, 7946), dst: nobody},
-		{name: "hidden address", host: 2, from: at(c, 1), to: at(a, 7946), dst: nobody},
+		{name: "other protocol", learned: true, protocol: protocolTCP, host: 2, from: at(c, 5), to: at(publicA, dynamicFirst), dst: noHost},
+		{name: "unmapped in", host: 2, from: at(c, 1), to: at(publicA, 7946), dst: noHost},
+		{name: "hidden address", host: 2, from: at(c, 1), to: at(a, 7946), dst: noHost},
 		{name: "both", host: 0, from: at(a, 7946), to: at(publicB, 27946), dst: 1, fromIs: at(publicA, 17946), toIs: at(b, 7946)},
 		{name: "hairpin", host: 0, from: at(a, 7946), to: at(publicA, 80), dst: 0, fromIs: at(publicA, 17946), toIs: at(a, 8080)},
 		{name: "no NAT at either end", host: 2, from: at(c, 1), to: at(c, 2), dst: 2, fromIs: at(c, 1), toIs: at(c, 2)},
-		{name: "first fragment", host: 0, from: at(a, 1), to: at(c, 1), dst: nobody, change: func(p []byte) { p[6] = 0x20 }},
-		{name: "later fragment", host: 0, from: at(a, 1), to: at(c, 1), dst: nobody, change: func(p []byte) { p[7] = 9 }},
+		{name: "first fragment", host: 0, from: at(a, 1), to: at(c, 1), dst: noHost, change: func(p []byte) { p[6] = 0x20 }},
+		{name: "later fragment", host: 0, from: at(a, 1), to: at(c, 1), dst: noHost, change: func(p []byte) { p[7] = 9 }},
 		{name: "not to be fragmented", host: 0, from: at(a, 7946), to: at(c, 1), dst: 2, fromIs: at(publicA, 17946), toIs: at(c, 1), change: func(p []byte) { p[6] = 0x40 }},
-		{name: "ICMP", host: 0, from: at(a, 1), to: at(c, 1), dst: nobody, change: func(p []byte) { p[9] = 1 }},
+		{name: "ICMP", host: 0, from: at(a, 1), to: at(c, 1), dst: noHost, change: func(p []byte) { p[9] = 1 }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			n := newNAT(twoNATs())
@@ -178,7 +178,7 @@ func TestWhatATranslationLetsThrough(t *testing.T) {
 				k.change(p)
 			}
 			dst, ok := n.translate(k.host, p)
-			if ok != (k.dst != nobody) || dst != k.dst {
+			if ok != (k.dst != noHost) || dst != k.dst {
 				t.Fatalf("for %d, %v, want %d", dst, ok, k.dst)
 			}
 			if from, to := portsOf(p); ok && (from != k.fromIs || to != k.toIs) {

@@ -10,9 +10,9 @@ import (
 
 const (
 	mtu = 1400 // of every link, in bytes; IPv6 needs 1280
-	// inFlightMost is how many packets the switch holds, about 130 MB. More are dropped and
+	// maxInFlight is how many packets the switch holds, about 130 MB. More are dropped and
 	// counted as Overflow.
-	inFlightMost = 65536
+	maxInFlight = 65536
 )
 
 // Net is a running network.

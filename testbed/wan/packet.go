@@ -14,8 +14,8 @@ const (
 	bits6   = 64
 )
 
-// nobody stands for an address that is no host's.
-const nobody = -1
+// noHost stands for an address that is no host's.
+const noHost = -1
 
 // address4 and address6 are the addresses of a host by its position.
 func address4(host int) netip.Addr {
@@ -31,14 +31,14 @@ func address6(host int) netip.Addr {
 // host4 and host6 are the inverse, on the four or 16 bytes of an address.
 func host4(b []byte) int {
 	if b[0] != 10 || b[1] != 77 {
-		return nobody
+		return noHost
 	}
 	return int(binary.BigEndian.Uint16(b[2:])) - 1
 }
 
 func host6(b []byte) int {
 	if [14]byte(b) != [14]byte{0xfd, 0x77} {
-		return nobody
+		return noHost
 	}
 	return int(binary.BigEndian.Uint16(b[14:])) - 1
 }
@@ -48,21 +48,21 @@ func host6(b []byte) int {
 // lengths that contradict one another.
 func ends(p []byte) (src, dst int, ok bool) {
 	if len(p) < header4 {
-		return nobody, nobody, false
+		return noHost, noHost, false
 	}
 	switch p[0] >> 4 {
 	case 4:
 		header := int(p[0]&15) * 4
 		total := int(binary.BigEndian.Uint16(p[2:]))
 		if header < header4 || total < header || total != len(p) {
-			return nobody, nobody, false
+			return noHost, noHost, false
 		}
 		return host4(p[12:16]), host4(p[16:20]), true
 	case 6:
 		if len(p) < header6 || header6+int(binary.BigEndian.Uint16(p[4:])) != len(p) {
-			return nobody, nobody, false
+			return noHost, noHost, false
 		}
 		return host6(p[8:24]), host6(p[24:40]), true
 	}
-	return nobody, nobody, false
+	return noHost, noHost, false
 }

@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) {
 	if role := os.Getenv(roleVariable); role != "" {
-		os.Exit(play(role))
+		os.Exit(runRole(role))
 	}
 	// A fuzz worker talks to its parent through file descriptors that Isolate would
 	// not pass on; it needs no network.
@@ -381,7 +381,7 @@ func TestEveryOneOf22HostsReachesEveryOther(t *testing.T) {
 	}
 }
 
-func TestADeadSwitchIsTold(t *testing.T) {
+func TestADeadSwitchIsReported(t *testing.T) {
 	needIsolation(t)
 	n, err := New(Config{Hosts: []string{"ams", "fra"}})
 	if err != nil {

@@ -105,11 +105,11 @@ func (p *switchProcess) close() error {
 	return err
 }
 
-// beSwitch runs the switch process until its control socket closes.
-func beSwitch() int {
+// runSwitch runs the switch process until its control socket closes.
+func runSwitch() int {
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM) // the caller decides
 	runtime.GOMAXPROCS(2)                                 // one thread moves packets, one answers
-	raise()
+	raisePriority()
 	f := os.NewFile(controlFD, "control")
 	unix.CloseOnExec(controlFD)
 	conn, err := net.FileConn(f)
@@ -132,7 +132,7 @@ type control struct{ core atomic.Pointer[core] }
 
 // Start makes the switch forward packets.
 func (s *control) Start(cfg Config, _ *int) error {
-	c := newCore(len(cfg.Hosts), inFlightMost, cfg.Seed)
+	c := newCore(len(cfg.Hosts), maxInFlight, cfg.Seed)
 	if len(cfg.NAT) > 0 {
 		c.nat = newNAT(cfg.NAT)
 	}
@@ -164,9 +164,9 @@ func (s *control) Stats(_ int, stats *Stats) error {
 	return nil
 }
 
-// raise gives all present and future threads real-time priority, which needs root. The
+// raisePriority gives all present and future threads real-time priority, which needs root. The
 // kernel leaves at least 5 % of the machine to others (sched_rt_runtime_us).
-func raise() {
+func raisePriority() {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // of this thread, and those it makes
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {

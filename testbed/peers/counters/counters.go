@@ -24,8 +24,8 @@ type Scale struct {
 	Batches int           // of each in a round
 }
 
-// most is what counting may add to a decision, ns.
-const most = 8
+// maxOverhead is what counting may add to a decision, ns.
+const maxOverhead = 8
 
 // Cases are one goroutine and all cores. repo is the source of Subak.
 func (s Scale) Cases(repo string) []measure.Case {
@@ -37,10 +37,10 @@ func (s Scale) Cases(repo string) []measure.Case {
 		"what counting adds on its core while all cores count: a line that they shared would cost more", cores)}
 }
 
-func (s Scale) of(repo, id, what, claim string, goroutines int) measure.Case {
+func (s Scale) of(repo, id, what, expectation string, goroutines int) measure.Case {
 	probes := make([]*probe, 2)
 	c := measure.Case{ID: id, What: what, Show: []measure.Metric{measure.Nanos}, Batches: s.Batches}
-	c.Claims = []measure.Claim{{ID: id, What: claim, Metric: measure.Nanos, Relation: measure.Difference, Other: 1, Bound: most, Unit: "ns"}}
+	c.Expectations = []measure.Expectation{{ID: id, What: expectation, Metric: measure.Nanos, Relation: measure.Difference, Other: 1, Bound: maxOverhead, Unit: "ns"}}
 	c.Open = func(ctx context.Context) (func(), error) {
 		r, err := rig.New("bench-peers-")
 		if err != nil {
@@ -74,7 +74,7 @@ func start(ctx context.Context, r *rig.Rig, repo string, counting bool) (*probe,
 	path := filepath.Join(r.Dir, "probe-"+strconv.FormatBool(counting))
 	var args []string
 	if !counting {
-		overlay, err := without(repo, r.Dir)
+		overlay, err := writeOverlay(repo, r.Dir)
 		if err != nil {
 			return nil, err
 		}

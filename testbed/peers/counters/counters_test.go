@@ -49,7 +49,7 @@ func TestOnlyCountersAreStripped(t *testing.T) {
 
 func TestTheOverlayHasTheFilesThatCount(t *testing.T) {
 	repo := source(t, map[string]string{"a.go": plain, "b.go": "package enforce\n", "a_test.go": plain, "internal/bucket/a.go": plain})
-	name, err := without(repo, t.TempDir())
+	name, err := writeOverlay(repo, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestTheOverlayHasTheFilesThatCount(t *testing.T) {
 
 func TestAPackageWithoutCountersIsAnError(t *testing.T) {
 	for _, files := range []map[string]string{nil, {"b.go": "package enforce\n"}, {"b.go": "no Go"}} {
-		if _, err := without(source(t, files), t.TempDir()); err == nil {
+		if _, err := writeOverlay(source(t, files), t.TempDir()); err == nil {
 			t.Errorf("no error for %v", files)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// without writes the overlay of a build in which package enforce counts nothing,
+// writeOverlay writes the overlay of a build in which package enforce counts nothing,
 // and returns its path.
-func without(repo, dir string) (string, error) {
+func writeOverlay(repo, dir string) (string, error) {
 	files, err1 := filepath.Glob(filepath.Join(repo, "enforce", "*.go"))
 	inner, err2 := filepath.Glob(filepath.Join(repo, "enforce", "internal", "*", "*.go"))
 	if err := errors.Join(err1, err2); err != nil {
@@ -54,8 +54,8 @@ func without(repo, dir string) (string, error) {
 // counters, it is replaced by one that always finds the core busy. The tab keeps a longer name
 // that ends in n from matching.
 const (
-	looked = "\tn := c.admitted.Load()"
-	busy   = "\tn := c.mark.Load() + busyRun*cost"
+	counterRead = "\tn := c.admitted.Load()"
+	busy        = "\tn := c.mark.Load() + busyRun*cost"
 )
 
 // counts matches a statement that adds to a counter, as gofmt writes it.
@@ -65,5 +65,5 @@ var counts = regexp.MustCompile(`(?m)^(\t+)([\w.]+\.(?:admitted|refused|borrowed
 // nothing, _, _ = &c.admitted, n, and says how many there were.
 func strip(text []byte) (bare []byte, n int) {
 	bare = counts.ReplaceAll(text, []byte("${1}_, _ = &$2, $3$4"))
-	return bytes.ReplaceAll(bare, []byte(looked), []byte(busy)), len(counts.FindAll(text, -1))
+	return bytes.ReplaceAll(bare, []byte(counterRead), []byte(busy)), len(counts.FindAll(text, -1))
 }

@@ -107,7 +107,7 @@ func Dial(t Target) (*Driver, error) {
 			return nil, fmt.Errorf("drive: %w", err)
 		}
 		if d.raw = append(d.raw, raw); t.Kind == HTTP {
-			d.conns = append(d.conns, &httpConn{d: d, raw: raw, request: bytes.Clone(t.Request), buf: make([]byte, answerMax)})
+			d.conns = append(d.conns, &httpConn{d: d, raw: raw, request: bytes.Clone(t.Request), buf: make([]byte, maxResponseSize)})
 		} else {
 			d.conns = append(d.conns, newRPC(d, raw))
 		}

@@ -96,7 +96,7 @@ func TestEveryRequestOfHTTPIsSentAndCountedOnce(t *testing.T) {
 	}
 }
 
-func TestKeysComeAgainAfterAsManyAsThereAre(t *testing.T) {
+func TestKeysRepeatInACycle(t *testing.T) {
 	var got seen
 	target := httpTarget(t, func(w http.ResponseWriter, r *http.Request) {
 		got.add(r.Header.Get("X-Key"))
@@ -116,7 +116,7 @@ func TestKeysComeAgainAfterAsManyAsThereAre(t *testing.T) {
 	}
 }
 
-func TestAnAnswerOfHTTPThatIsNotTheExpectedOneIsAnError(t *testing.T) {
+func TestAnUnexpectedHTTPResponseIsAnError(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		empty bool
@@ -187,7 +187,7 @@ func TestEveryCallOfGRPCIsSentAndCountedOnce(t *testing.T) {
 	}
 }
 
-func TestAnAnswerOfGRPCThatIsNotTheExpectedOneIsAnError(t *testing.T) {
+func TestAnUnexpectedGRPCResponseIsAnError(t *testing.T) {
 	for _, s := range []*service{
 		{answer: ratelimit.RateLimitResponse_OVER_LIMIT},
 		{answer: ratelimit.RateLimitResponse_OK, err: status.Error(codes.Unavailable, "later")},
@@ -245,7 +245,7 @@ func TestAGeneratorObeysOrdersThroughPipes(t *testing.T) {
 	}
 }
 
-func TestNobodyListensIsAnError(t *testing.T) {
+func TestDialingAClosedPortFails(t *testing.T) {
 	if _, err := Dial(Target{Kind: HTTP, Addr: closedPort(t), Conns: 2}); err == nil {
 		t.Error("no error")
 	}

@@ -18,7 +18,7 @@ type httpConn struct {
 	buf     []byte
 }
 
-const answerMax = 64 << 10
+const maxResponseSize = 64 << 10
 
 func (c *httpConn) run(more func() bool, h *load.Histogram) error {
 	for more() {
@@ -27,7 +27,7 @@ func (c *httpConn) run(more func() bool, h *load.Histogram) error {
 		if _, err := c.raw.Write(c.request); err != nil {
 			return fmt.Errorf("send: %w", err)
 		}
-		if err := c.answer(); err != nil {
+		if err := c.readResponse(); err != nil {
 			return err
 		}
 		h.Add(time.Since(sent))
@@ -35,8 +35,8 @@ func (c *httpConn) run(more func() bool, h *load.Histogram) error {
 	return nil
 }
 
-// answer reads one response, which must not be chunked.
-func (c *httpConn) answer() error {
+// readResponse reads one response, which must not be chunked.
+func (c *httpConn) readResponse() error {
 	have := 0
 	for {
 		n, err := c.raw.Read(c.buf[have:])

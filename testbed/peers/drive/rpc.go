@@ -36,8 +36,8 @@ type rpcConn struct {
 
 // call is one request in flight.
 type call struct {
-	sent   time.Time
-	answer []byte // the bytes of data received, five of the prefix first
+	sent     time.Time
+	response []byte // the bytes of data received, five of the prefix first
 }
 
 const (
@@ -116,7 +116,7 @@ func (c *rpcConn) send() {
 	_ = c.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: c.next, BlockFragment: head, EndHeaders: true})
 	_ = c.frames.WriteData(c.next, true, c.request)
 	c.window -= int64(len(c.request))
-	l.sent, l.answer = time.Now(), l.answer[:0]
+	l.sent, l.response = time.Now(), l.response[:0]
 	c.calls[c.next] = l
 	c.next += 2
 }
@@ -155,7 +155,7 @@ func (c *rpcConn) data(f *http2.DataFrame) error {
 	if l == nil || f.StreamEnded() {
 		return fmt.Errorf("unexpected data on stream %d", f.StreamID)
 	}
-	l.answer = append(l.answer, f.Data()...)
+	l.response = append(l.response, f.Data()...)
 	if c.taken += f.Length; c.taken >= giveBack {
 		_ = c.frames.WriteWindowUpdate(0, c.taken)
 		c.taken = 0
@@ -179,8 +179,8 @@ func (c *rpcConn) headers(f *http2.HeadersFrame, h *load.Histogram) error {
 	if c.status != "0" {
 		return fmt.Errorf("grpc-status %q %q", c.status, c.message)
 	}
-	if len(l.answer) < prefixLen || !bytes.HasPrefix(l.answer[prefixLen:], c.d.target.Answer) {
-		return fmt.Errorf("answer % x, want it to begin with % x", l.answer, c.d.target.Answer)
+	if len(l.response) < prefixLen || !bytes.HasPrefix(l.response[prefixLen:], c.d.target.Answer) {
+		return fmt.Errorf("answer % x, want it to begin with % x", l.response, c.d.target.Answer)
 	}
 	h.Add(time.Since(l.sent))
 	delete(c.calls, f.StreamID)

@@ -89,14 +89,14 @@ func (p *pool) Get() []byte {
 
 func (p *pool) Put(b []byte) { p.p.Put(&b) }
 
-// answerSize is the body of the backend's answers, bytes: a small API object.
-const answerSize = 512
+// responseSize is the body of the backend's answers, bytes: a small API object.
+const responseSize = 512
 
 // Backend answers every request without a body with the same small 200, as
 // cheaply as a process can: it looks no further than for the head's end.
 func Backend(l net.Listener) error {
 	answer := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-		answerSize, bytes.Repeat([]byte("x"), answerSize))
+		responseSize, bytes.Repeat([]byte("x"), responseSize))
 	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -105,11 +105,11 @@ func Backend(l net.Listener) error {
 		if err != nil {
 			return fmt.Errorf("floor: %w", err)
 		}
-		go answerAll(c, answer)
+		go respondToAll(c, answer)
 	}
 }
 
-func answerAll(c net.Conn, answer []byte) {
+func respondToAll(c net.Conn, answer []byte) {
 	defer c.Close()
 	buf := make([]byte, 16<<10)
 	have := 0

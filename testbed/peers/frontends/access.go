@@ -11,19 +11,19 @@ import (
 // accessLog is the reverse proxy with a line in a file for every request, and without. The
 // requests have all that a line can show: a tenant and a trace context.
 func (b *Bench) accessLog() measure.Case {
-	logging := func(name, requests string) rival {
-		return behind(name, func(ctx context.Context, r *stage, back string) (server, error) {
-			return r.node(ctx, "", loggingDoor(back, requests, filepath.Join(r.rig.Dir, "access.log")))
+	logging := func(name, requests string) contender {
+		return behind(name, func(ctx context.Context, r *harness, back string) (server, error) {
+			return r.node(ctx, "", loggingListener(back, requests, filepath.Join(r.rig.Dir, "access.log")))
 		})
 	}
 	target := proxyTarget()
 	target.Request = request(proxyPath, "X-Api-Key: 3f9a1c7e5b2d4f6081a3c5e7", "Traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
-	return b.door("doors/access-log", fmt.Sprintf("reverse proxy: every request logged to a file, %d connections", httpConns), target, []measure.Claim{
+	return b.frontendCase("doors/access-log", fmt.Sprintf("reverse proxy: every request logged to a file, %d connections", httpConns), target, []measure.Expectation{
 		atLeast("doors/access-log", "access log: the proxy's requests/s beside those without it", 0, 1, 0.95),
-		noted(atMost("doors/access-log-cpu", "its CPU for each request", measure.CPU, 0)),
+		reportOnly(atMost("doors/access-log-cpu", "its CPU for each request", measure.CPU, 0)),
 	}, logging("subak run, access log", "all"), logging("subak run", "none"))
 }
 
-func loggingDoor(backend, requests, file string) string {
-	return proxyDoor(backend) + fmt.Sprintf("    tenant: {header: X-Api-Key}\naccess_log: {requests: %s, file: %q}\n", requests, file)
+func loggingListener(backend, requests, file string) string {
+	return proxyListener(backend) + fmt.Sprintf("    tenant: {header: X-Api-Key}\naccess_log: {requests: %s, file: %q}\n", requests, file)
 }

@@ -54,35 +54,35 @@ type Scale struct {
 	Smoke bool
 }
 
-// rival is one side of a door's case.
-type rival struct {
+// contender is one side of a door's case.
+type contender struct {
 	name  string
-	start func(context.Context, *stage) (server, error)
+	start func(context.Context, *harness) (server, error)
 }
 
 // ofFloor is a rival that this program serves.
-func ofFloor(name, kind string, more ...string) rival {
-	return rival{name, func(ctx context.Context, r *stage) (server, error) { return r.floor(ctx, kind, more...) }}
+func ofFloor(name, kind string, more ...string) contender {
+	return contender{name, func(ctx context.Context, r *harness) (server, error) { return r.floor(ctx, kind, more...) }}
 }
 
-// roomy makes a floor collect garbage as rarely as a busy node. Claims use Go's default;
+// nodeGCFlag makes a floor collect garbage as rarely as a busy node. Claims use Go's default;
 // the extra figure shows how much of a node's speed comes from this setting.
-const roomy = "--gogc=400"
+const nodeGCFlag = "--gogc=400"
 
 // ofNode is a node with a door; see [stage.node].
-func ofNode(tenants, text string) rival {
-	return rival{"subak run", func(ctx context.Context, r *stage) (server, error) { return r.node(ctx, tenants, text) }}
+func ofNode(tenants, text string) contender {
+	return contender{"subak run", func(ctx context.Context, r *harness) (server, error) { return r.node(ctx, tenants, text) }}
 }
 
-// door is a case of rivals that get the same requests.
-func (b *Bench) door(id, what string, t drive.Target, claims []measure.Claim, rivals ...rival) measure.Case {
+// frontendCase is a case of rivals that get the same requests.
+func (b *Bench) frontendCase(id, what string, t drive.Target, expectations []measure.Expectation, contenders ...contender) measure.Case {
 	c := measure.Case{
-		ID: id, What: what, Batches: b.Scale.Batches, Claims: claims,
+		ID: id, What: what, Batches: b.Scale.Batches, Expectations: expectations,
 		Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 	}
-	r := &stage{bench: b}
-	c.Open = r.opener(t, rivals...)
-	for i, v := range rivals {
+	r := &harness{bench: b}
+	c.Open = r.opener(t, contenders...)
+	for i, v := range contenders {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (measure.Reading, error) {
 			s := r.servers[i]
 			return s.withCPU(func() (measure.Reading, error) { return r.gen.Drive(drive.Order{Index: s.target, Span: b.Scale.Batch}) })
@@ -110,17 +110,17 @@ func (s server) cpu() (time.Duration, error) {
 }
 
 // atLeast is a claim on the requests per second of side beside other's.
-func atLeast(id, what string, side, other int, bound float64) measure.Claim {
-	return measure.Claim{ID: id, What: what, Metric: measure.Rate, Side: side, Other: other, Sense: measure.AtLeast, Bound: bound}
+func atLeast(id, what string, side, other int, bound float64) measure.Expectation {
+	return measure.Expectation{ID: id, What: what, Metric: measure.Rate, Side: side, Other: other, Sense: measure.AtLeast, Bound: bound}
 }
 
 // atMost is a claim on another metric of the first side beside the second's.
-func atMost(id, what string, m measure.Metric, bound float64) measure.Claim {
-	return measure.Claim{ID: id, What: what, Metric: m, Other: 1, Bound: bound}
+func atMost(id, what string, m measure.Metric, bound float64) measure.Expectation {
+	return measure.Expectation{ID: id, What: what, Metric: m, Other: 1, Bound: bound}
 }
 
-// noted is a figure without a bound.
-func noted(c measure.Claim) measure.Claim {
+// reportOnly is a figure without a bound.
+func reportOnly(c measure.Expectation) measure.Expectation {
 	c.Sense = measure.NoBound
 	return c
 }

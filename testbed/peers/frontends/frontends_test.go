@@ -18,13 +18,13 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-func TestNodesOfAllDoorsHaveAValidConfiguration(t *testing.T) {
-	for name, door := range map[string]string{
-		"check": checkDoor, "check with tenants": tenantDoor, "proxy": proxyDoor("127.0.0.1:9"), "rls": rpcDoor(""), "rls with tenants": rpcDoor("api_key"),
-		"access log": loggingDoor("127.0.0.1:9", "all", "access.log"),
+func TestNodesOfAllFrontendsHaveAValidConfiguration(t *testing.T) {
+	for name, frontend := range map[string]string{
+		"check": checkListener, "check with tenants": tenantListener, "proxy": proxyListener("127.0.0.1:9"), "rls": rpcFrontend(""), "rls with tenants": rpcFrontend("api_key"),
+		"access log": loggingListener("127.0.0.1:9", "all", "access.log"),
 	} {
 		for _, tenants := range []string{"", keyTenants} {
-			if _, err := config.Parse(name, []byte(nodeFile("127.0.0.1:7", "127.0.0.1:8", "127.0.0.1:9", tenants, door))); err != nil {
+			if _, err := config.Parse(name, []byte(nodeFile("127.0.0.1:7", "127.0.0.1:8", "127.0.0.1:9", tenants, frontend))); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -80,11 +80,11 @@ Transfer/sec:      4.49MB
 	}
 }
 
-func TestClaimsHaveNamesOfTheirOwn(t *testing.T) {
+func TestExpectationIDsAreUnique(t *testing.T) {
 	b := &Bench{Scale: Scale{Keys: 5}}
 	seen := map[string]bool{}
 	for _, c := range b.Cases() {
-		for _, cl := range c.Claims {
+		for _, cl := range c.Expectations {
 			if seen[cl.ID] || !strings.HasPrefix(cl.ID, c.ID) {
 				t.Errorf("claim %q of case %q", cl.ID, c.ID)
 			}

@@ -25,7 +25,7 @@ func checkFields() []string {
 	return []string{"X-Original-Method: GET", "X-Original-URI: /api/items?id=7", "X-Forwarded-For: 203.0.113.7"}
 }
 
-const checkDoor = `listeners:
+const checkListener = `listeners:
   - name: edge
     listen: LISTEN
     check: {enabled: true}
@@ -36,8 +36,8 @@ const checkDoor = `listeners:
 
 const proxyPath = "/api/items?id=7"
 
-// proxyDoor is a listener in front of a backend.
-func proxyDoor(backend string) string {
+// proxyListener is a listener in front of a backend.
+func proxyListener(backend string) string {
 	return fmt.Sprintf(`listeners:
   - name: edge
     listen: LISTEN
@@ -57,17 +57,17 @@ func proxyTarget() drive.Target {
 
 // check is forward-auth.
 func (b *Bench) check() measure.Case {
-	return b.door("doors/check", fmt.Sprintf("forward-auth: one check, %d connections", httpConns), checkTarget(), []measure.Claim{
+	return b.frontendCase("doors/check", fmt.Sprintf("forward-auth: one check, %d connections", httpConns), checkTarget(), []measure.Expectation{
 		atLeast("doors/check", "forward-auth: requests/s beside a bare handler's that answers 204", 0, 1, 0.95),
-		noted(atMost("doors/check-cpu", "its CPU for each request", measure.CPU, 0)),
-		noted(atMost("doors/check-p99", "its p99", measure.Tail, 0)),
-		noted(atLeast("doors/check-roomy", "its requests/s beside that handler's with a node's collector", 0, 2, 0)),
-	}, append(checks(), ofFloor("net/http, roomy heap", "allow", roomy))...)
+		reportOnly(atMost("doors/check-cpu", "its CPU for each request", measure.CPU, 0)),
+		reportOnly(atMost("doors/check-p99", "its p99", measure.Tail, 0)),
+		reportOnly(atLeast("doors/check-roomy", "its requests/s beside that handler's with a node's collector", 0, 2, 0)),
+	}, append(checks(), ofFloor("net/http, roomy heap", "allow", nodeGCFlag))...)
 }
 
 // behind makes a rival that needs a backend of its own.
-func behind(name string, start func(ctx context.Context, r *stage, backend string) (server, error)) rival {
-	return rival{name, func(ctx context.Context, r *stage) (server, error) {
+func behind(name string, start func(ctx context.Context, r *harness, backend string) (server, error)) contender {
+	return contender{name, func(ctx context.Context, r *harness) (server, error) {
 		back, err := r.floor(ctx, "backend")
 		if err != nil {
 			return server{}, err
@@ -78,45 +78,47 @@ func behind(name string, start func(ctx context.Context, r *stage, backend strin
 
 // proxy is the reverse proxy.
 func (b *Bench) proxy() measure.Case {
-	return b.door("doors/proxy", fmt.Sprintf("reverse proxy: one small GET, %d connections", httpConns), proxyTarget(), []measure.Claim{
+	return b.frontendCase("doors/proxy", fmt.Sprintf("reverse proxy: one small GET, %d connections", httpConns), proxyTarget(), []measure.Expectation{
 		atLeast("doors/proxy", "reverse proxy: requests/s beside a pooled, tuned ReverseProxy's", 0, 1, 0.95),
 		atMost("doors/proxy-p99", "reverse proxy: p99 beside that one's", measure.Tail, 1.2),
-		noted(atMost("doors/proxy-cpu", "its CPU for each request", measure.CPU, 0)),
+		reportOnly(atMost("doors/proxy-cpu", "its CPU for each request", measure.CPU, 0)),
 		atLeast("doors/proxy-tuned", "that the floor is tuned: its requests/s beside an untuned one's", 1, 2, 1.6),
-		noted(atLeast("doors/proxy-roomy", "its requests/s beside the tuned one's with a node's collector", 0, 3, 0)),
-	}, append(proxies(), proxyFloor("ReverseProxy, untuned", "proxy"), proxyFloor("tuned, roomy heap", "proxy-tuned", roomy))...)
+		reportOnly(atLeast("doors/proxy-roomy", "its requests/s beside the tuned one's with a node's collector", 0, 3, 0)),
+	}, append(proxies(), proxyFloor("ReverseProxy, untuned", "proxy"), proxyFloor("tuned, roomy heap", "proxy-tuned", nodeGCFlag))...)
 }
 
 // proxies are the node and its floor, each with a backend.
-func proxies() []rival {
-	return []rival{
-		behind("subak run", func(ctx context.Context, r *stage, back string) (server, error) {
-			return r.node(ctx, "", proxyDoor(back))
+func proxies() []contender {
+	return []contender{
+		behind("subak run", func(ctx context.Context, r *harness, back string) (server, error) {
+			return r.node(ctx, "", proxyListener(back))
 		}),
 		proxyFloor("ReverseProxy, tuned", "proxy-tuned"),
 	}
 }
 
-func proxyFloor(name, kind string, more ...string) rival {
-	return behind(name, func(ctx context.Context, r *stage, back string) (server, error) {
+func proxyFloor(name, kind string, more ...string) contender {
+	return behind(name, func(ctx context.Context, r *harness, back string) (server, error) {
 		return r.floor(ctx, kind, append([]string{"http://" + back}, more...)...)
 	})
 }
 
 // checks are the node with its check endpoint, and the floor.
-func checks() []rival { return []rival{ofNode("", checkDoor), ofFloor("net/http, 204", "allow")} }
+func checks() []contender {
+	return []contender{ofNode("", checkListener), ofFloor("net/http, 204", "allow")}
+}
 
 // Floors compares each floor with itself. A ratio other than 1 is noise.
 func (b *Bench) Floors() []measure.Case {
 	tuned := proxies()[1]
 	allow, ok := ofFloor("net/http, 204", "allow"), ofFloor("grpc-go, always OK", "always-ok")
-	same := func(id string) []measure.Claim {
-		return []measure.Claim{noted(atLeast(id, "a floor beside itself", 0, 1, 0))}
+	same := func(id string) []measure.Expectation {
+		return []measure.Expectation{reportOnly(atLeast(id, "a floor beside itself", 0, 1, 0))}
 	}
 	return []measure.Case{
-		b.door("floors/check", "net/http twice", checkTarget(), same("floors/check"), allow, allow),
-		b.door("floors/rls", "grpc-go twice", rpcTarget(256), same("floors/rls"), ok, ok),
-		b.door("floors/proxy", "ReverseProxy twice", proxyTarget(), same("floors/proxy"), tuned, tuned),
+		b.frontendCase("floors/check", "net/http twice", checkTarget(), same("floors/check"), allow, allow),
+		b.frontendCase("floors/rls", "grpc-go twice", rpcTarget(256), same("floors/rls"), ok, ok),
+		b.frontendCase("floors/proxy", "ReverseProxy twice", proxyTarget(), same("floors/proxy"), tuned, tuned),
 	}
 }
 
@@ -126,5 +128,5 @@ func (b *Bench) Cases() []measure.Case {
 	all = append(all, b.quotaCases()...)
 	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
 	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)
-	return append(append(all, b.keyCases()...), b.besideRedis(), b.withoutCounting(), b.atOneRate(), b.amongMany(), b.redisMemory())
+	return append(append(all, b.keyCases()...), b.versusRedis(), b.withoutCounting(), b.atOneRate(), b.amongMany(), b.redisMemory())
 }

@@ -18,24 +18,24 @@ import (
 const growthMax = 32
 
 // keys sends a door a number of distinct keys, each the name of a tenant.
-func (b *Bench) keys(id, what string, t drive.Target, v rival) measure.Case {
-	r := &stage{bench: b}
+func (b *Bench) keys(id, what string, t drive.Target, v contender) measure.Case {
+	r := &harness{bench: b}
 	c := measure.Experiment(id, fmt.Sprintf("%d distinct %s", b.Scale.Keys, what), func(context.Context) ([]float64, error) {
 		s := r.servers[0]
 		before, seriesBefore, err1 := s.size()
 		batch, err2 := r.gen.Drive(drive.Order{Index: s.target, Count: b.Scale.Keys})
 		after, seriesAfter, err3 := s.size()
-		return []float64{float64(after-before) / 1e6, float64(seriesAfter - seriesBefore), float64(batch.Ops)}, cmp.Or(err1, err2, err3, r.apart(t, s))
+		return []float64{float64(after-before) / 1e6, float64(seriesAfter - seriesBefore), float64(batch.Ops)}, cmp.Or(err1, err2, err3, r.checkTenantsDistinguished(t, s))
 	}, []string{"memory grew by", "metric series grew by", "keys that were sent"},
-		measure.Claim{ID: id + "-memory", What: "resident memory that a node gains by them", Bound: growthMax, Unit: "MB"},
-		measure.Claim{ID: id + "-series", What: "metric series that it gains by them", Bound: 0, Unit: "series"},
-		measure.Claim{ID: id + "-sent", What: "keys that were sent, all admitted", Sense: measure.NoBound, Unit: "keys"})
+		measure.Expectation{ID: id + "-memory", What: "resident memory that a node gains by them", Bound: growthMax, Unit: "MB"},
+		measure.Expectation{ID: id + "-series", What: "metric series that it gains by them", Bound: 0, Unit: "series"},
+		measure.Expectation{ID: id + "-sent", What: "keys that were sent, all admitted", Sense: measure.NoBound, Unit: "keys"})
 	c.Open = r.opener(t, v)
 	return c
 }
 
-// apart checks that the node distinguishes tenants: a frequent key must be refused.
-func (r *stage) apart(t drive.Target, s server) error {
+// checkTenantsDistinguished checks that the node distinguishes tenants: a frequent key must be refused.
+func (r *harness) checkTenantsDistinguished(t drive.Target, s server) error {
 	t.Addr, t.Keys = s.addr, 1
 	i, err := r.gen.Dial(t)
 	if err != nil {
@@ -64,15 +64,15 @@ func (s server) size() (memory int64, series int, err error) {
 // keyTenants lets every key pass once, and bounds one that comes often.
 const keyTenants = "{each: 1/s}"
 
-const tenantDoor = checkDoor + "    tenant: {header: X-Api-Key}\n"
+const tenantListener = checkListener + "    tenant: {header: X-Api-Key}\n"
 
 func (b *Bench) keyCases() []measure.Case {
 	t := checkTarget()
 	t.Request = request("/v1/check", append(checkFields(), "X-Api-Key: "+placeholder)...)
 	t.Vary = bytes.Index(t.Request, []byte(placeholder))
 	return []measure.Case{
-		b.keys("keys/check", "API keys at the forward-auth door", t, ofNode(keyTenants, tenantDoor)),
-		b.keys("keys/fair", "API keys in a fair class", t, ofNode("{fair: true, each: 1/s}", tenantDoor)),
-		b.keys("keys/rls", "descriptor values at the RLS door", rpcTarget(0), ofNode(keyTenants, rpcDoor("api_key"))),
+		b.keys("keys/check", "API keys at the forward-auth door", t, ofNode(keyTenants, tenantListener)),
+		b.keys("keys/fair", "API keys in a fair class", t, ofNode("{fair: true, each: 1/s}", tenantListener)),
+		b.keys("keys/rls", "descriptor values at the RLS door", rpcTarget(0), ofNode(keyTenants, rpcFrontend("api_key"))),
 	}
 }

@@ -30,16 +30,16 @@ func (b *Bench) amongMany() measure.Case {
 	}
 	t := rpcTarget(0)
 	t.Conns = 2 * replicas
-	return b.withAftermath(measure.Case{
+	return b.withBackgroundCPU(measure.Case{
 		ID: id, Batches: min(4, b.Scale.Batches), Show: []measure.Metric{measure.CPU},
-		What:   fmt.Sprintf("RLS: one call at three nodes, for one of %d keys in turn and for one of %d", many, few),
-		Claims: []measure.Claim{atMost(id+"-flat", "CPU of all nodes for a decision among many keys, beside one among few", measure.CPU, flatWithin)},
+		What:         fmt.Sprintf("RLS: one call at three nodes, for one of %d keys in turn and for one of %d", many, few),
+		Expectations: []measure.Expectation{atMost(id+"-flat", "CPU of all nodes for a decision among many keys, beside one among few", measure.CPU, flatWithin)},
 	}, t, ofFilled("many keys", many), ofFilled("few keys", few))
 }
 
 // ofFilled is three nodes that have counted so many keys once, and are then asked for those.
-func ofFilled(name string, keys uint32) rival {
-	return rival{name, func(ctx context.Context, r *stage) (server, error) {
+func ofFilled(name string, keys uint32) contender {
+	return contender{name, func(ctx context.Context, r *harness) (server, error) {
 		s, err := keyNodes(ctx, r, "hour", max(int(keys), 10_000))
 		if s.keys = keys; err != nil {
 			return s, err

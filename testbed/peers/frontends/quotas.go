@@ -67,11 +67,11 @@ backend site
 
 // otherProxy is nginx or HAProxy.
 type otherProxy struct {
-	name, limiter string
-	main          string // the frame of each configuration
-	own           string // a site with the proxy's own limiter
-	site          string // a site with room for the lines that a snippet asks for
-	asking        string // the manual's file for forward-auth
+	name, limiter   string
+	main            string // the frame of each configuration
+	own             string // a site with the proxy's own limiter
+	site            string // a site with room for the lines that a snippet asks for
+	forwardAuthFile string // the manual's file for forward-auth
 }
 
 var (
@@ -82,21 +82,21 @@ var (
 func (b *Bench) quotaCases() (cases []measure.Case) {
 	for _, p := range []otherProxy{nginx, haproxy} {
 		id := "quotas/" + p.name
-		cases = append(cases, b.door(id, fmt.Sprintf("%s: one small GET to a backend, %d connections", p.name, httpConns), proxyTarget(), []measure.Claim{
+		cases = append(cases, b.frontendCase(id, fmt.Sprintf("%s: one small GET to a backend, %d connections", p.name, httpConns), proxyTarget(), []measure.Expectation{
 			atLeast(id, p.name+" with quotas: requests/s beside its own "+p.limiter, 0, 1, 0.9),
-			noted(atMost(id+"-cpu", "its CPU for each request, the node's included", measure.CPU, 0)),
-			noted(atLeast(id+"-asking", "asking for each request: requests/s beside its own "+p.limiter, 2, 1, 0)),
-		}, rival{"quotas", p.withQuotas}, rival{p.limiter, p.withOwn}, rival{"forward-auth", p.withChecks}))
+			reportOnly(atMost(id+"-cpu", "its CPU for each request, the node's included", measure.CPU, 0)),
+			reportOnly(atLeast(id+"-asking", "asking for each request: requests/s beside its own "+p.limiter, 2, 1, 0)),
+		}, contender{"quotas", p.withQuotas}, contender{p.limiter, p.withOwn}, contender{"forward-auth", p.withChecks}))
 	}
 	return cases
 }
 
-func (p otherProxy) withOwn(ctx context.Context, r *stage) (server, error) {
+func (p otherProxy) withOwn(ctx context.Context, r *harness) (server, error) {
 	return p.start(ctx, r, p.own, nil)
 }
 
-func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
-	node, err := r.node(ctx, "", checkDoor+"    quota: {enabled: true}\n")
+func (p otherProxy) withQuotas(ctx context.Context, r *harness) (server, error) {
+	node, err := r.node(ctx, "", checkListener+"    quota: {enabled: true}\n")
 	if err != nil {
 		return server{}, err
 	}
@@ -121,10 +121,10 @@ func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
 	return p.start(ctx, r, string(text)+fmt.Sprintf(p.site, added), &node)
 }
 
-func (p otherProxy) withChecks(ctx context.Context, r *stage) (server, error) {
+func (p otherProxy) withChecks(ctx context.Context, r *harness) (server, error) {
 	dir, err1 := filepath.Abs(filepath.Join(r.bench.Repo, "testbed/proxies"))
-	text, err2 := os.ReadFile(filepath.Join(dir, p.asking))
-	node, err3 := r.node(ctx, "", checkDoor)
+	text, err2 := os.ReadFile(filepath.Join(dir, p.forwardAuthFile))
+	node, err3 := r.node(ctx, "", checkListener)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return server{}, err
 	}
@@ -136,7 +136,7 @@ func (p otherProxy) withChecks(ctx context.Context, r *stage) (server, error) {
 
 // start runs the proxy before the stage's backend. That is an nginx, which is fast enough
 // to leave the proxy as the bottleneck.
-func (p otherProxy) start(ctx context.Context, r *stage, text string, node *server) (s server, err error) {
+func (p otherProxy) start(ctx context.Context, r *harness, text string, node *server) (s server, err error) {
 	if r.backend == "" {
 		if s, err = nginx.launch(ctx, r, "server { listen SITE; return 200 ok; }", true); err != nil {
 			return s, err
@@ -148,7 +148,7 @@ func (p otherProxy) start(ctx context.Context, r *stage, text string, node *serv
 	return s, err
 }
 
-func (p otherProxy) launch(ctx context.Context, r *stage, text string, isBackend bool) (server, error) {
+func (p otherProxy) launch(ctx context.Context, r *harness, text string, isBackend bool) (server, error) {
 	program, err := exec.LookPath(p.name)
 	if err != nil {
 		if program, err = exec.LookPath("/usr/sbin/" + p.name); err != nil {

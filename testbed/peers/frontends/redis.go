@@ -28,63 +28,63 @@ func zipfTarget() drive.Target {
 	return t
 }
 
-// besideRedis is three nodes with a key limit, beside three servers that count in one Redis.
-func (b *Bench) besideRedis() measure.Case {
+// versusRedis is three nodes with a key limit, beside three servers that count in one Redis.
+func (b *Bench) versusRedis() measure.Case {
 	const id = "perkey/redis"
 	t := zipfTarget()
-	rivals := append(nodesAndRedis(), ofRedis("the same, requests batched", "redis-batched"))
-	cpu := func(id, what string, side int) measure.Claim {
-		return measure.Claim{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
+	contenders := append(nodesAndRedis(), ofRedis("the same, requests batched", "redis-batched"))
+	cpu := func(id, what string, side int) measure.Expectation {
+		return measure.Expectation{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
 	}
-	batchedTail := noted(atMost(id+"-batched-p99", "the p99 beside that", measure.Tail, 0))
+	batchedTail := reportOnly(atMost(id+"-batched-p99", "the p99 beside that", measure.Tail, 0))
 	batchedTail.Other = 2
 	c := measure.Case{
 		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
 			// At saturation the p99 is the wait for the shared core. perkey/same-rate has the bound.
-			noted(atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 0)),
-			noted(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
+			reportOnly(atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 0)),
+			reportOnly(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
 		},
 	}
-	return b.withAftermath(c, t, rivals...)
+	return b.withBackgroundCPU(c, t, contenders...)
 }
 
-func nodesAndRedis() []rival {
-	nodes := func(ctx context.Context, r *stage) (server, error) { return keyNodes(ctx, r, "min", 4*zipfKeys) }
-	return []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
+func nodesAndRedis() []contender {
+	nodes := func(ctx context.Context, r *harness) (server, error) { return keyNodes(ctx, r, "min", 4*zipfKeys) }
+	return []contender{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
 }
 
-// withoutCounting is besideRedis for servers that count nothing. It shows the p99 that three busy
+// withoutCounting is versusRedis for servers that count nothing. It shows the p99 that three busy
 // processes on one core have without any limiter.
 func (b *Bench) withoutCounting() measure.Case {
 	const id = "perkey/floor"
 	t := zipfTarget()
 	c := measure.Case{
 		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Mid, measure.Tail},
-		What:   "RLS: the calls of perkey/redis, at servers that count nothing",
-		Claims: []measure.Claim{noted(atMost(id+"-p99", "the p99 of servers that count nothing, beside counting in Redis", measure.Tail, 0))},
+		What:         "RLS: the calls of perkey/redis, at servers that count nothing",
+		Expectations: []measure.Expectation{reportOnly(atMost(id+"-p99", "the p99 of servers that count nothing, beside counting in Redis", measure.Tail, 0))},
 	}
-	return b.withAftermath(c, t, rival{"three servers alone", uncounted}, nodesAndRedis()[1])
+	return b.withBackgroundCPU(c, t, contender{"three servers alone", uncounted}, nodesAndRedis()[1])
 }
 
-// atOneRate gives both sides of besideRedis the same traffic: half of what the side of Redis can serve.
+// atOneRate gives both sides of versusRedis the same traffic: half of what the side of Redis can serve.
 func (b *Bench) atOneRate() measure.Case {
 	const id = "perkey/same-rate"
-	t, r, rivals := zipfTarget(), &stage{bench: b}, nodesAndRedis()
+	t, r, contenders := zipfTarget(), &harness{bench: b}, nodesAndRedis()
 	t.Conns, t.Streams = t.Conns*t.Streams, 1
 	span := b.Scale.Batch * time.Duration(b.Scale.Batches)
 	c := measure.Case{
-		ID: id, Batches: 2, Open: r.opener(t, rivals...), Show: []measure.Metric{measure.Rate, measure.Mid, measure.Tail},
+		ID: id, Batches: 2, Open: r.opener(t, contenders...), Show: []measure.Metric{measure.Rate, measure.Mid, measure.Tail},
 		What: "RLS: the calls of perkey/redis, at half of the rate that the side of Redis can serve",
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost(id+"-p99", "key limits: the p99 at the same rate, beside counting in Redis", measure.Tail, 1),
-			noted(atMost(id+"-p50", "the median beside that", measure.Mid, 0)),
+			reportOnly(atMost(id+"-p50", "the median beside that", measure.Mid, 0)),
 		},
 	}
 	var rate int64
-	for i, v := range rivals {
+	for i, v := range contenders {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (measure.Reading, error) {
 			if rate == 0 {
 				most, err := r.gen.Drive(drive.Order{Index: r.servers[1].target, Span: span})
@@ -99,12 +99,12 @@ func (b *Bench) atOneRate() measure.Case {
 	return c
 }
 
-// withAftermath gives a case its sides. Nodes send copies, return tokens and sweep after a batch is
+// withBackgroundCPU gives a case its sides. Nodes send copies, return tokens and sweep after a batch is
 // over. So a batch pays for all the time since the one before it.
-func (b *Bench) withAftermath(c measure.Case, t drive.Target, rivals ...rival) measure.Case {
-	r := &stage{bench: b}
-	c.Open = r.opener(t, rivals...)
-	for i, v := range rivals {
+func (b *Bench) withBackgroundCPU(c measure.Case, t drive.Target, contenders ...contender) measure.Case {
+	r := &harness{bench: b}
+	c.Open = r.opener(t, contenders...)
+	for i, v := range contenders {
 		var before time.Duration
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (_ measure.Reading, err error) {
 			s := r.servers[i]
@@ -143,21 +143,21 @@ key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/%s}]
 envoy: [{name: envoys, listen: %q}]
 `
 
-func keyNodeFile(name string, i int, key, period string, table int, gossip, admin, door []string) string {
-	return fmt.Sprintf(keyNodeText, name, table, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, period, door[i])
+func keyNodeFile(name string, i int, key, period string, table int, gossip, admin, frontend []string) string {
+	return fmt.Sprintf(keyNodeText, name, table, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, period, frontend[i])
 }
 
-func keyNodes(ctx context.Context, r *stage, period string, table int) (server, error) {
+func keyNodes(ctx context.Context, r *harness, period string, table int) (server, error) {
 	ports, err := rig.FreePorts(host, 3*replicas)
 	if err != nil {
 		return server{}, err
 	}
-	gossip, admin, door, key := ports, ports[replicas:], ports[2*replicas:], rig.NewKey()
+	gossip, admin, frontend, key := ports, ports[replicas:], ports[2*replicas:], rig.NewKey()
 	var all []server
 	for i := range replicas {
 		n, err := r.rig.Node(fmt.Sprintf("n%d-%d", len(r.servers), i), admin[i], timeout)
 		if err == nil {
-			err = n.Configure(keyNodeFile(fmt.Sprint("n", i), i, key, period, table, gossip, admin, door))
+			err = n.Configure(keyNodeFile(fmt.Sprint("n", i), i, key, period, table, gossip, admin, frontend))
 		}
 		if err == nil {
 			err = n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap"))
@@ -165,7 +165,7 @@ func keyNodes(ctx context.Context, r *stage, period string, table int) (server, 
 		if err != nil {
 			return server{}, err
 		}
-		all = append(all, server{process: n.Process(), addr: door[i], node: n})
+		all = append(all, server{process: n.Process(), addr: frontend[i], node: n})
 	}
 	for _, s := range all {
 		if err := s.process.Await(ctx, "readiness", s.node.Ready); err != nil {
@@ -175,32 +175,32 @@ func keyNodes(ctx context.Context, r *stage, period string, table int) (server, 
 	return together(all), nil
 }
 
-// likeAHome makes a server collect garbage as rarely as a busy home of keys.
-const likeAHome = "--gogc=1600"
+// keyOwnerGCFlag makes a server collect garbage as rarely as a busy home of keys.
+const keyOwnerGCFlag = "--gogc=1600"
 
 // uncounted is the three servers of ofRedis without their Redis.
-func uncounted(ctx context.Context, r *stage) (_ server, err error) {
+func uncounted(ctx context.Context, r *harness) (_ server, err error) {
 	all := make([]server, replicas)
 	for i := 0; i < replicas && err == nil; i++ {
-		all[i], err = r.floor(ctx, "uncounted", likeAHome)
+		all[i], err = r.floor(ctx, "uncounted", keyOwnerGCFlag)
 	}
 	return together(all), err
 }
 
 // ofRedis is three servers of a kind, and their Redis.
-func ofRedis(name, kind string) rival {
-	return rival{name, func(ctx context.Context, r *stage) (_ server, err error) {
+func ofRedis(name, kind string) contender {
+	return contender{name, func(ctx context.Context, r *harness) (_ server, err error) {
 		all := make([]server, replicas+1)
 		all[replicas], err = r.redis(ctx)
 		for i := 0; i < replicas && err == nil; i++ {
-			all[i], err = r.floor(ctx, kind, likeAHome, all[replicas].addr)
+			all[i], err = r.floor(ctx, kind, keyOwnerGCFlag, all[replicas].addr)
 		}
 		return together(all), err
 	}}
 }
 
 // redis starts one that has no replica and writes nothing to disk.
-func (r *stage) redis(ctx context.Context) (s server, err error) {
+func (r *harness) redis(ctx context.Context) (s server, err error) {
 	ports, err := rig.FreePorts(host, 1)
 	if err != nil {
 		return s, err
@@ -234,7 +234,7 @@ end`
 func (b *Bench) redisMemory() measure.Case {
 	const id = "perkey/memory-redis"
 	return measure.Experiment(id, fmt.Sprintf("%d keys in one Redis without a replica", b.Scale.Keys), func(ctx context.Context) (_ []float64, err error) {
-		r, none := &stage{bench: b}, []float64{0}
+		r, none := &harness{bench: b}, []float64{0}
 		if r.rig, err = rig.New("bench-peers-"); err != nil {
 			return none, err
 		}
@@ -247,5 +247,5 @@ func (b *Bench) redisMemory() measure.Case {
 		err2 := askRedis(s.addr, radix.Cmd(nil, "EVAL", fillScript, "0", store.Key("edge", "%08x", time.Now()), strconv.FormatInt(b.Scale.Keys, 10)))
 		after, err3 := s.process.Usage()
 		return []float64{float64(after.RSS-before.RSS) / float64(b.Scale.Keys)}, cmp.Or(err1, err2, err3)
-	}, []string{"resident bytes for a key"}, measure.Claim{ID: id, What: "resident memory for a key in Redis", Sense: measure.NoBound, Unit: "bytes"})
+	}, []string{"resident bytes for a key"}, measure.Expectation{ID: id, What: "resident memory for a key in Redis", Sense: measure.NoBound, Unit: "bytes"})
 }

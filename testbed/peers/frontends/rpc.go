@@ -39,8 +39,8 @@ func rpcTarget(keys uint32) drive.Target {
 	}
 }
 
-// rpcDoor is a door for Envoy; its one rule may tell tenants apart.
-func rpcDoor(tenant string) string {
+// rpcFrontend is a door for Envoy; its one rule may tell tenants apart.
+func rpcFrontend(tenant string) string {
 	if tenant != "" {
 		tenant = ", tenant: " + tenant
 	}
@@ -56,10 +56,10 @@ func rpcDoor(tenant string) string {
 func (b *Bench) rls() measure.Case {
 	const keys = 256
 	what := fmt.Sprintf("RLS: one call, %d connections with %d calls in flight on each", rpcConns, rpcStreams)
-	return b.door("doors/rls", what, rpcTarget(keys), []measure.Claim{
+	return b.frontendCase("doors/rls", what, rpcTarget(keys), []measure.Expectation{
 		atLeast("doors/rls", "RLS: requests/s beside a bare grpc-go server's that always says OK", 0, 1, 0.85),
 		atMost("doors/rls-cpu", "RLS: server CPU for each request beside that one's", measure.CPU, 1.15),
-		noted(atMost("doors/rls-p99", "its p99", measure.Tail, 0)),
-		noted(atLeast("doors/rls-roomy", "its requests/s beside that server's with a node's collector", 0, 2, 0)),
-	}, ofNode("", rpcDoor("")), ofFloor("grpc-go, always OK", "always-ok"), ofFloor("grpc-go, roomy heap", "always-ok", roomy))
+		reportOnly(atMost("doors/rls-p99", "its p99", measure.Tail, 0)),
+		reportOnly(atLeast("doors/rls-roomy", "its requests/s beside that server's with a node's collector", 0, 2, 0)),
+	}, ofNode("", rpcFrontend("")), ofFloor("grpc-go, always OK", "always-ok"), ofFloor("grpc-go, roomy heap", "always-ok", nodeGCFlag))
 }

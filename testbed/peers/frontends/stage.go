@@ -18,8 +18,8 @@ const (
 	timeout = 10 * time.Second // for a request that is not measured
 )
 
-// stage is the processes of one case.
-type stage struct {
+// harness is the processes of one case.
+type harness struct {
 	bench   *Bench
 	rig     *rig.Rig
 	gen     *drive.Remote
@@ -39,10 +39,10 @@ type server struct {
 }
 
 // opener returns the Open of a case. It starts a generator and the rivals, and prepares each for t.
-func (r *stage) opener(t drive.Target, rivals ...rival) func(context.Context) (func(), error) {
+func (r *harness) opener(t drive.Target, contenders ...contender) func(context.Context) (func(), error) {
 	return func(ctx context.Context) (closed func(), err error) {
 		b := r.bench
-		*r = stage{bench: b}
+		*r = harness{bench: b}
 		if r.rig, err = rig.New("bench-peers-"); err != nil {
 			return nil, err
 		}
@@ -52,8 +52,8 @@ func (r *stage) opener(t drive.Target, rivals ...rival) func(context.Context) (f
 			return nil, err
 		}
 		r.gen, r.order = drive.NewRemote(out, in), in
-		for _, v := range rivals {
-			if err := r.meet(ctx, t, v); err != nil {
+		for _, v := range contenders {
+			if err := r.startContender(ctx, t, v); err != nil {
 				r.close()
 				return nil, fmt.Errorf("%s: %w", v.name, err)
 			}
@@ -62,8 +62,8 @@ func (r *stage) opener(t drive.Target, rivals ...rival) func(context.Context) (f
 	}
 }
 
-// meet starts a rival, connects the generator to it and warms both.
-func (r *stage) meet(ctx context.Context, t drive.Target, v rival) error {
+// startContender starts a rival, connects the generator to it and warms both.
+func (r *harness) startContender(ctx context.Context, t drive.Target, v contender) error {
 	s, err := v.start(ctx, r)
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (r *stage) meet(ctx context.Context, t drive.Target, v rival) error {
 	return err
 }
 
-func (r *stage) close() {
+func (r *harness) close() {
 	r.order.Close()
 	r.rig.Close(grace)
 }
@@ -97,7 +97,7 @@ func (b *Bench) cores(backend bool) []int {
 }
 
 // floor starts one of this program's own servers and waits for its address.
-func (r *stage) floor(ctx context.Context, kind string, args ...string) (s server, err error) {
+func (r *harness) floor(ctx context.Context, kind string, args ...string) (s server, err error) {
 	b := r.bench
 	s.process, s.addr, err = r.rig.StartAndReadLine(ctx, b.launch(kind, b.cores(kind == "backend"), b.Self, append([]string{"serve", kind}, args...)...))
 	return s, err
@@ -105,7 +105,7 @@ func (r *stage) floor(ctx context.Context, kind string, args ...string) (s serve
 
 // node starts a node and waits until it is ready. text configures its door, with LISTEN
 // for the address. tenants, unless empty, configures those of its first class.
-func (r *stage) node(ctx context.Context, tenants, text string) (server, error) {
+func (r *harness) node(ctx context.Context, tenants, text string) (server, error) {
 	ports, err := rig.FreePorts(host, 3)
 	if err != nil {
 		return server{}, err
@@ -123,11 +123,11 @@ func (r *stage) node(ctx context.Context, tenants, text string) (server, error) 
 	return server{process: n.Process(), addr: ports[0], node: n}, n.Process().Await(ctx, "readiness", n.Ready)
 }
 
-func nodeFile(gossip, admin, door, tenants, text string) string {
+func nodeFile(gossip, admin, frontend, tenants, text string) string {
 	if tenants != "" {
 		tenants = ", tenants: " + tenants
 	}
-	return fmt.Sprintf(nodeText, gossip, admin, tenants) + strings.ReplaceAll(text, "LISTEN", door)
+	return fmt.Sprintf(nodeText, gossip, admin, tenants) + strings.ReplaceAll(text, "LISTEN", frontend)
 }
 
 // nodeText is a node that is alone and may spend more than anybody asks for.

@@ -14,18 +14,18 @@ import (
 )
 
 // wrk cross-checks our load generator, if wrk is installed: the ratios should agree.
-func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []string, rivals ...rival) []measure.Case {
+func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []string, contenders ...contender) []measure.Case {
 	program, err := exec.LookPath("wrk")
 	if err != nil {
 		return nil
 	}
-	r := &stage{bench: b}
+	r := &harness{bench: b}
 	c := measure.Case{
 		ID: id, What: what + ", by wrk", Show: []measure.Metric{measure.Rate, measure.CPU}, Batches: 4, Once: true,
-		Open:   r.opener(t, rivals...),
-		Claims: []measure.Claim{noted(atLeast(id, "the same by wrk, as a check of the generator", 0, 1, 0))},
+		Open:         r.opener(t, contenders...),
+		Expectations: []measure.Expectation{reportOnly(atLeast(id, "the same by wrk, as a check of the generator", 0, 1, 0))},
 	}
-	for i, v := range rivals {
+	for i, v := range contenders {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(ctx context.Context) (measure.Reading, error) {
 			return b.wrkBatch(ctx, program, r.servers[i], path, fields)
 		}})

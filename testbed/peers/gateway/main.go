@@ -18,8 +18,8 @@ import (
 
 const (
 	rounds, batches, calls = 5, 2, 20
-	// mostPercent is the claim: a tenth.
-	mostPercent = 10
+	// maxPercent is the claim: a tenth.
+	maxPercent = 10
 )
 
 // The sides.
@@ -35,18 +35,18 @@ func main() {
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	claims, err := compare(ctx, os.Args[1], os.Args[2])
+	expectations, err := compare(ctx, os.Args[1], os.Args[2])
 	if stop(); err != nil {
 		fmt.Fprintln(os.Stderr, "gateway:", err)
 		os.Exit(2)
 	}
-	if !report.Conclude(os.Stdout, "gateway", claims) {
+	if !report.Conclude(os.Stdout, "gateway", expectations) {
 		os.Exit(1)
 	}
 }
 
-func compare(ctx context.Context, subak, litellm string) (claims []report.Claim, err error) {
-	var s stage
+func compare(ctx context.Context, subak, litellm string) (expectations []report.Claim, err error) {
+	var s harness
 	defer s.close()
 	if err := s.open(ctx, subak, litellm); err != nil {
 		return nil, err
@@ -65,20 +65,20 @@ func compare(ctx context.Context, subak, litellm string) (claims []report.Claim,
 		if err != nil {
 			return nil, err
 		}
-		judge := func(what string, of func(round [][measure.Metrics]float64, side int) float64) {
+		check := func(what string, of func(round [][measure.Metrics]float64, side int) float64) {
 			var a, b, percent []float64
 			for _, round := range f {
 				a, b = append(a, of(round, ours)), append(b, of(round, theirs))
 				percent = append(percent, 100*of(round, ours)/of(round, theirs))
 			}
 			table.Add(what, fmt.Sprintf("%.2f ms", measure.Median(a)/1e6), fmt.Sprintf("%.2f ms", measure.Median(b)/1e6))
-			claims = append(claims, report.AtMost(what+", % of LiteLLM's", measure.Median(percent), mostPercent))
+			expectations = append(expectations, report.AtMost(what+", % of LiteLLM's", measure.Median(percent), maxPercent))
 		}
-		judge("added latency, "+kind, func(r [][measure.Metrics]float64, side int) float64 {
+		check("added latency, "+kind, func(r [][measure.Metrics]float64, side int) float64 {
 			return r[side][measure.Mid] - r[direct][measure.Mid]
 		})
-		judge("CPU for a call, "+kind, func(r [][measure.Metrics]float64, side int) float64 { return r[side][measure.CPU] })
+		check("CPU for a call, "+kind, func(r [][measure.Metrics]float64, side int) float64 { return r[side][measure.CPU] })
 	}
 	fmt.Println(table.Text("  ", 0))
-	return claims, s.checkBill(ctx)
+	return expectations, s.checkBill(ctx)
 }

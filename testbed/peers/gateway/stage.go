@@ -65,8 +65,8 @@ litellm_settings: {telemetry: false}
 general_settings: {master_key: ` + teamKey + `}
 `
 
-// stage is the provider, which runs in this process, and the two gateways.
-type stage struct {
+// harness is the provider, which runs in this process, and the two gateways.
+type harness struct {
 	rig      *rig.Rig
 	provider *httptest.Server
 	node     *rig.Node
@@ -79,7 +79,7 @@ type target struct {
 	served         int64
 }
 
-func (s *stage) open(ctx context.Context, subak, litellm string) (err error) {
+func (s *harness) open(ctx context.Context, subak, litellm string) (err error) {
 	account := provider.New(provider.Limits{})
 	account.Key = providerKey
 	s.provider = httptest.NewServer(account)
@@ -111,7 +111,7 @@ func (s *stage) open(ctx context.Context, subak, litellm string) (err error) {
 	return nil
 }
 
-func (s *stage) startSubak(program, listen, admin string) error {
+func (s *harness) startSubak(program, listen, admin string) error {
 	teams, err := s.rig.Write("teams.txt", "search "+teamKey+"\n")
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (s *stage) startSubak(program, listen, admin string) error {
 	return err
 }
 
-func (s *stage) startLiteLLM(program, listen string) error {
+func (s *harness) startLiteLLM(program, listen string) error {
 	file, err := s.rig.Write("litellm.yaml", fmt.Sprintf(litellmFile, s.provider.Listener.Addr()))
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (s *stage) startLiteLLM(program, listen string) error {
 	return err
 }
 
-func (s *stage) close() {
+func (s *harness) close() {
 	if s.rig != nil {
 		s.rig.Close(0)
 	}
@@ -151,7 +151,7 @@ func (s *stage) close() {
 }
 
 // checkBill shows that Subak has priced every call that was timed.
-func (s *stage) checkBill(ctx context.Context) error {
+func (s *harness) checkBill(ctx context.Context) error {
 	want := pricing.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
 	bill, err := s.node.Admin.Usage(ctx, "")
 	if err == nil && bill.USD != want {

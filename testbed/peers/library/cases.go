@@ -14,17 +14,17 @@ const xtimeName = "x/time/rate"
 
 // Cases are the library's cases, as claims are made of them.
 func (s Scale) Cases() []measure.Case {
-	all := []measure.Case{s.decision(), s.coarse(), s.cores(), s.refusals(), s.crowdedRefusals(), s.allocations()}
+	all := []measure.Case{s.decision(), s.coarse(), s.cores(), s.refusals(), s.parallelRefusals(), s.allocations()}
 	return append(all, s.tenants()...)
 }
 
 // atMost is a claim that the first metric of side is at most bound of other's.
-func atMost(id, what string, side, other int, bound float64) measure.Claim {
-	return measure.Claim{ID: id, What: what, Metric: measure.Nanos, Side: side, Other: other, Bound: bound}
+func atMost(id, what string, side, other int, bound float64) measure.Expectation {
+	return measure.Expectation{ID: id, What: what, Metric: measure.Nanos, Side: side, Other: other, Bound: bound}
 }
 
-// noted is the same without a bound.
-func noted(id, what string, side, other int) measure.Claim {
+// reportOnly is the same without a bound.
+func reportOnly(id, what string, side, other int) measure.Expectation {
 	c := atMost(id, what, side, other, 0)
 	c.Sense = measure.NoBound
 	return c
@@ -45,18 +45,18 @@ func (s Scale) decision() measure.Case {
 			s.side("Limiter.DecideRequest", admits, ours.request),
 			s.side("throttled", admits, gcra(high, high)),
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost("library/decision", "class and budget charged, demand counted, beside x/time/rate's Allow", 0, 1, 0.45),
 			atMost("library/decision-raw", "the same, clock and limiter asked directly", 2, 1, 0.45),
-			noted("library/decision-request", "the same in the form that doors use", 4, 1),
-			noted("library/decision-uber", "beside uber-go/ratelimit's Take, which never refuses", 0, 3),
-			noted("library/decision-throttled", "beside throttled's RateLimit, one key in memory", 0, 5),
+			reportOnly("library/decision-request", "the same in the form that doors use", 4, 1),
+			reportOnly("library/decision-uber", "beside uber-go/ratelimit's Take, which never refuses", 0, 3),
+			reportOnly("library/decision-throttled", "beside throttled's RateLimit, one key in memory", 0, 5),
 		},
 	}
 }
 
-// closely multiplies the batches where two figures are almost equal.
-const closely = 4
+// closeCallFactor multiplies the batches where two figures are almost equal.
+const closeCallFactor = 4
 
 // tie bounds the ratio of two figures that should be equal, with a margin for noise.
 const tie = 1.1
@@ -66,30 +66,30 @@ func (s Scale) refusals() measure.Case {
 	open := newSubject(precise(), high, enforce.LimiterConfig{})
 	shut := newSubject(precise(), low, enforce.LimiterConfig{})
 	return measure.Case{
-		ID: "library/refusal", What: "one decision, one goroutine, everything refused", Show: nanos, Batches: closely * s.Batches,
+		ID: "library/refusal", What: "one decision, one goroutine, everything refused", Show: nanos, Batches: closeCallFactor * s.Batches,
 		Sides: []measure.Side{
 			s.side("ours, refused", refuses, shut.allow),
 			s.side("ours, admitted", admits, open.allow),
 			s.side(xtimeName+", refused", refuses, xtime(low, 1)),
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost("library/refusal", "a refusal beside an admission", 0, 1, tie),
-			noted("library/refusal-xtime", "a refusal beside one of x/time/rate", 0, 2),
+			reportOnly("library/refusal-xtime", "a refusal beside one of x/time/rate", 0, 2),
 		},
 	}
 }
 
-// crowdedRefusals is the same on all cores.
-func (s Scale) crowdedRefusals() measure.Case {
+// parallelRefusals is the same on all cores.
+func (s Scale) parallelRefusals() measure.Case {
 	open := newSubject(precise(), high, enforce.LimiterConfig{})
 	shut := newSubject(precise(), low, enforce.LimiterConfig{})
 	return measure.Case{
-		ID: "library/cores-refusal", What: "one decision, all cores on one hot class, everything refused", Show: nanos, Batches: closely * s.Batches,
+		ID: "library/cores-refusal", What: "one decision, all cores on one hot class, everything refused", Show: nanos, Batches: closeCallFactor * s.Batches,
 		Sides: []measure.Side{
-			s.crowd("ours, refused", refuses, shut.allow),
-			s.crowd("ours, admitted", admits, open.allow),
+			s.parallelSide("ours, refused", refuses, shut.allow),
+			s.parallelSide("ours, admitted", admits, open.allow),
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost("library/cores-refusal", "a refusal beside an admission, on all cores", 0, 1, tie),
 		},
 	}
@@ -108,7 +108,7 @@ func (s Scale) coarse() measure.Case {
 			s.side(xtimeName, admits, xtime(high, high)),
 			s.side("Limiter.Decide", admits, ours.decide),
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost("library/coarse", "the same by the coarse clock, beside x/time/rate's Allow", 0, 1, 0.20),
 			atMost("library/coarse-raw", "clock and limiter asked directly", 2, 1, 0.20),
 		},
@@ -122,15 +122,15 @@ func (s Scale) cores() measure.Case {
 	return measure.Case{
 		ID: "library/cores", What: "one decision, all cores on one hot class; wall time for each decision made by any of them", Show: nanos, Batches: s.Batches,
 		Sides: []measure.Side{
-			s.crowd("limit.Class.Allow", admits, ours.allow),
-			s.crowd(xtimeName, admits, xtime(high, high)),
-			s.crowd("coarse clock", admits, quick.allow),
-			s.crowd("Limiter.Decide", admits, ours.decide),
+			s.parallelSide("limit.Class.Allow", admits, ours.allow),
+			s.parallelSide(xtimeName, admits, xtime(high, high)),
+			s.parallelSide("coarse clock", admits, quick.allow),
+			s.parallelSide("Limiter.Decide", admits, ours.decide),
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost("library/cores", "all cores on one hot bucket, beside x/time/rate's Allow", 0, 1, 0.20),
 			atMost("library/cores-coarse", "the same by the coarse clock", 2, 1, 0.20),
-			noted("library/cores-raw", "the same, clock and limiter asked directly", 3, 1),
+			reportOnly("library/cores-raw", "the same, clock and limiter asked directly", 3, 1),
 		},
 	}
 }
@@ -153,7 +153,7 @@ func (s Scale) allocations() measure.Case {
 		{"tenant", "an admission of a tenant by its name", func(n int) int { return keys().byName(n) }},
 		{"handle", "an admission of a tenant through a held handle", func(n int) int { return keys().byHandle(n) }},
 	} {
-		c.Claims = append(c.Claims, measure.Claim{
+		c.Expectations = append(c.Expectations, measure.Expectation{
 			ID: "library/allocs-" + k.name, What: "allocations of " + k.what, Metric: measure.Value,
 			Relation: measure.Alone, Side: len(c.Sides), Bound: 0, Unit: "allocs",
 		})

@@ -50,10 +50,10 @@ type subject struct {
 	now     func() int64
 }
 
-// one finds the subject's limiter by any name.
-type one struct{ l *enforce.Limiter }
+// singleLimiter finds the subject's limiter by any name.
+type singleLimiter struct{ l *enforce.Limiter }
 
-func (o one) Limiter(string, string) (*enforce.Limiter, int, bool) { return o.l, 0, true }
+func (o singleLimiter) Limiter(string, string) (*enforce.Limiter, int, bool) { return o.l, 0, true }
 
 // newSubject makes a subject whose rate, units per second, is in force for ever.
 func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *subject {
@@ -65,7 +65,7 @@ func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *s
 	l := enforce.NewLimiter(cfg, start)
 	r := allocator.Rate(perSecond) * allocator.Unit
 	l.SetSchedule(start, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/4, r / 4}}})
-	c, err := limit.NewSet(limit.Config{Limits: one{l}, Now: now}).Class("budget", "class")
+	c, err := limit.NewSet(limit.Config{Limits: singleLimiter{l}, Now: now}).Class("budget", "class")
 	if err != nil {
 		panic(err) // one finds everything
 	}
@@ -133,8 +133,8 @@ func (s Scale) side(name string, want outcome, l loop) measure.Side {
 	})
 }
 
-// crowd runs a loop on all cores at once.
-func (s Scale) crowd(name string, want outcome, l loop) measure.Side {
+// parallelSide runs a loop on all cores at once.
+func (s Scale) parallelSide(name string, want outcome, l loop) measure.Side {
 	return s.timed(name, want, func(n int) (int, time.Duration) { return together(l, n) })
 }
 

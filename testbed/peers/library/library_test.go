@@ -17,8 +17,8 @@ func TestEveryCaseRuns(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		for _, cl := range c.Claims {
-			if r := cl.Judge(f); r.State == measure.Missing || seen[cl.ID] {
+		for _, cl := range c.Expectations {
+			if r := cl.Check(f); r.State == measure.Missing || seen[cl.ID] {
 				t.Errorf("%s: %v; measured, and only once", cl.ID, r.State)
 			}
 			seen[cl.ID] = true
@@ -45,7 +45,7 @@ func TestABatchWithTheWrongOutcomeFails(t *testing.T) {
 			}
 			return tc.l(n)
 		}
-		for _, side := range []measure.Side{s.side(tc.name, tc.want, slow), s.crowd(tc.name, tc.want, slow)} {
+		for _, side := range []measure.Side{s.side(tc.name, tc.want, slow), s.parallelSide(tc.name, tc.want, slow)} {
 			if r, err := side.Batch(t.Context()); (err == nil) != tc.ok || r.Ops == 0 || r.Elapsed <= 0 {
 				t.Errorf("%s: %+v, %v", tc.name, r, err)
 			}

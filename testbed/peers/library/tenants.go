@@ -126,11 +126,11 @@ func (s Scale) tenants() []measure.Case {
 			s.side("Limiter.DecideRequest, by name", admits, func(n int) int { return t().byKey(n) }),
 			s.side("Class.Decide, by name, fair", admits, func(n int) int { return fair().byName(n) }),
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			atMost("library/tenants", "10,000 tenants by name, beside an RWMutex map of x/time/rate", 0, 2, 0.62),
 			atMost("library/tenants-handle", "10,000 tenants through held handles", 1, 2, 0.35),
 			atMost("library/tenants-fair", "10,000 tenants by name in a fair class", 4, 2, 0.62),
-			noted("library/tenants-raw", "by name, clock and limiter asked directly", 3, 2),
+			reportOnly("library/tenants-raw", "by name, clock and limiter asked directly", 3, 2),
 		},
 	}}
 }

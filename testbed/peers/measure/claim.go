@@ -26,8 +26,8 @@ const (
 	NoBound // only reported
 )
 
-// Claim is a statement about the figures of a case.
-type Claim struct {
+// Expectation is a statement about the figures of a case.
+type Expectation struct {
 	// ID is unique: the case's, and what is claimed of it.
 	ID string
 	// What says it in words, without the bound.
@@ -60,16 +60,16 @@ func (s State) String() string {
 
 // Result is a claim beside what was measured.
 type Result struct {
-	Claim  Claim
-	Rounds []float64 // the value in each round
-	Value  float64   // their median
-	State  State
-	Why    string // of a Missing one
+	Expectation Expectation
+	Rounds      []float64 // the value in each round
+	Value       float64   // their median
+	State       State
+	Why         string // of a Missing one
 }
 
-// Judge computes a claim's value from the figures.
-func (c Claim) Judge(f Figures) Result {
-	r := Result{Claim: c, Rounds: make([]float64, len(f))}
+// Check computes a claim's value from the figures.
+func (c Expectation) Check(f Figures) Result {
+	r := Result{Expectation: c, Rounds: make([]float64, len(f))}
 	for i := range f {
 		a := f[i][c.Side][c.Metric]
 		switch c.Relation {
@@ -94,8 +94,8 @@ func (c Claim) Judge(f Figures) Result {
 }
 
 // Fail is the result of a claim whose case could not be measured.
-func (c Claim) Fail(why string) Result {
-	return Result{Claim: c, Value: math.NaN(), State: Missing, Why: why}
+func (c Expectation) Fail(why string) Result {
+	return Result{Expectation: c, Value: math.NaN(), State: Missing, Why: why}
 }
 
 // Spread is the least and the greatest value over the rounds.
@@ -107,7 +107,7 @@ func (r Result) Spread() (low, high float64) {
 }
 
 // BoundText is the claim's bound in words, "" without one.
-func (c Claim) BoundText() string {
+func (c Expectation) BoundText() string {
 	switch c.Sense {
 	case AtMost:
 		return "<= " + Figure(c.Bound, c.Unit)
@@ -140,7 +140,7 @@ func Figure(v float64, unit string) string {
 
 // Untimed is a result without a verdict where the claim is about speed.
 func (r Result) Untimed() Result {
-	if r.Claim.OfTime() && r.State != Missing {
+	if r.Expectation.IsTiming() && r.State != Missing {
 		r.State = Noted
 	}
 	return r
@@ -159,6 +159,6 @@ func Verdict(all []Result) (line string, ok bool) {
 	return fmt.Sprintf("ok, %d claims hold", count[OK]), true
 }
 
-// OfTime says whether the claim is about speed, so that a few short batches say
+// IsTiming says whether the claim is about speed, so that a few short batches say
 // little about it.
-func (c Claim) OfTime() bool { return c.Metric != Value }
+func (c Expectation) IsTiming() bool { return c.Metric != Value }

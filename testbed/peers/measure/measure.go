@@ -5,7 +5,7 @@
 // A [Case] has sides, such as a limiter of ours and one of a peer. A round runs
 // batches of all sides in turn, forwards and then backwards (A B B A ...), so
 // that whatever else the machine does hits all of them. A round's figure of a
-// side is the median of its batches; a [Claim] relates the figures of two sides
+// side is the median of its batches; a [Expectation] relates the figures of two sides
 // within each round, and its value is the median over the rounds. So a claim
 // never compares figures that were taken minutes apart, and neither one bad batch
 // nor one bad round moves it much.
@@ -99,8 +99,8 @@ type Case struct {
 	Batches int
 	// Once marks a case whose one batch is a whole experiment: it has one round.
 	Once bool
-	// Claims are about the figures of the sides.
-	Claims []Claim
+	// Expectations are about the figures of the sides.
+	Expectations []Expectation
 }
 
 // Figures are a case's results: by round, side and metric, the median of the
@@ -109,7 +109,7 @@ type Figures [][][Metrics]float64
 
 // Run plays rounds rounds of the case. After each it calls tell, if not nil. It
 // ends with the first error of a batch, which says which side's it was.
-func (c *Case) Run(ctx context.Context, rounds int, tell func(round int)) (Figures, error) {
+func (c *Case) Run(ctx context.Context, rounds int, onRound func(round int)) (Figures, error) {
 	if c.Once {
 		rounds = 1
 	}
@@ -127,8 +127,8 @@ func (c *Case) Run(ctx context.Context, rounds int, tell func(round int)) (Figur
 			return nil, fmt.Errorf("%s, round %d: %w", c.ID, r+1, err)
 		}
 		f = append(f, row)
-		if tell != nil {
-			tell(r)
+		if onRound != nil {
+			onRound(r)
 		}
 	}
 	return f, nil
@@ -195,14 +195,14 @@ func (m Metric) String() string {
 
 // Experiment is a case that is played once, and gives a value for each of its claims. names are
 // those of the values. Of a claim it fills in the metric, the relation and the side.
-func Experiment(id, what string, play func(context.Context) ([]float64, error), names []string, claims ...Claim) Case {
-	c := Case{ID: id, What: what, Show: []Metric{Value}, Once: true, Claims: claims}
+func Experiment(id, what string, run func(context.Context) ([]float64, error), names []string, expectations ...Expectation) Case {
+	c := Case{ID: id, What: what, Show: []Metric{Value}, Once: true, Expectations: expectations}
 	var values []float64
 	for i, name := range names {
-		claims[i].Metric, claims[i].Relation, claims[i].Side = Value, Alone, i
+		expectations[i].Metric, expectations[i].Relation, expectations[i].Side = Value, Alone, i
 		c.Sides = append(c.Sides, Side{name, func(ctx context.Context) (_ Reading, err error) {
 			if i == 0 {
-				values, err = play(ctx)
+				values, err = run(ctx)
 			}
 			return Reading{Value: values[i]}, err
 		}})

@@ -87,7 +87,7 @@ func rows(m Metric, ours, theirs []float64) Figures {
 // sides are.
 func TestARatioIsTheMedianOfTheRatiosOfEachRound(t *testing.T) {
 	f := rows(Nanos, []float64{10, 400, 30}, []float64{20, 1000, 50})
-	r := Claim{Metric: Nanos, Relation: Ratio, Other: 1, Bound: 0.5}.Judge(f)
+	r := Expectation{Metric: Nanos, Relation: Ratio, Other: 1, Bound: 0.5}.Check(f)
 	if want := []float64{0.5, 0.4, 0.6}; !slices.Equal(r.Rounds, want) || r.Value != 0.5 || r.State != OK {
 		t.Errorf("%v, median %v, %v; want %v, 0.5, ok", r.Rounds, r.Value, r.State, want)
 	}
@@ -101,20 +101,20 @@ func TestARatioDoesNotDependOnTheSpeedOfARound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "rounds")
 		a, b := rapid.SliceOfN(figure, n, n).Draw(t, "a"), rapid.SliceOfN(figure, n, n).Draw(t, "b")
-		c := Claim{Metric: Rate, Relation: Ratio, Other: 1, Bound: 1}
-		before := c.Judge(rows(Rate, a, b))
+		c := Expectation{Metric: Rate, Relation: Ratio, Other: 1, Bound: 1}
+		before := c.Check(rows(Rate, a, b))
 		for i := range n {
 			slow := math.Ldexp(1, rapid.IntRange(-8, 8).Draw(t, "slower")) // exact
 			a[i] *= slow
 			b[i] *= slow
 		}
-		if after := c.Judge(rows(Rate, a, b)); after.Value != before.Value {
+		if after := c.Check(rows(Rate, a, b)); after.Value != before.Value {
 			t.Fatalf("%v, and in slower rounds %v", before.Value, after.Value)
 		}
 	})
 }
 
-func TestVerdictOnOneClaim(t *testing.T) {
+func TestVerdictOnOneExpectation(t *testing.T) {
 	nan := math.NaN()
 	for _, tc := range []struct {
 		name         string
@@ -141,24 +141,24 @@ func TestVerdictOnOneClaim(t *testing.T) {
 		{"no figure and no bound", Ratio, NoBound, 0, nan, 10, Missing, nan},
 		{"by zero", Ratio, AtLeast, 0.5, 4, 0, Missing, math.Inf(1)},
 	} {
-		c := Claim{Metric: Nanos, Relation: tc.relation, Other: 1, Sense: tc.sense, Bound: tc.bound}
-		r := c.Judge(rows(Nanos, []float64{tc.ours}, []float64{tc.theirs}))
+		c := Expectation{Metric: Nanos, Relation: tc.relation, Other: 1, Sense: tc.sense, Bound: tc.bound}
+		r := c.Check(rows(Nanos, []float64{tc.ours}, []float64{tc.theirs}))
 		if r.State != tc.want || r.Value != tc.value && !(math.IsNaN(r.Value) && math.IsNaN(tc.value)) {
 			t.Errorf("%s: %v, %v; want %v, %v", tc.name, r.Value, r.State, tc.value, tc.want)
 		}
 	}
 }
 
-func TestOneClaimThatIsShortOrMissingFailsTheRun(t *testing.T) {
-	c := Claim{Metric: Nanos}
-	good := []Result{{Claim: c, State: OK}, {Claim: c, State: Noted}}
+func TestOneMissedOrMissingExpectationFailsTheRun(t *testing.T) {
+	c := Expectation{Metric: Nanos}
+	good := []Result{{Expectation: c, State: OK}, {Expectation: c, State: Noted}}
 	for _, tc := range []struct {
 		name string
 		more []Result
 		want bool
 	}{
 		{"all hold", nil, true},
-		{"one is short", []Result{{Claim: c, State: Short}}, false},
+		{"one is short", []Result{{Expectation: c, State: Short}}, false},
 		{"one is missing", []Result{c.Fail("no server")}, false},
 	} {
 		line, ok := Verdict(append(slices.Clone(good), tc.more...))
@@ -169,17 +169,17 @@ func TestOneClaimThatIsShortOrMissingFailsTheRun(t *testing.T) {
 }
 
 func TestWithoutTimeOnlySpeedHasNoVerdict(t *testing.T) {
-	speed, count := Claim{Metric: Nanos}, Claim{Metric: Value}
+	speed, count := Expectation{Metric: Nanos}, Expectation{Metric: Value}
 	for _, tc := range []struct {
 		name string
 		r    Result
 		want State
 	}{
-		{"speed that is short", Result{Claim: speed, State: Short}, Noted},
-		{"speed that would do", Result{Claim: speed, State: OK}, Noted},
+		{"speed that is short", Result{Expectation: speed, State: Short}, Noted},
+		{"speed that would do", Result{Expectation: speed, State: OK}, Noted},
 		{"speed that was not measured", speed.Fail("no server"), Missing},
-		{"a count that is short", Result{Claim: count, State: Short}, Short},
-		{"a count that is right", Result{Claim: count, State: OK}, OK},
+		{"a count that is short", Result{Expectation: count, State: Short}, Short},
+		{"a count that is right", Result{Expectation: count, State: OK}, OK},
 	} {
 		if got := tc.r.Untimed().State; got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)

@@ -28,11 +28,11 @@ type cluster struct {
 	now    int64
 	delay  time.Duration
 	nodes  []*keylimit.Limits
-	homes  [table.Slots]uint8 // the node of each slot
+	owners [table.Slots]uint8 // the node of each slot
 	flight []packet           // in the order of arrival
 	claims []keylimit.Claim
-	// hurried makes a request that would wait be decided at once, as by a deadline.
-	hurried context.Context
+	// canceled makes a request that would wait be decided at once, as by a deadline.
+	canceled context.Context
 }
 
 type packet struct {
@@ -42,10 +42,10 @@ type packet struct {
 }
 
 // newCluster returns nodes that serve, whose tables take that many lots.
-func newCluster(lots int, delay time.Duration) *cluster {
+func newCluster(shards int, delay time.Duration) *cluster {
 	c, names := &cluster{now: 1, delay: delay}, []string{"a", "b", "c"}
 	var cancel func()
-	c.hurried, cancel = context.WithCancel(context.Background())
+	c.canceled, cancel = context.WithCancel(context.Background())
 	cancel()
 	system := clock.NewBoot()
 	now := func() int64 {
@@ -56,24 +56,24 @@ func newCluster(lots int, delay time.Duration) *cluster {
 	limit := policy.Limit{Name: "api", Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}
 	for i, name := range names {
 		counter := keylimit.NewCounter(keylimit.Config{
-			Name: name, Members: names, Now: now, Tuning: replication.Tuning{Lots: lots, Wait: 10 * time.Millisecond},
+			Name: name, Members: names, Now: now, Tuning: replication.Tuning{Lots: shards, Wait: 10 * time.Millisecond},
 			Send: func(peer string, bytes []byte) {
 				c.flight = append(c.flight, packet{c.now + int64(c.delay), i, slices.Index(names, peer), slices.Clone(bytes)})
 			},
 		})
 		c.nodes = append(c.nodes, keylimit.NewLimits([]policy.Limit{limit}, keylimit.Setting{Counter: counter, Wall: time.Now}))
 	}
-	c.pass(5 * time.Second)
+	c.advance(5 * time.Second)
 	c.nodes[0].With(func(core *replication.Core, _ int64) {
-		for slot := range c.homes {
-			c.homes[slot] = uint8(slices.Index(names, core.HomeOf(table.First(slot))))
+		for slot := range c.owners {
+			c.owners[slot] = uint8(slices.Index(names, core.HomeOf(table.First(slot))))
 		}
 	})
 	return c
 }
 
-// pass lets time pass, in which the nodes work and packets arrive.
-func (c *cluster) pass(d time.Duration) {
+// advance lets time pass, in which the nodes work and packets arrive.
+func (c *cluster) advance(d time.Duration) {
 	for end := c.now + int64(d); c.now < end; {
 		for len(c.flight) > 0 && c.flight[0].due <= c.now {
 			p := c.flight[0]
@@ -96,15 +96,15 @@ func (c *cluster) pass(d time.Duration) {
 func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 	e := at.Entries[0]
 	c.claims, _ = e.Claims(c.claims[:0], e.Hash(text), "", 1)
-	return at.Decide(c.hurried, c.claims)
+	return at.Decide(c.canceled, c.claims)
 }
 
-// decideAtHome is decide for the key of that number, at the node that counts it.
-func (c *cluster) decideAtHome(number uint32) bool {
+// decideAtOwner is decide for the key of that number, at the node that counts it.
+func (c *cluster) decideAtOwner(number uint32) bool {
 	e, text := c.nodes[0].Entries[0], textOf(number)
 	key := e.Hash(text[:])
 	c.claims, _ = e.Claims(c.claims[:0], key, "", 1)
-	return c.nodes[c.homes[table.SlotOf(key.ID)]].Decide(c.hurried, c.claims)
+	return c.nodes[c.owners[table.SlotOf(key.ID)]].Decide(c.canceled, c.claims)
 }
 
 func textOf(number uint32) (text [8]byte) {
@@ -123,4 +123,4 @@ func (c *cluster) sum(of func(replication.Stats) int64) (n int64) {
 }
 
 func waited(s replication.Stats) int64 { return s.Waited }
-func lots(s replication.Stats) int64   { return int64(s.Lots) }
+func shards(s replication.Stats) int64 { return int64(s.Lots) }

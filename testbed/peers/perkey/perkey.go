@@ -101,7 +101,7 @@ func (s Scale) decision() measure.Case {
 				return measure.Reading{Value: testing.AllocsPerRun(s.Decisions/10, func() { ours(i); i++ })}, nil
 			})},
 		},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			{ID: id, What: "a key's decision, beside an RWMutex map of x/time/rate", Metric: measure.Nanos, Other: 1, Bound: 0.6},
 			{ID: id + "-allocs", What: "its allocations", Metric: measure.Value, Relation: measure.Alone, Side: 2, Unit: "allocs"},
 		},
@@ -111,7 +111,7 @@ func (s Scale) decision() measure.Case {
 // borrow makes keys so busy at the first node that their homes grant it tokens for a batch.
 func (c *cluster) borrow(texts [][]byte) {
 	const requests, cost = 6, 100
-	c.pass(2 * time.Second) // earlier tokens go back
+	c.advance(2 * time.Second) // earlier tokens go back
 	at := c.nodes[0]
 	for range requests {
 		for i, text := range texts {
@@ -122,10 +122,10 @@ func (c *cluster) borrow(texts [][]byte) {
 				}
 			})
 			if i%1000 == 0 {
-				c.pass(4 * lan)
+				c.advance(4 * lan)
 			}
 		}
-		c.pass(4 * lan)
+		c.advance(4 * lan)
 	}
 }
 
@@ -137,8 +137,8 @@ func liveHeap() (live, kept float64) {
 	return float64(m.HeapAlloc), float64(m.Sys - m.HeapReleased)
 }
 
-func (s Scale) memory(id, what string, bound float64, unit string) measure.Claim {
-	c := measure.Claim{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Bound: bound, Unit: unit}
+func (s Scale) memory(id, what string, bound float64, unit string) measure.Expectation {
+	c := measure.Expectation{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Bound: bound, Unit: unit}
 	if s.Smoke || bound == 0 {
 		c.Sense = measure.NoBound
 	}

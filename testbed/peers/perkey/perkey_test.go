@@ -13,8 +13,8 @@ func TestEveryCaseGivesItsFigures(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		for _, cl := range c.Claims {
-			if r := cl.Judge(f); r.State == measure.Missing {
+		for _, cl := range c.Expectations {
+			if r := cl.Check(f); r.State == measure.Missing {
 				t.Errorf("%s: %s", cl.ID, r.Why)
 			}
 		}

@@ -14,12 +14,12 @@ import (
 func filled(n int) (*cluster, error) {
 	c := newCluster(n, lan)
 	for i := range n {
-		if c.decideAtHome(uint32(i)); i%1000 == 0 {
-			c.pass(10 * time.Millisecond)
+		if c.decideAtOwner(uint32(i)); i%1000 == 0 {
+			c.advance(10 * time.Millisecond)
 		}
 	}
-	if c.pass(time.Second); c.sum(lots) != 2*int64(n) {
-		return nil, fmt.Errorf("%d keys have %d counts, want two each", n, c.sum(lots))
+	if c.advance(time.Second); c.sum(shards) != 2*int64(n) {
+		return nil, fmt.Errorf("%d keys have %d counts, want two each", n, c.sum(shards))
 	}
 	return c, nil
 }
@@ -37,8 +37,8 @@ func (s Scale) size() measure.Case {
 			if order == nil {
 				order = draw()
 			}
-			(*c).pass(200 * time.Millisecond)
-			next := func(int) bool { at++; return (*c).decideAtHome(order[at%drive.Draws]) }
+			(*c).advance(200 * time.Millisecond)
+			next := func(int) bool { at++; return (*c).decideAtOwner(order[at%drive.Draws]) }
 			if r, err := s.timed(next); err != nil { // the other sides have had the caches
 				return r, err
 			}
@@ -48,7 +48,7 @@ func (s Scale) size() measure.Case {
 	value := func(name string, v *float64) measure.Side {
 		return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) { return measure.Reading{Value: *v}, nil }}
 	}
-	claims := []measure.Claim{
+	claims := []measure.Expectation{
 		s.memory(id+"-memory", "live heap for a key over three nodes, its copy included", 64, "bytes"),
 		s.memory(id+"-kept", "all that Go keeps of the system's memory for it, after a collection", 0, "bytes"),
 		{ID: id + "-flat", What: "a decision among many keys beside one among few, by Zipf's law", Metric: measure.Nanos, Side: 0, Other: 1, Sense: measure.NoBound},
@@ -58,7 +58,7 @@ func (s Scale) size() measure.Case {
 	claims[0].Side, claims[1].Side = 5, 6
 	return measure.Case{
 		ID: id, What: fmt.Sprintf("one decision at its home, among %d keys and among %d", s.Many, s.Few),
-		Batches: (s.Batches + 1) / 2, Show: []measure.Metric{measure.Nanos}, Claims: claims,
+		Batches: (s.Batches + 1) / 2, Show: []measure.Metric{measure.Nanos}, Expectations: claims,
 		Open: func(context.Context) (_ func(), err error) {
 			if few, err = filled(s.Few); err != nil {
 				return nil, err
@@ -80,9 +80,9 @@ func (s Scale) size() measure.Case {
 	}
 }
 
-// floodMost is the live heap of three flooded nodes, in MB. Their tables take 9 of it, and a node's
+// maxFloodHeap is the live heap of three flooded nodes, in MB. Their tables take 9 of it, and a node's
 // holders at most 36.
-const floodMost = 64
+const maxFloodHeap = 64
 
 // flood sends invented keys to one node, much faster than its links can carry asks for them. No
 // request waits for an answer, so nothing slows the flood down.
@@ -94,7 +94,7 @@ func (s Scale) flood() measure.Case {
 		for i := 1; i <= s.Flood; i++ {
 			text := textOf(uint32(i))
 			if c.decide(c.nodes[0], text[:]); i%perMillisecond == 0 {
-				c.pass(time.Millisecond)
+				c.advance(time.Millisecond)
 			}
 			if i%(s.Flood/looks) == 0 {
 				live, _ := liveHeap()
@@ -109,6 +109,6 @@ func (s Scale) flood() measure.Case {
 			return []float64{peak(lan), peak(100 * time.Millisecond)}, nil
 		},
 		[]string{"in a data centre", "200 ms from the homes"},
-		s.memory(id+"-near", "the most live heap of three nodes in a flood of invented keys", floodMost, "MB"),
-		s.memory(id+"-far", "the same with homes that are far away", floodMost, "MB"))
+		s.memory(id+"-near", "the most live heap of three nodes in a flood of invented keys", maxFloodHeap, "MB"),
+		s.memory(id+"-far", "the same with homes that are far away", maxFloodHeap, "MB"))
 }

@@ -12,15 +12,15 @@ import (
 
 // Report is a whole run as programs read it.
 type Report struct {
-	Started time.Time `json:"started"`
-	Seconds float64   `json:"seconds"` // that it took
-	Machine Machine   `json:"machine"`
-	Rounds  int       `json:"rounds"`
-	Smoke   bool      `json:"smoke"` // too short for a verdict on speed
-	OK      bool      `json:"ok"`
-	Verdict string    `json:"verdict"`
-	Claims  []Claimed `json:"claims"`
-	Cases   []Played  `json:"cases"`
+	Started      time.Time           `json:"started"`
+	Seconds      float64             `json:"seconds"` // that it took
+	Machine      Machine             `json:"machine"`
+	Rounds       int                 `json:"rounds"`
+	Smoke        bool                `json:"smoke"` // too short for a verdict on speed
+	OK           bool                `json:"ok"`
+	Verdict      string              `json:"verdict"`
+	Expectations []ExpectationResult `json:"claims"`
+	Cases        []CaseResult        `json:"cases"`
 }
 
 // Machine is where a run took place.
@@ -32,8 +32,8 @@ type Machine struct {
 	Place string `json:"place"` // how the cores are divided
 }
 
-// Claimed is a claim and its result.
-type Claimed struct {
+// ExpectationResult is a claim and its result.
+type ExpectationResult struct {
 	ID     string   `json:"id"`
 	What   string   `json:"what"`
 	Value  number   `json:"value"`
@@ -45,8 +45,8 @@ type Claimed struct {
 	Rounds []number `json:"rounds,omitempty"`
 }
 
-// Played is a case and its figures.
-type Played struct {
+// CaseResult is a case and its figures.
+type CaseResult struct {
 	ID    string   `json:"id"`
 	What  string   `json:"what"`
 	Sides []Figure `json:"sides"`
@@ -79,7 +79,7 @@ func numbers(v []float64) []number {
 
 // AddCase adds a case that was played.
 func (r *Report) AddCase(c *measure.Case, f measure.Figures) {
-	p := Played{ID: c.ID, What: c.What}
+	p := CaseResult{ID: c.ID, What: c.What}
 	for i, s := range c.Sides {
 		side := Figure{Name: s.Name, Rounds: map[string][]number{}}
 		for _, m := range c.Show {
@@ -90,22 +90,22 @@ func (r *Report) AddCase(c *measure.Case, f measure.Figures) {
 	r.Cases = append(r.Cases, p)
 }
 
-// AddClaims adds results.
-func (r *Report) AddClaims(all []measure.Result) {
+// AddResults adds results.
+func (r *Report) AddResults(all []measure.Result) {
 	words := map[measure.State]string{measure.OK: "ok", measure.Short: "short", measure.Noted: "noted", measure.Missing: "missing"}
 	for _, res := range all {
-		c := Claimed{
-			ID: res.Claim.ID, What: res.Claim.What, Value: number(res.Value), Unit: res.Claim.Unit,
+		c := ExpectationResult{
+			ID: res.Expectation.ID, What: res.Expectation.What, Value: number(res.Value), Unit: res.Expectation.Unit,
 			State: words[res.State], Why: res.Why, Rounds: numbers(res.Rounds),
 		}
-		if res.Claim.Sense != measure.NoBound {
-			bound := res.Claim.Bound
+		if res.Expectation.Sense != measure.NoBound {
+			bound := res.Expectation.Bound
 			c.Bound, c.Sense = &bound, "at_most"
-			if res.Claim.Sense == measure.AtLeast {
+			if res.Expectation.Sense == measure.AtLeast {
 				c.Sense = "at_least"
 			}
 		}
-		r.Claims = append(r.Claims, c)
+		r.Expectations = append(r.Expectations, c)
 	}
 }
 

@@ -44,12 +44,12 @@ func Case(w io.Writer, c *measure.Case, f measure.Figures, results []measure.Res
 		t = append(report.Table{head}, t...)
 	}
 	fmt.Fprint(w, t.Text(""))
-	Claims(w, results)
+	Expectations(w, results)
 }
 
 // unitOf is the unit in which a side's metric is shown.
 func unitOf(c *measure.Case, side int, m measure.Metric) string {
-	for _, cl := range c.Claims {
+	for _, cl := range c.Expectations {
 		if cl.Side == side && cl.Metric == m && m == measure.Value {
 			return cl.Unit
 		}
@@ -59,25 +59,25 @@ func unitOf(c *measure.Case, side int, m measure.Metric) string {
 
 // Summary writes a table of the claims that have a bound.
 func Summary(w io.Writer, results []measure.Result) {
-	var judged []measure.Result
+	var bounded []measure.Result
 	for _, r := range results {
-		if r.Claim.Sense != measure.NoBound {
+		if r.Expectation.Sense != measure.NoBound {
 			r.Why = "" // said where the case was shown
-			judged = append(judged, r)
+			bounded = append(bounded, r)
 		}
 	}
-	Claims(w, judged)
+	Expectations(w, bounded)
 }
 
-// Claims writes a table of claims.
-func Claims(w io.Writer, results []measure.Result) {
+// Expectations writes a table of claims.
+func Expectations(w io.Writer, results []measure.Result) {
 	var t report.Table
 	for _, r := range results {
 		spread := ""
 		if low, high := r.Spread(); len(r.Rounds) > 1 && !math.IsNaN(low) {
 			spread = fmt.Sprintf("(%s to %s)", measure.Figure(low, ""), measure.Figure(high, ""))
 		}
-		t.Add("  "+r.State.String(), r.Claim.ID, measure.Figure(r.Value, r.Claim.Unit), r.Claim.BoundText(), spread, strings.TrimSuffix(r.Claim.What+": "+r.Why, ": "))
+		t.Add("  "+r.State.String(), r.Expectation.ID, measure.Figure(r.Value, r.Expectation.Unit), r.Expectation.BoundText(), spread, strings.TrimSuffix(r.Expectation.What+": "+r.Why, ": "))
 	}
 	fmt.Fprint(w, t.Text("", 1, 3, 4, 5))
 }
@@ -90,7 +90,7 @@ func Chart(w io.Writer, title string, results []measure.Result) error {
 	kept, short := report.Series{Name: "ok", Style: report.Bars, Ink: report.Colour(2)}, report.Series{Name: "short", Style: report.Bars, Ink: report.Red}
 	bounds := report.Series{Name: "bound", Style: report.Rings}
 	for _, r := range results {
-		if r.Claim.Relation != measure.Ratio || r.Claim.Sense == measure.NoBound || r.State == measure.Missing {
+		if r.Expectation.Relation != measure.Ratio || r.Expectation.Sense == measure.NoBound || r.State == measure.Missing {
 			continue
 		}
 		row, bars := float64(len(p.Y.Names)), &kept
@@ -99,10 +99,10 @@ func Chart(w io.Writer, title string, results []measure.Result) error {
 		}
 		low, high := r.Spread()
 		bars.Points = append(bars.Points, report.Point{X: r.Value, Y: row})
-		bounds.Points = append(bounds.Points, report.Point{X: r.Claim.Bound, Y: row})
+		bounds.Points = append(bounds.Points, report.Point{X: r.Expectation.Bound, Y: row})
 		p.Series = append(p.Series, report.Series{Points: []report.Point{{X: low, Y: row}, {X: high, Y: row}}})
-		p.Y.Names = append(p.Y.Names, fmt.Sprintf("%s (%s) %s", measure.Figure(r.Value, ""), r.Claim.BoundText(), r.Claim.ID))
-		p.X.Max = max(p.X.Max, 1.05*high, 1.05*r.Claim.Bound)
+		p.Y.Names = append(p.Y.Names, fmt.Sprintf("%s (%s) %s", measure.Figure(r.Value, ""), r.Expectation.BoundText(), r.Expectation.ID))
+		p.X.Max = max(p.X.Max, 1.05*high, 1.05*r.Expectation.Bound)
 	}
 	p.Series, p.Height = append([]report.Series{kept, short, bounds}, p.Series...), rowHeight*float64(len(p.Y.Names))
 	_, err := io.WriteString(w, p.SVG())

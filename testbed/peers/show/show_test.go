@@ -18,7 +18,7 @@ func sample() (*measure.Case, measure.Figures, []measure.Result) {
 	c := &measure.Case{
 		ID: "doors/x", What: "one <request>", Show: []measure.Metric{measure.Rate, measure.CPU, measure.Tail},
 		Sides: []measure.Side{{Name: "ours"}, {Name: "theirs"}},
-		Claims: []measure.Claim{
+		Expectations: []measure.Expectation{
 			{ID: "doors/x", What: "rate", Metric: measure.Rate, Other: 1, Sense: measure.AtLeast, Bound: 0.95},
 			{ID: "doors/x-cpu", What: "CPU", Metric: measure.CPU, Other: 1, Sense: measure.NoBound},
 			{ID: "doors/x-p99", What: "p99", Metric: measure.Tail, Other: 1, Bound: 1.2},
@@ -32,13 +32,13 @@ func sample() (*measure.Case, measure.Figures, []measure.Result) {
 		}
 	}
 	var results []measure.Result
-	for _, cl := range c.Claims {
-		results = append(results, cl.Judge(f))
+	for _, cl := range c.Expectations {
+		results = append(results, cl.Check(f))
 	}
 	return c, f, results
 }
 
-func TestACaseIsATableOfItsSidesAndClaims(t *testing.T) {
+func TestACaseIsATableOfItsSidesAndExpectations(t *testing.T) {
 	c, f, results := sample()
 	var b strings.Builder
 	Case(&b, c, f, results)
@@ -54,7 +54,7 @@ func TestACaseIsATableOfItsSidesAndClaims(t *testing.T) {
 	}
 }
 
-func TestTheSummaryHasOnlyWhatIsJudged(t *testing.T) {
+func TestTheSummaryHasOnlyBoundedExpectations(t *testing.T) {
 	_, _, results := sample()
 	var b strings.Builder
 	Summary(&b, results)
@@ -67,7 +67,7 @@ func TestTheReportIsJSONWithNullForWhatIsMissing(t *testing.T) {
 	c, f, results := sample()
 	r := Report{Rounds: 3, Verdict: "FAILED"}
 	r.AddCase(c, f)
-	r.AddClaims(results)
+	r.AddResults(results)
 	var b bytes.Buffer
 	if err := r.JSON(&b); err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestTheReportIsJSONWithNullForWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestTheChartIsXMLWithABarForEveryRatioThatIsJudged(t *testing.T) {
+func TestTheChartIsXMLWithABarForEveryBoundedRatio(t *testing.T) {
 	_, _, results := sample()
 	for _, all := range [][]measure.Result{results, nil} {
 		var b bytes.Buffer

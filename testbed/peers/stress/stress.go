@@ -42,14 +42,14 @@ func Case(id, name string, now func() int64, coarse bool, span time.Duration) me
 	cores := runtime.GOMAXPROCS(0)
 	what := fmt.Sprintf("%d cores offer over %d times the rate for %v, %s; every token is counted", cores, times, span, name)
 	return measure.Experiment(id, what, func(ctx context.Context) ([]float64, error) {
-		o, err := play(ctx, now, coarse, span)
+		o, err := runStress(ctx, now, coarse, span)
 		earned := float64(o.rate) * o.took.Seconds()
 		return []float64{float64(o.over), float64(o.offered) / earned, 100 * float64(o.admitted) / earned, float64(o.admitted)}, err
 	}, []string{"over rate*t + burst, worst window", "offered beside the rate", "rate that was used", "admitted"},
-		measure.Claim{ID: id, What: "tokens above rate*t + burst, in the worst window of any length", Bound: float64(cores), Unit: "tokens"},
-		measure.Claim{ID: id + "-offered", What: "what was offered, in multiples of the rate", Sense: measure.NoBound, Unit: "x"},
-		measure.Claim{ID: id + "-used", What: "how much of the rate was admitted", Sense: measure.NoBound, Unit: "%"},
-		measure.Claim{ID: id + "-admitted", What: "how much was admitted", Sense: measure.NoBound, Unit: "tokens"})
+		measure.Expectation{ID: id, What: "tokens above rate*t + burst, in the worst window of any length", Bound: float64(cores), Unit: "tokens"},
+		measure.Expectation{ID: id + "-offered", What: "what was offered, in multiples of the rate", Sense: measure.NoBound, Unit: "x"},
+		measure.Expectation{ID: id + "-used", What: "how much of the rate was admitted", Sense: measure.NoBound, Unit: "%"},
+		measure.Expectation{ID: id + "-admitted", What: "how much was admitted", Sense: measure.NoBound, Unit: "tokens"})
 }
 
 // newLimiter makes a limiter of two classes with a small burst.
@@ -60,8 +60,8 @@ func newLimiter(now int64, perSecond int64, coarse bool) *enforce.Limiter {
 	return l
 }
 
-// play stresses a limiter whose rate is a hundredth of what all cores can ask for.
-func play(ctx context.Context, now func() int64, coarse bool, span time.Duration) (outcome, error) {
+// runStress stresses a limiter whose rate is a hundredth of what all cores can ask for.
+func runStress(ctx context.Context, now func() int64, coarse bool, span time.Duration) (outcome, error) {
 	trial, _ := run(ctx, now, coarse, 1000, min(span/10, 300*time.Millisecond))
 	o, admissions := run(ctx, now, coarse, max(int64(float64(trial.offered)/trial.took.Seconds()/(times*spare)), 1000), span)
 	slices.SortFunc(admissions, func(a, b bound.Admission) int { return int(a.At - b.At) })
@@ -82,7 +82,7 @@ func run(ctx context.Context, now func() int64, coarse bool, perSecond int64, sp
 	cores := runtime.GOMAXPROCS(0)
 	all := make([][]bound.Admission, cores)
 	offered := make([]int64, cores)
-	room := int(float64(perSecond)*(span+burst).Seconds()) + 64
+	capacity := int(float64(perSecond)*(span+burst).Seconds()) + 64
 	start := time.Now()
 	l := newLimiter(now(), perSecond, coarse)
 	time.Sleep(2 * burst) // buckets begin empty
@@ -91,7 +91,7 @@ func run(ctx context.Context, now func() int64, coarse bool, perSecond int64, sp
 	var wg sync.WaitGroup
 	for i := range cores {
 		wg.Go(func() {
-			mine, asked := make([]bound.Admission, 0, room), int64(0)
+			mine, asked := make([]bound.Admission, 0, capacity), int64(0)
 			for !stop.Load() {
 				for k := range 64 {
 					at := now()

@@ -17,10 +17,10 @@ func TestAShortStressKeepsTheBound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := c.Claims[0].Judge(f); r.State != measure.OK || r.Claim.Bound != float64(runtime.GOMAXPROCS(0)) {
+	if r := c.Expectations[0].Check(f); r.State != measure.OK || r.Expectation.Bound != float64(runtime.GOMAXPROCS(0)) {
 		t.Errorf("%v tokens above the bound: %v", r.Value, r.State)
 	}
-	if admitted := c.Claims[3].Judge(f).Value; admitted <= 0 {
+	if admitted := c.Expectations[3].Check(f).Value; admitted <= 0 {
 		t.Error("nothing was admitted")
 	}
 }
@@ -30,7 +30,7 @@ func TestAShortStressKeepsTheBound(t *testing.T) {
 func TestTooManyTokensAreSeen(t *testing.T) {
 	now := clock.NewBoot().Now
 	start := now()
-	o, err := play(t.Context(), func() int64 { return start + 10*(now()-start) }, false, 100*time.Millisecond)
+	o, err := runStress(t.Context(), func() int64 { return start + 10*(now()-start) }, false, 100*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestTooManyTokensAreSeen(t *testing.T) {
 func TestAnInterruptedStressSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := play(ctx, clock.NewBoot().Now, false, time.Hour); !errors.Is(err, context.Canceled) {
+	if _, err := runStress(ctx, clock.NewBoot().Now, false, time.Hour); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v, want that it was cancelled", err)
 	}
 }
