@@ -95,7 +95,7 @@ type responseCase struct {
 	outcome Outcome
 }
 
-var answers = []responseCase{
+var responses = []responseCase{
 	{"chat", Tokens, 200, chatUsage, true, 42, Measured},
 	{"chat stream", Tokens, 200, sse(text(9), chatUsage, "[DONE]"), true, 42, Measured},
 	{"CRLF", Tokens, 200, strings.ReplaceAll(sse(`{"usage":`+"\ndata:"+`{"total_tokens":42}}`), "\n", "\r\n"), true, 42, Measured},
@@ -144,7 +144,7 @@ var answers = []responseCase{
 	{"client leaves on the last event", Tokens, 200, sse(chatUsage, "[DONE]"), false, 42, Measured},
 	{"ends within the number", Tokens, 200, `{"usage":{"total_tokens":4`, true, 100, Unreported},
 	{"bytes that break off", Bytes, 200, "12345", false, 100, Broken},
-	{"no answer", Tokens, 0, "", false, 100, Broken},
+	{"no response", Tokens, 0, "", false, 100, Broken},
 	{"429", Tokens, 429, `{"error":{}}`, true, 1, Unserved},
 	{"400 with usage", Tokens, 400, chatUsage, true, 42, Measured},
 	{"500", Tokens, 500, `{"error":{}}`, true, 1, Unserved},
@@ -182,7 +182,7 @@ func (a responseCase) run(piece int) (paid int64, o Outcome, cut bool) {
 }
 
 func TestCostOfEachKindOfResponse(t *testing.T) {
-	for _, a := range answers {
+	for _, a := range responses {
 		for _, piece := range []int{1, 7, 1 << 20} {
 			if paid, o, cut := a.run(piece); paid != a.paid || o != a.outcome || cut {
 				t.Errorf("%s, in pieces of %d: paid %d, %v, cut %v; want %d, %v", a.name, piece, paid, o, cut, a.paid, a.outcome)
@@ -204,7 +204,7 @@ func TestAResponseIsCutOnlyIfItGrowsBeyondMax(t *testing.T) {
 }
 
 func FuzzResponses(f *testing.F) {
-	for _, a := range answers {
+	for _, a := range responses {
 		f.Add(a.body, uint8(a.measure), uint8(2))
 	}
 	f.Fuzz(func(t *testing.T, body string, measure, piece uint8) {

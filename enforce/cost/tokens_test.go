@@ -290,7 +290,7 @@ func TestASessionPaysForAllItsTurns(t *testing.T) {
 }
 
 func FuzzModelResponses(f *testing.F) {
-	for _, a := range answers {
+	for _, a := range responses {
 		f.Add(a.body, false, uint8(2))
 		f.Add(message(a.body), true, uint8(2))
 	}
@@ -315,6 +315,6 @@ func TestWorkThatCanBeFetchedLaterIsNoOutage(t *testing.T) {
 		t.Errorf("a client that has the id spends %d; outage: %v", got.Spent, got.Outage)
 	}
 	if x.status, x.body = -1, ""; !x.run(9).Outage {
-		t.Error("a client without an answer pays")
+		t.Error("a client that received no response was charged")
 	}
 }

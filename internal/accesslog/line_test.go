@@ -102,8 +102,8 @@ func TestARequestAllocatesNothingForItsEntry(t *testing.T) {
 }
 
 func BenchmarkLine(b *testing.B) {
-	e, cfg, room := usual(), &Config{TenantID: lengthAsID}, make([]byte, 0, 1000)
+	e, cfg, buf := usual(), &Config{TenantID: lengthAsID}, make([]byte, 0, 1000)
 	for b.Loop() {
-		e.appendLine(room, cfg)
+		e.appendLine(buf, cfg)
 	}
 }

@@ -90,7 +90,7 @@ func (f *files) load() (b *Totals, exist bool, err error) {
 func (f *files) readRecord(data []byte, sealed bool) *Totals {
 	if data == nil {
 		if sealed {
-			f.notifyf(false, "%s is missing; the CSV stands in", f.path(recordPath))
+			f.notifyf(false, "%s is missing; the CSV is used instead", f.path(recordPath))
 		}
 		return nil
 	}
@@ -104,7 +104,7 @@ func (f *files) readRecord(data []byte, sealed bool) *Totals {
 	}
 	if err != nil {
 		f.torn = data
-		f.notifyf(false, "%s: %v; the CSV stands in", f.path(recordPath), err)
+		f.notifyf(false, "%s: %v; the CSV is used instead", f.path(recordPath), err)
 		return nil
 	}
 	f.export, f.inParts = r.Export, r.Process != 0
@@ -133,10 +133,10 @@ func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 			known = b
 		}
 		if !newest.covers(known) {
-			f.notifyf(true, "an older version could not read %s and counted on from 0; what can be read of it is added again", f.path(damagedPath))
+			f.notifyf(true, "an older version could not read %s and restarted counting from 0; what can be read of it is added again", f.path(damagedPath))
 			return known.merge(newest)
 		}
-		f.notifyf(true, "an older version could not read %s and counted on from 0; unless you have merged that file, it is missing from the totals", f.path(damagedPath))
+		f.notifyf(true, "an older version could not read %s and restarted counting from 0; unless you have merged that file, it is missing from the totals", f.path(damagedPath))
 	}
 	if !newest.covers(known) {
 		f.notifyf(true, "%s has less than before an older version ran; what that version has counted is missing from the totals", f.path(exportPath))

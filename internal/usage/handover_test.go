@@ -150,12 +150,12 @@ func TestEveryRequestReachesTheRemainingNodeOrIsLoggedAsLost(t *testing.T) {
 }
 
 func TestAReceiverEvictsTheTicketsOfDepartedNodes(t *testing.T) {
-	taker := NewReceiver(0, &runner{r: &relay{}}, func(string, []byte) {})
+	receiver := NewReceiver(0, &runner{r: &relay{}}, func(string, []byte) {})
 	for i := range uint64(3000) {
-		taker.Handle(int64(i)*int64(time.Second), fmt.Sprint(i), Message{Kind: offer, ID: i})
+		receiver.Handle(int64(i)*int64(time.Second), fmt.Sprint(i), Message{Kind: offer, ID: i})
 	}
-	if len(taker.tickets) > 61 {
-		t.Errorf("%d tickets", len(taker.tickets))
+	if len(receiver.tickets) > 61 {
+		t.Errorf("%d tickets", len(receiver.tickets))
 	}
 }
 
@@ -165,10 +165,10 @@ func FuzzNoMessageCreatesAFileOutsideItsMonth(f *testing.F) {
 	f.Add([]byte(`{"kind":"counts","id":1,"ticket":1}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n := &runner{r: &relay{accepted: map[uint64]int{}}, store: NewStore(Config{MaxTenants: 9}, firstOf(12))}
-		taker := NewReceiver(0, n, func(string, []byte) {})
-		taker.Handle(0, "a", Message{Kind: offer, ID: 1})
+		receiver := NewReceiver(0, n, func(string, []byte) {})
+		receiver.Handle(0, "a", Message{Kind: offer, ID: 1})
 		if l, err := ReadMessage(data); err == nil {
-			taker.Handle(0, "a", l)
+			receiver.Handle(0, "a", l)
 		}
 		for month := range n.store.months {
 			if _, err := time.Parse(monthLayout, month); err != nil {

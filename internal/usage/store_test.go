@@ -139,7 +139,7 @@ func TestTheTotalsSurviveDamageToTheFiles(t *testing.T) {
 		"a rollback, then a cut":       {func(d *fixture) { d.olderVersion(130); cut(d) }, 100, "has less than before", 1},
 		"a rollback, then a workbook":  {func(d *fixture) { d.olderVersion(130); d.write(exportPath, []byte("PK\x03\x04")) }, 100, "is missing", 1},
 		"a rollback that began from 0": {func(d *fixture) { d.write(damagedPath, csvOf(110)); d.olderVersion(30) }, 140, "added again", 2},
-		"and was mended by hand":       {func(d *fixture) { d.write(damagedPath, csvOf(110)); d.olderVersion(140) }, 140, "unless you have merged", 1},
+		"and was repaired by hand":     {func(d *fixture) { d.write(damagedPath, csvOf(110)); d.olderVersion(140) }, 140, "unless you have merged", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newFixture(t)

@@ -45,7 +45,7 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 	counts := &one.variable.outcomes[outcome]
 	counts.Units.Add(one.call.Spent)
 	if counts.Requests.Add(1) == 1 && outcome == cost.Unreported && m.response != nil {
-		m.log.Warn("an answer did not state its cost and paid an estimate; further ones are only counted",
+		m.log.Warn("a response did not report its cost and was charged an estimate; further cases are only counted",
 			"budget", one.variable.terms.Budget, "path", m.path, "status", m.response.StatusCode,
 			"fix", "check measure and fields; OpenAI's chat streams need ask_usage: true")
 	}

@@ -2,8 +2,8 @@
 //
 // # Where a price is looked up
 //
-// [List.Find] (list.go) maps a model name to a [Price]. It lowers the name's case, resolves an
-// alias from prices.like, and uses the first match among:
+// [List.Find] (list.go) maps a model name to a [Price]. It converts the name to lower case,
+// resolves an alias (the field like in prices.models), and uses the first match among:
 //
 //   - the operator's own prices (prices.models in the configuration);
 //   - the price table, a file in LiteLLM's format (table.go), under each prefix in

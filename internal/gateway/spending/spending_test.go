@@ -46,14 +46,14 @@ func syncStores(now time.Time, a, b *Store, times func() int) {
 	run := func(month string) *parts.Exchange {
 		x, q := a.Exchange(month, false, func(string) bool { return false })
 		for q != nil {
-			var answer *parts.Response
+			var response *parts.Response
 			for range times() {
-				answer = b.Respond(now, q)
+				response = b.Respond(now, q)
 			}
-			if answer == nil {
+			if response == nil {
 				return nil
 			}
-			q = x.Receive(now, answer)
+			q = x.Receive(now, response)
 		}
 		return x
 	}
@@ -170,7 +170,7 @@ func TestARestoredOrDamagedDiskIsRepairedFromAPeer(t *testing.T) {
 		}
 		syncStores(now, torn, peer, once)
 		if bill, _ := torn.Sum(march); bill.Damaged != 0 || total(torn, march).Calls != 3 {
-			t.Errorf("cut to %d bytes, the file is not mended: %+v", size, bill)
+			t.Errorf("cut to %d bytes, the file is not repaired: %+v", size, bill)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 	}
 	dir := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.Dir }
 	beside := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.WatchRoot }
-	answers := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.Settings }
+	service := func(s *envSettings) any { return s.Config.Envoy[0].RateLimit.Settings }
 	xds := func(s *envSettings) any { return *s.Config.Envoy[0].RateLimit.XDS }
 	tls := func(s *envSettings) any { return []any{s.Config.Envoy[0].TLS, s.KeyFrom} }
 	log := func(s *envSettings) any { return s.Config.Log }
@@ -39,13 +39,13 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{"", beside, "true"},
 		{"RUNTIME_WATCH_ROOT=false", beside, "false"},
 		{"RUNTIME_APPDIRECTORY=", beside, "false"},
-		{"RESPONSE_DYNAMIC_METADATA=true", answers, "Metadata:true"},
-		{"QUOTA_MODE=true STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT=true", answers, "Quota:true StopIncrement:true"},
-		{"CACHE_KEY_PREFIX=p HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED=true FORCE_START_WITHOUT_INITIAL_CONFIG=true", answers, "Prefix:p NeedsDomain:true StartsBare:true"},
-		{"SHADOW_MODE=1 LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", answers, "Shadow:true Quota:false"},
-		{"LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", answers, "{Limit:RateLimit-Limit Remaining:RateLimit-Remaining Reset:R}"},
-		{"LIMIT_RESET_HEADER=R NEAR_LIMIT_RATIO=0.5", answers, "Reset:} Metadata:false NearLimit:0.5"},
-		{"USE_CALENDAR_MONTH_RATE_LIMIT=true LIMIT_PER_UNIT_HEADERS_ENABLED=true LIMIT_REQUEST_HEADERS_ENABLED=true LIMIT_REQUEST_LIMIT_HEADER=L", answers,
+		{"RESPONSE_DYNAMIC_METADATA=true", service, "Metadata:true"},
+		{"QUOTA_MODE=true STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT=true", service, "Quota:true StopIncrement:true"},
+		{"CACHE_KEY_PREFIX=p HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED=true FORCE_START_WITHOUT_INITIAL_CONFIG=true", service, "Prefix:p NeedsDomain:true StartsBare:true"},
+		{"SHADOW_MODE=1 LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", service, "Shadow:true Quota:false"},
+		{"LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", service, "{Limit:RateLimit-Limit Remaining:RateLimit-Remaining Reset:R}"},
+		{"LIMIT_RESET_HEADER=R NEAR_LIMIT_RATIO=0.5", service, "Reset:} Metadata:false NearLimit:0.5"},
+		{"USE_CALENDAR_MONTH_RATE_LIMIT=true LIMIT_PER_UNIT_HEADERS_ENABLED=true LIMIT_REQUEST_HEADERS_ENABLED=true LIMIT_REQUEST_LIMIT_HEADER=L", service,
 			"CalendarMonth:true RequestHeaders:{Limit:L Remaining:RateLimit-Remaining Reset:RateLimit-Reset} UnitHeaders:true"},
 		{withXDS, xds, "{Address:localhost:18000 Node:default TLS:false"},
 		{withXDS + "CONFIG_GRPC_XDS_SERVER_TLS_CACERT=/ca", xds, "TLS:false CAFile: "},

@@ -240,7 +240,7 @@ func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 		return fmt.Errorf("this replica cannot look for others: %w", err)
 	// Compare counts, not addresses, because a discovered address may be that of a load balancer.
 	case len(all) > 1+len(s.Connected):
-		return fmt.Errorf("%d of %d replicas are met, and not %v; fix: if those have stopped or their machine is lost, remove them; "+
+		return fmt.Errorf("%d of %d replicas are connected; missing: %v; fix: if those have stopped or their machine is lost, remove them; "+
 			"otherwise allow TCP and UDP between them on that port, past any sidecar; "+
 			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Connected), len(all), missing[:min(len(missing), maxLoggedAddrs)])
 	case s.Live < 1+len(s.Connected):

@@ -30,14 +30,14 @@ func TestASplitIsReportedUnlessAllDiscoveredReplicasRespond(t *testing.T) {
 		want             string
 	}{
 		{"the only one", at(me), nil, nil, 1, "<nil>"},
-		{"all met", at(me, b, c, b), at(b, c), nil, 3, "<nil>"},
+		{"all connected", at(me, b, c, b), at(b, c), nil, 3, "<nil>"},
 		{"two addresses each", at(me, b, "fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
-		{"met, and found by their other addresses", at("fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
-		{"cut off, and found by their other addresses", at("fd00::1", "fd00::2"), nil, nil, 1, "1 of 2 replicas are met"},
-		{"met through a load balancer", at("10.96.0.9"), at(b), nil, 2, "<nil>"},
-		{"DNS fails after they met", nil, at(b), errors.New("timeout"), 2, "<nil>"},
+		{"connected, and found by their other addresses", at("fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
+		{"cut off, and found by their other addresses", at("fd00::1", "fd00::2"), nil, nil, 1, "1 of 2 replicas are connected"},
+		{"connected through a load balancer", at("10.96.0.9"), at(b), nil, 2, "<nil>"},
+		{"DNS fails after they connected", nil, at(b), errors.New("timeout"), 2, "<nil>"},
 		{"DNS fails", nil, nil, errors.New("timeout"), 1, "cannot look for others: timeout"},
-		{"one is cut off", at(b, c), at(b), nil, 2, "2 of 3 replicas are met, and not [10.0.0.3:7946]"},
+		{"one is cut off", at(b, c), at(b), nil, 2, "2 of 3 replicas are connected; missing: [10.0.0.3:7946]"},
 		{"another workload looks alike", at(me, b), at(b), lookalikeError{"green", at(c)[0]}, 2, `10.0.0.3 belongs to "green"`},
 		{"and has joined", at(me), at(c), lookalikeError{"green", at(c)[0]}, 2, "<nil>"},
 		{"only TCP passes", at(me, b), at(b), nil, 1, "only 1 of 2 replicas answer by UDP"},
@@ -58,8 +58,8 @@ func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T)
 		waits   bool
 	}{
 		{"the only one", self, nil, 1, false},
-		{"another is not met", at("10.0.0.1", "10.0.0.2"), nil, 1, true},
-		{"another is met after the look", at("10.0.0.1", "10.0.0.2"), nil, 2, false},
+		{"another is not connected", at("10.0.0.1", "10.0.0.2"), nil, 1, true},
+		{"another is connected after the discovery", at("10.0.0.1", "10.0.0.2"), nil, 2, false},
 		{"the look fails", nil, errors.New("timeout"), 1, true},
 		{"it has no way to look", nil, permanentError{errors.New("no token")}, 1, false},
 	} {
@@ -87,10 +87,10 @@ func TestAPersistentSplitIsLoggedEveryMinute(t *testing.T) {
 		atOnce int64
 	}{{errors.New("no such host"), 0}, {permanentError{errors.New("no token")}, 1}} {
 		synctest.Test(t, func(t *testing.T) {
-			var mended atomic.Bool
+			var healed atomic.Bool
 			var log lines
 			w := newPeerWatch(func(context.Context) ([]netip.AddrPort, error) {
-				if mended.Load() {
+				if healed.Load() {
 					return nil, nil
 				}
 				return nil, row.err
@@ -106,7 +106,7 @@ func TestAPersistentSplitIsLoggedEveryMinute(t *testing.T) {
 			after(11*time.Second, row.atOnce == 1, row.atOnce)
 			after(10*time.Second, true, 1)
 			after(time.Minute, true, 2)
-			mended.Store(true)
+			healed.Store(true)
 			after(discoveryInterval, false, 3)
 		})
 	}
@@ -122,7 +122,7 @@ func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
 	}{
 		{"it was terminating before this one started", 0, 0, never},
 		{"its machine is lost", time.Minute, time.Minute + 55*time.Second, never},
-		{"it is ready, and was never met", 0, never, missingGrace},
+		{"it is ready, and was never connected", 0, never, missingGrace},
 		{"it is ready, and cut off", time.Minute, never, time.Minute + lostGrace},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -16,6 +16,6 @@ func TestAReplicaBehindARelayCountsAsConnected(t *testing.T) {
 		{Addr: "192.0.2.5:7946", State: gossip.Alive, Refused: "another cluster"},
 	}, &api.KeyCounter{Live: 3})
 	if got := fmt.Sprint(s.Connected, s.Live); got != "[192.0.2.2:7946 192.0.2.3:7946] 3" {
-		t.Errorf("the met and live replicas are %s", got)
+		t.Errorf("the connected and live replicas are %s", got)
 	}
 }

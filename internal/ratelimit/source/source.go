@@ -177,7 +177,7 @@ func (c Dir) list() ([]string, error) {
 		return l.names, nil
 	}
 	return nil, fmt.Errorf("%w; fix: put the files there, or correct the path, which is RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/config "+
-		"by default, or a door's ratelimit.dir; a config.yaml in its place counts only with RUNTIME_WATCH_ROOT=true", err)
+		"by default, or an Envoy frontend's ratelimit.dir; a config.yaml in its place counts only with RUNTIME_WATCH_ROOT=true", err)
 }
 
 // isUnlistable reports whether err means that dir itself is missing, or that permission to list it

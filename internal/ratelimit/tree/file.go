@@ -95,7 +95,7 @@ func (n *diagnostics) add(file string, line int, format string, args ...any) {
 		return
 	}
 	if len(n.list) == maxDiagnostics {
-		f.Text = "there is more from here on; fix: see to the above, and check again"
+		f.Text = "further problems are not shown; fix: correct the ones above, and check again"
 	}
 	n.list = append(n.list, f)
 }

@@ -114,10 +114,10 @@ func TestAnErrorNamesItsLineItsCauseAndAFix(t *testing.T) {
 }
 
 func TestAllErrorsAreReportedUpToABound(t *testing.T) {
-	for faults, want := range map[int]int{3: 3, 500: maxDiagnostics + 1} {
-		_, err := load("domain: shop\ndescriptors:\n" + strings.Repeat("- value: v\n", faults))
+	for errorCount, want := range map[int]int{3: 3, 500: maxDiagnostics + 1} {
+		_, err := load("domain: shop\ndescriptors:\n" + strings.Repeat("- value: v\n", errorCount))
 		if got := strings.Count(fmt.Sprint(err), "f.yaml:"); got != want {
-			t.Errorf("%d faults: got %d lines, want %d", faults, got, want)
+			t.Errorf("%d errors: got %d lines, want %d", errorCount, got, want)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func New(files []File, merge bool) (*Tree, error) {
 			continue
 		case known && !merge:
 			b.errorf(f.Line, "domain %.80q is also in %s; fix: join the two, or merge them: "+
-				"MERGE_DOMAIN_CONFIG=true, merge_domains in a door, or --merge-domains in a check", f.Domain, root.location())
+				"MERGE_DOMAIN_CONFIG=true, merge_domains in an Envoy frontend, or --merge-domains in a check", f.Domain, root.location())
 			continue
 		case !known:
 			root = &node{id: f.Domain, file: f.Name, line: f.Line}
