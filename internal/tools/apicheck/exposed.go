@@ -18,6 +18,7 @@ import (
 // trailing dots make it match whole paths only.
 func currentPaths(s string) string {
 	return strings.NewReplacer(
+		"/enforce/internal/hatch.Hatch", "/enforce/internal/billstate.State",
 		"/enforce/internal/hatch.", "/enforce/internal/billstate.",
 		"/enforce/internal/keyface.", "/enforce/internal/keyapi.",
 		"/enforce/internal/llm.", "/internal/gateway/llm.",
@@ -27,6 +28,7 @@ func currentPaths(s string) string {
 		"/internal/keys/homes.", "/internal/keylimit/replication.",
 		"/internal/keys/", "/internal/keylimit/",
 		"/internal/money.", "/internal/gateway/pricing.",
+		"/internal/money/spending.Book", "/internal/gateway/spending.Store",
 		"/internal/money/spending.", "/internal/gateway/spending.",
 		"/internal/queue.", "/internal/gateway/queue.",
 		"/internal/savings.", "/internal/gateway/sharedbucket.",
