@@ -91,7 +91,7 @@ func withKeys(t *testing.T, nodes int, text string) *cluster {
 			Send: func(to string, packet []byte) { counters[to].Receive(name, packet) },
 		})
 		var service keylimit.Service
-		service.Set(keylimit.NewLimits(cfg.KeyPolicy(), keylimit.Setting{Counter: counters[name], Wall: time.Now}))
+		service.Set(keylimit.NewLimits(cfg.KeyPolicy(), keylimit.Environment{Counter: counters[name], Wall: time.Now}))
 		c.open(cfg, envoy.Deps{Now: now, Limits: gate.Budgets{}, Keys: &service})
 	}
 	var running sync.WaitGroup

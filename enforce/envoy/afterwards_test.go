@@ -59,7 +59,7 @@ func TestShadowModePilesUpNoDebt(t *testing.T) {
 		wantCodes(t, ask(t, s, edge(hits(vip(), 300))), "+ +")
 	}
 	w.now.Add(int64(3 * time.Second))
-	n.Pass(61 * time.Second)
+	n.Advance(61 * time.Second)
 	wantCodes(t, ask(t, w.keyed(afterwards(), n), edge(hits(vip(), 0))), "+ +")
 }
 

@@ -23,7 +23,7 @@ type call struct {
 	now      int64
 	out      out
 
-	keyHold *keycheck.Tab // nil without key limits
+	keyHold *keycheck.Hold // nil without key limits
 	entries []keycheck.Entry
 	keyed   []keycheck.Descriptor
 
@@ -92,7 +92,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	if c.decided {
 		c.keyHold.Finish(ok)
 	} else if allowed && !s.cfg.Shadow {
-		key := c.keyHold.Told()
+		key := c.keyHold.Result()
 		c.probeClasses(&key)
 	}
 	if afterwards && (allowed || s.cfg.Shadow) {

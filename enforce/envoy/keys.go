@@ -29,7 +29,7 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Done: int64(done), Tenant: j.tenant,
 		})
 		if j.ticket >= 0 {
-			c.keyHold.Charged(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
+			c.keyHold.AddCost(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
 		}
 	}
 	c.keyHold.AddDescriptors(c.keyed)
@@ -38,7 +38,7 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 
 // probeClasses is called after a key limit or the descriptor tree has refused the call. It marks
 // the descriptors whose classes would refuse it for longer, and reports whether there are any.
-func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
+func (c *call) probeClasses(refusal *keyapi.Result) (longer bool) {
 	for i := range c.results {
 		j := &c.results[i]
 		if j.ticket < 0 {
@@ -59,14 +59,14 @@ func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
 // limit is more restrictive.
 func (c *call) applyKeyLimits(ok bool) {
 	for i := 0; !c.keyHold.Empty() && i < len(c.results); i++ {
-		j, binding := &c.results[i], c.keyHold.ToldFor(i)
+		j, binding := &c.results[i], c.keyHold.ResultFor(i)
 		if ok {
 			binding.Limit.Cause = cause.None // the call passes, so any refusal was overridden by shadow mode
 		}
 		if binding.Answers == nil || j.denied {
 			continue
 		}
-		if binding.Or(keyapi.Told{Answers: j.answers, Limit: j.limit, Cost: j.cost}); binding.Name != "" {
+		if binding.Or(keyapi.Result{Answers: j.answers, Limit: j.limit, Cost: j.cost}); binding.Name != "" {
 			j.answers, j.label, j.limit, j.cost, j.ofKey = binding.Answers, binding.Name, binding.Limit, binding.Cost, true
 			j.ok = binding.Limit.Cause == cause.None
 		}

@@ -26,7 +26,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 		c.results = append(c.results, s.classify(c, &c.descriptors[i]))
 	}
 	if c.keyHold != nil && !hasCosts { // only probe the key limits, without charging them or counting a refusal
-		c.keyHold.Yields, c.keyHold.Waits = true, true
+		c.keyHold.ProbeOnly, c.keyHold.WillRetry = true, true
 	}
 	if s.payKeys(ctx, c) {
 		c.keyHold.Finish(false)
@@ -38,7 +38,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 		return false
 	}
 	longest := c.tree.longestRefusal()
-	if key := c.keyHold.Told(); longest.OutlastedBy(&key.Limit) {
+	if key := c.keyHold.Result(); longest.OutlastedBy(&key.Limit) {
 		longest, waitsLonger = key, true
 	}
 	return c.probeClasses(&longest) || waitsLonger
@@ -46,7 +46,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 
 // longestRefusal returns the descriptor tree's longest refusal of the call, in the form that key
 // limits use.
-func (t *treeCall) longestRefusal() (longest keyapi.Told) {
+func (t *treeCall) longestRefusal() (longest keyapi.Result) {
 	for i := range t.Statuses {
 		switch st := &t.Statuses[i]; {
 		case !st.Over:

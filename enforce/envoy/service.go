@@ -28,7 +28,7 @@ type Service struct {
 	targets  []boundTarget // by Target.at
 	classes  []*class
 	counters *counters
-	keys     *keycheck.Door
+	keys     *keycheck.Checker
 
 	suspect  atomic.Uint64 // hash of the descriptor whose cost was last refused; see detectLateCosts
 	unbooked atomic.Pointer[string]

@@ -34,7 +34,7 @@ type Gate struct {
 	fallback    []charging.Charge   // for requests that no rule matches; nil without a default
 	backendSets []backendSet        // indexed by rule; the last entry is for the default
 	readsModels bool                // some rule matches by model
-	keys        *keycheck.Door
+	keys        *keycheck.Checker
 	tenant      charging.TenantSource // the listener's setting
 
 	readsMethods   bool // some rule matches by method

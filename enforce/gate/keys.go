@@ -17,18 +17,18 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	if c.keyHold = g.keys.Open(); c.keyHold == nil {
 		return http.StatusOK
 	}
-	c.keyHold.Waits = c.wait.mayWait
+	c.keyHold.WillRetry = c.wait.mayWait
 	c.costMeter.ReportTo(c.keyHold)
 	c.bill.ReportTo(c.keyHold)
 	c.keyHold.AddRequest(&c.request, g.keyTenant(c))
 	if !c.checkPrice(c.costMeter.CheckPrice(c.keyHold)) {
 		return http.StatusForbidden
 	}
-	if c.keyHold.Yields = g.yields(c); c.keyHold.Pay(ctx) {
+	if c.keyHold.ProbeOnly = g.yields(c); c.keyHold.Pay(ctx) {
 		return http.StatusOK
 	}
 	c.keyRefused = true
-	binding := c.keyHold.Told()
+	binding := c.keyHold.Result()
 	if binding.Limit.Cause == cause.BadKey {
 		g.counters.malformed.Add(1)
 		c.request.Problem = binding.Problem

@@ -75,7 +75,7 @@ func TestResponsesReportTheKeysOwnQuota(t *testing.T) {
 		a := k.do(path, "X-Api-Key: a")
 		wantHeader(t, a, "RateLimit-Policy", `"per-key";q=2;w=60`)
 		wantHeader(t, a, "RateLimit", `"per-key";r=1;t=60`)
-		k.Pass(20 * time.Second)
+		k.Advance(20 * time.Second)
 		wantHeader(t, k.do(path, "X-Api-Key: a"), "RateLimit", `"per-key";r=0;t=40`)
 		a = k.do(path, "X-Api-Key: a")
 		wantStatus(t, a, 429)
@@ -86,7 +86,7 @@ func TestResponsesReportTheKeysOwnQuota(t *testing.T) {
 			t.Errorf("body %s", a.body)
 		}
 		wantStatus(t, k.do(path, "X-Api-Key: b"), 200)
-		k.Pass(40 * time.Second)
+		k.Advance(40 * time.Second)
 		wantStatus(t, k.do(path, "X-Api-Key: a"), 200)
 		if k.Count(keylimit.Admitted) != 4 || k.Count(keylimit.Refused) != 1 || k.LastRefused() != "a" {
 			t.Errorf("counted %d admitted and %d refused", k.Count(keylimit.Admitted), k.Count(keylimit.Refused))
@@ -219,7 +219,7 @@ func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 		if a.StatusCode != c.want {
 			t.Errorf("%v: %.60q after %.60q: status %d, want %d: %s", c.per, c.second, c.first, a.StatusCode, c.want, a.body)
 		} else if c.want == 429 { // operators must be able to name the key as it appears in a request
-			if again, err := l.Spell(k.LastRefused()); err != nil || again != k.LastRefused() {
+			if again, err := l.Canonical(k.LastRefused()); err != nil || again != k.LastRefused() {
 				t.Errorf("the key %.60q is spelled %.60q: %v", k.LastRefused(), again, err)
 			}
 		}
@@ -278,15 +278,15 @@ func TestAKeyPaysWhatTheBudgetIsChargedInTheEnd(t *testing.T) {
 	wantHeader(t, a, "RateLimit-Policy", `"per-key";q=100;qu="tokens";w=60`)
 	wantHeader(t, a, "RateLimit", `"per-key";r=65;t=60`)
 	wantStatus(t, k.do("/", "X-Cost: 160"), 200) // 95 of these units overdraw the limit
-	k.Pass(time.Minute)
+	k.Advance(time.Minute)
 	wantStatus(t, k.do("/", "X-Cost: 1"), 429)
-	k.Pass(time.Minute)
+	k.Advance(time.Minute)
 	wantStatus(t, k.do("/", "X-Cost: 1"), 200)
 
 	k = start(1000) // every estimate exceeds the entire limit, and must leave no debt
 	for range 3 {
 		wantHeader(t, k.do("/", "X-Cost: 7"), "RateLimit", `"per-key";r=93;t=60`)
-		k.Pass(time.Minute)
+		k.Advance(time.Minute)
 	}
 }
 
@@ -342,7 +342,7 @@ func TestAProxyMayKeepOnlyAKeysRefusalAndOnlyBriefly(t *testing.T) {
 		{0, "application/octet-stream", "192.0.2.1\nGET", true, 400, "0"},
 		{0, "application/octet-stream", request + strings.Repeat("a", 1<<20), true, 400, "0"},
 	} {
-		k.Pass(c.after)
+		k.Advance(c.after)
 		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/quota/ask", strings.NewReader(c.body))
 		r.Header.Set("Content-Type", c.kind)
 		if k.ServeAsk(w, r, c.current); w.Code != c.status || w.Header().Get("X-Subak-Keep") != c.keep {

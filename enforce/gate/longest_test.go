@@ -49,7 +49,7 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 		}
 
 		k.lim.SetSchedule(k.fixture.now.Load(), []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
-		k.Pass(58 * time.Second)
+		k.Advance(58 * time.Second)
 		wantHeader(t, k.do(path), "Retry-After", "2") // the node's share grows again once there is demand
 	}
 }

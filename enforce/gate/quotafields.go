@@ -27,7 +27,7 @@ var (
 
 // addQuotaBeside adds the gate's quota headers to a backend's response, unless the backend has
 // refused the request or reports a tighter limit.
-func addQuotaBeside(h http.Header, status int, fields HeaderMode, binding *keyapi.Told) {
+func addQuotaBeside(h http.Header, status int, fields HeaderMode, binding *keyapi.Result) {
 	theirs := readRemainder(h)
 	yields := refusedByLimit(h, status) || theirs.tighterThan(binding)
 	policy, list := h["Ratelimit-Policy"], h["Ratelimit"]
@@ -77,7 +77,7 @@ type remainder struct {
 
 // tighterThan reports whether the backend's limit has fewer requests left than the gate's. On a
 // tie, the limit that resets later is the tighter one.
-func (r *remainder) tighterThan(binding *keyapi.Told) bool {
+func (r *remainder) tighterThan(binding *keyapi.Result) bool {
 	ours := float64(binding.Limit.Remaining / max(binding.Cost, 1))
 	return r.requests < ours || r.requests == ours && r.reset > binding.Limit.Reset.Seconds()
 }

@@ -45,8 +45,8 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 
 // binding returns the most restrictive of the key limits and budgets that apply to a decided
 // request. For budgets, the bill reads the Binding of each ticket.
-func (c *call) binding(now int64) keyapi.Told {
-	binding := c.keyHold.Told()
+func (c *call) binding(now int64) keyapi.Result {
+	binding := c.keyHold.Result()
 	if c.billHasOutcome() {
 		binding.Or(c.bill.BindingLimit(now))
 	}
@@ -102,7 +102,7 @@ func (g *Gate) explain(h http.Header, decided *call) {
 	switch bill := &decided.bill; {
 	case !g.cfg.Debug:
 	case decided.keyRefused:
-		binding := decided.keyHold.Told()
+		binding := decided.keyHold.Result()
 		h[decisionField] = []string{fmt.Sprintf("key_limit=%q, cost=%d, cause=%s", binding.Name, binding.Cost, binding.Limit.Cause)}
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}

@@ -98,7 +98,7 @@ type call struct {
 	exempt                 bool // only rules with Allow match
 	// Only a method override is charged; the actual method is neither charged nor exempt.
 	onlyOverridePays  bool
-	keyHold           *keycheck.Tab         // nil without key limits
+	keyHold           *keycheck.Hold        // nil without key limits
 	keyRefused        bool                  // a key limit refused the request, so its budgets were not charged
 	budgetWaitsLonger bool                  // with keyRefused: a budget would refuse for longer than the key limit
 	body              *proxy.Body           // nil unless the body is buffered
@@ -272,7 +272,7 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		return status
 	}
 	// Queued requests go first; with key limits, payKeys has already determined this.
-	if c.keyHold != nil && c.keyHold.Yields || c.keyHold == nil && g.yields(c) {
+	if c.keyHold != nil && c.keyHold.ProbeOnly || c.keyHold == nil && g.yields(c) {
 		g.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}

@@ -94,7 +94,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 
 // refusalTTL returns how long the proxy may reuse this refusal for requests with the same keys.
 func (c *call) refusalTTL() time.Duration {
-	switch binding := c.keyHold.Told(); {
+	switch binding := c.keyHold.Result(); {
 	case !c.mayKeep || !binding.Lasts || c.budgetWaitsLonger:
 	case binding.Limit.Cause == cause.Blocked:
 		return maxRefusalTTL

@@ -33,7 +33,7 @@ func TestAKeyCopiedFromARequestNamesThatRequestsKey(t *testing.T) {
 		k, request := newKeyed(t, gate.Config{}, l), strings.Split(c.request, "|")
 		wantStatus(t, k.do(request[0], request[1:]...), 200)
 		wantStatus(t, k.do(request[0], request[1:]...), 429)
-		if got, err := l.Spell(c.written); err != nil || got != k.LastRefused() {
+		if got, err := l.Canonical(c.written); err != nil || got != k.LastRefused() {
 			t.Errorf("%q is spelled %q, but the gate counts %q: %v", c.written, got, k.LastRefused(), err)
 		}
 	}

@@ -36,8 +36,8 @@ func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 	if !g.sharedAccount || g.cfg.Headers == HeadersOff {
 		return
 	}
-	var requests, tokens keyapi.Told
-	tighten := func(t keyapi.Told) {
+	var requests, tokens keyapi.Result
+	tighten := func(t keyapi.Result) {
 		switch t.Limit.Unit {
 		case "", "requests":
 			requests.Or(t)
@@ -53,7 +53,7 @@ func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 	addSDKHeaders(h, anthropic, "Tokens", &tokens)
 }
 
-func addSDKHeaders(h http.Header, anthropic bool, unit string, t *keyapi.Told) {
+func addSDKHeaders(h http.Header, anthropic bool, unit string, t *keyapi.Result) {
 	if t.Answers == nil || t.Limit.Cause.Final() {
 		return
 	}
@@ -109,8 +109,8 @@ func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) 
 		return
 	}
 	figures := teamLimits{Team: c.request.Team, Limits: []teamLimit{}, Month: g.monthOf(c.request.Team)}
-	add := func(t keyapi.Told) { figures.Limits = append(figures.Limits, teamLimitOf(&t)) }
-	if c.keyHold = g.keys.Open(); !c.keyHold.Look(r.Context(), c.request.Team, add) {
+	add := func(t keyapi.Result) { figures.Limits = append(figures.Limits, teamLimitOf(&t)) }
+	if c.keyHold = g.keys.Open(); !c.keyHold.Inspect(r.Context(), c.request.Team, add) {
 		g.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
 		return
 	}
@@ -161,7 +161,7 @@ func (g *Gate) eachClass() (list []charging.Charge) {
 	return list
 }
 
-func teamLimitOf(t *keyapi.Told) teamLimit {
+func teamLimitOf(t *keyapi.Result) teamLimit {
 	l := &t.Limit
 	amount := func(units int64) json.Number {
 		if l.Unit == pricing.Unit {

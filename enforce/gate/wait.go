@@ -184,7 +184,7 @@ func (c *call) outlook(waited time.Duration) charging.Forecast {
 	if !c.keyRefused {
 		return c.bill.Forecast()
 	}
-	limit := c.keyHold.Told().Limit
+	limit := c.keyHold.Result().Limit
 	o := charging.Forecast{Never: limit.Cause.Final(), OwnLimit: true, Expected: maxKeyPollInterval}
 	if limit.Cause == cause.KeyLimit {
 		o.Earliest, o.Expected = limit.Reset, limit.Reset

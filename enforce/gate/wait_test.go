@@ -191,7 +191,7 @@ func TestARequestWaitsForItsKeyAndPaysItOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	commit()
-	k.Pass(time.Minute - 20*time.Millisecond)
+	k.Advance(time.Minute - 20*time.Millisecond)
 	k.do("/", "X-Api-Key: a")
 	k.do("/", "X-Api-Key: a")
 	late := make(chan response)
@@ -199,7 +199,7 @@ func TestARequestWaitsForItsKeyAndPaysItOnce(t *testing.T) {
 	awaitWaiting(t, k.Gate, 1)
 	wantStatus(t, k.do("/", "X-Api-Key: b"), http.StatusOK)
 	wantStatus(t, k.do("/v1/check", "X-Api-Key: a"), http.StatusTooManyRequests)
-	k.Pass(time.Minute)
+	k.Advance(time.Minute)
 	if a := <-late; a.StatusCode != http.StatusOK || !strings.Contains(a.Header.Get("RateLimit"), ";r=1;") {
 		t.Errorf("%d %v", a.StatusCode, a.Header)
 	}

@@ -123,7 +123,7 @@ func (e *Entry) appendKey(b []byte) []byte {
 	if e.KeyBlocked {
 		b = text(b, `,"key_amount":"`, "blocked")
 	} else if e.KeyAmount.Units > 0 {
-		b = text(b, `,"key_amount":"`, e.KeyAmount.In(e.KeyUnit))
+		b = text(b, `,"key_amount":"`, e.KeyAmount.Format(e.KeyUnit))
 	}
 	b = text(b, `,"key_source":"`, e.KeySource)
 	return text(b, `,"key_plan":"`, e.KeyPlan)

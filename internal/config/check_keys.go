@@ -188,7 +188,7 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		at := yamlfile.Join(path, key)
 		k.label(at, key)
 		k.amounts(at, l.Keys[key], p.Unit)
-		spelt, err := p.Spell(key)
+		spelt, err := p.Canonical(key)
 		if err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "write it so, in quotes; for a network, write a limit with match: {network: [...]}")
 		} else if other, again := first[spelt]; again {

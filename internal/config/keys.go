@@ -78,7 +78,7 @@ func (l *KeyLimit) policy() policy.Limit {
 		p.Keys = map[string]policy.Allowed{}
 	}
 	for key, amounts := range l.Keys {
-		if spelt, err := p.Spell(key); err == nil { // validation reports invalid keys
+		if spelt, err := p.Canonical(key); err == nil { // validation reports invalid keys
 			p.Keys[spelt] = amounts.allowed()
 		}
 	}
@@ -163,12 +163,12 @@ func (c *Config) keyLimitsToPrint() []KeyLimit {
 	limits := slices.Clone(c.KeyLimits)
 	for i, l := range limits {
 		p := policy.Limit{Per: l.Per.parts()}
-		if !p.Secret() || len(l.Keys) == 0 {
+		if !p.KeyIsSecret() || len(l.Keys) == 0 {
 			continue
 		}
 		limits[i].Keys = map[string]KeyAmounts{}
 		for n, key := range slices.Sorted(maps.Keys(l.Keys)) {
-			limits[i].Keys[fmt.Sprintf("%s %d %s", redacted, n+1, p.Show(key))] = l.Keys[key]
+			limits[i].Keys[fmt.Sprintf("%s %d %s", redacted, n+1, p.Redact(key))] = l.Keys[key]
 		}
 	}
 	return limits

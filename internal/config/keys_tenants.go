@@ -145,7 +145,7 @@ func (d *linter) keyEntries() {
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 			why := tenants.entryMismatch(&p, key)
 			if why == "" && !strings.Contains(key, "*") { // keyChecker.label warns about a *
-				why = p.Mistake(key)
+				why = p.LikelyMistake(key)
 			}
 			if why != "" {
 				d.warnf(yamlfile.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
@@ -165,9 +165,9 @@ func (d *linter) droppedAmounts(path string, own policy.Allowed, p *policy.Limit
 	if len(own.Amounts) > 0 && (endsQuota || len(own.Amounts) < len(p.Default.Amounts)) {
 		var kept []string
 		for _, a := range own.Keeping(p.Default).Amounts {
-			kept = append(kept, a.In(p.Unit))
+			kept = append(kept, a.Format(p.Unit))
 		}
 		d.warnf(path, "%s replaces the whole limit, so %s does not apply there; to keep that, write [%s], and to lift it, write a high amount for its period",
-			own.In(p.Unit), policy.Allowed{Amounts: dropped}.In(p.Unit), strings.Join(kept, ", "))
+			own.Format(p.Unit), policy.Allowed{Amounts: dropped}.Format(p.Unit), strings.Join(kept, ", "))
 	}
 }

@@ -89,7 +89,7 @@ func TestAKeysAmountsAreReadBackFromHowTheyArePrinted(t *testing.T) {
 			}
 		}
 	}
-	if got, err := ParseKeyAllowed("bytes", "1GB/day", "5/s"); err != nil || got.In("bytes") != "5B/s and 1000000000B/day" {
+	if got, err := ParseKeyAllowed("bytes", "1GB/day", "5/s"); err != nil || got.Format("bytes") != "5B/s and 1000000000B/day" {
 		t.Errorf("got %v, %v", got, err)
 	}
 }

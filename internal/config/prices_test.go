@@ -30,8 +30,8 @@ func TestDollarsAreReadInTheirUsualSpellings(t *testing.T) {
 		"00/month": "single quotes", "50/month": "single quotes", "bash.50/day": "single quotes", "5k tokens/day": "not in dollars",
 	} {
 		allowed, err := ParseKeyAllowed(pricing.Unit, text)
-		if err == nil && allowed.In(pricing.Unit) != want || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(want, "/")) {
-			t.Errorf("%s: got %v, %v; want %s", text, allowed.In(pricing.Unit), err, want)
+		if err == nil && allowed.Format(pricing.Unit) != want || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(want, "/")) {
+			t.Errorf("%s: got %v, %v; want %s", text, allowed.Format(pricing.Unit), err, want)
 		}
 	}
 }

@@ -25,13 +25,13 @@ type KeyLimitSummary struct {
 
 func (c *Config) keySummaries() (all []KeyLimitSummary) {
 	for _, l := range c.KeyPolicy() {
-		s := KeyLimitSummary{Name: l.Name, Per: l.KeyWords(), Match: l.Match.String(), Limit: allowedWords(l.Default, l.Unit), Details: countingWords(&l)}
+		s := KeyLimitSummary{Name: l.Name, Per: l.DescribeKey(), Match: l.Match.String(), Limit: allowedWords(l.Default, l.Unit), Details: countingWords(&l)}
 		for _, name := range slices.Sorted(maps.Keys(l.Plans)) {
 			s.Details = append(s.Details, fmt.Sprintf("plan %q in %v: %s", name, l.PlanBy, allowedWords(l.Plans[name], l.Unit)))
 		}
 		keys := slices.Sorted(maps.Keys(l.Keys))
 		for _, key := range keys[:min(len(keys), maxListed)] {
-			s.Details = append(s.Details, fmt.Sprintf("key %q: %s", l.Show(key), allowedWords(l.Keys[key], l.Unit)))
+			s.Details = append(s.Details, fmt.Sprintf("key %q: %s", l.Redact(key), allowedWords(l.Keys[key], l.Unit)))
 		}
 		if more := len(keys) - maxListed; more > 0 {
 			s.Details = append(s.Details, fmt.Sprintf("and %d more keys", more))

@@ -38,8 +38,8 @@ type Counter struct {
 	last int64 // the latest time that the core was told
 	out  outbox
 	// For Activity: the longest that a count can last which was opened since, and the decisions until then.
-	longest time.Duration
-	decided int64
+	longestLifetime time.Duration
+	decided         int64
 
 	sending outbox // belongs to Turn
 }
@@ -110,7 +110,7 @@ func (c *Counter) Turn() (now, next int64) {
 	return now, next
 }
 
-func (c *Counter) poke() {
+func (c *Counter) signalWake() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -122,7 +122,7 @@ func (c *Counter) With(f func(core *replication.Core, now int64)) {
 	c.mu.Lock()
 	f(c.core, c.nowLocked())
 	c.mu.Unlock()
-	c.poke()
+	c.signalWake()
 }
 
 // Activity reports whether this node has decided requests since the last call, and for how long from now
@@ -130,8 +130,8 @@ func (c *Counter) With(f func(core *replication.Core, now int64)) {
 func (c *Counter) Activity() (active bool, lasts time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	active, lasts = c.core.Decided() != c.decided, c.longest
-	c.decided, c.longest = c.core.Decided(), 0
+	active, lasts = c.core.Decided() != c.decided, c.longestLifetime
+	c.decided, c.longestLifetime = c.core.Decided(), 0
 	return active || lasts > 0, lasts
 }
 

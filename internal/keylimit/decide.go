@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Claim is what a request asks of one amount of one limit, and then the answer.
-type Claim struct {
+// Charge is what a request asks of one amount of one limit, and then the answer.
+type Charge struct {
 	replication.Request
 	replication.Verdict
 	Entry  *Entry
@@ -24,59 +24,59 @@ type Claim struct {
 }
 
 // Refuses reports whether the claim turns its request away.
-func (cl *Claim) Refuses() bool { return !cl.OK && !cl.Entry.Shadow }
+func (ch *Charge) Refuses() bool { return !ch.OK && !ch.Entry.Shadow }
 
-// answerTime is the part of a caller's deadline that is left for the answer's way back.
-const answerTime = 3
+// responseTimeDivisor is the part of a caller's deadline that is left for the answer's way back.
+const responseTimeDivisor = 3
 
 // Decide pays all claims or none, and reports which. It may wait for other nodes, but not beyond
 // ctx. After a refusal the other claims are probed, so that each one that would refuse says so. Those
 // of which nothing is known are OK, with a Remaining of -1.
-func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
-	for i := range claims {
-		if claims[i].former != nil {
-			return c.decideWithFormer(ctx, claims, true)
+func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
+	for i := range charges {
+		if charges[i].former != nil {
+			return c.decideWithFormer(ctx, charges, true)
 		}
-		c.core.Expect(claims[i].ID)
+		c.core.Expect(charges[i].ID)
 	}
 	now := c.now() // before the lock, so that it overlaps that fetch
 	c.mu.Lock()
 	now = max(now, c.last)
 	c.last = now
-	for i := range claims {
-		cl := &claims[i]
-		if !c.core.Spend(now, &cl.Request, &cl.Verdict) {
-			ok := c.takeLocked(ctx, now, claims, i)
+	for i := range charges {
+		ch := &charges[i]
+		if !c.core.Spend(now, &ch.Request, &ch.Verdict) {
+			ok := c.takeLocked(ctx, now, charges, i)
 			c.unlock()
 			return ok
 		}
-		cl.paid, cl.pending = true, false
+		ch.paid, ch.pending = true, false
 	}
 	c.mu.Unlock() // spending leaves nothing to send at once
 	return true
 }
 
 // takeLocked is the long way of Decide. The claims before from are paid.
-func (c *Counter) takeLocked(ctx context.Context, now int64, claims []Claim, from int) bool {
+func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, from int) bool {
 	ok, waits := true, false
-	for i := from; i < len(claims); i++ {
-		cl := &claims[i]
+	for i := from; i < len(charges); i++ {
+		ch := &charges[i]
 		if !ok {
-			cl.Verdict = replication.Unknown()
+			ch.Verdict = replication.Unknown()
 			continue
 		}
 		var decided bool
-		c.longest = max(c.longest, cl.Rule.Lasts())
-		cl.Verdict, decided = c.core.Take(now, &cl.Request)
-		cl.paid, cl.pending = cl.OK, !decided
-		ok, waits = ok && (!decided || !cl.Refuses()), waits || !decided
+		c.longestLifetime = max(c.longestLifetime, ch.Rule.Lasts())
+		ch.Verdict, decided = c.core.Take(now, &ch.Request)
+		ch.paid, ch.pending = ch.OK, !decided
+		ok, waits = ok && (!decided || !ch.Refuses()), waits || !decided
 	}
 	if waits && ok {
-		ok = c.awaitLocked(ctx, now, claims, false)
+		ok = c.awaitLocked(ctx, now, charges, false)
 	}
 	if !ok {
-		c.refundLocked(claims)
-		c.probeLocked(ctx, c.last, claims)
+		c.refundLocked(charges)
+		c.probeLocked(ctx, c.last, charges)
 	}
 	return ok
 }
@@ -86,31 +86,31 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, claims []Claim, fro
 const probeWait = 300 * time.Millisecond
 
 // Probe is Decide without taking anything. The claims must not be paid.
-func (c *Counter) Probe(ctx context.Context, claims []Claim) bool {
-	if hasFormerCounts(claims) {
-		return c.decideWithFormer(ctx, claims, false)
+func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
+	if hasFormerCounts(charges) {
+		return c.decideWithFormer(ctx, charges, false)
 	}
-	for i := range claims {
-		claims[i].Verdict = replication.Unknown()
+	for i := range charges {
+		charges[i].Verdict = replication.Unknown()
 	}
 	c.mu.Lock()
-	c.probeLocked(ctx, c.nowLocked(), claims)
+	c.probeLocked(ctx, c.nowLocked(), charges)
 	c.unlock()
-	return !slices.ContainsFunc(claims, func(cl Claim) bool { return cl.Refuses() })
+	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
 }
 
 // probeLocked probes the claims of which nothing is known.
-func (c *Counter) probeLocked(ctx context.Context, now int64, claims []Claim) {
+func (c *Counter) probeLocked(ctx context.Context, now int64, charges []Charge) {
 	waits := false
-	for i := range claims {
-		if cl := &claims[i]; cl.Remaining < 0 && !cl.Entry.Shadow {
+	for i := range charges {
+		if ch := &charges[i]; ch.Remaining < 0 && !ch.Entry.Shadow {
 			var decided bool
-			cl.Verdict, decided = c.core.Probe(now, &cl.Request)
-			cl.pending, waits = !decided, waits || !decided
+			ch.Verdict, decided = c.core.Probe(now, &ch.Request)
+			ch.pending, waits = !decided, waits || !decided
 		}
 	}
 	if waits {
-		c.awaitLocked(ctx, now, claims, true)
+		c.awaitLocked(ctx, now, charges, true)
 	}
 }
 
@@ -118,12 +118,12 @@ func (c *Counter) unlock() {
 	pending := c.core.Pending()
 	c.mu.Unlock()
 	if pending {
-		c.poke()
+		c.signalWake()
 	}
 }
 
-// sleepMost is above the longest wait that the core allows.
-const sleepMost = 5 * time.Second
+// maxSleep is above the longest wait that the core allows.
+const maxSleep = 5 * time.Second
 
 // wait is the claims of one request that wait together. It is guarded by the counter's lock.
 type wait struct {
@@ -138,7 +138,7 @@ type waitSlot struct {
 	verdict replication.Verdict
 }
 
-func newWait() any { return &wait{done: make(chan struct{}, 1), timer: time.NewTimer(sleepMost)} }
+func newWait() any { return &wait{done: make(chan struct{}, 1), timer: time.NewTimer(maxSleep)} }
 
 func (w *wait) slot(i int) *waitSlot {
 	for len(w.slots) <= i {
@@ -155,38 +155,38 @@ func (w *wait) slot(i int) *waitSlot {
 }
 
 // awaitLocked asks for the pending claims, or only probes them, and gives up the lock while it waits.
-func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim, probe bool) (ok bool) {
+func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, probe bool) (ok bool) {
 	w := c.waits.Get().(*wait)
 	defer c.waits.Put(w)
-	for i := range claims {
-		if claims[i].pending {
+	for i := range charges {
+		if charges[i].pending {
 			w.open++
 			if probe {
-				c.core.WaitProbe(now, &claims[i].Request, &w.slot(i).Waiter)
+				c.core.WaitProbe(now, &charges[i].Request, &w.slot(i).Waiter)
 			} else {
-				c.core.Wait(now, &claims[i].Request, &w.slot(i).Waiter)
+				c.core.Wait(now, &charges[i].Request, &w.slot(i).Waiter)
 			}
 		}
 	}
-	most := sleepMost
+	maxWait := maxSleep
 	if probe {
-		most = probeWait
+		maxWait = probeWait
 	}
 	c.unlock()
-	answered := w.sleep(ctx, most)
+	completed := w.sleep(ctx, maxWait)
 	c.mu.Lock()
 	ok = true
-	for i := range claims {
-		cl := &claims[i]
-		if cl.pending {
-			if !answered {
-				c.core.Hurry(c.nowLocked(), cl.ID, &w.slots[i].Waiter)
+	for i := range charges {
+		ch := &charges[i]
+		if ch.pending {
+			if !completed {
+				c.core.Hurry(c.nowLocked(), ch.ID, &w.slots[i].Waiter)
 			}
-			cl.Verdict, cl.paid, cl.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
+			ch.Verdict, ch.paid, ch.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
 		}
-		ok = ok && !cl.Refuses()
+		ok = ok && !ch.Refuses()
 	}
-	if !answered {
+	if !completed {
 		<-w.done
 	}
 	return ok
@@ -194,12 +194,12 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim, pr
 
 // sleep reports whether all answers came in time. The core ends every wait while Run runs; the
 // timer is for a caller's deadline, and for a node that stops.
-func (w *wait) sleep(ctx context.Context, most time.Duration) bool {
+func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
-		most = min(most, left-left/answerTime)
+		maxWait = min(maxWait, left-left/responseTimeDivisor)
 	}
-	w.timer.Reset(most)
+	w.timer.Reset(maxWait)
 	defer w.timer.Stop()
 	select {
 	case <-w.done:
@@ -211,50 +211,50 @@ func (w *wait) sleep(ctx context.Context, most time.Duration) bool {
 }
 
 // Refund gives back what claims have paid, as when a budget refuses their request.
-func (c *Counter) Refund(claims []Claim) {
+func (c *Counter) Refund(charges []Charge) {
 	c.mu.Lock()
-	c.refundLocked(claims)
+	c.refundLocked(charges)
 	c.unlock()
 }
 
-func (c *Counter) refundLocked(claims []Claim) {
-	for i := range claims {
-		switch cl := &claims[i]; {
-		case cl.pending:
-			cl.Verdict, cl.pending = replication.Unknown(), false
-		case cl.paid:
-			cl.Remaining = min(cl.Remaining+cl.Cost, cl.Rule.Most())
-			c.correctLocked(cl, 0)
-			cl.paid = false
+func (c *Counter) refundLocked(charges []Charge) {
+	for i := range charges {
+		switch ch := &charges[i]; {
+		case ch.pending:
+			ch.Verdict, ch.pending = replication.Unknown(), false
+		case ch.paid:
+			ch.Remaining = min(ch.Remaining+ch.Cost, ch.Rule.Most())
+			c.correctLocked(ch, 0)
+			ch.paid = false
 		}
 	}
 }
 
 // Correct sets the true cost of a claim that was paid. A higher one becomes a debt if need be.
-func (c *Counter) Correct(cl *Claim, cost int64) {
-	if cl.paid {
-		if cl.Amount.Calendar != "" { // the request may have taken long
-			cl.Entry.byCalendar(&cl.Rule, cl.Amount.Calendar)
+func (c *Counter) Correct(ch *Charge, cost int64) {
+	if ch.paid {
+		if ch.Amount.Calendar != "" { // the request may have taken long
+			ch.Entry.byCalendar(&ch.Rule, ch.Amount.Calendar)
 		}
 		c.mu.Lock()
-		c.correctLocked(cl, min(max(cost, 0), count.MaxLimit))
+		c.correctLocked(ch, min(max(cost, 0), count.MaxLimit))
 		c.unlock()
 	}
 }
 
-// Book counts units of work that is done, whatever its claim's verdict was. What the key lacks
+// ChargeCompleted counts units of work that is done, whatever its claim's verdict was. What the key lacks
 // becomes a debt.
-func (c *Counter) Book(cl *Claim, units int64) {
-	by := cl.Request
-	by.Rule, by.Cost = cl.debtRule(), min(units, count.MaxLimit)
+func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
+	by := ch.Request
+	by.Rule, by.Cost = ch.debtRule(), min(units, count.MaxLimit)
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
 	c.unlock()
 }
 
-func (c *Counter) correctLocked(cl *Claim, cost int64) {
-	if by := cl.Request; cost != cl.Cost {
-		by.Rule, by.Cost, cl.Cost = cl.debtRule(), cost-cl.Cost, cost
-		c.core.Correct(c.nowLocked(), &by, cl.Tag)
+func (c *Counter) correctLocked(ch *Charge, cost int64) {
+	if by := ch.Request; cost != ch.Cost {
+		by.Rule, by.Cost, ch.Cost = ch.debtRule(), cost-ch.Cost, cost
+		c.core.Correct(c.nowLocked(), &by, ch.Tag)
 	}
 }

@@ -19,34 +19,34 @@ func daily(t *testing.T) *keylimittest.Node {
 	return keylimittest.New(t, true, l)
 }
 
-func decide(t *testing.T, n *keylimittest.Node, cost int64) *keylimit.Claim {
-	claims, _ := n.Limits().Entries[0].Claims(nil, keylimit.Key{ID: 1}, "", cost)
-	n.Limits().Decide(t.Context(), claims)
-	return &claims[0]
+func decide(t *testing.T, n *keylimittest.Node, cost int64) *keylimit.Charge {
+	charges, _ := n.Limits().Entries[0].AppendCharges(nil, keylimit.Key{ID: 1}, "", cost)
+	n.Limits().Decide(t.Context(), charges)
+	return &charges[0]
 }
 
 func TestTheCostOfALongRequestCountsUntilMidnight(t *testing.T) {
 	for _, began := range []time.Duration{time.Hour, 24*time.Hour - time.Minute} {
 		n := daily(t)
-		n.Pass(began)
+		n.Advance(began)
 		long := decide(t, n, 0)
-		n.Pass(10 * time.Minute)
+		n.Advance(10 * time.Minute)
 		n.Limits().Correct(long, 60)
-		n.Pass(24*time.Hour - (began+10*time.Minute)%(24*time.Hour) - time.Second)
+		n.Advance(24*time.Hour - (began+10*time.Minute)%(24*time.Hour) - time.Second)
 		before := decide(t, n, 0).Remaining
-		n.Pass(2 * time.Second)
+		n.Advance(2 * time.Second)
 		if after := decide(t, n, 0).Remaining; before != 40 || after != 100 {
 			t.Errorf("begun at %v: %d are left before midnight and %d after it, want 40 and 100", began, before, after)
 		}
 	}
 }
 
-func TestAnAbsurdCostFreesNoKey(t *testing.T) {
+func TestHugeCostDoesNotResetAKey(t *testing.T) {
 	n := daily(t)
 	first, second := decide(t, n, 0), decide(t, n, 0)
 	n.Limits().Correct(first, 150)
 	n.Limits().Correct(second, math.MaxInt64)
-	if n.Pass(25 * time.Hour); decide(t, n, 1).OK {
+	if n.Advance(25 * time.Hour); decide(t, n, 1).OK {
 		t.Error("the debt is gone")
 	}
 }
@@ -57,7 +57,7 @@ func TestACountDoesNotPassToAnotherUnit(t *testing.T) {
 	inUnit := func(unit string) {
 		l := first.Entries[0].Limit
 		l.Unit = unit
-		n.Set(keylimit.NewLimits([]policy.Limit{l}, keylimit.Setting{Counter: first.Counter, Wall: keylimittest.Start}))
+		n.Set(keylimit.NewLimits([]policy.Limit{l}, keylimit.Environment{Counter: first.Counter, Wall: keylimittest.Start}))
 	}
 	for _, unit := range []string{"", "tokens", "bytes", "USD"} {
 		if inUnit(unit); !decide(t, n, 60).OK {
@@ -68,12 +68,12 @@ func TestACountDoesNotPassToAnotherUnit(t *testing.T) {
 	if left := decide(t, n, 0).Remaining; left != 40 {
 		t.Errorf("back in tokens, %d are left, want 40", left)
 	}
-	if e := n.Limits().Entries[0]; e.PossibleClaims(keylimit.Key{ID: 1}, 0)[0].ID != decide(t, n, 0).ID {
+	if e := n.Limits().Entries[0]; e.PossibleCharges(keylimit.Key{ID: 1}, 0)[0].ID != decide(t, n, 0).ID {
 		t.Error("a reset would look at another count")
 	}
 }
 
-func TestAPreparedClaimIsTheOneThatIsWorkedOut(t *testing.T) {
+func TestPrecomputedChargeEqualsComputedCharge(t *testing.T) {
 	amounts := [][]policy.Amount{
 		{{Units: 5, Period: time.Minute}},
 		{{Units: 5, Calendar: calendar.Day}},
@@ -83,12 +83,12 @@ func TestAPreparedClaimIsTheOneThatIsWorkedOut(t *testing.T) {
 		for _, l.Default.Amounts = range amounts {
 			l.Plans = map[string]policy.Allowed{"gold": {Amounts: []policy.Amount{{Units: 9, Period: time.Minute}}}}
 			now, resets := time.Unix(1e9, 0), resetOf(2)
-			e := keylimit.NewLimits([]policy.Limit{l}, keylimit.Setting{Overrides: resets, Wall: func() time.Time { return now }}).Entries[0]
+			e := keylimit.NewLimits([]policy.Limit{l}, keylimit.Environment{Overrides: resets, Wall: func() time.Time { return now }}).Entries[0]
 			now = now.Add(time.Hour)
 			for _, plan := range []string{"", "gold"} {
 				for _, key := range []keylimit.Key{{ID: 1}, {ID: uint64(resets)}, {ID: math.MaxUint64}} {
-					want, _ := e.Claims(nil, key, plan, 7) // without room, nothing prepared is used
-					if got, _ := e.Claims(make([]keylimit.Claim, 1, 4), key, plan, 7); !slices.Equal(got[1:], want) {
+					want, _ := e.AppendCharges(nil, key, plan, 7) // without room, nothing prepared is used
+					if got, _ := e.AppendCharges(make([]keylimit.Charge, 1, 4), key, plan, 7); !slices.Equal(got[1:], want) {
 						t.Errorf("%+v, plan %q, key %d:\ngot  %+v\nwant %+v", l, plan, key.ID, got[1:], want)
 					}
 				}

@@ -30,9 +30,9 @@ type FormerSecret struct {
 	UsedAt int64
 }
 
-// Records is what requests need of the overrides while there are former secrets. Both methods are
+// OverrideHistory is what requests need of the overrides while there are former secrets. Both methods are
 // called on the path of requests.
-type Records interface {
+type OverrideHistory interface {
 	// Stamps returns when the limits of a hash were last set or removed, and when its counts were reset.
 	// Both are in ms since 1970, or 0.
 	Stamps(hash uint64) (limits, reset int64)
@@ -43,7 +43,7 @@ type Records interface {
 // Former is the former secrets of a cluster. A nil *Former has none.
 type Former struct {
 	secrets   []FormerSecret
-	records   Records // may be nil
+	history   OverrideHistory // may be nil
 	hasCounts bool
 
 	// recent has the hashes of keys that requests had lately, by the current hash.
@@ -55,11 +55,11 @@ type Former struct {
 const recentKeys = 1 << 14
 
 // NewFormer returns nil if there are no secrets. There must be fewer than MaxSecrets.
-func NewFormer(secrets []FormerSecret, records Records) *Former {
+func NewFormer(secrets []FormerSecret, history OverrideHistory) *Former {
 	if len(secrets) == 0 {
 		return nil
 	}
-	f := &Former{secrets: secrets, records: records, hasCounts: slices.ContainsFunc(secrets, func(s FormerSecret) bool { return s.HasCounts })}
+	f := &Former{secrets: secrets, history: history, hasCounts: slices.ContainsFunc(secrets, func(s FormerSecret) bool { return s.HasCounts })}
 	f.reader.Shadow = true
 	return f
 }
@@ -113,14 +113,14 @@ func (e *Entry) HasFormerScope(scope uint32) bool {
 }
 
 // HasFormerCounts reports whether keys may have counts under a former secret.
-func (e *Entry) HasFormerCounts() bool { return e.setting.Former.HasCounts() }
+func (e *Entry) HasFormerCounts() bool { return e.env.Former.HasCounts() }
 
 func (e *Entry) hashUnderAll(text []byte) Key {
 	all := &hashes{e.hash(text)}
 	for i := range e.former {
 		all[1+i] = e.former[i].hash(text)
 	}
-	slot := &e.setting.Former.recent[all[0]%recentKeys]
+	slot := &e.env.Former.recent[all[0]%recentKeys]
 	if known := slot.Load(); known == nil || known[0] != all[0] {
 		slot.Store(all)
 	}
@@ -130,7 +130,7 @@ func (e *Entry) hashUnderAll(text []byte) Key {
 // ByID returns the key with a hash. Its hashes under former secrets are known only if a request at this
 // node has had the key lately.
 func (e *Entry) ByID(id uint64) Key {
-	if f := e.setting.Former; f != nil {
+	if f := e.env.Former; f != nil {
 		if all := f.recent[id%recentKeys].Load(); all != nil && all[0] == id {
 			return Key{id, all}
 		}
@@ -150,15 +150,15 @@ func (e *Entry) FormerHashes(key Key) []uint64 {
 // overrideUnderAll returns the latest of a key's overrides under all secrets. Its Reset is that under
 // the current secret, because a reset renames the counts under its own secret only.
 func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
-	overrides, records := e.setting.Overrides, e.setting.Former.records
+	overrides, history := e.env.Overrides, e.env.Former.history
 	o, found := overrides.Find(key.ID)
-	if records == nil {
+	if history == nil {
 		return o, found
 	}
-	latest, _ := records.Stamps(key.ID)
+	latest, _ := history.Stamps(key.ID)
 	misplaced := false
 	for _, hash := range e.FormerHashes(key) {
-		stamp, _ := records.Stamps(hash)
+		stamp, _ := history.Stamps(hash)
 		if stamp == 0 {
 			continue
 		}
@@ -172,7 +172,7 @@ func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 		misplaced = misplaced || later || other.Allowed != nil
 	}
 	if misplaced {
-		records.Move(e, key)
+		history.Move(e, key)
 	}
 	return o, found
 }

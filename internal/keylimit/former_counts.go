@@ -22,18 +22,18 @@ import (
 
 // formerCounts is the counts of one claim under the former secrets.
 type formerCounts struct {
-	of    *Former
-	ids   []uint64
-	room  [MaxSecrets - 1]uint64 // for ids
-	usage                        // as last read
+	of       *Former
+	ids      []uint64
+	idBuffer [MaxSecrets - 1]uint64 // for ids
+	usage                           // as last read
 }
 
-func (cl *Claim) addFormerID(f *Former, id uint64) {
-	if cl.former == nil {
-		cl.former = &formerCounts{of: f}
-		cl.former.ids = cl.former.room[:0]
+func (ch *Charge) addFormerID(f *Former, id uint64) {
+	if ch.former == nil {
+		ch.former = &formerCounts{of: f}
+		ch.former.ids = ch.former.idBuffer[:0]
 	}
-	cl.former.ids = append(cl.former.ids, id)
+	ch.former.ids = append(ch.former.ids, id)
 }
 
 // usage is what a key has used under the former secrets.
@@ -44,117 +44,117 @@ type usage struct {
 }
 
 // addFormerCounts gives the claims on a key's amounts the IDs of their counts under the former secrets.
-func (e *Entry) addFormerCounts(claims []Claim, key Key, allowed *policy.Allowed) {
-	f := e.setting.Former
+func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allowed) {
+	f := e.env.Former
 	var lastReset int64
-	for i := 0; f.records != nil && i <= len(e.former); i++ {
-		_, reset := f.records.Stamps(key.all[i])
+	for i := 0; f.history != nil && i <= len(e.former); i++ {
+		_, reset := f.history.Stamps(key.all[i])
 		lastReset = max(lastReset, reset)
 	}
 	for i, hash := range e.FormerHashes(key) {
 		var own Override
 		var ownReset int64
-		if f.records != nil && e.setting.Overrides != nil {
-			own, _ = e.setting.Overrides.Find(hash)
-			_, ownReset = f.records.Stamps(hash)
+		if f.history != nil && e.env.Overrides != nil {
+			own, _ = e.env.Overrides.Find(hash)
+			_, ownReset = f.history.Stamps(hash)
 		}
 		// A reset under any secret ends the counts of a secret that has not been used since.
 		if !f.secrets[i].HasCounts || lastReset > max(ownReset, f.secrets[i].UsedAt) {
 			continue
 		}
-		for k := range claims {
+		for k := range charges {
 			kind := e.rule(&count.Rule{}, allowed, &allowed.Amounts[k])
-			claims[k].addFormerID(f, countID(hash, scramble(kind+own.Reset+e.former[i].unit)))
+			charges[k].addFormerID(f, countID(hash, scramble(kind+own.Reset+e.former[i].unit)))
 		}
 	}
 }
 
-func hasFormerCounts(claims []Claim) bool {
-	return slices.ContainsFunc(claims, func(cl Claim) bool { return cl.former != nil })
+func hasFormerCounts(charges []Charge) bool {
+	return slices.ContainsFunc(charges, func(ch Charge) bool { return ch.former != nil })
 }
 
 // decideWithFormer is Decide for claims with former counts, or Probe if nothing is to be taken.
-func (c *Counter) decideWithFormer(ctx context.Context, claims []Claim, take bool) bool {
-	c.readFormerCounts(ctx, claims, false)
-	withLoweredRules(claims, func(lowered []Claim, refused bool) {
+func (c *Counter) decideWithFormer(ctx context.Context, charges []Charge, take bool) bool {
+	c.readFormerCounts(ctx, charges, false)
+	withLoweredRules(charges, func(lowered []Charge, refused bool) {
 		if take && !refused {
 			c.Decide(ctx, lowered)
 		} else {
 			c.Probe(ctx, lowered)
 		}
 	})
-	return !slices.ContainsFunc(claims, func(cl Claim) bool { return cl.Refuses() })
+	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
 }
 
-// lookWithFormer is Look for claims with former counts.
-func (c *Counter) lookWithFormer(ctx context.Context, claims []Claim) (all bool) {
-	for i := range claims {
-		claims[i].Cost = 0
+// inspectWithFormer is Look for claims with former counts.
+func (c *Counter) inspectWithFormer(ctx context.Context, charges []Charge) (all bool) {
+	for i := range charges {
+		charges[i].Cost = 0
 	}
-	c.readFormerCounts(ctx, claims, true)
-	withLoweredRules(claims, func(lowered []Claim, _ bool) { c.Look(ctx, lowered) })
-	for i := range claims {
-		if f := claims[i].former; f != nil && !f.known {
-			claims[i].Verdict = replication.Verdict{Remaining: -1}
+	c.readFormerCounts(ctx, charges, true)
+	withLoweredRules(charges, func(lowered []Charge, _ bool) { c.Inspect(ctx, lowered) })
+	for i := range charges {
+		if f := charges[i].former; f != nil && !f.known {
+			charges[i].Verdict = replication.Verdict{Remaining: -1}
 		}
 	}
-	return !slices.ContainsFunc(claims, func(cl Claim) bool { return cl.Remaining < 0 })
+	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Remaining < 0 })
 }
 
 // withLoweredRules gives each claim its verdict. decide gets copies of those that the former counts leave
 // room for, with lowered rules, and is told whether one of the others refuses the request.
-func withLoweredRules(claims []Claim, decide func(lowered []Claim, refused bool)) {
-	lowered, originals := make([]Claim, 0, len(claims)), make([]*Claim, 0, len(claims))
+func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bool)) {
+	lowered, originals := make([]Charge, 0, len(charges)), make([]*Charge, 0, len(charges))
 	refused := false
-	for i := range claims {
-		cl := &claims[i]
-		if v, fails := cl.refusedByFormerCounts(); fails {
-			cl.Verdict, cl.paid, cl.pending = v, false, false
-			refused = refused || cl.Refuses()
+	for i := range charges {
+		ch := &charges[i]
+		if v, fails := ch.refusedByFormerCounts(); fails {
+			ch.Verdict, ch.paid, ch.pending = v, false, false
+			refused = refused || ch.Refuses()
 			continue
 		}
-		copied := *cl
-		copied.Rule, copied.former = cl.loweredRule(), nil
-		lowered, originals = append(lowered, copied), append(originals, cl)
+		copied := *ch
+		copied.Rule, copied.former = ch.loweredRule(), nil
+		lowered, originals = append(lowered, copied), append(originals, ch)
 	}
 	decide(lowered, refused)
-	for i, cl := range originals {
-		cl.Verdict, cl.paid, cl.pending = lowered[i].Verdict, lowered[i].paid, false
-		cl.addFormerToVerdict()
+	for i, ch := range originals {
+		ch.Verdict, ch.paid, ch.pending = lowered[i].Verdict, lowered[i].paid, false
+		ch.addFormerToVerdict()
 	}
 }
 
 // refusedByFormerCounts returns the verdict of a claim that fails whatever the current count is.
-func (cl *Claim) refusedByFormerCounts() (v replication.Verdict, refused bool) {
-	switch f := cl.former; {
-	case f == nil || cl.Rule.Sum || cl.Cost > cl.Rule.Most():
-	case !f.known && cl.Rule.Strict:
+func (ch *Charge) refusedByFormerCounts() (v replication.Verdict, refused bool) {
+	switch f := ch.former; {
+	case f == nil || ch.Rule.Sum || ch.Cost > ch.Rule.Most():
+	case !f.known && ch.Rule.Strict:
 		return replication.Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
-	case max(cl.Cost, 1) > cl.Rule.Most()-f.used:
-		return replication.Verdict{Cause: wire.Spent, Reset: f.renews, Retry: cl.formerRetry()}, true
+	case max(ch.Cost, 1) > ch.Rule.Most()-f.used:
+		return replication.Verdict{Cause: wire.Spent, Reset: f.renews, Retry: ch.formerRetry()}, true
 	}
 	return v, false
 }
 
 // loweredRule returns the claim's rule less the former counts. A bucket keeps its rate.
-func (cl *Claim) loweredRule() count.Rule {
-	r := cl.Rule
+func (ch *Charge) loweredRule() count.Rule {
+	r := ch.Rule
 	switch {
-	case cl.former == nil:
+	case ch.former == nil:
 	case r.Kind == count.Bucket:
-		r.Burst = max(1, r.Burst-cl.former.used)
+		r.Burst = max(1, r.Burst-ch.former.used)
 	default:
 		//mutant:counts-add-up drop
-		r.Limit = max(1, r.Limit-cl.former.used)
+		r.Limit = max(1, r.Limit-ch.former.used)
 	}
 	return r
 }
 
 // formerRetry returns the earliest time at which the former counts can make room for the claim.
-func (cl *Claim) formerRetry() time.Duration {
-	wait := cl.former.renews
-	if r := &cl.Rule; r.Kind == count.Bucket {
-		wait = time.Duration(wide.MulDiv(max(cl.Cost, 1), int64(r.Period), r.Limit, int64(wait)))
+func (ch *Charge) formerRetry() time.Duration {
+	wait := ch.former.renews
+	if r := &ch.Rule; r.Kind == count.Bucket {
+		wait = time.Duration(wide.MulDiv(max(ch.Cost, 1), int64(r.Period), r.Limit, int64(wait)))
 	}
 	return max(wait, time.Millisecond)
 }
@@ -162,49 +162,49 @@ func (cl *Claim) formerRetry() time.Duration {
 // debtRule returns the rule under which a cost is corrected. An owner spreads the debt of a window over
 // the following windows by the rule's limit, and those have their whole limit. Under a calendar, the
 // limit only decides what belongs to the present window.
-func (cl *Claim) debtRule() count.Rule {
-	if cl.Rule.Kind == count.Window && cl.Rule.Left == 0 {
-		return cl.Rule
+func (ch *Charge) debtRule() count.Rule {
+	if ch.Rule.Kind == count.Window && ch.Rule.Left == 0 {
+		return ch.Rule
 	}
-	return cl.loweredRule()
+	return ch.loweredRule()
 }
 
 // addFormerToVerdict completes a verdict that the current count alone has given.
-func (cl *Claim) addFormerToVerdict() {
-	f := cl.former
-	if f == nil || f.used == 0 || cl.Remaining < 0 {
+func (ch *Charge) addFormerToVerdict() {
+	f := ch.former
+	if f == nil || f.used == 0 || ch.Remaining < 0 {
 		return
 	}
-	if cl.Rule.Sum { // its limit does not show in what remains
-		cl.Remaining = max(0, cl.Remaining-f.used)
+	if ch.Rule.Sum { // its limit does not show in what remains
+		ch.Remaining = max(0, ch.Remaining-f.used)
 	}
-	if cl.Rule.Kind == count.Window {
-		cl.Reset = min(cl.Reset, f.renews)
+	if ch.Rule.Kind == count.Window {
+		ch.Reset = min(ch.Reset, f.renews)
 	} else {
-		cl.Reset = max(cl.Reset, f.renews)
+		ch.Reset = max(ch.Reset, f.renews)
 	}
-	if !cl.OK && cl.Cause == wire.Spent {
-		cl.Retry = min(cl.Retry, cl.formerRetry())
+	if !ch.OK && ch.Cause == wire.Spent {
+		ch.Retry = min(ch.Retry, ch.formerRetry())
 	}
 }
 
 // appendReads appends a claim of cost 0 for each of a claim's former counts.
-func (cl *Claim) appendReads(to []Claim) []Claim {
-	r := cl.Rule
+func (ch *Charge) appendReads(to []Charge) []Charge {
+	r := ch.Rule
 	if !r.Strict && !r.Sum && r.Kind != count.Bucket {
 		// A sum gives the exact amount, also at an owner that is in a minority. With the limit of 1, a node
 		// far from the owner remembers the answer.
 		r = count.Rule{Sum: true, Limit: 1, Period: r.Period, Left: r.Left}
 	}
-	for _, id := range cl.former.ids {
-		to = append(to, Claim{Request: replication.Request{ID: id, Rule: r}, Entry: &cl.former.of.reader})
+	for _, id := range ch.former.ids {
+		to = append(to, Charge{Request: replication.Request{ID: id, Rule: r}, Entry: &ch.former.of.reader})
 	}
 	return to
 }
 
-// takeReads sets a claim's usage from its answered reads, and returns the reads that follow them.
-func (cl *Claim) takeReads(reads []Claim) (rest []Claim) {
-	f := cl.former
+// applyReads sets a claim's usage from its answered reads, and returns the reads that follow them.
+func (ch *Charge) applyReads(reads []Charge) (rest []Charge) {
+	f := ch.former
 	f.usage = usage{known: true}
 	for i := range f.ids {
 		read := &reads[i]
@@ -228,34 +228,34 @@ func (cl *Claim) takeReads(reads []Claim) (rest []Claim) {
 
 // readFormerCounts sets the usage of the claims. Unless it is to be exact, it waits no longer than a
 // request for the current count would, and uses recent answers.
-func (c *Counter) readFormerCounts(ctx context.Context, claims []Claim, exact bool) {
-	var reads []Claim
-	var readers []*Claim
+func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact bool) {
+	var reads []Charge
+	var readers []*Charge
 	now := c.now()
-	for i := range claims {
-		if cl := &claims[i]; cl.former != nil && (exact || cl.Rule.Strict || cl.Rule.Sum || !cl.former.of.usage.get(now, cl)) {
-			reads, readers = cl.appendReads(reads), append(readers, cl)
+	for i := range charges {
+		if ch := &charges[i]; ch.former != nil && (exact || ch.Rule.Strict || ch.Rule.Sum || !ch.former.of.usage.get(now, ch)) {
+			reads, readers = ch.appendReads(reads), append(readers, ch)
 		}
 	}
 	switch {
 	case len(reads) == 0:
 		return
 	case exact:
-		c.Look(ctx, reads)
+		c.Inspect(ctx, reads)
 	default:
 		c.Decide(ctx, reads)
 	}
 	c.checkStrictReads(reads)
-	for _, cl := range readers {
-		if reads = cl.takeReads(reads); cl.former.known {
-			cl.former.of.usage.put(now, cl)
+	for _, ch := range readers {
+		if reads = ch.applyReads(reads); ch.former.known {
+			ch.former.of.usage.put(now, ch)
 		}
 	}
 }
 
 // checkStrictReads compares strict counts with this node's own copies. An owner answers a read without
 // a vote, so it may answer before it has caught up after a restart.
-func (c *Counter) checkStrictReads(reads []Claim) {
+func (c *Counter) checkStrictReads(reads []Charge) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range reads {
@@ -267,9 +267,9 @@ func (c *Counter) checkStrictReads(reads []Claim) {
 	}
 }
 
-// usageFresh is how long a usage is used again, so that a busy key does not wait for a read in each
+// usageTTL is how long a usage is used again, so that a busy key does not wait for a read in each
 // request. It is how late a restored count can take effect.
-const usageFresh = int64(100 * time.Millisecond)
+const usageTTL = int64(100 * time.Millisecond)
 
 // usageCache has the usage of the claims that were read last. It is safe for concurrent use.
 type usageCache [1 << 12]struct {
@@ -279,20 +279,20 @@ type usageCache [1 << 12]struct {
 	usage
 }
 
-func (u *usageCache) get(now int64, cl *Claim) (found bool) {
-	slot := &u[cl.ID>>1%uint64(len(u))]
+func (u *usageCache) get(now int64, ch *Charge) (found bool) {
+	slot := &u[ch.ID>>1%uint64(len(u))]
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
 	age := now - slot.readAt
-	if found = slot.id == cl.ID && age < usageFresh && (slot.used == 0 || age < int64(slot.renews)); found {
-		cl.former.usage = slot.usage
+	if found = slot.id == ch.ID && age < usageTTL && (slot.used == 0 || age < int64(slot.renews)); found {
+		ch.former.usage = slot.usage
 	}
 	return found
 }
 
-func (u *usageCache) put(now int64, cl *Claim) {
-	slot := &u[cl.ID>>1%uint64(len(u))]
+func (u *usageCache) put(now int64, ch *Charge) {
+	slot := &u[ch.ID>>1%uint64(len(u))]
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
-	slot.id, slot.readAt, slot.usage = cl.ID, now, cl.former.usage
+	slot.id, slot.readAt, slot.usage = ch.ID, now, ch.former.usage
 }

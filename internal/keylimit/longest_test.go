@@ -21,7 +21,7 @@ type cluster struct {
 func newCluster(t *testing.T, delay time.Duration, limits ...policy.Limit) cluster {
 	c := cluster{t, keylimittest.Three(t, delay)}
 	for _, m := range c.members {
-		m.Set(keylimit.NewLimits(limits, keylimit.Setting{Counter: m.Counter, Wall: time.Now}))
+		m.Set(keylimit.NewLimits(limits, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
 	}
 	return c
 }
@@ -29,18 +29,18 @@ func newCluster(t *testing.T, delay time.Duration, limits ...policy.Limit) clust
 // wait decides a request that has one key for each limit, and returns the longest wait among its refusals.
 func (c cluster) wait(node int, texts ...string) (longest time.Duration) {
 	limits := c.members[node%3].Limits()
-	var claims []keylimit.Claim
+	var charges []keylimit.Charge
 	for i, e := range limits.Entries {
-		claims, _ = e.Claims(claims, e.Hash([]byte(texts[i])), "", 1)
+		charges, _ = e.AppendCharges(charges, e.Hash([]byte(texts[i])), "", 1)
 	}
 	began := time.Now()
-	limits.Decide(c.t.Context(), claims)
+	limits.Decide(c.t.Context(), charges)
 	if time.Since(began) > 0 {
 		time.Sleep(5 * time.Millisecond) // until what a refusal gives back has arrived
 	}
-	for _, cl := range claims {
-		if !cl.OK {
-			longest = max(longest, cl.Retry)
+	for _, ch := range charges {
+		if !ch.OK {
+			longest = max(longest, ch.Retry)
 		}
 	}
 	return longest
@@ -52,7 +52,7 @@ func limitOf(name string, amounts ...policy.Amount) policy.Limit {
 	return l
 }
 
-func TestEveryNodeKnowsTheLongestWaitOfAKeysAmounts(t *testing.T) {
+func TestEveryNodeReportsTheLongestWaitOfAKeysAmounts(t *testing.T) {
 	amounts := []policy.Amount{{Units: 10, Period: time.Minute}, {Units: 10, Period: 12 * time.Hour}}
 	for _, row := range []struct {
 		name   string
@@ -76,7 +76,7 @@ func TestEveryNodeKnowsTheLongestWaitOfAKeysAmounts(t *testing.T) {
 	}
 }
 
-func TestARememberedRefusalDoesNotHideALimitThatWasSpentSince(t *testing.T) {
+func TestCachedRefusalDoesNotHideALimitThatWasExhaustedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, time.Millisecond, limitOf("short", policy.Amount{Units: 1, Period: time.Minute}), limitOf("long", policy.Amount{Units: 2, Period: time.Hour}))
 		for k := range 6 { // so that the keys have various owners

@@ -11,50 +11,50 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// lookTime is how long a look waits for the homes. It is shorter than the core's own patience,
+// inspectTimeout is how long a look waits for the homes. It is shorter than the core's own patience,
 // whose end would pass a guess for an answer.
-const lookTime = 1500 * time.Millisecond
+const inspectTimeout = 1500 * time.Millisecond
 
-// Look gives each claim the standing of its key at the home, and takes nothing. It reports
+// Inspect gives each claim the standing of its key at the home, and takes nothing. It reports
 // whether all homes answered. A claim without an answer has a Remaining of -1.
-func (c *Counter) Look(ctx context.Context, claims []Claim) (all bool) {
-	if hasFormerCounts(claims) {
-		return c.lookWithFormer(ctx, claims)
+func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
+	if hasFormerCounts(charges) {
+		return c.inspectWithFormer(ctx, charges)
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	waiters, done := make([]replication.Waiter, len(claims)), make(chan struct{}, len(claims))
-	over := false // guarded by the counter's lock, as the claims are
+	waiters, done := make([]replication.Waiter, len(charges)), make(chan struct{}, len(charges))
+	expired := false // guarded by the counter's lock, as the claims are
 	c.With(func(core *replication.Core, now int64) {
-		for i := range claims {
-			cl := &claims[i]
-			cl.Cost, cl.Verdict = 0, replication.Verdict{Remaining: -1}
+		for i := range charges {
+			ch := &charges[i]
+			ch.Cost, ch.Verdict = 0, replication.Verdict{Remaining: -1}
 			waiters[i].Done = func(v replication.Verdict) {
-				if !over && (v.OK || v.Cause == wire.Spent) {
-					cl.Verdict = v
+				if !expired && (v.OK || v.Cause == wire.Spent) {
+					ch.Verdict = v
 				}
 				done <- struct{}{}
 			}
-			if v, home := core.Look(now, &cl.Request); home {
+			if v, isOwner := core.Look(now, &ch.Request); isOwner {
 				waiters[i].Done(v)
 			} else {
-				core.Wait(now, &cl.Request, &waiters[i])
+				core.Wait(now, &ch.Request, &waiters[i])
 			}
 		}
 	})
-	for range claims {
+	for range charges {
 		select {
 		case <-done:
 		case <-ctx.Done():
 		}
 	}
 	c.With(func(core *replication.Core, now int64) {
-		over = true
-		for i := range claims {
-			core.Hurry(now, claims[i].ID, &waiters[i])
+		expired = true
+		for i := range charges {
+			core.Hurry(now, charges[i].ID, &waiters[i])
 		}
 	})
-	return !slices.ContainsFunc(claims, func(cl Claim) bool { return cl.Remaining < 0 })
+	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Remaining < 0 })
 }
 
 // Source says where a key's limits come from.
@@ -81,22 +81,22 @@ func (e *Entry) Source(key Key, plan string) Source {
 	return FromOverride
 }
 
-// PossibleClaims returns a claim for each count that a key may have under a number of a reset,
+// PossibleCharges returns a claim for each count that a key may have under a number of a reset,
 // whichever plan its requests name.
-func (e *Entry) PossibleClaims(key Key, reset uint64) (claims []Claim) {
+func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 	present, _ := e.AllowedFor(key, "")
 	seen := map[uint64]bool{}
 	for _, allowed := range append([]*policy.Allowed{present, e.keys[key.ID], &e.Default}, slices.Collect(maps.Values(e.plans))...) {
 		if allowed == nil {
 			continue
 		}
-		for _, cl := range e.appendClaims(nil, key, allowed, reset, 0) {
-			if !seen[cl.ID] {
-				seen[cl.ID], claims = true, append(claims, cl)
+		for _, ch := range e.appendCharges(nil, key, allowed, reset, 0) {
+			if !seen[ch.ID] {
+				seen[ch.ID], charges = true, append(charges, ch)
 			}
 		}
 	}
-	return claims
+	return charges
 }
 
 // Scope identifies the limit's name together with the current secret. Hashes of keys mean nothing in

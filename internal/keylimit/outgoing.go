@@ -11,7 +11,7 @@ import (
 func (l *Limits) AddOutgoing(outgoing []policy.Limit) *Limits {
 	for _, e := range l.Entries {
 		if i := slices.IndexFunc(outgoing, func(o policy.Limit) bool { return o.Name == e.Name }); i >= 0 {
-			e.Outgoing = NewLimits(outgoing[i:i+1], e.setting).Entries[0]
+			e.Outgoing = NewLimits(outgoing[i:i+1], e.env).Entries[0]
 		}
 	}
 	return l
@@ -26,17 +26,17 @@ func (e *Entry) Stricter(key Key, plan string) *Entry {
 	return e
 }
 
-// JoinClaims removes the claims from an index on whose count an earlier claim has too, so that a request
+// MergeCharges removes the claims from an index on whose count an earlier claim has too, so that a request
 // pays each count once. The earlier claim gets the lower amounts of the two.
-func JoinClaims(claims []Claim, from int) []Claim {
-	kept := claims[:from]
-	for _, c := range claims[from:] {
-		i := slices.IndexFunc(claims[:from], func(earlier Claim) bool { return earlier.ID == c.ID })
+func MergeCharges(charges []Charge, from int) []Charge {
+	kept := charges[:from]
+	for _, c := range charges[from:] {
+		i := slices.IndexFunc(charges[:from], func(earlier Charge) bool { return earlier.ID == c.ID })
 		if i < 0 {
 			kept = append(kept, c)
 			continue
 		}
-		both := &claims[i]
+		both := &charges[i]
 		burst := min(both.Rule.Burst, c.Rule.Burst)
 		if c.Rule.Limit < both.Rule.Limit {
 			*both = c

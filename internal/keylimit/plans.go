@@ -8,12 +8,12 @@ import (
 
 // PlanNamed returns the name of the plan that a request asks for, as the file spells it, or "" if there
 // is none. Letter case matters only between plans that differ in nothing else.
-func (e *Entry) PlanNamed(asked string) (name string) {
-	if e.plans[asked] != nil {
-		return asked
+func (e *Entry) PlanNamed(requested string) (name string) {
+	if e.plans[requested] != nil {
+		return requested
 	}
 	for plan := range e.plans {
-		if strings.EqualFold(plan, asked) {
+		if strings.EqualFold(plan, requested) {
 			if name != "" {
 				return ""
 			}
@@ -23,10 +23,10 @@ func (e *Entry) PlanNamed(asked string) (name string) {
 	return name
 }
 
-// NotePlan counts a decided request if it has asked for a plan that the limit does not have.
-func (e *Entry) NotePlan(asked string) {
-	if asked != "" && e.PlanNamed(asked) == "" {
-		e.unknownPlans.add(asked)
+// RecordPlan counts a decided request if it has asked for a plan that the limit does not have.
+func (e *Entry) RecordPlan(requested string) {
+	if requested != "" && e.PlanNamed(requested) == "" {
+		e.unknownPlans.add(requested)
 	}
 }
 
@@ -61,7 +61,7 @@ func (u *UnknownPlans) Read() (requests int64, names []string) {
 }
 
 // UnknownPlans returns those of a limit. A nil Tally returns new ones.
-func (t *Tally) UnknownPlans(limit string) *UnknownPlans {
+func (t *Registry) UnknownPlans(limit string) *UnknownPlans {
 	if t == nil {
 		return &UnknownPlans{}
 	}

@@ -28,11 +28,11 @@ func (r Result) String() string {
 // among them.
 type Counts [Results]atomic.Int64
 
-// Tally keeps the counts of limits through changes of the configuration. The zero value is ready.
-type Tally struct{ byName, unknownPlans sync.Map }
+// Registry keeps the counts of limits through changes of the configuration. The zero value is ready.
+type Registry struct{ byName, unknownPlans sync.Map }
 
 // Of returns the counts of a limit. A nil Tally returns new ones.
-func (t *Tally) Of(limit string) *Counts {
+func (t *Registry) Of(limit string) *Counts {
 	if t == nil {
 		return &Counts{}
 	}
@@ -51,7 +51,7 @@ type Refusals interface {
 // Report counts a decided request. text is read only if the request was not admitted.
 func (e *Entry) Report(r Result, key Key, text []byte, public bool) {
 	e.Counts[r].Add(1)
-	if r != Admitted && e.setting.Refusals != nil {
-		e.setting.Refusals.Refused(e, key.ID, text, public)
+	if r != Admitted && e.env.Refusals != nil {
+		e.env.Refusals.Refused(e, key.ID, text, public)
 	}
 }

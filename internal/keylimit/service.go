@@ -66,15 +66,15 @@ type Limits struct {
 	Entries []*Entry
 }
 
-// Setting is what limits need beside their policy.
-type Setting struct {
+// Environment is what limits need beside their policy.
+type Environment struct {
 	Counter   *Counter
 	Secret    Secret
 	Former    *Former // nil while the cluster has one secret
 	Calendar  calendar.Calendar
 	Overrides Overrides // may be nil
 	Refusals  Refusals  // may be nil
-	Tally     *Tally    // may be nil
+	Registry  *Registry // may be nil
 	Wall      func() time.Time
 }
 
@@ -85,13 +85,13 @@ type Entry struct {
 	// Outgoing is the version in force while a change of the limit is pending, or nil. Requests must pass both.
 	Outgoing *Entry
 
-	setting    Setting
-	hasher              // of the current secret
-	former     []hasher // of the former ones
-	usual      *Claim   // prepared, if the default is one amount of a fixed period
-	keys       map[uint64]*policy.Allowed
-	plans      map[string]*policy.Allowed
-	day, month atomic.Pointer[window]
+	env           Environment
+	hasher                 // of the current secret
+	former        []hasher // of the former ones
+	defaultCharge *Charge  // prepared, if the default is one amount of a fixed period
+	keys          map[uint64]*policy.Allowed
+	plans         map[string]*policy.Allowed
+	day, month    atomic.Pointer[window]
 
 	unknownPlans *UnknownPlans
 }
@@ -104,11 +104,11 @@ type window struct {
 
 // NewLimits prepares checked limits. A key keeps its counts while the secret, its limit's name
 // and unit, and an amount's period and kind stay the same.
-func NewLimits(limits []policy.Limit, s Setting) *Limits {
+func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	l := &Limits{Counter: s.Counter}
 	for _, limit := range limits {
-		e := &Entry{Limit: limit, Counts: s.Tally.Of(limit.Name), setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
-		e.unknownPlans = s.Tally.UnknownPlans(limit.Name)
+		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
+		e.unknownPlans = s.Registry.UnknownPlans(limit.Name)
 		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
 		for text, allowed := range limit.Keys {
 			e.keys[e.hash([]byte(text))] = &allowed
@@ -117,8 +117,8 @@ func NewLimits(limits []policy.Limit, s Setting) *Limits {
 			e.plans[name] = &allowed
 		}
 		if amounts := e.Default.Amounts; len(amounts) == 1 && amounts[0].Calendar == "" {
-			e.usual = &Claim{}
-			e.prepare(e.usual, &e.Default, &amounts[0], 0)
+			e.defaultCharge = &Charge{}
+			e.prepare(e.defaultCharge, &e.Default, &amounts[0], 0)
 		}
 		l.Entries = append(l.Entries, e)
 	}
@@ -139,9 +139,9 @@ func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset
 	var o Override
 	var found bool
 	switch {
-	case e.setting.Overrides == nil:
+	case e.env.Overrides == nil:
 	case key.all == nil:
-		o, found = e.setting.Overrides.Find(key.ID)
+		o, found = e.env.Overrides.Find(key.ID)
 	default:
 		o, found = e.overrideUnderAll(key)
 	}
@@ -170,22 +170,22 @@ func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
 	return allowed
 }
 
-// Claims appends a request's claims on this limit, unless the key is blocked.
-func (e *Entry) Claims(to []Claim, key Key, plan string, cost int64) (claims []Claim, blocked bool) {
+// AppendCharges appends a request's claims on this limit, unless the key is blocked.
+func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (charges []Charge, blocked bool) {
 	allowed, reset := e.AllowedFor(key, plan)
-	if n := len(to); allowed == &e.Default && reset == 0 && e.usual != nil && n < cap(to) && key.all == nil {
+	if n := len(to); allowed == &e.Default && reset == 0 && e.defaultCharge != nil && n < cap(to) && key.all == nil {
 		to = to[:n+1] // append would copy twice
-		cl := &to[n]
-		*cl = *e.usual
-		cl.fillIn(key.ID, cost)
+		ch := &to[n]
+		*ch = *e.defaultCharge
+		ch.fillIn(key.ID, cost)
 		return to, allowed.Blocked
 	}
-	return e.appendClaims(to, key, allowed, reset, cost), allowed.Blocked
+	return e.appendCharges(to, key, allowed, reset, cost), allowed.Blocked
 }
 
-func (e *Entry) appendClaims(to []Claim, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Claim {
+func (e *Entry) appendCharges(to []Charge, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Charge {
 	for i := range allowed.Amounts {
-		to = append(to, Claim{})
+		to = append(to, Charge{})
 		e.prepare(&to[len(to)-1], allowed, &allowed.Amounts[i], reset)
 		to[len(to)-1].fillIn(key.ID, cost)
 	}
@@ -196,13 +196,13 @@ func (e *Entry) appendClaims(to []Claim, key Key, allowed *policy.Allowed, reset
 }
 
 // prepare sets the part of an empty claim that is the same for all keys.
-func (e *Entry) prepare(cl *Claim, allowed *policy.Allowed, a *policy.Amount, reset uint64) {
-	cl.ID, cl.Entry, cl.Amount = scramble(e.rule(&cl.Rule, allowed, a)+reset+e.unit), e, *a
+func (e *Entry) prepare(ch *Charge, allowed *policy.Allowed, a *policy.Amount, reset uint64) {
+	ch.ID, ch.Entry, ch.Amount = scramble(e.rule(&ch.Rule, allowed, a)+reset+e.unit), e, *a
 }
 
 // fillIn completes a prepared claim.
-func (cl *Claim) fillIn(key uint64, cost int64) {
-	cl.ID, cl.Cost, cl.Key = countID(key, cl.ID), min(cost, count.MaxLimit+1), key
+func (ch *Charge) fillIn(key uint64, cost int64) {
+	ch.ID, ch.Cost, ch.Key = countID(key, ch.ID), min(cost, count.MaxLimit+1), key
 }
 
 // countID returns the ID of one of a key's counts. The key alone chooses the slot, so that all its amounts have one home.
@@ -230,18 +230,18 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 
 // byCalendar sets a rule's times to those of the present day or month.
 func (e *Entry) byCalendar(r *count.Rule, p calendar.Period) {
-	now := e.setting.Wall()
+	now := e.env.Wall()
 	w := e.window(p, now)
 	r.Period, r.Left = w.next, w.end.Sub(now)
 }
 
-func shortest(allowed *policy.Allowed) (least policy.Amount) {
+func shortest(allowed *policy.Allowed) (shortestAmount policy.Amount) {
 	for _, a := range allowed.Amounts {
-		if a.Period > 0 && (least.Period == 0 || a.Period < least.Period) {
-			least = a
+		if a.Period > 0 && (shortestAmount.Period == 0 || a.Period < shortestAmount.Period) {
+			shortestAmount = a
 		}
 	}
-	return least
+	return shortestAmount
 }
 
 // burstOf scales the burst by an amount's rate, so that a plan with ten times the rate has ten
@@ -260,7 +260,7 @@ func (e *Entry) Length(a policy.Amount) time.Duration {
 	if a.Calendar == "" {
 		return a.Period
 	}
-	w := e.window(a.Calendar, e.setting.Wall())
+	w := e.window(a.Calendar, e.env.Wall())
 	return w.end.Sub(w.start)
 }
 
@@ -272,8 +272,8 @@ func (e *Entry) window(p calendar.Period, now time.Time) *window {
 	w := kept.Load()
 	if w == nil || now.Before(w.start) || !now.Before(w.end) {
 		w = &window{}
-		w.start, w.end = e.setting.Calendar.Window(p, now)
-		_, after := e.setting.Calendar.Window(p, w.end)
+		w.start, w.end = e.env.Calendar.Window(p, now)
+		_, after := e.env.Calendar.Window(p, w.end)
 		w.next = after.Sub(w.end)
 		kept.Store(w)
 	}

@@ -30,8 +30,8 @@ type Sums struct {
 	entry   Entry    // in shadow mode, so that no claim turns the others away
 }
 
-// AddMost is the most that one claim adds. It is far above every limit.
-const AddMost = count.MaxLimit >> 6
+// MaxAdd is the most that one claim adds. It is far above every limit.
+const MaxAdd = count.MaxLimit >> 6
 
 // NewSums returns the sums of a counter with that Tuning.Wait.
 func NewSums(c *Counter, s Secret, wait time.Duration) *Sums {
@@ -68,7 +68,7 @@ func (s *Sums) HasOverrides() bool { return s != nil && s.admin != nil && s.admi
 // Describe returns an entry for a limit that its listener judges itself. The entry hashes keys, finds
 // their overrides and reports their refusals. It is not for claims.
 func (s *Sums) Describe(l policy.Limit) *Entry {
-	setting := Setting{Secret: s.secret, Former: s.former}
+	setting := Environment{Secret: s.secret, Former: s.former}
 	if s.admin != nil {
 		setting.Overrides, setting.Refusals = s.admin, s.admin
 	}
@@ -78,8 +78,10 @@ func (s *Sums) Describe(l policy.Limit) *Entry {
 // Scope returns the scope that Describe gives to a limit with this name.
 func (s *Sums) Scope(name string) uint32 { return s.secret.Scope(name) }
 
-// Look gives each claim its total, and adds nothing. It reports whether all totals have come.
-func (s *Sums) Look(ctx context.Context, claims []Claim) bool { return s.counter.Look(ctx, claims) }
+// Inspect gives each claim its total, and adds nothing. It reports whether all totals have come.
+func (s *Sums) Inspect(ctx context.Context, charges []Charge) bool {
+	return s.counter.Inspect(ctx, charges)
+}
 
 // Sums returns nil unless a door needs them and the node can count. A request keeps to one result.
 func (s *Service) Sums() *Sums {
@@ -92,59 +94,59 @@ func (s *Service) Sums() *Sums {
 // SetSums puts sums in force; nil is none.
 func (s *Service) SetSums(sums *Sums) { s.sums.Store(sums) }
 
-// Claim returns a claim of cost 0 on the sum of a name, which is kept for the time left. The name
+// NewCharge returns a claim of cost 0 on the sum of a name, which is kept for the time left. The name
 // must always come with the same period. The limit only says when the sum is worth keeping in a full
 // table, and when a flood need not wait for its total.
-func (s *Sums) Claim(name []byte, limit int64, period, left time.Duration) (cl Claim) {
-	cl.ID, cl.Entry = siphash.Hash(s.k0, s.k1, name)|1, &s.entry
+func (s *Sums) NewCharge(name []byte, limit int64, period, left time.Duration) (ch Charge) {
+	ch.ID, ch.Entry = siphash.Hash(s.k0, s.k1, name)|1, &s.entry
 	// Lots are joined if their ends differ by a small part of the period, and clocks differ by more
 	// than that part of a second.
-	cl.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), Left: left}
+	ch.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), Left: left}
 	for i := range s.counted {
-		cl.addFormerID(s.former, s.counted[i].hash(name)|1)
+		ch.addFormerID(s.former, s.counted[i].hash(name)|1)
 	}
-	return cl
+	return ch
 }
 
 // Add adds each claim's cost. Their sums must differ. A total that has not come by the time `by`
 // is estimated, and the cost is counted all the same.
-func (s *Sums) Add(ctx context.Context, by time.Time, claims []Claim) {
+func (s *Sums) Add(ctx context.Context, by time.Time, charges []Charge) {
 	s.Added.Add(1)
-	s.decide(ctx, by, claims)
+	s.decide(ctx, by, charges)
 }
 
-func (s *Sums) decide(ctx context.Context, by time.Time, claims []Claim) {
+func (s *Sums) decide(ctx context.Context, by time.Time, charges []Charge) {
 	left := max(0, time.Until(by))
-	by = by.Add(left / (answerTime - 1)) // the part that Decide leaves for the way back
+	by = by.Add(left / (responseTimeDivisor - 1)) // the part that Decide leaves for the way back
 	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {
-		ctx = due{ctx, by}
+		ctx = deadlineContext{ctx, by}
 	}
-	s.counter.Decide(ctx, claims)
+	s.counter.Decide(ctx, charges)
 }
 
-// due tells a deadline, without the timer that context.WithDeadline would start for every call.
-type due struct {
+// deadlineContext tells a deadline, without the timer that context.WithDeadline would start for every call.
+type deadlineContext struct {
 	context.Context
 	at time.Time
 }
 
-func (d due) Deadline() (time.Time, bool) { return d.at, true }
+func (d deadlineContext) Deadline() (time.Time, bool) { return d.at, true }
 
 // Subtract takes units from a claim's sum, down to 0. An Add must follow, and sees that.
-func (s *Sums) Subtract(ctx context.Context, cl *Claim, units int64) {
-	if cl.former == nil {
-		s.subtract(cl.Request, units)
+func (s *Sums) Subtract(ctx context.Context, ch *Charge, units int64) {
+	if ch.former == nil {
+		s.subtract(ch.Request, units)
 		return
 	}
 	// The sum has a part under each secret. None goes below 0, so the parts have to be read first.
-	parts := cl.appendReads(nil)
+	parts := ch.appendReads(nil)
 	s.decide(ctx, time.Now().Add(s.Wait), parts)
 	for i := range parts {
 		n := min(units, parts[i].Total())
 		s.subtract(parts[i].Request, n)
 		units -= n
 	}
-	s.subtract(cl.Request, units)
+	s.subtract(ch.Request, units)
 }
 
 func (s *Sums) subtract(by replication.Request, units int64) {
@@ -156,4 +158,4 @@ func (s *Sums) subtract(by replication.Request, units int64) {
 }
 
 // Total returns the sum after an Add.
-func (cl *Claim) Total() int64 { return cl.Rule.Most() - cl.Remaining }
+func (ch *Charge) Total() int64 { return ch.Rule.Most() - ch.Remaining }

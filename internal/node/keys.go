@@ -89,5 +89,5 @@ func (n *Node) followKeys(t loop.Turn) {
 	if n.opts.Replica != nil {
 		s.Members, s.Lineage = replicas, replicaLineage
 	}
-	n.keys.Follow(s)
+	n.keys.Apply(s)
 }

@@ -11,13 +11,13 @@ import (
 
 // keyAdmin is the overrides of keys. They begin to run with the first epoch, before gossip is open.
 type keyAdmin struct {
-	*keyadmin.Desk
+	*keyadmin.Manager
 	gossip atomic.Pointer[gossip.Gossip]
 }
 
 func (n *Node) wireKeyAdmin() {
 	k := n.keys
-	n.keyAdmin.Desk = keyadmin.New(keyadmin.Deps{
+	n.keyAdmin.Manager = keyadmin.New(keyadmin.Deps{
 		Cluster: n.overridesOwner(), Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Gaps: n.durable,
 		Limits: k.Service().Limits, Members: k.Members, InUse: k.InUse, Served: k.Served, Peers: n.keyAdmin.peers,
 		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.frontends.KnownTenants() },
@@ -25,7 +25,7 @@ func (n *Node) wireKeyAdmin() {
 		Send:    func(to string, packet []byte) { n.mux.Send(to, peer.Overrides, packet) },
 		RPC:     &n.rpc,
 	})
-	k.Attach(n.keyAdmin.Desk)
+	k.Attach(n.keyAdmin.Manager)
 }
 
 func (s *keyAdmin) peers() (names []string) {

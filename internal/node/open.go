@@ -60,7 +60,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Spending.SetCalendar,
 	})
 	n.frontends = frontend.New(cfg, frontend.Deps{
-		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Spending, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
+		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.incidents.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
@@ -104,7 +104,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Desk, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return config.ListenError("admin.listen", err)

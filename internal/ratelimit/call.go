@@ -25,7 +25,7 @@ type Call struct {
 
 	replaced map[string]bool
 	models   map[model]bool // cleared after each use, because its strings point into the request
-	claims   []keylimit.Claim
+	claims   []keylimit.Charge
 	claimOf  map[uint64]int // index into claims, by counter ID
 	name     []byte
 }
@@ -146,7 +146,7 @@ func (c *Call) apply(i int, m tree.Match) {
 	if d.HasHits {
 		hits = d.Hits
 	}
-	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.AddMost)), d.Refund
+	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.MaxAdd)), d.Refund
 }
 
 // setOverallCode marks the call as over the limit if any non-quota descriptor is over its limit, or

@@ -129,13 +129,13 @@ func (c Caller) limit() (l tree.Limit) {
 
 // claims returns references to the caller's counters in the current window of the given unit, or of
 // every unit if only is 0.
-func (c Caller) claims(only tree.Unit) (claims []keylimit.Claim) {
+func (c Caller) claims(only tree.Unit) (claims []keylimit.Charge) {
 	s := c.Rule.set.service
 	call, now := Call{Settings: s.settings.Load()}, s.deps.Wall()
 	for u := tree.Second; u <= tree.Week && c.Countable(); u++ {
 		if only == 0 || only == u {
 			length, left := call.setNamePrefix(u, now)
-			claims = append(claims, c.Rule.set.sums.Claim(append(call.name, c.counter...), int64(c.limit().Requests), length, left+expiryGrace))
+			claims = append(claims, c.Rule.set.sums.NewCharge(append(call.name, c.counter...), int64(c.limit().Requests), length, left+expiryGrace))
 		}
 	}
 	return claims
@@ -146,7 +146,7 @@ func (c Caller) claims(only tree.Unit) (claims []keylimit.Claim) {
 // over the windows of all units. It adds no hits, and ok is false if the count is unavailable.
 func (c Caller) Count(ctx context.Context) (hits int64, renews time.Duration, ok bool) {
 	claims := c.claims(c.limit().Unit)
-	if len(claims) == 0 || !c.Rule.set.sums.Look(ctx, claims) {
+	if len(claims) == 0 || !c.Rule.set.sums.Inspect(ctx, claims) {
 		return 0, 0, false
 	}
 	for i := range claims {
@@ -159,7 +159,7 @@ func (c Caller) Count(ctx context.Context) (hits int64, renews time.Duration, ok
 // unavailable, it changes nothing and returns false.
 func (c Caller) Reset(ctx context.Context) bool {
 	sums, claims := c.Rule.set.sums, c.claims(0)
-	if len(claims) == 0 || !sums.Look(ctx, claims) {
+	if len(claims) == 0 || !sums.Inspect(ctx, claims) {
 		return false
 	}
 	for i := range claims {
@@ -167,5 +167,5 @@ func (c Caller) Reset(ctx context.Context) bool {
 			sums.Subtract(ctx, &claims[i], hits)
 		}
 	}
-	return sums.Look(ctx, claims) // read again, so that Reset returns only after the subtraction
+	return sums.Inspect(ctx, claims) // read again, so that Reset returns only after the subtraction
 }

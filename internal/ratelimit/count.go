@@ -38,7 +38,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	for i := range c.Statuses {
 		if st := &c.Statuses[i]; st.Limit != nil {
 			cl := &c.claims[st.claim]
-			st.ahead, cl.Cost = cl.Cost, min(cl.Cost+st.adds, keylimit.AddMost)
+			st.ahead, cl.Cost = cl.Cost, min(cl.Cost+st.adds, keylimit.MaxAdd)
 		}
 	}
 	sums.Add(ctx, by, c.claims)
@@ -69,7 +69,7 @@ func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 		length, left := c.setNamePrefix(st.Limit.Unit, now)
 		st.Reset = int64((left + time.Duration(now.Nanosecond())) / time.Second)
 		c.name = st.match.AppendCounter(c.name)
-		cl := sums.Claim(c.name, int64(st.Limit.Requests), length, left+expiryGrace)
+		cl := sums.NewCharge(c.name, int64(st.Limit.Requests), length, left+expiryGrace)
 		var shared bool
 		if st.claim, shared = c.claimOf[cl.ID]; !shared {
 			st.claim, c.claimOf[cl.ID] = len(c.claims), len(c.claims)

@@ -149,7 +149,7 @@ func (r *Rule) Find(key string) (Caller, error) {
 	if entries == nil && r.IsDomain() {
 		return Caller{}, fmt.Errorf("%s is a domain, so the key is a whole descriptor; fix: write it as KEY=VALUE, with commas between its entries", r.Name)
 	} else if entries == nil {
-		return Caller{}, fmt.Errorf("a key of %s has one value for each of: %s; fix: write those with commas between them, and %%2C for a comma in a value", r.Name, r.KeyWords())
+		return Caller{}, fmt.Errorf("a key of %s has one value for each of: %s; fix: write those with commas between them, and %%2C for a comma in a value", r.Name, r.DescribeKey())
 	}
 	found, m := r.set.of(r.domain, entries)
 	switch {

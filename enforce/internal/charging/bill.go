@@ -235,9 +235,9 @@ func (bill *Bill) count() {
 
 // BindingLimit returns the most restrictive limit among the bill's charges, to report to the
 // client. The bill must have a charge.
-func (bill *Bill) BindingLimit(now int64) keyapi.Told {
+func (bill *Bill) BindingLimit(now int64) keyapi.Result {
 	i, limit := bill.binding(now)
-	return keyapi.Told{Answers: bill.charges[i].To.Responses, Limit: limit, Cost: bill.charges[i].Cost}
+	return keyapi.Result{Answers: bill.charges[i].To.Responses, Limit: limit, Cost: bill.charges[i].Cost}
 }
 
 func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {

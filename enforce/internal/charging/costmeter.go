@@ -44,7 +44,7 @@ func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (
 
 // ReportTo reports the estimated cost in money to the request's hold on its key limits. A model
 // with a price of 0 is not charged at all, so even a key that has exhausted its limit may call it.
-func (t *CostMeter) ReportTo(hold *keycheck.Tab) {
+func (t *CostMeter) ReportTo(hold *keycheck.Hold) {
 	if t == nil || t.price == nil {
 		return
 	}
@@ -53,13 +53,13 @@ func (t *CostMeter) ReportTo(hold *keycheck.Tab) {
 		output = 0
 	}
 	if forPrompt, forOutput := t.price.Estimate(max(t.llmRequest.Prompt, 1), output); forPrompt > 0 || forOutput > 0 {
-		hold.Charged(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), Hold: forOutput, Varies: true})
+		hold.AddCost(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), OutputMargin: forOutput, Varies: true})
 	}
 }
 
 // CheckPrice returns an error for the client if a limit in dollars applies, but this node has no
 // prices. That can happen if the limit comes from another node's configuration file.
-func (t *CostMeter) CheckPrice(hold *keycheck.Tab) (err error) {
+func (t *CostMeter) CheckPrice(hold *keycheck.Hold) (err error) {
 	if t != nil && t.price == nil && hold.Enforces(policy.Priced) {
 		_, err = t.list.Find(t.llmRequest.Model)
 	}
@@ -68,7 +68,7 @@ func (t *CostMeter) CheckPrice(hold *keycheck.Tab) (err error) {
 
 // settle adds the usage of a call to the monthly bill, and replaces the estimate on its key limits
 // with the actual cost.
-func (t *CostMeter) settle(hold *keycheck.Tab, tenant string, u llm.Usage) {
+func (t *CostMeter) settle(hold *keycheck.Hold, tenant string, u llm.Usage) {
 	if t == nil {
 		return
 	}

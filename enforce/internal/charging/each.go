@@ -3,19 +3,19 @@ package charging
 import "github.com/subak-io/subak/enforce/internal/keyapi"
 
 // EachLimit calls visit with the binding limit of each charge. The bill must have been decided.
-func (bill *Bill) EachLimit(now int64, visit func(keyapi.Told)) {
+func (bill *Bill) EachLimit(now int64, visit func(keyapi.Result)) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		visit(keyapi.Told{Answers: bill.charges[i].To.Responses, Limit: bill.bindingOf(&tickets[i], now), Cost: bill.charges[i].Cost})
+		visit(keyapi.Result{Answers: bill.charges[i].To.Responses, Limit: bill.bindingOf(&tickets[i], now), Cost: bill.charges[i].Cost})
 	}
 }
 
 // EachRemaining is like EachLimit, but reports the remaining capacity for a bill that will not be
 // paid.
-func (bill *Bill) EachRemaining(now int64, visit func(keyapi.Told)) {
+func (bill *Bill) EachRemaining(now int64, visit func(keyapi.Result)) {
 	tickets := bill.tickets()
 	for i := range tickets {
 		useLatestLimiter(&tickets[i])
-		visit(keyapi.Told{Answers: bill.charges[i].To.Responses, Limit: tickets[i].Left(now)})
+		visit(keyapi.Result{Answers: bill.charges[i].To.Responses, Limit: tickets[i].Left(now)})
 	}
 }

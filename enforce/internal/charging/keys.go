@@ -7,10 +7,10 @@ import (
 )
 
 // ReportTo reports the charges of an unpaid bill to the request's hold on its key limits.
-func (bill *Bill) ReportTo(hold *keycheck.Tab) {
+func (bill *Bill) ReportTo(hold *keycheck.Hold) {
 	for i := range bill.charges {
 		c := &bill.charges[i]
-		hold.Charged(keycheck.Cost{Budget: c.To.Budget, Units: c.Cost, Varies: c.Variable != nil})
+		hold.AddCost(keycheck.Cost{Budget: c.To.Budget, Units: c.Cost, Varies: c.Variable != nil})
 	}
 }
 
@@ -26,7 +26,7 @@ func (bill *Bill) KeyTenant() keycheck.Tenant {
 //
 // If backends have budgets, among.Order lists the eligible backends. All of them must refuse for
 // longer, and the bill keeps the one with the shortest wait.
-func (b *Biller) RefusesLonger(bill *Bill, f *match.Request, among Choice, key *keyapi.Told) bool {
+func (b *Biller) RefusesLonger(bill *Bill, f *match.Request, among Choice, key *keyapi.Result) bool {
 	if among.Charges == nil {
 		return b.refusesLonger(bill, key)
 	}
@@ -41,7 +41,7 @@ func (b *Biller) RefusesLonger(bill *Bill, f *match.Request, among Choice, key *
 	return true
 }
 
-func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Told) (longer bool) {
+func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Result) (longer bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
 		t := &tickets[i]
@@ -58,7 +58,7 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Told) (longer bool) {
 
 // AttachKeys makes the key limits in hold pay the same costs as the measured charges: the estimates
 // now, and the true costs at the end. costMeter receives the final token usage.
-func (m *Measurement) AttachKeys(hold *keycheck.Tab, costMeter *CostMeter) {
+func (m *Measurement) AttachKeys(hold *keycheck.Hold, costMeter *CostMeter) {
 	if m == nil {
 		return
 	}

@@ -37,7 +37,7 @@ func (m *Measurement) payTurnsLocked() bool {
 
 // chargeSoFar charges the cost of the usage so far to the key limits. Unlike settle, it adds
 // nothing to the monthly bill.
-func (t *CostMeter) chargeSoFar(hold *keycheck.Tab, u *llm.Usage) {
+func (t *CostMeter) chargeSoFar(hold *keycheck.Hold, u *llm.Usage) {
 	if t == nil || t.price == nil {
 		return
 	}

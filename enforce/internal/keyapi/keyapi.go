@@ -15,13 +15,13 @@ import (
 // Keys are the key limits of a node. *keylimit.Limits is the one implementation.
 type Keys interface {
 	// Open returns nil while there are no key limits.
-	Open() Tab
+	Open() Hold
 }
 
-// Tab is what one request owes to its keys.
-type Tab interface {
+// Hold is what one request owes to its keys.
+type Hold interface {
 	// PayFor makes all keys of a request pay, or none.
-	PayFor(ctx context.Context, r Request) (told Told, ok bool)
+	PayFor(ctx context.Context, r Request) (result Result, ok bool)
 	// Finish follows a payment, and takes it back if a budget has refused the request.
 	Finish(admitted bool)
 	Close()
@@ -35,8 +35,8 @@ type Request struct {
 	Cost           int64
 }
 
-// Told is the limit that binds a request, and who answers for it.
-type Told struct {
+// Result is the limit that binds a request, and who answers for it.
+type Result struct {
 	Answers *answer.Class // nil if there is nothing to tell
 	Limit   binding.Limit
 	Cost    int64
@@ -50,17 +50,17 @@ type Told struct {
 }
 
 // Refuses reports whether the limit has turned the request away.
-func (t *Told) Refuses() bool { return t.Limit.Cause != cause.None }
+func (t *Result) Refuses() bool { return t.Limit.Cause != cause.None }
 
 // OutlastedBy reports whether a budget's limit would refuse a request for longer than the key limit t
 // does. It compares whole seconds, as the client sees them, so that a tie names the key.
-func (t *Told) OutlastedBy(budget *binding.Limit) bool {
+func (t *Result) OutlastedBy(budget *binding.Limit) bool {
 	return budget.Cause != cause.None && !t.Limit.Cause.Final() &&
 		(budget.Cause.Final() || answer.Seconds(budget.Reset) > answer.Seconds(t.Limit.Reset))
 }
 
 // Or replaces t by another limit of the same request, if the client should rather hear of that.
-func (t *Told) Or(other Told) {
+func (t *Result) Or(other Result) {
 	if other.Answers != nil && (t.Answers == nil || admit.Binds(&other.Limit, other.Cost, &t.Limit, t.Cost)) {
 		*t = other
 	}

@@ -1,10 +1,10 @@
 // Package keycheck applies key limits to a request, in the same way for every door.
 //
-// A door opens a [Tab], adds what it knows of the request, and has the tab paid before the
+// A door opens a [Hold], adds what it knows of the request, and has the tab paid before the
 // budgets. So a request that its key refuses is no demand on them. If a budget then refuses, the
 // door refunds the tab. docs/reference/keys-at-frontends.md says how keys are read, and why.
 //
-// A [Door] is safe for concurrent use, and a Tab belongs to one request. With tokens at hand,
+// A [Checker] is safe for concurrent use, and a Tab belongs to one request. With tokens at hand,
 // nothing here allocates for a request in its usual spelling.
 package keycheck
 
@@ -21,33 +21,33 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Door follows the key limits of a node.
-type Door struct {
+// Checker follows the key limits of a node.
+type Checker struct {
 	service *keylimit.Service
 	style   answer.Style
 	last    atomic.Pointer[compiled]
 }
 
 // New returns a door. service may be nil.
-func New(service *keylimit.Service, style answer.Style) *Door {
-	return &Door{service: service, style: style}
+func New(service *keylimit.Service, style answer.Style) *Checker {
+	return &Checker{service: service, style: style}
 }
 
 // Open returns an empty tab, or nil if there are no key limits. The caller must close it.
-func (d *Door) Open() *Tab {
+func (d *Checker) Open() *Hold {
 	if limits := d.service.Limits(); limits != nil {
 		return d.open(limits)
 	}
 	return nil
 }
 
-func (d *Door) open(limits *keylimit.Limits) *Tab {
+func (d *Checker) open(limits *keylimit.Limits) *Hold {
 	c := d.last.Load()
 	if c == nil || c.Limits != limits {
 		c = compile(limits, d.style)
 		d.last.Store(c)
 	}
-	t := tabs.Get().(*Tab)
+	t := holdPool.Get().(*Hold)
 	t.compiled = c
 	return t
 }
@@ -60,16 +60,16 @@ type compiled struct {
 
 type limit struct {
 	*keylimit.Entry
-	answers *answer.Class
-	per     []source
-	planBy  source
+	responses *answer.Class
+	per       []source
+	planBy    source
 
-	rule      match.Rule // with the headers
-	bare      match.Rule // without: a descriptor has them among its entries
-	entries   []entryGlob
-	readsRule bool // its cost or its key depends on the request's rule
-	onlyEnvoy bool // it reads a descriptor
-	readsPath bool // or the host, so that these must be well formed
+	rule               match.Rule // with the headers
+	ruleWithoutHeaders match.Rule // without: a descriptor has them among its entries
+	entries            []entryGlob
+	readsRule          bool // its cost or its key depends on the request's rule
+	onlyEnvoy          bool // it reads a descriptor
+	readsPath          bool // or the host, so that these must be well formed
 
 	readsClient bool // for its key
 	outgoing    bool // it is the keylimit.Entry.Outgoing of the limit before it
@@ -102,7 +102,7 @@ func compile(limits *keylimit.Limits, style answer.Style) *compiled {
 }
 
 func compileLimit(e *keylimit.Entry, style answer.Style) limit {
-	l := limit{Entry: e, answers: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy)}
+	l := limit{Entry: e, responses: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy)}
 	for _, s := range e.Per {
 		l.per = append(l.per, sourceOf(s))
 	}
@@ -120,7 +120,7 @@ func (l *limit) compileMatch(m *policy.Match) {
 		network, _ := netip.ParsePrefix(text) // the limits were checked
 		p.Network = append(p.Network, network)
 	}
-	l.bare = match.Compile(p)
+	l.ruleWithoutHeaders = match.Compile(p)
 	p.Headers = m.Headers
 	l.rule = match.Compile(p)
 	for name, want := range m.Headers {

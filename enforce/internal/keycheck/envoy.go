@@ -24,7 +24,7 @@ type Descriptor struct {
 
 // AddDescriptors adds the keys of a call. Each descriptor that a limit matches gives a key, if it
 // has all parts of one. If none has, the call has one key whose missing parts are empty.
-func (t *Tab) AddDescriptors(all []Descriptor) {
+func (t *Hold) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
 		d.request.Describe(d.first("method"), d.first("path"), d.first("host", "authority"), d.first("remote_address"))
@@ -37,7 +37,7 @@ func (t *Tab) AddDescriptors(all []Descriptor) {
 	for i := range t.limits {
 		l := &t.limits[i]
 		var best *Descriptor
-		most := -1
+		maxParts := -1
 		for k := range all {
 			d := &all[k]
 			if !d.matches(l) {
@@ -47,17 +47,17 @@ func (t *Tab) AddDescriptors(all []Descriptor) {
 			if n == len(l.per) {
 				t.addDescriptor(l, d)
 			}
-			if n > most {
-				best, most = d, n
+			if n > maxParts {
+				best, maxParts = d, n
 			}
 		}
-		if best != nil && most < len(l.per) {
+		if best != nil && maxParts < len(l.per) {
 			t.addDescriptor(l, best)
 		}
 	}
 }
 
-func (t *Tab) addDescriptor(l *limit, d *Descriptor) {
+func (t *Hold) addDescriptor(l *limit, d *Descriptor) {
 	it, from := t.itemOf(l, d.Hits), len(t.text)
 	if l.CostOf == "" {
 		it.cost.Done = d.Done
@@ -67,11 +67,11 @@ func (t *Tab) addDescriptor(l *limit, d *Descriptor) {
 	}
 	for k := range l.per {
 		v := d.read(&l.per[k])
-		t.appendPart(&it, k, &d.request, v.text, v.flaw)
+		t.appendPart(&it, k, &d.request, v.text, v.ambiguity)
 	}
 	if len(l.Plans) > 0 {
 		v := d.read(&l.planBy)
-		it.setPlan(v.text, v.flaw)
+		it.setPlan(v.text, v.ambiguity)
 	}
 	t.add(it, from)
 }
@@ -90,21 +90,21 @@ func (d *Descriptor) first(names ...string) string {
 func (d *Descriptor) matches(l *limit) bool {
 	for i := range l.entries {
 		g := &l.entries[i]
-		if !slices.ContainsFunc(d.Entries, func(e Entry) bool { return standsFor(e.Key, g.Source) && g.want.Matches(e.Value) }) {
+		if !slices.ContainsFunc(d.Entries, func(e Entry) bool { return entryMatches(e.Key, g.Source) && g.want.Matches(e.Value) }) {
 			return false
 		}
 	}
-	return l.readsPath && d.request.Problem != "" || l.bare.Covers(&d.request)
+	return l.readsPath && d.request.Problem != "" || l.ruleWithoutHeaders.Covers(&d.request)
 }
 
-func standsFor(key string, s policy.Source) bool {
+func entryMatches(key string, s policy.Source) bool {
 	return key == s.Name || s.From != policy.Descriptor && alike(key, s.Name)
 }
 
 // parts returns how many parts of a limit's key the descriptor has.
 func (d *Descriptor) parts(l *limit) (n int) {
 	for k := range l.per {
-		if v := d.read(&l.per[k]); v.seen || v.flaw != sound {
+		if v := d.read(&l.per[k]); v.seen || v.ambiguity != unambiguous {
 			n++
 		}
 	}
@@ -128,14 +128,14 @@ func (d *Descriptor) read(s *source) (v value) {
 		}
 	}
 	for _, e := range d.Entries {
-		if name.Name != "" && standsFor(e.Key, name) {
-			v.see(e.Value)
+		if name.Name != "" && entryMatches(e.Key, name) {
+			v.add(e.Value)
 		}
 	}
 	switch {
 	case v.seen:
 	case s.From == policy.Query:
-		v.text, v.flaw = fromQuery(d.request.URI, s.Name)
+		v.text, v.ambiguity = fromQuery(d.request.URI, s.Name)
 		v.seen = v.text != ""
 	case s.From == policy.Cookie:
 		v.readCookies(d.first("cookie"), s.Name)

@@ -16,7 +16,7 @@ type Tenant struct {
 }
 
 // AddRequest adds the keys of an HTTP request that has no problem.
-func (t *Tab) AddRequest(f *match.Request, tenant Tenant) {
+func (t *Hold) AddRequest(f *match.Request, tenant Tenant) {
 	for i := range t.limits {
 		l := &t.limits[i]
 		if l.onlyEnvoy || !l.rule.Covers(f) {
@@ -25,19 +25,19 @@ func (t *Tab) AddRequest(f *match.Request, tenant Tenant) {
 		it, from := t.itemOf(l, 1), len(t.text)
 		it.team = f.Team != "" && tenant == Tenant{Name: f.Team} && len(l.per) == 1 && l.per[0].From == policy.Tenant
 		for k := range l.per {
-			part, flaw := l.per[k].ofRequest(f, tenant)
-			t.appendPart(&it, k, f, part, flaw)
+			part, ambiguity := l.per[k].ofRequest(f, tenant)
+			t.appendPart(&it, k, f, part, ambiguity)
 		}
 		if len(l.Plans) > 0 && f.Vouched() {
-			plan, flaw := l.planBy.ofRequest(f, tenant)
-			it.setPlan(plan, flaw)
+			plan, ambiguity := l.planBy.ofRequest(f, tenant)
+			it.setPlan(plan, ambiguity)
 		}
 		t.add(it, from)
 	}
 }
 
 // ReadsClient reports whether a key of the tab has the client's address in it.
-func (t *Tab) ReadsClient() bool {
+func (t *Hold) ReadsClient() bool {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if t.items[i].readsClient {
 			return true
@@ -47,36 +47,36 @@ func (t *Tab) ReadsClient() bool {
 }
 
 // appendPart appends the part of a key that its k-th source has read.
-func (t *Tab) appendPart(it *item, k int, f *match.Request, part string, flaw flaw) {
+func (t *Hold) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
 	s := &it.per[k]
-	it.note(s, flaw)
+	it.recordAmbiguity(s, ambiguity)
 	if s.From == policy.Client {
 		t.text = it.AppendClient(t.text, f.Client)
 	}
-	if part = s.Normal(part); k < len(it.per)-1 {
+	if part = s.Normalize(part); k < len(it.per)-1 {
 		t.text = policy.AppendPart(t.text, part)
 	} else {
 		t.text = append(t.text, part...)
 	}
 }
 
-func (it *item) setPlan(plan string, flaw flaw) {
-	it.note(&it.planBy, flaw)
+func (it *item) setPlan(plan string, ambiguity ambiguity) {
+	it.recordAmbiguity(&it.planBy, ambiguity)
 	it.plan = strings.TrimSpace(plan)
 }
 
-func (it *item) note(s *source, flaw flaw) {
-	if flaw != sound && it.problem == "" {
-		it.problem = fmt.Sprintf("the %v %s", s.Source, flaw)
+func (it *item) recordAmbiguity(s *source, ambiguity ambiguity) {
+	if ambiguity != unambiguous && it.problem == "" {
+		it.problem = fmt.Sprintf("the %v %s", s.Source, ambiguity)
 	}
 }
 
 // ofRequest reads a part of a key. The client's address is left to appendPart.
-func (s *source) ofRequest(f *match.Request, tenant Tenant) (string, flaw) {
+func (s *source) ofRequest(f *match.Request, tenant Tenant) (string, ambiguity) {
 	switch s.From {
 	case policy.Header:
 		if s.header == "Host" {
-			return f.Hostname, sound
+			return f.Hostname, unambiguous
 		}
 		return fromHeader(f.Header, s.header)
 	case policy.Query:
@@ -86,25 +86,25 @@ func (s *source) ofRequest(f *match.Request, tenant Tenant) (string, flaw) {
 		for _, line := range f.Header["Cookie"] {
 			v.readCookies(line, s.Name)
 		}
-		return v.text, v.flaw
+		return v.text, v.ambiguity
 	case policy.Path:
-		return f.FoldedPath(), sound
+		return f.FoldedPath(), unambiguous
 	case policy.Tenant:
 		if tenant.Header != "" && tenant.Header != "Host" && f.Vouched() {
 			return fromHeader(f.Header, tenant.Header)
 		} else if tenant.Header != "" {
-			return f.TrustedValue(tenant.Header), sound
+			return f.TrustedValue(tenant.Header), unambiguous
 		}
-		return tenant.Name, sound
+		return tenant.Name, unambiguous
 	}
-	return "", sound
+	return "", unambiguous
 }
 
 // fromHeader reads a header. CGI and WSGI servers take _ in a name for -.
-func fromHeader(h http.Header, name string) (string, flaw) {
+func fromHeader(h http.Header, name string) (string, ambiguity) {
 	var v value
 	for _, text := range h[name] {
-		v.see(text)
+		v.add(text)
 	}
 	if strings.ContainsAny(name, "-_") {
 		for other := range h {
@@ -113,5 +113,5 @@ func fromHeader(h http.Header, name string) (string, flaw) {
 			}
 		}
 	}
-	return v.text, v.flaw
+	return v.text, v.ambiguity
 }

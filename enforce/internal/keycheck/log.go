@@ -9,18 +9,18 @@ import (
 
 // logAmount adds the amount that a line of the access log speaks of, and where that comes from. A plan
 // is named only if it has decided, so the line has no text that the client chose.
-func (t *Tab) logAmount(e *accesslog.Entry, told *keyapi.Told) {
+func (t *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 	for i := range t.items {
 		it := &t.items[i]
-		if it.Name != told.Name || it.key.ID != told.Key || it.why == cause.BadKey {
+		if it.Name != result.Name || it.key.ID != result.Key || it.refusal == cause.BadKey {
 			continue
 		}
 		source := it.Source(it.key, it.plan)
-		if e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.why == cause.Blocked; source == keylimit.FromPlan {
+		if e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.refusal == cause.Blocked; source == keylimit.FromPlan {
 			e.KeyPlan = it.PlanNamed(it.plan)
 		}
-		for k := it.own.from; k < it.own.to; k++ {
-			if a := t.claims[k].Amount; a.Units == told.Limit.Quota && it.Length(a) == told.Limit.Window {
+		for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
+			if a := t.charges[k].Amount; a.Units == result.Limit.Quota && it.Length(a) == result.Limit.Window {
 				e.KeyAmount = a
 			}
 		}

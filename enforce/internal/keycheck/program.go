@@ -12,23 +12,23 @@ import (
 )
 
 // PayFor adds the keys of a request that a Go program serves, and pays them.
-func (t *Tab) PayFor(ctx context.Context, r keyapi.Request) (told keyapi.Told, ok bool) {
+func (t *Hold) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Result, ok bool) {
 	var f match.Request
 	if f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops}); f.Problem != "" {
-		return keyapi.Told{Problem: f.Problem}, false
+		return keyapi.Result{Problem: f.Problem}, false
 	}
 	f.Header = r.HTTP.Header // the handler also sees the fields that Connection names
 	if r.Budget != "" {
-		t.Charged(Cost{Budget: r.Budget, Units: max(r.Cost, 1)})
+		t.AddCost(Cost{Budget: r.Budget, Units: max(r.Cost, 1)})
 	}
 	t.AddRequest(&f, Tenant{Name: r.Tenant})
 	ok = t.Pay(ctx)
-	return t.Told(), ok
+	return t.Result(), ok
 }
 
 // AddKey adds a key that a program has read by itself, and returns the budget for Settle. found
 // says whether there is such a limit.
-func (t *Tab) AddKey(name, plan string, cost Cost, parts []string) (budget string, found bool, err error) {
+func (t *Hold) AddKey(name, plan string, cost Cost, parts []string) (budget string, found bool, err error) {
 	at := slices.IndexFunc(t.limits, func(l limit) bool { return l.Name == name })
 	if at < 0 {
 		return "", false, nil
@@ -43,10 +43,10 @@ func (t *Tab) AddKey(name, plan string, cost Cost, parts []string) (budget strin
 	return l.CostOf, true, nil
 }
 
-func (t *Tab) addParts(l *limit, plan string, cost Cost, parts []string) (err error) {
+func (t *Hold) addParts(l *limit, plan string, cost Cost, parts []string) (err error) {
 	it, from := item{limit: l, plan: plan, cost: cost}, len(t.text)
 	if len(parts) != len(it.per) {
-		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, it.KeyWords(), len(parts))
+		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, it.DescribeKey(), len(parts))
 	}
 	for k, part := range parts {
 		var f match.Request
@@ -56,7 +56,7 @@ func (t *Tab) addParts(l *limit, plan string, cost Cost, parts []string) (err er
 			}
 			part = ""
 		}
-		t.appendPart(&it, k, &f, part, sound)
+		t.appendPart(&it, k, &f, part, unambiguous)
 	}
 	t.add(it, from)
 	return nil

@@ -14,49 +14,49 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// payer identifies a claim's count together with its amount, which differs between plans.
-func payer(c *keylimit.Claim) uint64 { return c.ID + uint64(c.Rule.Limit) }
+// chargeID identifies a claim's count together with its amount, which differs between plans.
+func chargeID(c *keylimit.Charge) uint64 { return c.ID + uint64(c.Rule.Limit) }
 
-// certain returns copies of the claims that can refuse and whose cost is fixed. One that varies may turn
+// fixedCharges returns copies of the claims that can refuse and whose cost is fixed. One that varies may turn
 // out to be nothing.
-func (t *Tab) certain() (claims []keylimit.Claim) {
+func (t *Hold) fixedCharges() (charges []keylimit.Charge) {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if it := &t.items[i]; !it.Shadow && !it.cost.Varies {
-			for _, c := range t.claims[it.own.from:it.own.to] {
+			for _, c := range t.charges[it.chargeSpan.from:it.chargeSpan.to] {
 				c.Cost = it.cost.Units // a refund has cleared it
-				claims = append(claims, c)
+				charges = append(charges, c)
 			}
 		}
 	}
-	return claims
+	return charges
 }
 
 // AppendNeeds appends what a request that was refused is certain to pay when it passes.
-func (t *Tab) AppendNeeds(to []queue.Need) []queue.Need {
-	for _, c := range t.certain() {
-		to = append(to, queue.Need{Limit: payer(&c), Units: c.Cost})
+func (t *Hold) AppendNeeds(to []queue.Need) []queue.Need {
+	for _, c := range t.fixedCharges() {
+		to = append(to, queue.Need{Limit: chargeID(&c), Units: c.Cost})
 	}
 	return to
 }
 
 // AppendSupplies appends upper bounds on what the limits of those needs admit from now on. It may wait
 // for other nodes, but not beyond ctx.
-func (t *Tab) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
-	claims := t.certain()
-	if len(claims) > 0 {
-		t.Probe(ctx, claims)
+func (t *Hold) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
+	charges := t.fixedCharges()
+	if len(charges) > 0 {
+		t.Probe(ctx, charges)
 	}
-	for i := range claims {
-		if c := &claims[i]; c.Remaining >= 0 && c.Cause == wire.Spent {
+	for i := range charges {
+		if c := &charges[i]; c.Remaining >= 0 && c.Cause == wire.Spent {
 			to = append(to, supplyOf(c))
 		}
 	}
 	return to
 }
 
-func supplyOf(c *keylimit.Claim) queue.Supply {
+func supplyOf(c *keylimit.Charge) queue.Supply {
 	r := &c.Rule
-	s := queue.Supply{Limit: payer(c), Step: r.Limit, Every: r.Period}
+	s := queue.Supply{Limit: chargeID(c), Step: r.Limit, Every: r.Period}
 	switch {
 	case r.Kind == count.Bucket: // it is full after Reset
 		s.Even, s.First = true, c.Reset-time.Duration(wide.MulDiv(r.Burst-1, int64(r.Period), r.Limit, math.MaxInt64/2)+1)
@@ -71,10 +71,10 @@ func supplyOf(c *keylimit.Claim) queue.Supply {
 }
 
 // ShortestWait returns the wait of the amount that has room soonest, among those that have refused.
-func (t *Tab) ShortestWait() time.Duration {
+func (t *Hold) ShortestWait() time.Duration {
 	shortest := time.Duration(math.MaxInt64)
-	for i := range t.claims {
-		if c := &t.claims[i]; c.Refuses() {
+	for i := range t.charges {
+		if c := &t.charges[i]; c.Refuses() {
 			shortest = min(shortest, c.Retry)
 		}
 	}
@@ -83,18 +83,18 @@ func (t *Tab) ShortestWait() time.Duration {
 
 // RefuseFor refuses and counts a request that cannot pay in time, if the shortfall is of one of its
 // needs, and reports whether it is.
-func (t *Tab) RefuseFor(short queue.Shortfall) bool {
+func (t *Hold) RefuseFor(short queue.Shortfall) bool {
 	if t == nil {
 		return false
 	}
-	by := slices.IndexFunc(t.claims, func(c keylimit.Claim) bool { return payer(&c) == short.Limit })
+	by := slices.IndexFunc(t.charges, func(c keylimit.Charge) bool { return chargeID(&c) == short.Limit })
 	if by < 0 {
 		return false
 	}
-	for i := range t.claims {
-		t.claims[i].Verdict = replication.Unknown() // it is from before the wait
+	for i := range t.charges {
+		t.charges[i].Verdict = replication.Unknown() // it is from before the wait
 	}
-	t.claims[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
+	t.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
 	t.report(false)
 	return true
 }

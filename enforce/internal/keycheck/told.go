@@ -12,43 +12,43 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// Told returns what the client of a decided tab hears: the limit that refused it, or else the one
+// Result returns what the client of a decided tab hears: the limit that refused it, or else the one
 // that it will run into first. A limit in shadow mode does not show.
-func (t *Tab) Told() keyapi.Told { return t.told(func(it *item) bool { return !it.Shadow }) }
+func (t *Hold) Result() keyapi.Result { return t.resultOf(func(it *item) bool { return !it.Shadow }) }
 
-// ToldFor is Told for the keys that were read from one descriptor.
-func (t *Tab) ToldFor(descriptor int) keyapi.Told {
-	return t.told(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
+// ResultFor is Told for the keys that were read from one descriptor.
+func (t *Hold) ResultFor(descriptor int) keyapi.Result {
+	return t.resultOf(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
 }
 
-func (t *Tab) told(counts func(*item) bool) (told keyapi.Told) {
+func (t *Hold) resultOf(counts func(*item) bool) (result keyapi.Result) {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if it := &t.items[i]; counts(it) {
-			t.each(it, told.Or)
+			t.each(it, result.Or)
 		}
 	}
-	return told
+	return result
 }
 
 // each visits the amounts of one key.
-func (t *Tab) each(it *item, visit func(keyapi.Told)) {
-	if it.why != cause.None {
-		visit(it.tell(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.why}, 1))
+func (t *Hold) each(it *item, visit func(keyapi.Result)) {
+	if it.refusal != cause.None {
+		visit(it.toResult(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.refusal}, 1))
 	}
-	for k := it.own.from; k < it.own.to; k++ {
-		if c := &t.claims[k]; c.Remaining >= 0 {
-			visit(it.tell(it.describe(c), c.Cost))
+	for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
+		if c := &t.charges[k]; c.Remaining >= 0 {
+			visit(it.toResult(it.describe(c), c.Cost))
 		}
 	}
 }
 
-func (it *item) tell(l binding.Limit, cost int64) keyapi.Told {
-	return keyapi.Told{Answers: it.answers, Limit: l, Cost: cost, Name: it.Name, Key: it.key.ID, Problem: it.problem, Lasts: !it.readsRule}
+func (it *item) toResult(l binding.Limit, cost int64) keyapi.Result {
+	return keyapi.Result{Answers: it.responses, Limit: l, Cost: cost, Name: it.Name, Key: it.key.ID, Problem: it.problem, Lasts: !it.readsRule}
 }
 
 func (l *limit) unit() string { return cmp.Or(l.Unit, "requests") }
 
-func (l *limit) describe(c *keylimit.Claim) binding.Limit {
+func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 	b := binding.Limit{
 		Name: string(c.Amount.Calendar), Unit: l.unit(), Quota: c.Amount.Units, Window: l.Length(c.Amount),
 		Remaining: c.Remaining, Reset: c.Reset, Cause: causeOf(c),
@@ -68,22 +68,22 @@ func (l *limit) describe(c *keylimit.Claim) binding.Limit {
 
 // Log adds the key that binds a request to its line of the access log, and reports whether that
 // refused it or would have. It prefers one that did.
-func (t *Tab) Log(e *accesslog.Entry) (refuses bool) {
+func (t *Hold) Log(e *accesslog.Entry) (refuses bool) {
 	if t.Empty() {
 		return false
 	}
-	told := t.Told()
-	if !told.Refuses() && e.Cause == "" {
-		if shadow := t.told(func(it *item) bool { return it.Shadow }); shadow.Refuses() || told.Name == "" {
-			told = shadow
+	result := t.Result()
+	if !result.Refuses() && e.Cause == "" {
+		if shadow := t.resultOf(func(it *item) bool { return it.Shadow }); shadow.Refuses() || result.Name == "" {
+			result = shadow
 		}
 	}
-	if told.Name != "" {
-		e.KeyLimit, e.KeyID, e.KeyRemaining = told.Name, told.Key, told.Limit.Remaining
-		t.logAmount(e, &told)
+	if result.Name != "" {
+		e.KeyLimit, e.KeyID, e.KeyRemaining = result.Name, result.Key, result.Limit.Remaining
+		t.logAmount(e, &result)
 	}
-	if told.Refuses() {
-		e.Cause, e.Detail = told.Limit.Cause.String(), told.Problem
+	if result.Refuses() {
+		e.Cause, e.Detail = result.Limit.Cause.String(), result.Problem
 	}
-	return told.Refuses()
+	return result.Refuses()
 }

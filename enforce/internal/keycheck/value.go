@@ -5,27 +5,27 @@ import (
 	"strings"
 )
 
-// flaw is why backends may disagree on a value. Whichever reading a limit chose, a client could
+// ambiguity is why backends may disagree on a value. Whichever reading a limit chose, a client could
 // show it one key and the backend another. So such a request is refused.
-type flaw string
+type ambiguity string
 
 const (
-	sound     flaw = ""
-	twice     flaw = "is given twice, with different values"
-	lookalike flaw = "is given in a spelling that only some servers accept"
-	malformed flaw = "has a malformed value"
+	unambiguous ambiguity = ""
+	conflicting ambiguity = "is given twice, with different values"
+	lookalike   ambiguity = "is given in a spelling that only some servers accept"
+	malformed   ambiguity = "has a malformed value"
 )
 
 // value gathers what a request says of one name.
 type value struct {
-	text string
-	seen bool
-	flaw flaw
+	text      string
+	seen      bool
+	ambiguity ambiguity
 }
 
-func (v *value) see(text string) {
+func (v *value) add(text string) {
 	if v.seen && text != v.text {
-		v.flaw = twice
+		v.ambiguity = conflicting
 	}
 	v.text, v.seen = text, true
 }
@@ -36,14 +36,14 @@ func alike(a, b string) bool {
 		return false
 	}
 	for i := range len(a) {
-		if plainest(a[i]) != plainest(b[i]) {
+		if foldByte(a[i]) != foldByte(b[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-func plainest(c byte) byte {
+func foldByte(c byte) byte {
 	switch {
 	case 'A' <= c && c <= 'Z':
 		return c + 'a' - 'A'
@@ -94,29 +94,29 @@ func hides(pair, marks, name string) bool {
 	}
 }
 
-// pairsMost is how many parameters PHP and Express read. They would not see a later key.
-const pairsMost = 1000
+// maxPairs is how many parameters PHP and Express read. They would not see a later key.
+const maxPairs = 1000
 
 // fromQuery reads a parameter of a request's target.
-func fromQuery(target, name string) (string, flaw) {
+func fromQuery(target, name string) (string, ambiguity) {
 	var v value
 	_, rest, more := strings.Cut(target, "?")
 	for n := 1; more; n++ {
 		var pair string
 		pair, rest, more = strings.Cut(rest, "&")
 		switch sent := nameOf(pair); {
-		case sent == name && n <= pairsMost:
+		case sent == name && n <= maxPairs:
 			_, text, _ := strings.Cut(pair, "=")
 			decoded, err := url.QueryUnescape(text)
 			if err != nil || strings.Contains(text, ";") {
 				return "", malformed
 			}
-			v.see(decoded)
+			v.add(decoded)
 		case resembles(sent, name), hides(pair, ";", name):
 			return "", lookalike
 		}
 	}
-	return v.text, v.flaw
+	return v.text, v.ambiguity
 }
 
 // readCookies looks for a cookie in one line of the header.
@@ -127,21 +127,21 @@ func (v *value) readCookies(line, name string) {
 		sent, text, _ := strings.Cut(pair, "=")
 		switch sent = strings.Trim(sent, " \t"); {
 		case sent == name:
-			v.seeCookie(strings.Trim(text, " \t"))
+			v.addCookie(strings.Trim(text, " \t"))
 		case resembles(nameOf(sent), name), hides(pair, ", \t", name):
-			v.flaw = lookalike
+			v.ambiguity = lookalike
 		}
 	}
 }
 
-// seeCookie drops quotes and escapes, as most servers do.
-func (v *value) seeCookie(text string) {
+// addCookie drops quotes and escapes, as most servers do.
+func (v *value) addCookie(text string) {
 	if len(text) >= 2 && text[0] == '"' && text[len(text)-1] == '"' {
 		text = text[1 : len(text)-1]
 	}
 	decoded, err := url.PathUnescape(text)
 	if err != nil || strings.ContainsAny(text, " \t,\\\"") { // RFC 6265 allows none of them
-		v.flaw = malformed
+		v.ambiguity = malformed
 	}
-	v.see(decoded)
+	v.add(decoded)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // payKeys charges a server's RPC to the key limits that match it. class may be nil.
-func (c *Config) payKeys(ctx context.Context, hold keyapi.Tab, method string, class *limit.Class, call *limit.Call) error {
+func (c *Config) payKeys(ctx context.Context, hold keyapi.Hold, method string, class *limit.Class, call *limit.Call) error {
 	r := keyapi.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 	if class != nil {
 		r.Budget = class.Budget()

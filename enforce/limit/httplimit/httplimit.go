@@ -103,7 +103,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
 	}
-	var hold keyapi.Tab
+	var hold keyapi.Hold
 	if h.cfg.Keys != nil {
 		hold = h.cfg.Keys.Open()
 	}
@@ -118,8 +118,8 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit charges the key limits and then the class, and writes the refusal or the rate limit
 // headers. hold and class may be nil.
-func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.Tab, class *limit.Class, call *limit.Call) bool {
-	var result keyapi.Told
+func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.Hold, class *limit.Class, call *limit.Call) bool {
+	var result keyapi.Result
 	ok := true
 	if hold != nil {
 		defer hold.Close()
@@ -138,7 +138,7 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.T
 	if class != nil {
 		d = decide(r, class, call)
 		if ok = d.OK; sendsFields || !ok {
-			result.Or(keyapi.Told{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
+			result.Or(keyapi.Result{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
 		}
 	}
 	if hold != nil {
@@ -157,13 +157,13 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.T
 }
 
 // preferLonger replaces a key's refusal by that of the class, if that would last longer. class may be nil.
-func (m *middleware) preferLonger(key *keyapi.Told, class *limit.Class, call *limit.Call) {
+func (m *middleware) preferLonger(key *keyapi.Result, class *limit.Class, call *limit.Call) {
 	if class == nil || key.Problem != "" { // no wait helps a malformed request
 		return
 	}
 	if d := class.Probe(*call); !d.OK {
 		if b := d.Binding(); key.OutlastedBy(&b) {
-			*key = keyapi.Told{Answers: m.answersFor(class), Limit: b}
+			*key = keyapi.Result{Answers: m.answersFor(class), Limit: b}
 		}
 	}
 }
@@ -176,7 +176,7 @@ func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decisio
 	return class.Decide(*call)
 }
 
-func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, result *keyapi.Told, never bool) {
+func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, result *keyapi.Result, never bool) {
 	if result.Problem != "" {
 		answer.ProblemTo(w, r, http.StatusBadRequest, result.Problem)
 		return

@@ -31,7 +31,7 @@ var ErrUnknown = errors.New("keylimit: no such key limit")
 // Limits is the handle of a node's key limits. It follows their changes, and is safe for
 // concurrent use.
 type Limits struct {
-	checker *keycheck.Door
+	checker *keycheck.Checker
 	done    <-chan struct{}
 }
 
@@ -42,7 +42,7 @@ func New(service *keylimit.Service, done <-chan struct{}) *Limits {
 }
 
 // Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
-func (l *Limits) Open() keyapi.Tab {
+func (l *Limits) Open() keyapi.Hold {
 	if hold := l.checker.Open(); hold != nil {
 		return hold
 	}
@@ -68,7 +68,7 @@ type Decision struct {
 	OK bool
 	enforce.Binding
 
-	hold   *keycheck.Tab // set only for an admitted call with an estimated cost
+	hold   *keycheck.Hold // set only for an admitted call with an estimated cost
 	budget string
 }
 
@@ -99,7 +99,7 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 		if d.OK = hold.Pay(ctx); d.OK {
 			hold.Finish(true)
 		}
-		d.Binding = hold.Told().Limit
+		d.Binding = hold.Result().Limit
 	}
 	if d.OK && call.Estimate {
 		d.hold = hold

@@ -62,7 +62,7 @@ func TestRuleLimitRisesLast_AKeyGetsOnlyWhatBothVersionsAllow(t *testing.T) {
 				return []policy.Limit{l}
 			}
 			node := keylimittest.New(t, true)
-			setting, cfg := keys.Setting{Counter: node.Limits().Counter}, httplimit.Config{Keys: keylimit.New(&node.Service, nil)}
+			setting, cfg := keys.Environment{Counter: node.Limits().Counter}, httplimit.Config{Keys: keylimit.New(&node.Service, nil)}
 			expect := func(when string, want int) {
 				got := 0
 				for range requests {

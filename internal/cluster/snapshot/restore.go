@@ -19,7 +19,7 @@ import (
 const (
 	// safeOverridesAge is the age up to which every override that was removed after a save is still
 	// remembered as removed. An hour is left for differences between clocks.
-	safeOverridesAge = overrides.Remembered - time.Hour
+	safeOverridesAge = overrides.Retention - time.Hour
 	// A restore waits this long for nodes that are starting or stopping, and then goes ahead.
 	settleTime  = 10 * time.Second
 	settleEvery = 250 * time.Millisecond
@@ -120,7 +120,7 @@ func kindsToSkip(info *Info, o RestoreOptions, now time.Time) ([]string, error) 
 	}
 	const day = 24 * time.Hour
 	return nil, Refusal(fmt.Sprintf("the snapshot is %d days old, and the removal of an override is remembered for only %d days, so it could bring back "+
-		"blocks and limits that were removed since; choose --old-overrides restore or --old-overrides skip (old_overrides in the API)", age.Round(day)/day, overrides.Remembered/day))
+		"blocks and limits that were removed since; choose --old-overrides restore or --old-overrides skip (old_overrides in the API)", age.Round(day)/day, overrides.Retention/day))
 }
 
 func (r *restorer) run(ctx context.Context, in *Reader, file *verifiedFile) error {

@@ -39,17 +39,17 @@ func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 	running.Go(func() { counter.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	for range 100 { // it looks for others before it serves
-		n.Pass(100 * time.Millisecond)
+		n.Advance(100 * time.Millisecond)
 		counter.With(func(core *replication.Core, now int64) { core.Turn(now) })
 	}
 	began := n.now.Load()
 	wall := func() time.Time { return Start().Add(time.Duration(n.now.Load() - began)) }
-	n.Set(keylimit.NewLimits(limits, keylimit.Setting{Counter: counter, Wall: wall, Refusals: n}))
+	n.Set(keylimit.NewLimits(limits, keylimit.Environment{Counter: counter, Wall: wall, Refusals: n}))
 	return n
 }
 
-// Pass moves the clock.
-func (n *Node) Pass(d time.Duration) { n.now.Add(int64(d)) }
+// Advance moves the clock.
+func (n *Node) Advance(d time.Duration) { n.now.Add(int64(d)) }
 
 // Refused implements keylimit.Refusals.
 func (n *Node) Refused(_ *keylimit.Entry, _ uint64, text []byte, _ bool) {

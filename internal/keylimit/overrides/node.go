@@ -9,28 +9,28 @@ import (
 const (
 	// Tick is how often Turn is to be called. A record is sent again so often.
 	Tick = 50
-	// pushFor is how long a record is sent to a peer that does not confirm it. Then summaries find it.
-	pushFor = 2000
-	// askEvery is the time between two summaries that a node asks for, each from the next peer.
-	askEvery = 250
-	// pullPatience is above the longest round trip. A pull is given up after pullTries of them.
-	pullPatience = 400
-	pullTries    = 3
+	// pushTimeout is how long a record is sent to a peer that does not confirm it. Then summaries find it.
+	pushTimeout = 2000
+	// summaryInterval is the time between two summaries that a node asks for, each from the next peer.
+	summaryInterval = 250
+	// pullTimeout is above the longest round trip. A pull is given up after pullTries of them.
+	pullTimeout = 400
+	pullTries   = 3
 	// A node has fetched all that it can once nothing new has come for this long.
-	quietMost = 2000
+	catchUpIdleTime = 2000
 )
 
 const (
 	// pullRecords is about how many records are asked for at once. Their packets fit a socket's buffer.
 	pullRecords = 3000
-	// pushesMost bounds the records that wait for a confirmation.
-	pushesMost = 1024
+	// maxPushes bounds the records that wait for a confirmation.
+	maxPushes = 1024
 )
 
 // Time is an instant on two clocks, in ms.
 type Time struct {
-	Wall   int64 // since 1970
-	Steady int64 // never steps back
+	Wall      int64 // since 1970
+	Monotonic int64 // never steps back
 }
 
 // Config describes one life of a node.
@@ -39,8 +39,8 @@ type Config struct {
 	Send func(peer string, packet []byte)
 	// Changed is told of every record that changes the set. It must not call the Node.
 	Changed func(*Record)
-	// First numbers the first push. It must differ from life to life.
-	First uint64
+	// FirstPushNumber numbers the first push. It must differ from life to life.
+	FirstPushNumber uint64
 }
 
 // Node keeps a set the same as those of its peers. It pushes its own records to all of them. To
@@ -51,17 +51,17 @@ type Node struct {
 	peers []string
 	now   Time
 
-	number uint64
-	pushes []*Push
-	pull   pull
-	asked  int // summaries so far
-	askAt  int64
+	number          uint64
+	pushes          []*Push
+	pull            pull
+	summaryRequests int // summaries so far
+	nextSummaryAt   int64
 
-	whole, heard bool            // the latter: of any peer's summary
-	agree        map[string]bool // peers that had the same set, until this node is whole
-	learnedAt    int64
+	caughtUp, gotSummary bool            // the latter: of any peer's summary
+	agree                map[string]bool // peers that had the same set, until this node is whole
+	lastNewRecordAt      int64
 	// shared is the last summary in which a peer had the same set as this node.
-	shared [fan]uint64
+	shared [fanout]uint64
 }
 
 // Push is a record on its way to the peers.
@@ -83,14 +83,14 @@ type pull struct {
 
 // NewNode returns a node that has not caught up.
 func NewNode(cfg Config, set *Set, now Time) *Node {
-	return &Node{cfg: cfg, set: set, now: now, number: cfg.First, agree: map[string]bool{}, learnedAt: now.Steady}
+	return &Node{cfg: cfg, set: set, now: now, number: cfg.FirstPushNumber, agree: map[string]bool{}, lastNewRecordAt: now.Monotonic}
 }
 
-// Whole reports whether the node has caught up with its peers since its start, or has given up.
-func (n *Node) Whole() bool { return n.whole }
+// CaughtUp reports whether the node has caught up with its peers since its start, or has given up.
+func (n *Node) CaughtUp() bool { return n.caughtUp }
 
 // StopWaiting makes the node go on without the records that it has not fetched yet.
-func (n *Node) StopWaiting() { n.whole = true }
+func (n *Node) StopWaiting() { n.caughtUp = true }
 
 // Shared reports whether some peer is known to have had exactly this node's present records.
 func (n *Node) Shared() bool { return n.shared == n.set.groupSums() }
@@ -107,7 +107,7 @@ func (n *Node) Write(now Time, r Record) (*Push, error) {
 
 // Retire removes a record, unless a later one has replaced it.
 func (n *Node) Retire(now Time, r *Record) {
-	n.Merge(now, new(Retired(now.Wall, r)))
+	n.Merge(now, new(RemovalOf(now.Wall, r)))
 }
 
 // Merge takes in a record that has its stamp, and sends it to the peers. It returns nil if the set has a
@@ -124,8 +124,8 @@ func (n *Node) push(r *Record) *Push {
 	n.number = max(n.number+1, 1)
 	b := (&packet{kind: kindRecords, number: n.number}).bytes()
 	r.code(writer(b))
-	p := &Push{Missing: slices.Clone(n.peers), number: n.number, packet: b.Bytes(), until: n.now.Steady + pushFor}
-	if n.resend(p); len(n.pushes) < pushesMost {
+	p := &Push{Missing: slices.Clone(n.peers), number: n.number, packet: b.Bytes(), until: n.now.Monotonic + pushTimeout}
+	if n.resend(p); len(n.pushes) < maxPushes {
 		n.pushes = append(n.pushes, p)
 	}
 	return p
@@ -142,23 +142,23 @@ func (n *Node) resend(p *Push) {
 func (n *Node) Turn(now Time, peers []string, alone bool) {
 	n.now, n.peers = now, peers
 	n.set.Expire(now.Wall)
-	n.pushes = slices.DeleteFunc(n.pushes, func(p *Push) bool { return len(p.Missing) == 0 || now.Steady >= p.until })
+	n.pushes = slices.DeleteFunc(n.pushes, func(p *Push) bool { return len(p.Missing) == 0 || now.Monotonic >= p.until })
 	for _, p := range n.pushes {
 		n.resend(p)
 	}
-	if alone || now.Steady-n.learnedAt >= quietMost {
-		n.whole = true
+	if alone || now.Monotonic-n.lastNewRecordAt >= catchUpIdleTime {
+		n.caughtUp = true
 	}
-	if p := &n.pull; p.peer != "" && now.Steady-p.at >= pullPatience {
-		if p.at, p.tries = now.Steady, p.tries+1; p.tries < pullTries {
-			n.send(p.peer, &packet{kind: kindAsk, number: p.next})
+	if p := &n.pull; p.peer != "" && now.Monotonic-p.at >= pullTimeout {
+		if p.at, p.tries = now.Monotonic, p.tries+1; p.tries < pullTries {
+			n.send(p.peer, &packet{kind: kindSummaryRequest, number: p.next})
 		} else {
 			n.pull = pull{}
 		}
 	}
-	if n.pull.peer == "" && len(peers) > 0 && (now.Steady >= n.askAt || !n.whole || !n.heard) {
-		n.asked, n.askAt = n.asked+1, now.Steady+askEvery
-		n.send(peers[(n.cfg.First+uint64(n.asked))%uint64(len(peers))], &packet{kind: kindAsk})
+	if n.pull.peer == "" && len(peers) > 0 && (now.Monotonic >= n.nextSummaryAt || !n.caughtUp || !n.gotSummary) {
+		n.summaryRequests, n.nextSummaryAt = n.summaryRequests+1, now.Monotonic+summaryInterval
+		n.send(peers[(n.cfg.FirstPushNumber+uint64(n.summaryRequests))%uint64(len(peers))], &packet{kind: kindSummaryRequest})
 	}
 }
 
@@ -180,12 +180,12 @@ func (n *Node) Receive(now Time, from string, b []byte) bool {
 		if i := slices.IndexFunc(n.pushes, func(q *Push) bool { return q.number == p.number }); i >= 0 {
 			n.pushes[i].Missing = slices.DeleteFunc(n.pushes[i].Missing, func(peer string) bool { return peer == from })
 		}
-	case kindAsk:
-		n.send(from, &packet{kind: kindSummary, number: p.number, whole: n.whole, known: uint64(n.set.known), sums: n.set.groupSums()})
+	case kindSummaryRequest:
+		n.send(from, &packet{kind: kindSummary, number: p.number, caughtUp: n.caughtUp, retained: uint64(n.set.retained), sums: n.set.groupSums()})
 	case kindSummary:
 		n.compare(from, &p)
-	case kindWant:
-		n.give(from, &p)
+	case kindRecordsRequest:
+		n.sendRecords(from, &p)
 	}
 	return true
 }
@@ -193,7 +193,7 @@ func (n *Node) Receive(now Time, from string, b []byte) bool {
 func (n *Node) merge(records []Record) {
 	for i := range records {
 		if n.set.Merge(n.now.Wall, &records[i]) {
-			n.learnedAt = n.now.Steady
+			n.lastNewRecordAt = n.now.Monotonic
 			n.cfg.Changed(&records[i])
 		}
 	}
@@ -202,37 +202,37 @@ func (n *Node) merge(records []Record) {
 // compare asks for the next groups that differ, and then for another summary. That comes after
 // their records, and so paces the pull.
 func (n *Node) compare(from string, theirs *packet) {
-	if !n.heard { // a node that gave up before it met its peers has not seen what it lacks
-		n.heard, n.whole, n.learnedAt = true, false, n.now.Steady
+	if !n.gotSummary { // a node that gave up before it met its peers has not seen what it lacks
+		n.gotSummary, n.caughtUp, n.lastNewRecordAt = true, false, n.now.Monotonic
 	}
 	ours := n.set.groupSums()
 	if ours == theirs.sums {
 		n.shared = ours
 	}
-	if ours == theirs.sums && !n.whole {
+	if ours == theirs.sums && !n.caughtUp {
 		n.agree[from] = true
-		n.whole = theirs.whole || len(n.peers) > 0 && !slices.ContainsFunc(n.peers, func(p string) bool { return !n.agree[p] })
+		n.caughtUp = theirs.caughtUp || len(n.peers) > 0 && !slices.ContainsFunc(n.peers, func(p string) bool { return !n.agree[p] })
 	}
 	if n.pull.peer != "" && n.pull.peer != from || theirs.number != n.pull.next {
 		return
 	}
 	n.pull = pull{}
-	room := max(1, fan*pullRecords/max(1, theirs.known))
+	groupsLeft := max(1, fanout*pullRecords/max(1, theirs.retained))
 	group := theirs.number
-	for ; group < fan && room > 0; group++ {
+	for ; group < fanout && groupsLeft > 0; group++ {
 		if theirs.sums[group] != ours[group] && theirs.sums[group] != 0 {
-			n.send(from, &packet{kind: kindWant, number: group, sums: [fan]uint64(n.set.sums[group*fan:])})
-			n.pull, room = pull{peer: from, next: group + 1, at: n.now.Steady}, room-1
+			n.send(from, &packet{kind: kindRecordsRequest, number: group, sums: [fanout]uint64(n.set.sums[group*fanout:])})
+			n.pull, groupsLeft = pull{peer: from, next: group + 1, at: n.now.Monotonic}, groupsLeft-1
 		}
 	}
 	if n.pull.peer != "" {
-		n.send(from, &packet{kind: kindAsk, number: n.pull.next})
+		n.send(from, &packet{kind: kindSummaryRequest, number: n.pull.next})
 	}
 }
 
-// give sends the records of the buckets that differ.
-func (n *Node) give(to string, want *packet) {
-	if want.number >= fan {
+// sendRecords sends the records of the buckets that differ.
+func (n *Node) sendRecords(to string, want *packet) {
+	if want.number >= fanout {
 		return
 	}
 	head := (&packet{kind: kindRecords}).bytes().Bytes()
@@ -240,13 +240,13 @@ func (n *Node) give(to string, want *packet) {
 	var one bytes.Buffer
 	c := writer(&one)
 	for i, sum := range want.sums {
-		b := int(want.number)*fan + i
+		b := int(want.number)*fanout + i
 		if sum == n.set.sums[b] {
 			continue
 		}
 		for _, h := range n.set.records[b] {
 			one.Reset()
-			if h.code(c); len(out)+one.Len() > PacketMost {
+			if h.code(c); len(out)+one.Len() > MaxPacketBytes {
 				n.cfg.Send(to, out)
 				out = slices.Clone(head)
 			}

@@ -53,7 +53,7 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	return w
 }
 
-func (w *world) time(m *machine) Time { return Time{Wall: w.now + m.skew, Steady: w.now} }
+func (w *world) time(m *machine) Time { return Time{Wall: w.now + m.skew, Monotonic: w.now} }
 
 // start begins a life from the machine's disk.
 func (w *world) start(m *machine) {
@@ -61,8 +61,8 @@ func (w *world) start(m *machine) {
 	for _, r := range m.disk {
 		set.Merge(w.time(m).Wall, &r)
 	}
-	m.Node = NewNode(Config{First: w.rng.Uint64() >> 1, Changed: func(r *Record) { m.disk = append(m.disk, *r) }, Send: func(peer string, b []byte) {
-		if w.packets++; len(b) > PacketMost {
+	m.Node = NewNode(Config{FirstPushNumber: w.rng.Uint64() >> 1, Changed: func(r *Record) { m.disk = append(m.disk, *r) }, Send: func(peer string, b []byte) {
+		if w.packets++; len(b) > MaxPacketBytes {
 			w.t.Fatalf("a packet has %d bytes", len(b))
 		}
 		to := w.nodes[slices.IndexFunc(w.nodes, func(o *machine) bool { return o.name == peer })]
@@ -101,11 +101,11 @@ func (w *world) run(ms int64) {
 }
 
 // until returns how long it took for a condition to hold.
-func (w *world) until(most int64, what string, holds func() bool) (ms int64) {
+func (w *world) until(limit int64, what string, holds func() bool) (ms int64) {
 	w.t.Helper()
 	for ; !holds(); ms += 10 {
-		if w.run(10); ms >= most {
-			w.t.Fatalf(objection+"not after %d ms: %s", most, what)
+		if w.run(10); ms >= limit {
+			w.t.Fatalf(objection+"not after %d ms: %s", limit, what)
 		}
 	}
 	return ms
@@ -219,7 +219,7 @@ func TestABlockIsInForceEverywhereWithinASecondDespiteLoss(t *testing.T) {
 	}
 }
 
-func TestAChangeBeatsWhatItsNodeKnewWhateverTheClocksSay(t *testing.T) {
+func TestChangeSupersedesTheLocalRecordDespiteClockSkew(t *testing.T) {
 	w := newWorld(t, 1, 2)
 	fast, slow := w.nodes[0], w.nodes[1]
 	fast.skew = day
@@ -246,7 +246,7 @@ func TestTheEndOfAResetLosesToANewReset(t *testing.T) {
 	}
 }
 
-func TestARemovedOverrideDoesNotComeBackFromAnOldDiskWhileItIsRemembered(t *testing.T) {
+func TestRemovedOverrideDoesNotReturnFromAnOldDiskDuringRetention(t *testing.T) {
 	for days, comesBack := range map[int64]bool{29: false, 31: true} {
 		w := newWorld(t, 1, 3)
 		away := w.nodes[2]
@@ -259,8 +259,8 @@ func TestARemovedOverrideDoesNotComeBackFromAnOldDiskWhileItIsRemembered(t *test
 		for _, m := range w.nodes {
 			w.start(m)
 		}
-		if known := w.nodes[0].set.Known(); known == 0 != comesBack {
-			t.Errorf("after %d days there are %d records", days, known)
+		if retained := w.nodes[0].set.Retained(); retained == 0 != comesBack {
+			t.Errorf("after %d days there are %d records", days, retained)
 		}
 		away.side = 0
 		w.until(2000, "all have the same", w.same)
@@ -270,11 +270,11 @@ func TestARemovedOverrideDoesNotComeBackFromAnOldDiskWhileItIsRemembered(t *test
 	}
 }
 
-func TestANodeIsWholeOnlyWithAllOverridesAndThereAreNoMoreThanTheMost(t *testing.T) {
+func TestNodeIsCaughtUpOnlyWithAllOverridesAndTheirNumberIsBounded(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	full := w.nodes[0]
 	var key uint64
-	for range Most {
+	for range MaxActive {
 		key = w.rng.Uint64()
 		r := block(key)
 		if _, err := full.set.Write(w.now, r); err != nil {
@@ -294,8 +294,8 @@ func TestANodeIsWholeOnlyWithAllOverridesAndThereAreNoMoreThanTheMost(t *testing
 	joiner := &machine{name: "new"}
 	w.nodes, w.loss, w.packets = append(w.nodes, joiner), 0.01, 0
 	w.start(joiner)
-	took := w.until(10_000, "the new node is whole", joiner.Whole)
-	if t.Logf("%d ms and %d packets", took, w.packets); joiner.set.Len() != Most {
+	took := w.until(10_000, "the new node is whole", joiner.CaughtUp)
+	if t.Logf("%d ms and %d packets", took, w.packets); joiner.set.Len() != MaxActive {
 		t.Errorf("it is whole with %d overrides", joiner.set.Len())
 	}
 }
@@ -303,25 +303,25 @@ func TestANodeIsWholeOnlyWithAllOverridesAndThereAreNoMoreThanTheMost(t *testing
 func TestANodeWaitsOnlyBrieflyForPeersThatAreSilentOrStartingToo(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	m := w.nodes[0]
-	if !m.Whole() {
+	if !m.CaughtUp() {
 		t.Error("three nodes that start together wait for each other")
 	}
 	m.side = 1
 	w.start(m)
-	if took := w.until(quietMost+2*Tick, "it goes on alone", m.Whole); took < quietMost {
+	if took := w.until(catchUpIdleTime+2*Tick, "it goes on alone", m.CaughtUp); took < catchUpIdleTime {
 		t.Errorf("it waited only %d ms", took)
 	}
 	w.write(w.nodes[1], block(7))
-	w.run(pushFor + Tick)
+	w.run(pushTimeout + Tick)
 	m.side, w.delay = 0, 100
-	w.until(1000, "it sees that it lacks something", func() bool { return !m.Whole() })
-	if w.until(1000, "it is whole again", m.Whole); !m.blocks(7) {
+	w.until(1000, "it sees that it lacks something", func() bool { return !m.CaughtUp() })
+	if w.until(1000, "it is whole again", m.CaughtUp); !m.blocks(7) {
 		t.Error("it is whole without the block")
 	}
 }
 
 func FuzzAnyPacketLeavesOnlyValidRecords(f *testing.F) {
-	largest := Record{Key: 1<<64 - 1, Stamp: timeMost - 1, Ends: timeMost - 1, Scope: 1<<32 - 1, Limit: string(make([]byte, nameMost)), Address: string(make([]byte, addressMost)), Note: string(make([]byte, NoteMost))}
+	largest := Record{Key: 1<<64 - 1, Stamp: maxTime - 1, Ends: maxTime - 1, Scope: 1<<32 - 1, Limit: string(make([]byte, maxNameBytes)), Address: string(make([]byte, maxAddressBytes)), Note: string(make([]byte, MaxNoteBytes))}
 	largest.Unit = largest.Limit
 	for i := range policy.MaxAmounts {
 		largest.Allowed.Amounts = append(largest.Allowed.Amounts, policy.Amount{Units: policy.MaxUnits, Period: time.Duration(i+1) * time.Hour})
@@ -333,8 +333,8 @@ func FuzzAnyPacketLeavesOnlyValidRecords(f *testing.F) {
 	}
 	f.Add(b.Bytes())
 	for k := range Kinds {
-		f.Add((&packet{kind: k, number: 1<<64 - 1, known: 3, sums: [fan]uint64{1, 2}}).bytes().Bytes())
-		f.Add((&packet{kind: k, known: 3, sums: [fan]uint64{1, 2}}).bytes().Bytes())
+		f.Add((&packet{kind: k, number: 1<<64 - 1, retained: 3, sums: [fanout]uint64{1, 2}}).bytes().Bytes())
+		f.Add((&packet{kind: k, retained: 3, sums: [fanout]uint64{1, 2}}).bytes().Bytes())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n := NewNode(Config{Send: func(string, []byte) {}, Changed: func(*Record) {}}, &Set{}, Time{})

@@ -23,10 +23,10 @@ const (
 
 // The bounds of a record. With them it fits a packet.
 const (
-	NoteMost    = 120 // bytes
-	nameMost    = 256
-	addressMost = 96
-	timeMost    = 1 << 53
+	MaxNoteBytes    = 120 // bytes
+	maxNameBytes    = 256
+	maxAddressBytes = 96
+	maxTime         = 1 << 53
 )
 
 // Record is one decision about one key. Times are ms since 1970. The JSON is that of the file.
@@ -57,35 +57,35 @@ func (r *Record) Applies(now int64) bool { return !r.Removed && (r.Ends == 0 || 
 // numbers that are not, or one amount could get the ID that another had before.
 func (r *Record) Number() uint64 { return uint64(r.Stamp) * 0x9e3779b97f4a7c15 }
 
-func (r *Record) forgotten(now int64) bool {
-	return r.Ends != 0 && now >= r.Ends+Remembered.Milliseconds()
+func (r *Record) pastRetention(now int64) bool {
+	return r.Ends != 0 && now >= r.Ends+Retention.Milliseconds()
 }
 
 // Valid reports whether the fields are within their bounds.
 func (r *Record) Valid() bool {
-	fits := func(s string, most int) bool { return len(s) <= most && utf8.ValidString(s) }
-	return r.Kind < kinds && r.Stamp > 0 && r.Stamp < timeMost && r.Ends >= 0 && r.Ends < timeMost && (r.Ends > 0 || !r.Removed) &&
-		fits(r.Limit, nameMost) && fits(r.Unit, nameMost) && fits(r.Address, addressMost) && fits(r.Note, NoteMost) && r.Allowed.Validate() == nil
+	fits := func(s string, limit int) bool { return len(s) <= limit && utf8.ValidString(s) }
+	return r.Kind < kinds && r.Stamp > 0 && r.Stamp < maxTime && r.Ends >= 0 && r.Ends < maxTime && (r.Ends > 0 || !r.Removed) &&
+		fits(r.Limit, maxNameBytes) && fits(r.Unit, maxNameBytes) && fits(r.Address, maxAddressBytes) && fits(r.Note, MaxNoteBytes) && r.Allowed.Validate() == nil
 }
 
-// held is a record in a set.
-type held struct {
+// storedRecord is a record in a set.
+type storedRecord struct {
 	Record
 	sum     uint64 // of all fields
 	applied bool
 }
 
-func hold(r *Record) *held {
+func newStoredRecord(r *Record) *storedRecord {
 	var b bytes.Buffer
 	c := writer(&b)
 	r.code(c)
-	return &held{Record: *r, sum: siphash.Hash(0, 0, b.Bytes())}
+	return &storedRecord{Record: *r, sum: siphash.Hash(0, 0, b.Bytes())}
 }
 
-// beats orders any two records of a key and kind in the same way at all nodes. Of two with one
+// supersedes orders any two records of a key and kind in the same way at all nodes. Of two with one
 // stamp, a removal loses: it was meant for an earlier record than the other.
-func (h *held) beats(other *held) bool {
-	rank := func(x *held) int {
+func (h *storedRecord) supersedes(other *storedRecord) bool {
+	rank := func(x *storedRecord) int {
 		if x.Removed {
 			return 0
 		}

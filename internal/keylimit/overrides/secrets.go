@@ -21,7 +21,7 @@ type stamps struct {
 	limits, reset int64
 }
 
-func stampsOf(bucket []*held) *[]stamps {
+func stampsOf(bucket []*storedRecord) *[]stamps {
 	if len(bucket) == 0 {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (s *Set) Stamps(key uint64) (limits, reset int64) {
 }
 
 // limitsOf returns a key's Limits record, whether in force or not, or nil.
-func (s *Set) limitsOf(key uint64) *held {
+func (s *Set) limitsOf(key uint64) *storedRecord {
 	if i, ok := s.search(key, Limits); ok {
 		return s.records[bucketOf(key)][i]
 	}
@@ -77,10 +77,10 @@ func (s *Set) MovedTo(key uint64) uint64 {
 	return key
 }
 
-// Copied returns the latest record of a key under its current hash, which has that scope. It returns nil
+// CopyToCurrent returns the latest record of a key under its current hash, which has that scope. It returns nil
 // if the latest is there already.
-func (s *Set) Copied(current uint64, scope uint32, former []uint64) *Record {
-	var latest *held
+func (s *Set) CopyToCurrent(current uint64, scope uint32, former []uint64) *Record {
+	var latest *storedRecord
 	var newest int64
 	tied := false
 	for _, key := range append([]uint64{current}, former...) {
@@ -115,7 +115,7 @@ func (s *Set) Superseded(now int64, current uint64, former []uint64) (removals [
 	stamp, _ := s.Stamps(current)
 	for _, key := range former {
 		if old, _ := s.Stamps(key); old != 0 && old < stamp {
-			r := Retired(now, &s.limitsOf(key).Record)
+			r := RemovalOf(now, &s.limitsOf(key).Record)
 			r.Note = policy.KeyID(current)
 			removals = append(removals, r)
 		}

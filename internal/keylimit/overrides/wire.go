@@ -9,43 +9,43 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// PacketMost is the size of the largest packet.
-const PacketMost = 1090
+// MaxPacketBytes is the size of the largest packet.
+const MaxPacketBytes = 1090
 
 // kind is the first byte of a packet; msgpack follows. Packets of other kinds are skipped.
 type kind = byte
 
 const (
-	kindRecords kind = iota // records, which the receiver confirms if the number is not 0
-	kindConfirm             // the number
-	kindAsk                 // for a summary; the number is echoed
-	kindSummary             // the sums of all groups
-	kindWant                // the sums of one group's buckets, for the records of those that differ
+	kindRecords        kind = iota // records, which the receiver confirms if the number is not 0
+	kindConfirm                    // the number
+	kindSummaryRequest             // for a summary; the number is echoed
+	kindSummary                    // the sums of all groups
+	kindRecordsRequest             // the sums of one group's buckets, for the records of those that differ
 	// Kinds is their number. A first byte from here on is free for others on the same channel.
 	Kinds
 )
 
-// Informs reports whether a packet brings records or leads to a request for some. The other packets
+// CarriesState reports whether a packet brings records or leads to a request for some. The other packets
 // only ask or confirm, so they may be taken from a node whose records are not to be believed.
-func Informs(b []byte) bool { return len(b) > 0 && (b[0] == kindRecords || b[0] == kindSummary) }
+func CarriesState(b []byte) bool { return len(b) > 0 && (b[0] == kindRecords || b[0] == kindSummary) }
 
 // packet has the fields of all kinds.
 type packet struct {
-	kind    kind
-	number  uint64
-	whole   bool   // of a summary: its sender has caught up
-	known   uint64 // of a summary: the sender's records
-	sums    [fan]uint64
-	records []Record
+	kind     kind
+	number   uint64
+	caughtUp bool   // of a summary: its sender has caught up
+	retained uint64 // of a summary: the sender's records
+	sums     [fanout]uint64
+	records  []Record
 }
 
 func (p *packet) code(c *coder) {
 	number(c, &p.number, math.MaxUint64)
 	if p.kind == kindSummary {
-		c.flag(&p.whole)
-		number(c, &p.known, mergedMost)
+		c.flag(&p.caughtUp)
+		number(c, &p.retained, maxMerged)
 	}
-	if p.kind == kindSummary || p.kind == kindWant {
+	if p.kind == kindSummary || p.kind == kindRecordsRequest {
 		for i := range p.sums {
 			number(c, &p.sums[i], math.MaxUint64)
 		}
@@ -60,7 +60,7 @@ func (p *packet) bytes() *bytes.Buffer {
 }
 
 func parse(b []byte) (p packet, ok bool) {
-	if len(b) == 0 || len(b) > PacketMost || b[0] >= Kinds {
+	if len(b) == 0 || len(b) > MaxPacketBytes || b[0] >= Kinds {
 		return p, false
 	}
 	in := bytes.NewReader(b[1:])
@@ -77,8 +77,8 @@ func parse(b []byte) (p packet, ok bool) {
 func (r *Record) code(c *coder) {
 	number(c, &r.Key, math.MaxUint64)
 	number(c, &r.Kind, uint64(kinds))
-	number(c, &r.Stamp, timeMost)
-	number(c, &r.Ends, timeMost)
+	number(c, &r.Stamp, maxTime)
+	number(c, &r.Ends, maxTime)
 	c.flag(&r.Removed)
 	c.flag(&r.Allowed.Blocked)
 	n := len(r.Allowed.Amounts)
@@ -108,13 +108,13 @@ type coder struct {
 
 func writer(to *bytes.Buffer) *coder { return &coder{enc: msgpack.NewEncoder(to)} }
 
-func number[T ~uint8 | ~uint32 | ~uint64 | ~int | ~int64](c *coder, v *T, most uint64) {
+func number[T ~uint8 | ~uint32 | ~uint64 | ~int | ~int64](c *coder, v *T, limit uint64) {
 	if c.enc != nil {
 		_ = c.enc.EncodeUint(uint64(*v)) // a bytes.Buffer takes everything
 		return
 	}
 	n, err := c.dec.DecodeUint64()
-	if c.bad = c.bad || err != nil || n > most; !c.bad {
+	if c.bad = c.bad || err != nil || n > limit; !c.bad {
 		*v = T(n)
 	}
 }
@@ -136,7 +136,7 @@ func (c *coder) text(v *string) {
 	}
 	// DecodeString would allocate the length that the packet claims.
 	n, err := c.dec.DecodeBytesLen()
-	if c.bad = c.bad || err != nil || n < 0 || n > nameMost; !c.bad {
+	if c.bad = c.bad || err != nil || n < 0 || n > maxNameBytes; !c.bad {
 		b := make([]byte, n)
 		c.bad = c.dec.ReadFull(b) != nil
 		*v = string(b)

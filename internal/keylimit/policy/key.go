@@ -24,11 +24,11 @@ func (l *Limit) AppendClient(to []byte, a netip.Addr) []byte {
 	return netip.PrefixFrom(a, l.ClientBits()).Masked().AppendTo(to)
 }
 
-// Spell returns a key that a person wrote as the doors spell it. The error does not repeat the key.
-func (l *Limit) Spell(key string) (string, error) {
+// Canonical returns a key that a person wrote as the doors spell it. The error does not repeat the key.
+func (l *Limit) Canonical(key string) (string, error) {
 	parts := strings.SplitN(key, Separator, len(l.Per))
 	if len(parts) < len(l.Per) {
-		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(l.Per), Separator, l.KeyWords())
+		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(l.Per), Separator, l.DescribeKey())
 	}
 	var text []byte
 	for i, s := range l.Per {
@@ -47,7 +47,7 @@ func (l *Limit) Spell(key string) (string, error) {
 		case s.From == Path && !strings.HasPrefix(part, "/"):
 			return "", errors.New("a path begins with /")
 		}
-		if part = s.Normal(part); last {
+		if part = s.Normalize(part); last {
 			text = append(text, part...)
 		} else {
 			text = AppendPart(text, part)
@@ -82,22 +82,22 @@ func unescape(text string) string {
 	return text
 }
 
-// Secret reports whether a key may be a credential. Only addresses and paths are known not to be.
-func (l *Limit) Secret() bool {
+// KeyIsSecret reports whether a key may be a credential. Only addresses and paths are known not to be.
+func (l *Limit) KeyIsSecret() bool {
 	return slices.ContainsFunc(l.Per, func(s Source) bool { return s.From != Client && s.From != Path })
 }
 
 // Hidden stands for what Show leaves out.
 const Hidden = "…"
 
-// Show returns a key as plans and logs may show it. Of a secret that is a few characters from both
+// Redact returns a key as plans and logs may show it. Of a secret that is a few characters from both
 // ends: enough for its owner to recognize it, and too few to use it.
-func (l *Limit) Show(key string) string {
-	const most, oneIn = 4, 8
-	if !l.Secret() {
+func (l *Limit) Redact(key string) string {
+	const maxChars, oneIn = 4, 8
+	if !l.KeyIsSecret() {
 		return key
 	}
 	r := []rune(key)
-	n := min(most, (len(r)+oneIn/2)/oneIn)
+	n := min(maxChars, (len(r)+oneIn/2)/oneIn)
 	return string(r[:n]) + Hidden + string(r[len(r)-n:])
 }

@@ -23,16 +23,16 @@ func (l *Limit) Parts(key string) []string {
 	return parts
 }
 
-// Mistake says why no request is likely to have a written key that Spell accepts, with the fix. It
+// LikelyMistake says why no request is likely to have a written key that Spell accepts, with the fix. It
 // is empty for a key that looks right, and never repeats the key.
-func (l *Limit) Mistake(key string) string {
+func (l *Limit) LikelyMistake(key string) string {
 	if HasFingerprintPrefix(key) {
 		return "it begins like a fingerprint, but is taken for the key itself; fix: write the key, or give the fingerprint to subak key"
 	}
 	for i, part := range l.Parts(key) {
 		s := l.Per[i]
 		if strings.Contains(part, Separator) && !strings.EqualFold(s.Name, "User-Agent") && (s.From != Path || len(l.Per) > 1) {
-			return fmt.Sprintf("it has more commas than a key of %s, which is made of %s; fix: name one key, with one value for each part", l.Name, l.KeyWords())
+			return fmt.Sprintf("it has more commas than a key of %s, which is made of %s; fix: name one key, with one value for each part", l.Name, l.DescribeKey())
 		}
 		if what := s.mistake(part); what != "" {
 			return what
@@ -59,7 +59,7 @@ func (s Source) mistake(part string) string {
 		return fmt.Sprintf("it begins with a scheme such as Bearer, but the limit reads the %v and not Authorization%s", s, valueAlone)
 	case s.From != Cookie && strings.ContainsAny(string([]rune(part)[0]), "\"'`“‘"):
 		return "it begins with a quotation mark" + valueAlone
-	case strings.ContainsFunc(s.Normal(part), func(r rune) bool { return !unicode.IsPrint(r) }):
+	case strings.ContainsFunc(s.Normalize(part), func(r rune) bool { return !unicode.IsPrint(r) }):
 		return "it has an invisible character; fix: type it again"
 	case s.From == Path && strings.ContainsAny(part, "?#"):
 		return "it has a query or a fragment, which are no part of a path; fix: write the path alone"
@@ -83,7 +83,7 @@ func hasPrefixFold(text, prefix string) bool {
 func (l *Limit) excludes(s Source, part string) string {
 	one := *l
 	one.Per = []Source{s}
-	part, _ = one.Spell(part) // the caller has spelt the whole key
+	part, _ = one.Canonical(part) // the caller has spelt the whole key
 	switch m := &l.Match; {
 	case s.From == Client && len(m.Networks) > 0:
 		client, err := netip.ParsePrefix(part)

@@ -6,9 +6,9 @@ import (
 	"unicode"
 )
 
-// Normal returns the one spelling of a part of a key, among those that a backend takes for the
+// Normalize returns the one spelling of a part of a key, among those that a backend takes for the
 // same. It changes nothing when it is applied again.
-func (s Source) Normal(part string) string {
+func (s Source) Normalize(part string) string {
 	switch part = strings.TrimFunc(part, isBlank); {
 	case s.From == Path && len(part) > 1:
 		return strings.ToLower(strings.TrimSuffix(part, "/"))

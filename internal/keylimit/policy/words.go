@@ -12,10 +12,10 @@ import (
 )
 
 // String writes the amount as a file would, without its unit: 100/min, 5000000/month.
-func (a Amount) String() string { return a.In("") }
+func (a Amount) String() string { return a.Format("") }
 
-// In is String with a limit's unit: 200000 tokens/min.
-func (a Amount) In(unit string) string {
+// Format is String with a limit's unit: 200000 tokens/min.
+func (a Amount) Format(unit string) string {
 	number := strconv.FormatInt(a.Units, 10)
 	switch unit {
 	case "":
@@ -26,10 +26,10 @@ func (a Amount) In(unit string) string {
 	default:
 		number += " " + unit
 	}
-	return number + "/" + a.periodWord()
+	return number + "/" + a.formatPeriod()
 }
 
-func (a Amount) periodWord() string {
+func (a Amount) formatPeriod() string {
 	switch p := a.Period; {
 	case a.Calendar != "":
 		return string(a.Calendar)
@@ -50,10 +50,10 @@ func (a Amount) periodWord() string {
 }
 
 // String is "blocked", "unlimited" or the amounts, such as "10/s and 1000/hour".
-func (a Allowed) String() string { return a.In("") }
+func (a Allowed) String() string { return a.Format("") }
 
-// In is String with a limit's unit.
-func (a Allowed) In(unit string) string {
+// Format is String with a limit's unit.
+func (a Allowed) Format(unit string) string {
 	switch {
 	case a.Blocked:
 		return "blocked"
@@ -62,7 +62,7 @@ func (a Allowed) In(unit string) string {
 	}
 	words := make([]string, len(a.Amounts))
 	for i, amount := range a.Amounts {
-		words[i] = amount.In(unit)
+		words[i] = amount.Format(unit)
 	}
 	return strings.Join(words, " and ")
 }
@@ -70,8 +70,8 @@ func (a Allowed) In(unit string) string {
 // String is such as "header X-Api-Key" or "client", and empty for the zero value.
 func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " + s.Name) }
 
-// KeyWords says what the key is made of, in the order of its parts.
-func (l *Limit) KeyWords() string {
+// DescribeKey says what the key is made of, in the order of its parts.
+func (l *Limit) DescribeKey() string {
 	words := make([]string, len(l.Per))
 	for i, s := range l.Per {
 		if words[i] = s.String(); s.From == Client && l.IPv6Prefix != 0 {

@@ -35,7 +35,7 @@ func (d *Document) validateKeyLimits() error {
 }
 
 func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
-	words := func(l *policy.Limit) string { return l.Default.In(l.Unit) + " per " + l.KeyWords() }
+	words := func(l *policy.Limit) string { return l.Default.Format(l.Unit) + " per " + l.DescribeKey() }
 	union(old, fresh, func(l policy.Limit) string { return l.Name }, func(a, b *policy.Limit) {
 		c := comparison{subject: "key limit " + cmp.Or(a, b).Name, out: out}
 		switch {
@@ -56,9 +56,9 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 }
 
 func (c *comparison) keyLimit(a, b *policy.Limit) {
-	c.note("per", a.KeyWords(), b.KeyWords())
+	c.note("per", a.DescribeKey(), b.DescribeKey())
 	c.note("match", a.Match.String(), b.Match.String())
-	c.note("limit", a.Default.In(a.Unit), b.Default.In(b.Unit))
+	c.note("limit", a.Default.Format(a.Unit), b.Default.Format(b.Unit))
 	c.note("unit", cmp.Or(a.Unit, "requests"), cmp.Or(b.Unit, "requests"))
 	c.note("cost_of", a.CostOf, b.CostOf)
 	c.note("burst", burstWords(a), burstWords(b))
@@ -72,20 +72,20 @@ func (c *comparison) keyLimit(a, b *policy.Limit) {
 		for _, name := range slices.Compact(names) {
 			was, is := "none", "none"
 			if x, ok := before[name]; ok {
-				was = x.In(a.Unit)
+				was = x.Format(a.Unit)
 			}
 			if x, ok := after[name]; ok {
-				is = x.In(b.Unit)
+				is = x.Format(b.Unit)
 			}
 			c.note(what(name), was, is)
 		}
 	}
 	table(a.Plans, b.Plans, func(name string) string { return "plan " + name + ":" })
 	wary := b
-	if a.Secret() {
+	if a.KeyIsSecret() {
 		wary = a
 	}
-	table(a.Keys, b.Keys, func(key string) string { return "key " + wary.Show(key) + ":" })
+	table(a.Keys, b.Keys, func(key string) string { return "key " + wary.Redact(key) + ":" })
 }
 
 func burstWords(l *policy.Limit) string {

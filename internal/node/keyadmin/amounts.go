@@ -16,9 +16,9 @@ import (
 // noPlan stands for requests that name no plan, unless a plan has this name.
 const noPlan = "default"
 
-// present returns the amounts that a key has under a plan. For a key that an override blocks, those
+// currentAmounts returns the amounts that a key has under a plan. For a key that an override blocks, those
 // are the amounts that it would have without.
-func (s *subject) present(plan string) policy.Allowed {
+func (s *subject) currentAmounts(plan string) policy.Allowed {
 	if allowed, _ := s.entry.AllowedFor(s.key, plan); !allowed.Blocked {
 		return *allowed
 	}
@@ -35,18 +35,18 @@ func (s *subject) possiblePlans(given string) []string {
 }
 
 // dropped names the amounts whose periods next lacks.
-func (s *subject) dropped(next policy.Allowed, given string) (words []string) {
-	usual := next.Dropped(s.present(""))
+func (s *subject) dropped(next policy.Allowed, given string) (text []string) {
+	usual := next.Dropped(s.currentAmounts(""))
 	for _, plan := range s.possiblePlans(given) {
-		for _, a := range next.Dropped(s.present(plan)) {
+		for _, a := range next.Dropped(s.currentAmounts(plan)) {
 			if plan == given {
-				words = append(words, a.In(s.entry.Unit))
+				text = append(text, a.Format(s.entry.Unit))
 			} else if !slices.Contains(usual, a) {
-				words = append(words, a.In(s.entry.Unit)+" of the plan "+plan)
+				text = append(text, a.Format(s.entry.Unit)+" of the plan "+plan)
 			}
 		}
 	}
-	return words
+	return text
 }
 
 // keeping returns next with the key's amounts for the other periods.
@@ -59,9 +59,9 @@ func (s *subject) keeping(next policy.Allowed, given string) (policy.Allowed, er
 	case given != "" && given != noPlan && !slices.Contains(plans, given) && s.entry.Source(s.key, given) == keylimit.FromDefault:
 		return next, refuse(web.ErrInvalid, "%s has no such plan; fix: %s", s.name, whichPlan)
 	}
-	all := next.Keeping(s.present(given))
+	all := next.Keeping(s.currentAmounts(given))
 	for _, plan := range s.possiblePlans(given) {
-		if !slices.Equal(next.Keeping(s.present(plan)).Amounts, all.Amounts) {
+		if !slices.Equal(next.Keeping(s.currentAmounts(plan)).Amounts, all.Amounts) {
 			return next, refuse(web.ErrInvalid, "the amounts to keep depend on the key's plan, which only its requests name; fix: %s", whichPlan)
 		}
 	}

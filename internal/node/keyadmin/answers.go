@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	// confirmTime is how long a change waits for the other nodes and for the disk.
-	confirmTime = time.Second
-	secondsMost = 10 * 366 * 24 * 3600
+	// confirmTimeout is how long a change waits for the other nodes and for the disk.
+	confirmTimeout = time.Second
+	maxSeconds     = 10 * 366 * 24 * 3600
 
 	voidGone    = "there is no such key limit now"
 	voidUnit    = "it is in another unit than its key limit now"
@@ -38,11 +38,11 @@ const (
 
 // refusal is an error in our own words, which one of web's errors gives its status.
 type refusal struct {
-	status error
-	words  string
+	status  error
+	message string
 }
 
-func (r *refusal) Error() string { return r.words }
+func (r *refusal) Error() string { return r.message }
 func (r *refusal) Unwrap() error { return r.status }
 
 func refuse(status error, format string, args ...any) error {
@@ -55,7 +55,7 @@ var (
 )
 
 // addressOf returns the address behind a hash, if an override has it.
-func (d *Desk) addressOf(name string, hash uint64) string {
+func (d *Manager) addressOf(name string, hash uint64) string {
 	for _, r := range d.recordsOf(hash) {
 		if r.Limit == name && r.Address != "" {
 			return r.Address
@@ -64,7 +64,7 @@ func (d *Desk) addressOf(name string, hash uint64) string {
 	return ""
 }
 
-func (d *Desk) recordsOf(hash uint64) []*overrides.Record {
+func (d *Manager) recordsOf(hash uint64) []*overrides.Record {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	both := []*overrides.Record{d.set.Get(hash, overrides.Limits), d.set.Get(hash, overrides.Reset)}
@@ -72,10 +72,10 @@ func (d *Desk) recordsOf(hash uint64) []*overrides.Record {
 }
 
 // Show implements web.KeyAdmin.
-func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
+func (d *Manager) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
 	s, err := d.subjectOf(ctx, api.KeyShow, &r)
 	if err == nil {
-		err = unused(api.KeyShow, &r)
+		err = rejectUnusedFields(api.KeyShow, &r)
 	}
 	if err == nil && s.entry == nil {
 		err = s.limits.noSuchLimit()
@@ -83,12 +83,12 @@ func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
 	if err != nil {
 		return api.Key{}, err
 	}
-	k := d.standing(ctx, &s, r.Plan)
+	k := d.describeKey(ctx, &s, r.Plan)
 	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !s.lacksFormerCounts() && !d.inUse(ctx, &s)
 	return k, nil
 }
 
-func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
+func (d *Manager) describeKey(ctx context.Context, s *subject, plan string) api.Key {
 	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.key.ID), ID: policy.KeyID(s.key.ID), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
 	if e == nil {
 		return k
@@ -96,11 +96,11 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 	e = e.Stricter(s.key, plan)
 	allowed, _ := e.AllowedFor(s.key, plan)
 	source := e.Source(s.key, plan)
-	if k.Limit, k.Source, k.Shadow = allowed.In(e.Unit), string(source), e.Shadow; source == keylimit.FromDefault {
+	if k.Limit, k.Source, k.Shadow = allowed.Format(e.Unit), string(source), e.Shadow; source == keylimit.FromDefault {
 		k.Plans = slices.Sorted(maps.Keys(e.Plans))
 	}
 	for _, r := range d.recordsOf(s.key.ID) {
-		k.Overrides = append(k.Overrides, shown(e, r))
+		k.Overrides = append(k.Overrides, describeOverride(e, r))
 	}
 	if rule := s.caller.Rule; rule != nil {
 		if k.Amounts = callerAmounts(ctx, s, allowed); rule.IsDomain() && source == keylimit.FromDefault {
@@ -108,12 +108,12 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 		}
 		return k
 	}
-	claims, _ := e.Claims(nil, s.key, plan, 0)
-	s.limits.keyLimits.Look(ctx, claims)
+	charges, _ := e.AppendCharges(nil, s.key, plan, 0)
+	s.limits.keyLimits.Inspect(ctx, charges)
 	s.limits.keyLimits.With(func(core *replication.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
 	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
-	for _, c := range claims {
-		a := api.KeyAmount{Amount: c.Amount.In(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
+	for _, c := range charges {
+		a := api.KeyAmount{Amount: c.Amount.Format(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
 		if s.lacksFormerCounts() {
 			a.Left, a.Unknown = -1, formerUnknown
 		}
@@ -125,10 +125,10 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 	return k
 }
 
-// shown describes a record. e is its limit, or nil if that is gone.
-func shown(e *keylimit.Entry, r *overrides.Record) api.Override {
-	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.In(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
-	if o.Void = whyVoid(e, r); r.Kind == overrides.Reset {
+// describeOverride describes a record. e is its limit, or nil if that is gone.
+func describeOverride(e *keylimit.Entry, r *overrides.Record) api.Override {
+	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.Format(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
+	if o.Void = voidReason(e, r); r.Kind == overrides.Reset {
 		o.Limit = "reset"
 	}
 	if r.Ends != 0 {
@@ -137,8 +137,8 @@ func shown(e *keylimit.Entry, r *overrides.Record) api.Override {
 	return o
 }
 
-// whyVoid returns why a record has no effect on its limit, which may be nil, or "" if it has one.
-func whyVoid(e *keylimit.Entry, r *overrides.Record) string {
+// voidReason returns why a record has no effect on its limit, which may be nil, or "" if it has one.
+func voidReason(e *keylimit.Entry, r *overrides.Record) string {
 	switch {
 	case e == nil:
 		return voidGone
@@ -148,15 +148,15 @@ func whyVoid(e *keylimit.Entry, r *overrides.Record) string {
 		return voidUnit
 	}
 	if r.Address != "" && Public(&e.Limit) {
-		if spelt, _ := e.Spell(r.Address); spelt != r.Address {
+		if spelt, _ := e.Canonical(r.Address); spelt != r.Address {
 			return voidAddress
 		}
 	}
 	return ""
 }
 
-// unused refuses a field that the action would ignore.
-func unused(action api.KeyAction, r *api.KeyRequest) error {
+// rejectUnusedFields refuses a field that the action would ignore.
+func rejectUnusedFields(action api.KeyAction, r *api.KeyRequest) error {
 	switch lasts := action == api.KeySet || action == api.KeyBlock; {
 	case len(r.Limit) > 0 && action != api.KeySet:
 		return refuse(web.ErrInvalid, "%s takes no limit", action)
@@ -172,15 +172,15 @@ func unused(action api.KeyAction, r *api.KeyRequest) error {
 
 func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec overrides.Record, err error) {
 	rec = overrides.Record{Key: s.key.ID, Removed: action == api.KeyUnset}
-	switch err = unused(action, r); {
+	switch err = rejectUnusedFields(action, r); {
 	case err != nil || rec.Removed:
 		return rec, err
 	case s.entry == nil:
 		return rec, s.limits.noSuchLimit()
-	case r.Seconds < 0 || r.Seconds > secondsMost:
+	case r.Seconds < 0 || r.Seconds > maxSeconds:
 		return rec, refuse(web.ErrInvalid, "an override holds for a second to ten years, or until it is unset")
-	case len(r.Note) > overrides.NoteMost || strings.ContainsFunc(r.Note, unicode.IsControl):
-		return rec, refuse(web.ErrInvalid, "a note is one line of at most %d bytes", overrides.NoteMost)
+	case len(r.Note) > overrides.MaxNoteBytes || strings.ContainsFunc(r.Note, unicode.IsControl):
+		return rec, refuse(web.ErrInvalid, "a note is one line of at most %d bytes", overrides.MaxNoteBytes)
 	}
 	rec.Limit, rec.Unit, rec.Scope, rec.Address, rec.Note = s.name, s.entry.Unit, s.entry.Scope(), s.address, r.Note
 	if r.Seconds > 0 {
@@ -206,7 +206,7 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 }
 
 // Change implements web.KeyAdmin.
-func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
+func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
 	s, err := d.subjectOf(ctx, action, &r)
 	if err != nil {
 		return done, err
@@ -224,7 +224,7 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 	var replaced string
 	for _, old := range d.recordsOf(s.key.ID) {
 		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
-			replaced = shown(s.entry, old).Limit
+			replaced = describeOverride(s.entry, old).Limit
 		}
 	}
 	var dropped []string
@@ -238,11 +238,11 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 		done, err = d.write(ctx, rec)
 	}
 	if done.Changed && s.caller.Rule != nil && action != api.KeyReset {
-		done.Ignoring = slices.DeleteFunc(withoutRateLimit(d.askPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
+		done.Ignoring = slices.DeleteFunc(withoutRateLimit(d.queryPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
 		done.Nodes -= len(done.Ignoring)
 	}
 	if err == nil {
-		done.Key, done.Replaced, done.Dropped = d.standing(ctx, &s, r.Plan), replaced, dropped
+		done.Key, done.Replaced, done.Dropped = d.describeKey(ctx, &s, r.Plan), replaced, dropped
 		done.Key.Unused = unused
 	}
 	return done, err
@@ -250,7 +250,7 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 
 // keepScope gives a record the scope of the one that it replaces, if that is under a former secret or if it
 // is removed. The scope says which secret the cluster has to keep for the record.
-func (d *Desk) keepScope(s *subject, rec *overrides.Record) error {
+func (d *Manager) keepScope(s *subject, rec *overrides.Record) error {
 	for _, old := range d.recordsOf(rec.Key) {
 		former := s.entry != nil && s.entry.HasFormerScope(old.Scope)
 		if former && rec.Kind == overrides.Reset && s.caller.Rule == nil {
@@ -264,11 +264,11 @@ func (d *Desk) keepScope(s *subject, rec *overrides.Record) error {
 }
 
 // write puts a record in force, and waits for the other nodes and the disk.
-func (d *Desk) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
+func (d *Manager) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
 	var push *overrides.Push
 	var change int64
 	var peers []string
-	d.with(func() {
+	d.withLock(func() {
 		switch {
 		case d.node == nil:
 			err = errStarting
@@ -280,23 +280,23 @@ func (d *Desk) write(ctx context.Context, rec overrides.Record) (done api.KeyCha
 	})
 	switch {
 	case errors.Is(err, overrides.ErrFull):
-		return done, refuse(web.ErrConflict, "%d overrides are in force, which is the most; unset some, or give many keys one plan", overrides.Most)
-	case errors.Is(err, overrides.ErrCrowded):
+		return done, refuse(web.ErrConflict, "%d overrides are in force, which is the most; unset some, or give many keys one plan", overrides.MaxActive)
+	case errors.Is(err, overrides.ErrTooManyRetained):
 		return done, refuse(web.ErrConflict, "%d keys have an override or had one in the last %d days, which is the most; only those can be changed now",
-			overrides.RememberedMost, overrides.Remembered/(24*time.Hour))
+			overrides.MaxRetained, overrides.Retention/(24*time.Hour))
 	case push == nil:
 		return done, err
 	}
-	d.await(ctx, confirmTime, func() bool { return len(push.Missing) == 0 && d.tried >= change })
+	d.await(ctx, confirmTimeout, func() bool { return len(push.Missing) == 0 && d.tried >= change })
 	d.mu.Lock()
 	peers = slices.DeleteFunc(peers, func(p string) bool { return slices.Contains(push.Missing, p) })
 	saved := d.saved >= change
 	d.mu.Unlock()
-	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missing(peers), Saved: saved}, nil
+	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missingNodes(peers), Saved: saved}, nil
 }
 
 // List implements web.KeyAdmin.
-func (d *Desk) List(name, after string) (api.Overrides, error) {
+func (d *Manager) List(name, after string) (api.Overrides, error) {
 	var from uint64
 	if after != "" {
 		last, err := strconv.ParseUint(after, 16, 64)
@@ -304,7 +304,7 @@ func (d *Desk) List(name, after string) (api.Overrides, error) {
 			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
 		}
 	}
-	limits, page := d.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.Most}
+	limits, page := d.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.MaxActive}
 	if !limits.empty() && !d.Ready() { // a part would pass for the whole list
 		return page, errStarting
 	}
@@ -317,7 +317,7 @@ func (d *Desk) List(name, after string) (api.Overrides, error) {
 			break
 		}
 		if (name == "" || r.Limit == name) && d.set.Get(r.Key, r.Kind) != nil {
-			page.Overrides, last = append(page.Overrides, shown(limits.entry(r.Limit), r)), r.Key
+			page.Overrides, last = append(page.Overrides, describeOverride(limits.entry(r.Limit), r)), r.Key
 		}
 	}
 	if page.InForce = d.set.Len(); len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {

@@ -22,7 +22,7 @@ type catalog struct {
 	found     map[string]*ratelimit.Rule // so that a list walks the rules once for each name
 }
 
-func (d *Desk) catalog() *catalog {
+func (d *Manager) catalog() *catalog {
 	c := &catalog{keyLimits: d.deps.Limits(), sums: d.deps.Sums(), found: map[string]*ratelimit.Rule{}}
 	if c.sums != nil {
 		c.services = d.deps.RateLimits()

@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// inboxMost is how many packets may wait. It holds what a pull asks for at once, notes included.
-	inboxMost = 1024
+	// maxInbox is how many packets may wait. It holds what a pull asks for at once, notes included.
+	maxInbox = 1024
 	// peersEvery is the time between two looks at the live nodes. One that joins asks by itself.
 	peersEvery = 250 * time.Millisecond
 )
@@ -55,19 +55,19 @@ type Deps struct {
 	RPC  *peer.RPC
 }
 
-// Desk has the overrides and the refusals of one node.
-type Desk struct {
+// Manager has the overrides and the refusals of one node.
+type Manager struct {
 	RefusalTracker
-	deps    Deps
-	began   time.Time
-	inbox   chan inbound
-	dirty   chan struct{} // capacity 1
-	moves   chan move
-	census  census
-	stored  atomic.Pointer[durable.Extent] // nil without a file
-	problem atomic.Pointer[string]         // why overrides are not being saved, or nil
-	saving  sync.Mutex                     // guards file
-	file    file
+	deps     Deps
+	began    time.Time
+	inbox    chan inbound
+	dirty    chan struct{} // capacity 1
+	moves    chan move
+	topQuery topQuery
+	stored   atomic.Pointer[durable.Extent] // nil without a file
+	problem  atomic.Pointer[string]         // why overrides are not being saved, or nil
+	saving   sync.Mutex                     // guards file
+	file     file
 	// running keeps a new Run waiting until the one before has ended.
 	running sync.Mutex
 
@@ -86,29 +86,29 @@ type inbound struct {
 	packet []byte
 }
 
-// New returns a desk without overrides. Its [Desk.Kind] loads them.
-func New(deps Deps) *Desk {
-	d := &Desk{
-		deps: deps, began: time.Now(), inbox: make(chan inbound, inboxMost), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
+// New returns a desk without overrides. Its [Manager.Kind] loads them.
+func New(deps Deps) *Manager {
+	d := &Manager{
+		deps: deps, began: time.Now(), inbox: make(chan inbound, maxInbox), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
 		file: newFile(deps.DataDir, deps.Cluster), moves: make(chan move, movesMax),
 	}
-	d.openCensus()
+	d.initTopQuery()
 	return d
 }
 
-func (d *Desk) now() overrides.Time {
-	return overrides.Time{Wall: time.Now().UnixMilli(), Steady: time.Since(d.began).Milliseconds()}
+func (d *Manager) now() overrides.Time {
+	return overrides.Time{Wall: time.Now().UnixMilli(), Monotonic: time.Since(d.began).Milliseconds()}
 }
 
 // Find implements keylimit.Overrides.
-func (d *Desk) Find(key uint64) (keylimit.Override, bool) { return d.set.Find(key) }
+func (d *Manager) Find(key uint64) (keylimit.Override, bool) { return d.set.Find(key) }
 
 // HasOverrides implements keylimit.SumsAdmin.
-func (d *Desk) HasOverrides() bool { return d.set.HasAny() }
+func (d *Manager) HasOverrides() bool { return d.set.HasAny() }
 
 // EachOverride calls visit with the amounts of each key that has its own under a limit. visit runs
 // under the desk's lock.
-func (d *Desk) EachOverride(limit string, visit func(policy.Allowed)) {
+func (d *Manager) EachOverride(limit string, visit func(policy.Allowed)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now().UnixMilli()
@@ -120,7 +120,7 @@ func (d *Desk) EachOverride(limit string, visit func(policy.Allowed)) {
 }
 
 // Receive takes a packet, and does not keep it.
-func (d *Desk) Receive(from string, packet []byte) {
+func (d *Manager) Receive(from string, packet []byte) {
 	select {
 	case d.inbox <- inbound{from, slices.Clone(packet)}:
 	default: // as if the network had lost it
@@ -128,23 +128,23 @@ func (d *Desk) Receive(from string, packet []byte) {
 }
 
 // Ready reports whether the node has the overrides of its peers, or has waited long enough.
-func (d *Desk) Ready() bool {
+func (d *Manager) Ready() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.node != nil && d.node.Whole()
+	return d.node != nil && d.node.CaughtUp()
 }
 
 // Run exchanges and saves overrides until ctx ends. It may be called again then.
-func (d *Desk) Run(ctx context.Context) {
+func (d *Manager) Run(ctx context.Context) {
 	d.running.Lock()
 	defer d.running.Unlock()
 	d.mu.Lock()
-	d.node = overrides.NewNode(overrides.Config{Send: d.deps.Send, Changed: d.changedLocked, First: rand.Uint64() >> 1}, &d.set, d.now())
+	d.node = overrides.NewNode(overrides.Config{Send: d.deps.Send, Changed: d.changedLocked, FirstPushNumber: rand.Uint64() >> 1}, &d.set, d.now())
 	d.mu.Unlock()
 	var helpers sync.WaitGroup
-	helpers.Go(func() { d.keepSaving(ctx) })
-	helpers.Go(func() { d.keepEndingResets(ctx) })
-	helpers.Go(func() { d.keepMoving(ctx) })
+	helpers.Go(func() { d.saveLoop(ctx) })
+	helpers.Go(func() { d.endResetsLoop(ctx) })
+	helpers.Go(func() { d.moveLoop(ctx) })
 	d.exchange(ctx)
 	helpers.Wait()
 	d.mu.Lock()
@@ -153,7 +153,7 @@ func (d *Desk) Run(ctx context.Context) {
 	_ = d.save() // it has reported the failure
 }
 
-func (d *Desk) exchange(ctx context.Context) {
+func (d *Manager) exchange(ctx context.Context) {
 	const every = overrides.Tick * time.Millisecond
 	tick, minute := time.NewTimer(clock.UntilBeat(every)), time.NewTicker(time.Minute)
 	defer tick.Stop()
@@ -165,7 +165,7 @@ func (d *Desk) exchange(ctx context.Context) {
 			peers, peersAt = d.deps.Peers(), time.Now()
 		}
 		alone := slices.Equal(d.deps.Members(), []string{d.deps.Name}) && len(peers) == 0
-		d.with(func() { d.node.Turn(d.now(), peers, alone) })
+		d.withLock(func() { d.node.Turn(d.now(), peers, alone) })
 	}
 	for turn(); ; {
 		select {
@@ -180,18 +180,18 @@ func (d *Desk) exchange(ctx context.Context) {
 			switch {
 			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:
 				d.receiveTop(in.from, in.packet)
-			case overrides.Informs(in.packet) && !d.inRoster(in.from): // a node that is joining may only fetch
+			case overrides.CarriesState(in.packet) && !d.inRoster(in.from): // a node that is joining may only fetch
 			default:
-				d.with(func() { d.node.Receive(d.now(), in.from, in.packet) })
+				d.withLock(func() { d.node.Receive(d.now(), in.from, in.packet) })
 			}
 		}
 	}
 }
 
-func (d *Desk) inRoster(name string) bool { return slices.Contains(d.deps.Members(), name) }
+func (d *Manager) inRoster(name string) bool { return slices.Contains(d.deps.Members(), name) }
 
-// with calls f under the lock, and lets those who wait look again.
-func (d *Desk) with(f func()) {
+// withLock calls f under the lock, and lets those who wait look again.
+func (d *Manager) withLock(f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f()
@@ -200,8 +200,8 @@ func (d *Desk) with(f func()) {
 }
 
 // await waits for a condition, which is called under the lock.
-func (d *Desk) await(ctx context.Context, most time.Duration, holds func() bool) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func (d *Manager) await(ctx context.Context, timeout time.Duration, holds func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		d.mu.Lock()
@@ -217,8 +217,8 @@ func (d *Desk) await(ctx context.Context, most time.Duration, holds func() bool)
 	}
 }
 
-func (d *Desk) changedLocked(r *overrides.Record) {
-	if d.changes++; !d.file.kept() {
+func (d *Manager) changedLocked(r *overrides.Record) {
+	if d.changes++; !d.file.enabled() {
 		d.tried = d.changes
 		return
 	}
@@ -229,9 +229,9 @@ func (d *Desk) changedLocked(r *overrides.Record) {
 	}
 }
 
-// missing returns the members and live nodes that are not among those who have answered.
-func (d *Desk) missing(answered []string) []string {
+// missingNodes returns the members and live nodes that are not among those who have answered.
+func (d *Manager) missingNodes(responded []string) []string {
 	all := slices.Concat(d.deps.Members(), d.deps.Peers())
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return name == d.deps.Name || slices.Contains(answered, name) })
+	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return name == d.deps.Name || slices.Contains(responded, name) })
 }

@@ -55,7 +55,7 @@ type cluster struct {
 }
 
 type node struct {
-	*Desk
+	*Manager
 	gaps   *durable.Driver
 	limits *keylimit.Limits
 	stop   func()
@@ -86,7 +86,7 @@ func (s streams) OpenStream(_ context.Context, name string) (io.ReadWriteCloser,
 	return near, nil
 }
 
-func inCluster(t *testing.T, dirs []string, story func(c *cluster, a, b *node)) {
+func inCluster(t *testing.T, dirs []string, scenario func(c *cluster, a, b *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, names: []string{"a", "b", "c"}, nodes: map[string]*node{}}
@@ -100,7 +100,7 @@ func inCluster(t *testing.T, dirs []string, story func(c *cluster, a, b *node)) 
 			time.Sleep(time.Minute) // idle streams end
 		}()
 		time.Sleep(10 * time.Second)
-		story(c, c.nodes["a"], c.nodes["b"])
+		scenario(c, c.nodes["a"], c.nodes["b"])
 	})
 }
 
@@ -130,7 +130,7 @@ func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 			}
 		},
 	})
-	n.Desk = New(Deps{
+	n.Manager = New(Deps{
 		Cluster: "test", Name: name, DataDir: dir, Log: slog.New(slog.DiscardHandler), Gaps: n.gaps,
 		Limits: func() *keylimit.Limits { return n.limits }, Settled: func() bool { return true }, Members: func() []string { return c.names },
 		Sums: func() *keylimit.Sums { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
@@ -138,7 +138,7 @@ func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 			return slices.DeleteFunc(slices.Clone(c.names), func(s string) bool { return s == name })
 		},
 		Send: func(peer string, b []byte) {
-			if len(b) > overrides.PacketMost {
+			if len(b) > overrides.MaxPacketBytes {
 				c.t.Errorf("a packet has %d bytes", len(b))
 			}
 			if to := c.reach(name, peer); to != nil {
@@ -152,7 +152,7 @@ func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 	if found, _ := n.Kind().Load(); found.Damage != nil {
 		n.gaps.Report(durable.Gap{ID: "damage", Cause: found.Damage.Error(), Expires: durable.Forever})
 	}
-	n.limits = keylimit.NewLimits(testLimits(), keylimit.Setting{Counter: counter, Secret: secret, Overrides: n.Desk, Refusals: n.Desk, Wall: time.Now})
+	n.limits = keylimit.NewLimits(testLimits(), keylimit.Environment{Counter: counter, Secret: secret, Overrides: n.Manager, Refusals: n.Manager, Wall: time.Now})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	n.stop = func() { cancel(); running.Wait() }
@@ -190,8 +190,8 @@ func (n *node) call(limit, key, plan string, requests int) (admitted int) {
 	e := entryOf(n.limits, limit)
 	hash := e.Hash([]byte(key))
 	for range requests {
-		claims, blocked := e.Claims(nil, hash, plan, 1)
-		if !blocked && n.limits.Decide(context.Background(), claims) && !slices.ContainsFunc(claims, func(c keylimit.Claim) bool { return !c.OK }) {
+		charges, blocked := e.AppendCharges(nil, hash, plan, 1)
+		if !blocked && n.limits.Decide(context.Background(), charges) && !slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return !c.OK }) {
 			admitted++
 		} else {
 			n.Refused(e, hash.ID, []byte(key), false)
@@ -211,11 +211,11 @@ func (c *cluster) show(n *node, r api.KeyRequest) string {
 	c.t.Helper()
 	k, err := n.Show(context.Background(), r)
 	c.want(err, nil)
-	words := k.Limit + " by " + k.Source
+	text := k.Limit + " by " + k.Source
 	for _, a := range k.Amounts {
-		words += fmt.Sprintf(", %d of %d for %.0fs", a.Left, a.Most, a.RenewsSeconds)
+		text += fmt.Sprintf(", %d of %d for %.0fs", a.Left, a.Most, a.RenewsSeconds)
 	}
-	return words
+	return text
 }
 
 func (c *cluster) listed(n *node) (all []string) {
@@ -381,7 +381,7 @@ func TestTheFileStaysSmallAndOutlivesADiskThatFailedForAWhile(t *testing.T) {
 
 		a = c.nodes["a"]
 		for _, key := range []func(int) uint64{func(int) uint64 { return 1 }, func(i int) uint64 { return uint64(i) << 52 }} {
-			a.with(func() {
+			a.withLock(func() {
 				for i := range 2500 {
 					_, _ = a.node.Write(a.now(), overrides.Record{Key: key(i), Limit: "api"})
 				}
@@ -389,7 +389,7 @@ func TestTheFileStaysSmallAndOutlivesADiskThatFailedForAWhile(t *testing.T) {
 			time.Sleep(time.Second)
 			c.change(a, api.KeyBlock, api.KeyRequest{Name: "login", Key: "192.0.2.1"})
 			data, _ := os.ReadFile(filepath.Join(dir, fileName))
-			c.want(bytes.Count(data, []byte("\n")) < 2*a.set.Known()+spareLines, true)
+			c.want(bytes.Count(data, []byte("\n")) < 2*a.set.Retained()+spareLines, true)
 		}
 		listed := 0
 		for after := ""; listed == 0 || after != ""; {
@@ -473,11 +473,11 @@ func sumMostRefused(t *testing.T, older string) {
 	})
 }
 
-func TestAReleaseThatIgnoresOverridesOfRateLimitIsToldByItsAnswer(t *testing.T) {
+func TestResponseIdentifiesAReleaseThatIgnoresRateLimitOverrides(t *testing.T) {
 	inCluster(t, nil, func(c *cluster, a, _ *node) {
-		answers := a.askPeers(context.Background())
-		answers["released"] = []part{{Parts: 1}}
-		c.want(fmt.Sprint(len(answers), withoutRateLimit(answers)), "3 [released]")
+		responses := a.queryPeers(context.Background())
+		responses["released"] = []part{{Parts: 1}}
+		c.want(fmt.Sprint(len(responses), withoutRateLimit(responses)), "3 [released]")
 	})
 }
 
@@ -487,16 +487,16 @@ func TestAnOverrideKeepsItsUnitAndABlockHasNone(t *testing.T) {
 		c.change(a, api.KeyBlock, api.KeyRequest{Name: "api", Key: "thief"})
 		limits := testLimits()
 		limits[0].Unit = "USD"
-		dollars := keylimit.NewLimits(limits, keylimit.Setting{Overrides: b.Desk})
+		dollars := keylimit.NewLimits(limits, keylimit.Environment{Overrides: b.Manager})
 		e := dollars.Entries[0]
 		k, _ := e.AllowedFor(e.Hash([]byte("k")), "")
 		thief, _ := e.AllowedFor(e.Hash([]byte("thief")), "")
-		c.want(k.In(e.Unit)+" "+thief.In(e.Unit), "$0.000005/min blocked")
-		o := shown(e, b.recordsOf(e.Hash([]byte("k")).ID)[0])
+		c.want(k.Format(e.Unit)+" "+thief.Format(e.Unit), "$0.000005/min blocked")
+		o := describeOverride(e, b.recordsOf(e.Hash([]byte("k")).ID)[0])
 		c.want(o.Limit+": "+o.Void, "2000000/min: it is in another unit than its key limit now")
-		c.want(shown(e, b.recordsOf(e.Hash([]byte("thief")).ID)[0]).Void, "")
+		c.want(describeOverride(e, b.recordsOf(e.Hash([]byte("thief")).ID)[0]).Void, "")
 		login := dollars.Entries[1]
-		c.want(shown(login, &overrides.Record{Scope: login.Scope(), Address: "2001:db8::/48"}).Void, voidAddress)
+		c.want(describeOverride(login, &overrides.Record{Scope: login.Scope(), Address: "2001:db8::/48"}).Void, voidAddress)
 	})
 }
 
@@ -507,7 +507,7 @@ func TestANodeOutsideTheRosterFetchesOverridesAndChangesNone(t *testing.T) {
 		defer outsider.stop()
 		time.Sleep(3 * time.Second)
 		c.want(c.listed(outsider), []string{"blocked 192.0.2.1"})
-		outsider.with(func() { _, _ = outsider.node.Write(outsider.now(), overrides.Record{Key: 1, Limit: "api"}) })
+		outsider.withLock(func() { _, _ = outsider.node.Write(outsider.now(), overrides.Record{Key: 1, Limit: "api"}) })
 		time.Sleep(3 * time.Second)
 		c.want(c.listed(b), []string{"blocked 192.0.2.1"})
 		_, err := outsider.Change(context.Background(), api.KeyBlock, api.KeyRequest{Name: "api", Key: "k"})

@@ -34,12 +34,12 @@ type header struct {
 }
 
 type file struct {
-	path    string // "" if nothing is saved; fixed after load
-	cluster string
-	id      uint64
-	whole   int  // the lines that are known to be whole
-	lines   int  // of records
-	sound   bool // it may be appended to
+	path        string // "" if nothing is saved; fixed after load
+	cluster     string
+	id          uint64
+	intactLines int  // the lines that are known to be whole
+	lines       int  // of records
+	appendable  bool // it may be appended to
 }
 
 func newFile(dir, cluster string) file {
@@ -49,13 +49,13 @@ func newFile(dir, cluster string) file {
 	return file{path: filepath.Join(dir, fileName), cluster: cluster}
 }
 
-func (f *file) kept() bool { return f.path != "" }
+func (f *file) enabled() bool { return f.path != "" }
 
 func (f *file) extent() *durable.Extent {
 	if f.id == 0 {
 		return &durable.Extent{}
 	}
-	return &durable.Extent{File: f.id, Length: f.whole}
+	return &durable.Extent{File: f.id, Length: f.intactLines}
 }
 
 func appendLine(to []byte, v any) []byte {
@@ -73,7 +73,7 @@ func parseLine(line []byte, v any) bool {
 func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	path := f.path
 	data, err := os.ReadFile(path)
-	if !f.kept() || errors.Is(err, fs.ErrNotExist) {
+	if !f.enabled() || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	first, rest, _ := bytes.Cut(data, []byte("\n"))
@@ -95,13 +95,13 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	for line := range bytes.Lines(rest) {
 		var r overrides.Record
 		if f.lines++; parseLine(line, &r) && r.Valid() {
-			f.whole++
+			f.intactLines++
 			take(&r)
 		} else if bytes.HasSuffix(line, []byte("\n")) { // else a crash cut it, before anybody was told that it is saved
 			damaged++
 		}
 	}
-	if f.sound = headed && h.Cluster == f.cluster && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
+	if f.appendable = headed && h.Cluster == f.cluster && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
 		return true, nil
 	}
 	f.lines++ // so that even an empty file is replaced
@@ -117,7 +117,7 @@ func (f *file) add(records []*overrides.Record) error {
 	_, err = out.Write(appendLines(nil, records))
 	f.lines += len(records)
 	if err = errors.Join(err, out.Sync(), out.Close()); err == nil {
-		f.whole += len(records)
+		f.intactLines += len(records)
 	}
 	return err
 }
@@ -125,8 +125,8 @@ func (f *file) add(records []*overrides.Record) error {
 func (f *file) replace(records []*overrides.Record) error {
 	id := rand.Uint64() | 1
 	err := atomicfile.Replace(atomicfile.File{Path: f.path, Data: appendLines(appendLine(nil, header{format, f.cluster, id}), records)})
-	if f.lines, f.sound = len(records), err == nil; err == nil {
-		f.id, f.whole = id, len(records)
+	if f.lines, f.appendable = len(records), err == nil; err == nil {
+		f.id, f.intactLines = id, len(records)
 	}
 	return err
 }
@@ -138,8 +138,8 @@ func appendLines(to []byte, records []*overrides.Record) []byte {
 	return to
 }
 
-// keepSaving writes each change at once, because its command waits for that.
-func (d *Desk) keepSaving(ctx context.Context) {
+// saveLoop writes each change at once, because its command waits for that.
+func (d *Manager) saveLoop(ctx context.Context) {
 	for {
 		_ = d.save() // it has reported the failure
 		select {
@@ -151,45 +151,45 @@ func (d *Desk) keepSaving(ctx context.Context) {
 }
 
 // save makes all changes so far durable, or raises an alarm.
-func (d *Desk) save() error {
+func (d *Manager) save() error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	err := d.saveLocked()
 	if err != nil {
-		words := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", d.deps.DataDir)
-		if d.problem.Swap(&words) == nil {
-			d.deps.Log.Error(words, "err", err)
+		text := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", d.deps.DataDir)
+		if d.problem.Swap(&text) == nil {
+			d.deps.Log.Error(text, "err", err)
 		}
-	} else if d.file.kept() {
+	} else if d.file.enabled() {
 		d.problem.Store(nil)
 	}
 	return err
 }
 
 // DiskProblem says why the overrides are not being saved, with the fix, or is empty.
-func (d *Desk) DiskProblem() string {
-	if words := d.problem.Load(); words != nil {
-		return *words
+func (d *Manager) DiskProblem() string {
+	if text := d.problem.Load(); text != nil {
+		return *text
 	}
 	return ""
 }
 
-func (d *Desk) saveLocked() (err error) {
+func (d *Manager) saveLocked() (err error) {
 	d.mu.Lock()
-	batch, changes, known, behind := d.unsaved, d.changes, d.set.Known(), d.saved < d.changes
+	batch, changes, known, behind := d.unsaved, d.changes, d.set.Retained(), d.saved < d.changes
 	d.unsaved = nil
 	d.mu.Unlock()
 	f := &d.file
-	if !f.kept() || !behind && (f.sound || f.lines == 0) {
+	if !f.enabled() || !behind && (f.appendable || f.lines == 0) {
 		return nil
 	}
-	if !f.sound || f.lines > 2*known+spareLines || f.add(batch) != nil {
+	if !f.appendable || f.lines > 2*known+spareLines || f.add(batch) != nil {
 		d.mu.Lock()
 		all := slices.Collect(d.set.From(0))
 		d.mu.Unlock()
 		err = f.replace(all)
 	}
-	d.with(func() {
+	d.withLock(func() {
 		if d.tried = changes; err == nil {
 			d.saved = changes
 			d.stored.Store(f.extent())

@@ -16,23 +16,23 @@ import (
 const retrySaveEvery = 5 * time.Second
 
 // kind is the overrides as durable state. A chunk is lines of their file, without its header.
-type kind struct{ desk *Desk }
+type kind struct{ manager *Manager }
 
 // Kind returns the overrides for the driver.
-func (d *Desk) Kind() durable.Kind { return kind{d} }
+func (d *Manager) Kind() durable.Kind { return kind{d} }
 
 func (kind) Describe() durable.Description {
 	return durable.Description{Name: durable.Overrides, Noun: "the overrides of keys", SaveEvery: retrySaveEvery}
 }
 
 func (k kind) Load() (durable.Loaded, error) {
-	d := k.desk
+	d := k.manager
 	now := d.now().Wall
 	found, damage := d.file.load(func(r *overrides.Record) { d.set.Merge(now, r) })
 	if found {
 		d.stored.Store(d.file.extent())
 	}
-	if found && !d.file.kept() { // the peers cannot make up for a node that saves nothing
+	if found && !d.file.enabled() { // the peers cannot make up for a node that saves nothing
 		d.deps.Log.Error(damage.Error())
 		d.problem.Store(new(damage.Error()))
 	}
@@ -41,14 +41,14 @@ func (k kind) Load() (durable.Loaded, error) {
 
 // Save does not fail the stop, since the peers have the overrides.
 func (k kind) Save(final bool) error {
-	if err := k.desk.save(); !final {
+	if err := k.manager.save(); !final {
 		return err
 	}
 	return nil
 }
 
 func (k kind) Progress() durable.Progress {
-	d := k.desk
+	d := k.manager
 	p := durable.Progress{Background: d.deps.Served()}
 	if extent := d.stored.Load(); extent != nil {
 		p.Stored, p.Extent = true, *extent
@@ -63,8 +63,8 @@ func (k kind) Progress() durable.Progress {
 }
 
 func (k kind) StopWaiting() {
-	d := k.desk
-	d.with(func() {
+	d := k.manager
+	d.withLock(func() {
 		if d.node != nil {
 			d.node.StopWaiting()
 		}
@@ -72,9 +72,9 @@ func (k kind) StopWaiting() {
 }
 
 func (k kind) HandOver(ctx context.Context) error {
-	d, shared := k.desk, false
+	d, shared := k.manager, false
 	d.await(ctx, durable.HandOverMax, func() bool {
-		shared = d.set.Known() == 0 || d.node != nil && d.node.Shared()
+		shared = d.set.Retained() == 0 || d.node != nil && d.node.Shared()
 		return shared || d.node == nil || len(d.deps.Peers()) == 0
 	})
 	switch {
@@ -89,7 +89,7 @@ func (k kind) HandOver(ctx context.Context) error {
 // Export includes removals, which keep an older snapshot from reviving a block.
 func (k kind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		d := k.desk
+		d := k.manager
 		d.mu.Lock()
 		all := slices.Collect(d.set.From(0))
 		d.mu.Unlock()
@@ -114,9 +114,9 @@ func (k kind) Merge(_ context.Context, chunk []byte) error {
 		}
 		records = append(records, r)
 	}
-	d := k.desk
+	d := k.manager
 	now := d.now().Wall
-	d.with(func() {
+	d.withLock(func() {
 		for _, r := range records {
 			if d.set.Merge(now, r) {
 				d.changedLocked(r)

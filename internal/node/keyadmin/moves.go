@@ -26,11 +26,11 @@ func moveOf(e *keylimit.Entry, key keylimit.Key) move {
 	return move{key.ID, e.Scope(), e.FormerHashes(key)}
 }
 
-// Stamps implements keylimit.Records.
-func (d *Desk) Stamps(hash uint64) (limits, reset int64) { return d.set.Stamps(hash) }
+// Stamps implements keylimit.OverrideHistory.
+func (d *Manager) Stamps(hash uint64) (limits, reset int64) { return d.set.Stamps(hash) }
 
-// Move implements keylimit.Records.
-func (d *Desk) Move(e *keylimit.Entry, key keylimit.Key) {
+// Move implements keylimit.OverrideHistory.
+func (d *Manager) Move(e *keylimit.Entry, key keylimit.Key) {
 	select {
 	case d.moves <- moveOf(e, key):
 	default:
@@ -38,9 +38,9 @@ func (d *Desk) Move(e *keylimit.Entry, key keylimit.Key) {
 }
 
 // UsesSecret reports whether any override was made under a secret.
-func (d *Desk) UsesSecret(s keylimit.Secret) bool { return d.set.HasScope(s.Scope) }
+func (d *Manager) UsesSecret(s keylimit.Secret) bool { return d.set.HasScope(s.Scope) }
 
-func (d *Desk) keepMoving(ctx context.Context) {
+func (d *Manager) moveLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -56,22 +56,22 @@ func (d *Desk) keepMoving(ctx context.Context) {
 }
 
 // move removes the old records only after the peers have the copies, so that a block never lapses at any of them.
-func (d *Desk) move(ctx context.Context, moves ...move) {
+func (d *Manager) move(ctx context.Context, moves ...move) {
 	if !d.inRoster(d.deps.Name) { // the members would not take the records
 		return
 	}
 	var copies []*overrides.Push
-	d.with(func() {
+	d.withLock(func() {
 		for _, m := range moves {
-			if r := d.set.Copied(m.current, m.scope, m.former); r != nil && d.node != nil {
+			if r := d.set.CopyToCurrent(m.current, m.scope, m.former); r != nil && d.node != nil {
 				copies = append(copies, d.node.Merge(d.now(), r))
 			}
 		}
 	})
-	d.await(ctx, confirmTime, func() bool {
+	d.await(ctx, confirmTimeout, func() bool {
 		return !slices.ContainsFunc(copies, func(p *overrides.Push) bool { return p != nil && len(p.Missing) > 0 })
 	})
-	d.with(func() {
+	d.withLock(func() {
 		for i := 0; i < len(moves) && d.node != nil; i++ {
 			for _, r := range d.set.Superseded(d.now().Wall, moves[i].current, moves[i].former) {
 				d.node.Merge(d.now(), &r)

@@ -40,7 +40,7 @@ func callerAmounts(ctx context.Context, s *subject, allowed *policy.Allowed) []a
 
 // resetCaller needs no record: the count itself is lowered, and all nodes read that. The change
 // is not reported as saved: it reaches a disk with the next regular save, and only at the nodes that hold the count.
-func (d *Desk) resetCaller(ctx context.Context, s *subject) (api.KeyChange, error) {
+func (d *Manager) resetCaller(ctx context.Context, s *subject) (api.KeyChange, error) {
 	switch {
 	case !s.caller.Countable():
 		return api.KeyChange{}, refuse(web.ErrInvalid, "nothing was reset: %s", callerUnknown)
@@ -48,5 +48,5 @@ func (d *Desk) resetCaller(ctx context.Context, s *subject) (api.KeyChange, erro
 		return api.KeyChange{}, errors.New("the node that counts this key did not answer; try again")
 	}
 	peers := d.deps.Peers()
-	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missing(peers)}, nil
+	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missingNodes(peers)}, nil
 }

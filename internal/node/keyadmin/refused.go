@@ -25,9 +25,9 @@ const (
 	RefusalMinutes = 5
 
 	// A key may have any of the places in one row. A table takes 50 kB.
-	rows, places = 64, 8
-	// AddressMost is the length of the longest address, with its prefix length.
-	AddressMost = 43
+	rows, rowWidth = 64, 8
+	// MaxAddressBytes is the length of the longest address, with its prefix length.
+	MaxAddressBytes = 43
 	// tablesMax bounds the memory, since ratelimit may have any number of limits.
 	tablesMax = 3 * policy.MaxLimits
 )
@@ -42,7 +42,7 @@ type refusalTable struct {
 	mu     sync.Mutex
 	minute int
 	all    counts
-	rows   [rows][places]place
+	rows   [rows][rowWidth]trackedKey
 }
 
 type counts [RefusalMinutes]uint32
@@ -54,12 +54,12 @@ func (c *counts) sum() (sum int64) {
 	return sum
 }
 
-type place struct {
-	key      uint64
-	strength uint32 // 0 if the place is free
-	counts   counts
-	length   uint8
-	address  [AddressMost]byte
+type trackedKey struct {
+	key     uint64
+	weight  uint32 // 0 if the place is free
+	counts  counts
+	length  uint8
+	address [MaxAddressBytes]byte
 }
 
 // RefusedKey is a key and its refusals.
@@ -89,20 +89,20 @@ func (t *RefusalTracker) Refused(e *keylimit.Entry, key uint64, text []byte, pub
 		if row[i].key == key {
 			p = &row[i]
 			break
-		} else if row[i].strength < p.strength {
+		} else if row[i].weight < p.weight {
 			p = &row[i]
 		}
 	}
 	if p.key != key {
-		if p.strength > 1 {
-			p.strength--
+		if p.weight > 1 {
+			p.weight--
 			return
 		}
-		if *p = (place{key: key}); (public || Public(&e.Limit)) && len(text) <= AddressMost {
+		if *p = (trackedKey{key: key}); (public || Public(&e.Limit)) && len(text) <= MaxAddressBytes {
 			p.length = uint8(copy(p.address[:], text))
 		}
 	}
-	p.strength++
+	p.weight++
 	p.counts[tb.minute]++
 }
 
@@ -151,7 +151,7 @@ func (tb *refusalTable) nextMinute() (inUse bool) {
 		for i := range tb.rows[r] {
 			p := &tb.rows[r][i]
 			p.counts[tb.minute] = 0
-			p.strength = uint32(min(int64(p.strength+1)/2, p.counts.sum()))
+			p.weight = uint32(min(int64(p.weight+1)/2, p.counts.sum()))
 		}
 	}
 	return tb.all.sum() > 0
@@ -178,7 +178,7 @@ func (t *RefusalTracker) LimitOf(key uint64) string {
 func (tb *refusalTable) has(key uint64) bool {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
-	return slices.ContainsFunc(tb.rows[key%rows][:], func(p place) bool { return p.key == key && p.counts.sum() > 0 })
+	return slices.ContainsFunc(tb.rows[key%rows][:], func(p trackedKey) bool { return p.key == key && p.counts.sum() > 0 })
 }
 
 // Top returns all refusals of a limit, and up to n of the keys with the most.

@@ -61,7 +61,7 @@ func TestOnlyAnAddressIsKept(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreForgottenAfterTheirMinutes(t *testing.T) {
+func TestRefusalsExpireAfterTheirMinutes(t *testing.T) {
 	var tracker RefusalTracker
 	e := entry(policy.Header)
 	tracker.Refused(e, 1, nil, false)

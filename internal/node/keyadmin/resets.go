@@ -18,14 +18,14 @@ import (
 const (
 	// Each second, so many records are looked at. All take at most five minutes.
 	walkStep = 1000
-	// resetLeast is the shortest life of a reset, whatever the key's windows. It is far above the
+	// minResetAge is the shortest life of a reset, whatever the key's windows. It is far above the
 	// time in which all nodes learn of it.
-	resetLeast = time.Minute
+	minResetAge = time.Minute
 	// secretDelay is above the round trip in which a node that joins tells its secrets.
 	secretDelay = 500 * time.Millisecond
 )
 
-func (d *Desk) keepEndingResets(ctx context.Context) {
+func (d *Manager) endResetsLoop(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	unknownSince := map[uint32]time.Time{} // for each scope of which the node has lacked the secret
@@ -44,7 +44,7 @@ func (d *Desk) keepEndingResets(ctx context.Context) {
 		step, from = d.walk(from)
 		for _, r := range step {
 			e := entryOf(limits, r.Limit)
-			why := whyVoid(e, r)
+			why := voidReason(e, r)
 			if why == voidSecret && unknownSince[r.Scope].IsZero() {
 				unknownSince[r.Scope] = time.Now()
 			}
@@ -52,8 +52,8 @@ func (d *Desk) keepEndingResets(ctx context.Context) {
 			if e != nil && why != "" && r.Kind == overrides.Limits && (why != voidSecret || time.Since(unknownSince[r.Scope]) >= secretDelay) {
 				void.found(r.Limit, why)
 			}
-			if r.Kind == overrides.Reset && ctx.Err() == nil && spent(ctx, limits, e, r) {
-				d.with(func() { d.node.Retire(d.now(), r) })
+			if r.Kind == overrides.Reset && ctx.Err() == nil && canEndReset(ctx, limits, e, r) {
+				d.withLock(func() { d.node.Retire(d.now(), r) })
 			}
 		}
 		if from == 0 {
@@ -63,7 +63,7 @@ func (d *Desk) keepEndingResets(ctx context.Context) {
 }
 
 // walk returns the records in force among the next few, and where to go on.
-func (d *Desk) walk(from uint64) (step []*overrides.Record, next uint64) {
+func (d *Manager) walk(from uint64) (step []*overrides.Record, next uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	seen := 0
@@ -78,14 +78,14 @@ func (d *Desk) walk(from uint64) (step []*overrides.Record, next uint64) {
 	return step, 0
 }
 
-// spent reports whether this node should end a reset now. e is nil if its limit is gone.
-func spent(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry, r *overrides.Record) bool {
+// canEndReset reports whether this node should end a reset now. e is nil if its limit is gone.
+func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry, r *overrides.Record) bool {
 	age := time.Since(time.UnixMilli(r.Stamp))
-	var mayJudge bool
+	var mayDecide bool
 	limits.With(func(core *replication.Core, _ int64) {
-		mayJudge = age >= resetLeast && core.SeesAllOf(table.First(table.SlotOf(r.Key)))
+		mayDecide = age >= minResetAge && core.SeesAllOf(table.First(table.SlotOf(r.Key)))
 	})
-	if !mayJudge {
+	if !mayDecide {
 		return false
 	}
 	switch {
@@ -94,14 +94,14 @@ func spent(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry, r *o
 	case e != nil && e.HasFormerScope(r.Scope):
 		return true
 	case e == nil || e.Scope() != r.Scope:
-		return age >= overrides.Remembered // the limit may come back
+		return age >= overrides.Retention // the limit may come back
 	}
 	key := keylimit.Key{ID: r.Key}
-	claims := append(e.PossibleClaims(key, 0), e.PossibleClaims(key, r.Number())...)
+	charges := append(e.PossibleCharges(key, 0), e.PossibleCharges(key, r.Number())...)
 	// Until the longest window is over, a disk may still bring back an old count.
-	if slices.ContainsFunc(claims, func(c keylimit.Claim) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
+	if slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
 		return false
 	}
 	//mutant:reset-ends-empty set true
-	return limits.Look(ctx, claims) && !slices.ContainsFunc(claims, func(c keylimit.Claim) bool { return c.Remaining < c.Rule.Most() })
+	return limits.Inspect(ctx, charges) && !slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining < c.Rule.Most() })
 }

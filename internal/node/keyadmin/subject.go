@@ -15,8 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// useLookTime is how long the question whether a key is in use waits for the node that counts it.
-const useLookTime = 700 * time.Millisecond
+// inUseTimeout is how long the question whether a key is in use waits for the node that counts it.
+const inUseTimeout = 700 * time.Millisecond
 
 // subject is one key of one limit.
 type subject struct {
@@ -28,7 +28,7 @@ type subject struct {
 }
 
 // subjectOf finds the key that a request names, with its override under its current hash.
-func (d *Desk) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
+func (d *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
 	s, err := d.findSubject(ctx, action, r)
 	if err == nil && s.entry != nil && s.entry.FormerHashes(s.key) != nil {
 		d.move(ctx, moveOf(s.entry, s.key))
@@ -42,7 +42,7 @@ func (s *subject) lacksFormerCounts() bool {
 }
 
 // findSubject reads the key of a request. An override outlives its limit, so its fingerprint may be used then.
-func (d *Desk) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
+func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
 	settled := d.deps.Settled()
 	s = subject{limits: d.catalog(), name: r.Name}
 	s.entry, s.caller.Rule = s.limits.find(r.Name)
@@ -83,8 +83,8 @@ func (d *Desk) findSubject(ctx context.Context, action api.KeyAction, r *api.Key
 
 // teamKey refuses the secret key of a team, unless requests without auth have it as their key too,
 // or an override of it is to be removed.
-func (d *Desk) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
-	if spelt, err := s.entry.Spell(text); err == nil && s.caller.Rule == nil {
+func (d *Manager) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
+	if spelt, err := s.entry.Canonical(text); err == nil && s.caller.Rule == nil {
 		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
 			return s, nil
 		}
@@ -92,7 +92,7 @@ func (d *Desk) teamKey(ctx context.Context, action api.KeyAction, s subject, tex
 	return s, refuse(web.ErrInvalid, "no request has that key: %s", why)
 }
 
-func (d *Desk) withHash(s subject, hash uint64) subject {
+func (d *Manager) withHash(s subject, hash uint64) subject {
 	d.mu.Lock()
 	hash = d.set.MovedTo(hash)
 	d.mu.Unlock()
@@ -106,7 +106,7 @@ func (d *Desk) withHash(s subject, hash uint64) subject {
 }
 
 // withID is withHash for a key_id. That has no check digits, so it does not show its limit.
-func (d *Desk) withID(s subject, id uint64) (subject, error) {
+func (d *Manager) withID(s subject, id uint64) (subject, error) {
 	if other := d.LimitOf(id); other != "" && other != s.name {
 		return s, refuse(web.ErrInvalid, "that is a key_id of %s; fix: give that name, as key_limit in the access log has it", other)
 	}
@@ -115,66 +115,66 @@ func (d *Desk) withID(s subject, id uint64) (subject, error) {
 
 // withKey takes a text for the key itself. One that looks like a mistake is refused, unless requests
 // have had it, or an override of it is to be shown or removed.
-func (d *Desk) withKey(ctx context.Context, action api.KeyAction, s subject, text string) (_ subject, err error) {
+func (d *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, text string) (_ subject, err error) {
 	var mistake string
 	if rule := s.caller.Rule; rule != nil {
 		if s.caller, err = rule.Find(text); err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
 		s.entry, s.name, s.key = s.caller.Rule.Entry, s.caller.Rule.Name, s.caller.Key
-		if len(s.caller.Text) <= AddressMost && strings.ToValidUTF8(s.caller.Text, "") == s.caller.Text {
+		if len(s.caller.Text) <= MaxAddressBytes && strings.ToValidUTF8(s.caller.Text, "") == s.caller.Text {
 			s.address = s.caller.Text
 		}
 		if s.caller.Rule.IsDomain() {
 			mistake = "that descriptor matches no limit of the domain " + s.name + "; fix: write all its entries in the order in which the gateway sends them"
 		}
 	} else {
-		spelt, err := s.entry.Spell(text)
+		spelt, err := s.entry.Canonical(text)
 		if err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
 		if s.key = s.entry.Hash([]byte(spelt)); Public(&s.entry.Limit) {
 			s.address = spelt
 		}
-		mistake = cmp.Or(d.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.Mistake(text))
+		mistake = cmp.Or(d.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.LikelyMistake(text))
 	}
-	onlyLooks := action == api.KeyShow || action == api.KeyUnset
-	if mistake == "" || onlyLooks && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
+	readsOrRemoves := action == api.KeyShow || action == api.KeyUnset
+	if mistake == "" || readsOrRemoves && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
 		return s, nil
 	}
 	return s, refuse(web.ErrInvalid, "no request has that key: %s (to insist on it as written, give %s)", mistake, api.Fingerprint(s.name, s.key.ID))
 }
 
 // isKnown reports whether requests, the file or an override have a key.
-func (d *Desk) isKnown(ctx context.Context, s *subject) bool {
+func (d *Manager) isKnown(ctx context.Context, s *subject) bool {
 	return d.hasAnyOverride(s) || s.entry.Source(s.key, "") == keylimit.FromKeys || d.inUse(ctx, s)
 }
 
 // inUse reports whether a key has a count under any plan, or was refused at this node lately.
-func (d *Desk) inUse(ctx context.Context, s *subject) bool {
+func (d *Manager) inUse(ctx context.Context, s *subject) bool {
 	if d.LimitOf(s.key.ID) == s.name {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, useLookTime)
+	ctx, cancel := context.WithTimeout(ctx, inUseTimeout)
 	defer cancel()
 	if s.caller.Rule != nil {
 		hits, _, _ := s.caller.Count(ctx)
 		return hits > 0 || s.caller.Rule.ByHash(s.key.ID).Countable()
 	}
-	claims := s.entry.PossibleClaims(s.key, 0)
+	charges := s.entry.PossibleCharges(s.key, 0)
 	if _, reset := s.entry.AllowedFor(s.key, ""); reset != 0 {
-		claims = append(claims, s.entry.PossibleClaims(s.key, reset)...)
+		charges = append(charges, s.entry.PossibleCharges(s.key, reset)...)
 	}
-	s.limits.keyLimits.Look(ctx, claims)
-	return slices.ContainsFunc(claims, func(c keylimit.Claim) bool { return c.Remaining >= 0 && c.Remaining < c.Rule.Most() })
+	s.limits.keyLimits.Inspect(ctx, charges)
+	return slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining >= 0 && c.Remaining < c.Rule.Most() })
 }
 
 // hasAnyOverride is hasOverride for all known hashes of a key.
-func (d *Desk) hasAnyOverride(s *subject) bool {
+func (d *Manager) hasAnyOverride(s *subject) bool {
 	has := func(hash uint64) bool { return d.hasOverride(s.name, hash) }
 	return has(s.key.ID) || slices.ContainsFunc(s.entry.FormerHashes(s.key), has)
 }
 
-func (d *Desk) hasOverride(name string, hash uint64) bool {
+func (d *Manager) hasOverride(name string, hash uint64) bool {
 	return slices.ContainsFunc(d.recordsOf(hash), func(r *overrides.Record) bool { return r.Limit == name })
 }

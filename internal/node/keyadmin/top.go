@@ -27,21 +27,21 @@ const topMethod = "keys.top"
 // v0.3.0 sends each part in a datagram. These are the first bytes, above those of package overrides.
 // msgpack follows.
 const (
-	kindAskTop = 64 // a number
-	kindTop    = 65 // a part, and then its keys
+	kindTopRequest  = 64 // a number
+	kindTopResponse = 65 // a part, and then its keys
 )
 
 const (
 	// keysInPart fit a packet, with the longest addresses.
 	keysInPart = 15
-	partsMost  = policy.MaxLimits * (api.RefusedKeysMax/keysInPart + 1)
-	// censusTimeout is how long the answers are waited for.
-	censusTimeout = 1500 * time.Millisecond
-	// A silent peer of v0.3.0 is asked censusTries times, censusPatience apart. That is above most round trips.
-	censusTries    = 2
-	censusPatience = 400 * time.Millisecond
-	// censusLife is how long the answers are used again, however many people look.
-	censusLife = time.Second
+	maxParts   = policy.MaxLimits * (api.RefusedKeysMax/keysInPart + 1)
+	// topTimeout is how long the answers are waited for.
+	topTimeout = 1500 * time.Millisecond
+	// A silent peer of v0.3.0 is asked topAttempts times, topRetryInterval apart. That is above most round trips.
+	topAttempts      = 2
+	topRetryInterval = 400 * time.Millisecond
+	// topCacheTTL is how long the answers are used again, however many people look.
+	topCacheTTL = time.Second
 )
 
 // part is one packet of a node's answer.
@@ -59,8 +59,8 @@ type part struct {
 func coversRateLimit() part { return part{Refusals: 1} }
 
 // withoutRateLimit returns the nodes whose answers lack that part, sorted.
-func withoutRateLimit(answers map[string][]part) (nodes []string) {
-	for node, parts := range answers {
+func withoutRateLimit(responses map[string][]part) (nodes []string) {
+	for node, parts := range responses {
 		if !slices.ContainsFunc(parts, func(p part) bool { return p.Scope == 0 && p.Refusals == coversRateLimit().Refusals }) {
 			nodes = append(nodes, node)
 		}
@@ -69,20 +69,20 @@ func withoutRateLimit(answers map[string][]part) (nodes []string) {
 	return nodes
 }
 
-// census gathers the answers of the peers.
-type census struct {
-	call   peer.Fallback
-	asking chan struct{} // full while a caller asks; guards the two below
-	at     time.Time
-	whole  map[string][]part // by node
+// topQuery gathers the answers of the peers.
+type topQuery struct {
+	call      peer.Fallback
+	running   chan struct{} // full while a caller asks; guards the two below
+	at        time.Time
+	responses map[string][]part // by node
 }
 
-// openCensus lets the desk ask and answer.
-func (d *Desk) openCensus() {
-	d.census.asking = make(chan struct{}, 1)
-	d.census.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
-		ask, _ := msgpack.Marshal(number) // a number always fits
-		d.deps.Send(to, append([]byte{kindAskTop}, ask...))
+// initTopQuery lets the desk ask and answer.
+func (d *Manager) initTopQuery() {
+	d.topQuery.running = make(chan struct{}, 1)
+	d.topQuery.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
+		request, _ := msgpack.Marshal(number) // a number always fits
+		d.deps.Send(to, append([]byte{kindTopRequest}, request...))
 	}}
 	d.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) (response []byte, _ error) {
 		for _, encoded := range d.encodedParts(0) {
@@ -93,7 +93,7 @@ func (d *Desk) openCensus() {
 }
 
 // parts returns this node's answer. It has a part even if nothing was refused.
-func (d *Desk) parts(limits *catalog) (parts []part) {
+func (d *Manager) parts(limits *catalog) (parts []part) {
 	parts = append(parts, coversRateLimit())
 	for _, name := range d.Limits() {
 		e := limits.entry(name)
@@ -105,11 +105,11 @@ func (d *Desk) parts(limits *catalog) (parts []part) {
 			parts, all = append(parts, part{Scope: e.Scope(), Refusals: all, keys: some}), 0
 		}
 	}
-	return parts[:min(len(parts), partsMost)]
+	return parts[:min(len(parts), maxParts)]
 }
 
 // encodedParts returns this node's answer to the request with a number.
-func (d *Desk) encodedParts(number uint64) (encoded [][]byte) {
+func (d *Manager) encodedParts(number uint64) (encoded [][]byte) {
 	parts := d.parts(d.catalog())
 	for i, p := range parts {
 		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
@@ -138,13 +138,13 @@ func decodePart(encoded []byte) (p part, ok bool) {
 		err = dec.DecodeMulti(&k.Hash, &k.Refusals, &k.Address)
 		p.keys = append(p.keys, k)
 	}
-	return p, err == nil && p.Index < p.Parts && p.Parts <= partsMost
+	return p, err == nil && p.Index < p.Parts && p.Parts <= maxParts
 }
 
-// decodeAnswer returns nil if a response of topMethod is malformed.
-func decodeAnswer(response []byte) (parts []part) {
+// decodeResponse returns nil if a response of topMethod is malformed.
+func decodeResponse(response []byte) (parts []part) {
 	in := bytes.NewReader(response)
-	for dec := msgpack.NewDecoder(in); in.Len() > 0 && len(parts) < partsMost; {
+	for dec := msgpack.NewDecoder(in); in.Len() > 0 && len(parts) < maxParts; {
 		size, err := dec.DecodeBytesLen()
 		if err != nil || size < 0 || size > in.Len() {
 			return nil
@@ -161,55 +161,55 @@ func decodeAnswer(response []byte) (parts []part) {
 }
 
 // receiveTop takes a datagram of v0.3.0.
-func (d *Desk) receiveTop(from string, packet []byte) {
+func (d *Manager) receiveTop(from string, packet []byte) {
 	switch kind, body := packet[0], packet[1:]; kind {
-	case kindAskTop:
+	case kindTopRequest:
 		var number uint64
 		if msgpack.Unmarshal(body, &number) != nil {
 			return
 		}
 		for _, encoded := range d.encodedParts(number) {
-			d.deps.Send(from, append([]byte{kindTop}, encoded...))
+			d.deps.Send(from, append([]byte{kindTopResponse}, encoded...))
 		}
-	case kindTop:
+	case kindTopResponse:
 		if p, ok := decodePart(body); ok {
-			d.census.call.Deliver(from, peer.Fragment{Number: p.Number, Index: int(p.Index), Count: int(p.Parts), Data: asBin(body)})
+			d.topQuery.call.Deliver(from, peer.Fragment{Number: p.Number, Index: int(p.Index), Count: int(p.Parts), Data: asBin(body)})
 		}
 	}
 }
 
-// askPeers returns the answers of the live nodes.
-func (d *Desk) askPeers(ctx context.Context) map[string][]part {
-	c := &d.census
-	c.asking <- struct{}{}
-	defer func() { <-c.asking }()
-	if time.Since(c.at) < censusLife {
-		return c.whole
+// queryPeers returns the answers of the live nodes.
+func (d *Manager) queryPeers(ctx context.Context) map[string][]part {
+	c := &d.topQuery
+	c.running <- struct{}{}
+	defer func() { <-c.running }()
+	if time.Since(c.at) < topCacheTTL {
+		return c.responses
 	}
 	ctx = context.WithoutCancel(ctx) // others will use the result, so it must not end with this caller
 	peers := d.deps.Peers()
-	answers := make([][]part, len(peers))
+	responses := make([][]part, len(peers))
 	var calls sync.WaitGroup
 	for i, name := range peers {
 		calls.Go(func() {
-			timing := peer.Timing{Timeout: censusTimeout, Attempts: censusTries, Interval: censusPatience}
+			timing := peer.Timing{Timeout: topTimeout, Attempts: topAttempts, Interval: topRetryInterval}
 			if response, err := c.call.Call(ctx, d.deps.RPC, name, nil, timing); err == nil {
-				answers[i] = decodeAnswer(response)
+				responses[i] = decodeResponse(response)
 			}
 		})
 	}
 	calls.Wait()
-	c.at, c.whole = time.Now(), map[string][]part{}
-	for i, parts := range answers {
+	c.at, c.responses = time.Now(), map[string][]part{}
+	for i, parts := range responses {
 		if parts != nil {
-			c.whole[peers[i]] = parts
+			c.responses[peers[i]] = parts
 		}
 	}
-	return c.whole
+	return c.responses
 }
 
 // MostRefused implements web.KeyAdmin.
-func (d *Desk) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
+func (d *Manager) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
 	limits, out := d.catalog(), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
 	if name != "" && limits.entry(name) == nil {
 		return out, limits.noSuchLimit()
@@ -217,9 +217,9 @@ func (d *Desk) MostRefused(ctx context.Context, name string, top int) (api.Refus
 	if limits.empty() {
 		return out, nil
 	}
-	answers := d.askPeers(ctx)
-	out.Nodes, out.Missing = len(answers)+1, d.missing(slices.Collect(maps.Keys(answers)))
-	all := slices.Concat(append(slices.Collect(maps.Values(answers)), d.parts(limits))...)
+	responses := d.queryPeers(ctx)
+	out.Nodes, out.Missing = len(responses)+1, d.missingNodes(slices.Collect(maps.Keys(responses)))
+	all := slices.Concat(append(slices.Collect(maps.Values(responses)), d.parts(limits))...)
 	for _, e := range limits.entries() {
 		if name == "" || name == e.Name {
 			out.Limits = append(out.Limits, sumUp(e, all, top))
@@ -242,26 +242,26 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 	for _, p := range parts {
 		refusing[p.Scope] = true
 	}
-	var quiet []*ratelimit.Rule
+	var idle []*ratelimit.Rule
 	for path, rule := range limits.rules() {
 		if name != "" && path != name && !strings.HasPrefix(path, name+".") {
 			continue
 		}
 		if scope := limits.sums.Scope(path); refusing[scope] {
 			rules, refusing[scope] = append(rules, rule()), false // two listeners may have the same files
-		} else if len(quiet) < listedMax && !rule().IsDomain() {
-			quiet = append(quiet, rule())
+		} else if len(idle) < listedMax && !rule().IsDomain() {
+			idle = append(idle, rule())
 		}
 	}
 	if rules == nil {
-		return quiet
+		return idle
 	}
 	return rules
 }
 
 // sumUp adds the parts of all nodes that are about one limit.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
-	l := api.LimitRefused{Name: e.Name, Per: e.KeyWords(), Limit: e.Default.In(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
+	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.Default.Format(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
 	sums, nodes, scope := map[uint64]RefusedKey{}, map[uint64]int{}, e.Scope()
 	for _, p := range parts {
 		if p.Scope != scope {
@@ -277,7 +277,7 @@ func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 	for _, k := range MostRefused(slices.Collect(maps.Values(sums)), top) {
 		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: k.Address, Empty: k.Hash == e.Hash(nil).ID, Refusals: k.Refusals, Nodes: nodes[k.Hash]}
 		if allowed, _ := e.AllowedFor(e.ByID(k.Hash), ""); allowed != &e.Default {
-			row.Limit = allowed.In(e.Unit)
+			row.Limit = allowed.Format(e.Unit)
 		}
 		l.Keys = append(l.Keys, row)
 	}

@@ -36,7 +36,7 @@ func (c countsKind) Save(final bool) error {
 	k := c.keys
 	if r := k.running.Load(); r != nil {
 		if k.save(r); final {
-			k.leaveMarker(r)
+			k.saveStopMarker(r)
 		}
 	}
 	err := k.diskFailure()
@@ -59,7 +59,7 @@ func (c countsKind) Progress() durable.Progress {
 			p.Until = time.Now().Add(time.Duration(core.Horizon() - now))
 		}
 	})
-	hasOverrides := k.staff == nil || k.staff.Ready()
+	hasOverrides := k.admin == nil || k.admin.Ready()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !caughtUp || !k.secrets.current().settled() {
@@ -123,7 +123,7 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 	if err := readCounts(bytes.NewReader(chunk), time.Now, func([]replication.Saved) {}); err != nil {
 		return fmt.Errorf("cannot read counts of keys: %w", err)
 	}
-	r, noRoom := c.keys.running.Load(), 0
+	r, dropped := c.keys.running.Load(), 0
 	if r == nil {
 		return errNoCounter
 	}
@@ -132,14 +132,14 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 			evicted := core.Stats().Evicted
 			for _, s := range saved {
 				if !core.Restore(now, s) {
-					noRoom++
+					dropped++
 				}
 			}
-			noRoom += int(core.Stats().Evicted - evicted)
+			dropped += int(core.Stats().Evicted - evicted)
 		})
 	})
-	if noRoom > 0 {
-		return fmt.Errorf("the table of keys is full, and at least %d counts found no room; fix: raise node.key_table, reload, and restore again", noRoom)
+	if dropped > 0 {
+		return fmt.Errorf("the table of keys is full, and at least %d counts found no room; fix: raise node.key_table, reload, and restore again", dropped)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func TestAnHoursWindowOutlastsARestartAndEndsOnTime(t *testing.T) {
 			w.limits = hourly(strict)
 			start, _ := w.alone()
 			a := start()
-			a.ask("k", 5)
+			a.send("k", 5)
 			a.stop()
 			time.Sleep(59 * time.Minute)
 			a = start()
@@ -43,7 +43,7 @@ func TestACrashLosesOnlyTheLastSeconds(t *testing.T) {
 	inWorld(t, func(w *world) {
 		start, dir := w.alone()
 		a := start()
-		a.ask("k", 5)
+		a.send("k", 5)
 		time.Sleep(saveEvery + time.Second)
 		crashed := t.TempDir()
 		if err := os.CopyFS(filepath.Join(crashed, "keys"), os.DirFS(dir)); err != nil {
@@ -57,9 +57,9 @@ func TestACrashLosesOnlyTheLastSeconds(t *testing.T) {
 func TestDamagedFilesCostOnlyWhatIsDamaged(t *testing.T) {
 	const keys = 100
 	for _, c := range []struct {
-		name, file  string
-		damage      func([]byte) []byte
-		least, most int // keys that are still spent
+		name, file      string
+		damage          func([]byte) []byte
+		atLeast, atMost int // keys that are still spent
 	}{
 		{"one bit", countsFile, func(b []byte) []byte { b[len(firstLine)+20] ^= 1; return b }, keys - 3, keys - 1},
 		{"cut in half", countsFile, func(b []byte) []byte { return b[:len(b)/2] }, keys / 3, 2 * keys / 3},
@@ -71,7 +71,7 @@ func TestDamagedFilesCostOnlyWhatIsDamaged(t *testing.T) {
 			start, dir := w.alone()
 			a := start()
 			for i := range keys {
-				a.ask(fmt.Sprint(i), perHour)
+				a.send(fmt.Sprint(i), perHour)
 			}
 			a.stop()
 			path, left := filepath.Join(dir, c.file), filepath.Join(dir, countsFile+".123")
@@ -81,9 +81,9 @@ func TestDamagedFilesCostOnlyWhatIsDamaged(t *testing.T) {
 			}
 			a, spent := start(), 0
 			for i := range keys {
-				spent += 1 - a.ask(fmt.Sprint(i), 1)
+				spent += 1 - a.send(fmt.Sprint(i), 1)
 			}
-			if warned := strings.Contains(w.log.String(), "cannot read"); spent < c.least || spent > c.most || warned != (c.file == countsFile) {
+			if warned := strings.Contains(w.log.String(), "cannot read"); spent < c.atLeast || spent > c.atMost || warned != (c.file == countsFile) {
 				t.Errorf("%s: %d keys are still spent; the log says %q", c.name, spent, w.log.String())
 			}
 			if _, err := os.Stat(left); err == nil {

@@ -25,8 +25,8 @@ const (
 	blockHead  = 4 + 4
 	clockBytes = 8
 	countBytes = 8 + 4 + 8 + 8 + 1 + 1
-	// leftMost is beyond the end of any debt.
-	leftMost = uint64(32 * count.MaxPeriod / time.Millisecond)
+	// maxRemainingMillis is beyond the end of any debt.
+	maxRemainingMillis = uint64(32 * count.MaxPeriod / time.Millisecond)
 )
 
 var errDamaged = errors.New("it is damaged")
@@ -81,7 +81,7 @@ func appendCounts(to []replication.Saved, body []byte, wall time.Time) []replica
 	le := binary.LittleEndian
 	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back lengthens nothing
 	for b := body[clockBytes:]; len(b) > 0; b = b[countBytes:] {
-		if left := min(le.Uint64(b[20:]), leftMost); left > passed {
+		if left := min(le.Uint64(b[20:]), maxRemainingMillis); left > passed {
 			to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{
 				ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
 				Left: time.Duration(left-passed) * time.Millisecond, Level: int64(b[28]), Lasting: true,

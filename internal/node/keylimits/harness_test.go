@@ -25,7 +25,7 @@ type world struct {
 	began   time.Time
 	members []string
 	limits  []policy.Limit
-	lots    int
+	shards  int
 	lineage uint64
 	log     lockedBuffer
 	packets atomic.Int64
@@ -58,16 +58,16 @@ func hourly(strict bool) []policy.Limit {
 	return []policy.Limit{{Name: "api", Strict: strict, Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}}
 }
 
-func inWorld(t *testing.T, story func(*world)) {
+func inWorld(t *testing.T, scenario func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, began: time.Now().Add(-time.Hour), members: []string{"a", "b", "c"}, limits: hourly(false), lots: 10_000, nodes: map[string]*node{}}
+		w := &world{t: t, began: time.Now().Add(-time.Hour), members: []string{"a", "b", "c"}, limits: hourly(false), shards: 10_000, nodes: map[string]*node{}}
 		defer func() {
 			for _, n := range w.all() {
 				n.Close()
 			}
 			time.Sleep(time.Second) // for the packets on their way
 		}()
-		story(w)
+		scenario(w)
 	})
 }
 
@@ -81,7 +81,7 @@ func (w *world) all() (all []*node) {
 }
 
 func (w *world) setting() Setting {
-	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{Lots: w.lots, Wait: 10 * time.Millisecond}}
+	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{Lots: w.shards, Wait: 10 * time.Millisecond}}
 }
 
 // add makes a node that follows nothing yet.
@@ -116,7 +116,7 @@ func (w *world) add(deps Deps) *node {
 
 func (w *world) start(deps Deps) *node {
 	n := w.add(deps)
-	n.Follow(w.setting())
+	n.Apply(w.setting())
 	return n
 }
 
@@ -135,10 +135,10 @@ func (w *world) awaitReady(nodes ...*node) {
 	}
 }
 
-// Follow starts the driver, which must not run before Attach.
-func (n *node) Follow(s Setting) {
+// Apply starts the driver, which must not run before Attach.
+func (n *node) Apply(s Setting) {
 	n.begin()
-	n.Keys.Follow(s)
+	n.Keys.Apply(s)
 }
 
 func (n *node) OnExpress(f func(string, []byte)) { n.receive = f }
@@ -171,13 +171,13 @@ func (n *node) currentSecret() secret {
 func (n *node) Close()          { n.end() }
 func (n *node) Unready() string { return n.driver.Unready() }
 
-// ask returns how many of a key's requests are admitted.
-func (n *node) ask(key string, requests int) (admitted int) {
+// send returns how many of a key's requests are admitted.
+func (n *node) send(key string, requests int) (admitted int) {
 	for range requests {
 		l := n.Service().Limits()
 		e := l.Entries[0]
-		var claims []keylimit.Claim
-		if claims, _ = e.Claims(claims, e.Hash([]byte(key)), "", 1); l.Decide(context.Background(), claims) {
+		var claims []keylimit.Charge
+		if claims, _ = e.AppendCharges(claims, e.Hash([]byte(key)), "", 1); l.Decide(context.Background(), claims) {
 			admitted++
 		}
 	}
@@ -186,7 +186,7 @@ func (n *node) ask(key string, requests int) (admitted int) {
 
 func (n *node) expect(what, key string, want int) {
 	n.w.t.Helper()
-	if got := n.ask(key, 2*perHour); got != want {
+	if got := n.send(key, 2*perHour); got != want {
 		n.w.t.Errorf("%s: %s admits %d of %s, want %d", what, n.deps.Name, got, key, want)
 	}
 }

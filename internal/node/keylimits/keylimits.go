@@ -57,10 +57,10 @@ type Setting struct {
 
 func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
 
-// Staff keeps what support staff have set for single keys.
-type Staff interface {
+// Admin keeps what support staff have set for single keys.
+type Admin interface {
 	keylimit.SumsAdmin
-	keylimit.Records
+	keylimit.OverrideHistory
 	// UsesSecret reports whether any override was made under a secret. It must not call the Keys.
 	UsesSecret(keylimit.Secret) bool
 	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
@@ -80,39 +80,39 @@ type Keys struct {
 	// InForce makes the limits of a Setting from the epochs. Only the node's loop uses it.
 	InForce *InForce
 
-	deps    Deps
-	service keylimit.Service
-	tally   keylimit.Tally
-	staff   Staff               // may be nil
-	running atomic.Pointer[run] // nil while nothing runs; written under mu
-	wg      sync.WaitGroup
-	disk    disk
+	deps     Deps
+	service  keylimit.Service
+	registry keylimit.Registry
+	admin    Admin               // may be nil
+	running  atomic.Pointer[run] // nil while nothing runs; written under mu
+	wg       sync.WaitGroup
+	disk     disk
 
 	secretFile secretFile
 
-	mu        sync.Mutex // guards the rest
-	setting   Setting
-	secrets   secretSet
-	outline   []secretUse // of the secrets, as in force; it is replaced as a whole
-	wantedAt  int64       // when this node or a member was last known to have limits
-	served    bool        // the node has been ready, and stays so
-	leaving   bool
-	closed    bool
-	suspended bool // see Suspend
-	troubles  troubles
+	mu         sync.Mutex // guards the rest
+	setting    Setting
+	secrets    secretSet
+	published  []secretUse // of the secrets, as in force; it is replaced as a whole
+	neededAt   int64       // when this node or a member was last known to have limits
+	served     bool        // the node has been ready, and stays so
+	leaving    bool
+	closed     bool
+	suspended  bool // see Suspend
+	alarmState alarmState
 }
 
 // New returns key limits that do nothing until Follow.
 func New(deps Deps) *Keys {
 	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}, secretFile: secretFile{deps: deps}}
 	deps.Mux.Handle(peer.Counts, k.receiveCounts)
-	deps.Mux.Handle(peer.Secrets, k.receiveNote)
+	deps.Mux.Handle(peer.Secrets, k.receiveSecrets)
 	deps.Mux.Handle(peer.Overrides, k.receiveOverrides)
 	return k
 }
 
 // Attach adds the overrides. Call it before Follow, and before packets arrive.
-func (k *Keys) Attach(s Staff) { k.staff = s }
+func (k *Keys) Attach(s Admin) { k.admin = s }
 
 // Service returns what the doors ask.
 func (k *Keys) Service() *keylimit.Service { return &k.service }
@@ -135,13 +135,13 @@ func (k *Keys) Secret() (s keylimit.Secret, settled bool) {
 	return k.secrets.current().Value, k.secrets.current().settled()
 }
 
-// Follow puts a setting in force. The first one with limits reads the saved counts.
-func (k *Keys) Follow(s Setting) {
+// Apply puts a setting in force. The first one with limits reads the saved counts.
+func (k *Keys) Apply(s Setting) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.setting
 	if k.setting = s; before.needsCounter() {
-		k.wantedAt = k.deps.Now()
+		k.neededAt = k.deps.Now()
 	}
 	// Limits that come to a running cluster must not make all its nodes unready at once.
 	k.served = k.served || !s.needsCounter() && slices.Contains(s.Members, k.deps.Name)
@@ -149,7 +149,7 @@ func (k *Keys) Follow(s Setting) {
 	case s.Members == nil:
 	case r != nil:
 		if !slices.Equal(s.Members, before.Members) {
-			r.tellSoon() // counts that are handed to a new member are of no use without the secret
+			r.scheduleBroadcast() // counts that are handed to a new member are of no use without the secret
 		}
 		r.counter.With(func(core *replication.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
 	case s.needsCounter():
@@ -161,13 +161,13 @@ func (k *Keys) Follow(s Setting) {
 	}
 }
 
-// Counts reports whether the node knows its cluster, and can count for the limits that it has.
+// CanCount reports whether the node knows its cluster, and can count for the limits that it has.
 // One that starts also needs the overrides, or a blocked key would pass.
-func (k *Keys) Counts() bool {
+func (k *Keys) CanCount() bool {
 	k.mu.Lock()
-	counts, starts := k.countsLocked(), !k.served && len(k.setting.Limits) > 0
+	counts, starts := k.canCountLocked(), !k.served && len(k.setting.Limits) > 0
 	k.mu.Unlock()
-	return counts && (!starts || k.staff == nil || k.staff.Ready())
+	return counts && (!starts || k.admin == nil || k.admin.Ready())
 }
 
 // Suspend makes the limits act as at a node that has not joined, while their state is being restored.
@@ -178,9 +178,9 @@ func (k *Keys) Suspend(on bool) {
 	k.publishLocked()
 }
 
-// countsLocked trusts a proposal only at a node that has served without limits. The cluster then
+// canCountLocked trusts a proposal only at a node that has served without limits. The cluster then
 // has no counts yet. At one that starts, a spent key would pass as a new one.
-func (k *Keys) countsLocked() bool {
+func (k *Keys) canCountLocked() bool {
 	return !k.suspended && k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
 }
 
@@ -188,25 +188,25 @@ func (k *Keys) countsLocked() bool {
 func (k *Keys) publishLocked() {
 	var sums *keylimit.Sums
 	current, former := k.secrets.current().Value, k.formerLocked()
-	if r := k.running.Load(); r != nil && k.setting.Sums && k.countsLocked() {
+	if r := k.running.Load(); r != nil && k.setting.Sums && k.canCountLocked() {
 		sums = keylimit.NewSums(r.counter, current, k.setting.Wait)
-		sums.Attach(k.staff)
+		sums.Attach(k.admin)
 		sums.SetFormer(former)
 	}
 	k.service.SetSums(sums)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
-	s := keylimit.Setting{Secret: current, Former: former, Calendar: days, Wall: time.Now, Tally: &k.tally}
+	s := keylimit.Environment{Secret: current, Former: former, Calendar: days, Wall: time.Now, Registry: &k.registry}
 	switch r := k.running.Load(); {
 	case len(k.setting.Limits) == 0:
 		k.service.Set(nil)
 		return
-	case r == nil || !k.countsLocked(): // a counter without members refuses
+	case r == nil || !k.canCountLocked(): // a counter without members refuses
 		s.Counter = keylimit.NewCounter(keylimit.Config{Name: k.deps.Name, Now: k.deps.Now})
 	default:
 		s.Counter = r.counter
 	}
-	if k.staff != nil {
-		s.Overrides, s.Refusals = k.staff, k.staff
+	if k.admin != nil {
+		s.Overrides, s.Refusals = k.admin, k.admin
 	}
 	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
 }
@@ -218,8 +218,8 @@ func (k *Keys) receiveCounts(from string, packet []byte) {
 }
 
 func (k *Keys) receiveOverrides(from string, packet []byte) {
-	if k.InUse() && k.staff != nil {
-		k.staff.Receive(from, packet)
+	if k.InUse() && k.admin != nil {
+		k.admin.Receive(from, packet)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestNothingRunsBeforeTheFirstLimitsOrLongAfterTheLast(t *testing.T) {
 		follow := func(limits []policy.Limit) {
 			w.limits = limits
 			for _, n := range w.all() {
-				n.Follow(w.setting())
+				n.Apply(w.setting())
 			}
 		}
 		silent := func(when string) {
@@ -50,14 +50,14 @@ func TestANodeThatDoesNotKnowItsClusterRefusesAndKeepsItsCounts(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.members = []string{"a"}
 		a, unknown := w.add(Deps{Name: "a"}), Setting{Limits: w.limits}
-		a.Follow(unknown)
+		a.Apply(unknown)
 		time.Sleep(time.Minute)
 		a.expect("before its epoch", "k", 0)
-		a.Follow(w.setting())
-		a.ask("k", 5)
-		a.Follow(unknown)
+		a.Apply(w.setting())
+		a.send("k", 5)
+		a.Apply(unknown)
 		a.expect("between two lineages", "k", 0)
-		a.Follow(w.setting())
+		a.Apply(w.setting())
 		a.expect("in the next lineage", "k", perHour-5)
 	})
 }
@@ -67,13 +67,13 @@ func TestACanaryThatAloneHasLimitsGivesAKeyAllOfThem(t *testing.T) {
 		w.limits = nil
 		a, b, _ := w.startAll()
 		w.limits = hourly(true)
-		a.Follow(w.setting())
+		a.Apply(w.setting())
 		time.Sleep(time.Minute)
 		a.expect("in the trial", "k", perHour)
 		if b.Service().Limits() != nil || a.alarmsAfter(10*time.Second) != nil {
 			t.Error("the others must count without limiting, and raise no alarm")
 		}
-		b.Follow(w.setting())
+		b.Apply(w.setting())
 		b.expect("after it", "k", 0)
 	})
 }
@@ -82,7 +82,7 @@ func TestTheSecretOutlastsADeployWithoutDisksAndWithNewGossipKeys(t *testing.T) 
 	inWorld(t, func(w *world) {
 		a, b, c := w.startAll()
 		for i := range 30 {
-			a.ask(fmt.Sprint(i), 5)
+			a.send(fmt.Sprint(i), 5)
 		}
 		secret, _ := a.Secret()
 		for _, old := range []*node{a, b, c} {
@@ -113,7 +113,7 @@ func TestTheOlderSecretWinsWhenNodesMeet(t *testing.T) {
 		time.Sleep(time.Minute)
 		c := w.add(Deps{Name: "c"})
 		c.cut.Store(true)
-		c.Follow(w.setting())
+		c.Apply(w.setting())
 		time.Sleep(time.Minute)
 		older, _ := a.Secret()
 		if own, settled := c.Secret(); own == older || !settled {
@@ -134,13 +134,13 @@ func TestANodeThatLeavesJustAfterALateMeetingLeavesItsCountsAndTheirSecret(t *te
 		w.members = []string{"a"}
 		a := w.start(Deps{Name: "a"})
 		time.Sleep(time.Minute)
-		a.ask("ada", 5)
+		a.send("ada", 5)
 		w.members = []string{"b"}
 		b := w.start(Deps{Name: "b"})
 		time.Sleep(5*time.Second + 50*time.Millisecond) // both have just sent their notes
 		w.members = []string{"a", "b"}
-		a.Follow(w.setting())
-		b.Follow(w.setting())
+		a.Apply(w.setting())
+		b.Apply(w.setting())
 		time.Sleep(300 * time.Millisecond)
 		a.stop()
 		a.cut.Store(true)
@@ -151,7 +151,7 @@ func TestANodeThatLeavesJustAfterALateMeetingLeavesItsCountsAndTheirSecret(t *te
 
 func TestAProposalYieldsToASecretOfAnyAge(t *testing.T) {
 	proposal, latest := secret{}, secret{Value: [16]byte{0xff}, Born: 1<<64 - 1}
-	if proposal.beats(latest) || !latest.beats(proposal) || latest.beats(latest) {
+	if proposal.precedes(latest) || !latest.precedes(proposal) || latest.precedes(latest) {
 		t.Error("the order is wrong")
 	}
 }
@@ -176,26 +176,26 @@ func TestANodeThatIsCutOffRaisesAlarmsUntilItIsBack(t *testing.T) {
 
 func TestAFullTableRaisesAnAlarmUntilItIsLarger(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.members, w.lots = []string{"a"}, 100
+		w.members, w.shards = []string{"a"}, 100
 		a := w.start(Deps{Name: "a"})
 		flood := func(prefix string) {
 			for i := range 300 {
-				a.ask(fmt.Sprint(prefix, i), 1)
+				a.send(fmt.Sprint(prefix, i), 1)
 			}
 		}
 		if flood("x"); !slices.Equal(a.alarmsAfter(time.Second), []api.AlarmKind{api.AlarmKeyTable}) {
 			t.Error("no alarm")
 		}
-		w.lots = 1000
-		a.Follow(w.setting())
+		w.shards = 1000
+		a.Apply(w.setting())
 		flood("y")
-		if s, _ := a.Status(); a.alarmsAfter(time.Duration(fullFor)) != nil || s.Counts != 400 || s.Most != 1000 {
+		if s, _ := a.Status(); a.alarmsAfter(time.Duration(tableAlarmDuration)) != nil || s.Counts != 400 || s.Most != 1000 {
 			t.Errorf("after the table has grown: %+v", s)
 		}
 	})
 }
 
-func TestPacketsThatMakeNoSenseChangeNothing(t *testing.T) {
+func TestMalformedPacketsChangeNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, _, _ := w.startAll()
 		before := a.currentSecret()
@@ -213,10 +213,10 @@ func TestPacketsThatMakeNoSenseChangeNothing(t *testing.T) {
 func TestANodeThatStartsCountsNothingUnderItsOwnProposal(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, _, c := w.startAll()
-		a.ask("k", perHour)
+		a.send("k", perHour)
 		c.stop()
 		c = w.start(Deps{Name: "c"})
-		if c.ask("k", 1) > 0 || c.Counts() {
+		if c.send("k", 1) > 0 || c.CanCount() {
 			t.Error("a spent key passes at a node that has not heard the secret")
 		}
 		w.awaitReady(c)
@@ -224,31 +224,31 @@ func TestANodeThatStartsCountsNothingUnderItsOwnProposal(t *testing.T) {
 	})
 }
 
-// lateStaff has the overrides when it is told.
-type lateStaff struct {
-	Staff
+// lateAdmin has the overrides when it is told.
+type lateAdmin struct {
+	Admin
 	ready atomic.Bool
 }
 
-func (s *lateStaff) Run(context.Context)                       {}
-func (s *lateStaff) EachOverride(string, func(policy.Allowed)) {}
+func (s *lateAdmin) Run(context.Context)                       {}
+func (s *lateAdmin) EachOverride(string, func(policy.Allowed)) {}
 
-func (s *lateStaff) DiskProblem() string             { return "" }
-func (s *lateStaff) HasOverrides() bool              { return false }
-func (s *lateStaff) UsesSecret(keylimit.Secret) bool { return false }
-func (s *lateStaff) Ready() bool                     { return s.ready.Load() }
+func (s *lateAdmin) DiskProblem() string             { return "" }
+func (s *lateAdmin) HasOverrides() bool              { return false }
+func (s *lateAdmin) UsesSecret(keylimit.Secret) bool { return false }
+func (s *lateAdmin) Ready() bool                     { return s.ready.Load() }
 
 func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
 	inWorld(t, func(w *world) {
 		_, _, c := w.startAll()
 		c.stop()
-		c, staff := w.add(Deps{Name: "c"}), &lateStaff{}
-		c.Attach(staff)
-		c.Follow(w.setting())
-		if time.Sleep(5 * time.Second); c.Counts() {
+		c, admin := w.add(Deps{Name: "c"}), &lateAdmin{}
+		c.Attach(admin)
+		c.Apply(w.setting())
+		if time.Sleep(5 * time.Second); c.CanCount() {
 			t.Error("a blocked key would pass")
 		}
-		if staff.ready.Store(true); !c.Counts() {
+		if admin.ready.Store(true); !c.CanCount() {
 			t.Error("it still waits")
 		}
 	})
@@ -261,8 +261,8 @@ func TestANodeOutsideTheRosterLearnsTheSecretAndCannotReplaceIt(t *testing.T) {
 		time.Sleep(time.Minute) // its secret is the oldest
 		w.members = []string{"a", "b", "c"}
 		a, _, _ := w.startAll()
-		a.ask("ada", 5)
-		outsider.Follow(w.setting())
+		a.send("ada", 5)
+		outsider.Apply(w.setting())
 		joiner := w.start(Deps{Name: "joiner"})
 		time.Sleep(5 * time.Second)
 		a.expect("after notes from outside", "ada", perHour-5)

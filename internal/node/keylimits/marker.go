@@ -103,18 +103,18 @@ func (d *disk) readMarker(file *os.File, counter *keylimit.Counter) (h markerHea
 	if h.Cluster != d.deps.Cluster || h.Node != d.deps.Name {
 		return h, errors.New("it belongs to another node or cluster")
 	}
-	room := true
+	fits := true
 	damage := readCounts(in, time.Now, func(saved []replication.Saved) {
 		counter.With(func(core *replication.Core, now int64) {
 			for _, s := range saved {
-				room = core.Restore(now, s) && room
+				fits = core.Restore(now, s) && fits
 			}
 		})
 	})
 	switch inode, err := inodeOf(file); {
 	case damage != nil || err != nil:
 		return h, errors.Join(damage, err)
-	case !room:
+	case !fits:
 		return h, errors.New("its counts do not fit node.key_table")
 	case inode != h.Inode:
 		return h, errors.New("it is a copy, so the original may have been used")

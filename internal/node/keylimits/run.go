@@ -20,11 +20,11 @@ const (
 
 // run is one life of the counter.
 type run struct {
-	counter   *keylimit.Counter
-	stop      context.CancelFunc
-	newSecret chan struct{} // capacity 1; the secrets are to be saved
-	newNote   chan struct{} // capacity 1; they are to be told
-	began     int64
+	counter      *keylimit.Counter
+	stop         context.CancelFunc
+	newSecret    chan struct{} // capacity 1; the secrets are to be saved
+	broadcastNow chan struct{} // capacity 1; they are to be told
+	began        int64
 
 	vote voteWatch
 
@@ -33,14 +33,14 @@ type run struct {
 	members    []string // of that lineage
 	leftBehind []string // the members of the lineage before that this one began without
 
-	heard  map[string]bool // the nodes that have told their secret, until it is settled
-	noteAt int64           // when the next notes are due
+	receivedFrom    map[string]bool // the nodes that have told their secret, until it is settled
+	nextBroadcastAt int64           // when the next notes are due
 }
 
-// tellSoon makes the next notes due now. The caller holds Keys.mu.
-func (r *run) tellSoon() {
-	r.noteAt = 0
-	signal(r.newNote)
+// scheduleBroadcast makes the next notes due now. The caller holds Keys.mu.
+func (r *run) scheduleBroadcast() {
+	r.nextBroadcastAt = 0
+	signal(r.broadcastNow)
 }
 
 func signal(c chan<- struct{}) {
@@ -66,35 +66,35 @@ func (k *Keys) startLocked() {
 		counter.With(leave)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), newNote: make(chan struct{}, 1), began: k.deps.Now(), heard: map[string]bool{}}
+	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), broadcastNow: make(chan struct{}, 1), began: k.deps.Now(), receivedFrom: map[string]bool{}}
 	r.lineage, r.members = k.setting.Lineage, k.setting.Members
-	k.wantedAt, k.troubles = r.began, troubles{}
+	k.neededAt, k.alarmState = r.began, alarmState{}
 	k.running.Store(r)
 	k.startSecretsLocked(r)
 	k.wg.Go(func() { counter.Run(ctx) })
-	k.wg.Go(func() { k.tell(ctx, r) })
-	k.wg.Go(func() { k.keep(ctx, r) })
-	if k.staff != nil {
-		k.wg.Go(func() { k.staff.Run(ctx) })
+	k.wg.Go(func() { k.broadcastLoop(ctx, r) })
+	k.wg.Go(func() { k.maintenanceLoop(ctx, r) })
+	if k.admin != nil {
+		k.wg.Go(func() { k.admin.Run(ctx) })
 	}
 }
 
-// keep saves a new secret at once, watches the vote on strict counts, and ends the run once no node has limits.
-func (k *Keys) keep(ctx context.Context, r *run) {
-	look := time.NewTicker(time.Second)
-	defer look.Stop()
+// maintenanceLoop saves a new secret at once, watches the vote on strict counts, and ends the run once no node has limits.
+func (k *Keys) maintenanceLoop(ctx context.Context, r *run) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.newSecret:
 			k.saveSecrets()
-		case <-look.C:
+		case <-ticker.C:
 			k.watchVote(r)
-			if k.unwanted() {
+			if k.unneeded() {
 				k.save(r) // the limits may come back
 				k.endWait(&r.vote)
-				k.endIfUnwanted(r)
+				k.stopIfUnneeded(r)
 			}
 		}
 	}
@@ -108,20 +108,20 @@ func (k *Keys) save(r *run) {
 // diskFailure returns the error of the last save, of the counts or of the secrets.
 func (k *Keys) diskFailure() error { return cmp.Or(k.disk.failed(), k.secretFile.failed()) }
 
-func (k *Keys) unwanted() bool {
+func (k *Keys) unneeded() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.unwantedLocked()
+	return k.unneededLocked()
 }
 
-func (k *Keys) unwantedLocked() bool {
-	return !k.setting.needsCounter() && k.setting.Members != nil && k.deps.Now()-k.wantedAt > lingerFor
+func (k *Keys) unneededLocked() bool {
+	return !k.setting.needsCounter() && k.setting.Members != nil && k.deps.Now()-k.neededAt > lingerFor
 }
 
-func (k *Keys) endIfUnwanted(r *run) {
+func (k *Keys) stopIfUnneeded(r *run) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.unwantedLocked() {
+	if k.unneededLocked() {
 		k.running.Store(nil)
 		r.stop()
 	}

@@ -26,10 +26,10 @@ import (
 // clock says.
 
 const (
-	// noteEvery is the time between two notes to a member, once the secret is settled.
-	noteEvery = int64(time.Second)
-	// proposeFor is how long a proposal waits for members that are silent.
-	proposeFor = int64(2 * time.Second)
+	// broadcastInterval is the time between two notes to a member, once the secret is settled.
+	broadcastInterval = int64(time.Second)
+	// proposalTimeout is how long a proposal waits for members that are silent.
+	proposalTimeout = int64(2 * time.Second)
 )
 
 // propose returns the secret of a node that has none. Nodes with the same gossip key propose the same, so
@@ -46,7 +46,7 @@ func (k *Keys) propose() (s secret) {
 // startSecretsLocked follows the loading of the counts, which show until when the saved secret has any.
 func (k *Keys) startSecretsLocked(r *run) {
 	if len(k.secrets.list) == 0 {
-		k.secrets.merge(heldSecret{secretUse: secretUse{secret: k.propose()}})
+		k.secrets.merge(secretEntry{secretUse: secretUse{secret: k.propose()}})
 	}
 	if until, current := tableUntil(r.counter), &k.secrets.list[0]; until != 0 && current.settled() {
 		current.extend(until + countsSlack)
@@ -69,12 +69,12 @@ func tableUntil(counter *keylimit.Counter) (until int64) {
 func (k *Keys) observeSecretsLocked(r *run) {
 	for i := range k.secrets.list {
 		h := &k.secrets.list[i]
-		h.hasOverrides = k.staff != nil && k.staff.UsesSecret(h.Value)
+		h.hasOverrides = k.admin != nil && k.admin.UsesSecret(h.Value)
 	}
 	if r != nil {
 		now := time.Now()
 		decided, lasts := r.counter.Activity()
-		k.secrets.count(now.UnixMilli(), activity{decided, now.Add(lasts).UnixMilli(), tableUntil(r.counter)})
+		k.secrets.recordActivity(now.UnixMilli(), activity{decided, now.Add(lasts).UnixMilli(), tableUntil(r.counter)})
 	}
 }
 
@@ -88,30 +88,30 @@ func (k *Keys) updateSecretsLocked(r *run) {
 	for _, lost := range k.secrets.update(now, k.deps.Name, k.setting.Members) {
 		k.reportLost(lost)
 	}
-	before := k.outline
-	if k.outline = k.secrets.outline(); slices.Equal(k.outline, before) {
+	before := k.published
+	if k.published = k.secrets.snapshot(); slices.Equal(k.published, before) {
 		return
 	}
-	if len(k.outline) > max(1, len(before)) {
-		k.deps.Log.Info("key limits: this node has met counts or overrides under another secret of the key hash; they stay in force", "secrets", len(k.outline))
+	if len(k.published) > max(1, len(before)) {
+		k.deps.Log.Info("key limits: this node has met counts or overrides under another secret of the key hash; they stay in force", "secrets", len(k.published))
 	}
 	if k.publishLocked(); r != nil {
-		r.tellSoon()
+		r.scheduleBroadcast()
 		signal(r.newSecret)
 	}
 }
 
 // maySettleLocked reports whether the node has only proposals, and every member has been heard or has had the time.
 func (k *Keys) maySettleLocked(r *run) bool {
-	if slices.ContainsFunc(k.secrets.list, func(h heldSecret) bool { return h.settled() }) {
+	if slices.ContainsFunc(k.secrets.list, func(h secretEntry) bool { return h.settled() }) {
 		return false
 	}
 	k.secrets.sort()
-	unheard := func(name string) bool { return name != k.deps.Name && !r.heard[name] }
-	return k.deps.Now()-r.began > proposeFor || k.setting.Members != nil && !slices.ContainsFunc(k.setting.Members, unheard)
+	missing := func(name string) bool { return name != k.deps.Name && !r.receivedFrom[name] }
+	return k.deps.Now()-r.began > proposalTimeout || k.setting.Members != nil && !slices.ContainsFunc(k.setting.Members, missing)
 }
 
-func (k *Keys) reportLost(h heldSecret) {
+func (k *Keys) reportLost(h secretEntry) {
 	expires := time.UnixMilli(h.CountsUntil)
 	if h.hasOverrides || h.overridesUntil > time.Now().UnixMilli() {
 		expires = durable.Forever
@@ -129,22 +129,22 @@ func (k *Keys) formerLocked() *keylimit.Former {
 	for _, h := range k.secrets.list[min(1, len(k.secrets.list)):] {
 		list = append(list, keylimit.FormerSecret{Secret: h.Value, HasCounts: h.CountsUntil != 0, UsedAt: h.UsedAt})
 	}
-	return keylimit.NewFormer(list, k.staff)
+	return keylimit.NewFormer(list, k.admin)
 }
 
-// note is what nodes tell each other. Unknown fields are ignored. v0.3.0 knows the first four.
-type note struct {
+// secretsMessage is what nodes tell each other. Unknown fields are ignored. v0.3.0 knows the first four.
+type secretsMessage struct {
 	Low    uint64 `msgpack:"l"`
 	High   uint64 `msgpack:"h"`
 	Born   uint64 `msgpack:"b"`
 	Limits bool   `msgpack:"k"` // the sender has key limits
 	// Set has the current secret again, and then the former ones.
-	Set   []toldSecret `msgpack:"s,omitempty"`
+	Set   []wireSecret `msgpack:"s,omitempty"`
 	Reply bool         `msgpack:"r,omitempty"`
 }
 
-// toldSecret is a heldSecret on the wire. The end of its counts is relative, since clocks differ.
-type toldSecret struct {
+// wireSecret is a secretEntry on the wire. The end of its counts is relative, since clocks differ.
+type wireSecret struct {
 	Value      []byte `msgpack:"v"`
 	Born       uint64 `msgpack:"b"`
 	CountsLeft int64  `msgpack:"c,omitempty"` // ms
@@ -152,35 +152,35 @@ type toldSecret struct {
 	Overrides  bool   `msgpack:"o,omitempty"` // the sender has some
 }
 
-func (n *note) secret() secret {
+func (n *secretsMessage) secret() secret {
 	s := secret{Born: n.Born}
 	binary.LittleEndian.PutUint64(s.Value[:], n.Low)
 	binary.LittleEndian.PutUint64(s.Value[8:], n.High)
 	return s
 }
 
-func (n *note) valid() bool {
-	return len(n.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(n.Set, func(t toldSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
+func (n *secretsMessage) valid() bool {
+	return len(n.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
 }
 
 // secrets returns what a note tells. v0.3.0 does not say what exists under its secret, so that is assumed
 // to be anything, unless it is a proposal.
-func (n *note) secrets(now int64) (list []heldSecret) {
+func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 	if len(n.Set) == 0 {
-		h := heldSecret{secretUse: secretUse{secret: n.secret()}}
+		h := secretEntry{secretUse: secretUse{secret: n.secret()}}
 		if h.settled() {
 			h.CountsUntil, h.UsedAt = now+count.LastingPeriod.Milliseconds(), now // the table does not show the end of shorter counts
-			h.overridesUntil, h.opaqueUntil = now+toldFor, now+toldFor
+			h.overridesUntil, h.opaqueUntil = now+peerStateTTL, now+peerStateTTL
 		}
-		return []heldSecret{h}
+		return []secretEntry{h}
 	}
 	for _, t := range n.Set {
-		h := heldSecret{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt}}
+		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt}}
 		if t.CountsLeft > 0 {
-			h.CountsUntil = now + min(t.CountsLeft, int64(leftMost))
+			h.CountsUntil = now + min(t.CountsLeft, int64(maxRemainingMillis))
 		}
 		if t.Overrides {
-			h.overridesUntil = now + toldFor
+			h.overridesUntil = now + peerStateTTL
 		}
 		list = append(list, h)
 	}
@@ -188,30 +188,30 @@ func (n *note) secrets(now int64) (list []heldSecret) {
 }
 
 // lacks reports whether the sender, of this release, has not told of one of these secrets.
-func (n *note) lacks(ours []toldSecret) bool {
-	return len(n.Set) > 0 && slices.ContainsFunc(ours, func(our toldSecret) bool {
-		return !slices.ContainsFunc(n.Set, func(t toldSecret) bool { return slices.Equal(t.Value, our.Value) })
+func (n *secretsMessage) lacks(ours []wireSecret) bool {
+	return len(n.Set) > 0 && slices.ContainsFunc(ours, func(our wireSecret) bool {
+		return !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value) })
 	})
 }
 
-func (k *Keys) noteLocked() *note {
+func (k *Keys) secretsMessageLocked() *secretsMessage {
 	current, now := k.secrets.current(), time.Now().UnixMilli()
-	n := &note{Low: binary.LittleEndian.Uint64(current.Value[:]), High: binary.LittleEndian.Uint64(current.Value[8:]), Born: current.Born, Limits: k.setting.needsCounter()}
+	n := &secretsMessage{Low: binary.LittleEndian.Uint64(current.Value[:]), High: binary.LittleEndian.Uint64(current.Value[8:]), Born: current.Born, Limits: k.setting.needsCounter()}
 	for _, h := range k.secrets.list {
-		n.Set = append(n.Set, toldSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides})
+		n.Set = append(n.Set, wireSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides})
 	}
 	return n
 }
 
-func (n *note) bytes() []byte {
+func (n *secretsMessage) bytes() []byte {
 	b, _ := msgpack.Marshal(n) // numbers and bytes always fit
 	return b
 }
 
-// tell sends notes to the members.
-func (k *Keys) tell(ctx context.Context, r *run) {
+// broadcastLoop sends notes to the members.
+func (k *Keys) broadcastLoop(ctx context.Context, r *run) {
 	for {
-		members, packet := k.notesDue(r)
+		members, packet := k.dueBroadcast(r)
 		for _, name := range members {
 			if name != k.deps.Name {
 				k.deps.Mux.Send(name, peer.Secrets, packet)
@@ -220,43 +220,43 @@ func (k *Keys) tell(ctx context.Context, r *run) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.newNote:
+		case <-r.broadcastNow:
 		case <-time.After(clock.UntilBeat(tickEvery)):
 		}
 	}
 }
 
-func (k *Keys) notesDue(r *run) (members []string, packet []byte) {
+func (k *Keys) dueBroadcast(r *run) (members []string, packet []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.deps.Now()
-	if now < r.noteAt && now-r.began > proposeFor && k.secrets.current().settled() {
+	if now < r.nextBroadcastAt && now-r.began > proposalTimeout && k.secrets.current().settled() {
 		return nil, nil
 	}
 	k.updateSecretsLocked(r)
-	r.noteAt = now + noteEvery
-	return k.setting.Members, k.noteLocked().bytes()
+	r.nextBroadcastAt = now + broadcastInterval
+	return k.setting.Members, k.secretsMessageLocked().bytes()
 }
 
-func (k *Keys) receiveNote(from string, packet []byte) {
-	var n note
+func (k *Keys) receiveSecrets(from string, packet []byte) {
+	var n secretsMessage
 	if decode.Msgpack(packet, &n) != nil || !n.valid() {
 		return
 	}
-	if reply := k.takeNote(from, &n); reply != nil {
+	if reply := k.mergeSecretsMessage(from, &n); reply != nil {
 		k.deps.Mux.Send(from, peer.Secrets, reply.bytes())
 	}
 }
 
-// takeNote returns a reply if the sender's current secret is the worse one, or if it lacks one. A node outside
+// mergeSecretsMessage returns a reply if the sender's current secret is the worse one, or if it lacks one. A node outside
 // the roster gets that reply too, since it needs the secrets in order to join. But its own are not taken
 // until it is a member, like its overrides.
-func (k *Keys) takeNote(from string, n *note) (reply *note) {
+func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secretsMessage) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	member := slices.Contains(k.setting.Members, from)
 	if n.Limits && member {
-		if k.wantedAt = k.deps.Now(); !k.InUse() {
+		if k.neededAt = k.deps.Now(); !k.InUse() {
 			k.startLocked()
 		}
 	}
@@ -269,16 +269,16 @@ func (k *Keys) takeNote(from string, n *note) (reply *note) {
 		for _, h := range n.secrets(now) {
 			k.secrets.merge(h)
 		}
-		k.secrets.hear(now, from, n.secret().Value)
+		k.secrets.recordMemberSecret(now, from, n.secret().Value)
 		if !before.settled() {
-			r.heard[from] = true
+			r.receivedFrom[from] = true
 		}
 		if !before.settled() || len(k.secrets.list) > 1 || k.secrets.current() != before {
 			k.updateSecretsLocked(r)
 		}
 	}
-	reply = k.noteLocked()
-	if reply.Reply = true; k.secrets.current().beats(n.secret()) || !n.Reply && n.lacks(reply.Set) {
+	reply = k.secretsMessageLocked()
+	if reply.Reply = true; k.secrets.current().precedes(n.secret()) || !n.Reply && n.lacks(reply.Set) {
 		return reply
 	}
 	return nil

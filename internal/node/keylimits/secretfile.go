@@ -92,13 +92,13 @@ func (f *secretFile) load() (list []secretUse, damage error) {
 
 // save writes the secrets that outline returns, unless they are saved already. It calls that under its lock,
 // so an older set never replaces a newer one.
-func (f *secretFile) save(outline func() []secretUse) {
+func (f *secretFile) save(snapshot func() []secretUse) {
 	if f.deps.DataDir == "" {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	list := outline()
+	list := snapshot()
 	if len(list) == 0 || !list[0].settled() || slices.Equal(list, f.saved) {
 		return
 	}

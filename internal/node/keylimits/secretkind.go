@@ -52,10 +52,10 @@ func (s secretsKind) Load() (durable.Loaded, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, use := range saved {
-		h := heldSecret{secretUse: use}
+		h := secretEntry{secretUse: use}
 		// A former secret may have overrides that only the peers still have. It has no time of use if it was
 		// current until a crash or a rollback, and then any saved count may be its own.
-		if until := time.Now().UnixMilli() + toldFor; use.Value != saved[0].Value {
+		if until := time.Now().UnixMilli() + peerStateTTL; use.Value != saved[0].Value {
 			if h.overridesUntil = until; use.UsedAt == 0 {
 				h.opaqueUntil = until
 			}
@@ -75,14 +75,14 @@ func (k *Keys) saveSecrets() {
 	k.secretFile.save(func() []secretUse {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		return k.outline
+		return k.published
 	})
 }
 
 // Progress leaves the wait for the peers' secrets to the counts, which need them.
 func (s secretsKind) Progress() (p durable.Progress) {
 	k := s.keys
-	if k.staff != nil && k.staff.HasOverrides() {
+	if k.admin != nil && k.admin.HasOverrides() {
 		p.Until = durable.Forever
 	} else if r := k.running.Load(); r != nil {
 		if until := tableUntil(r.counter); until != 0 {
@@ -130,8 +130,8 @@ func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	k, now := s.keys, time.Now().UnixMilli()
 	k.mu.Lock()
 	for _, x := range c.Secrets {
-		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(leftMost)), x.UsedAt}
-		k.secrets.merge(heldSecret{secretUse: use, overridesUntil: now + restoreFor})
+		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(maxRemainingMillis)), x.UsedAt}
+		k.secrets.merge(secretEntry{secretUse: use, overridesUntil: now + restoreFor})
 	}
 	k.updateSecretsLocked(k.running.Load())
 	k.mu.Unlock()

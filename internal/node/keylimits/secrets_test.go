@@ -26,11 +26,11 @@ const objection = `checker "limit" objects at a peak of 0 ppm: `
 // fullNode has real overrides too.
 type fullNode struct {
 	*node
-	desk *keyadmin.Desk
+	manager *keyadmin.Manager
 }
 
-// found starts a cluster with a secret of its own. Its nodes take no notice of other clusters.
-func (w *world) found(names ...string) (nodes []fullNode) {
+// bootstrap starts a cluster with a secret of its own. Its nodes take no notice of other clusters.
+func (w *world) bootstrap(names ...string) (nodes []fullNode) {
 	w.members, w.limits[0].Per = names, []policy.Source{{From: policy.Header, Name: "X-Key"}}
 	for _, name := range names {
 		nodes = append(nodes, w.startFull(Deps{Name: name, DataDir: w.t.TempDir()}))
@@ -66,7 +66,7 @@ func (w *world) startFull(deps Deps) fullNode {
 	n.Attach(desk)
 	s := w.setting()
 	s.Sums = true
-	n.Follow(s)
+	n.Apply(s)
 	return fullNode{n, desk}
 }
 
@@ -79,14 +79,16 @@ func (w *world) join(nodes ...fullNode) {
 	s := w.setting()
 	s.Sums = true
 	for _, n := range nodes {
-		n.Follow(s)
+		n.Apply(s)
 	}
 	time.Sleep(5 * time.Second)
 }
 
 // restoreInto merges all that one node has, with a pause after the secrets.
 func (n fullNode) restoreInto(nodes []fullNode, pause time.Duration) {
-	kinds := func(n fullNode) []durable.Kind { return []durable.Kind{n.SecretsKind(), n.desk.Kind(), n.CountsKind()} }
+	kinds := func(n fullNode) []durable.Kind {
+		return []durable.Kind{n.SecretsKind(), n.manager.Kind(), n.CountsKind()}
+	}
 	for i, kind := range kinds(n) {
 		for chunk, err := range kind.Export(n.w.t.Context(), durable.Scope{}) {
 			for _, to := range nodes {
@@ -107,7 +109,7 @@ func (n fullNode) restoreInto(nodes []fullNode, pause time.Duration) {
 func (n fullNode) change(action api.KeyAction, r api.KeyRequest) api.KeyChange {
 	n.w.t.Helper()
 	r.Name = "api"
-	done, err := n.desk.Change(n.w.t.Context(), action, r)
+	done, err := n.manager.Change(n.w.t.Context(), action, r)
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -117,7 +119,7 @@ func (n fullNode) change(action api.KeyAction, r api.KeyRequest) api.KeyChange {
 
 func (n fullNode) blocks(key string) bool {
 	e := n.Service().Limits().Entries[0]
-	_, blocked := e.Claims(nil, e.Hash([]byte(key)), "", 1)
+	_, blocked := e.AppendCharges(nil, e.Hash([]byte(key)), "", 1)
 	return blocked
 }
 
@@ -128,7 +130,7 @@ func (w *world) spend(what string, nodes []fullNode, key string, want int) {
 	w.t.Helper()
 	got := 0
 	for i := range 3 * perHour {
-		got += nodes[i%len(nodes)].ask(key, 1)
+		got += nodes[i%len(nodes)].send(key, 1)
 	}
 	if got != want {
 		w.t.Errorf(objection+"%s: %d requests of %s pass, want %d", what, got, key, want)
@@ -148,18 +150,18 @@ func TestRuleCountsAddUp_RestoredAndNewCountsShareOneLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				edit(&w.limits[0])
-				lost, live := w.found("old")[0], w.found("a", "b", "c")
+				lost, live := w.bootstrap("old")[0], w.bootstrap("a", "b", "c")
 				for _, key := range []string{"both", "reset", "reset before"} {
-					lost.ask(key, 5)
-					live[0].ask(key, 3)
+					lost.send(key, 5)
+					live[0].send(key, 3)
 				}
-				lost.ask("spent", perHour)
+				lost.send("spent", perHour)
 				lost.change(api.KeyReset, api.KeyRequest{Key: "reset before"})
-				lost.ask("reset before", 2)
+				lost.send("reset before", 2)
 				lost.restoreInto(live, 20*time.Second)
-				live[1].ask("both", 1)
+				live[1].send("both", 1)
 				lost.restoreInto(live, 0)
-				shown, err := live[2].desk.Show(w.t.Context(), api.KeyRequest{Name: "api", Key: "both"})
+				shown, err := live[2].manager.Show(w.t.Context(), api.KeyRequest{Name: "api", Key: "both"})
 				if err != nil || shown.Amounts[0].Left != perHour-9 {
 					t.Errorf(objection+"show gives %+v, %v", shown.Amounts, err)
 				}
@@ -177,14 +179,14 @@ func TestSumsAddUpOverSecretsAndAreRefundedOverThem(t *testing.T) {
 	inWorld(t, func(w *world) {
 		add := func(n fullNode, hits int64) int64 {
 			sums := n.Service().Sums()
-			claims := []keylimit.Claim{sums.Claim([]byte("ada"), 10, 24*time.Hour, time.Hour)}
+			claims := []keylimit.Charge{sums.NewCharge([]byte("ada"), 10, 24*time.Hour, time.Hour)}
 			if claims[0].Cost = max(hits, 0); hits < 0 {
 				sums.Subtract(w.t.Context(), &claims[0], -hits)
 			}
 			sums.Add(w.t.Context(), time.Now().Add(sums.Wait), claims)
 			return claims[0].Total()
 		}
-		lost, live := w.found("old")[0], w.found("a", "b", "c")
+		lost, live := w.bootstrap("old")[0], w.bootstrap("a", "b", "c")
 		add(lost, 5)
 		add(live[0], 3)
 		time.Sleep(2 * time.Second) // all nodes know that their secret is in use
@@ -198,9 +200,9 @@ func TestSumsAddUpOverSecretsAndAreRefundedOverThem(t *testing.T) {
 func TestRuleKeepSecrets_ClustersThatMergeKeepTheirCountsAndBlocks(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.limits = hourly(true)
-		first, second := w.found("a", "b"), w.found("c", "d")
+		first, second := w.bootstrap("a", "b"), w.bootstrap("c", "d")
 		for i, side := range [][]fullNode{first, second} {
-			side[0].ask("both", 4)
+			side[0].send("both", 4)
 			side[1].change(api.KeyBlock, api.KeyRequest{Key: fmt.Sprint("thief", i)})
 		}
 		all := slices.Concat(first, second)
@@ -224,16 +226,16 @@ func TestRuleKeepSecrets_ClustersThatMergeKeepTheirCountsAndBlocks(t *testing.T)
 func TestASecretGoesOnceItsCountsHaveEndedAndItsOverridesHaveMoved(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.limits[0].Default.Amounts[0].Period = time.Minute
-		first, second := w.found("a")[0], w.found("b")[0]
+		first, second := w.bootstrap("a")[0], w.bootstrap("b")[0]
 		first.change(api.KeyBlock, api.KeyRequest{Key: "other"})
-		second.ask("k", 1)
+		second.send("k", 1)
 		fingerprint := second.change(api.KeyBlock, api.KeyRequest{Key: "thief"}).Key.Fingerprint
 		w.join(first, second)
 		if time.Sleep(3 * time.Minute); first.secretCount() != 2 || !first.blocks("thief") {
 			t.Fatal("the secret of a block was dropped")
 		}
 		time.Sleep(2 * time.Minute)
-		if list, _ := second.desk.List("", ""); first.secretCount()+second.secretCount() != 2 || !second.blocks("thief") || len(list.Overrides) != 2 {
+		if list, _ := second.manager.List("", ""); first.secretCount()+second.secretCount() != 2 || !second.blocks("thief") || len(list.Overrides) != 2 {
 			t.Errorf("there are %d secrets, and the overrides %+v", first.secretCount(), list.Overrides)
 		}
 		if first.change(api.KeyUnset, api.KeyRequest{Fingerprint: fingerprint}); second.blocks("thief") {
@@ -244,7 +246,7 @@ func TestASecretGoesOnceItsCountsHaveEndedAndItsOverridesHaveMoved(t *testing.T)
 
 func TestRuleLaterAcrossSecrets_TheLatestOverrideOrRemovalApplies(t *testing.T) {
 	inWorld(t, func(w *world) {
-		sides := slices.Concat(w.found("a"), w.found("b"))
+		sides := slices.Concat(w.bootstrap("a"), w.bootstrap("b"))
 		for i, n := range sides {
 			other := sides[1-i]
 			other.change(api.KeySet, api.KeyRequest{Key: fmt.Sprint("blocked", i), Limit: []string{"99/hour"}})
@@ -267,7 +269,7 @@ func TestRuleLaterAcrossSecrets_TheLatestOverrideOrRemovalApplies(t *testing.T) 
 			}
 			time.Sleep(time.Second)
 		}
-		if list, _ := sides[0].desk.List("", ""); len(list.Overrides) != 2 {
+		if list, _ := sides[0].manager.List("", ""); len(list.Overrides) != 2 {
 			t.Errorf("the list is %+v", list.Overrides)
 		}
 	})
@@ -275,9 +277,9 @@ func TestRuleLaterAcrossSecrets_TheLatestOverrideOrRemovalApplies(t *testing.T) 
 
 func TestRuleLiveSecretStays_AnOldMachineChangesNeitherTheSecretNorTheFileOfTheLastRelease(t *testing.T) {
 	inWorld(t, func(w *world) {
-		old, live := w.found("old"), w.found("a", "b", "c")
-		old[0].ask("k", 2)
-		live[0].ask("k", 3)
+		old, live := w.bootstrap("old"), w.bootstrap("a", "b", "c")
+		old[0].send("k", 2)
+		live[0].send("k", 3)
 		before, older := live[0].currentSecret(), old[0].currentSecret()
 		all := slices.Concat(live, old)
 		w.join(all...)
@@ -289,7 +291,7 @@ func TestRuleLiveSecretStays_AnOldMachineChangesNeitherTheSecretNorTheFileOfTheL
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err = dir.Load(&saved); err != nil || saved.Value != before.Value || !saved.beats(older) {
+			if _, err = dir.Load(&saved); err != nil || saved.Value != before.Value || !saved.precedes(older) {
 				t.Errorf(objection+"v0.3.0 would use another secret at %s (%v)", n.deps.Name, err)
 			}
 			dir.Close()
@@ -299,8 +301,8 @@ func TestRuleLiveSecretStays_AnOldMachineChangesNeitherTheSecretNorTheFileOfTheL
 
 func TestTheSecretOfAnEmptyNodeGoesAtOnceEvenIfItIsTheOldest(t *testing.T) {
 	inWorld(t, func(w *world) {
-		all := slices.Concat(w.found("empty", "idle"), w.found("a"))
-		all[2].ask("k", 3)
+		all := slices.Concat(w.bootstrap("empty", "idle"), w.bootstrap("a"))
+		all[2].send("k", 3)
 		used := all[2].currentSecret().Value
 		w.join(all...)
 		for _, n := range all {
@@ -314,8 +316,8 @@ func TestTheSecretOfAnEmptyNodeGoesAtOnceEvenIfItIsTheOldest(t *testing.T) {
 
 func TestASecretBeyondTheBoundIsALoss(t *testing.T) {
 	inWorld(t, func(w *world) {
-		n := w.found("a")[0]
-		n.ask("k", 1)
+		n := w.bootstrap("a")[0]
+		n.send("k", 1)
 		for i := range keylimit.MaxSecrets {
 			if gaps := n.driver.List(durable.Secrets); len(gaps) > 0 {
 				t.Fatalf("with %d secrets: %v", n.secretCount(), gaps)
@@ -336,7 +338,7 @@ func TestALostSecretFileIsALoss(t *testing.T) {
 	inWorld(t, func(w *world) {
 		start, dir := w.alone()
 		a := start()
-		a.ask("k", 1)
+		a.send("k", 1)
 		a.stop()
 		for _, name := range []string{"state.json", "state.json.spare"} {
 			if err := os.Remove(filepath.Join(dir, name)); err != nil {

@@ -29,8 +29,8 @@ const (
 	// original. Ends within countsStep are taken for the same, or each note's delay would extend them.
 	countsSlack = int64(time.Minute / time.Millisecond)
 	countsStep  = countsSlack / 6
-	// toldFor is how long a secret is kept for the overrides that a peer has under it. They are fetched meanwhile.
-	toldFor = int64(time.Minute / time.Millisecond)
+	// peerStateTTL is how long a secret is kept for the overrides that a peer has under it. They are fetched meanwhile.
+	peerStateTTL = int64(time.Minute / time.Millisecond)
 	// A member is using a secret once it has named it for usingAfter, until it is silent for usingFor.
 	usingAfter, usingFor = 1500, 5000
 	// promoteEvery bounds how often a node lowers a Born. So nodes that disagree on the majority stop competing.
@@ -52,7 +52,7 @@ func (s secret) compare(other secret) int {
 	return cmp.Or(cmp.Compare(s.Born-1, other.Born-1), bytes.Compare(s.Value[:], other.Value[:]))
 }
 
-func (s secret) beats(other secret) bool { return s.compare(other) < 0 }
+func (s secret) precedes(other secret) bool { return s.compare(other) < 0 }
 
 // secretUse is a secret and what was counted under it.
 type secretUse struct {
@@ -64,8 +64,8 @@ type secretUse struct {
 	UsedAt int64 `json:"used_at,omitempty"`
 }
 
-// heldSecret is a member of the set.
-type heldSecret struct {
+// secretEntry is a member of the set.
+type secretEntry struct {
 	secretUse
 	hasOverrides   bool  // at this node
 	overridesUntil int64 // overrides under it may still arrive
@@ -73,28 +73,28 @@ type heldSecret struct {
 	opaqueUntil int64
 }
 
-func (h *heldSecret) hasState(now int64) bool {
+func (h *secretEntry) hasState(now int64) bool {
 	return now < h.CountsUntil || h.hasOverrides || now < h.overridesUntil
 }
 
-func (h *heldSecret) extend(until int64) {
+func (h *secretEntry) extend(until int64) {
 	if until > h.CountsUntil+countsStep {
 		h.CountsUntil = until
 	}
 }
 
-// user is what one member has named as its current secret.
-type user struct {
-	named        keylimit.Secret
-	since, heard int64
-	using        *keylimit.Secret // the last one that it has named for long enough
+// memberSecret is what one member has named as its current secret.
+type memberSecret struct {
+	named           keylimit.Secret
+	since, lastSeen int64
+	using           *keylimit.Secret // the last one that it has named for long enough
 }
 
 // secretSet is the secrets that a node knows. It is pure.
 type secretSet struct {
-	list       []heldSecret // the current one first
-	users      map[string]user
-	promotedAt int64
+	list          []secretEntry // the current one first
+	memberSecrets map[string]memberSecret
+	promotedAt    int64
 }
 
 // current returns the zero secret if there is none.
@@ -105,21 +105,21 @@ func (s *secretSet) current() secret {
 	return s.list[0].secret
 }
 
-func (s *secretSet) find(value keylimit.Secret) *heldSecret {
-	if i := slices.IndexFunc(s.list, func(h heldSecret) bool { return h.Value == value }); i >= 0 {
+func (s *secretSet) find(value keylimit.Secret) *secretEntry {
+	if i := slices.IndexFunc(s.list, func(h secretEntry) bool { return h.Value == value }); i >= 0 {
 		return &s.list[i]
 	}
 	return nil
 }
 
 // merge takes in a secret. It does not change the order; update does.
-func (s *secretSet) merge(in heldSecret) {
+func (s *secretSet) merge(in secretEntry) {
 	h := s.find(in.Value)
 	if h == nil {
 		s.list = append(s.list, in)
 		return
 	}
-	if in.beats(h.secret) {
+	if in.precedes(h.secret) {
 		h.Born = in.Born
 	}
 	h.extend(in.CountsUntil)
@@ -133,8 +133,8 @@ type activity struct {
 	tableUntil  int64 // when the last lasting count in its table ends, under whichever secret
 }
 
-// count notes activity, which was under the current secret.
-func (s *secretSet) count(now int64, a activity) {
+// recordActivity notes activity, which was under the current secret.
+func (s *secretSet) recordActivity(now int64, a activity) {
 	current := &s.list[0]
 	if a.decided {
 		current.UsedAt = now
@@ -151,19 +151,19 @@ func (s *secretSet) count(now int64, a activity) {
 	}
 }
 
-// hear notes the secret that a member has named as its current one.
-func (s *secretSet) hear(now int64, member string, value keylimit.Secret) {
-	if s.users == nil {
-		s.users = map[string]user{}
+// recordMemberSecret notes the secret that a member has named as its current one.
+func (s *secretSet) recordMemberSecret(now int64, member string, value keylimit.Secret) {
+	if s.memberSecrets == nil {
+		s.memberSecrets = map[string]memberSecret{}
 	}
-	u, known := s.users[member]
+	u, known := s.memberSecrets[member]
 	if !known || u.named != value {
 		u.named, u.since = value, now
 	}
-	if u.heard = now; now-u.since >= usingAfter && (u.using == nil || *u.using != value) {
+	if u.lastSeen = now; now-u.since >= usingAfter && (u.using == nil || *u.using != value) {
 		u.using = new(value)
 	}
-	s.users[member] = u
+	s.memberSecrets[member] = u
 }
 
 // usedByMajority reports whether most members are using a secret. A node outside the roster has no say, and
@@ -171,8 +171,8 @@ func (s *secretSet) hear(now int64, member string, value keylimit.Secret) {
 func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members []string) bool {
 	outside, using := !slices.Contains(members, self), 0
 	for _, name := range members {
-		u, heard := s.users[name]
-		if heard && outside && u.named == value {
+		u, seen := s.memberSecrets[name]
+		if seen && outside && u.named == value {
 			return true
 		}
 		if u.using != nil && *u.using == value {
@@ -184,13 +184,13 @@ func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members [
 
 // update chooses the current secret, and drops those without state. It returns the ones that have state and
 // are beyond the bound.
-func (s *secretSet) update(now int64, self string, members []string) (lost []heldSecret) {
-	maps.DeleteFunc(s.users, func(_ string, u user) bool { return now-u.heard > usingFor })
-	s.hear(now, self, s.current().Value)
+func (s *secretSet) update(now int64, self string, members []string) (lost []secretEntry) {
+	maps.DeleteFunc(s.memberSecrets, func(_ string, u memberSecret) bool { return now-u.lastSeen > usingFor })
+	s.recordMemberSecret(now, self, s.current().Value)
 	s.sort()
-	eligible := func(h heldSecret) bool { return h.settled() && h.hasState(now) }
+	eligible := func(h secretEntry) bool { return h.settled() && h.hasState(now) }
 	//mutant:live-secret-stays set -1
-	best := slices.IndexFunc(s.list, func(h heldSecret) bool { return eligible(h) && s.usedByMajority(h.Value, self, members) })
+	best := slices.IndexFunc(s.list, func(h secretEntry) bool { return eligible(h) && s.usedByMajority(h.Value, self, members) })
 	if best < 0 {
 		best = slices.IndexFunc(s.list, eligible)
 	}
@@ -203,7 +203,7 @@ func (s *secretSet) update(now int64, self string, members []string) (lost []hel
 			h.CountsUntil = 0
 		}
 	}
-	former := slices.DeleteFunc(s.list[1:], func(h heldSecret) bool {
+	former := slices.DeleteFunc(s.list[1:], func(h secretEntry) bool {
 		//mutant:keep-secrets set true
 		return !h.hasState(now)
 	})
@@ -213,12 +213,12 @@ func (s *secretSet) update(now int64, self string, members []string) (lost []hel
 }
 
 func (s *secretSet) sort() {
-	slices.SortFunc(s.list, func(a, b heldSecret) int { return a.compare(b.secret) })
+	slices.SortFunc(s.list, func(a, b secretEntry) int { return a.compare(b.secret) })
 }
 
-// outline returns what requests and the disk need. The use of the current secret is left out: it changes all
+// snapshot returns what requests and the disk need. The use of the current secret is left out: it changes all
 // the time, and after a restart it follows from the saved counts.
-func (s *secretSet) outline() []secretUse {
+func (s *secretSet) snapshot() []secretUse {
 	var list []secretUse
 	for i, h := range s.list {
 		if i == 0 {

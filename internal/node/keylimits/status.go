@@ -18,18 +18,18 @@ import (
 const (
 	// alarmAfter is how long members must be missing. A start or a change of the roster takes less.
 	alarmAfter = int64(5 * time.Second)
-	// fullFor is how long the alarm outlasts the last count that a full table lost.
-	fullFor = int64(5 * time.Minute)
+	// tableAlarmDuration is how long the alarm outlasts the last count that a full table lost.
+	tableAlarmDuration = int64(5 * time.Minute)
 )
 
-// troubles is what alarms must remember. Times are of the lease clock, and 0 is never.
-type troubles struct {
+// alarmState is what alarms must remember. Times are of the lease clock, and 0 is never.
+type alarmState struct {
 	minoritySince, strictSince int64
 	lost, lostAt               int64 // counts that were evicted or found no room
 }
 
-// lasts notes since when something holds, and reports whether that is long enough for an alarm.
-func lasts(since *int64, now int64, holds bool) bool {
+// persists notes since when something holds, and reports whether that is long enough for an alarm.
+func persists(since *int64, now int64, holds bool) bool {
 	if !holds {
 		*since = 0
 	} else if *since == 0 {
@@ -70,11 +70,11 @@ func (k *Keys) report() *report {
 		if i := slices.IndexFunc(k.setting.Outgoing, func(o policy.Limit) bool { return o.Name == l.Name && l.Default.Raises(o.Default) }); i >= 0 {
 			l = k.setting.Outgoing[i]
 		}
-		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.In(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: map[string]int64{}}
+		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: map[string]int64{}}
 		for result := range keylimit.Results {
-			c.Requests[result.String()] = k.tally.Of(l.Name)[result].Load()
+			c.Requests[result.String()] = k.registry.Of(l.Name)[result].Load()
 		}
-		c.UnknownPlans, c.UnknownPlanNames = k.tally.UnknownPlans(l.Name).Read()
+		c.UnknownPlans, c.UnknownPlanNames = k.registry.UnknownPlans(l.Name).Read()
 		r.Limits = append(r.Limits, c)
 	}
 	return r
@@ -97,19 +97,19 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		list = append(list, api.Alarm{Kind: kind, Words: fmt.Sprintf(format, args...)})
 	}
 	const repair = "fix: start the missing nodes or repair the network (UDP on the gossip port); subak members lists them"
-	now, t, serves := k.deps.Now(), &k.troubles, len(k.setting.Limits) > 0 && k.setting.Members != nil && !k.leaving
+	now, t, serves := k.deps.Now(), &k.alarmState, len(k.setting.Limits) > 0 && k.setting.Members != nil && !k.leaving
 	if lost := c.Evicted + c.Uncounted; lost != t.lost {
 		t.lost, t.lostAt = lost, now
 	}
-	if t.lostAt != 0 && now-t.lostAt < fullFor {
+	if t.lostAt != 0 && now-t.lostAt < tableAlarmDuration {
 		raise(api.AlarmKeyTable, "the table of keys is full at %d counts: %d counts of keys that had used little were given up, and %d new ones found no room, "+
 			"which only a strict limit refuses; fix: raise node.key_table and reload, or stop the client that invents keys", c.Most, c.Evicted, c.Uncounted)
 	}
-	if lasts(&t.minoritySince, now, serves && c.Minority) {
+	if persists(&t.minoritySince, now, serves && c.Minority) {
 		raise(api.AlarmKeyMinority, "only %d of %d nodes answer here, so each key gets only that fraction of what it had left; %s", c.Live, c.Members, repair)
 	}
 	switch {
-	case !lasts(&t.strictSince, now, serves && hasStrict(k.setting.Limits) && !c.StrictServes):
+	case !persists(&t.strictSince, now, serves && hasStrict(k.setting.Limits) && !c.StrictServes):
 	case 2*c.Live <= c.Members:
 		raise(api.AlarmKeyStrict, "strict key limits refuse every request: they need a majority, and only %d of %d nodes answer here; %s", c.Live, c.Members, repair)
 	default:
@@ -120,8 +120,8 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 	if err := k.diskFailure(); err != nil {
 		disk = append(disk, fmt.Sprintf("cannot save the counts of keys (%v): limits hold, but a restart of all nodes would forget them; fix: free or replace the disk of cluster.data_dir", err))
 	}
-	if k.staff != nil && k.staff.DiskProblem() != "" {
-		disk = append(disk, k.staff.DiskProblem())
+	if k.admin != nil && k.admin.DiskProblem() != "" {
+		disk = append(disk, k.admin.DiskProblem())
 	}
 	return append(list, api.AlarmOf(api.AlarmKeyDisk, disk)...)
 }

@@ -63,8 +63,8 @@ func (k *Keys) longestStrictPeriod() (longest time.Duration) {
 		for _, a := range e.All() {
 			include(a)
 		}
-		if k.staff != nil {
-			k.staff.EachOverride(e.Name, include)
+		if k.admin != nil {
+			k.admin.EachOverride(e.Name, include)
 		}
 	}
 	return longest
@@ -203,8 +203,8 @@ func (r *run) followRosterLocked(core *replication.Core, now int64, s *Setting) 
 	r.lineage, r.members = s.Lineage, s.Members
 }
 
-// leaveMarker saves the vote for the next process. The counter must have stopped.
-func (k *Keys) leaveMarker(r *run) {
+// saveStopMarker saves the vote for the next process. The counter must have stopped.
+func (k *Keys) saveStopMarker(r *run) {
 	k.mu.Lock()
 	needed, lineage := k.closed && hasStrict(k.setting.Limits), r.lineage
 	k.mu.Unlock()

@@ -98,7 +98,7 @@ func TestShortPeriodsEndTheWaitWithoutALoss(t *testing.T) {
 }
 
 // monthlyOverride has one key with a month of its own.
-type monthlyOverride struct{ lateStaff }
+type monthlyOverride struct{ lateAdmin }
 
 func (*monthlyOverride) EachOverride(_ string, visit func(policy.Allowed)) {
 	visit(policy.Allowed{Amounts: []policy.Amount{{Units: 5, Calendar: "month"}}})
@@ -108,9 +108,9 @@ func TestTheLongestPeriodCoversPlansBurstsAndOverrides(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.members, w.limits = []string{"a"}, strictPer(time.Minute)
 		a := w.start(Deps{Name: "a"})
-		expect := func(what string, least, most time.Duration) {
+		expect := func(what string, atLeast, atMost time.Duration) {
 			t.Helper()
-			if a.Follow(w.setting()); a.longestStrictPeriod() < least || a.longestStrictPeriod() > most {
+			if a.Apply(w.setting()); a.longestStrictPeriod() < atLeast || a.longestStrictPeriod() > atMost {
 				t.Errorf("with %s, got %v", what, a.longestStrictPeriod())
 			}
 		}
@@ -151,12 +151,12 @@ func TestTheFounderOfANewLineageServesAtOnceAndReportsTheLoss(t *testing.T) {
 		w.awaitReady(w.all()...)
 		c.expect("at first", "spent", perHour)
 		c.cut.Store(true)
-		c.Follow(Setting{Limits: w.limits})
+		c.Apply(Setting{Limits: w.limits})
 		time.Sleep(3 * time.Second)
 		w.members, w.lineage = []string{"c"}, 2
 		s := w.setting()
 		s.Regroups = 1
-		c.Follow(s)
+		c.Apply(s)
 		c.expect("after the regroup", "new", perHour)
 		c.expect("after the regroup", "spent", 0)
 		time.Sleep(2 * time.Second)
@@ -170,16 +170,16 @@ func TestABootstrappedMajorityNeedsNoOperator(t *testing.T) {
 		s := w.setting()
 		s.Bootstrapped = true
 		a, b := w.add(Deps{Name: "a"}), w.add(Deps{Name: "b"})
-		a.Follow(s)
+		a.Apply(s)
 		time.Sleep(20 * time.Second)
-		b.Follow(s)
+		b.Apply(s)
 		time.Sleep(73 * time.Second)
 		a.expect("without the third", "k", perHour)
 		a.expectGap("without the third")
 
 		b.Close()
 		b = w.add(Deps{Name: "b"})
-		b.Follow(s) // the flag was left in its command line
+		b.Apply(s) // the flag was left in its command line
 		time.Sleep(80 * time.Second)
 		b.expectGap("after a restart", "waits for the counts of c")
 	})
@@ -208,7 +208,7 @@ func TestOnlyAnIntactOriginalMarkerRestoresTheVoteAndOnlyOnce(t *testing.T) {
 			os.Rename(path+"2", path)
 		}, false, "it is a copy"},
 		{"of another lineage", func(w *world, _ string) { w.lineage++ }, false, ""},
-		{"too large for the table", func(w *world, _ string) { w.lots = 1 }, false, "node.key_table"},
+		{"too large for the table", func(w *world, _ string) { w.shards = 1 }, false, "node.key_table"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inWorld(t, func(w *world) {

@@ -60,7 +60,7 @@ var keyRemedies = []struct {
 func (g keyAudit) audit(ctx context.Context, maxGain float64) (Class, error) {
 	c := Class{Class: g.limit.Name, Unit: cmp.Or(g.limit.Unit, string(config.Requests))}
 	c.Notes = append(c.Notes, fmt.Sprintf("The audit plays %v.", g.limit.Default.Amounts[0]))
-	if !g.open && g.limit.Secret() {
+	if !g.open && g.limit.KeyIsSecret() {
 		c.Notes = append(c.Notes, "The audit assumes that your proxy authenticates clients and sets their key.")
 	}
 	g.results = map[behavior]float64{}
@@ -162,7 +162,7 @@ func (p *keyClient) prepare() {
 	if p.urgent && p.open {
 		p.plan = "best"
 	}
-	p.entry = keylimit.NewLimits([]policy.Limit{l}, keylimit.Setting{}).Entries[0]
+	p.entry = keylimit.NewLimits([]policy.Limit{l}, keylimit.Environment{}).Entries[0]
 	w := p.world
 	w.Slots, w.Tuning.Wait = keySlots, p.wait
 	w.Delay = func(_, _ *keynet.Node) time.Duration { return 15 * time.Millisecond }
@@ -195,7 +195,7 @@ func (p *keyClient) attempt(node *keynet.Node, useful bool, repeats int) {
 	if p.open {
 		key = p.key
 	}
-	claims, _ := p.entry.Claims(nil, p.entry.Hash(fmt.Append(nil, key)), p.plan, p.cost)
+	claims, _ := p.entry.AppendCharges(nil, p.entry.Hash(fmt.Append(nil, key)), p.plan, p.cost)
 	r := claims[0].Request
 	r.ID = r.ID/(table.Slots/keySlots) | 1
 	node.Request(r, func(v replication.Verdict, _ bool) {

@@ -30,7 +30,7 @@ type cluster struct {
 	nodes  []*keylimit.Limits
 	owners [table.Slots]uint8 // the node of each slot
 	flight []packet           // in the order of arrival
-	claims []keylimit.Claim
+	claims []keylimit.Charge
 	// canceled makes a request that would wait be decided at once, as by a deadline.
 	canceled context.Context
 }
@@ -61,7 +61,7 @@ func newCluster(shards int, delay time.Duration) *cluster {
 				c.flight = append(c.flight, packet{c.now + int64(c.delay), i, slices.Index(names, peer), slices.Clone(bytes)})
 			},
 		})
-		c.nodes = append(c.nodes, keylimit.NewLimits([]policy.Limit{limit}, keylimit.Setting{Counter: counter, Wall: time.Now}))
+		c.nodes = append(c.nodes, keylimit.NewLimits([]policy.Limit{limit}, keylimit.Environment{Counter: counter, Wall: time.Now}))
 	}
 	c.advance(5 * time.Second)
 	c.nodes[0].With(func(core *replication.Core, _ int64) {
@@ -95,7 +95,7 @@ func (c *cluster) advance(d time.Duration) {
 // decide takes a key's text to a verdict, as a door does.
 func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 	e := at.Entries[0]
-	c.claims, _ = e.Claims(c.claims[:0], e.Hash(text), "", 1)
+	c.claims, _ = e.AppendCharges(c.claims[:0], e.Hash(text), "", 1)
 	return at.Decide(c.canceled, c.claims)
 }
 
@@ -103,7 +103,7 @@ func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 func (c *cluster) decideAtOwner(number uint32) bool {
 	e, text := c.nodes[0].Entries[0], textOf(number)
 	key := e.Hash(text[:])
-	c.claims, _ = e.Claims(c.claims[:0], key, "", 1)
+	c.claims, _ = e.AppendCharges(c.claims[:0], key, "", 1)
 	return c.nodes[c.owners[table.SlotOf(key.ID)]].Decide(c.canceled, c.claims)
 }
 

@@ -115,7 +115,7 @@ func (c *cluster) borrow(texts [][]byte) {
 	at := c.nodes[0]
 	for range requests {
 		for i, text := range texts {
-			c.claims, _ = at.Entries[0].Claims(c.claims[:0], at.Entries[0].Hash(text), "", cost)
+			c.claims, _ = at.Entries[0].AppendCharges(c.claims[:0], at.Entries[0].Hash(text), "", cost)
 			at.With(func(core *replication.Core, now int64) {
 				if _, decided := core.Take(now, &c.claims[0].Request); !decided {
 					core.Wait(now, &c.claims[0].Request, &replication.Waiter{Done: func(replication.Verdict) {}})
