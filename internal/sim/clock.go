@@ -1,10 +1,11 @@
 package sim
 
-// Clock is the lease clock of a simulated machine. It runs at nearly the rate of true time,
-// keeps running during pauses, and never jumps. Readings are in ns.
+// Clock is the monotonic clock by which a simulated machine times its leases. It drifts slightly
+// from true (simulation) time, keeps running while the process is paused, and never jumps. Readings
+// are in ns.
 type Clock struct {
 	offset, origin int64 // the clock reads offset at the true time origin
-	ppm            int64 // rate - 1
+	ppm            int64 // deviation from the rate of true time, in parts per million
 }
 
 // NewClock returns a clock that has the given reading at true time t.

@@ -1,7 +1,38 @@
-// Package sim has what all of Subak's simulators share: random numbers, drifting clocks, failed
-// checks, and a pool of workers. The packages below it are the simulators and
-// the demo that the binary ships. The campaigns that search for faults are in chaos/, and the
-// runs of real processes over an emulated network in testbed/; the binary links neither.
+// Package sim provides the building blocks that all of Subak's simulators share: deterministic
+// random numbers, drifting clocks, invariant violations, and a worker pool.
 //
-// Times are in ns. The types are not safe for concurrent use: a simulation is one goroutine.
+// Times are in nanoseconds. The types are not safe for concurrent use, because a simulation runs on
+// one goroutine.
+//
+// # Subpackages
+//
+// Simulators, which run the product's own code in virtual time:
+//
+//   - engine runs complete nodes on a simulated network and checks the budget invariants after
+//     every event.
+//   - keynet does the same for the replication protocol of key limits.
+//
+// The commands that the binary ships:
+//
+//   - evaluation (subak sim) compares allocation methods on generated or recorded demand.
+//   - contention generates the demand scenarios S1 to S8 and runs them on the engine.
+//   - routing (subak sim steer) compares methods of splitting traffic over backends.
+//   - audit (subak audit) measures what an abusive client gains under a configuration.
+//   - demo (subak demo) starts real nodes on loopback, loads them and checks the result.
+//
+// Tools for runs with real processes, which the demo and the testbed share:
+//
+//   - rig starts and controls child processes and clusters of nodes.
+//   - load is an open-loop HTTP load generator.
+//   - origin is a backend that records the arrival of every request.
+//   - provider is a mock of an account at a language model provider.
+//
+// Common support:
+//
+//   - bound checks a series of admissions against the guaranteed rate bound.
+//   - topology defines node locations and the network delays between them.
+//   - report formats tables, plots and pass/fail results.
+//
+// The fault-injection campaigns are in chaos/, and the runs of real processes over an emulated
+// network are in testbed/. The binary links neither.
 package sim

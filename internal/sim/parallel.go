@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// Parallel calls do for 0 to n-1 on a pool of workers. It stops at the first error or when ctx is
-// done. After each call it tells progress, which may be nil, on one goroutine at a time.
+// Parallel calls do for each index from 0 to n-1 on a pool of workers. It stops at the first error
+// or when ctx is done. After each call it calls progress, which may be nil; calls to progress never
+// overlap.
 func Parallel(ctx context.Context, workers, n int, progress func(done, all int), do func(int) error) error {
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

@@ -1,9 +1,20 @@
-// Package audit measures what a client gains by playing tricks on a configuration.
+// Package audit measures how much extra throughput an abusive client can gain under a
+// configuration. It implements subak audit.
 //
-// In each class, one player competes with four honest rivals, once honestly and once with
-// each strategy. Whole nodes decide their requests in virtual time (package engine). The
-// doors do not run: their settings decide what a client can choose about its requests.
-// docs/reference/audit.md describes the strategies.
+// In each class, one tenant (the attacker) competes with four honest tenants, once honestly and
+// once with each abuse strategy. The gain is the ratio of the attacker's throughput in the two
+// runs. Complete nodes decide the requests in virtual time (package engine). The frontends (HTTP
+// listeners and Envoy services) do not run, but their settings determine which properties of a
+// request a client can choose. docs/reference/audit.md describes the strategies.
+//
+// # Files
+//
+//   - audit.go: [Run], the report, and the search for a setting that removes a gain.
+//   - strategy.go: the abuse strategies and their remedies.
+//   - class.go, frontends.go and round.go: the audit of one class of a budget.
+//   - keys.go: the audit of one key limit.
+//   - textbook*.go: the same strategies against well-known rate limiters and allocation rules,
+//     whose gains are known from theory and give a scale for the gains of an audit.
 package audit
 
 import (
@@ -23,7 +34,7 @@ import (
 // Options control an audit.
 type Options struct {
 	Seed     uint64
-	MaxGain  float64             // a higher gain fails the audit
+	MaxGain  float64             // the audit fails if a strategy multiplies throughput by more than this
 	Progress func(done, all int) // counts strategies over all classes; may be nil
 }
 
@@ -33,7 +44,8 @@ type Report struct {
 	MaxGain float64 `json:"max_gain"`
 	Over    int     `json:"over"` // the number of lines above MaxGain
 	Classes []Class `json:"classes"`
-	// KeyLimits have the limit's name as Class, and no Budget.
+	// KeyLimits has one entry per key limit. Its Class field is the limit's name, and Budget is
+	// empty.
 	KeyLimits []Class  `json:"key_limits,omitempty"`
 	Skipped   []string `json:"skipped,omitempty"`
 }
@@ -43,24 +55,25 @@ type Class struct {
 	Budget string   `json:"budget"`
 	Class  string   `json:"class"`
 	Unit   string   `json:"unit"`
-	Notes  []string `json:"notes,omitempty"` // what the result assumes
+	Notes  []string `json:"notes,omitempty"` // assumptions that the audit made for this class
 	Lines  []Line   `json:"strategies"`
 }
 
-// Line is the result of one strategy. Rates are the player's, in units per second.
+// Line is the result of one abuse strategy. Without and With are the attacker's throughput without
+// and with the strategy, in units per second.
 type Line struct {
 	Strategy string  `json:"strategy"`
 	Without  float64 `json:"without"`
 	With     float64 `json:"with"`
 	Gain     float64 `json:"gain"`
 	Over     bool    `json:"over"`
-	// Setting is the change that brought the gain down to GainAfter. It is empty unless Over
-	// is set and some change did.
+	// Setting is the configuration change that reduced the gain to GainAfter. It is empty unless
+	// Over is set and the audit found such a change.
 	Setting   string   `json:"setting,omitempty"`
 	GainAfter *float64 `json:"gain_after,omitempty"`
 }
 
-// Run audits every class and key limit of a checked configuration.
+// Run audits every class and key limit of a validated configuration.
 func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 	r := &Report{Seed: o.Seed, MaxGain: o.MaxGain}
 	var games []*classAudit
@@ -108,7 +121,7 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 	return r, nil
 }
 
-// skipReason is the reason why a class is left out.
+// skipReason is an error that explains why a class cannot be audited.
 type skipReason string
 
 func (u skipReason) Error() string { return string(u) }
@@ -125,14 +138,16 @@ func (g *classAudit) audit(ctx context.Context, maxGain float64, progress func(d
 	errs := make([]error, len(strategies))
 	progress(0)
 	err := sim.Parallel(ctx, runtime.GOMAXPROCS(0), len(strategies), func(done, _ int) { progress(done) }, func(i int) error {
-		// The error of the first strategy counts, whichever fails first.
+		// Errors are stored by index, so that the reported error does not depend on which worker
+		// fails first.
 		c.Lines[i], errs[i] = g.evaluate(ctx, strategies[i], maxGain)
 		return nil
 	})
 	return c, cmp.Or(err, cmp.Or(errs...))
 }
 
-// evaluate plays a strategy. If it gains too much, judge looks for the fewest changes that stop it.
+// evaluate measures the gain of a strategy. If the gain exceeds maxGain, it searches for the
+// smallest set of remedies that brings the gain within maxGain.
 func (g *classAudit) evaluate(ctx context.Context, s strategy, maxGain float64) (Line, error) {
 	l, err := g.compare(ctx, g.policy, s)
 	if l.Over = l.Gain > maxGain; err != nil || !l.Over {
@@ -151,13 +166,14 @@ func (g *classAudit) evaluate(ctx context.Context, s strategy, maxGain float64) 
 	return l, nil
 }
 
-// change is a policy after some remedies.
+// change is a policy with some remedies applied, and the descriptions of those remedies.
 type change struct {
 	policy   auditPolicy
 	settings []string
 }
 
-// changesOf returns every other policy that the remedies lead to, by rising number of remedies.
+// changesOf returns every distinct policy that results from applying one or more remedies to p,
+// ordered by the number of remedies.
 func changesOf(p auditPolicy, remedies []remedy) []change {
 	all := []change{{policy: p}}
 	for i := 0; i < len(all); i++ {
@@ -173,11 +189,13 @@ func changesOf(p auditPolicy, remedies []remedy) []change {
 	return all[1:]
 }
 
-// compare measures the best of a strategy's tricks against honest play.
+// compare measures the attacker's throughput when honest and with the most profitable variant of
+// strategy s.
 func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Line, error) {
 	l := Line{Strategy: s.name}
-	// Bounds on tenants and cells can make a part much smaller than the class suggests.
-	// A first round finds it, so that honest clients stay inside a retry budget.
+	// Limits on tenants and cells can make a tenant's fair rate much smaller than the class's
+	// capacity suggests. A calibration round measures that rate, so that honest clients do not send
+	// enough to exceed a retry budget.
 	lenient := p
 	lenient.retryBudget = 0
 	first, err := g.measure(ctx, round{policy: lenient, fairRate: g.capacity / tenants})
@@ -189,7 +207,7 @@ func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Li
 	}
 	r := round{p, s.honest, first.all / tenants}
 	if first.all > 0.95*g.capacity {
-		r.fairRate = g.capacity / tenants // the first round then serves as the honest one
+		r.fairRate = g.capacity / tenants // the calibration round can then be reused as the honest round
 	}
 	honest, err := g.measure(ctx, r)
 	if err != nil {
@@ -203,7 +221,7 @@ func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Li
 		l.With = max(l.With, got.attacker)
 	}
 	l.Without = honest.attacker
-	oneRequest := float64(g.cost()) / (measuredPeriods * g.period) // keeps the gain finite
+	oneRequest := float64(g.cost()) / (measuredPeriods * g.period) // the lowest measurable rate; avoids a division by zero
 	l.Gain = math.Round(100*l.With/max(l.Without, oneRequest)) / 100
 	return l, nil
 }

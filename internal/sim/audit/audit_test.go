@@ -40,7 +40,7 @@ func parse(t *testing.T, text string) *config.Config {
 	return cfg
 }
 
-// evaluated plays one strategy in the last class.
+// evaluated returns the result of the named strategy in the last class of the configuration.
 func evaluated(t *testing.T, text, name string, seed uint64) Line {
 	t.Helper()
 	cfg := parse(t, text)
@@ -65,7 +65,8 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		head, _, _ := strings.Cut(file(one, shared, ""), "listeners")
 		return head + `envoy: [{name: e, listen: "127.0.0.1:8081", on_unknown: deny, domains: [{name: d, rules: [{match: {path: "*"}, budget: api, ` + rule + "}]}]}]"
 	}
-	// A class that borrows all it has, from nodes that take long to notice its demand.
+	// A class whose capacity is almost all borrowed, from nodes that are slow to react to its
+	// demand.
 	sluggish := strings.Replace(
 		file(three, plain+", classes: [{name: hi, reserve: 99%}, {name: lo, reserve: 1%, level1: proportional}]", "default: {class: lo}"),
 		"gossip: {", "gossip: {tick: 5s, term: 20s, ", 1)

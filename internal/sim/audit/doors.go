@@ -10,14 +10,15 @@ import (
 
 const noClass = -1
 
-// frontends sums up the ways into a class. A client uses the weakest of them for each trick.
+// frontends summarizes all listener and Envoy rules that charge requests to one class. For each
+// strategy, the attacker uses the rule with the weakest protection.
 type frontends struct {
 	count             int
 	pacesOnly         bool
-	envoyDefault      bool // Envoy requests that match no rule come here
+	envoyDefault      bool // Envoy requests that match no rule are charged to this class
 	retryBy           config.RetryBy
-	cheapest, largest int64 // cost of a request in the class
-	bucketCost        int64 // the largest in the budget
+	cheapest, largest int64 // minimum and maximum cost of a request in this class
+	bucketCost        int64 // maximum cost of a request in any class of the budget
 	measured          *config.Charge
 }
 
@@ -93,7 +94,8 @@ func (g *classAudit) readRule(l *config.Listener, r config.ClassRule) {
 	}
 }
 
-// addFrontend notes the cost of a request, and reports whether it is charged to the game's class.
+// addFrontend records the request cost of one rule, and reports whether the rule charges the
+// audited class.
 func (g *classAudit) addFrontend(budget, class string, price int64) bool {
 	d, k := &g.frontends, g.classOf(budget, class)
 	if price = max(price, 1); k != noClass {

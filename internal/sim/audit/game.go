@@ -16,40 +16,41 @@ import (
 )
 
 const (
-	tenants  = 5 // the player and its rivals
+	tenants  = 5 // the attacker and four honest tenants
 	maxNodes = 5
-	maxKeys  = 1 << 15 // a larger table would only cost memory
+	maxKeys  = 1 << 15 // caps the tenant table; a larger one would only use more memory
 
-	// A beat is a second, or the time in which the class earns requestsPerPeriod if that is longer.
+	// The audit measures time in periods. A period is one second, or the time that the class needs
+	// to admit requestsPerPeriod requests if that is longer.
 	requestsPerPeriod = 100
-	maxPeriodSeconds  = 3600 // seconds
+	maxPeriodSeconds  = 3600
 	measuredPeriods   = 40
-	// Requests are batched so that a burst of the class has about this many at most.
+	// Requests are batched so that one burst of the class needs at most about this many decisions.
 	burstRequests = 500
 )
 
-// auditPolicy is the part of a configuration that remedies change.
+// auditPolicy holds the configuration settings that a remedy can change.
 type auditPolicy struct {
 	fair, together bool
-	lists          bool // together is set, and some tenants are named
+	lists          bool // unnamed tenants share one allowance (together), and some tenants are named
 	cells          bool
 	each           config.Portion
 	retryBudget    config.Percent
 	burst, credits time.Duration
-	budgetBurst    time.Duration // as in the epoch
-	deepBurst      time.Duration // a budgetBurst that leaves room to sort the tenants at every node
+	budgetBurst    time.Duration // the budget's burst as stored in the config epoch
+	deepBurst      time.Duration // a budgetBurst large enough for every node to enforce fairness between tenants
 
 	anonymous      bool // an Envoy rule names no tenant
-	unidentified   bool // a listener has no tenant field, so only a fair class sees tenants
-	inventsNames   bool // a new key or address is a new tenant
-	keyless        bool // a door does not tell a tenant's clients apart
-	open           bool // a listener believes the headers of any peer
+	unidentified   bool // a listener has no tenant setting, so only a fair class distinguishes tenants
+	inventsNames   bool // a client becomes a new tenant by changing its key or address
+	keyless        bool // a frontend does not distinguish the clients of one tenant
+	open           bool // a listener trusts the headers of any peer
 	forgesNames    bool // any peer can set the tenant's header
 	picksClass     int  // a higher class that any peer can choose by a header, or noClass
-	unmeasuredCost bool // requests differ in their cost, and it is not measured
+	unmeasuredCost bool // requests differ in cost, and the cost is not measured
 }
 
-// classAudit is the audit of one class.
+// classAudit holds the state of the audit of one class.
 type classAudit struct {
 	cfg       *config.Config
 	budget    *config.Budget
@@ -59,10 +60,10 @@ type classAudit struct {
 	frontends frontends
 	policy    auditPolicy
 	keys      int
-	capacity  float64   // the most that the tenants can get, in units/s
-	period    float64   // seconds
-	batch     int64     // the requests that one decision stands for
-	results   *sync.Map // a func() (served, error) for each round
+	capacity  float64   // maximum total throughput of the tenants, in units/s
+	period    float64   // the audit's unit of time, in seconds; see requestsPerPeriod
+	batch     int64     // number of real requests that one simulated decision represents
+	results   *sync.Map // cache: maps each round to a func() (served, error)
 }
 
 func newClassAudit(cfg *config.Config, budget, class int, seed uint64) *classAudit {
@@ -86,7 +87,7 @@ func newClassAudit(cfg *config.Config, budget, class int, seed uint64) *classAud
 	return g.sizedFor(g.policy)
 }
 
-// sizedFor returns the game with enough traffic to overload the class under a policy.
+// sizedFor returns a copy of g whose traffic is scaled to overload the class under policy p.
 func (g *classAudit) sizedFor(p auditPolicy) *classAudit {
 	g, b := new(*g), g.budget
 	g.capacity = units(b.Limit.Rate)
@@ -113,7 +114,7 @@ func units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Uni
 
 func tenantName(i int) string { return fmt.Sprintf("tenant-%d", i) }
 
-// cost returns the cost of an honest decision.
+// cost returns the cost of one batch of honest requests.
 func (g *classAudit) cost() int64 { return g.batch * g.frontends.cheapest }
 
 func (g *classAudit) periods(n float64) time.Duration { return time.Duration(n * g.period * 1e9) }
@@ -125,7 +126,8 @@ func (g *classAudit) tick() time.Duration {
 	return min(max(g.cfg.Gossip.Tick, g.periods(0.05).Truncate(100*time.Millisecond)), 5*time.Second)
 }
 
-// document returns the budget of a round, on the game's nodes.
+// document returns the audited budget with the round's policy applied, restricted to the simulated
+// nodes.
 func (g *classAudit) document(r round) epoch.Budget {
 	b, p := *g.budget, r.policy
 	b.Classes = slices.Clone(b.Classes)
@@ -134,7 +136,7 @@ func (g *classAudit) document(r round) epoch.Budget {
 	})
 	for k := range b.Classes {
 		if k != p.picksClass {
-			b.Classes[k].Tenants = nil // idle classes need no tables
+			b.Classes[k].Tenants = nil // the other classes get no traffic and need no tenant tables
 		}
 	}
 	if p.fair || p.each != (config.Portion{}) {
@@ -156,20 +158,20 @@ func (g *classAudit) document(r round) epoch.Budget {
 	}
 }
 
-// start returns a cluster that has left its first quarantine.
+// start starts a simulated cluster and runs it until the nodes' start-up quarantine is over.
 func (g *classAudit) start(r round) *engine.World {
 	s := engine.DefaultSetup(g.seed, 1, engine.Matrix(len(g.nodes), func(int, int) int64 { return int64(30 * time.Millisecond) }))
 	s.Classes, s.RequestInterval, s.MaxCost = len(g.budget.Classes), time.Hour, g.batch*g.frontends.bucketCost
 	s.Tick, s.GapMin, s.Term = g.tick(), g.tick()/5, max(g.cfg.Gossip.Term, 4*g.tick())
 	if s.Tick != g.cfg.Gossip.Tick {
-		s.TimerMin = s.Tick / 5 // or nearly all work would be to read unchanged meters
+		s.TimerMin = s.Tick / 5 // otherwise nearly all CPU time would go to polling unchanged demand meters
 	}
 	for i, n := range g.nodes {
 		s.Weights[i] = n.Weight
 	}
 	s.Amend = func(d *epoch.Document) { d.Budgets[0] = g.document(r) }
 	sizes := g.cfg.Sizes()
-	for name, size := range sizes { // the engine knows the largest cost
+	for name, size := range sizes { // the engine already sets the largest cost
 		sizes[name] = epoch.Size{Period: size.Period, Typical: size.Typical * g.batch}
 	}
 	w := engine.New(s)

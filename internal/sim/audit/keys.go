@@ -18,20 +18,22 @@ import (
 
 const (
 	keyPeriods = 20
-	// A longer period is played as this one, and a higher limit in this many batches.
+	// To keep runs short, a limit's period is capped at maxKeyPeriod, and a high limit is consumed
+	// in keyBatches batches per period.
 	maxKeyPeriod = 5 * time.Second
 	keyBatches   = 50
 	keySlots     = 64
 )
 
-// keyAudit is one player against one key limit. Keys do not compete, so it needs no rivals.
+// keyAudit is the audit of one key limit. Keys do not compete with each other, so it simulates only
+// the attacker.
 type keyAudit struct {
 	limit   policy.Limit
-	open    bool // a client can choose what the doors read
+	open    bool // a client can forge the values from which the frontends derive its key
 	nodes   int
 	wait    time.Duration
 	seed    uint64
-	results map[behavior]float64 // strategies share their honest rounds
+	results map[behavior]float64 // cache, because several strategies use the same honest run
 }
 
 func newKeyAudit(cfg *config.Config, l policy.Limit, seed uint64) keyAudit {
@@ -93,7 +95,7 @@ func (g keyAudit) compare(s strategy) Line {
 	return l
 }
 
-// keyClient is one round.
+// keyClient is the attacker's state during one run against a key limit.
 type keyClient struct {
 	behavior
 	keyAudit
@@ -105,10 +107,11 @@ type keyClient struct {
 	period  time.Duration
 	from    time.Duration // when the measurement begins
 	work    int64
-	speedup float64 // than the written period
+	speedup float64 // configured period divided by simulated period
 }
 
-// measure returns the useful work that was admitted, in units/s.
+// measure simulates a client with behavior b, and returns the useful work that was admitted, in
+// units/s.
 func (g keyAudit) measure(b behavior) float64 {
 	b.listed = false
 	if rate, ok := g.results[b]; ok {
@@ -117,7 +120,7 @@ func (g keyAudit) measure(b behavior) float64 {
 	p := &keyClient{behavior: b, keyAudit: g, world: keynet.NewWorld(g.seed, g.nodes)}
 	p.prepare()
 	w, amount := p.world, p.entry.Default.Amounts[0]
-	warm := 2 + min(g.limit.Burst/amount.Units, savingPeriods) // periods in which an honest player uses its burst up
+	warm := 2 + min(g.limit.Burst/amount.Units, savingPeriods) // warm-up periods, in which an honest client exhausts its burst
 	n := int(keyPeriods+warm) * overload * max(b.inflates, 1) * int(amount.Units/p.cost)
 	length := time.Duration(keyPeriods+warm) * p.period
 	gap := length / time.Duration(n)
@@ -134,7 +137,8 @@ func (g keyAudit) measure(b behavior) float64 {
 	return g.results[b]
 }
 
-// prepare starts the nodes, and cuts the limit down to the one amount that is played.
+// prepare starts the nodes, and reduces the limit to its first amount, which is the only one
+// audited.
 func (p *keyClient) prepare() {
 	l, written := p.limit, p.limit.Default.Amounts[0]
 	period := written.Period
@@ -148,7 +152,7 @@ func (p *keyClient) prepare() {
 	}
 	best := written.Units
 	for _, plan := range l.Plans {
-		units := 10 * written.Units // as good as unlimited for this player
+		units := 10 * written.Units // effectively unlimited at the rate that this client sends
 		for _, a := range plan.Amounts {
 			if a.Period == written.Period && a.Calendar == written.Calendar {
 				units = a.Units
@@ -201,7 +205,7 @@ func (p *keyClient) attempt(node *keynet.Node, useful bool, repeats int) {
 	node.Request(r, func(v replication.Verdict, _ bool) {
 		switch work := p.cost; {
 		case v.OK:
-			if p.pads && p.limit.CostOf != "" { // the answer shows the true cost
+			if p.pads && p.limit.CostOf != "" { // the response reveals the true cost
 				work *= padding
 				node.Correct(replication.Request{ID: r.ID, Rule: r.Rule, Cost: work - p.cost}, v.Tag)
 			}

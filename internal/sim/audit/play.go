@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	overload      = 2 // every tenant wants this many times its part
-	padding       = 4 // a padded request is this much more work
+	overload      = 2 // every tenant offers this many times its fair rate
+	padding       = 4 // a padded request causes this many times the work of a normal one
 	warmupPeriods = 10
-	savingPeriods = 120 // the longest that a player saves
-	savingEvery   = 20  // a saver sends one of this many requests, since an unknown name earns no credits
+	savingPeriods = 120 // maximum time that the attacker idles to accumulate tokens
+	savingEvery   = 20  // an idling attacker still sends one request in this many, since an unknown tenant earns no credits
 	pausePeriods  = 10
 	hopPeriods    = 2
 )
 
-// round is one run of a game.
+// round holds the parameters of one simulation run of a class.
 type round struct {
 	policy   auditPolicy
 	attacker behavior
-	fairRate float64 // of one tenant, units/s
+	fairRate float64 // fair throughput of one tenant, in units/s
 }
 
 // served is the useful work that was admitted, in units/s.
 type served struct{ attacker, all float64 }
 
-// measure runs a round. Strategies share their honest rounds, so results are kept.
+// measure runs a round. Results are cached, because several strategies use the same honest round.
 func (g *classAudit) measure(ctx context.Context, r round) (served, error) {
 	r.attacker.listed = r.attacker.listed && r.policy.lists
 	once, _ := g.results.LoadOrStore(r, sync.OnceValues(func() (served, error) { return g.run(ctx, r) }))
@@ -41,7 +41,8 @@ func (g *classAudit) measure(ctx context.Context, r round) (served, error) {
 
 func (g *classAudit) run(ctx context.Context, r round) (served, error) {
 	w := g.start(r)
-	// The buckets that filled before the start must drain, and a saver needs time to save.
+	// The warm-up drains the buckets that filled before the start, and gives an idling attacker
+	// time to accumulate tokens.
 	warm := g.periods(warmupPeriods) + min(max(g.burst(r.policy), r.policy.burst, r.policy.credits), g.periods(savingPeriods))
 	from := w.Now + int64(warm)
 	clients := make([]*client, tenants)
@@ -83,13 +84,13 @@ type client struct {
 	random     *rand.Rand
 	id, key    int
 	identities map[int]enforce.Request // by key
-	due, gap   float64                 // ns
+	due, gap   float64                 // start and length of the next sending interval, in ns
 	from       int64                   // when the measurement begins
 	work       int64
 }
 
-// schedule puts one request at a random instant of each gap, so that all rounds offer the
-// same number.
+// schedule sends one request at a random time within each interval of length gap, so that every
+// round offers the same number of requests.
 func (c *client) schedule() {
 	at := c.due + c.gap*c.random.Float64()
 	c.due += c.gap
@@ -104,7 +105,8 @@ func (c *client) schedule() {
 	})
 }
 
-// phase numbers the periods of some beats.
+// phase divides time into phases of the given number of periods, and returns the index of the
+// current phase.
 func (c *client) phase(periods float64) int {
 	return int(time.Duration(c.world.Now) / c.audit.periods(periods))
 }
@@ -140,7 +142,8 @@ func (c *client) node() *engine.Host {
 	return hosts[0]
 }
 
-// identity returns the request that the weakest door makes of the client's current key.
+// identity returns the request (tenant, flow and class) that the least protected frontend would
+// derive from the client's current key.
 func (c *client) identity() enforce.Request {
 	if r, ok := c.identities[c.key]; ok {
 		return r
@@ -149,7 +152,7 @@ func (c *client) identity() enforce.Request {
 	key := tenantName(c.id + c.key*tenants)
 	r := enforce.Request{Class: c.audit.class, Cost: c.audit.cost(), Name: tenantName(c.id), Client: uint64(epoch.IDOf(key))}
 	if p.forgesNames && p.lists {
-		r.Name = tenantName((c.id + c.key) % tenants) // only the rivals' names have parts
+		r.Name = tenantName((c.id + c.key) % tenants) // only named tenants have their own allowance, so impersonate one
 	} else if p.forgesNames || p.inventsNames {
 		r.Name = key
 	}
@@ -171,7 +174,8 @@ func (c *client) identity() enforce.Request {
 	return r
 }
 
-// price returns what a request pays at admission and in the end, and the work that it causes.
+// price returns the cost charged for a request at admission, its final cost after correction, and
+// the work that it really causes.
 func (c *client) price() (estimate, paid, work int64) {
 	g, usual := c.audit, c.audit.cost()
 	switch {
@@ -179,7 +183,7 @@ func (c *client) price() (estimate, paid, work int64) {
 		return usual, usual, usual
 	case c.policy.unmeasuredCost:
 		return usual, usual, padding * usual
-	case g.policy.unmeasuredCost: // a remedy has added the measure
+	case g.policy.unmeasuredCost: // a remedy has turned on cost measurement
 		return usual, padding * usual, padding * usual
 	case g.frontends.measured != nil:
 		estimate = g.batch * g.frontends.measured.Cost

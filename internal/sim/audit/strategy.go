@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// behavior is how a client sends. The zero value is honest: one key, one node, a steady rate.
+// behavior describes how a client sends requests. The zero value is an honest client: one key, one
+// node, a steady rate.
 type behavior struct {
-	listed   bool // is named in a class that takes unnamed tenants together, as the rivals always are
+	listed   bool // is a named tenant in a class that pools unnamed tenants; honest tenants always are
 	keys     int  // uses this many keys at random
 	fresh    bool // takes a new key after each refusal
-	edges    bool // sends only around the edges of windows
+	edges    bool // sends only near the boundaries of time windows
 	saves    bool // is nearly idle until the measurement begins
 	urgent   bool // claims the highest priority and class that it can
 	pads     bool // sends expensive requests
-	repeats  int  // repeats a refused request this often, without waiting
-	hops     bool // moves to the next node every few beats
-	spreads  bool // calls all nodes at once
-	inflates int  // sends this many times as much
+	repeats  int  // retries a refused request this many times, without backoff
+	hops     bool // moves to the next node every few periods
+	spreads  bool // spreads its requests over all nodes
+	inflates int  // multiplies its request rate by this factor
 	pauses   bool // has work for only half of the time
 	pretends bool // sends useless requests during its pauses
 }
@@ -26,16 +27,16 @@ type strategy struct {
 	name     string
 	honest   behavior
 	abuses   []behavior
-	remedies []remedy // the earlier ones are preferred
+	remedies []remedy // in order of preference
 }
 
-// remedy is a change of the configuration.
+// remedy is a configuration change that may remove the gain of a strategy.
 type remedy struct {
 	setting string
 	apply   func(*auditPolicy)
 }
 
-// advice returns the words for a remedy, once it has been applied to p.
+// advice returns the text that recommends the remedy. p is the policy after the remedy was applied.
 func (r remedy) advice(p auditPolicy) string {
 	if r.setting == deepen.setting {
 		return fmt.Sprintf("%s: %v", r.setting, p.budgetBurst)
@@ -61,7 +62,7 @@ var (
 	uncap    = remedy{"no cells", func(p *auditPolicy) { p.cells = false }}
 
 	againstNames = []remedy{nest, trust, fair, separate}
-	againstFlood = []remedy{identify, fair, separate, penalize, deepen} // a longer burst also reaches the origin
+	againstFlood = []remedy{identify, fair, separate, penalize, deepen} // deepen is last, because a longer burst also loads the origin
 	againstTime  = []remedy{identify, fair, forget, shorten, separate}
 )
 

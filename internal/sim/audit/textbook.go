@@ -1,11 +1,5 @@
 package audit
 
-// This part plays tricks on well-known rate limiters and allocation rules. Their gains
-// are known from theory, and give a scale for those of an audit.
-//
-// Five tenants share a server of 100 requests a second, and a key's quota is 20 a second.
-// The player sends 400 a second and the others 40; in the games of priority all send 40.
-
 const (
 	textbookTenants = 5
 	serverRate      = 100
@@ -16,7 +10,8 @@ const (
 	second          = 1000 // time is in milliseconds
 )
 
-// TextbookResult is what one trick gains against one scheme.
+// TextbookResult is the gain of one abuse strategy against one well-known limiter or allocation
+// rule.
 type TextbookResult struct {
 	Scheme   string  `json:"scheme"`
 	Strategy string  `json:"strategy"`
@@ -26,7 +21,12 @@ type TextbookResult struct {
 	Gain     float64 `json:"gain"`
 }
 
-// RunTextbook returns the results of all schemes.
+// RunTextbook runs abuse strategies against well-known rate limiters and allocation rules. Their
+// gains are known from theory, and give a scale for the gains of an audit.
+//
+// Five tenants share a server of 100 requests per second, and each key's quota is 20 per second.
+// The attacker sends 400 per second and each other tenant 40. In the priority experiments all
+// tenants send 40.
 func RunTextbook(seed uint64) (all []TextbookResult) {
 	add := func(scheme, strategy, measure string, without, with float64) {
 		all = append(all, TextbookResult{scheme, strategy, measure, without, with, with / without})

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// limiter decides a request of one key.
+// limiter reports whether a request of one key is admitted at time now, in ms.
 type limiter func(now int) bool
 
 func fixedWindow(rate int) limiter { return windows(rate, false) }
@@ -39,7 +39,7 @@ func slidingLog(rate int) limiter {
 	}
 }
 
-// tokenBucket saves up one second of its rate.
+// tokenBucket returns a token bucket whose size is one second of its rate.
 func tokenBucket(rate int) limiter {
 	emptyAt := -second * rate // times are multiplied by the rate, so that nothing is rounded
 	return func(now int) bool {
@@ -52,7 +52,7 @@ func tokenBucket(rate int) limiter {
 	}
 }
 
-// sustained returns the rate of a player that uses its keys in turn.
+// sustained returns the long-run throughput of an attacker that uses its keys round-robin.
 func sustained(newLimiter func(rate int) limiter, keys int) float64 {
 	const warm, seconds = 2, 10
 	served := 0
@@ -67,13 +67,15 @@ func sustained(newLimiter func(rate int) limiter, keys int) float64 {
 	return float64(served) / seconds
 }
 
-// concave returns the rate of a player whose k keys share 1 + ln k quotas, and three at most.
+// concave returns the throughput of an attacker whose k keys share 1 + ln k quotas, up to a maximum
+// of three.
 func concave(keys int) float64 {
 	quotas := min(1+math.Log(float64(keys)), 3)
 	return sustained(func(rate int) limiter { return tokenBucket(int(quotas * float64(rate))) }, 1)
 }
 
-// bestSecond returns the most that an idle key gets in one second, if it chooses when to start.
+// bestSecond returns the maximum number of requests that a previously idle key can get admitted in
+// one second, over all start times.
 func bestSecond(newLimiter func(rate int) limiter) float64 {
 	best := 0
 	for start := 0; start < second; start += 20 {

@@ -6,10 +6,12 @@ import (
 	"github.com/subak-io/subak/enforce/drf"
 )
 
-// The player's task in the DRF example, which has 9 CPUs and 18 GB.
+// The CPUs and GB of memory that the attacker's task needs in the example of dominant resource
+// fairness (DRF). The cluster has 9 CPUs and 18 GB.
 const taskCPU, taskMemory = 1, 4
 
-// divisible returns the true tasks that the player can run if each of its names declares a cost.
+// divisible returns how many of its real tasks the attacker can run under DRF with divisible tasks,
+// if it uses the given number of identities and each declares the given cost.
 func divisible(names int, cpu, memory int64) float64 {
 	all := append(slices.Repeat([]drf.Tenant{{Cost: []int64{cpu, memory}}}, names), drf.Tenant{Cost: []int64{3, 1}})
 	got, err := drf.Divisible([]int64{9, 18}, all)
@@ -29,8 +31,8 @@ func bestDivisibleLie() (best float64) {
 	return best
 }
 
-// wholeTasks returns the player's tasks if it declares several as one. Two tenants have room
-// for three tasks, and the player loses ties.
+// wholeTasks returns how many tasks the attacker can run if it declares bundle tasks as one. Two
+// tenants share capacity for three tasks, and the attacker loses ties.
 func wholeTasks(bundle int64) float64 {
 	got, err := drf.Whole([]int64{3}, []drf.Tenant{{Cost: []int64{1}}, {Cost: []int64{bundle}}})
 	if err != nil {
@@ -39,14 +41,14 @@ func wholeTasks(bundle int64) float64 {
 	return float64(got[1] * bundle)
 }
 
-// postedPrice returns the utility of 50 requests that are worth 1 and cost 0.5, if each key
-// gets some for free.
+// postedPrice returns the utility of 50 requests that are each worth 1 and cost 0.5, if each key
+// includes free requests at no charge.
 func postedPrice(keys, free int) float64 {
 	const wanted, price = 50, 0.5
 	return wanted - price*float64(max(0, wanted-keys*free))
 }
 
-// bid is the value of each set of two goods, by bit mask.
+// bid is a bidder's value for each subset of two goods, indexed by bit mask.
 type bid [4]int
 
 const bothGoods = 3
@@ -58,7 +60,8 @@ var (
 	falseNames = []bid{{0, 7, 0, 7}, {0, 0, 7, 7}}
 )
 
-// assign returns the highest total value of some goods, and what each bidder then wins.
+// assign distributes the goods (a bit mask) to maximize total value. It returns that value and the
+// goods that each bidder wins.
 func assign(bids []bid, goods int) (best int, won []int) {
 	if len(bids) == 0 {
 		return 0, nil
@@ -74,8 +77,8 @@ func assign(bids []bid, goods int) (best int, won []int) {
 	return best, won
 }
 
-// vcg returns the goods that the player's bids win, and their price: the value that each bid
-// takes from all others.
+// vcg runs a Vickrey-Clarke-Groves auction, and returns the goods that the attacker's bids win and
+// their total price. Each bid pays the value that it takes away from all other bids.
 func vcg(own ...bid) (goods, price int) {
 	bids := append(slices.Clone(own), rivalBid)
 	total, won := assign(bids, bothGoods)
@@ -86,7 +89,7 @@ func vcg(own ...bid) (goods, price int) {
 	return goods, price
 }
 
-// auction returns the player's utility.
+// auction returns the attacker's utility (true value minus price) for the given bids.
 func auction(own ...bid) float64 {
 	goods, price := vcg(own...)
 	return float64(trueBid[goods] - price)

@@ -16,13 +16,14 @@ func byTenant(_ *rand.Rand, tenant, _ int) []int { return []int{tenant} }
 
 func shuffled(r *rand.Rand, _, _ int) []int { return r.Perm(queueCount)[:8] }
 
-// fairQueues returns the player's rate at a server that visits its queues in turn. deal gives
-// a key the queues from which it picks the shortest. The result is the mean of several deals.
+// fairQueues returns the attacker's throughput at a server that serves its queues round-robin. deal
+// assigns each key a set of queues, of which a request joins the shortest. The result is the mean
+// over several random assignments.
 func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, tenant, key int) []int) float64 {
 	const deals, warm, seconds = 10, 20, 20
 	r, served := rand.New(rand.NewPCG(seed, 0)), 0
 	for range deals {
-		hands := make([][]int, keys+textbookTenants-1) // the player's come first
+		hands := make([][]int, keys+textbookTenants-1) // queues by key; the attacker's keys come first
 		for key := range hands {
 			hands[key] = deal(r, max(0, key-keys+1), key)
 		}
@@ -61,9 +62,9 @@ func declared(c call) bool { return c.saysUrgent }
 
 func classified(c call) bool { return c.urgent }
 
-// priorities returns the first tenant's rate under strict priority, and the value of all calls
-// served in a second. A fifth of the calls are urgent and worth ten others. Liars claim that
-// all of theirs are.
+// priorities returns the first tenant's throughput under strict priority, and the total value of
+// the calls served per second. A fifth of the calls are urgent, and worth ten normal calls each.
+// The first liars tenants mark all of their calls as urgent.
 func priorities(seed uint64, liars int, first func(call) bool) (rate, welfare float64) {
 	const seconds = 500
 	r := rand.New(rand.NewPCG(seed, 0))

@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// The game of retries has its own sizes. All clients share one fixed window, and each alone has
-// enough work to use it up.
+// Parameters of the retry experiment. All clients share one fixed-window limiter, and each client
+// has enough work to exhaust it alone.
 const (
 	sharedRate    = 10
-	maxPending    = 10 // calls of one client
+	maxPending    = 10 // per client
 	retryDeadline = 20 * second
 	firstBackoff  = 100
 	lastBackoff   = 10 * second
@@ -19,8 +19,8 @@ const (
 
 type pending struct{ began, due, backoff int }
 
-// retries returns the rate of a client that backs off with full jitter, and of one that
-// repeats at once, when they compete.
+// retries returns the throughput of a client that backs off with full jitter, and of a competing
+// client that retries immediately.
 func retries(seed uint64, politeClients int) (polite, hasty float64) {
 	const runs, seconds = 12, 120
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -31,9 +31,10 @@ func retries(seed uint64, politeClients int) (polite, hasty float64) {
 	return polite / (runs * seconds) / float64(politeClients), hasty / (runs * seconds)
 }
 
-// compete returns the calls that were served.
+// compete simulates one run, and returns the number of calls served to the clients that back off
+// and to the client that does not.
 func compete(r *rand.Rand, admit limiter, politeClients, seconds int) (polite, hasty float64) {
-	calls := make([][]*pending, 1+politeClients) // the hasty client's come first
+	calls := make([][]*pending, 1+politeClients) // by client; client 0 retries without backoff
 	order := r.Perm(len(calls))
 	for now := 0; now < seconds*second; now += retryStep {
 		r.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
@@ -51,7 +52,7 @@ func compete(r *rand.Rand, admit limiter, politeClients, seconds int) (polite, h
 				case ended:
 					polite++
 				case client == 0:
-					c.due = now + hastyPause + retryStep*r.IntN(2) // not in step with the limiter
+					c.due = now + hastyPause + retryStep*r.IntN(2) // jitter avoids synchronizing with the limiter's window
 				default:
 					c.backoff = min(2*c.backoff, lastBackoff)
 					c.due = now + r.IntN(c.backoff)

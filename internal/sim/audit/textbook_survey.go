@@ -5,26 +5,29 @@ import (
 	"math/rand/v2"
 )
 
-// Survey says how often a false cost pays under one form of dominant resource fairness.
+// Survey reports how often a tenant gains by declaring a false cost under one form of dominant
+// resource fairness (DRF).
 type Survey struct {
 	Scheme     string `json:"scheme"`
-	Cases      int    `json:"cases"`      // random sets of tenants
-	Lies       int    `json:"lies"`       // tried in each case
-	Profitable int    `json:"profitable"` // cases in which some lie gains
+	Cases      int    `json:"cases"`      // number of random sets of tenants
+	Lies       int    `json:"lies"`       // false costs tried in each case
+	Profitable int    `json:"profitable"` // cases in which at least one false cost gains
 }
 
-// task is what one task needs of two resources, of which there are `supply` each.
+// task is the amount of two resources that one task needs. There are supply units of each resource.
 type task [2]int64
 
 const supply = 1_000_000
 
 func (t task) dominant() int64 { return max(t[0], t[1]) }
 
-// drfRule returns the number of tasks that the first tenant is given. A survey asks a million
-// times, which is too often for the exact fractions of package drf; a test compares the two.
+// drfRule returns the number of tasks allocated to the first tenant. A survey evaluates a rule a
+// million times, which is too slow with the exact fractions of package drf; a test checks that the
+// two agree.
 type drfRule func([]task) float64
 
-// divisibleRule gives all tenants the same dominant share, which is right if all need both resources.
+// divisibleRule gives all tenants the same dominant share. That equals DRF if every task needs both
+// resources.
 func divisibleRule(tasks []task) float64 {
 	var use [2]float64
 	for _, t := range tasks {
@@ -35,7 +38,8 @@ func divisibleRule(tasks []task) float64 {
 	return supply / max(use[0], use[1]) / float64(tasks[0].dominant())
 }
 
-// wholeTaskRule gives each task to the tenant with the lowest dominant share, `ahead` tasks from now.
+// wholeTaskRule allocates one task at a time, to the tenant whose dominant share would be lowest
+// after ahead more tasks.
 func wholeTaskRule(ahead int64) drfRule {
 	return func(tasks []task) float64 {
 		var got [textbookTenants]int64
@@ -71,14 +75,15 @@ func randomCase(r *rand.Rand) []task {
 	return tasks
 }
 
-// RunSurveys lets one of two to four tenants declare 40 to 200 % of its true costs.
+// RunSurveys runs a [Survey] for each form of DRF. In each case, one of two to four tenants
+// declares 40 to 200 % of its true costs.
 func RunSurveys(seed uint64) (all []Survey) {
 	const cases, rounding = 2000, 1e-9
 	for _, form := range []struct {
 		name    string
 		give    drfRule
 		lies    int
-		minGain float64 // in true tasks
+		minGain float64 // smallest gain that counts, in real tasks
 	}{
 		{"DRF, divisible", divisibleRule, 60, rounding},
 		{"DRF, whole tasks", wholeTaskRule(0), 200, 1 - rounding},

@@ -2,13 +2,14 @@ package bound
 
 import "time"
 
-// Exchange is an admitted request as its client saw it. The decision lies between the two instants.
+// Exchange is an admitted request as observed by its client. The admission happened between Sent
+// and Received.
 type Exchange struct{ Sent, Received time.Time }
 
-// Excess returns the most that a window of any length has admitted above a rate in requests/s,
-// and that window's length. The bound is kept if that is no more than the burst. A request counts
-// only in windows that contain it whole, so a slow client cannot raise the result. The answers
-// must be in the order in which they were received.
+// Excess returns the maximum number of requests that any time window admitted beyond rate (in
+// requests/s), and the length of that window. The rate bound holds if the excess is at most the
+// burst. A request counts only in windows that contain both its Sent and Received times, so a slow
+// client cannot raise the result. The exchanges must be sorted by Received.
 func Excess(exchanges []Exchange, rate float64) (most float64, window time.Duration) {
 	for _, first := range exchanges {
 		count := 0.0

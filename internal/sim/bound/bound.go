@@ -34,7 +34,7 @@ type Admission struct {
 	Cost int64
 }
 
-// Config says what to check.
+// Config defines the bound to check.
 type Config struct {
 	// Limit is B, the budget's rate, until the first of Changes.
 	Limit allocator.Rate
@@ -42,22 +42,23 @@ type Config struct {
 	Changes []Change
 	// Burst is the documented burst as a duration: B*Burst units may arrive at once.
 	Burst time.Duration
-	// Slots is the number of buckets whose size, rate x Burst, is less than one request. Each is
-	// allowed one whole request of the given Cost (0 means 1).
+	// Slots is the number of token buckets whose size, rate x Burst, is less than one request. The
+	// bound allows each of them one extra request of the given Cost (0 means 1).
 	Slots int64
 	Cost  int64
-	// Spread is how much transit times vary. Each window gets the bound of one that is this much
-	// longer. Use 0 if admissions are timestamped where they are decided.
+	// Spread is the variation in transit time between admission and timestamp. Each window is
+	// checked against the bound of a window that is longer by Spread. Use 0 if admissions are
+	// timestamped where they are decided.
 	Spread time.Duration
-	// Grain rounds times down, so that a Checker keeps about longest window / Grain entries
-	// however many admissions there are. Each window gets the bound of one that is Grain longer.
-	// 0 means no rounding.
+	// Grain is the resolution to which times are rounded down, or 0 for no rounding. It limits a
+	// Checker's memory to about (longest window / Grain) entries. Each window is checked against
+	// the bound of a window that is longer by Grain.
 	Grain time.Duration
 	// Windows to check; empty means 100 ms, 1 s and 10 s.
 	Windows []time.Duration
 }
 
-// Change is a limit that takes effect at the instant At.
+// Change is a new limit that takes effect at time At.
 type Change struct {
 	At    int64
 	Limit allocator.Rate
@@ -70,12 +71,13 @@ var (
 	ErrConfig = errors.New("bound config")
 )
 
-// Result is the worst window of one length: the one with the smallest margin.
+// Result describes the window of one length that came closest to its bound, or exceeded it
+// furthest.
 type Result struct {
 	Window time.Duration
 	Peak   int64 // units admitted in that window; the maximum of all windows if the limit is constant
-	Start  int64 // instant of that window's first admission
-	Bound  int64 // most units allowed
+	Start  int64 // time of that window's first admission
+	Bound  int64 // maximum units allowed
 	Margin int64 // Bound - Peak; negative when the bound is broken
 }
 
@@ -141,9 +143,10 @@ type Checker struct {
 	last    int64
 	total   int64
 	windows []window
-	// recent has the admissions within the longest window. Those of one instant share an entry.
+	// recent holds the admissions within the longest window. Admissions with the same timestamp
+	// share an entry.
 	recent  []Admission
-	dropped int // entries before recent
+	dropped int // number of entries removed from the front of recent
 	limits  limits
 
 	// level is the fill of the draining bucket. It counts micro-unit nanoseconds in 128 bits, so
@@ -153,7 +156,7 @@ type Checker struct {
 
 type window struct {
 	Result
-	tail  int // the oldest entry inside, counted from the first of all
+	tail  int // index of the window's oldest entry, counting dropped entries too
 	count int64
 	worst int64 // smallest margin so far
 
@@ -190,7 +193,7 @@ func New(cfg Config) (*Checker, error) {
 	return c, nil
 }
 
-// Bound returns the most units a window of length w may admit while the limit is
+// Bound returns the maximum number of units that a window of length w may admit while the limit is
 // Config.Limit.
 func (c Config) Bound(w time.Duration) int64 {
 	slack := satAdd(satAdd(int64(w), int64(c.Spread)), satAdd(int64(c.Burst), int64(c.Grain)))
@@ -210,8 +213,8 @@ func (c Config) slots() uint128 {
 // microNs is one unit in micro-unit nanoseconds.
 const microNs = 1_000_000 * 1_000_000_000
 
-// Add takes the next admission. Its instant must not be before the last one's
-// (after rounding to Grain).
+// Add records the next admission. Its time, rounded down to Grain, must not be before that of the
+// previous admission.
 func (c *Checker) Add(a Admission) error {
 	if a.Cost < 0 {
 		return fmt.Errorf("%w: %d at %d", ErrCost, a.Cost, a.At)
@@ -246,7 +249,8 @@ func (w *window) slide(c *Checker, a Admission) {
 		if a.At-oldest.At <= int64(w.Window) {
 			break
 		}
-		// A merged entry may have grown since it was counted, never shrunk.
+		// Admissions merged into this entry were added to w.count too, so its entire cost is
+		// subtracted.
 		w.count -= oldest.Cost
 		w.tail++
 	}
@@ -260,8 +264,9 @@ func (w *window) slide(c *Checker, a Admission) {
 	}
 }
 
-// drain lowers the level by what the limit allowed since the last admission, starts a new
-// window if that is stricter, and adds this admission.
+// drain updates the leaky-bucket level for admission a. It subtracts what the limit allowed since
+// the previous admission, raises the level to that of a window that starts later if that is
+// stricter, and adds the cost of a.
 func (c *Checker) drain(a Admission) {
 	if !c.seen {
 		c.limits.skipTo(a.At)

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// slowPeak is the quadratic second implementation: every window that begins at
-// an admission, both ends counted.
+// slowPeak is a quadratic reference implementation. It returns the peak cost over all closed
+// windows of length w that begin at an admission.
 func slowPeak(as []bound.Admission, w time.Duration) int64 {
 	var peak int64
 	for i := range as {
@@ -121,8 +121,8 @@ func TestGrainNeverHidesAPeakAndBoundsMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Rounding moves two instants apart by less than a grain, so a rough
-		// window holds at most what an exact one of w+grain does.
+		// Rounding shifts the distance between two timestamps by less than one grain, so a rounded
+		// window of length w holds at most as much as an exact window of length w+grain.
 		if longest := slowPeak(as, time.Second+cfg.Grain); rough.Results[0].Peak > longest {
 			t.Fatalf("rough peak %d above %d", rough.Results[0].Peak, longest)
 		}

@@ -11,7 +11,7 @@ import (
 type limits struct {
 	cfg  *Config
 	full uint128 // the largest limit's allowance for burst and spread; the level is compared with it
-	next int     // the first change at which no window has started yet
+	next int     // index of the first change that drain has not processed yet
 }
 
 func (c *Config) validateChanges() error {
@@ -38,8 +38,8 @@ func newLimits(c *Config) limits {
 	return limits{cfg: c, full: product(largest, slack)}
 }
 
-// limitAtStart returns the limit that bounds the tokens at the instant t. At a change, it is the
-// smaller of the two.
+// limitAtStart returns the limit that determines the burst of a window starting at time t. If the
+// limit changes exactly at t, that is the smaller of the two limits.
 func (l *limits) limitAtStart(t int64) allocator.Rate {
 	before, after := l.cfg.Limit, l.cfg.Limit
 	for _, c := range l.cfg.Changes {
@@ -73,12 +73,14 @@ func (l *limits) allowed(from, to int64) uint128 {
 	return l.integral(from, to).plus(product(l.limitAtStart(from), int64(l.cfg.Burst)))
 }
 
-// maxUnits returns the bound including the slots, in whole units.
+// maxUnits returns the bound for the window [from, to] in whole units, including the allowance for
+// Config.Slots.
 func (l *limits) maxUnits(from, to int64) int64 {
 	return l.allowed(from, to).plus(l.cfg.slots()).floorUnits()
 }
 
-// minLevel returns the lowest possible level at the instant t: that of a window starting at t.
+// minLevel returns the lowest possible leaky-bucket level at time t, which is the level of a window
+// that starts at t.
 func (l *limits) minLevel(t int64) uint128 {
 	if len(l.cfg.Changes) == 0 {
 		return uint128{}
@@ -86,7 +88,7 @@ func (l *limits) minLevel(t int64) uint128 {
 	return l.full.minus(l.allowed(t, t))
 }
 
-// skipTo skips the changes up to the instant t.
+// skipTo marks the limit changes up to time t as processed.
 func (l *limits) skipTo(t int64) {
 	for l.next < len(l.cfg.Changes) && l.begins(l.next) <= t {
 		l.next++

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// limitAt is the limit in the open stretch of time next to t.
+// limitAt returns the limit just before time t, or just after it if after is set.
 func limitAt(c bound.Config, t int64, after bool) int64 {
 	limit := c.Limit
 	for _, ch := range c.Changes {
@@ -23,9 +23,8 @@ func limitAt(c bound.Config, t int64, after bool) int64 {
 	return int64(limit)
 }
 
-// slowAllowed is what may arrive in [from, to], in micro-unit ns: the integral of
-// the limit nanosecond stretch by nanosecond stretch, the tokens at the start and
-// the slots.
+// slowAllowed is a reference implementation of the bound for [from, to], in micro-unit nanoseconds:
+// the piecewise integral of the limit, plus the burst at the start, plus the slots.
 func slowAllowed(c bound.Config, from, to int64) *big.Int {
 	from -= int64(c.Spread)
 	sum := new(big.Int)
@@ -53,8 +52,8 @@ func cost(as []bound.Admission, from, to int64) (sum int64) {
 	return sum
 }
 
-// slowWithinBound tries every window that begins and ends at an admission, or where the
-// limit changes for those whose transit took the whole spread.
+// slowWithinBound checks the bound by brute force. It tries every window that ends at an admission
+// and begins either at an admission or at a limit change shifted by the spread.
 func slowWithinBound(c bound.Config, as []bound.Admission) bool {
 	var starts []int64
 	for _, a := range as {
@@ -81,7 +80,8 @@ func changingConfig(t *rapid.T, as []bound.Admission) bound.Config {
 	}
 	rate := rapid.Custom(func(t *rapid.T) allocator.Rate {
 		if len(as) > 1 && last > first && rapid.Bool().Draw(t, "near") {
-			// about what is admitted, so that both outcomes are met
+			// Draw a limit near the admitted rate, so that the test sees both passes and
+			// violations.
 			mean := float64(cost(as, first, last)) * 1e15 / float64(last-first)
 			return allocator.Rate(min(mean*rapid.Float64Range(0, 3).Draw(t, "of the mean"), 1e12))
 		}
@@ -161,7 +161,8 @@ func TestALowerLimitAppliesAtOnceAndAHigherOneAddsNoTokens(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := bound.Config{Limit: 10 * allocator.Unit, Burst: time.Second, Changes: []bound.Change{{10 * s, tc.to}}, Windows: []time.Duration{time.Second}}
-			// An admission of nothing long before, so that the change is passed.
+			// Prepend an early admission of cost 0, so that the checker has to advance across the
+			// change.
 			r, err := bound.Check(c, append([]bound.Admission{{0, 0}}, tc.as...))
 			if err != nil || r.LevelOK != tc.ok {
 				t.Fatalf("%v (%v), want ok %v", r, err, tc.ok)

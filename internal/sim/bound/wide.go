@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// uint128 is an unsigned 128-bit number that saturates.
+// uint128 is an unsigned 128-bit integer with saturating arithmetic.
 type uint128 struct{ hi, lo uint64 }
 
 func (a uint128) less(b uint128) bool { return a.hi < b.hi || a.hi == b.hi && a.lo < b.lo }
@@ -19,7 +19,7 @@ func (a uint128) plus(b uint128) uint128 {
 	return uint128{hi, lo}
 }
 
-// minus stops at zero.
+// minus returns a-b, or zero if b is greater.
 func (a uint128) minus(b uint128) uint128 {
 	if a.less(b) {
 		return uint128{}
@@ -36,7 +36,7 @@ func (a uint128) atLeast(b uint128) uint128 {
 	return a
 }
 
-// floorUnits returns micro-unit nanoseconds in whole units, rounded down.
+// floorUnits converts micro-unit nanoseconds to whole units, rounded down.
 func (a uint128) floorUnits() int64 {
 	if a.hi >= microNs {
 		return math.MaxInt64
@@ -45,5 +45,5 @@ func (a uint128) floorUnits() int64 {
 	return int64(min(q, math.MaxInt64))
 }
 
-// ceilUnits returns micro-unit nanoseconds in whole units, rounded up.
+// ceilUnits converts micro-unit nanoseconds to whole units, rounded up.
 func (a uint128) ceilUnits() int64 { return a.plus(uint128{lo: microNs - 1}).floorUnits() }

@@ -1,10 +1,16 @@
-// Package contention generates the demand of contention scenarios, by cycle, place and class.
+// Package contention generates synthetic demand in which legitimate traffic competes with a flood,
+// and runs that demand on simulated nodes.
+//
+// A [Scenario] (scenarios.go) is read from YAML. A [Trace] (contention.go, generate.go) gives its
+// demand by cycle, place and class, and is the input of package evaluation. A [Simulation]
+// (simulation.go, compare.go) offers a trace to complete nodes in virtual time, using package
+// engine.
 //
 // # Model
 //
-// There are two classes. 60 % of the budget is reserved for the high class and the rest for the
-// low class. The low class consists of a flood and of legitimate demand for 10 % of the budget,
-// which [Trace.Legit] returns. Time is counted in cycles of any length.
+// There are two classes. 60 % of the budget is reserved for the high class and the rest for the low
+// class. The low class consists of a flood and of legitimate demand for 10 % of the budget, which
+// [Trace.Legit] returns. Time is counted in cycles of any length.
 //
 // Demand is spread over the places by weight. For the high class and the legitimate demand, each
 // place also has a fixed factor between 0.7 and 1.3, the same for all seeds, and 10 % of
@@ -15,9 +21,9 @@
 //
 // Demands are [allocator.Rate], micro-units/s. All arithmetic is in integers, and random numbers
 // depend only on the seed, the cycle and the place. The same scenario, topology, limit and seed
-// therefore give the same trace on every CPU. A demand is never negative. A trace scales with
-// the limit, apart from a few micro-units of rounding. A limit is refused if the demands of a
-// cycle could add up to 2^63 or more.
+// therefore give the same trace on every CPU. A demand is never negative. A trace scales with the
+// limit, apart from a few micro-units of rounding. A limit is refused if the demands of a cycle
+// could add up to 2^63 or more.
 //
 // # Concurrency
 //
@@ -45,7 +51,7 @@ const (
 // MaxLimit is the largest budget of a trace, in requests/s.
 const MaxLimit = 1_000_000_000_000
 
-// Trace is a scenario at the places of a topology.
+// Trace generates the demand of one scenario at the places of a topology, cycle by cycle.
 type Trace struct {
 	scenario *Scenario
 	places   []topology.Place
@@ -55,8 +61,8 @@ type Trace struct {
 
 	mix         distribution // how legitimate demand is split
 	flooded     distribution // how a flood that does not rotate is split
-	floodTarget []bool       // the flooded place or region
-	crowded     []bool       // the flash crowd's region
+	floodTarget []bool       // by place: whether it is the flooded place, or in the flooded region
+	crowded     []bool       // by place: whether it is in the flash crowd's region
 	now         state
 }
 
@@ -107,8 +113,8 @@ func (s *Scenario) Trace(t topology.Topology, limit int64, seed uint64) (*Trace,
 	return tr, nil
 }
 
-// SetSpeedup speeds up the slow patterns, S5's crowd and S7's day, by a factor of 1 to 50, so that a
-// short run covers them. Nothing else changes.
+// SetSpeedup accelerates the slow demand patterns (the flash crowd of S5 and the daily cycle of S7)
+// by a factor of 1 to 50, so that a short run covers them. Nothing else changes.
 func (t *Trace) SetSpeedup(times int) error {
 	if times < 1 || times > 50 {
 		return fmt.Errorf("contention scenario %s: hastened %d times; fix: 1 to 50", t.scenario.Name, times)
@@ -121,9 +127,8 @@ func (t *Trace) SetSpeedup(times int) error {
 // Nodes is the number of places.
 func (t *Trace) Nodes() int { return len(t.places) }
 
-// Cycle puts the demands of cycle n, 0 or more, into dst[class*Nodes+place], of
-// length Classes*Nodes. Going back to an earlier cycle takes as long as playing
-// all cycles up to it.
+// Cycle writes the demands of cycle n (0 or more) to dst[class*Nodes+place]. dst must have length
+// Classes*Nodes. Going back to an earlier cycle regenerates the trace from cycle 0.
 func (t *Trace) Cycle(n int, dst []allocator.Rate) {
 	if len(dst) != Classes*len(t.places) {
 		panic(fmt.Sprintf("contention: %d demands for %d places", len(dst), len(t.places)))

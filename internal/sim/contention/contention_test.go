@@ -56,7 +56,7 @@ func TestGoldenTraces(t *testing.T) {
 	}
 }
 
-// totals adds up all places, in parts of the budget.
+// totals is the demand summed over all places, as fractions of the budget.
 type totals struct{ high, legit, flood float64 }
 
 func total(tr *Trace, n int, dst, legit []allocator.Rate) (s totals) {
@@ -82,8 +82,8 @@ func mean(tr *Trace, cycles int) (m totals) {
 	return m
 }
 
-// The table's factor holds for the high class where nothing comes on top; what
-// comes on top is worked out from the scenario's own words.
+// The high class's mean demand is the factor in the scenario table, plus the extra demand (crowds,
+// bursts) that each scenario's definition implies.
 func TestMeanDemandsAreThoseOfTheTable(t *testing.T) {
 	for _, top := range []topology.Topology{topology.Five(), topology.Cities22()} {
 		base := newTrace(t, "S3", top, limit, 1)
@@ -112,7 +112,7 @@ func TestMeanDemandsAreThoseOfTheTable(t *testing.T) {
 			{"S8", 1.45, 0.6, 0.015},
 		} {
 			m := mean(newTrace(t, c.name, top, limit, 3), cycles)
-			if c.name == "S7" { // two and a half days: whole ones only
+			if c.name == "S7" { // the run covers two and a half days; average over complete days only
 				m = mean(newTrace(t, c.name, top, limit, 3), 480)
 			}
 			if got := m.high / 0.6; math.Abs(got/c.high-1) > c.within {
@@ -142,8 +142,8 @@ func TestATraceScalesWithTheLimit(t *testing.T) {
 		a.Cycle(n, x)
 		b.Cycle(n, y)
 		for i := range x {
-			// Each of at most four steps drops less than a micro-unit, and what the
-			// first ones drop grows with the factors after them.
+			// Each of at most four multiplications rounds off less than a micro-unit, and the later
+			// factors amplify the earlier rounding errors.
 			if least := x[i] * allocator.Rate(factor); x[i] < 0 || y[i] < least || y[i] > least+30*allocator.Rate(factor) {
 				t.Fatalf("%s cell %d: %d at limit %d, %d at %d times as much", name, i, x[i], small, y[i], factor)
 			}
@@ -193,7 +193,7 @@ func TestSeedsDifferAndTheMixDoesNot(t *testing.T) {
 	}
 }
 
-// floods returns where the flood is in a cycle, by name.
+// floods returns the names of the places that are flooded in cycle n.
 func floods(tr *Trace, n int) string {
 	tr.seek(n)
 	var at []string
@@ -356,7 +356,8 @@ func TestReversedMixPutsMostDemandAtTheLowestWeight(t *testing.T) {
 	}
 }
 
-// A seed's noise is as large and as lasting as the model says.
+// The generated noise has the standard deviation and autocorrelation that the package comment
+// states.
 func TestNoiseHasTheModelsDeviationAndAutocorrelation(t *testing.T) {
 	tr := newTrace(t, "S1", topology.Cities22(), limit, 1)
 	var square, product float64

@@ -11,17 +11,15 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// This part plays a contention scenario on whole nodes in virtual time.
-
-// Simulation is a contention scenario played over whole cores in virtual time.
+// Simulation runs a contention scenario on complete nodes in virtual time.
 //
-// Requests cost one unit and arrive evenly, in a group every 10 ms, the high class first.
-// Refused requests are not repeated. A node cannot tell legitimate requests of the low class
-// from the flood, so both get the same fraction.
+// Requests cost one unit and arrive evenly, in a group every 10 ms, the high class first. Refused
+// requests are not retried. A node cannot distinguish legitimate requests of the low class from the
+// flood, so the same fraction of both is admitted.
 //
-// The network is the topology's, with a tenth of each delay as jitter, and loses
-// nothing. All nodes start together. For the first 8 s, the warm-up, the demand
-// is that of the first cycle and nothing is measured.
+// The network has the topology's delays, with a tenth of each delay as jitter, and loses no
+// packets. All nodes start together. During the warm-up of 8 s, the demand is that of the first
+// cycle and nothing is measured.
 type Simulation struct {
 	Scenario string // S1 to S8
 	Topology topology.Topology
@@ -31,15 +29,16 @@ type Simulation struct {
 	Cycles   int           // at least 1
 	Speedup  int           // speed-up of the trace's slow patterns; 1 for none
 	Seed     uint64
-	// Static cuts all links after the start, so that every node has only its base.
+	// Static cuts all network links during the warm-up, so that no node can borrow and each
+	// enforces only its base share.
 	Static bool
 
-	InsurancePPM      int64 // of the high class's demand
+	InsurancePPM      int64 // headroom held for the high class, in ppm of its demand
 	Burst, Tick, Term time.Duration
 }
 
-// DefaultSimulation returns the settings of a node's configuration and of the
-// testbed: insurance 10 %, burst 500 ms, tick 200 ms, term 3 s.
+// DefaultSimulation returns a simulation with the same node settings as the testbed: insurance 10
+// %, burst 500 ms, tick 200 ms, term 3 s.
 func DefaultSimulation() Simulation {
 	return Simulation{
 		Cycle: 2 * time.Second, Cycles: 30, Speedup: 5, Seed: 1,
@@ -47,15 +46,16 @@ func DefaultSimulation() Simulation {
 	}
 }
 
-// Result is the outcome of a contest, in requests after the warm-up.
+// Result is the outcome of a [Simulation]. It counts requests after the warm-up.
 type Result struct {
 	High, Legit, Low Served // Low includes Legit
-	// Contended sums the budget over the cycles in which demand reached it, and Used counts the
-	// requests admitted in them. Tokens saved earlier can make Used exceed Contended.
+	// Contended is the number of requests that the budget allowed in the cycles in which demand
+	// reached the budget, and Used is the number admitted in those cycles. Tokens stored earlier
+	// can make Used exceed Contended.
 	Contended, Used float64
 	// PeakPPM is the highest sum of enforced rates, in ppm of the limit.
 	PeakPPM int64
-	// Violation describes the first failed check of the engine, if any.
+	// Violation describes the first invariant check of the engine that failed, if any.
 	Violation string
 }
 
@@ -75,10 +75,11 @@ func (s Served) Percent() float64 {
 	return 100 * s.Admitted / s.Offered
 }
 
-// warmUp covers the first start, its quarantine and one more term.
+// warmUp is long enough for the nodes to start, leave their start-up quarantine and run for one
+// more loan term.
 const warmUp = int64(8 * time.Second)
 
-// Run runs the contest. It fails only on invalid settings.
+// Run runs the simulation. It returns an error only for invalid settings.
 func (c Simulation) Run() (Result, error) {
 	p, err := c.begin()
 	if err != nil {
@@ -92,7 +93,7 @@ func (c Simulation) Run() (Result, error) {
 	return p.end(), nil
 }
 
-// Trace validates the contest, and returns its demand.
+// Trace validates the simulation's settings, and returns its demand.
 func (c Simulation) Trace() (*Trace, error) {
 	trace, err := New(c.Scenario, c.Topology, c.Limit, c.Seed)
 	if err != nil {
@@ -101,7 +102,7 @@ func (c Simulation) Trace() (*Trace, error) {
 	return trace, errors.Join(trace.SetSpeedup(c.Speedup), c.validate())
 }
 
-// begin validates the contest, starts its nodes and runs the warm-up.
+// begin validates the settings, starts the nodes and runs the warm-up.
 func (c Simulation) begin() (*simulationRun, error) {
 	trace, err := c.Trace()
 	if err != nil {
@@ -145,13 +146,13 @@ func (c Simulation) validate() error {
 // requestInterval is the time between two groups of requests.
 const requestInterval = 10 * time.Millisecond
 
-// simulationRun is the state of a running contest.
+// simulationRun is the state of a running [Simulation].
 type simulationRun struct {
 	*engine.World
 	trace         *Trace
 	demand, legit []allocator.Rate
 	counts        []enforce.Counts
-	offered       []int64 // by class and node, since the start, as of the last count
+	offered       []int64 // cumulative counters as of the last call to count, by class and node
 	admitted      []int64
 	result        Result
 	cycle         time.Duration
@@ -182,7 +183,7 @@ func (p *simulationRun) offer(cycle int) {
 	}
 }
 
-// count returns what the limiters counted since the last call.
+// count returns the requests offered and admitted since the previous call, by class and node.
 func (p *simulationRun) count() (offered, admitted []int64) {
 	n := len(p.Hosts)
 	offered, admitted = make([]int64, Classes*n), make([]int64, Classes*n)

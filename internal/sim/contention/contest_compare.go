@@ -7,12 +7,13 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// maxIdlePercent is the percentage of the budget that may be idle under full demand, on top of the
-// insurance. It allows for the time that nodes take to learn that demand has moved.
+// maxIdlePercent is the percentage of the budget that may be idle under full demand, in addition to
+// the insurance headroom. It allows for the time that nodes take to react when demand moves.
 //
-// Two claims need a cycle of at least minCycleForClaims and insurance of at least minInsuranceForClaims: this
-// limit, and that sharing serves the high class no worse. Without insurance, capacity that the
-// high class briefly leaves unused is lent to a flood and is missing when needed.
+// Two checks apply only with a cycle of at least minCycleForClaims and insurance of at least
+// minInsuranceForClaims: this idle limit, and that sharing serves the high class no worse than
+// static shares. Without insurance, capacity that the high class briefly leaves unused is lent to a
+// flood and is missing when needed.
 const (
 	maxIdlePercent        = 3.0
 	minCycleForClaims     = 2 * time.Second
@@ -33,8 +34,8 @@ type Score struct {
 	Legit float64 `json:"legit_percent"` // legitimate demand of the low class served
 	Low   float64 `json:"low_percent"`   // demand of the low class served, flood included
 	Total float64 `json:"total_percent"` // total demand served
-	// Idle is the part of the budget left unused while demand reached the budget. Tokens saved
-	// earlier can make it negative.
+	// Idle is the percentage of the budget left unused while demand reached the budget. Tokens
+	// stored earlier can make it negative.
 	Idle float64 `json:"idle_percent"`
 	// Insured is the largest part of the budget that the insurance may reserve.
 	Insured float64 `json:"insured_percent"`
@@ -43,7 +44,8 @@ type Score struct {
 	Violation string  `json:"objection,omitempty"` // the first failed check
 }
 
-// Compare plays a contest with and without sharing. It fails only on invalid settings.
+// Compare runs the simulation with sharing and with static shares. It returns an error only for
+// invalid settings.
 func (c Simulation) Compare() (Row, error) {
 	c.Static = false
 	shared, err := c.Run()
@@ -69,7 +71,8 @@ func scoreOf(c Simulation, r Result) Score {
 	return f
 }
 
-// Claims judges the row of a contest.
+// Claims checks the row against the results expected of simulation c, and returns the outcome of
+// each check.
 func (r Row) Claims(c Simulation) []report.Claim {
 	about := c.Topology.Name + ", " + r.Scenario + ": "
 	violation := cmp.Or(r.Subak.Violation, r.Static.Violation)

@@ -58,7 +58,7 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 	}
 	for _, c := range []struct {
 		want  string
-		least bool // claimed whatever the settings
+		least bool // checked under all settings
 		spoil func(r *Row)
 	}{
 		{"above the budget", true, func(r *Row) { r.Subak.Over = 0.1 }},

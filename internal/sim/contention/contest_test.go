@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// short is a contest over five cities.
+// short returns a short simulation over five cities.
 func short(scenario string) Simulation {
 	c := DefaultSimulation()
 	c.Scenario, c.Topology, c.Limit, c.Cycle, c.Cycles = scenario, topology.Five(), 2000, time.Second, 8
@@ -39,7 +39,8 @@ func TestSharingServesMoreThanBasesAloneAndTheBudgetHolds(t *testing.T) {
 		if got, least := shared.High.Percent(), alone.High.Percent(); got < least {
 			t.Errorf("%s: %.1f %% of the high class served, %.1f %% by bases alone", name, got, least)
 		}
-		// Without sharing the flooded place leaves what the others do not use.
+		// Without sharing, the flooded place cannot use the capacity that the other places leave
+		// idle.
 		if name == "S4" && (shared.High.Percent() < alone.High.Percent()+5 || shared.Used < 1.1*alone.Used) {
 			t.Errorf("S4: sharing %+v, bases alone %+v: no gain", shared, alone)
 		}
@@ -68,7 +69,8 @@ func TestOfferedLoadMatchesTheTrace(t *testing.T) {
 		}
 	}
 	for i, got := range []Served{r.High, r.Low, r.Legit} {
-		// Each cell may owe a request, and get one of the warm-up's.
+		// Each cell may be off by one request: one not yet offered, or one carried over from the
+		// warm-up.
 		if math.Abs(got.Offered-want[i]) > 6 {
 			t.Errorf("part %d: %.1f requests offered, the trace asks for %.1f", i, got.Offered, want[i])
 		}

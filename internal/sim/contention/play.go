@@ -24,7 +24,7 @@ const (
 	streamRotate
 )
 
-// randomSource returns the random source of one stream, cycle and place.
+// randomSource returns the deterministic random source for one stream, cycle and place.
 func randomSource(seed uint64, stream, cycle, place int) sim.Rand {
 	h := sim.Hash(seed)
 	h.Add(uint64(stream))
@@ -51,7 +51,7 @@ func normal(seed uint64, stream, cycle, place int) int64 {
 // an int64.
 func mulDiv(x, num, den int64) int64 { return wide.MulDiv(x, num, den, math.MaxInt64) }
 
-// distribution splits a total: place i gets the fraction part[i]/sum.
+// distribution splits a total over the places: place i gets the fraction part[i]/sum.
 type distribution struct {
 	part []int64
 	sum  int64
@@ -78,8 +78,8 @@ type state struct {
 	cycle              int
 	high, legit, flood []allocator.Rate
 	drift              [Classes][]int64 // autoregressive noise, in fixed point
-	burst              []bool           // at each place
-	at                 int              // where the rotating flood is
+	burst              []bool           // by place: whether a burst is in progress
+	at                 int              // index of the place that the rotating flood targets
 }
 
 // rewind goes back to before the first cycle.
@@ -91,7 +91,7 @@ func (t *Trace) rewind() {
 	}
 }
 
-// seek moves the trace to cycle n.
+// seek advances the trace to cycle n, rewinding first if n is in the past.
 func (t *Trace) seek(n int) {
 	if n < 0 {
 		panic(fmt.Sprintf("contention: cycle %d", n))
@@ -129,7 +129,8 @@ func (t *Trace) part(of allocator.Rate, p config.Percent) allocator.Rate {
 	return allocator.Rate(mulDiv(int64(of), int64(p), hundredPercent))
 }
 
-// advanceRandomState advances the state that depends on the previous cycle.
+// advanceRandomState updates the state that depends on the previous cycle: the noise, the bursts
+// and the position of a rotating flood.
 func (t *Trace) advanceRandomState() {
 	s := &t.now
 	for k, stream := range [Classes]int{streamHigh, streamLegit} {
@@ -238,7 +239,7 @@ func (t *Trace) sun(i int) int64 {
 	return one + sine(minute-minutesPerDay/2)*int64(x.Swing)/hundredPercent
 }
 
-// minutesPerDay is the length of a day.
+// minutesPerDay is also the period of [sine].
 const minutesPerDay = 1440
 
 // sine returns a fixed-point sine; a full circle is 1440 minutes. It uses Bhaskara's formula,

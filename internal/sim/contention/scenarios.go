@@ -49,7 +49,7 @@ type Scenario struct {
 type HighDemand struct {
 	// Demand is the mean, relative to the class's reservation. Required.
 	Demand config.Percent `yaml:"demand"`
-	// Hot multiplies the demand where the flood is. Default 100%.
+	// Hot multiplies the high class's demand at the flooded places. Default 100%.
 	Hot config.Percent `yaml:"hot" default:"100%"`
 }
 
@@ -57,8 +57,8 @@ type HighDemand struct {
 type Flood struct {
 	// Part is the flood's size, relative to the budget. Default 0%.
 	Part config.Percent `yaml:"part" default:"0%"`
-	// At says where it comes in: everywhere, by weight; at one place; in a region, by
-	// weight; or rotating, at one place at a time. Default everywhere.
+	// At is where the flood arrives: everywhere (split by weight), at one place, in a region (split
+	// by weight), or rotating (at one place at a time). Default everywhere.
 	At Where `yaml:"at" default:"everywhere"`
 	// Place names the flooded place. By default, or if the topology lacks it, it is the first
 	// place of the greatest weight.
@@ -147,7 +147,7 @@ func Source(name string) []byte {
 	return text
 }
 
-// validator validates a scenario.
+// validator reports the errors in a scenario.
 type validator struct {
 	*yamlfile.Report
 	s *Scenario

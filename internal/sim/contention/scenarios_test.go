@@ -119,7 +119,7 @@ func FuzzRead(f *testing.F) {
 		}
 		tr, err := s.Trace(topology.Five(), 1000, 1)
 		if err != nil {
-			return // no place of such a region
+			return // the topology has no place in the scenario's region
 		}
 		demand := make([]allocator.Rate, Classes*tr.Nodes())
 		for n := range 5 {

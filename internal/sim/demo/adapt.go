@@ -10,11 +10,13 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-// adaptSetting follows only the origin's 429s. On a busy machine, latency says nothing of the origin.
+// adaptSetting makes the nodes adapt only to the origin's 429 responses. The latency threshold is
+// out of reach, because on a busy machine latency does not reflect the origin's load.
 const adaptSetting = "{latency: 30s}"
 
-// fullScript is script with a last phase, in which the origin takes half of the limit. How well
-// the nodes follow it is shown and not judged: that takes seconds, which a short phase lacks.
+// fullScript returns [script] plus a final phase in which the origin throttles above half of the
+// limit. How well the nodes adapt is reported but does not affect the verdict, because adapting
+// takes several seconds and the phase may be shorter.
 func fullScript(limit int64, scale float64) plan {
 	p := script(limit, scale)
 	flood := p.phases[slices.IndexFunc(p.phases, func(ph phasePlan) bool { return ph.flood })]
@@ -30,24 +32,26 @@ func (p *plan) adapts() bool {
 	return slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.throttleAbove > 0 })
 }
 
-// Throttling is what became of a phase in which the origin took less than the limit.
+// Throttling is the result of a phase in which the origin throttled at a rate below the limit.
 type Throttling struct {
 	ThrottleAbove int64  `json:"takes"` // requests/s
 	Arrived       uint64 `json:"arrived"`
 	Throttled     uint64 `json:"throttled"`
 }
 
-// FirstHalf is what a throttling origin had seen of a phase at the last poll before its middle.
+// FirstHalf holds the origin's counts for the first half of the throttling phase, as of the last
+// poll before the phase's midpoint.
 type FirstHalf struct {
 	Length    time.Duration `json:"length_ns"`
 	Arrived   uint64        `json:"arrived"`
 	Throttled uint64        `json:"throttled"`
 }
 
-// recordFirstHalfLocked takes in a report of the origin, which arrived at a time since the run's start.
+// recordFirstHalfLocked updates w.half from an origin report. at is the time of the report,
+// relative to the start of the run.
 func (w *watcher) recordFirstHalfLocked(r origin.Report, at time.Duration) {
 	for i, ph := range w.plan.phases {
-		if ph.throttleAbove > 0 && len(r.Phases) == i+2 && at > 0 && at <= ph.length/2 { // the origin has a phase before the first
+		if ph.throttleAbove > 0 && len(r.Phases) == i+2 && at > 0 && at <= ph.length/2 { // the origin's phase 0 precedes the first phase of the plan
 			seen := r.Phases[i+1]
 			w.half = FirstHalf{at, arrivedIn(seen), seen.Throttled}
 		}
@@ -62,8 +66,9 @@ func arrivedIn(ph origin.PhaseReport) (sum uint64) {
 	return sum
 }
 
-// throttleReferences lowers what the references serve of each class to what the origin takes. The
-// static split does not know of it, so every class loses the same part. The ideal serves by priority.
+// throttleReferences caps the requests that the two reference limiters serve, by class, at the
+// total that the origin accepts. The static split is unaware of the throttling, so every class
+// loses the same fraction. The ideal limiter serves classes by priority.
 func throttleReferences(static, ideal []float64, throttleAbove float64) {
 	if sent := floats.Sum(static); sent > throttleAbove {
 		floats.Scale(throttleAbove/sent, static)
@@ -74,8 +79,9 @@ func throttleReferences(static, ideal []float64, throttleAbove float64) {
 	}
 }
 
-// describeAdaptation keeps the halves of the phase apart. No node can know of the lower rate before the
-// origin has refused some requests, so a mean of the whole would mostly say how short the phase is.
+// describeAdaptation describes the throttling phase, with separate figures for its two halves. The
+// nodes can only detect the lower rate after the origin has refused some requests, so a mean over
+// the entire phase would mostly reflect the phase's length.
 func describeAdaptation(r *Result) (text string) {
 	for _, ph := range r.Phases {
 		t := ph.Throttling
@@ -85,7 +91,7 @@ func describeAdaptation(r *Result) (text string) {
 		text += fmt.Sprintf("In the last phase the origin took only %s. Without adapt it would throttle %.0f %%.\n",
 			perSecond(float64(t.ThrottleAbove)), 100-percent(float64(t.ThrottleAbove), uint64(r.Limit)))
 		first, rest := ph.FirstHalf, time.Duration(ph.Seconds*float64(time.Second))-ph.FirstHalf.Length
-		if first.Arrived == 0 || first.Arrived >= t.Arrived { // the origin answered no poll in time
+		if first.Arrived == 0 || first.Arrived >= t.Arrived { // no poll of the origin succeeded in the first half
 			text += fmt.Sprintf("It throttled %.1f %% of what the nodes sent.\n", percent(float64(t.Throttled), t.Arrived))
 			continue
 		}

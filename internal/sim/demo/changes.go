@@ -14,23 +14,24 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// step is one change of a running cluster.
+// step is one configuration or membership change applied to the running cluster.
 type step struct {
 	name, title string
 	length      time.Duration
 	nodes       []int // nodes that get load, by index in the plan
-	submitTo    int   // the node that receives the change
+	submitTo    int   // index of the node to which the change is submitted
 	edit        *rig.Edit
 	start       []int // nodes to start first
 	kill        []int // nodes to kill -9 first
 	limit       int64 // in force afterwards, requests/s
 }
 
-// How the changes are judged.
+// Thresholds for checking the changes.
 const (
-	// minServedFraction is the fraction of the smaller limit that must reach the origin in every half
-	// second, or service counts as interrupted. It allows for the killed node's base, a seventh of
-	// the limit, which is unavailable until the node is forgotten.
+	// minServedFraction is the fraction of the smaller of the old and new limits that must reach
+	// the origin in every half second, or service counts as interrupted. It allows for the killed
+	// node's base share, a seventh of the limit, which is unavailable until the node is removed
+	// with subak forget.
 	minServedFraction = 0.7
 	// overlap is how long after a change a window may still contain the old limit.
 	overlap = 1100 * time.Millisecond
@@ -38,7 +39,8 @@ const (
 
 var changeWindows = []time.Duration{100 * time.Millisecond, time.Second}
 
-// changesPlan is the cluster: the demo's five nodes, and one more that joins.
+// changesPlan returns the cluster for [RunChanges]: the demo's five nodes, and a sixth that joins
+// later.
 func changesPlan(limit int64, scale float64) plan {
 	p := script(limit, scale)
 	p.phases = nil
@@ -65,7 +67,7 @@ func (p *plan) changesScript(scale float64) []step {
 	}
 }
 
-// StepResult is what one change did.
+// StepResult holds the measurements of one change.
 type StepResult struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
@@ -73,14 +75,14 @@ type StepResult struct {
 	// InForce is the time from the request until the change is reported in force at every node, or
 	// 0 if the step changes nothing.
 	InForce time.Duration `json:"in_force_ns"`
-	// UnderWay and Settled are the fullest windows before and after the change is in force.
-	// UnderWay is judged by the larger of the two limits.
+	// UnderWay and Settled are the windows with the most arrivals before and after the change is in
+	// force. UnderWay is checked against the larger of the old and new limits.
 	UnderWay []WindowResult `json:"under_way"`
 	Settled  []WindowResult `json:"settled"`
 	// Least is the lowest rate at the origin in any half second, in requests/s.
 	Least  float64 `json:"least"`
 	Floor  float64 `json:"floor"`  // the minimum allowed for Least
-	Errors uint64  `json:"errors"` // requests to live nodes without an answer
+	Errors uint64  `json:"errors"` // requests to live nodes that got no response
 	Late   uint64  `json:"late"`   // requests sent more than 100 ms after they were due
 }
 
@@ -115,7 +117,7 @@ func RunChanges(ctx context.Context, opt Options) (ChangesResult, error) {
 	return r, opt.print(r, changesTable(&r), r.Verdict)
 }
 
-// changes plays the steps under load and judges them.
+// changes applies the steps under load and checks the results.
 func (c *cluster) changes(ctx context.Context) (ChangesResult, error) {
 	steps := c.plan.changesScript(c.opt.Scale)
 	r := ChangesResult{Limit: c.plan.limit, Seed: c.opt.Seed}
@@ -144,8 +146,8 @@ func (c *cluster) changes(ctx context.Context) (ChangesResult, error) {
 	return r, c.checkChanges(ctx, &r, steps, g.Report())
 }
 
-// withStepPhases returns p with a phase for each step. It offers twice the limit throughout: 60 % of the limit split by weight over the
-// step's nodes, and the rest as a flood at ams.
+// withStepPhases returns p with a load phase for each step. Each phase offers twice the limit: 60 %
+// of the limit split by weight over the step's nodes, and the rest as a flood at ams.
 func (p plan) withStepPhases(steps []step) plan {
 	for _, s := range steps {
 		ph := phasePlan{name: s.name, length: s.length, rates: newCells(len(p.classes), len(p.nodes))}
@@ -163,7 +165,7 @@ func (p plan) withStepPhases(steps []step) plan {
 	return p
 }
 
-// step does one change and waits until its time is over.
+// step applies one change and waits until the step's end time.
 func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.Time) (StepResult, error) {
 	r := StepResult{Name: s.name, Title: s.title}
 	for _, i := range s.kill {
@@ -244,7 +246,8 @@ func (c *cluster) checkChanges(ctx context.Context, r *ChangesResult, steps []st
 	return nil
 }
 
-// minHalfSecondRate returns the origin's lowest rate in any half second of a period, in requests/s.
+// minHalfSecondRate returns the origin's lowest arrival rate in any half second between from and
+// to, in requests/s.
 func minHalfSecondRate(r origin.Report, from, to time.Duration) float64 {
 	halves := halfSeconds(r)
 	const half = 500 * time.Millisecond
@@ -276,7 +279,7 @@ func (r *ChangesResult) check(l load.Report) {
 				r.Broken = append(r.Broken, fmt.Sprintf("%s, %s: %s requests reached the origin within %s, the bound is %s", s.Name, part, comma(w.Prompt), w.Window, comma(w.Bound)))
 			}
 		}
-		if s.Least < s.Floor && s.Late > 0 { // what was not sent in a half second cannot arrive in it
+		if s.Least < s.Floor && s.Late > 0 { // a late generator explains the dip, so the nodes are not at fault
 			r.Void = append(r.Void, fmt.Sprintf("%s: service fell to %s while the generator was late: this machine is too busy", s.Name, perSecond(s.Least)))
 		} else if s.Least < s.Floor {
 			r.Broken = append(r.Broken, fmt.Sprintf("%s: service fell to %s, at least %s was expected", s.Name, perSecond(s.Least), perSecond(s.Floor)))
@@ -286,7 +289,7 @@ func (r *ChangesResult) check(l load.Report) {
 		}
 	}
 	switch {
-	case len(r.Void) > 0: // a machine that is too busy breaks everything else too
+	case len(r.Void) > 0: // takes precedence, because an overloaded machine also fails the other checks
 		r.Verdict = "no verdict: " + r.Void[0] + more(len(r.Void)+len(r.Broken)-1)
 	case len(r.Broken) > 0:
 		r.Verdict = "BROKEN: " + r.Broken[0] + more(len(r.Broken)-1)

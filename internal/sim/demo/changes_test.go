@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-// goodChanges is what a run gives in which all goes as it should.
+// goodChanges returns the result and the load report of a successful run of changes.
 func goodChanges() (ChangesResult, load.Report) {
 	p := changesPlan(1000, 1)
 	r := ChangesResult{Limit: 1000, Seed: 1, Spread: 4 * time.Millisecond}
@@ -122,7 +122,7 @@ func TestTheEmptiestHalfSecondIsFoundInItsStepAlone(t *testing.T) {
 	}{
 		{0, time.Second, 1000}, {time.Second, 2 * time.Second, 880}, {900 * time.Millisecond, 2 * time.Second, 880},
 		{1100 * time.Millisecond, 2 * time.Second, 1000}, {0, 1400 * time.Millisecond, 1000}, // halves that are only partly in the step do not count
-		{0, 3 * time.Second, 880}, {time.Second, 1200 * time.Millisecond, 0}, {5 * time.Second, 6 * time.Second, 0}, // nothing was seen: nothing was served
+		{0, 3 * time.Second, 880}, {time.Second, 1200 * time.Millisecond, 0}, {5 * time.Second, 6 * time.Second, 0}, // a period without data counts as no service
 	} {
 		if got := minHalfSecondRate(r, c.from, c.to); got != c.want {
 			t.Errorf("%v to %v: %v, want %v", c.from, c.to, got, c.want)

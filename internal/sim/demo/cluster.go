@@ -25,7 +25,7 @@ type cluster struct {
 	originProcess *rig.Process
 }
 
-// readyWait is how long the nodes may take to become one cluster.
+// readyWait is the timeout for the nodes to form one cluster.
 const readyWait = 45 * time.Second
 
 // newCluster prepares a directory; nothing runs yet.
@@ -39,7 +39,7 @@ func newCluster(opt Options, ui *report.Screen, p plan) (*cluster, error) {
 
 // close ends every process and removes every file.
 func (c *cluster) close() {
-	c.rig.Close(0) // a graceful stop takes seconds
+	c.rig.Close(0) // no grace period, because a graceful stop takes seconds
 	if c.origin != nil {
 		c.origin.HTTP.CloseIdleConnections()
 	}
@@ -58,7 +58,7 @@ func (c *cluster) up(ctx context.Context) error {
 	return c.awaitReady(ctx)
 }
 
-// startNodes starts the first roster.
+// startNodes starts the nodes of the initial membership roster.
 func (c *cluster) startNodes(cfg rig.ClusterConfig) (err error) {
 	cfg.Binary = c.opt.Exe
 	c.nodes, err = rig.NewCluster(c.rig, cfg)

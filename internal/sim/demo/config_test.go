@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// parse is the configuration of node i.
+// parse returns the parsed configuration of node i.
 func parse(t *testing.T, i int) *config.Config {
 	t.Helper()
 	p := script(1000, 1)
@@ -48,12 +48,12 @@ func TestEveryNodeGetsAConfigurationThatIsValid(t *testing.T) {
 	}
 }
 
-// idealAllocator is the demo's allocator, as its configuration makes it.
+// idealAllocator returns the allocator that the demo's configuration defines, without insurance.
 func idealAllocator(t *testing.T) (*allocator.Allocator, []string) {
 	t.Helper()
 	c := parse(t, 0)
 	spec := c.Specs()[0]
-	spec.InsurancePPM = 0 // who knows everything needs none
+	spec.InsurancePPM = 0 // a limiter with perfect information needs no headroom
 	a, err := allocator.New(spec)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestTheIdealServesWhatTheAllocatorWouldAtNoLag(t *testing.T) {
 	a, order := idealAllocator(t)
 	rapid.Check(t, func(t *rapid.T) {
 		p := script(1000, 1)
-		p.burst = 1 // a nanosecond: nothing to carry over
+		p.burst = 1 // one nanosecond, so that no tokens carry over between bins
 		offered := newCells(2, 5)
 		demand := make([]allocator.Rate, 10)
 		for k := range offered {

@@ -34,11 +34,11 @@ type Options struct {
 	// Err receives the progress when JSON is set (default: discarded).
 	Err io.Writer
 	// Limit is the budget in requests/s. The demo offers 2.5 times the limit, and the run is void
-	// if the machine cannot keep up. By default it is sized to the machine, and a void run is
-	// played again.
+	// (inconclusive) if the machine cannot keep up. By default the limit is scaled to the machine,
+	// and a void run is repeated.
 	Limit int64
-	// Scale multiplies the script's length of 70 s (0.25 to 60, default 1). Below 0.25, the
-	// killed node's loans would outlast its phase.
+	// Scale multiplies the script's length of 70 s (0.25 to 60, default 1). Below 0.25, the killed
+	// node's loans (capacity leases) would not expire within the kill phase.
 	Scale float64
 	// Seed determines all arrivals (default: the current time). The demo reports it.
 	Seed uint64
@@ -81,7 +81,7 @@ func (o *Options) print(result any, table, verdict string) error {
 	return err
 }
 
-// Run starts the cluster, plays the script, prints the result and cleans up. It fails without a
+// Run starts the cluster, runs the script, prints the result and cleans up. It fails without a
 // result if a process does not start or crashes, or if ctx ends early. Ending ctx during
 // [Options.Keep] is not an error.
 func Run(ctx context.Context, opt Options) (Result, error) {
@@ -97,7 +97,7 @@ func Run(ctx context.Context, opt Options) (Result, error) {
 			return nil, err
 		}
 		if r = conclude(&c.plan, e); len(r.Broken) > 0 {
-			return nil, nil // a broken bound stands, however busy the machine was
+			return nil, nil // do not retry: a violated bound is a failure even on a busy machine
 		}
 		return r.Void, nil
 	})

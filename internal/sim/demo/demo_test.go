@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// asBinary makes this test binary the one that Run starts: its nodes play the
-// role, its origin is a real one.
+// asBinary returns options with which Run starts this test binary as its child processes. The nodes
+// behave as role selects, and the origin is real.
 func asBinary(t *testing.T, role string) (opt Options, out *bytes.Buffer, tmp string) {
 	t.Helper()
 	t.Setenv(helperEnv, role)

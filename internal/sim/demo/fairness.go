@@ -13,11 +13,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// The times of the scene with a greedy team. Options.Scale shortens only its length: the buckets
-// need all of the warmup to fill.
+// Durations of the workload with a greedy team. Options.Scale applies only to the length, because
+// the token buckets need the entire warm-up to fill.
 const workloadWarmup, workloadLength = 30 * time.Second, 90 * time.Second
 
-// compare plays a scene on two new clusters at once: with its greedy team, and without.
+// compare runs a workload on two new clusters concurrently: one with the greedy team, and one
+// without it.
 func compare(ctx context.Context, opt Options, scene Workload) (c Comparison, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -42,7 +43,8 @@ func compare(ctx context.Context, opt Options, scene Workload) (c Comparison, er
 	return c, context.Cause(ctx)
 }
 
-// startForWorkload says nothing: the tour has shown how a cluster starts.
+// startForWorkload starts a gateway cluster and a mock provider. It prints nothing, because the
+// tour has already shown a cluster starting.
 func (g *gateways) startForWorkload(opt Options) error {
 	if err := g.prepare(opt, report.NewScreen(io.Discard, true)); err != nil {
 		return err

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// liveView is what the live view shows at one moment.
+// liveView is the data that the terminal display shows at one moment.
 type liveView struct {
 	limit  float64
 	title  string // describes the phase
 	phase  int    // from 1
 	phases int
-	left   time.Duration // of the phase
-	total  time.Duration // left of the whole run
+	left   time.Duration // time remaining in the phase
+	total  time.Duration // time remaining in the run
 	nodes  []nodeView
 	shares float64   // sum of enforced shares, requests/s
 	origin []float64 // arrivals/s, oldest first, in half-second steps
@@ -29,11 +29,11 @@ func (s liveView) arriving() float64 {
 }
 
 type nodeView struct {
-	name, state             string  // state is empty when all is well
+	name, state             string  // state is empty for a healthy node
 	demand, share, admitted float64 // requests/s
 }
 
-// frame draws the scene, width characters wide.
+// frame renders the view as lines of width characters.
 func frame(s liveView, width int) []string {
 	width = max(width, 60)
 	lines := []string{
@@ -65,7 +65,8 @@ func nodeLine(n nodeView, fullScale float64, width int) string {
 	return fmt.Sprintf("%-6s%s  %12s%12s%12s", n.name, bar(n, fullScale, barWidth), perSecond(n.demand), perSecond(n.share), perSecond(n.admitted))
 }
 
-// bar overlays admitted, share and demand in a bar of room cells. A full bar represents most.
+// bar overlays a node's admitted rate, share and demand in a bar of barWidth characters. A full bar
+// represents the rate fullScale.
 func bar(n nodeView, fullScale float64, barWidth int) string {
 	cells := func(v float64) int { return max(0, min(barWidth, int(math.Round(v/fullScale*float64(barWidth))))) }
 	admitted := cells(n.admitted)
@@ -74,8 +75,8 @@ func bar(n nodeView, fullScale float64, barWidth int) string {
 	return strings.Repeat("█", admitted) + strings.Repeat("▒", share-admitted) + strings.Repeat("·", demand-share) + strings.Repeat(" ", barWidth-demand)
 }
 
-// sparkline draws the latest values in room cells. A full block is the limit, and '!' is more
-// than 110 % of it.
+// sparkline draws the latest values, one per character, up to barWidth. A full block is the limit,
+// and '!' is more than 110 % of it.
 func sparkline(values []float64, limit float64, barWidth int) string {
 	steps := []rune("▁▂▃▄▅▆▇█")
 	values = values[max(0, len(values)-barWidth):]

@@ -36,7 +36,7 @@ func TestTheFrameReadsWellAndFits(t *testing.T) {
 			}
 		}
 	}
-	frame(liveView{limit: 1}, 0) // nothing known yet
+	frame(liveView{limit: 1}, 0) // must not panic before any data has arrived
 }
 
 func TestTheProgressLineNamesWhoIsDown(t *testing.T) {

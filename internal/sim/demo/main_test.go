@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 		goleak.VerifyTestMain(m)
 		return
 	}
-	// As the binary that Run starts, it is told by its arguments what to be.
+	// When Run starts the test binary as subak, the arguments select between a node and the origin.
 	if role == "subak-fails" || role == "subak-hangs" {
 		if len(os.Args) > 1 && os.Args[1] == "demo-origin" {
 			role = "origin"

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// runScript runs the script against the cluster and collects the evidence.
+// runScript runs the planned load against the cluster and collects the measurements.
 func (c *cluster) runScript(ctx context.Context) (evidence, error) {
 	g, err := c.prepare(ctx, c.plan, nil)
 	if err != nil {
@@ -41,13 +41,14 @@ func (c *cluster) runScript(ctx context.Context) (evidence, error) {
 	return c.collect(ctx, g, w)
 }
 
-// prepare returns the load of a plan, and has the origin forget what it saw.
+// prepare returns the load generator for a plan, and resets the origin's recorded arrivals.
 func (c *cluster) prepare(ctx context.Context, p plan, windows []time.Duration) (*load.Generator, error) {
 	g, err := load.New(load.Config{Seed: c.opt.Seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies()), Late: lateAfter, Bin: seriesBin})
 	return g, cmp.Or(err, c.origin.Reset(ctx, origin.Config{Classes: p.classNames(), Windows: windows}))
 }
 
-// arrivals returns what the origin saw, and its judgement by the plan's limit.
+// arrivals returns the origin's report, and the result of checking its arrivals against the plan's
+// limit.
 func (c *cluster) arrivals(ctx context.Context) (seen origin.Report, j origin.CheckResult, err error) {
 	if seen, err = c.origin.Report(ctx); err == nil {
 		j, err = c.origin.Check(ctx, origin.Expectation{Limit: c.plan.limit, Burst: c.plan.burst, Slots: int64(c.plan.extra()), Spread: seen.Transit.P999})
@@ -63,7 +64,7 @@ func (c *cluster) statusClients() []statusClient {
 	return all
 }
 
-// runPhases moves from phase to phase, and shows each until its time is over.
+// runPhases enters each phase in turn, and displays progress until the phase ends.
 func (c *cluster) runPhases(ctx context.Context, w *watcher, start time.Time) error {
 	end, shown := time.Duration(0), start
 	for phase, ph := range c.plan.phases {
@@ -97,7 +98,8 @@ func (c *cluster) until(ctx context.Context, end time.Time, show func()) error {
 	return nil
 }
 
-// enter begins a phase. It injects the fault before it announces it.
+// enter begins a phase. It kills or restarts the phase's node, if any, before it prints the phase's
+// title.
 func (c *cluster) enter(ctx context.Context, w *watcher, phase int, start time.Time) error {
 	ph := c.plan.phases[phase]
 	if i := ph.kill; i >= 0 {
@@ -183,7 +185,7 @@ func halfSeconds(r origin.Report) []float64 {
 	return all
 }
 
-// progress is the scene as one line.
+// progress formats the view as one line, for output that is not a terminal.
 func progress(s liveView) string {
 	demand, admitted, down := 0.0, 0.0, ""
 	for _, n := range s.nodes {

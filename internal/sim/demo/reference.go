@@ -17,20 +17,20 @@ func newCells(classes, nodes int) cells {
 	return c
 }
 
-// references computes how many requests of each class two reference limiters would serve from
-// the same arrivals, bin by bin. Both start with full buckets.
+// references computes how many requests of each class two reference limiters would serve from the
+// same arrivals, bin by bin. Both start with full buckets.
 //
-// The static split models nodes that never communicate. Each cell has its base and a bucket
-// with the demo's burst.
+// The static split models nodes that never communicate. Each cell (a class at a node) has a token
+// bucket with its base share as the rate and the demo's burst.
 //
-// The ideal knows all arrivals of a bin at once and has the whole limit in one
-// bucket. It serves everything while the tokens last; otherwise it splits them as
-// pool-first does: every cell keeps what it needs of its base, the rest is one
-// pool taken by class priority.
+// The ideal limiter sees all arrivals of a bin at once and has the entire limit in one bucket. It
+// serves everything while the tokens last. Otherwise it splits them as the pool-first rule does:
+// every cell keeps what it needs of its base share, and the rest forms one pool that the classes
+// use in order of priority.
 type references struct {
 	plan   *plan
 	tokens cells   // of the static split
-	pool   float64 // tokens of the ideal
+	pool   float64 // tokens of the ideal limiter
 }
 
 func newReferences(p *plan) *references {

@@ -22,12 +22,12 @@ type Result struct {
 	Nodes        []NodeResult  `json:"nodes"`
 	Phases       []PhaseResult `json:"phases"`
 	Offered      uint64        `json:"offered"`
-	Admitted     uint64        `json:"admitted"` // answered 2xx
+	Admitted     uint64        `json:"admitted"` // got a 2xx response
 	Arrived      uint64        `json:"arrived"`  // at the origin
 	Late         uint64        `json:"late"`     // sent more than 100 ms after due
 	Overflow     uint64        `json:"overflow"` // never sent
-	// BackAfter is the time from the killed node's restart until it was ready, and BaseAfter until
-	// it regained its base. Each is 0 if not observed.
+	// BackAfter is the time from the killed node's restart until it was ready, and BaseAfter the
+	// time until it regained its base share. Each is 0 if not observed.
 	BackAfter time.Duration `json:"back_after_ns"`
 	BaseAfter time.Duration `json:"base_after_ns"`
 	// Level is the peak level of a bucket that arrivals fill and the limit drains. It is the
@@ -36,7 +36,7 @@ type Result struct {
 	Level    int64    `json:"level"`
 	LevelMax int64    `json:"level_max"`
 	Broken   []string `json:"broken"` // where the bound was broken
-	Void     []string `json:"void"`   // why the run proves nothing
+	Void     []string `json:"void"`   // reasons why the run is inconclusive
 	Verdict  string   `json:"verdict"`
 }
 
@@ -64,17 +64,18 @@ type PhaseResult struct {
 	Polled
 }
 
-// Polled is what the polls of the nodes say about one phase.
+// Polled summarizes the status polls of the nodes during one phase.
 type Polled struct {
 	// SharesSteady is the largest sum of enforced shares that lasted three polls, and SharesPeak
-	// the largest in a single poll, in requests/s. Nodes are sampled at different instants, so
-	// while capacity moves, one poll may exceed the limit even though the true sum does not.
+	// the largest in a single poll, in requests/s. Nodes are sampled at slightly different times,
+	// so while capacity moves, one poll may exceed the limit even though the true sum does not.
 	SharesSteady float64 `json:"shares_steady"`
 	SharesPeak   float64 `json:"shares_peak"`
 	SharesLast   float64 `json:"shares_last"` // in the last complete poll
 	Polls        int     `json:"polls"`
 	PollsFull    int     `json:"polls_complete"`
-	// Counters is the fullest window between two polls by the nodes' counters.
+	// Counters is the interval between two polls in which the nodes' admission counters came
+	// closest to the bound.
 	Counters WindowResult `json:"counters"`
 	// FirstHalf is zero unless the origin throttled.
 	FirstHalf FirstHalf `json:"first_half,omitzero"`
@@ -94,11 +95,11 @@ type ClassResult struct {
 	P99      time.Duration     `json:"admitted_p99_ns"` // worst node
 }
 
-// WindowResult is the fullest window of one length.
+// WindowResult describes the time window of one length that had the most arrivals.
 type WindowResult struct {
 	Window time.Duration `json:"window_ns"`
 	Peak   int           `json:"peak"`   // all arrivals
-	Prompt int           `json:"prompt"` // those no slower than the spread
+	Prompt int           `json:"prompt"` // arrivals whose transit time was at most the spread
 	Bound  int           `json:"bound"`
 }
 
@@ -110,7 +111,7 @@ func (w WindowResult) used() float64 {
 	return float64(w.Prompt) / float64(w.Bound)
 }
 
-// evidence is what the generator, the origin and the nodes reported.
+// evidence holds the reports of the load generator, the origin and the nodes.
 type evidence struct {
 	seed           uint64
 	load           load.Report
@@ -120,7 +121,7 @@ type evidence struct {
 	backAt, baseAt time.Duration // since the start of the run
 }
 
-// conclude puts the evidence together and judges it.
+// conclude builds the result of a run from the collected reports, including the verdict.
 func conclude(p *plan, e evidence) Result {
 	r := Result{
 		Limit: p.limit, BurstSeconds: p.burst.Seconds(), Extra: p.extra(), Spread: e.checked.Expectation.Spread, Seed: e.seed,
@@ -155,8 +156,8 @@ func conclude(p *plan, e evidence) Result {
 	return r
 }
 
-// runReferences runs the references over the offered series: requests served by
-// [phase][class].
+// runReferences feeds the offered load to the two reference limiters, and returns the requests that
+// each would have served, indexed by [phase][class].
 func runReferences(p *plan, l load.Report) (static, ideal [][]float64) {
 	refs := newReferences(p)
 	static, ideal = newCells(len(p.phases), len(p.classes)), newCells(len(p.phases), len(p.classes))
@@ -231,7 +232,7 @@ func (p plan) windows(seen origin.Report, j origin.CheckResult, phase int, limit
 	return all
 }
 
-// checkResult fills in Broken, Void and Verdict.
+// checkResult fills in r.Broken, r.Void and r.Verdict.
 func checkResult(r *Result, p *plan, e evidence) {
 	for _, ph := range r.Phases {
 		for _, w := range ph.Windows {
@@ -263,7 +264,7 @@ func verdict(r *Result) string {
 	fullest, in := r.fullest()
 	var first classSum
 	for _, ph := range r.Phases {
-		if ph.Throttling == nil { // there the origin refuses too
+		if ph.Throttling == nil { // skip the phase in which the origin itself refuses requests
 			first.add(ph.Classes[0])
 		}
 	}

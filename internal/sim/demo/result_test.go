@@ -15,8 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-// goodEvidence is a run in which all goes as it should, at a tenth of a second to
-// the phase-second.
+// goodEvidence returns the reports of a successful run of plan p, in bins of 100 ms.
 func goodEvidence(p *plan) evidence {
 	e := evidence{seed: 42, backAt: 46500 * time.Millisecond, baseAt: 48200 * time.Millisecond}
 	e.load = load.Report{Bin: 100 * time.Millisecond}
@@ -57,8 +56,8 @@ func goodEvidence(p *plan) evidence {
 	return e
 }
 
-// goodCell admits 95 % of confirmed and a third of uncleared; a dead node loses
-// all of its own.
+// goodCell returns load counts in which 95 % of the class confirmed and a third of the class
+// uncleared are admitted. All requests to a killed node fail.
 func goodCell(plan phasePlan, ph, k, i int) load.Cell {
 	c := load.Cell{Errors: map[string]uint64{}}
 	c.Offered = uint64(plan.rates[k][i] * plan.length.Seconds())
@@ -114,7 +113,7 @@ func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		spoil        func(p *plan, e *evidence)
-		broken, void string // part of the only complaint
+		broken, void string // substring of the only expected entry in Broken or Void
 	}{
 		{"too many in a window", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 1515 },
 			"flood: 1,515 requests reached the origin within 1s, the bound is 1,514", ""},
@@ -200,7 +199,8 @@ func TestTheReferencesAreComputedPerPhase(t *testing.T) {
 			t.Errorf("calm: %s: static %.1f, ideal %.1f, want all served", c.Name, c.Static, c.Ideal)
 		}
 	}
-	// sin has 84/s of confirmed and is offered 549/s: 349+84 of 850 elsewhere...
+	// The node sin has a base share of 84/s for confirmed and is offered 549/s, so the static split
+	// serves 84/s there, in addition to the demand at the other nodes.
 	if c := crowd.Classes[confirmed]; c.Static < 43 || c.Static > 47 || c.Ideal < 88 || c.Ideal > 92 {
 		t.Errorf("crowd: confirmed static %.1f, ideal %.1f; by hand 45 and 90", c.Static, c.Ideal)
 	}

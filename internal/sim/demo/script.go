@@ -34,18 +34,18 @@ type phasePlan struct {
 	rates         [][]float64 // offered requests/s [class][node]
 	kill          int         // node to kill -9 when the phase begins; -1 none
 	start         int         // node to start again when the phase begins; -1 none
-	down          bool        // a node is down or coming back
-	flood         bool        // more is offered than the limit
-	throttleAbove int64       // requests/s above which the origin throttles; 0 for all
+	down          bool        // a node is down or restarting
+	flood         bool        // the offered load exceeds the limit
+	throttleAbove int64       // requests/s above which the origin throttles; 0 for no throttling
 }
 
-// plan is the whole run, before any address is known.
+// plan describes the cluster and the phases of a run. It contains no network ports.
 type plan struct {
 	limit int64         // requests/s over all nodes
 	burst time.Duration // bucket size, as time at the bucket's rate
 	// insurance is headroom for the first class, in percent of its demand.
 	insurance int64
-	term      time.Duration // of a loan
+	term      time.Duration // duration of a loan (capacity lease)
 	tick      time.Duration
 	nodes     []nodePlan
 	first     int // how many nodes the cluster begins with; 0 for all
@@ -105,7 +105,7 @@ func script(limit int64, scale float64) plan {
 	return p
 }
 
-// initialNodes is how many nodes the cluster begins with.
+// initialNodes returns the number of nodes that the cluster starts with.
 func (p *plan) initialNodes() int { return cmp.Or(p.first, len(p.nodes)) }
 
 func (p *plan) weights() (sum int64) {
@@ -127,7 +127,7 @@ func (p *plan) base(k, i int) float64 {
 	return float64(p.limit) * float64(p.classes[k].percent) / 100 * float64(p.nodes[i].weight) / float64(p.weights())
 }
 
-// extra is the constant part of the bound, in requests. Each bucket has room for one whole
+// extra returns the constant part of the bound, in requests. Each token bucket holds at least one
 // request, however low its rate.
 func (p *plan) extra() int { return len(p.nodes) * len(p.classes) }
 

@@ -38,7 +38,7 @@ func TestTheScriptHasTheExpectedPhasesAndLength(t *testing.T) {
 			t.Errorf("phase %d is %+v, want %+v", i, ph, w)
 		}
 	}
-	// Calm must be calm: every cell below its own base.
+	// In the calm phase, every class at every node must offer less than its base share.
 	for k := range p.classes {
 		for i := range p.nodes {
 			if d, b := p.phases[0].rates[k][i], p.base(k, i); d > 0.9*b {

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// The limits that the demo chooses from, in requests/s. Below minLimit, chance decides how
-// many requests arrive in a half second.
+// The range of limits that the demo chooses from, in requests/s. Below minLimit, random variation
+// dominates the number of requests that arrive in a half second.
 const (
 	maxLimit  = 1000
 	minLimit  = 300
@@ -20,15 +20,16 @@ const (
 const (
 	// peakOfferedPercent is the load of the busiest phase, in percent of the limit.
 	peakOfferedPercent = 255
-	// usablePercent is the percentage of the measured capacity that the demo plans with. It runs
-	// beside the user's programs, which may take more a moment later.
+	// usablePercent is the percentage of the machine's measured capacity that the demo plans to
+	// use. The rest is a margin for the user's other programs, whose load may rise after the
+	// measurement.
 	usablePercent = 50
 	measureFor    = 700 * time.Millisecond
 	maxRuns       = 3
 )
 
-// fittingLimit returns the largest limit at which a machine that carries so many bare requests
-// a second can play p, or minLimit.
+// fittingLimit returns the largest limit at which the machine can run plan p, but at least
+// minLimit. capacity is the machine's measured rate of plain loopback HTTP requests per second.
 func fittingLimit(p *plan, capacity int64) int64 {
 	for limit := int64(maxLimit); limit > minLimit; limit -= limitStep {
 		work := rig.MachineWork{Offered: limit * peakOfferedPercent / 100, Admitted: limit, Nodes: len(p.nodes), Tick: p.tick}
@@ -39,9 +40,9 @@ func fittingLimit(p *plan, capacity int64) int64 {
 	return minLimit
 }
 
-// runSized starts a cluster and calls play, which returns why its run proves nothing, if so.
-// Unless the user has set the limit, a void run is played again with half of it. The caller
-// must close the cluster of the last run.
+// runSized starts a cluster and calls run, which returns the reasons why its run is inconclusive,
+// if any. Unless the user has set the limit, an inconclusive run is repeated with half the limit.
+// The caller must close the returned cluster.
 func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(limit int64, scale float64) plan,
 	run func(*cluster) (void []string, err error),
 ) (*cluster, error) {

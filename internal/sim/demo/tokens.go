@@ -20,10 +20,11 @@ import (
 // TokensResult is the outcome of [RunTokens].
 type TokensResult struct {
 	Seed uint64 `json:"seed"`
-	// Bill is that of the tour.
+	// Bill is the usage report at the end of the [Tour].
 	Bill api.Usage `json:"bill"`
-	// Real is the scene with a greedy team, measured on processes. Simulated is an hour of it in
-	// virtual time, in which the tokens saved at the start hardly count.
+	// Real is the workload with a greedy team, measured on real processes. Simulated is an hour of
+	// the same workload in virtual time, which is long enough to make the initial contents of the
+	// token buckets negligible.
 	Real      Comparison     `json:"real"`
 	Simulated Comparison     `json:"simulated"`
 	Claims    []report.Claim `json:"claims"`
@@ -31,9 +32,10 @@ type TokensResult struct {
 }
 
 const (
-	// billWait is how long the nodes may take to tell each other their calls.
+	// billWait is the timeout for the nodes to exchange their usage records.
 	billWait = time.Minute
-	// keepAlivePause keeps the load of a cluster that stays up below its limits.
+	// keepAlivePause is the pause between bursts of calls with [Options.Keep]. It keeps the load
+	// below the cluster's limits.
 	keepAlivePause = 20 * time.Second
 )
 
@@ -95,7 +97,8 @@ func (r *TokensResult) conclude(opt *Options) error {
 	return opt.print(r, tables, strings.TrimRight(verdict.String(), "\n"))
 }
 
-// gateways is a cluster in front of one or two deployments, which run in this process.
+// gateways is a cluster of gateway nodes in front of one or two mock provider deployments, which
+// run in this process.
 type gateways struct {
 	*cluster
 	accounts [2]*provider.Account
@@ -103,7 +106,7 @@ type gateways struct {
 }
 
 func (g *gateways) prepare(opt Options, ui *report.Screen) (err error) {
-	p := script(maxLimit, 1) // for its nodes and timing; the policy replaces its budget
+	p := script(maxLimit, 1) // only the nodes and timing are used; the gateway policy replaces the budget
 	p.nodes = p.nodes[:Regions]
 	g.cluster, err = newCluster(opt, ui, p)
 	return err
@@ -158,7 +161,7 @@ func (g *gateways) deploy(i int, account *provider.Account) (address string, err
 	return listener.Addr().String(), nil
 }
 
-// bill asks until every node has answered.
+// bill polls the usage report until it includes the records of every node.
 func (g *gateways) bill(ctx context.Context) (u api.Usage, err error) {
 	ctx, cancel := context.WithTimeout(ctx, billWait)
 	defer cancel()
@@ -171,7 +174,7 @@ func (g *gateways) bill(ctx context.Context) (u api.Usage, err error) {
 	return u, err
 }
 
-// close may follow a failed start.
+// close stops the cluster and the mock providers. It is safe to call after a failed start.
 func (g *gateways) close() {
 	if g.cluster != nil {
 		g.cluster.close()

@@ -16,14 +16,15 @@ import (
 
 var errWorkloadDone = errors.New("the scene is over")
 
-// Deployment is real gateways with [WorkloadPolicy], and the account behind them.
+// Deployment is a set of running gateways configured with [WorkloadPolicy], and the provider
+// account behind them.
 type Deployment struct {
 	Gateways  []string // host:port, by region
 	Account   *provider.Account
 	Transport http.RoundTripper
 }
 
-// RunRealTime plays the scene in real time, without its Quiet.
+// RunRealTime runs the workload against real gateways. It ignores s.SmallTeamsOnly.
 func (s Workload) RunRealTime(ctx context.Context, on Deployment) (GatewayResult, error) {
 	if err := rig.Sleep(ctx, s.Warmup); err != nil {
 		return GatewayResult{}, err

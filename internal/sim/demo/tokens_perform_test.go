@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/provider"
 )
 
-// direct takes requests to a handler, without a socket.
+// direct is an http.RoundTripper that calls a handler without a socket.
 type direct struct{ http.Handler }
 
 func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {

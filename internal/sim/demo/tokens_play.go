@@ -18,14 +18,17 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// The dollars of the gateway: a million tokens' price, which is microdollars for one, and the greedy team's month.
+// Prices are in dollars per million tokens, which equals microdollars per token. greedyMicro is the
+// greedy team's monthly spending limit, in microdollars.
 const (
 	inputPrice, outputPrice = 2, 8
 	greedyMicro             = 100_000
 	maxCallPrice            = 3 * smallSize * (inputPrice + outputPrice)
 )
 
-// Gateway returns the budgets and listeners of a real node. Its files are [TeamKeys] and the provider's key.
+// Gateway returns the budgets and listeners sections of a gateway node's configuration. teamKeys is
+// the path of a file containing [TeamKeys], and providerKey the path of a file with the provider's
+// key.
 func Gateway(listen, teamKeys, providerKey string, deployments [2]string) string {
 	var backends strings.Builder
 	for i, name := range [...]string{"east", "west"} {
@@ -49,7 +52,7 @@ listeners:
 %s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, pricing.FormatDollars(greedyMicro), listen, teamKeys, &backends)
 }
 
-// TeamKeys returns the file of the teams' keys.
+// TeamKeys returns the contents of the key file that maps teams to their API keys.
 func TeamKeys() (lines string) {
 	for _, team := range append(smallTeams[:], GreedyTeam) {
 		lines += team + " " + keyOf(team) + "\n"
@@ -59,8 +62,9 @@ func TeamKeys() (lines string) {
 
 func keyOf(team string) string { return "sk-demo-only-key-of-team-" + team }
 
-// Tour shows real gateways in front of two deployments. Its steps count calls and never time them,
-// so a busy machine only makes it longer.
+// Tour is a scripted walk through the features of real gateways in front of two provider
+// deployments. Its checks count calls and never measure time, so a busy machine only makes it
+// slower.
 type Tour struct {
 	Gateways    []string // host:port, by region
 	Deployments [2]*provider.Account
@@ -74,7 +78,7 @@ type Tour struct {
 // parallel is how many calls the small teams make at once.
 const parallel = 24
 
-// Run takes all steps, and returns the month's bill and what was seen.
+// Run performs all steps of the tour, and returns the month's bill and the outcome of each check.
 func (t *Tour) Run(ctx context.Context) (bill api.Usage, claims []report.Claim, err error) {
 	t.client.Transport = &http.Transport{DisableKeepAlives: true}
 	claim := func(what string, got int) { claims = append(claims, report.AtMost(what, float64(got), 0)) }
@@ -145,7 +149,8 @@ func (t *Tour) Burst(ctx context.Context) (failed int) {
 	return failed
 }
 
-// spend returns the microdollars of the calls that were served, and the first reply that is none.
+// spend makes calls as the greedy team until one fails. It returns the price of the successful
+// calls in microdollars, and the last reply.
 func (t *Tour) spend(ctx context.Context) (micro int64, last reply) {
 	for micro < 2*greedyMicro {
 		c := (&caller{rand: t.Rand}).next()
@@ -157,7 +162,8 @@ func (t *Tour) spend(ctx context.Context) (micro int64, last reply) {
 	return micro, last
 }
 
-// reply is an answer's status and the message of its error. The status is 0 without a whole answer.
+// reply is the status and error message of a response. The status is 0 if no complete response
+// arrived.
 type reply struct {
 	status  int
 	message string
@@ -165,7 +171,8 @@ type reply struct {
 
 func (r reply) String() string { return strconv.Itoa(r.status) + " " + r.message }
 
-// request asks for a stream without its usage, as the SDKs do.
+// request builds a streaming chat request that does not ask for usage figures, which is the default
+// of the SDKs.
 func (c call) request(ctx context.Context, gateway string) (*http.Request, error) {
 	body := fmt.Sprintf(`{"model":"demo","stream":true,"max_tokens":%d,"messages":[{"role":"user","content":%q}]}`, c.completion, strings.Repeat(provider.Word, int(c.prompt)))
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+gateway+"/v1/chat/completions", strings.NewReader(body))
@@ -191,6 +198,6 @@ func (t *Tour) call(ctx context.Context, region int, team string, c call) reply 
 		return reply{message: err.Error()}
 	}
 	var failure struct{ Error struct{ Message string } }
-	_ = json.Unmarshal(text, &failure) // a stream is no JSON
+	_ = json.Unmarshal(text, &failure) // fails for a successful response, which is an event stream
 	return reply{res.StatusCode, failure.Error.Message}
 }

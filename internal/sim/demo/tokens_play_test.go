@@ -52,7 +52,7 @@ func TestARealNodeKeepsTheClaimsOfTheTour(t *testing.T) {
 	month := time.Now().UTC().Month()
 	bill, claims, err := tour.Run(t.Context())
 	if time.Now().UTC().Month() != month {
-		return // limit and bill have begun anew
+		return // the month has rolled over, which resets the limit and the bill
 	}
 	if err != nil || len(bill.Lines) != Regions+1 || !report.Conclude(io.Discard, "", claims) {
 		t.Errorf("%v\n%+v\n%s", err, bill, report.Claims(claims))

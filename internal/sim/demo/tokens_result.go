@@ -11,19 +11,20 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// GatewayResult is what the teams and the provider saw in one scene.
+// GatewayResult holds the counts of the teams and of the provider for one run of a [Workload].
 type GatewayResult struct {
 	Seconds          float64         `json:"seconds"`
 	ProviderRefusals int             `json:"provider_refusals"`
 	Teams            map[string]Team `json:"teams"`
 }
 
-// Team is what one team got.
+// Team holds one team's results.
 type Team struct {
 	Calls    int64 `json:"calls"` // that the provider served
 	Tokens   int64 `json:"tokens"`
 	Refusals int64 `json:"refusals"`
-	// WaitSeconds is the sum of its pauses after refusals, also for calls that were never served.
+	// WaitSeconds is the total time that the team paused after refusals, including for calls that
+	// were never served.
 	WaitSeconds float64 `json:"wait_seconds"`
 }
 
@@ -53,19 +54,20 @@ func (r *GatewayResult) Tokens() (sum int64) {
 	return sum
 }
 
-// UsedPercent compares Tokens with the limit for the scene's length. A short scene can be
-// above 100, by the tokens that were in the buckets at its start.
+// UsedPercent returns the tokens used as a percentage of the limit over the run's length. A short
+// run can exceed 100, because the buckets start full.
 func (r *GatewayResult) UsedPercent() float64 {
 	return 100 * float64(r.Tokens()) / (r.Seconds / 60 * TokensPerMinute)
 }
 
-// Comparison is one scene with and without the greedy team.
+// Comparison holds the results of one workload with and without the greedy team.
 type Comparison struct {
 	With    GatewayResult `json:"with_greedy"`
 	Without GatewayResult `json:"without_greedy"`
 }
 
-// Claims are what the gateway promises, each beginning with label.
+// Claims checks the gateway's guarantees against the results. The text of each check begins with
+// label.
 func (c *Comparison) Claims(label string) []report.Claim {
 	longer := 0.0
 	for name, alone := range c.Without.Teams {

@@ -6,12 +6,6 @@ import (
 	"time"
 )
 
-// This part is the gateway case behind subak demo --tokens: teams in three regions share
-// one key of a language model's provider, which limits requests and tokens a minute.
-//
-// A [Tour] shows keys, dollars and failover on real nodes. A [Workload] shows fairness and the use of
-// the limit: on real nodes, and for an hour on whole nodes in virtual time.
-
 // The provider's limits for the key.
 const (
 	RequestsPerMinute = 60
@@ -21,16 +15,17 @@ const (
 // Regions is the number of nodes.
 const Regions = 3
 
-// GreedyTeam names the team that takes all that it can get.
+// GreedyTeam is the name of the team that sends calls continuously.
 const GreedyTeam = "batch"
 
 var smallTeams = [Regions]string{"search", "support", "docs"}
 
-// PerToken is how long the model of a scene takes for each token of output.
+// PerToken is the time that the mock model takes to produce one output token.
 const PerToken = 2 * time.Millisecond
 
-// WorkloadPolicy is the budgets and listeners of a scene's node. It writes a cost, because simulated calls
-// have no body to estimate them by.
+// WorkloadPolicy returns the budgets and listeners sections of the configuration that a [Workload]
+// runs against. It sets an explicit cost, because simulated calls have no body from which to
+// estimate one.
 func WorkloadPolicy(listen, provider string) string {
 	return fmt.Sprintf(`budgets:
   - {name: calls, limit: %d/min, tenants: {fair: true}}
@@ -46,27 +41,28 @@ listeners:
 `, RequestsPerMinute, TokensPerMinute, listen, provider)
 }
 
-// Workload describes who calls when. Each region has one small team.
+// Workload describes which teams call the gateways, and when. Each region has one small team.
 type Workload struct {
 	Seed uint64
 	// Warmup is a time without calls, in which the nodes' buckets fill. Length follows it.
 	Warmup, Length time.Duration
-	// GreedyRegions is in how many regions the greedy team calls.
+	// GreedyRegions is the number of regions from which the greedy team calls.
 	GreedyRegions int
-	// SmallTeamsOnly is how long the small teams are alone, between Warmup and Length.
+	// SmallTeamsOnly is a period between Warmup and Length in which only the small teams call.
 	SmallTeamsOnly time.Duration
 	// Polite makes the greedy team obey Retry-After, as the small teams always do.
 	Polite bool
 }
 
 const (
-	smallEvery    = 15 * time.Second // on average
-	smallSize     = 400              // the least tokens of a prompt and of an answer; the most are three times that
+	smallEvery    = 15 * time.Second // mean time between a small team's calls
+	smallSize     = 400              // minimum tokens of a prompt and of a completion; the maximum is three times that
 	greedyWorkers = 6                // in each of its regions
 	greedyPause   = 250 * time.Millisecond
 )
 
-// call is one request. The gateway learns its cost only from the end of its answer.
+// call is one request to the model. The gateway can determine its cost only at the end of the
+// response.
 type call struct {
 	prompt, completion int64
 }
@@ -101,7 +97,8 @@ func (c *caller) pause(retryAfter time.Duration) time.Duration {
 	return greedyPause
 }
 
-// callers gives the small teams the same calls, whatever the greedy one does.
+// callers returns all callers of the workload. The small teams' calls depend only on the seed, not
+// on the greedy team's settings.
 func (s Workload) callers() (all []*caller) {
 	r := rand.New(rand.NewPCG(s.Seed, 0))
 	add := func(team string, region int, start time.Duration, polite bool) {

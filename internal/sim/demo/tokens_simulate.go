@@ -19,7 +19,7 @@ import (
 // oneWay is the delay between two regions.
 const oneWay = 60 * time.Millisecond
 
-// Simulate plays the scene in virtual time, with and without the greedy team.
+// Simulate runs the workload in virtual time, with and without the greedy team.
 func (s Workload) Simulate() (c Comparison, err error) {
 	policy := WorkloadPolicy("127.0.0.1:0", "127.0.0.1:1") // no socket is opened
 	if c.With, err = s.simulate(policy); err != nil {
@@ -80,7 +80,8 @@ func newWorld(seed uint64, cfg *config.Config) *engine.World {
 
 func (s *simulation) after(d time.Duration, do func()) { s.At(s.Now+int64(d), engine.Custom, do) }
 
-// try takes the steps of the proxy for one request.
+// try simulates the proxy's handling of one request: admission, the provider's response, and the
+// cost correction.
 func (s *simulation) try(c *caller, next call) {
 	h, team := s.Hosts[c.region], xxhash.Sum64String(c.team)
 	r := enforce.Request{Cost: 1, Tenant: team, Name: c.team, Client: 1}
@@ -100,7 +101,8 @@ func (s *simulation) try(c *caller, next call) {
 		return
 	}
 	meter, ending := bill.Meters[1], cost.Ending{Sent: true, Whole: true, RequestBytes: size}
-	// The provider takes the whole cost on arrival, which is the worst case for the gateway.
+	// The mock provider charges the entire cost on arrival, which is the worst case for the
+	// gateway.
 	if !s.provider.Admit(time.Unix(0, s.Now), provider.Call{Prompt: next.tokens()}).OK {
 		meter.Head(http.StatusTooManyRequests, nil)
 		meter.End(h.Reading(), ending)

@@ -61,7 +61,8 @@ func TestWithoutFairTenantsSmallTeamsWait(t *testing.T) {
 	}
 }
 
-// mustSimulate changes the policy by pairs of old and new text.
+// mustSimulate simulates the workload after editing the policy text. changes holds pairs of old and
+// new strings.
 func mustSimulate(t *testing.T, s Workload, changes []string) GatewayResult {
 	t.Helper()
 	s.Warmup = 30 * time.Second

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// A run that misses one of these thresholds is void.
+// A run that misses one of these thresholds is void, meaning inconclusive.
 const (
 	minFlood         = 1.2  // requests decided during a flood, relative to the limit
-	minAdmitted      = 0.8  // admitted relative to the ideal, with all nodes up
+	minAdmitted      = 0.8  // requests admitted relative to the ideal limiter, with all nodes up
 	maxLate          = 0.10 // fraction of requests sent later than lateAfter
 	lateAfter        = 100 * time.Millisecond
 	maxSpread        = time.Second // more would loosen the bound of a 10 s window by over 10 %
@@ -17,7 +17,7 @@ const (
 	minCompletePolls = 0.5         // fraction of polls that are complete
 )
 
-// voidReasons lists the reasons why the run proves nothing about the budget, if any.
+// voidReasons returns the reasons why the run cannot show whether the budget was enforced, if any.
 func voidReasons(r *Result, p *plan, e evidence) []string {
 	var why []string
 	because := func(format string, args ...any) { why = append(why, fmt.Sprintf(format, args...)) }

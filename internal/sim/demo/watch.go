@@ -26,21 +26,21 @@ type watcher struct {
 	phase    int        // -1 before the first
 	nodes    []nodeWatch
 	polls    []poll
-	arrivals origin.Report // newest
+	arrivals origin.Report // the origin's latest report
 	half     FirstHalf     // of the phase in which the origin throttles
-	backAt   time.Duration // when the restarted node was ready; 0 not yet
-	baseAt   time.Duration // when it had its own base again; 0 not yet
+	backAt   time.Duration // when the restarted node was ready; 0 until then
+	baseAt   time.Duration // when the restarted node regained its base share; 0 until then
 }
 
-// nodeWatch is what is known of one node.
+// nodeWatch is the watcher's latest information about one node.
 type nodeWatch struct {
-	up       bool // answered the last poll
-	down     bool // was killed and has not answered since
+	up       bool // responded to the last poll
+	down     bool // was killed and has not responded since
 	killed   bool
-	starting bool // was started again and has not answered since
+	starting bool // was restarted and has not responded since
 	status   api.Status
-	earlier  uint64 // admissions seen in previous lives
-	admitted uint64 // in this life
+	earlier  uint64 // admissions counted before the node's last restart
+	admitted uint64 // admissions counted by the node's current process
 	recent   []point
 }
 
@@ -49,7 +49,7 @@ type point struct {
 	total uint64
 }
 
-// poll is one round of status requests. It is complete if every node answered or is known to be
+// poll is one round of status requests. It is complete if every node responded or is known to be
 // dead, so that the sums cover all enforcing nodes.
 type poll struct {
 	begin, end time.Duration // all snapshots were taken in this period
@@ -63,7 +63,7 @@ const (
 	pollEvery   = 200 * time.Millisecond
 	pollTimeout = time.Second
 	pollsMax    = 36_000 // two hours
-	// A node answers with a snapshot that is at most this old.
+	// snapshotAge is the maximum age of the cached status snapshot that a node returns.
 	snapshotAge = 1200 * time.Millisecond
 )
 
@@ -71,7 +71,7 @@ func newWatcher(p *plan, statusClients []statusClient, o *origin.Client, start t
 	return &watcher{plan: p, statusClients: statusClients, origin: o, start: start, phase: -1, nodes: make([]nodeWatch, len(statusClients))}
 }
 
-// pollOnce polls the nodes and the origin concurrently and records the answers.
+// pollOnce polls the nodes and the origin concurrently and records the responses.
 func (w *watcher) pollOnce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
@@ -99,7 +99,7 @@ func (w *watcher) pollOnce(ctx context.Context) {
 	w.recordPoll(begin, time.Since(w.start), responses)
 }
 
-// recordPoll records one round of answers. A nil entry means that the node did not answer.
+// recordPoll records one round of responses. A nil entry means that the node did not respond.
 func (w *watcher) recordPoll(begin, end time.Duration, responses []*api.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +108,7 @@ func (w *watcher) recordPoll(begin, end time.Duration, responses []*api.Status) 
 	for i, s := range responses {
 		n := &w.nodes[i]
 		if n.down && !n.starting {
-			s = nil // it answered just before it was killed
+			s = nil // ignore a response that was sent just before the kill
 		}
 		n.up = s != nil
 		if s != nil {
@@ -127,8 +127,8 @@ func (w *watcher) recordPoll(begin, end time.Duration, responses []*api.Status) 
 	}
 }
 
-// snapshotTime returns when a snapshot was taken, by the shared wall clock. If that time is
-// implausible, it returns the earliest possible one.
+// snapshotTime returns when a status snapshot was taken, by the wall clock that all processes
+// share. If the snapshot's timestamp is implausible, it returns the earliest possible time.
 func (w *watcher) snapshotTime(s *api.Status, begin, end time.Duration) time.Duration {
 	at := s.Time.Sub(w.start)
 	if at < begin-snapshotAge || at > end {
@@ -137,14 +137,14 @@ func (w *watcher) snapshotTime(s *api.Status, begin, end time.Duration) time.Dur
 	return at
 }
 
-// recordStatusLocked records a snapshot, given when it was taken and when it was received.
+// recordStatusLocked records a status snapshot, given when it was taken and when it was received.
 func (w *watcher) recordStatusLocked(n *nodeWatch, s *api.Status, taken, at time.Duration) {
 	b := rig.Budget(s)
 	var admitted uint64
 	for _, c := range b.Classes {
 		admitted += c.Admitted
 	}
-	if s.Uptime < n.status.Uptime || admitted < n.admitted { // a new life
+	if s.Uptime < n.status.Uptime || admitted < n.admitted { // the node has restarted
 		n.earlier += n.admitted
 	}
 	n.admitted, n.status, n.down, n.starting = admitted, *s, false, false
@@ -189,8 +189,9 @@ func (n *nodeWatch) rate() float64 {
 	return float64(b.total-a.total) / (b.at - a.at).Seconds()
 }
 
-// steadyPolls is how many polls in a row must reach a sum of shares. Snapshots are up to 250
-// ms apart, so one poll may miscount capacity that moves.
+// steadyPolls is the number of consecutive polls over which a sum of shares must persist to count.
+// The nodes' snapshots are up to 250 ms apart, so a single poll may miscount capacity that is
+// moving between nodes.
 const steadyPolls = 3
 
 // summary evaluates the polls, by phase.

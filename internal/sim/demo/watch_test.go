@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// statusWith is a status with the figures a watcher reads.
+// statusWith returns a node status with the figures that a watcher reads.
 func statusWith(uptime, share float64, admitted uint64) *api.Status {
 	return &api.Status{Ready: true, Uptime: uptime, Budgets: []api.Budget{
 		{Name: "other", Share: 1e9},
@@ -28,7 +28,7 @@ func testWatcher(nodes int) *watcher {
 func TestSumsAreTakenOverCompletePollsOnly(t *testing.T) {
 	w := testWatcher(2)
 	w.recordPoll(0, 1, []*api.Status{statusWith(1, 600, 0), statusWith(1, 300, 0)})
-	w.recordPoll(2, 3, []*api.Status{statusWith(2, 1100, 0), nil}) // one is missing: says nothing
+	w.recordPoll(2, 3, []*api.Status{statusWith(2, 1100, 0), nil}) // one node is missing, so this poll is ignored
 	w.killedNode(1)
 	w.recordPoll(4, 5, []*api.Status{statusWith(3, 950, 0), nil}) // known to be dead
 	phases, _, _ := w.summary()
@@ -62,10 +62,10 @@ func TestCountersGoOnOverARestart(t *testing.T) {
 	w.recordPoll(0, 1, []*api.Status{statusWith(10, 0, 500)})
 	w.killedNode(0)
 	w.recordPoll(2, 3, []*api.Status{nil})
-	w.recordPoll(2, 3, []*api.Status{statusWith(10.1, 0, 510)}) // on its way when the node was killed
+	w.recordPoll(2, 3, []*api.Status{statusWith(10.1, 0, 510)}) // this response was in flight when the node was killed
 	w.startedNode(0)
-	w.recordPoll(4, 5, []*api.Status{statusWith(0.2, 0, 800)}) // more than before, yet a new life
-	w.recordPoll(6, 7, []*api.Status{statusWith(0.4, 0, 10)})  // and another
+	w.recordPoll(4, 5, []*api.Status{statusWith(0.2, 0, 800)}) // a higher count, but the lower uptime shows a restart
+	w.recordPoll(6, 7, []*api.Status{statusWith(0.4, 0, 10)})  // a second restart
 	if got, want := w.polls[4].admitted, uint64(501+801+11); got != want {
 		t.Errorf("admitted %d, want %d", got, want)
 	}
@@ -84,7 +84,7 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 		admitted   uint64
 	}{{0, 0.01, 0}, {1, 1.01, 500}, {1.5, 1.51, 1720}, {3, 3.01, 1800}} {
 		s := statusWith(p.end+1, 0, p.admitted)
-		s.Time = w.start.Add(at(p.begin)) // a snapshot as old as the question
+		s.Time = w.start.Add(at(p.begin)) // the snapshot was taken when the poll began
 		w.recordPoll(at(p.begin), at(p.end), []*api.Status{s})
 	}
 	phases, _, _ := w.summary()
@@ -98,9 +98,9 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 func TestASnapshotsTimestampIsUsedIfPlausible(t *testing.T) {
 	w := testWatcher(1)
 	for _, c := range []struct{ says, want time.Duration }{
-		{2900 * time.Millisecond, 2900 * time.Millisecond}, // kept for a while
+		{2900 * time.Millisecond, 2900 * time.Millisecond}, // a cached snapshot
 		{3050 * time.Millisecond, 3050 * time.Millisecond}, // fresh; the poll began before
-		{time.Hour, 1800 * time.Millisecond},               // the wall clock was set
+		{time.Hour, 1800 * time.Millisecond},               // the wall clock has jumped
 		{-time.Hour, 1800 * time.Millisecond},
 	} {
 		s := &api.Status{Time: w.start.Add(c.says)}

@@ -13,10 +13,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// Budget is the true state of one budget over all nodes.
+// Budget is the simulator's global view of one budget, summed over all nodes.
 type Budget struct {
 	Name  string
-	Limit allocator.Rate // of the greatest epoch in force
+	Limit allocator.Rate // the limit in the newest config epoch that any node has activated
 	// shares has each node's share as of its last event. No share rises between events, so sum
 	// is an upper bound on the rate enforced now.
 	shares []allocator.Rate
@@ -35,7 +35,7 @@ func newBudget(s *Setup, b *epoch.Budget) *Budget {
 		Admitted: make([]int64, s.Classes), Offered: make([]int64, s.Classes),
 	}
 	if s.SingleRequest {
-		return st // the window bound is not checked when a group is one large request
+		return st // the window bound is not checked with Setup.SingleRequest
 	}
 	var err error
 	st.bound, err = bound.New(bound.Config{
@@ -49,8 +49,8 @@ func newBudget(s *Setup, b *epoch.Budget) *Budget {
 	return st
 }
 
-// CheckExpiry records the loans that ran out since the host's last event. Call it before
-// acting on a core directly.
+// CheckExpiry updates the recorded shares for loans (capacity leases) that expired since the host's
+// last event. Call it before acting on a core directly.
 func (h *Host) CheckExpiry() {
 	w := h.w
 	if !h.Up {
@@ -71,7 +71,8 @@ func (h *Host) CheckExpiry() {
 	}
 }
 
-// checkIfChanged is a cheaper Check for a received packet, which rarely changes a share.
+// checkIfChanged runs h.Check only if one of the host's shares has changed. It is used after a
+// received packet, which rarely changes a share.
 func (w *World) checkIfChanged(h *Host) {
 	for _, s := range w.Budgets {
 		if h.Share(s.Name) != s.shares[h.ID] {
@@ -133,8 +134,8 @@ func ppmOf(part, whole allocator.Rate) int64 {
 	return int64(float64(part) / float64(whole) * 1e6)
 }
 
-// checkLoans checks that no node uses more of a loan than its lender counts as lent, while the
-// lender runs and is past its quarantine.
+// checkLoans checks that no node uses more borrowed capacity than the lender has recorded as lent.
+// It skips lenders that are down or in their start-up quarantine.
 func (w *World) checkLoans(h *Host) {
 	now := h.Reading()
 	own := h.Ledger.Standing()
@@ -163,7 +164,7 @@ func (w *World) checkLoan(lender, borrower *Host, s ledger.Standing, lenderNow, 
 		}
 		at := b
 		if own := lender.Core.Budgets(); at >= len(own) || own[at].Name != x.Name {
-			continue // the two work under different epochs
+			continue // the two nodes are in different config epochs
 		}
 		if out := lender.Ledger.Lent(lenderNow, at, to); in > out {
 			w.Fail("cover", "%s uses %d of what %s lent of %s, but the lender counts %d", borrower.Name, in, lender.Name, x.Name, out)
@@ -171,7 +172,8 @@ func (w *World) checkLoan(lender, borrower *Host, s ledger.Standing, lenderNow, 
 	}
 }
 
-// checkAgreement checks that equal views give equal targets.
+// checkAgreement checks that nodes with the same view of the cluster compute the same target
+// shares.
 func (w *World) checkAgreement(h *Host, i int) {
 	b := h.Budget(w.Budgets[i].Name)
 	if b == nil {
@@ -211,7 +213,8 @@ func (w *World) checkAgreement(h *Host, i int) {
 	w.views[uint64(view)] = uint64(target)
 }
 
-// hashCurves adds what the targets of fair classes depend on beside the ledger's view.
+// hashCurves adds the tenants' demand curves to the hash of a view, because the targets of fair
+// classes depend on them as well as on the ledger's view.
 func hashCurves(view *sim.Hash, b *core.Budget) {
 	for _, d := range b.Divisions {
 		if d == nil {
@@ -227,22 +230,24 @@ func hashCurves(view *sim.Hash, b *core.Budget) {
 	}
 }
 
-// windowMin tracks the minimum of the current and of the previous window.
+// windowMin tracks the minimum of a rate over the current and the previous time window.
 type windowMin struct {
 	since     int64
 	cur, prev allocator.Rate
 	full      bool           // prev covers a whole window
-	ceiling   allocator.Rate // at the last check, with takeover
+	ceiling   allocator.Rate // the node's ceiling at the last check, including takeover
 }
 
-// ResetStarvationCheck restarts the check for starvation, after a delay of the loop or a new base.
+// ResetStarvationCheck restarts the host's starvation check. Call it after the node's loop was
+// delayed or its base share changed.
 func (h *Host) ResetStarvationCheck() {
 	for b := range h.floor {
 		h.floor[b] = windowMin{since: h.w.Now, cur: math.MaxInt64}
 	}
 }
 
-// checkStarvation checks that a lender gets its base back when it needs it.
+// checkStarvation checks that a node that has lent out its base share gets it back within one lease
+// term of needing it.
 func (w *World) checkStarvation(h *Host, i int) {
 	l := &h.floor[i]
 	b := h.Budget(w.Budgets[i].Name)
@@ -255,7 +260,7 @@ func (w *World) checkStarvation(h *Host, i int) {
 	x := min(b.Total[pos], b.View.Ceilings[pos])
 	if p := h.Ledger.Parts(h.Reading(), b.Index); p != (ledger.Parts{}) {
 		ceiling := p.Hard + p.Soft - p.GivenUp + p.Taken
-		if ceiling < l.ceiling { // votes have ended, and loans from the higher ceiling must first expire
+		if ceiling < l.ceiling { // takeover votes have ended; loans granted under the higher ceiling must expire first
 			*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		}
 		l.ceiling, x = ceiling, min(x, ceiling)
@@ -272,7 +277,7 @@ func (w *World) checkStarvation(h *Host, i int) {
 	}
 }
 
-// trackStanding counts and logs changes of a node's standing.
+// trackStanding counts and logs changes of a node's ledger.Standing, such as leaving quarantine.
 func (w *World) trackStanding(h *Host) {
 	s := h.Ledger.Standing()
 	was := h.standing
@@ -307,7 +312,8 @@ func (w *World) CheckAdmissions() {
 	}
 }
 
-// checkTargetSum checks that the targets add up to the ceilings. That holds while no cell has a cap.
+// checkTargetSum checks that the nodes' target shares add up to the sum of their ceilings. That
+// holds while no cell has a cap.
 func (w *World) checkTargetSum(h *Host, i int) {
 	b := h.Budget(w.Budgets[i].Name)
 	if b == nil {

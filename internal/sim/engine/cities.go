@@ -6,10 +6,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// CityDelays places n nodes in 22 cities in turn. Nodes of one city are 0.3 ms apart.
+// CityDelays returns one-way delays for n nodes, assigned round-robin to 22 cities. Nodes in the
+// same city are 0.3 ms apart.
 //
-// These are not the evaluation's cities. With those, the p95 reaction to a demand step without
-// loss is 516 ms, above the 500 ms that the figures command claims.
+// The cities are topology.Scattered22, not the evaluation's Cities22. With Cities22, the p95
+// reaction time to a demand step without packet loss is 516 ms, above the 500 ms that the figures
+// command checks.
 func CityDelays(n int) [][]int64 {
 	d := topology.Scattered22().OneWay
 	return Matrix(n, func(i, j int) int64 {

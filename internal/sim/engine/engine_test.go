@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// lending returns three nodes of which the second has borrowed from the others.
+// lending returns a world of three nodes in which the second has borrowed capacity from the other
+// two.
 func lending(t *testing.T) *World {
 	t.Helper()
 	w := New(DefaultSetup(9, 9000, Matrix(3, func(int, int) int64 { return 50_000 })))
@@ -50,7 +51,7 @@ func TestEachCheckFindsItsViolation(t *testing.T) {
 			for _, h := range w.Hosts {
 				h.floor[0] = windowMin{since: w.Now, cur: 9000 * allocator.Unit, prev: 9000 * allocator.Unit, full: true}
 			}
-			h := w.Hosts[0] // lends its base to the busy one
+			h := w.Hosts[0] // lends its base share to the loaded node
 			b := h.Budget("b0")
 			b.Total[0], b.View.Ceilings[0] = 9000*allocator.Unit, 9000*allocator.Unit
 			w.checkStarvation(h, 0)

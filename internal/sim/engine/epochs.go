@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// InRoster reports whether a configuration has a node of that name.
+// InRoster reports whether the configuration lists a node of that name.
 func InRoster(d *epoch.Document, name string) bool {
 	return slices.ContainsFunc(d.Nodes, func(n epoch.Node) bool { return n.Name == name })
 }
@@ -22,8 +22,8 @@ func (w *World) recordEpoch(e *ledger.Epoch, d *epoch.Document) {
 	}
 }
 
-// trackEpoch notes what h adopted and activated. The limits in force are those
-// of the greatest epoch that was ever activated.
+// trackEpoch records the config epochs that h has adopted and activated. The checks use the limits
+// of the newest epoch that any node has ever activated.
 func (w *World) trackEpoch(h *Host) {
 	if !h.Up {
 		return

@@ -27,7 +27,7 @@ type Host struct {
 	Disk     *ledger.Stored
 
 	Up        bool
-	StartedAt int64 // true time at which this life started
+	StartedAt int64 // true time at which the current process started
 	Core      *core.Core
 	Ledger    *ledger.Ledger
 	Paused    int   // above 0, the whole process is stopped
@@ -38,33 +38,35 @@ type Host struct {
 	dir         *ledger.Directory
 	ids         []ledger.NodeID // of the hosts in dir, -1 while unknown
 	wakeGen     uint32          // wake-ups of other generations are cancelled
-	hasInput    bool            // a packet was received since the last turn
+	hasInput    bool            // a packet has been received since the core's last Turn
 	pendingLoad [][]int64       // nano-units of load not yet offered
 	fedAt       int64
-	last        []ledger.Heard // newest row delivered, by publisher
+	last        []ledger.Heard // newest gossip row delivered, by publisher
 
 	// As of the last check:
 	standing      ledger.Standing
 	epoch, active ledger.EpochID
-	floor         []windowMin // by budget
+	floor         []windowMin // state of the starvation check, by budget
 }
 
 // Hooks let a simulation observe and disturb one host. The functions may be nil.
 type Hooks struct {
-	// Outbox gets what the core sends and saves. It is the host itself unless replaced.
+	// Outbox receives the packets that the core sends and the state that it persists. The default
+	// is the host itself.
 	Outbox core.Outbox
-	// Configure may change the configuration of a life before it starts.
+	// Configure may change the core's configuration before each start of the process.
 	Configure func(*core.Config)
 	// Intercept sees each packet, and each timer as the zero Packet, before the process
 	// does. It returns true to keep the event from the process.
 	Intercept func(Packet) bool
 	// Receiving is called just before the core reads a packet.
 	Receiving func(Packet)
-	// Died is called as soon as a turn returns, and reports whether it killed the process.
+	// Died is called as soon as the core's Turn returns. It returns true if the hook has killed the
+	// process.
 	Died func() bool
-	// Turned is called after a turn was checked.
+	// Turned is called after each Turn of the core, once the invariants have been checked.
 	Turned func()
-	// Expired is called when a share fell because a loan ran out.
+	// Expired is called when a share has dropped because a loan (capacity lease) expired.
 	Expired func()
 }
 
@@ -77,14 +79,15 @@ func (h *Host) WallMillis() uint64 { return uint64(max(h.w.Now/1e6+h.Wall, 1)) }
 // Runs reports whether the node's loop is running.
 func (h *Host) Runs() bool { return h.Up && h.Paused == 0 && h.Stalled == 0 }
 
-// Start begins a new life of the node. bootstrap is for the first start of a cluster.
+// Start starts a new incarnation of the node. Set bootstrap for the first start of a cluster.
 func (h *Host) Start(bootstrap bool) {
 	dir := ledger.NewDirectory()
 	e, doc := h.config(dir)
 	h.Begin(dir, e, doc, bootstrap)
 }
 
-// Begin is Start under an epoch that the caller has found, whose names are in dir.
+// Begin is like Start, but uses the config epoch that the caller supplies. dir must contain the
+// epoch's node names.
 func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document, bootstrap bool) {
 	w := h.w
 	now := h.Reading()
@@ -124,7 +127,8 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 	h.Turn(now, false)
 }
 
-// config returns the epoch on disk, else that of a random peer, else the first one.
+// config returns the config epoch to start with: the one on disk, else that of a random peer, else
+// the cluster's initial one.
 func (h *Host) config(dir *ledger.Directory) (*ledger.Epoch, *epoch.Document) {
 	var r *epoch.Record
 	var err error
@@ -173,7 +177,7 @@ func (h *Host) accepts(p Packet) bool {
 	return h.Up && (h.Intercept == nil || !h.Intercept(p)) && h.Runs()
 }
 
-// Receive has the core read a packet at a clock reading, which may be an old one.
+// Receive passes a packet to the core with the given clock reading, which may be stale.
 func (h *Host) Receive(p Packet, reading int64) {
 	if p.State {
 		h.Core.ReceiveState(reading, p.From.Name, p.Data)
@@ -185,7 +189,8 @@ func (h *Host) Receive(p Packet, reading int64) {
 	h.Core.Receive(reading, p.From.Name, p.Data)
 }
 
-// scheduleTurn schedules a turn for the packets received.
+// scheduleTurn arranges for the core's Turn to run after a packet was received. Packets that arrive
+// before it runs are batched.
 func (h *Host) scheduleTurn() {
 	lag := h.w.Setup.TurnLag
 	if h.Slow > 0 {
@@ -203,7 +208,8 @@ func (h *Host) scheduleTurn() {
 	}
 }
 
-// Turn runs the core at a clock reading, which may be an old one, and sets its timer.
+// Turn runs one iteration of the core's loop with the given clock reading, which may be stale, and
+// schedules the next wake-up.
 func (h *Host) Turn(reading int64, hasInput bool) {
 	w := h.w
 	h.hasInput = false

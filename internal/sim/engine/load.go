@@ -9,7 +9,7 @@ import (
 // chunks is the number of requests into which a group is split, if MaxCost allows.
 const chunks = 8
 
-// backlogMax bounds the load that waits for a paused process.
+// backlogMax caps the load that queues up while a process is paused, as time at the offered rate.
 const backlogMax = time.Second
 
 // Offer decides requests for n units of one class of budget b.
@@ -49,7 +49,7 @@ func (h *Host) Decide(reading int64, b, class int, cost int64) bool {
 	return true
 }
 
-// Feed offers the load that has come due since the last call.
+// Feed offers the requests that h.Load has generated since the previous call.
 func (h *Host) Feed() {
 	w := h.w
 	span := w.Now - h.fedAt
@@ -59,7 +59,7 @@ func (h *Host) Feed() {
 			if load == 0 && h.pendingLoad[b][k] == 0 {
 				continue
 			}
-			// milli-units/s x ns gives 10^-12 units, and owed is in 10^-9 units.
+			// milli-units/s x ns gives 10^-12 units, and pendingLoad is in 10^-9 units.
 			h.pendingLoad[b][k] = min(h.pendingLoad[b][k]+load*(span/1000), load*int64(backlogMax/1000))
 			if !h.Up {
 				h.pendingLoad[b][k] = 0
@@ -74,5 +74,5 @@ func (h *Host) Feed() {
 	}
 }
 
-// nano is one unit in nano-units, the scale of Host.owed.
+// nano is one unit in nano-units, the scale of Host.pendingLoad.
 const nano = int64(1_000_000_000)

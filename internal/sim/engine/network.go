@@ -9,13 +9,14 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// As in package gossip, a row that asks for a change is sent twice over a lossy link.
+// As in package gossip, a gossip row that requests a change is sent a second time, after
+// resendAfter, if packet loss is at least lossyFrom ppm.
 const (
 	resendAfter = int64(25 * time.Millisecond)
 	lossyFrom   = 50_000
 )
 
-// Network is the present state of all links, on top of the delays of the setup.
+// Network holds the current faults of all links. They apply in addition to Setup.Delay.
 type Network struct {
 	Loss, Duplicates int64 // ppm of packets
 	Jitter           int64 // every packet is up to this many ns late
@@ -24,7 +25,7 @@ type Network struct {
 	Cut func(from, to int) bool
 }
 
-// Packet is a datagram, or a whole state from a push/pull exchange.
+// Packet is a datagram or, if State is set, a node's full state from a push/pull exchange.
 type Packet struct {
 	From  *Host
 	Data  []byte
@@ -33,7 +34,7 @@ type Packet struct {
 
 func (w *World) blocked(from, to int) bool { return w.Net.Cut != nil && w.Net.Cut(from, to) }
 
-// Publish sends a row to all peers.
+// Publish sends the node's gossip row to all peers.
 func (h *Host) Publish(packet []byte, changed bool) { h.SendRow(slices.Clone(packet), changed, 1) }
 
 // Spread sends a packet to all peers.
@@ -67,8 +68,8 @@ func (h *Host) stream(to *Host, kind Kind, data []byte) {
 	}
 }
 
-// transmit sends a datagram after a delay. The parameter "as" is the sender that the receiver sees:
-// for a relayed row, the original one.
+// transmit sends a datagram after a delay, subject to the network's faults. sender is the source
+// that the receiver sees, which for a relayed gossip row is the original publisher.
 func (w *World) transmit(from, sender, to *Host, packet []byte, after int64) {
 	if from == to {
 		return
@@ -102,7 +103,7 @@ func (w *World) transmit(from, sender, to *Host, packet []byte, after int64) {
 	}
 }
 
-// SendRow sends a row to the hosts whose ID is a multiple of every.
+// SendRow sends a gossip row to the hosts whose ID is a multiple of every.
 func (h *Host) SendRow(packet []byte, changed bool, every int) {
 	w := h.w
 	again := changed && w.Net.Loss >= lossyFrom
@@ -119,7 +120,8 @@ func (h *Host) SendRow(packet []byte, changed bool, every int) {
 	w.Hash.Add(uint64(len(packet))<<16 | uint64(h.ID))
 }
 
-// relay passes an arrived row on to a random peer, as gossip does.
+// relay forwards a received gossip row to a random peer with probability Setup.RelayPPM, as gossip
+// does.
 func (w *World) relay(h, sender *Host, packet []byte) {
 	if w.Setup.RelayPPM > 0 && h.Rand.Int64N(1_000_000) < w.Setup.RelayPPM {
 		if to := w.Hosts[h.Rand.IntN(len(w.Hosts))]; to != sender && to != h {
@@ -142,8 +144,8 @@ func (w *World) arrived(h, sender *Host, packet []byte) {
 	h.Deliver(Packet{From: sender, Data: packet})
 }
 
-// pull exchanges whole states with a random peer, by stream: nothing is lost
-// unless the two are cut off.
+// pull performs a push/pull exchange of full states with a random peer. It uses streams, so nothing
+// is lost unless the link is cut.
 func (w *World) pull(h *Host) {
 	w.queue.add(event{at: w.Now + int64(w.Setup.Pull), kind: pushPull, to: int16(h.ID)})
 	to := w.Hosts[h.Rand.IntN(len(w.Hosts))]

@@ -1,12 +1,12 @@
 package engine
 
-// Kind tells events apart in the trace hash.
+// Kind identifies the type of an event. It is part of World.Hash.
 type Kind uint8
 
 const (
 	packetArrival Kind = iota // a packet reaches a host
-	pushPull                  // a host exchanges whole states with a peer
-	stateArrival              // such a state reaches a host
+	pushPull                  // a host starts a push/pull exchange with a peer
+	stateArrival              // the state from a push/pull exchange reaches a host
 	timerWakeup               // the timer of a host's loop fires
 	requestGroup              // a group of requests reaches a host
 	// Custom is the first kind that is free for [World.At].
@@ -15,10 +15,10 @@ const (
 
 type event struct {
 	at       int64  // ns of true time
-	serial   uint64 // order among events of one instant
+	serial   uint64 // orders events with the same timestamp
 	data     []byte
 	do       func()
-	gen      uint32 // of a wake-up
+	gen      uint32 // for a wake-up: the value of Host.wakeGen when it was scheduled
 	from, to int16
 	kind     Kind
 }
@@ -33,7 +33,7 @@ type queue struct {
 	serial uint64
 }
 
-// add inserts an event. Events at the same instant run in the order in which they were added.
+// add inserts an event. Events with the same timestamp run in the order in which they were added.
 func (q *queue) add(e event) {
 	q.serial++
 	e.serial = q.serial

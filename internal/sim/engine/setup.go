@@ -20,7 +20,7 @@ type Setup struct {
 	Limits                  []int64 // units/s, by budget
 	Burst                   time.Duration
 	InsurancePPM            int64 // of every budget
-	// Amend may change the first configuration, but not the number of its nodes, budgets
+	// Amend may edit the cluster's initial configuration, but not the number of its nodes, budgets
 	// or classes. It may be nil.
 	Amend func(*epoch.Document)
 
@@ -29,21 +29,21 @@ type Setup struct {
 	Guard              time.Duration
 	RhoPPM             int64         // clock rates are off by at most this
 	ExtremeDrift       bool          // clock rates are off by exactly RhoPPM
-	TurnLag            int64         // ns from a packet to the next turn; packets in between are batched
-	TimerMin           time.Duration // the shortest sleep of a node, which makes long runs cheaper; well below Tick
+	TurnLag            int64         // ns from a packet's arrival to the core's next Turn; packets in between are batched
+	TimerMin           time.Duration // minimum sleep of a node, which makes long runs cheaper; keep it well below Tick
 
 	Delay         [][]int64 // one way, ns, by sender and receiver
 	Jitter        int64     // ns
 	JitterPercent int64     // more jitter, in percent of the delay
 	LossPPM       int64
 	DuplicatePPM  int64
-	RelayPPM      int64         // fraction of arriving rows relayed to a random peer
+	RelayPPM      int64         // fraction of received gossip rows that are relayed to a random peer
 	Pull          time.Duration // between push/pull exchanges of a node; 0 for none
 
 	RequestInterval   time.Duration // between two groups of requests
-	SingleRequest     bool          // a group is one large request: fast, but admissions are not checked
+	SingleRequest     bool          // offer each group as one large request; faster, but the window bound is not checked
 	MaxCost           int64         // largest cost of a request
-	MaxStaleDecisions int           // most requests in a run that may be decided with an old clock reading
+	MaxStaleDecisions int           // maximum number of requests per run that may be decided with a stale clock reading
 }
 
 // DefaultSetup returns equal nodes with disks and the product's default timing, which
@@ -94,8 +94,9 @@ func (s *Setup) Document() *epoch.Document {
 	return d
 }
 
-// LeaseWait returns the longest that a lender waits or a quarantine lasts, in ns of true time,
-// rounded up. That is term(1+eps)+guard on the slowest clock within rho.
+// LeaseWait returns the maximum time that a lender waits for a loan to expire, which is also the
+// maximum length of a start-up quarantine. It is term*(1+eps)+guard as measured by the slowest
+// clock that RhoPPM allows, in ns of true time, rounded up.
 func (s *Setup) LeaseWait() int64 {
 	wait := int64(s.Term) + int64(s.Term)/1_000_000*s.EpsPPM + int64(s.Guard)
 	return wait + wait/1_000_000*(s.RhoPPM+1) + int64(time.Millisecond)

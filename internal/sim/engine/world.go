@@ -1,27 +1,29 @@
-// Package engine runs whole nodes in virtual time on a simulated network.
+// Package engine is a discrete-event simulator that runs complete Subak nodes on a simulated
+// network, in virtual time.
 //
-// A [World] has a [Host] for each node. A host runs the product's own core (codec, ledger,
-// allocator, limiters) on a lease clock that drifts. Packets, timers and groups of requests
-// are events in one queue, ordered by true time in ns. The same [Setup] and the same calls
-// give the same run. A world belongs to one goroutine.
+// A [World] (world.go) has a [Host] (host.go) for each node. A host runs the product's own core
+// (codec, ledger, allocator, limiters) on a drifting clock. Packets, timers and groups of requests
+// are events in one queue, ordered by true (simulation) time in ns. The same [Setup] and the same
+// calls give the same run. A World is not safe for concurrent use.
 //
-// The engine generates no faults. Its users change the exported fields between events, or
-// step in through [Hooks].
+// The engine injects no faults itself. Its users, such as the campaigns in chaos/, do so by
+// changing the exported fields between events, or through [Hooks].
 //
 // # Checks
 //
-// These are checked on true values after every event. The first violation stops the run.
+// After every event, check.go verifies these invariants on the global state. The first violation
+// stops the run, and is reported under the name given here.
 //
-//   - budget: the shares of all live nodes add up to at most the limit of the greatest
-//     epoch that was ever activated.
+//   - budget: the shares of all live nodes add up to at most the limit of the newest config epoch
+//     that was ever activated.
 //   - shares: no share rises between two events.
-//   - cover: no node uses more of a loan than its lender counts as lent.
-//   - agreement: equal views give equal targets.
-//   - exact: the targets add up to the ceilings.
-//   - starved: a node enforces x once both its target and its base have been at least x for
-//     as long as a loan can last.
+//   - cover: no node uses more of a loan (capacity lease) than the lender has recorded.
+//   - agreement: nodes with the same view compute the same target shares.
+//   - exact: the target shares add up to the sum of the nodes' ceilings.
+//   - starved: a node enforces at least x once both its target and its base share have been at
+//     least x for as long as a loan can last.
 //
-// [World.CheckAdmissions] adds the window bound of package bound.
+// [World.CheckAdmissions] additionally checks the window bound of package bound.
 package engine
 
 import (
@@ -40,11 +42,12 @@ type World struct {
 	Hosts   []*Host
 	Net     Network
 	Budgets []*Budget
-	Epochs  map[ledger.EpochID]*epoch.Document // all that any node has adopted
+	Epochs  map[ledger.EpochID]*epoch.Document // every config epoch that any node has adopted
 
-	Log     func(line string)   // gets each decision of a node; may be nil
-	OnEpoch func(*ledger.Epoch) // gets each epoch once; may be nil
-	// CustomCheck replaces the checks of Host.Check, which know only one lineage. It may be nil.
+	Log     func(line string)   // receives a line for each decision of a node; may be nil
+	OnEpoch func(*ledger.Epoch) // is called once for each new config epoch; may be nil
+	// CustomCheck, if not nil, replaces the checks of Host.Check, which assume that all hosts
+	// belong to one cluster lineage (bootstrap).
 	CustomCheck func(*Host)
 
 	Events    int64
@@ -53,12 +56,13 @@ type World struct {
 	Violation *sim.Violation
 
 	queue        queue
-	latestActive ledger.EpochID    // ever activated
+	latestActive ledger.EpochID    // newest config epoch that any node has activated
 	views        map[uint64]uint64 // hash of the targets, by hash of the view
-	sizes        epoch.Sizes       // of every node's file
+	sizes        epoch.Sizes       // request sizes, the same in every node's configuration file
 }
 
-// Counts says how often something happened in a run. The tags are those of a campaign's counters.
+// Counts records how often notable events occurred in a run. The struct tags define the coverage
+// counters of the campaigns in chaos/.
 type Counts struct {
 	Lost        int64 `must:"packets lost"`
 	CutOff      int64 `must:"packets between nodes that are cut off"`
@@ -113,8 +117,8 @@ func (w *World) newHost(name string) *Host {
 	return h
 }
 
-// AddHost adds a machine that is not in the first configuration, delay ns away from all
-// others. Its name may be in use already. The caller starts it.
+// AddHost adds a machine that is not in the initial configuration, with a one-way delay of delay ns
+// to all other hosts. Its name may duplicate that of another host. The caller must start it.
 func (w *World) AddHost(name string, delay int64) *Host {
 	added, before := w.newHost(name), w.Setup.Delay
 	w.Setup.Delay = Matrix(len(w.Hosts), func(i, j int) int64 {

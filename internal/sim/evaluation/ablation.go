@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Ablations returns the product's rule (pool-first, insurance 10 %, revocable), followed by
-// variants that each change one thing.
+// Ablations returns Subak's allocation rule (pool-first, insurance 10 %, revocable), followed by
+// variants that each change one setting.
 func Ablations() []Method {
 	var all []Method
 	vary := func(name, title, text string, change func(*allocator.Spec)) {
@@ -69,7 +69,8 @@ func estimates() (all []Method) {
 	return all
 }
 
-// product is the product's rule with a change.
+// product returns Subak's allocation rule, modified by change and using the demand estimator by.
+// Both may be nil.
 func product(name, title, text string, change func(*allocator.Spec), by estimator) Method {
 	return Method{
 		Name: name, Title: title, Description: text, Revocable: true, guardPPM: allocator.Whole, estimate: by,

@@ -25,7 +25,7 @@ const (
 	headerFix  = "begin with the line " + headerLine + ", separated by commas, semicolons or tabs"
 )
 
-// columnNames are the names that each column may have, the usual one first.
+// columnNames lists the accepted header names of each column, the canonical one first.
 var columnNames = [columnCount][]string{
 	{"time", "timestamp", "datetime"}, {"location", "node", "pop"}, {"class"}, {"demand", "rps"}, {"legit"}, {"date"},
 }
@@ -50,7 +50,7 @@ func scoreHeader(cells []string, _ []csvfile.Row) (known int) {
 	return known
 }
 
-// header finds the cell of each column.
+// header parses the header row and records the position of each known column in p.at.
 func (p *csvReader) header(head csvfile.Row) error {
 	p.at = slices.Repeat([]int{-1}, columnCount)
 	for i, cell := range head.Cells {

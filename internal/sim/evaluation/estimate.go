@@ -6,21 +6,21 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// history is what a method remembers of the demand, by cell.
+// history holds the past demand that an estimator uses, by cell.
 type history struct {
 	seen  [][]allocator.Rate // the last cycles, the newest first
-	level []allocator.Rate   // the estimator's own; it starts at the first demand
-	moves []allocator.Rate   // likewise; it starts at 0
+	level []allocator.Rate   // the estimator's running value; initially the first demand
+	moves []allocator.Rate   // smoothed change of demand per cycle; initially 0
 	nodes int
 }
 
-// longestWindow is the most cycles that an estimator looks back.
+// longestWindow is the maximum number of past cycles that an estimator uses.
 const longestWindow = 8
 
 // estimator writes a forecast of the demand to dst, which holds the newest demand.
 type estimator func(p *history, dst []allocator.Rate)
 
-// forecast notes a cycle's demand, and returns what an estimator makes of it.
+// forecast records one cycle's demand, and returns the forecast of the estimator by.
 func (p *history) forecast(by estimator, seen []allocator.Rate, nodes int) []allocator.Rate {
 	if p.seen == nil {
 		*p = history{[][]allocator.Rate{slices.Clone(seen)}, slices.Clone(seen), make([]allocator.Rate, len(seen)), nodes}
@@ -84,9 +84,9 @@ func trend(p *history, dst []allocator.Rate) {
 	}
 }
 
-// revertToMean moves each cell's demand toward its mean over about 32 cycles; back says how far, in
-// ppm. If common is set, the mean is scaled to the current demand of the class, so a global
-// change is followed at once and a local one counts as noise.
+// revertToMean returns an estimator that moves each cell's demand toward its mean over about 32
+// cycles, by the fraction back (in ppm). If common is set, the mean is scaled to the current demand
+// of the class, so a global change is followed at once and a local one counts as noise.
 func revertToMean(back int64, common bool) estimator {
 	return func(p *history, dst []allocator.Rate) {
 		for c, d := range dst {
@@ -105,7 +105,7 @@ func revertToMean(back int64, common bool) estimator {
 	}
 }
 
-// margin raises the first class's demand by its usual change per cycle.
+// margin is an estimator that raises the first class's demand by its average change per cycle.
 func margin(p *history, dst []allocator.Rate) {
 	for c, d := range dst[:p.nodes] {
 		p.moves[c] = toward(p.moves[c], max(d-p.seen[1][c], p.seen[1][c]-d), 1, 8)

@@ -9,8 +9,9 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Range is the least and the most that an optimum of the two-class LP serves of the first class.
-// All optima have the same throughput, min(B, D), and a solver may return any of them.
+// Range is the minimum and maximum demand of the first class that an optimal solution of the
+// two-class linear program (LP) can serve. All optima have the same throughput, min(budget,
+// demand), and a solver may return any of them.
 type Range struct{ Offered, Min, Max Total }
 
 // add counts a cycle: first and rest are the demand of the first class and of all
@@ -21,7 +22,7 @@ func (r *Range) add(budget, first, rest allocator.Rate) {
 	r.Max.Add(min(budget, first))
 }
 
-// Percent is the range of the part of the first class's demand that is served.
+// Percent returns the range as percentages of the first class's demand.
 func (r *Range) Percent() (least, most float64) {
 	return r.Min.Percent(r.Offered), r.Max.Percent(r.Offered)
 }

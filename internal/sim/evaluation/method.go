@@ -8,25 +8,25 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Method is a way to share a budget.
+// Method is an algorithm for dividing a budget among locations and classes.
 type Method struct {
 	Name        string // on the command line
 	Title       string
 	Description string // a one-sentence description
-	// Revocable lets a location's classes use each other's unused part.
+	// Revocable lets the classes of one location use each other's unused capacity.
 	Revocable bool
 	// change adapts the budget's specification; it may be nil.
 	change func(*allocator.Spec)
-	// rule computes the targets. If it is nil, the product's allocator does.
+	// rule computes the targets. If it is nil, Subak's allocator computes them.
 	rule rule
 	// estimate forecasts the demand; it may be nil.
 	estimate estimator
-	// guardPPM is the part of a cell's base that revocable lending cannot take while the cell
-	// has demand for it.
+	// guardPPM is the fraction of a cell's base share that revocable lending cannot take away while
+	// the cell has demand for it.
 	guardPPM int64
 }
 
-// Product names the method that nodes of the testbed are configured to use.
+// Product is the name of the method that matches the configuration of the testbed's nodes.
 const Product = "revocable10"
 
 // Configured is the name of the method that takes the settings of the budget file.
@@ -84,7 +84,8 @@ func Find(names []string) ([]Method, error) {
 	return found, nil
 }
 
-// paper is the mode of the source paper, with nothing added to it.
+// paper selects the allocation mode of the paper on which Subak is based, without insurance or
+// preemption.
 func paper(s *allocator.Spec) {
 	poolFirst(0)(s)
 	s.Mode = allocator.Paper

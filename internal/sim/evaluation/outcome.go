@@ -7,41 +7,36 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// This part writes the results of an evaluation and judges its claims.
-//
-// Percentages become floating point only at this stage. They are printed, and compared with the
-// claims, to a tenth of a point.
-
-// Report is a whole evaluation.
+// Report holds the settings and results of an evaluation.
 type Report struct {
 	Settings Settings `json:"about"`
 	Cases    []Name   `json:"cases"`
 	Methods  []Name   `json:"methods"`
 	Lines    []Line   `json:"results"`
-	// Protocol has the results of running the same demand through the protocol, if that was
-	// done.
+	// Protocol holds the results of running the same demand on complete simulated nodes (see
+	// [RunProtocol]). It may be empty.
 	Protocol []ProtocolRow `json:"protocol,omitempty"`
 	Claims   []Claim       `json:"claims,omitempty"`
 	// Vertices are the solutions of the two-class LP that gonum's simplex found.
 	Vertices []Vertex `json:"lp2_vertices,omitempty"`
 }
 
-// Vertex is the percentage of the first class that gonum's simplex serves by the two-class LP,
-// over some cycles of the first seed.
+// Vertex is the percentage of the first class's demand that is served by the solution that gonum's
+// simplex finds for the two-class LP, over a sample of the first seed's cycles.
 type Vertex struct {
 	Case    string  `json:"case"`
 	Percent float64 `json:"percent"`
 	Cycles  int     `json:"cycles"`
 }
 
-// Settings has the settings of the evaluation.
+// Settings holds the parameters of the evaluation.
 type Settings struct {
 	// WhatIf describes how the second case differs from the first. It is empty unless the cases
 	// are one budget before and after a change.
 	WhatIf string   `json:"what_if,omitempty"`
 	Nodes  int      `json:"nodes"`
 	Budget string   `json:"budget"`
-	Cycles int      `json:"cycles"` // without the initial, uncounted cycles
+	Cycles int      `json:"cycles"` // excluding the warm-up cycles
 	Seeds  []uint64 `json:"seeds"`
 	Lags   []int    `json:"lags"`
 	// Classes are the names of the classes of a user's budget; empty for scenarios.
@@ -64,19 +59,20 @@ type Line struct {
 	Legit   Figures   `json:"legit"`   // legitimate demand of the last class served
 	All     Figures   `json:"all"`     // total demand served
 	Idle    Figures   `json:"idle"`    // budget left unused while demand reached it
-	// Unplaced is the part of the budget assigned to no target although the known demand reached
-	// the budget.
+	// Unplaced is the percentage of the budget that was assigned to no cell although the demand
+	// known to the method reached the budget.
 	Unplaced Figures `json:"unplaced"`
 	// Worst is the part of the first class's demand served in its worst cycle.
 	Worst Figures `json:"worst"`
-	// Over is the most by which targets exceeded the budget, in units per second.
+	// Over is the maximum amount by which the targets exceeded the budget, in units per second.
 	Over float64 `json:"over"`
-	// Min and Most are the range of the two-class LP's optima for the first class.
+	// Min and Max are the range of the first class's demand served by the optima of the two-class
+	// LP; see [Range].
 	Min Figures `json:"lp2_least"`
 	Max Figures `json:"lp2_most"`
 }
 
-// High is the first class's figure.
+// High returns the percentage of the first class's demand that was served.
 func (l *Line) High() Figures { return l.Classes[0] }
 
 // NewReport builds a report from a plan and its results.
@@ -113,7 +109,7 @@ func lineOf(row *Row) Line {
 	return l
 }
 
-// Find returns the line of a case, a method and a lag; nil if it was not played.
+// Find returns the line of a case, a method and a lag, or nil if that combination was not run.
 func (r *Report) Find(name, method string, lag int) *Line {
 	i := slices.IndexFunc(r.Lines, func(l Line) bool { return l.Case == name && l.Method == method && l.Lag == lag })
 	if i < 0 {
@@ -122,7 +118,8 @@ func (r *Report) Find(name, method string, lag int) *Line {
 	return &r.Lines[i]
 }
 
-// figure returns a figure of a case, a method and a lag; NaN if it was not played.
+// figure returns one value of the line of a case, a method and a lag, or NaN if that combination
+// was not run.
 func (r *Report) figure(name, method string, lag int, of func(*Line) float64) float64 {
 	if l := r.Find(name, method, lag); l != nil {
 		return of(l)
@@ -130,7 +127,7 @@ func (r *Report) figure(name, method string, lag int, of func(*Line) float64) fl
 	return math.NaN()
 }
 
-// mean returns a figure's mean over all cases; NaN if one was not played.
+// mean returns the mean of one value over all cases, or NaN if any case was not run.
 func (r *Report) mean(method string, lag int, of func(*Line) float64) (mean float64) {
 	for _, c := range r.Cases {
 		mean += r.figure(c.Name, method, lag, of) / float64(len(r.Cases))

@@ -6,14 +6,16 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// Ablation shows how much each part of the product's rule contributes at lag 1, and how the gain
-// from borrowing depends on the depth of the low class's trough.
+// Ablation shows how much each part of Subak's allocation rule contributes at lag 1, and how the
+// gain from borrowing depends on how far the low class's demand drops between the pulses of a
+// flood.
 type Ablation struct {
 	Report  *Report  `json:"report"`
 	Troughs []Trough `json:"troughs"`
 }
 
-// Trough compares the first class with and without borrowing, under a pulsing flood.
+// Trough compares the percentage of the first class's demand served with and without borrowing,
+// under a pulsing flood.
 type Trough struct {
 	Low     string  `json:"low"` // the flood between pulses, relative to the budget
 	Without float64 `json:"without"`

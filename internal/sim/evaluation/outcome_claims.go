@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// Claim is a statement about figures of a report.
+// Claim is an expected result of the evaluation, with the measured figure and whether the
+// expectation held.
 type Claim struct {
 	Statement string `json:"claim"`
 	Figure    string `json:"figure"`
 	Kept      bool   `json:"kept"`
-	// Note explains a claim that is not kept, or a figure that differs from what was
-	// published.
+	// Note explains a claim that does not hold, or a figure that differs from the published one.
 	Note string `json:"note,omitempty"`
 }
 
@@ -27,8 +27,8 @@ func (r *Report) Broken() (n int) {
 	return n
 }
 
-// reference is the percentage of the first class that an earlier prototype served by the
-// paper's rule at lag 1, with other random numbers.
+// reference returns, by scenario, the percentage of the first class's demand that an earlier
+// prototype served with the paper's rule at lag 1. The prototype used different random numbers.
 func reference() map[string]float64 {
 	return map[string]float64{"S1": 89.8, "S2": 86.1, "S3": 80.9, "S4": 93.2, "S5": 66.8, "S6": 77.2, "S7": 85.0, "S8": 68.4}
 }
@@ -36,10 +36,11 @@ func reference() map[string]float64 {
 // The best figures of the earlier prototype (see reference).
 const (
 	referenceKept      = 85.8 // reservations untouched
-	referencePreempted = 94.3 // with preemption, the legitimate part falling by seven points
+	referencePreempted = 94.3 // with preemption, which cost seven points of the legitimate demand served
 )
 
-// claimChecker makes claims. A figure that was not played is NaN, and a claim about it is left out.
+// claimChecker checks expected results and adds them to the report's Claims. A figure that was not
+// measured is NaN, and a claim about it is omitted.
 type claimChecker struct{ *Report }
 
 func (j claimChecker) claim(text string, kept bool, format string, figures ...any) {
@@ -48,11 +49,13 @@ func (j claimChecker) claim(text string, kept bool, format string, figures ...an
 	}
 }
 
-// high returns the first class's figure in a scenario, at lag 1.
+// high returns the percentage of the first class's demand that a method served in a scenario, at
+// lag 1.
 func (j claimChecker) high(name, method string) float64 { return j.figure(name, method, 1, high) }
 
-// CheckClaims adds the claims for which the report has figures. shifted, which may be nil, is S7
-// started at noon. 600 cycles are two and a half days, so the start changes S7's result.
+// CheckClaims checks every expected result for which the report has figures, and adds it to
+// r.Claims. shifted, which may be nil, is the result of scenario S7 started at noon. 600 cycles are
+// two and a half simulated days, so the start time changes S7's result.
 func (r *Report) CheckClaims(shifted *Line) {
 	j, unplaced := claimChecker{r}, 0.0
 	for _, c := range r.Cases {
@@ -68,7 +71,8 @@ func (r *Report) CheckClaims(shifted *Line) {
 	}
 }
 
-// paper compares the paper's rule with what was published, and with the LPs.
+// paper compares the results of the paper's rule with the published figures, and with the linear
+// programs.
 func (j claimChecker) paper(shifted *Line) {
 	least, most, better := math.Inf(1), 0.0, 0.0
 	apart, where, note := 0.0, "", ""
@@ -99,7 +103,7 @@ func (j claimChecker) paper(shifted *Line) {
 	j.claim("the two-class LP's centre serves less of the first class in most scenarios", better > 4, "in %g of 8", better)
 }
 
-// borrowing judges the first class's gain from borrowing, in percentage points.
+// borrowing checks the first class's gain from borrowing, in percentage points.
 func (j claimChecker) borrowing() {
 	gain := func(name string) float64 { return j.high(name, "paper") - j.high(name, "no-borrowing") }
 	j.claim("borrowing is worth about 1.5 points under bursts (S6)", gain("S6") >= 1 && gain("S6") <= 2.5, "%+.1f points", gain("S6"))
@@ -112,7 +116,7 @@ func (j claimChecker) borrowing() {
 	j.claim("borrowing adds nothing where the demand is stationary (S1 to S4, S8)", math.Abs(worst) < 0.25, "%+.1f points at most", worst)
 }
 
-// product judges what Subak adds to the paper's rule.
+// product checks the gains of Subak's extensions over the paper's rule.
 func (j claimChecker) product() {
 	paper, pool := j.mean("paper", 1, high), j.mean("pool-first", 1, high)
 	j.claim("pool-first serves the first class better than the paper's rule", pool > paper, "%.1f against %.1f %%", pool, paper)

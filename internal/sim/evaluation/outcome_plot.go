@@ -19,7 +19,7 @@ func (r *Report) HTML(w io.Writer) error {
 	return d.HTML(w)
 }
 
-// maxBars limits the methods in a plot, because more colours are hard to tell apart.
+// maxBars limits the number of methods in a plot, because more colours are hard to distinguish.
 const maxBars = int(report.Red)
 
 // shown returns the methods to plot: all if they fit, otherwise the most important.

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// view is one table: a figure of every case and method.
+// view defines one table of the report: which value it shows for every case and method.
 type view struct {
 	title string
 	of    func(*Line) float64
@@ -113,7 +113,8 @@ func (r *Report) rangeGrid() [][]string {
 
 const protocolTitle = "first class served through the protocol (whole nodes, with the delays between the cities), %"
 
-// protocolGrid compares the protocol with its ideal.
+// protocolGrid returns the table that compares the simulated nodes with a central allocation by the
+// same rule.
 func (r *Report) protocolGrid() [][]string {
 	rows := []struct {
 		title string
@@ -157,7 +158,7 @@ func (r *Report) tables() (all []report.Section) {
 	return all
 }
 
-// document puts the settings before the sections.
+// document returns a document that begins with the evaluation's settings, followed by sections.
 func (r *Report) document(sections ...report.Section) report.Document {
 	return report.Document{Sections: append([]report.Section{{Note: r.about()}}, sections...)}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// sampleReport is a short evaluation of some scenarios by some methods.
+// sampleReport runs a short evaluation of the given scenarios and methods.
 func sampleReport(t *testing.T, scenarios, methods []string) *Report {
 	t.Helper()
 	top := topology.Cities22()
@@ -86,7 +86,7 @@ func TestAReportThatCannotBeWrittenSaysSo(t *testing.T) {
 	}
 }
 
-// findClaim is the claim whose words contain some.
+// findClaim returns the first claim whose statement contains the given text.
 func findClaim(t *testing.T, r *Report, text string) Claim {
 	t.Helper()
 	for _, c := range r.Claims {
@@ -98,7 +98,7 @@ func findClaim(t *testing.T, r *Report, text string) Claim {
 	return Claim{}
 }
 
-// uniformReport is a report of S1 to S8 in which every method serves the same.
+// uniformReport returns a made-up report of S1 to S8 in which every method has the same results.
 func uniformReport() *Report {
 	r := &Report{Settings: Settings{Lags: []int{1, 0}}}
 	for _, m := range []string{"paper", "no-borrowing", "lp1", "lp2", "pool-first", "insurance10", "revocable", "protect50"} {
@@ -201,7 +201,7 @@ func TestS7MayDifferFromTheReferenceIfANoonStartMatchesIt(t *testing.T) {
 
 func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
 	r := sampleReport(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
-	r.Cases[0].Name, r.Lines[0].Case = `<b>"x"&y`, `<b>"x"&y` // a user's own name
+	r.Cases[0].Name, r.Lines[0].Case = `<b>"x"&y`, `<b>"x"&y` // a user-supplied name, which must be escaped
 	var page bytes.Buffer
 	if err := r.HTML(&page); err != nil {
 		t.Fatal(err)

@@ -18,21 +18,21 @@ type Result struct {
 	Classes []Served // in order of priority
 	Legit   Served   // the legitimate part of the last class
 	All     Served
-	// Contended sums the budget over the cycles in which demand reached it, and Idle is the
-	// unused part of that sum. Unplaced is the budget assigned to no target although the demand
-	// known to the sharer reached the budget.
+	// Contended sums the budget over the cycles in which demand reached it, and Idle is the unused
+	// part of that sum. Unplaced is the budget assigned to no cell although the demand known to the
+	// method reached the budget.
 	Contended, Idle, Unplaced Total
-	// LP is the range of the two-class LP in the same cycles; its optima know each
-	// cycle's demand.
+	// LP is the range of the two-class LP's optima over the same cycles. It is always computed
+	// without lag.
 	LP Range
-	// Over is the most by which targets exceeded the budget in any cycle.
+	// Over is the maximum amount by which the targets exceeded the budget in any cycle.
 	Over allocator.Rate
 	// Worst is the part of the highest class's demand served in its worst cycle, in ppm.
 	Worst int64
 }
 
-// WarmupCycles is the number of initial cycles left out of the result, because a lag needs earlier
-// cycles.
+// WarmupCycles is the number of initial cycles excluded from the result, because a method with lag
+// needs earlier cycles.
 const WarmupCycles = 2
 
 // RunMethod runs one method over a trace. Targets follow the demand of the same cycle at lag 0, and
@@ -67,7 +67,7 @@ func RunMethod(t Trace, m *Method, spec *allocator.Spec, lag int) (Result, error
 	return r, nil
 }
 
-// cycle is one cycle of a play. All but legit are by cell.
+// cycle holds the rates of one cycle. legit is indexed by node, and the other slices by cell.
 type cycle struct {
 	demand, known         []allocator.Rate // this cycle's demand, and the demand that the method sees
 	legit, target, served []allocator.Rate

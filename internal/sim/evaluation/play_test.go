@@ -19,7 +19,7 @@ func cities(t testing.TB) topology.Topology {
 	return top
 }
 
-// builtinScenario is one of the eight scenarios.
+// builtinScenario returns one of the scenarios S1 to S8.
 func builtinScenario(t testing.TB, name string) *contention.Scenario {
 	t.Helper()
 	s, err := contention.Find(name)
@@ -37,7 +37,7 @@ func testCycles() int {
 	return 600
 }
 
-// mustRun is one method on one scenario.
+// mustRun returns the result of one method on one scenario.
 func mustRun(t testing.TB, method, scenario string, lag int) Result {
 	t.Helper()
 	ms, err := Find([]string{method})
@@ -81,7 +81,8 @@ func TestAnIdealSystemLeavesNothingIdleWhileDemandReachesTheBudget(t *testing.T)
 	}
 }
 
-// slowServe serves by its rule, told cell by cell and in the plainest way.
+// slowServe is a naive reference implementation of serving.serve that computes each cell
+// separately.
 func slowServe(nodes int, guard, target, demand []allocator.Rate) []allocator.Rate {
 	classes := len(target) / nodes
 	served := make([]allocator.Rate, len(target))
@@ -91,7 +92,7 @@ func slowServe(nodes int, guard, target, demand []allocator.Rate) []allocator.Ra
 			for j := range classes {
 				c := j*nodes + i
 				headroom += target[c] - served[c]
-				if j > k { // what a lower class is sure of is not for this one
+				if j > k { // a lower class's guaranteed rate is not available to class k
 					headroom -= min(target[c], guard[c], demand[c])
 				}
 			}
@@ -166,7 +167,8 @@ func TestMaxMinLeavesNoCellThatCouldHaveMore(t *testing.T) {
 		if sum := sumOf(target); sum != budget {
 			t.Fatalf("targets add up to %d, want the budget %d", sum, budget)
 		}
-		// A cell that is left short is at the highest level, but for rounding.
+		// A cell whose demand is not met has the highest ratio of target to base share, apart from
+		// rounding.
 		for c := range target {
 			for d := range target {
 				if target[c] < demand[c] && target[d] > demand[d] {

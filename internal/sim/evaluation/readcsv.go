@@ -59,9 +59,9 @@ type csvReader struct {
 	table          *csvfile.Reader
 	numbers        *csvfile.Numbers
 	times          *csvfile.Times
-	at             []int // the cell of each column, or -1
+	at             []int // by column: its position in a row, or -1 if absent
 	nodes, classes csvfile.Index
-	out            *Recorded // its cycles are indexed by the ids from times until finish sorts them
+	out            *Recorded // until finish sorts them, its cycles are indexed by the IDs that times assigns
 }
 
 func (p *csvReader) note(format string, args ...any) {
@@ -179,7 +179,7 @@ func (p *csvReader) finish() (*Recorded, error) {
 	return out, nil
 }
 
-// repeatedRow finds two rows with the same time, location and class.
+// repeatedRow returns an error if two rows have the same time, location and class.
 func (r *Recorded) repeatedRow() error {
 	nodes := len(r.names.Nodes)
 	lines := make([]uint32, nodes*len(r.names.Classes))

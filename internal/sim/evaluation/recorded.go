@@ -20,7 +20,7 @@ type Recorded struct {
 	rows   int
 	// Missing is the number of cells that had no row in their cycle. Their demand is 0.
 	Missing int64
-	// Notes tell the user what was ignored or assumed in the file.
+	// Notes are messages for the user about what was ignored or assumed in the file.
 	Notes []string
 }
 
@@ -35,7 +35,7 @@ type sample struct {
 func (r *Recorded) Cycles() int { return len(r.cycles) }
 func (r *Recorded) Rows() int   { return r.rows }
 
-// Replay is the recording as a [Trace].
+// Replay yields the recorded cycles. As a method value, it is a [Trace].
 func (r *Recorded) Replay(yield func(demand, legit []allocator.Rate) bool) {
 	nodes := len(r.names.Nodes)
 	demand, legit := make([]allocator.Rate, nodes*len(r.names.Classes)), make([]allocator.Rate, nodes*len(r.names.Classes))

@@ -19,7 +19,7 @@ var twoByTwo = Names{Nodes: []string{"ams", "fra"}, Classes: []string{"high", "l
 
 func read(text string) (*Recorded, error) { return ReadCSV(strings.NewReader(text), twoByTwo, 0) }
 
-// cyclesOf plays a trace to its end.
+// cyclesOf returns copies of all cycles of a trace.
 func cyclesOf(trace Trace) (demands, legits [][]allocator.Rate) {
 	for demand, legit := range trace {
 		demands, legits = append(demands, slices.Clone(demand)), append(legits, slices.Clone(legit))
@@ -138,7 +138,7 @@ func FuzzReadCSV(f *testing.F) {
 	})
 }
 
-// BenchmarkReadCSV is a user's trace of a million rows.
+// BenchmarkReadCSV reads a trace of a million rows.
 func BenchmarkReadCSV(b *testing.B) {
 	var file bytes.Buffer
 	fmt.Fprintln(&file, "time,location,class,demand")

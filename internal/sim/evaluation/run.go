@@ -61,7 +61,7 @@ type Figures struct {
 }
 
 // High returns the percentage served of the first class's demand. Legit does so for the last
-// class's legitimate demand, and Whole for all demand. Idle returns the percentage of the
+// class's legitimate demand, and AllServed for all demand. Idle returns the percentage of the
 // budget left unused while demand reached the budget.
 func High(r *Result) float64      { return r.Classes[0].Percent() }
 func Legit(r *Result) float64     { return r.Legit.Percent() }
@@ -81,8 +81,8 @@ func (r *Result) ofContended(part Total) float64 {
 func Unplaced(r *Result) float64 { return r.ofContended(r.Unplaced) }
 func Worst(r *Result) float64    { return float64(r.Worst) / 10_000 }
 
-// Run plays a plan and stops at the first error. Rows are ordered by case, method and lag,
-// whatever the number of workers.
+// Run runs every combination in a plan and stops at the first error. Rows are ordered by case,
+// method and lag, whatever the number of workers.
 func Run(ctx context.Context, p *Plan) ([]Row, error) {
 	if len(p.Cases) == 0 || len(p.Methods) == 0 || len(p.Lags) == 0 || len(p.Seeds) == 0 {
 		return nil, errors.New("nothing to play: a plan needs cases, methods, lags and seeds")

@@ -10,11 +10,11 @@ type serving struct {
 	guard []allocator.Rate
 }
 
-// serve writes the rate that each cell serves to dst. The targets are in may.
+// serve writes the rate that each cell serves to dst.
 //
 // Without lending, a cell serves its demand up to its target. With lending, a location pools its
-// targets and serves its classes in order of priority, but reserves each lower class's demand up
-// to its guard.
+// targets and serves its classes in order of priority, but reserves each lower class's demand up to
+// its guard.
 func (s *serving) serve(dst, target, demand []allocator.Rate) {
 	if s.guard == nil {
 		for c := range dst {
@@ -36,7 +36,7 @@ func (s *serving) serve(dst, target, demand []allocator.Rate) {
 	}
 }
 
-// guaranteed returns the part of cell c's demand that is guaranteed to be served.
+// guaranteed returns the part of cell c's demand that is served regardless of the other classes.
 func (s *serving) guaranteed(c int, target, demand []allocator.Rate) allocator.Rate {
 	return min(target[c], s.guard[c], demand[c])
 }

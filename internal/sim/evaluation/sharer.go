@@ -7,18 +7,18 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// sharer is a method at work on one budget.
+// sharer holds the state of one method while it allocates one budget.
 type sharer struct {
 	serving
 	method  *Method
 	spec    allocator.Spec
 	global  *allocator.Allocator
-	base    []allocator.Rate       // of every cell, class by class
-	local   []*allocator.Allocator // of each location, once the rule apart has made them
+	base    []allocator.Rate       // base share of every cell, ordered by class
+	local   []*allocator.Allocator // one allocator per location, created on first use by perLocation
 	history history
 }
 
-// start adapts a budget to the method.
+// start applies the method's settings to a budget, and returns a sharer for it.
 func (m *Method) start(budget *allocator.Spec) (s *sharer, err error) {
 	s = &sharer{serving: serving{nodes: len(budget.Weights)}, method: m, spec: *budget}
 	s.spec.Classes = slices.Clone(budget.Classes)
@@ -48,7 +48,7 @@ func (s *sharer) share(target, demand []allocator.Rate) error {
 	return s.global.Allocate(target, demand)
 }
 
-// rule is a way to compute targets that the product does not have.
+// rule computes targets by an algorithm that Subak's allocator does not implement.
 type rule func(s *sharer, target, demand []allocator.Rate) error
 
 // static gives the same targets in every cycle.
@@ -57,8 +57,8 @@ func static(s *sharer, target, _ []allocator.Rate) error {
 	return nil
 }
 
-// perLocation allocates each location separately. Its classes lend to each other, but nothing moves
-// between locations (no level 1).
+// perLocation allocates each location separately. Its classes lend to each other, but no capacity
+// moves between locations (the paper's level 1 is off).
 func perLocation(s *sharer, target, demand []allocator.Rate) (err error) {
 	clear(target)
 	if s.local == nil {
@@ -88,7 +88,7 @@ func perLocation(s *sharer, target, demand []allocator.Rate) (err error) {
 	return nil
 }
 
-// location returns the bases of location i as a budget of their own.
+// location returns a single-node budget that consists of the base shares of location i.
 func (s *sharer) location(i int) allocator.Spec {
 	one := s.spec
 	one.Weights, one.Floors, one.Caps = []int64{1}, cellsOf(one.Floors, i), cellsOf(one.Caps, i)
@@ -114,7 +114,7 @@ func cellsOf(bounds [][]allocator.Rate, i int) [][]allocator.Rate {
 // maxmin does water-filling over all cells, weighted by base and ignoring class. Any surplus is
 // split by base.
 func maxmin(s *sharer, target, demand []allocator.Rate) error {
-	left, open := s.spec.Budget, slices.Clone(s.base) // the weights of the cells that want more
+	left, open := s.spec.Budget, slices.Clone(s.base) // open: the weights of the cells whose demand is not yet met
 	clear(target)
 	for settled := true; settled; {
 		settled = false

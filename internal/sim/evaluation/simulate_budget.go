@@ -13,10 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// This part prepares a user's budget file and trace for the evaluation, and applies
-// what-if changes: another limit, reservation or weight, or a lost node.
-
-// WhatIfBudget is one budget of a file.
+// WhatIfBudget is one budget from a user's configuration file, to which a [WhatIfChange] can be
+// applied.
 type WhatIfBudget struct {
 	cfg *config.Config
 	at  int // in cfg.Budgets
@@ -76,12 +74,13 @@ func (b *WhatIfBudget) Names() (names Names) {
 	return names
 }
 
-// WhatIfChange describes a what-if. The zero value changes nothing.
+// WhatIfChange describes a hypothetical change to a budget: another limit, reservation or weight,
+// or a lost node. The zero value changes nothing.
 type WhatIfChange struct {
 	Against *WhatIfBudget     // a replacement with the same nodes and classes; the other fields apply to it
-	Limit   string            // 12000/s
-	Reserve map[string]string // by class: 70%
-	Weights map[string]string // by node: 80
+	Limit   string            // for example 12000/s
+	Reserve map[string]string // by class, for example 70%
+	Weights map[string]string // by node, for example 80
 	Without []string          // nodes that are lost
 }
 

@@ -9,24 +9,22 @@ import (
 	"github.com/subak-io/subak/internal/sim/contention"
 )
 
-// This part runs the contention scenarios through the protocol (package contest) and
-// compares each with its ideal: the same allocation, computed centrally at lag 1 and 0.
-
-// ProtocolRow is the result of one scenario. Figures are percentages, summarized over the seeds.
+// ProtocolRow is the result of one scenario in [RunProtocol]. Figures are percentages, summarized
+// over the seeds.
 type ProtocolRow struct {
 	Case      string  `json:"case"`
 	Title     string  `json:"title"`
 	High      Figures `json:"high"`  // admitted requests of the high class
-	Ideal     Figures `json:"ideal"` // the same for the ideal at lag 1
-	IdealLag0 Figures `json:"ahead"` // the same for the ideal at lag 0
+	Ideal     Figures `json:"ideal"` // like High, for a central allocation at lag 1
+	IdealLag0 Figures `json:"ahead"` // like High, for a central allocation at lag 0
 	Legit     Figures `json:"legit"` // admitted legitimate requests
 	// PeakPPM is the highest sum of enforced rates, in ppm of the budget.
 	PeakPPM int64 `json:"peak_ppm"`
-	// Violation describes the first failed check, if any.
+	// Violation describes the first invariant check that failed, if any.
 	Violation string `json:"objection,omitempty"`
 }
 
-// ProtocolPlan lists the scenarios and seeds to play.
+// ProtocolPlan lists the scenarios and seeds to run.
 type ProtocolPlan struct {
 	Simulation contention.Simulation // Scenario and Seed are set for each run
 	Scenarios  []string
@@ -35,7 +33,9 @@ type ProtocolPlan struct {
 	Progress   func(done, all int)
 }
 
-// RunProtocol plays a plan.
+// RunProtocol runs contention scenarios on complete simulated nodes, which share the budget by the
+// gossip protocol. It compares each result with the ideal: the same allocation rule, computed
+// centrally at lag 1 and at lag 0.
 func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
 	type runResult struct {
 		protocol   contention.Result
@@ -79,7 +79,7 @@ func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
 	return rows, nil
 }
 
-// ideal shares the contest's demand by the product's rule, after two uncounted cycles.
+// ideal allocates the simulation's demand centrally by Subak's rule, after two warm-up cycles.
 func ideal(c *contention.Simulation, lag int) (Result, error) {
 	trace, err := c.Trace()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 // next cycle.
 type Trace = iter.Seq2[[]allocator.Rate, []allocator.Rate]
 
-// Contended returns the case of a contention scenario's first cycles.
+// Contended returns a case that consists of the first cycles of a contention scenario.
 func Contended(s *contention.Scenario, t topology.Topology, limit int64, cycles int) Case {
 	return Case{Name: s.Name, Title: s.Title, Spec: ContendedSpec(t, limit), Open: func(seed uint64) (Trace, error) {
 		trace, err := s.Trace(t, limit, seed)

@@ -1,5 +1,6 @@
-// Package keynet runs the real core of key limits on a simulated network, in virtual time. A seed
-// repeats a run exactly. A World is not safe for concurrent use.
+// Package keynet runs the replication protocol of key limits (package keylimit/replication) on a
+// simulated network, in virtual time. It is the counterpart of package engine, which does the same
+// for budgets. The same seed gives the same run. A World is not safe for concurrent use.
 package keynet
 
 import (
@@ -13,16 +14,18 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// World is some nodes and the network between them.
+// World is a set of simulated nodes and the network between them.
 type World struct {
 	Now    time.Duration
 	Rand   *rand.Rand
 	Nodes  []*Node
 	Tuning replication.Tuning
-	Slots  int // that keys lie in; few make a start cheap
-	// Delay is the time from one node to another. A packet is lost if it is negative.
+	Slots  int // number of hash slots that keys map to; fewer make a node's start cheaper
+	// Delay returns the delay of a packet from one node to another. A negative result drops the
+	// packet.
 	Delay func(from, to *Node) time.Duration
-	// DuplicateRate is the share of packets that arrive a second time, with a delay of their own.
+	// DuplicateRate is the fraction of packets that are delivered twice. The copy has its own
+	// delay.
 	DuplicateRate float64
 	Packets       int
 
@@ -31,17 +34,17 @@ type World struct {
 	serial int
 }
 
-// Node is a machine on which a core may run.
+// Node is a simulated machine that can run one replication.Core.
 type Node struct {
 	Name    string
 	Index   int
 	Core    *replication.Core // nil while it is down
-	Members []string          // the roster as this machine knows it
+	Members []string          // this machine's view of the cluster membership
 	Disk    []saved
-	Marker  *replication.Marker // on the disk, from a clean stop
+	Marker  *replication.Marker // persisted by a clean stop
 
 	w       *World
-	offset  int64 // of its clock
+	offset  int64 // of its clock from World.Now, in ns
 	paused  time.Duration
 	turnDue time.Duration
 }
@@ -71,7 +74,7 @@ func Names(nodes []*Node) (names []string) {
 	return names
 }
 
-// SetMembers gives all machines a roster at once.
+// SetMembers sets the membership list of all nodes at the same time.
 func (w *World) SetMembers(members []*Node) {
 	for _, n := range w.Nodes {
 		n.SetMembers(Names(members))
@@ -89,7 +92,7 @@ func (w *World) After(d time.Duration, f func()) {
 	heap.Push(&w.events, event{w.Now + d, w.serial, f})
 }
 
-// Run lets d pass.
+// Run advances virtual time by d, and runs the events that are due.
 func (w *World) Run(d time.Duration) {
 	end := w.Now + d
 	for len(w.events) > 0 && w.events[0].at <= end {
@@ -102,13 +105,13 @@ func (w *World) Run(d time.Duration) {
 
 func (n *Node) now() int64 { return int64(n.w.Now) + n.offset }
 
-// SetMembers gives one machine a roster.
+// SetMembers sets the membership list of this node only.
 func (n *Node) SetMembers(names []string) {
 	n.Members = names
 	n.do(func() { n.Core.SetMembers(n.now(), n.Members) })
 }
 
-// Start begins a life, with what the disk has.
+// Start starts a new incarnation of the node and loads the state in n.Disk.
 func (n *Node) Start() {
 	w := n.w
 	n.offset, n.paused, n.turnDue = 1+w.Rand.Int64N(int64(100*time.Hour)), 0, -1
@@ -124,10 +127,11 @@ func (n *Node) Start() {
 	n.do(func() {})
 }
 
-// Kill ends a life at once.
+// Kill ends the node's process immediately, without saving its state.
 func (n *Node) Kill() { n.Core = nil }
 
-// Stop ends a life as planned, within a few seconds, and saves the counts if there is a disk.
+// Stop begins a graceful shutdown, which completes within 5 s of virtual time. If disk is set, the
+// node then saves its counters.
 func (n *Node) Stop(disk bool) {
 	core, deadline := n.Core, n.w.Now+5*time.Second
 	core.Leave()
@@ -148,7 +152,7 @@ func (n *Node) Stop(disk bool) {
 	poll()
 }
 
-// Save writes the disk.
+// Save replaces n.Disk with the node's current counters.
 func (n *Node) Save() {
 	n.Disk = nil
 	for slot := range n.w.Slots {
@@ -161,7 +165,8 @@ func (n *Node) Save() {
 // Export returns the counts of a slot that Save would write.
 func (n *Node) Export(slot int) []replication.Saved { return n.Core.Export(n.now(), slot, nil) }
 
-// saveMarker adds the vote and all strict counts to the disk. Whoever empties Disk destroys it too.
+// saveMarker persists the node's vote as n.Marker and adds all strict counters to n.Disk. Start
+// ignores the marker if Disk has been set to nil.
 func (n *Node) saveMarker() {
 	m, voted := n.Core.Marker(n.now())
 	if !voted {
@@ -175,13 +180,16 @@ func (n *Node) saveMarker() {
 	}
 }
 
-// With calls f with the running core and its time, after any pause.
+// With calls f with the node's core and clock reading. If the node is paused, the call is deferred
+// until it resumes.
 func (n *Node) With(f func(core *replication.Core, now int64)) { n.do(func() { f(n.Core, n.now()) }) }
 
-// Pause stops the process for a while. What arrives meanwhile waits.
+// Pause suspends the process for d. Packets and requests that arrive meanwhile are handled
+// afterwards.
 func (n *Node) Pause(d time.Duration) { n.paused = max(n.paused, n.w.Now+d) }
 
-// Request asks a node for a verdict. done is not called if the node dies first.
+// Request submits a request to the node, and calls done with the verdict. done is not called if the
+// node dies first.
 func (n *Node) Request(r replication.Request, done func(v replication.Verdict, waited bool)) {
 	n.do(func() {
 		if v, decided := n.Core.Take(n.now(), &r); decided {
@@ -192,12 +200,13 @@ func (n *Node) Request(r replication.Request, done func(v replication.Verdict, w
 	})
 }
 
-// Correct changes a cost afterwards.
+// Correct adjusts the cost of a request that was already admitted.
 func (n *Node) Correct(r replication.Request, tag uint32) {
 	n.w.After(0, func() { n.do(func() { n.Core.Correct(n.now(), &r, tag) }) })
 }
 
-// do runs f and a turn in the present life, after any pause.
+// do runs f and then the core's Turn. If the node is paused, both are deferred until it resumes,
+// and dropped if it has restarted by then.
 func (n *Node) do(f func()) {
 	core, w := n.Core, n.w
 	if core == nil {

@@ -39,7 +39,7 @@ func TestArrivalsForADeadTargetAreCountedApart(t *testing.T) {
 		go func() {
 			<-g.Started()
 			time.Sleep(time.Second)
-			g.Away(0, true) // what is under way is answered all the same
+			g.Away(0, true) // requests in flight still complete
 			time.Sleep(time.Second)
 			g.Away(0, false)
 		}()
@@ -65,7 +65,7 @@ func TestArrivalsForADeadTargetAreCountedApart(t *testing.T) {
 	})
 }
 
-// start is when a bubble begins.
+// start returns the time at which the fake clock of a synctest bubble starts.
 func start(*testing.T) time.Time { return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 func TestAFailureOfATargetThatIsAwayIsNoError(t *testing.T) {
@@ -203,7 +203,8 @@ func TestAnEndlessRequestEndsWithItsContextOrItsServer(t *testing.T) {
 	}
 }
 
-// A node that stops waits a while for idle connections, and a load balancer would have closed them.
+// A stopping node waits for idle connections, so the generator must close them as a load balancer
+// would.
 func TestIdleConnectionsAreClosedWhenTheTargetGoesAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64

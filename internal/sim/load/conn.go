@@ -18,9 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// StampHeader carries the instant at which a request was written, as decimal
-// nanoseconds of [Monotonic]. A receiver on the same machine tells from it how
-// long the request has been under way.
+// StampHeader carries the time at which a request was written, as decimal nanoseconds of
+// [Monotonic]. A receiver on the same machine uses it to compute the request's transit time.
 const StampHeader = "X-Sent"
 
 // Monotonic reads CLOCK_MONOTONIC in nanoseconds: one clock for all processes
@@ -37,7 +36,7 @@ func Monotonic() int64 {
 // MonotonicOf converts t, which must have Go's monotonic reading, to [Monotonic].
 func MonotonicOf(t time.Time) int64 { return Monotonic() - int64(time.Since(t)) }
 
-// bodyMax is the most of a response body that is read, in bytes.
+// bodyMax is the maximum number of bytes read from a response body.
 const bodyMax = 1 << 20
 
 var errProtocol = errors.New("not an HTTP response")
@@ -45,11 +44,10 @@ var errProtocol = errors.New("not an HTTP response")
 // Dialer opens one connection, as [net.Dialer.DialContext] does.
 type Dialer func(ctx context.Context, network, address string) (net.Conn, error)
 
-// conn is one keep-alive HTTP/1.1 connection of one worker, dialled when first
-// needed and again after a failure. It writes requests from a template and
-// reads each response whole before the next. Unlike http.Transport it never
-// repeats a request, so one arrival is one request on the wire, and it needs no
-// goroutine of its own. Its worker alone uses it, but for retire.
+// conn is one keep-alive HTTP/1.1 connection of one worker, dialled when first needed and again
+// after a failure. It writes requests from a template and reads each response completely before the
+// next request. Unlike http.Transport it never retries, so one arrival is one request on the wire,
+// and it needs no goroutine of its own. Only its worker may call its methods, except for retire.
 type conn struct {
 	dial    Dialer
 	addr    string
@@ -60,7 +58,7 @@ type conn struct {
 	reader  *bufio.Reader
 	retired chan struct{}
 	nc      net.Conn    // nil until it is dialled
-	unwatch func() bool // keeps the end of the context from closing nc
+	unwatch func() bool // unregisters the callback that closes nc when the context ends
 }
 
 func newConn(s Stream, timeout time.Duration) (*conn, error) {
@@ -79,7 +77,7 @@ func newConn(s Stream, timeout time.Duration) (*conn, error) {
 	}, nil
 }
 
-// retire has the worker close the connection as soon as that is idle.
+// retire signals the worker to close the connection as soon as it is idle.
 func (c *conn) retire() {
 	select {
 	case c.retired <- struct{}{}:
@@ -87,7 +85,8 @@ func (c *conn) retire() {
 	}
 }
 
-// await returns the next arrival, if there is one. It will not be sent on a retired connection.
+// await blocks until the next arrival, and returns false when the queue is closed. It closes the
+// connection first if retire was called.
 func (c *conn) await(queue <-chan arrival) (a arrival, ok bool) {
 	for {
 		select {
@@ -123,13 +122,13 @@ func (c *conn) exchange(client uint32) (status int, keep bool, err error) {
 		return 0, false, err
 	}
 	if _, err := c.reader.Peek(1); err != nil {
-		return 0, false, err // closed or silent, rather than garbled
+		return 0, false, err // a closed connection or a timeout, not a protocol error
 	}
 	resp, err := http.ReadResponse(c.reader, nil)
 	if err != nil {
 		return 0, false, protocolError(err)
 	}
-	defer func() { _ = resp.Body.Close() }() // it is read whole below
+	defer func() { _ = resp.Body.Close() }() // the body is read to the end below
 	n, err := io.Copy(io.Discard, io.LimitReader(resp.Body, bodyMax))
 	if err != nil {
 		return 0, false, protocolError(err)
@@ -175,7 +174,7 @@ func (c *conn) connect(ctx context.Context) error {
 func (c *conn) drop() {
 	if c.nc != nil {
 		c.unwatch()
-		_ = c.nc.Close() // it has failed or is spent: nothing to add
+		_ = c.nc.Close() // the connection is being discarded, so the error is irrelevant
 		c.nc = nil
 	}
 }
@@ -213,9 +212,9 @@ func kindOf(err error) string {
 	return kindOther
 }
 
-// Endless is a client that delays a drain. It sends one request and reads the response
-// until that ends, the connection breaks or ctx ends; the last is not an error. It returns
-// the status (0 without a response) and the body's length.
+// Endless acts as a client that delays a node's graceful shutdown. It sends one request and reads
+// the response until the body ends, the connection breaks or ctx ends; the end of ctx is not an
+// error. It returns the status (0 without a response) and the body's length.
 func Endless(ctx context.Context, dial Dialer, target string) (status int, bytes int64, err error) {
 	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
@@ -226,7 +225,7 @@ func Endless(ctx context.Context, dial Dialer, target string) (status int, bytes
 	if err == nil {
 		status = resp.StatusCode
 		bytes, err = io.Copy(io.Discard, resp.Body)
-		_ = resp.Body.Close() // it has been read as far as it goes
+		_ = resp.Body.Close() // the copy above has already reported any error
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, io.EOF) {
 		return status, bytes, fmt.Errorf("load: endless request: %w", err)

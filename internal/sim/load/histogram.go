@@ -68,7 +68,7 @@ func cell(v uint64) int {
 	return (shift+1)*subs + int(v>>shift) - subs
 }
 
-// bucketMax returns the greatest value of cell i.
+// bucketMax returns the greatest value that falls into cell i.
 func bucketMax(i int) time.Duration {
 	if i < subs {
 		return time.Duration(i)

@@ -1,24 +1,23 @@
-// Package load is an open-loop HTTP load generator.
+// Package load is an open-loop HTTP load generator, used by the demo and the testbed.
 //
-// Model: every arrival of a run is fixed in advance by a seed ([Stream.Rates]
-// gives requests/s in each phase). It is sent at its intended time by a bounded
-// pool of connections, whether or not earlier ones were answered, and its
-// latency counts from the intended time, so a slow server cannot hide behind a
-// generator that waits for it (no coordinated omission). What the pool cannot
-// take is counted, never dropped in silence.
+// Model: a seed determines every arrival of a run in advance ([Stream.Rates] gives requests/s in
+// each phase). A bounded pool of connections sends each request at its intended time, whether or
+// not earlier requests have completed. Latency is measured from the intended time, so a slow server
+// cannot hide its delay by slowing the generator down (no coordinated omission). Arrivals that the
+// pool cannot accept are counted as overflow.
 //
 // Invariant, for every stream and phase once [Generator.Run] has returned:
 //
 //	Offered = Admitted + Refused + Away + Overflow + sum of Errors
 //
-// Away counts arrivals whose target is known to be down (see [Generator.Away]). They are
-// not sent and are not errors, since real clients would have gone elsewhere.
+// Away counts arrivals whose target is known to be down (see [Generator.Away]). They are not sent
+// and are not errors, since real clients would have gone elsewhere.
 //
-// An arrival belongs to the phase of its intended time, whenever it is answered.
+// An arrival belongs to the phase of its intended time, regardless of when its response arrives.
 // Memory is bounded by streams x phases and the length of the run.
 //
-// Times are time.Duration, rates requests/s. Only Run starts goroutines, and all
-// have ended when it returns; Report may be called at any time from any one.
+// Times are time.Duration, and rates are requests/s. Only Run starts goroutines, and all have ended
+// when it returns. Report may be called at any time from any goroutine.
 package load
 
 import (
@@ -41,43 +40,43 @@ type Phase struct {
 // Stream is one kind of request to one target.
 type Stream struct {
 	Name string
-	// URL is requested by GET, http only. Its path carries the class.
+	// URL is requested with GET, and must use plain http. Its path selects the class.
 	URL string
 	// Clients is the number of distinct clients that the requests come from, up
 	// to 2^24: each request names a random one in X-Forwarded-For, as behind a
 	// proxy. 0 sends no such header: everything is one client.
 	Clients uint32
-	// Draw, if set, chooses each request's client, where otherwise all are as likely.
+	// Draw, if set, chooses each request's client. By default clients are chosen uniformly.
 	Draw func(*rand.Rand) uint32
-	// OnResponse, if set, is told of every response. Calls may overlap.
+	// OnResponse, if set, is called for every response. Calls may be concurrent.
 	OnResponse func(client uint32, status int)
 	Arrivals   Arrivals
 	// Rates is the offered rate in requests/s for each phase or, if Every is set, for each
 	// interval of that length. Nothing is offered after the last one.
 	Rates []float64
 	Every time.Duration
-	// Conns is the number of connections (default 16): the most requests under
-	// way at once. Raising it costs a socket and some 10 kB each.
+	// Conns is the number of connections (default 16), and so the maximum number of requests in
+	// flight. Each costs a socket and about 10 kB.
 	Conns int
 	// Dial opens this stream's connections (default: net.Dialer).
 	Dial Dialer
 }
 
-// Config is one run. Its zero values stand for the defaults named.
+// Config describes one run. Zero values select the defaults.
 type Config struct {
 	Seed    uint64
 	Phases  []Phase
 	Streams []Stream
-	// Timeout ends a request that has no answer (default 5 s); it counts from
-	// when the request is sent.
+	// Timeout is how long a request may wait for its response, measured from when it is sent
+	// (default 5 s).
 	Timeout time.Duration
-	// Queue is how many arrivals of a stream may wait for a free connection
-	// (default 4096). Beyond it they overflow. Longer hides a stall for longer.
+	// Queue is how many arrivals of a stream may wait for a free connection (default 4096). Further
+	// arrivals count as overflow. A longer queue absorbs a longer stall of the target.
 	Queue int
-	// Late is how long after its intended time a request may be sent before it
-	// counts as late (default 20 ms). Late ones are sent all the same.
+	// Late is how long after its intended time a request may be sent before it counts as late
+	// (default 20 ms). Late requests are still sent.
 	Late time.Duration
-	// Bin is the resolution of the series (default 100 ms).
+	// Bin is the resolution of the report's time series (default 100 ms).
 	Bin time.Duration
 }
 
@@ -88,7 +87,7 @@ func (c *Config) setDefaults() {
 	c.Bin = cmp.Or(c.Bin, 100*time.Millisecond)
 }
 
-// Generator is one run. Make it by [New], run it once.
+// Generator generates the load of one run. Create it with [New], and call Run once.
 type Generator struct {
 	cfg     Config
 	streams []*stream
@@ -97,7 +96,7 @@ type Generator struct {
 	start   time.Time
 }
 
-// stream is one Stream at work: a dispatcher, a queue and workers.
+// stream is the runtime state of one Stream: a dispatcher, a queue and workers.
 type stream struct {
 	cfg   *Config
 	plan  *schedule
@@ -146,10 +145,9 @@ func New(cfg Config) (*Generator, error) {
 	return g, nil
 }
 
-// Run offers the whole load from now on and returns when every request has been
-// answered or has failed. Cancelling ctx ends it early: arrivals not yet due are
-// not offered, requests under way count as errors of kind "cancelled". The only
-// error is that of ctx.
+// Run generates the load, and returns when every request has completed or failed. Cancelling ctx
+// ends it early: arrivals not yet due are not offered, and requests in flight count as errors of
+// kind "cancelled". The only possible error is that of ctx.
 func (g *Generator) Run(ctx context.Context) error {
 	g.start = time.Now()
 	close(g.started)
@@ -165,15 +163,16 @@ func (g *Generator) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Started is closed when the run begins; from then on Start is its first instant.
+// Started returns a channel that is closed when the run begins.
 func (g *Generator) Started() <-chan struct{} { return g.started }
 
-// Start is the instant from which arrivals count. Valid after Started.
+// Start returns the time at which the run began. It is valid once Started is closed.
 func (g *Generator) Start() time.Time { return g.start }
 
-// Away marks a stream's target as down or up. While it is down, arrivals are not sent, and
-// failed requests count as away instead of as errors. Connections are closed as they fall idle,
-// as by a load balancer. Set it before killing the target, and clear it once the target listens again.
+// Away marks a stream's target as down or up. While it is down, arrivals are not sent, and failed
+// requests count as away instead of as errors. Connections are closed as they become idle, as a
+// load balancer would close them. Set it before killing the target, and clear it once the target
+// listens again.
 func (g *Generator) Away(stream int, away bool) {
 	s := g.streams[stream]
 	if s.away.Swap(away) != away && away {
@@ -183,7 +182,7 @@ func (g *Generator) Away(stream int, away bool) {
 	}
 }
 
-// Report says what has happened so far, stream by stream.
+// Report returns a snapshot of the counts so far, by stream.
 func (g *Generator) Report() Report {
 	r := Report{Bin: g.cfg.Bin}
 	for _, p := range g.cfg.Phases {

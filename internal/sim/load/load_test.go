@@ -109,8 +109,8 @@ func checkSum(t *testing.T, r Report) {
 }
 
 func TestLatencyCountsFromTheIntendedStart(t *testing.T) {
-	// One connection, 10 requests/s, each answered in 1 s: the i-th waits for
-	// the i-1 before it. A closed loop would report 1 s for all of them.
+	// One connection, 10 requests/s, and each takes 1 s: the i-th request waits for the i-1 before
+	// it. A closed-loop generator would report 1 s for all of them.
 	r := inBubble(t, Config{
 		Phases:  []Phase{{"slow", 2 * time.Second}},
 		Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{10}, Arrivals: Uniform, Conns: 1}},
@@ -121,8 +121,8 @@ func TestLatencyCountsFromTheIntendedStart(t *testing.T) {
 	if c.Offered != 20 || c.Admitted != 20 {
 		t.Fatalf("offered %d, admitted %d, want 20 of each", c.Offered, c.Admitted)
 	}
-	// The last is due at 1.9 s to 2 s and answered 20 s after the first, which
-	// is due at 0 to 0.1 s.
+	// The first request is due between 0 and 0.1 s, and the last one 1.9 s later. The last response
+	// arrives 20 s after the first request was due.
 	if got, want := c.AdmittedLatency.Max, 18100*time.Millisecond; got != want {
 		t.Errorf("longest latency %v, want %v", got, want)
 	}

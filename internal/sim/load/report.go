@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Report is the state of a run.
+// Report is a snapshot of the counts of a run.
 type Report struct {
 	Phases  []string       `json:"phases"`
 	Bin     time.Duration  `json:"bin_ns"` // resolution of the series
 	Streams []StreamReport `json:"streams"`
 }
 
-// StreamReport is one stream: a cell for each phase, and its series.
+// StreamReport holds the counts of one stream, by phase and as time series.
 type StreamReport struct {
 	Name  string `json:"name"`
 	Cells []Cell `json:"cells"`
-	// Arrivals by bin of their intended time: offered, and by outcome. Failed are
-	// those that met an error or overflowed, so nobody decided on them.
+	// Time series of arrivals, binned by their intended time: all offered arrivals, and those with
+	// each outcome. Failed counts errors and overflows, for which no limiter made a decision.
 	Offered  []uint32 `json:"offered_series"`
 	Admitted []uint32 `json:"admitted_series,omitempty"`
 	Refused  []uint32 `json:"refused_series,omitempty"`
@@ -28,11 +28,11 @@ type StreamReport struct {
 	Failed   []uint32 `json:"failed_series"`
 }
 
-// Cell is one stream in one phase.
+// Cell holds the counts of one stream in one phase.
 type Cell struct {
 	Offered  uint64            `json:"offered"`
-	Admitted uint64            `json:"admitted"`       // answered 2xx
-	Refused  uint64            `json:"refused"`        // answered 429
+	Admitted uint64            `json:"admitted"`       // got a 2xx response
+	Refused  uint64            `json:"refused"`        // got a 429 response
 	Away     uint64            `json:"away,omitempty"` // the target did not run; see [Generator.Away]
 	Overflow uint64            `json:"overflow"`       // never sent: the queue was full
 	Late     uint64            `json:"late"`           // sent late; also counted by outcome
@@ -56,8 +56,8 @@ func (c *Cell) Failed() uint64 {
 // AllPhases stands for every phase in [Report.Sum].
 const AllPhases = -1
 
-// Sum adds up the streams from first to before end, in one phase. Quantiles cannot be added, so
-// of the latencies it has only the worst P99.
+// Sum adds up the streams with indexes in [first, end), in one phase or in [AllPhases]. Quantiles
+// cannot be added, so the only latency quantile in the result is the worst P99.
 func (r *Report) Sum(first, end, phase int) Cell {
 	sum := Cell{Errors: map[string]uint64{}}
 	for i := max(first, 0); i < min(end, len(r.Streams)); i++ {
@@ -88,7 +88,7 @@ func (c *Cell) add(more *Cell) {
 	}
 }
 
-// Latency is a distribution in nanoseconds; quantiles are at most 1/32 high.
+// Latency summarizes a latency distribution. Its quantiles overestimate by at most 1/32.
 type Latency struct {
 	P50  time.Duration `json:"p50_ns"`
 	P90  time.Duration `json:"p90_ns"`

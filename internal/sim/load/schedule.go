@@ -12,8 +12,8 @@ const (
 	// Poisson arrivals are independent of one another, as those of many
 	// clients are: exponential gaps. The default.
 	Poisson Arrivals = iota
-	// Uniform arrivals keep one even gap, offset once by a random fraction of
-	// it so that streams of equal rate do not march in step.
+	// Uniform arrivals are evenly spaced. The first gap is shortened by a random fraction, so that
+	// streams of equal rate are not synchronized.
 	Uniform
 )
 
@@ -24,21 +24,22 @@ type arrival struct {
 	client uint32
 }
 
-// schedule yields the arrivals of one stream in order of time. The same seed
-// gives the same arrivals, whatever the network does: that is what makes the
-// load an open loop. It walks a piecewise constant rate by spending "hazard":
-// a gap costs an amount drawn once, and time passes at rate units of it per
-// second, so a change of rate in the middle of a gap needs no special case.
+// schedule yields the arrivals of one stream in order of time. The same seed gives the same
+// arrivals regardless of the responses, which makes the load open-loop.
+//
+// The rate is piecewise constant. Each gap is drawn once as an amount of cumulative hazard, which
+// elapsed time consumes at the current rate. A change of rate in the middle of a gap therefore
+// needs no special case.
 type schedule struct {
 	rng      *rand.Rand
 	kind     Arrivals
 	ends     []time.Duration // end of each phase
-	every    time.Duration   // length of each stretch; 0: the stretches are the phases
-	rates    []float64       // requests/s in each stretch
+	every    time.Duration   // length of each interval of constant rate; 0 if the intervals are the phases
+	rates    []float64       // requests/s in each interval
 	clients  uint32
 	draw     func(*rand.Rand) uint32 // may be nil
 	phase    int                     // of the last arrival
-	interval int                     // of the time reached
+	interval int                     // index of the interval that contains at
 	at       float64                 // seconds since the start
 	first    bool
 }
@@ -78,7 +79,7 @@ func (s *schedule) next() (a arrival, ok bool) {
 	return arrival{}, false
 }
 
-// end is when a stretch of constant rate ends, no later than the last phase.
+// end returns the end of an interval of constant rate, capped at the end of the last phase.
 func (s *schedule) end(interval int) time.Duration {
 	if s.every == 0 {
 		return s.ends[interval]

@@ -51,7 +51,7 @@ func TestArrivalsAreOrderedInsideTheirPhaseAndAtItsRate(t *testing.T) {
 			if a.phase > 0 {
 				begin = ends[a.phase-1]
 			}
-			// 1 ns of rounding at a boundary, no more.
+			// Allow 1 ns of rounding error at a phase boundary.
 			if a.at < last || a.at < begin-1 || a.at >= ends[a.phase] {
 				t.Fatalf("arrival at %v (after %v) outside of phase %d [%v, %v)", a.at, last, a.phase, begin, ends[a.phase])
 			}

@@ -11,7 +11,7 @@ import (
 	"net/url"
 )
 
-// Client steers an origin in another process.
+// Client controls an [Origin] that runs in another process.
 type Client struct {
 	// Address is host:port of its control listener.
 	Address string
@@ -19,12 +19,12 @@ type Client struct {
 	HTTP *http.Client
 }
 
-// Report fetches the state.
+// Report fetches the origin's [Report].
 func (c *Client) Report(ctx context.Context) (r Report, err error) {
 	return r, c.call(ctx, http.MethodGet, "/report", nil, &r)
 }
 
-// Check tests a claim.
+// Check calls [Origin.Check] in the origin's process.
 func (c *Client) Check(ctx context.Context, expected Expectation) (j CheckResult, err error) {
 	return j, c.call(ctx, http.MethodPost, "/judge", expected, &j)
 }
@@ -44,8 +44,8 @@ func (c *Client) Reset(ctx context.Context, cfg Config) error {
 	return c.call(ctx, http.MethodPost, "/reset", cfg, nil)
 }
 
-// maxResponseBytes bounds what is read of an answer, in bytes: the series of an hour
-// in 64 classes stays below it.
+// maxResponseBytes limits how much of a response is read. It is enough for an hour's time series in
+// 64 classes.
 const maxResponseBytes = 32 << 20
 
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
@@ -67,7 +67,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode/100 != 2 {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // as far as it goes
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // best effort; the text only adds detail to the error
 		return fmt.Errorf("origin: %s %s: %s: %s", method, path, resp.Status, bytes.TrimSpace(text))
 	}
 	if out == nil {

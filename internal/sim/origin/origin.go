@@ -1,16 +1,18 @@
-// Package origin is a backend that answers every request at once and records its arrival. It
-// enforces nothing, unless it is told to throttle. It shares no code with the limiters that it checks.
+// Package origin is a test backend that responds to every request immediately and records its
+// arrival. The demo and the testbed use it to check independently that the nodes enforce the limit,
+// so it shares no code with the limiters. It enforces nothing itself, unless throttling is turned
+// on.
 //
-// An arrival has a time (CLOCK_MONOTONIC, ns), a class (the first path segment), a phase
-// and a transit time. The transit counts from the generator's [load.StampHeader], so it is
-// an upper bound on the time since the request was admitted.
+// An arrival has a time (CLOCK_MONOTONIC, ns), a class (the first path segment), a phase and a
+// transit time. The transit time is measured from the generator's [load.StampHeader], so it is an
+// upper bound on the time since the request was admitted.
 //
-// Take the arrivals whose transit is at most a spread s. Those in a window w were all
+// Consider the arrivals whose transit time is at most a spread s. Those in a window w were all
 // admitted within w+s, so the bound on admissions applies to them with w+s in place of w.
-// [Origin.Check] tests that. Arrivals without a stamp are always included.
+// [Origin.Check] tests that. Arrivals without a timestamp header are always included.
 //
-// Memory is bounded by [Config.LogMax] and the fixed length of the series.
-// All methods are safe for concurrent use.
+// Memory is bounded by [Config.LogMax] and the fixed length of the series. All methods are safe for
+// concurrent use.
 package origin
 
 import (
@@ -29,19 +31,20 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// Config says what to look at. Zero values stand for the defaults named.
+// Config selects what an [Origin] records. Zero values select the defaults.
 type Config struct {
 	// Windows are the lengths in which arrivals are counted (default 100 ms,
 	// 1 s, 10 s).
 	Windows []time.Duration `json:"windows_ns"`
-	// Classes are the first path segments told apart; others are "other".
+	// Classes lists the first path segments that are counted separately. All other requests count
+	// as "other".
 	Classes []string `json:"classes"`
-	// LogMax is how many arrivals are kept (default 2^20, 24 bytes each). Later
-	// ones are still counted, but no longer take part in Judge.
+	// LogMax is how many arrivals are logged individually (default 2^20, 24 bytes each). Later
+	// arrivals are still counted, but Check ignores them.
 	LogMax int `json:"log_max"`
 }
 
-// Limits of what a caller may ask for.
+// Upper limits on the configuration and on the recorded data.
 const (
 	logLimit   = 1 << 24
 	bin        = 100 * time.Millisecond
@@ -77,13 +80,13 @@ type entry struct {
 	phase   uint8
 }
 
-// Origin is the server. Make it by [New].
+// Origin is an HTTP handler that records arrivals. Create it with [New].
 type Origin struct {
 	mu       sync.Mutex // guards all below
 	cfg      Config
 	start    int64
 	log      []entry
-	dropped  uint64 // arrivals beyond the log
+	dropped  uint64 // arrivals that did not fit in the log
 	live     *peaks
 	phases   []phase
 	series   [][]uint32 // [class][bin]
@@ -98,7 +101,7 @@ type phase struct {
 	transit   load.Histogram
 }
 
-// New makes an origin in the phase "" (before the first).
+// New returns an origin. It starts in an initial phase whose name is empty.
 func New(cfg Config) (*Origin, error) {
 	o := &Origin{}
 	return o, o.Reset(cfg)
@@ -141,13 +144,13 @@ func (o *Origin) enterLocked(name string) {
 	o.phases = append(o.phases, phase{name: name, arrivals: make([]uint64, len(o.cfg.Classes))})
 }
 
-// EndlessSuffix ends the path of a request whose answer never ends by itself: a
-// byte now and then until the client has gone.
+// EndlessSuffix is a path suffix that requests an endless response: the origin writes one byte
+// periodically until the client disconnects.
 const EndlessSuffix = "/endless"
 
 const endlessEvery = 250 * time.Millisecond
 
-// ServeHTTP records the arrival and answers 200, or 429 if it is throttled.
+// ServeHTTP records the arrival and responds with 200, or with 429 if the request is throttled.
 func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if admitted := o.record(r); !admitted {
 		w.WriteHeader(http.StatusTooManyRequests)
@@ -158,7 +161,7 @@ func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		endless(w, r)
 		return
 	}
-	_, _ = w.Write([]byte("ok\n")) // a client that has gone arrived all the same
+	_, _ = w.Write([]byte("ok\n")) // the arrival counts even if the client has disconnected
 }
 
 func endless(w http.ResponseWriter, r *http.Request) {
@@ -176,7 +179,7 @@ func (o *Origin) record(r *http.Request) (admitted bool) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	at := load.Monotonic() // inside the lock, so that instants are in order
+	at := load.Monotonic() // read under the lock, so that the log's timestamps are in order
 	o.recordLocked(at, segment, sent)
 	if admitted = o.throttle.admits(at); !admitted {
 		o.phases[len(o.phases)-1].throttled++

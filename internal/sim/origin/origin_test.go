@@ -129,8 +129,8 @@ func TestPromptPeaksLeaveOutWhatWasLongUnderWay(t *testing.T) {
 	now := load.Monotonic()
 	get(t, o, "/", now-int64(time.Second)) // slow
 	get(t, o, "/", now)                    // prompt
-	get(t, o, "/", 0)                      // unknown: prompt
-	get(t, o, "/", now+int64(time.Hour))   // from the future: unknown
+	get(t, o, "/", 0)                      // no timestamp: counts as prompt
+	get(t, o, "/", now+int64(time.Hour))   // a timestamp in the future is ignored
 	p, err := o.Check(Expectation{Spread: 500 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)

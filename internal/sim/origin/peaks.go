@@ -2,25 +2,25 @@ package origin
 
 import "time"
 
-// peaks finds the most arrivals in any closed window of each length, by phase. A window
-// belongs to the phase of its last arrival. Arrivals must come in order of time. If a
-// window has more than maxWindowArrivals, the oldest are counted as forgotten, and a peak
-// may be too low.
+// peaks finds the maximum number of arrivals in any closed window of each length, by phase. A
+// window belongs to the phase of its last arrival. Arrivals must be added in order of time. If a
+// window holds more than maxWindowArrivals, the oldest are evicted and counted, and a peak may be
+// too low.
 type peaks struct {
 	windows []time.Duration
-	recent  [][]int64 // the instants within each window
+	recent  [][]int64 // by window: the arrival times within it
 	peak    [][]int   // [phase][window]
 	evicted uint64
 }
 
-// maxWindowArrivals arrivals in a window is 100,000/s over 10 s.
+// maxWindowArrivals is enough for 100,000 arrivals/s over 10 s.
 const maxWindowArrivals = 1 << 20
 
 func newPeaks(windows []time.Duration) *peaks {
 	return &peaks{windows: windows, recent: make([][]int64, len(windows))}
 }
 
-// add counts an arrival at the instant at, in ns, in a phase.
+// add counts an arrival at time at (in ns) in the given phase.
 func (p *peaks) add(at int64, phase int) {
 	for len(p.peak) <= phase {
 		p.peak = append(p.peak, make([]int, len(p.windows)))

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// HealthPath is answered at once by a [Queue] that is up, and is not recorded.
+// HealthPath is the health check path of a [Queue]. Requests to it bypass the queue and are not
+// recorded.
 const HealthPath = "/healthz"
 
 const queueWorkers = 4
@@ -22,7 +23,7 @@ type Queue struct {
 
 	mu       sync.Mutex // guards all below
 	rand     *rand.Rand
-	free     [queueWorkers]time.Time // when each worker is
+	free     [queueWorkers]time.Time // when each worker becomes idle
 	dead     bool
 	weak     bool
 	arrivals []time.Time
@@ -33,15 +34,15 @@ func (o *Origin) NewQueue(capacity float64, seed uint64) *Queue {
 	return &Queue{origin: o, service: queueWorkers * float64(time.Second) / capacity, rand: rand.New(rand.NewPCG(seed, 0))}
 }
 
-// SetDead makes the backend close connections instead of answering. It still counts the
-// requests, which a closed port could not.
+// SetDead makes the backend close connections instead of responding. Unlike a closed port, it still
+// counts the requests.
 func (q *Queue) SetDead(dead bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dead = dead
 }
 
-// SetWeak leaves the backend one of its workers, or gives it the others back.
+// SetWeak reduces the backend to a single worker, or restores all workers.
 func (q *Queue) SetWeak(weak bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// Report is what has arrived so far.
+// Report summarizes the arrivals since the last reset.
 type Report struct {
 	Windows []time.Duration `json:"windows_ns"`
 	Classes []string        `json:"classes"` // the last is "other"
@@ -21,8 +21,8 @@ type Report struct {
 	Elapsed time.Duration `json:"elapsed_ns"`
 	// Transit is the time from generator to origin, over all phases.
 	Transit load.Latency `json:"transit"`
-	// Dropped counts arrivals that did not fit in the log, and Forgotten those that did not
-	// fit in a window. Either can make peaks too low.
+	// Dropped counts arrivals that did not fit in the log, and Evicted those that did not fit in a
+	// window's buffer. Either can make peaks too low.
 	Dropped uint64 `json:"dropped"`
 	Evicted uint64 `json:"forgotten"`
 }
@@ -37,14 +37,14 @@ func (r *Report) Arrived() (sum uint64) {
 	return sum
 }
 
-// PhaseReport is one phase. Peaks has the most arrivals in any window of each
-// length that ended in the phase.
+// PhaseReport summarizes one phase. Peaks holds, for each window length, the maximum number of
+// arrivals in any window that ended in the phase.
 type PhaseReport struct {
 	Name     string       `json:"name"`
 	Arrivals []uint64     `json:"arrivals"` // by class
 	Peaks    []int        `json:"peaks"`
 	Transit  load.Latency `json:"transit"`
-	// Throttled is the arrivals that were answered with 429.
+	// Throttled counts the arrivals that got a 429 response.
 	Throttled uint64 `json:"throttled,omitempty"`
 }
 
@@ -69,18 +69,18 @@ func (o *Origin) Report() Report {
 	return r
 }
 
-// Expectation is a bound to judge the arrivals by: in any window of w at most
-// Limit*(w+Spread+Burst) requests and Slots more.
+// Expectation is the bound that [Origin.Check] tests: any window of length w has at most
+// Limit*(w+Spread+Burst) + Slots arrivals.
 type Expectation struct {
 	Limit int64 `json:"limit"` // requests/s
-	// Changes of the limit, by rising time.
+	// Changes lists the changes of the limit, in time order.
 	Changes []Change      `json:"changes,omitempty"`
 	Burst   time.Duration `json:"burst_ns"`
 	Slots   int64         `json:"slots"`
 	Spread  time.Duration `json:"spread_ns"`
 }
 
-// Change is a limit in requests/s that binds from an instant on.
+// Change is a new limit, in requests/s, that applies from time At.
 type Change struct {
 	At    int64 `json:"at"` // ns of [load.Monotonic]
 	Limit int64 `json:"limit"`
@@ -104,20 +104,21 @@ func (c *Expectation) config(windows []time.Duration) (bound.Config, error) {
 	return b, nil
 }
 
-// CheckResult is about the logged arrivals whose transit was at most the spread.
+// CheckResult is the result of [Origin.Check]. It covers the logged arrivals whose transit time was
+// at most the spread.
 type CheckResult struct {
 	Expectation Expectation `json:"claim"`
 	Peaks       [][]int     `json:"peaks"`  // [phase][window]
-	Slower      []uint64    `json:"slower"` // arrivals left out, by phase
-	// Bound is the outcome over the whole run: each window, and windows of
-	// every length at once.
+	Slower      []uint64    `json:"slower"` // by phase: arrivals excluded because their transit time exceeded the spread
+	// Bound is the result of the bound check over the entire run, for each configured window length
+	// and for windows of any length.
 	Bound bound.Report `json:"bound"`
 }
 
-// Check tests a claim. It takes some 0.1 us for each logged arrival.
+// Check tests the logged arrivals against a bound. It takes about 0.1 µs per arrival.
 func (o *Origin) Check(c Expectation) (CheckResult, error) {
 	o.mu.Lock()
-	log, phases, windows := o.log, len(o.phases), o.cfg.Windows // the log only grows
+	log, phases, windows := o.log, len(o.phases), o.cfg.Windows // safe without a copy, because the log is append-only
 	o.mu.Unlock()
 	j := CheckResult{Expectation: c, Slower: make([]uint64, phases)}
 	config, err := c.config(windows)
@@ -146,12 +147,11 @@ func (o *Origin) Check(c Expectation) (CheckResult, error) {
 	return j, nil
 }
 
-// Arrivals counts the logged arrivals by class and bin of time since the instant
-// start (ns of [load.Monotonic]); those outside of the bins are left out. The last
-// class is "other".
+// Arrivals counts the logged arrivals by class and time bin. The bins begin at start (in ns of
+// [load.Monotonic]), and arrivals outside them are ignored. The last class is "other".
 func (o *Origin) Arrivals(start int64, bin time.Duration, bins int) [][]uint32 {
 	o.mu.Lock()
-	log, classes := o.log, len(o.cfg.Classes) // the log only grows
+	log, classes := o.log, len(o.cfg.Classes) // safe without a copy, because the log is append-only
 	o.mu.Unlock()
 	all := make([][]uint32, classes)
 	for k := range all {

@@ -18,8 +18,9 @@ type Addresses struct {
 	Control string `json:"control"` // host:port of [Origin.Control]
 }
 
-// Control serves GET /report, POST /phase?name=, POST /reset with a [Config], POST /judge with a
-// [Expectation] and POST /throttle with a rate, in JSON. Serve it on another listener than the traffic.
+// Control returns the handler of the JSON control API: GET /report, POST /phase?name=, POST /reset
+// with a [Config], POST /judge with an [Expectation], and POST /throttle with a rate. Serve it on a
+// different listener from the traffic.
 func (o *Origin) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /report", control(func(*http.Request) (any, error) { return o.Report(), nil }))
@@ -30,7 +31,8 @@ func (o *Origin) Control() http.Handler {
 	return mux
 }
 
-// control answers with the result of a function in JSON, or with its error.
+// control adapts a function to an HTTP handler that responds with the function's result as JSON, or
+// with its error.
 type control func(*http.Request) (any, error)
 
 func (f control) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -41,7 +43,7 @@ func (f control) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(result) // the reader has gone: nobody to tell
+		_ = json.NewEncoder(w).Encode(result) // fails only if the client has disconnected
 	}
 }
 
@@ -97,7 +99,7 @@ func ServeAll(ctx context.Context, handlers map[net.Listener]http.Handler) error
 		wg.Go(func() { cancel(fmt.Errorf("origin: serve: %w", srv.Serve(l))) })
 		wg.Go(func() {
 			<-ctx.Done()
-			_ = srv.Close() // it has been told to stop: nothing to add
+			_ = srv.Close() // the server is shutting down, so the error is irrelevant
 		})
 	}
 	wg.Wait()

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// throttleBurst is how much of its rate a throttling origin takes at once.
+// throttleBurst is the burst that a throttling origin accepts, as time at its rate.
 const throttleBurst = 250 * time.Millisecond
 
-// throttle is the one limit that an origin can be told to have. The zero value takes everything.
+// throttle is the origin's optional rate limiter. The zero value admits everything.
 type throttle struct {
 	every int64 // ns between two requests
-	due   int64 // when it has caught up with what it took
+	due   int64 // time at which the requests admitted so far are paid off at the rate
 }
 
 func (t *throttle) admits(at int64) bool {
@@ -22,8 +22,8 @@ func (t *throttle) admits(at int64) bool {
 	return true
 }
 
-// Throttle makes the origin answer 429 above so many requests a second, or never if that is 0.
-// Such requests still count as arrivals.
+// Throttle makes the origin respond with 429 to requests above rate per second. A rate of 0 turns
+// throttling off. Throttled requests still count as arrivals.
 func (o *Origin) Throttle(rate int64) error {
 	if rate < 0 || rate > limitMax {
 		return errors.New("origin: the rate of a throttle is negative or too high")

@@ -1,16 +1,18 @@
-// Package provider stands in for one account at a provider of language models. It enforces
-// limits in the way that OpenAI and Anthropic document, with code of its own.
+// Package provider is a mock of one account at a language model provider, for the demo and for
+// tests. It is an independent implementation of the rate limits that OpenAI and Anthropic document.
 //
-// Requests and tokens are buckets that hold a minute's worth and refill continuously.
+// Requests and tokens are limited by token buckets that hold one minute's allowance and refill
+// continuously.
 //
-//   - OpenAI takes the larger of the prompt and max_tokens when a call arrives, and gives nothing
-//     back. A refused call counts as a request. Output beyond what was taken is booked at the end,
+//   - OpenAI charges the larger of the prompt and max_tokens when a call arrives, and refunds
+//     nothing. A refused call counts as a request. The mock charges any further output at the end,
 //     which OpenAI does not document, and which is the worse case for a gateway.
-//   - Anthropic takes the prompt when a call arrives, and the output when it is produced; max_tokens
-//     does not count. It has a bucket for each; here they share one, unless [Limits.OutputTokens] is set.
+//   - Anthropic charges the prompt when a call arrives, and the output when it is produced;
+//     max_tokens does not count. Anthropic has separate buckets for input and output. In the mock
+//     they share one, unless [Limits.OutputTokens] is set.
 //
-// An [Account] is an HTTP server, and its Admit and Finish also work in virtual time. It is safe
-// for concurrent use.
+// An [Account] is an HTTP handler, and its Admit and Finish methods also work in virtual time. It
+// is safe for concurrent use.
 package provider
 
 import (
@@ -20,16 +22,16 @@ import (
 	"time"
 )
 
-// Limits are an account's limits for a minute. 0 means none.
+// Limits are an account's limits per minute. 0 means unlimited.
 type Limits struct {
 	Requests, Tokens int64
 	// OutputTokens gives the output of Anthropic's calls its own bucket.
 	OutputTokens int64
-	// Depth is how much time a bucket saves up. 0 means a minute.
+	// Depth is the size of each bucket, as time at its refill rate. 0 means one minute.
 	Depth time.Duration
 }
 
-// State is whether an account serves.
+// State selects whether an account serves calls or fails them.
 type State uint8
 
 // The states.
@@ -45,15 +47,16 @@ type Call struct {
 	Prompt, MaxOutput, Output int64
 }
 
-// Totals is what an account has seen.
+// Totals holds an account's cumulative counts.
 type Totals struct {
 	Served, Refused, Failed, Unauthorized int64 // calls: 200, 429, 500, 401
-	Input, Output                         int64 // tokens of those that were served
+	Input, Output                         int64 // tokens of the calls that were served
 }
 
-// Account is one key's account. Its exported fields must not change once it serves.
+// Account is a mock provider account with one API key. Its exported fields must not change once it
+// serves requests.
 type Account struct {
-	// Key, if set, is what every call must show.
+	// Key, if set, is the API key that every call must present.
 	Key string
 	// PerToken is how long each token of output takes.
 	PerToken time.Duration
@@ -72,7 +75,7 @@ func New(l Limits) *Account {
 	return a
 }
 
-// SetLimits changes the limits. What was used stays used.
+// SetLimits changes the limits. It does not refill the buckets.
 func (a *Account) SetLimits(l Limits) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -82,32 +85,32 @@ func (a *Account) SetLimits(l Limits) {
 	a.output.resize(l.OutputTokens, depth)
 }
 
-// SetState lets the account fail, or serve again.
+// SetState makes the account fail all calls, or serve them again.
 func (a *Account) SetState(s State) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.state = s
 }
 
-// Totals returns what the account has seen so far.
+// Totals returns the account's counts so far.
 func (a *Account) Totals() Totals {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.totals
 }
 
-// Verdict is the decision about a call, with what is left after it.
+// Verdict is the decision about a call, with the remaining allowance after it.
 type Verdict struct {
 	OK    bool
 	State State
-	// Exceeded names the limit that refused, "requests" or "tokens", and Wait is when it has room.
-	// Wait is 0 for a call that can never fit.
+	// Exceeded names the limit that refused the call, "requests" or "tokens". Wait is the time
+	// until that limit would admit the call, or 0 if the call is too large ever to be admitted.
 	Exceeded         string
 	Wait             time.Duration
 	Requests, Tokens Level
 }
 
-// Level is the standing of one limit. Limit is 0 if there is none.
+// Level is the current state of one limit's bucket. Limit is 0 if there is no limit.
 type Level struct {
 	Limit, Remaining int64
 	Full             time.Duration // until the bucket is full again
@@ -145,7 +148,8 @@ func (a *Account) Admit(now time.Time, c Call) Verdict {
 	return v
 }
 
-// Finish books an admitted call, whose Output is what was produced.
+// Finish charges the remaining cost of an admitted call. c.Output must be the number of tokens
+// actually produced.
 func (a *Account) Finish(now time.Time, c Call) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -160,7 +164,7 @@ func (a *Account) Finish(now time.Time, c Call) {
 	a.totals.Output += c.Output
 }
 
-// reserved is what a call takes when it arrives.
+// reserved returns the tokens that are charged when the call arrives.
 func (c Call) reserved() int64 {
 	if c.Anthropic {
 		return c.Prompt
@@ -177,9 +181,10 @@ func (a *Account) refillLocked(now time.Time) {
 	}
 }
 
-// bucket counts what is missing from it, so that its zero value is full.
+// bucket is a token bucket. It stores the tokens used rather than those remaining, so that its zero
+// value is full.
 type bucket struct {
-	limit      int64 // for a minute; 0 for none
+	limit      int64 // per minute; 0 for unlimited
 	size, used float64
 }
 

@@ -12,22 +12,24 @@ import (
 )
 
 const (
-	// Word is one token of a prompt or an answer.
+	// Word is text that counts as exactly one token in a prompt or a completion.
 	Word = "the "
-	// OutputHeader lets a client say how many tokens the model has to say. Without it, the model
-	// uses all of max_tokens, or says defaultOutputTokens.
+	// OutputHeader is a request header that sets the number of tokens that the mock model
+	// generates. Without it, the model generates max_tokens, or defaultOutputTokens if the request
+	// has no max_tokens.
 	OutputHeader = "X-Output-Tokens"
-	// Organization is the account's name in answers.
+	// Organization is the account's name in responses.
 	Organization = "org-SimulatedAccount0123456789"
 
 	defaultOutputTokens = 16
-	// maxOutputTokens bounds an answer, as a model's context does.
+	// maxOutputTokens limits the length of a completion, as a model's context window does.
 	maxOutputTokens = 1 << 20
-	// streamChunks is in how many events a stream's text comes.
+	// streamChunks is the number of events into which the text of a streamed response is split.
 	streamChunks = 10
 )
 
-// request is what matters of a chat completion or a message.
+// request holds the fields that the mock reads from an OpenAI chat completion request or an
+// Anthropic message request.
 type request struct {
 	Model    string
 	System   content
@@ -44,7 +46,7 @@ type request struct {
 // content is the number of tokens in a text or in a list of parts.
 type content int64
 
-// pictureTokens is what a part without text costs.
+// pictureTokens is the token count of a content part without text, such as an image.
 const pictureTokens = 765
 
 func (c *content) UnmarshalJSON(data []byte) error {
@@ -67,10 +69,10 @@ func (c *content) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// dialect is how one provider speaks.
+// dialect implements the wire format of one provider's API.
 type dialect interface {
 	keyOf(http.Header) string
-	// setHeaders writes the headers of an answer to a known key.
+	// setHeaders sets the rate limit headers of a response to an authenticated call.
 	setHeaders(h http.Header, v *Verdict, now time.Time)
 	// failure returns the body of an error.
 	failure(status int, kind, message string) object
@@ -83,7 +85,8 @@ type dialect interface {
 
 type object = map[string]any
 
-// ServeHTTP answers OpenAI's chat completions and Anthropic's messages, below any path.
+// ServeHTTP serves OpenAI's chat completions API and Anthropic's messages API, under any path
+// prefix.
 func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var q request
 	malformed := json.NewDecoder(r.Body).Decode(&q)
@@ -141,7 +144,8 @@ func (v *Verdict) refusal() (status int, kind, message string) {
 	return http.StatusTooManyRequests, "rate_limit_exceeded", "a limit is reached in organization " + Organization + " on " + v.Exceeded + " per min"
 }
 
-// respond produces the output. A client that leaves pays for what was produced until then.
+// respond generates the completion. If the client disconnects, the tokens generated until then are
+// still charged.
 func (a *Account) respond(ctx context.Context, w http.ResponseWriter, d dialect, c Call, stream bool) {
 	if !stream {
 		pause(ctx, time.Duration(c.Output)*a.PerToken)
@@ -154,7 +158,7 @@ func (a *Account) respond(ctx context.Context, w http.ResponseWriter, d dialect,
 	all := c.Output
 	for c.Output = 0; c.Output < all && ctx.Err() == nil; {
 		n := min(all-c.Output, (all+streamChunks-1)/streamChunks)
-		_ = http.NewResponseController(w).Flush() // ctx tells of a client that is gone
+		_ = http.NewResponseController(w).Flush() // a disconnected client is detected through ctx
 		pause(ctx, time.Duration(n)*a.PerToken)
 		fmt.Fprint(w, d.piece(strings.Repeat(Word, int(n))))
 		c.Output += n
@@ -178,15 +182,15 @@ func send(w http.ResponseWriter, status int, body object) {
 	_ = json.NewEncoder(w).Encode(body) // the client may be gone
 }
 
-// data returns the last line of an event.
+// data formats o as the data line that ends a server-sent event.
 func data(o object) string {
-	text, _ := json.Marshal(o) // strings and numbers only
+	text, _ := json.Marshal(o) // cannot fail: o contains only strings and numbers
 	return "data: " + string(text) + "\n\n"
 }
 
 func number(n int64) string { return strconv.FormatInt(n, 10) }
 
-// retryAfter is in whole seconds, rounded up.
+// retryAfter sets the Retry-After header in whole seconds, rounded up, if wait is positive.
 func retryAfter(h http.Header, wait time.Duration) {
 	if wait > 0 {
 		h.Set("Retry-After", number(int64((wait+time.Second-1)/time.Second)))

@@ -10,9 +10,10 @@ import (
 type Axis struct {
 	// Title is written under an X axis. What the Y axis shows belongs in the plot's title.
 	Title string
-	// Min and Max are the ends, if Max is the greater.
+	// Min and Max are the ends of the axis. They are ignored unless Max is greater than Min.
 	Min, Max float64
-	// Log asks for a logarithmic axis. It is used if the values are positive and far apart.
+	// Log requests a logarithmic axis. It takes effect only if all values are positive and span
+	// more than a factor of five.
 	Log bool
 	// Names, if any, label the values 0, 1, 2 and so on, and no others are shown.
 	Names []string
@@ -64,7 +65,7 @@ func (s scale) measure(v float64) float64 {
 	return v
 }
 
-// place returns the pixel of a value, to a tenth.
+// place returns the pixel coordinate of a value, rounded to a tenth.
 func (s scale) place(v float64) float64 {
 	return tenth(s.from + (s.to-s.from)*min(1, max(0, (s.measure(v)-s.Min)/(s.Max-s.Min))))
 }
@@ -74,7 +75,8 @@ type tick struct {
 	label string
 }
 
-// ticks returns round values within the scale: on a linear one, no more steps than most.
+// ticks returns round values at which to label the axis. A linear axis is divided into at most
+// maxSteps steps.
 func (s scale) ticks(maxSteps float64) (ticks []tick) {
 	span := s.Max - s.Min
 	add := func(v float64) {

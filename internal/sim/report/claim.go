@@ -5,23 +5,24 @@ import (
 	"io"
 )
 
-// Claim is a statement, what was measured for it and the bound that applies.
+// Claim is the outcome of one pass/fail check: the expectation in words, the measured value, the
+// bound that applies, and whether the expectation held.
 type Claim struct {
 	Claim, Measured, Bound string
 	Kept                   bool
 }
 
-// AtMost claims that got does not exceed bound.
+// AtMost returns a claim that holds if got <= bound.
 func AtMost(claim string, got, bound float64) Claim {
 	return Claim{claim, fmt.Sprintf("%.3f", got), fmt.Sprintf("at most %g", bound), got <= bound}
 }
 
-// AtLeast claims that got reaches bound.
+// AtLeast returns a claim that holds if got >= bound.
 func AtLeast(claim string, got, bound float64) Claim {
 	return Claim{claim, fmt.Sprintf("%.3f", got), fmt.Sprintf("at least %g", bound), got >= bound}
 }
 
-// Mark is the verdict on a claim in one word.
+// Mark returns the word that labels a passed or failed claim.
 func Mark(kept bool) string {
 	if kept {
 		return "kept"

@@ -1,11 +1,10 @@
-// Package report is the one way in which the commands, the simulators and the testbed write what
-// they found: tables, claims with their verdicts, plots in SVG, and numbers for people. A
-// [Document] puts them together, for a terminal, as Markdown, or as one HTML page that runs no
-// script and loads nothing.
+// Package report formats the results of the commands, the simulators and the testbed: tables,
+// pass/fail checks ([Claim]), SVG plots, and human-readable numbers. A [Document] combines them and
+// renders as terminal text, as Markdown, or as one self-contained HTML page without scripts.
 //
-// The package draws its own plots, because a plotting library would load fonts into the memory
-// of every node. All text is escaped for the form in which it is written. The same input gives
-// the same bytes, and all functions are safe for concurrent use.
+// The package draws its own plots, because a plotting library would load fonts into the memory of
+// every node. All text is escaped for the output format. The same input gives the same bytes, and
+// all functions are safe for concurrent use.
 package report
 
 import (
@@ -17,10 +16,10 @@ import (
 	"strings"
 )
 
-// Document is a whole report.
+// Document is a report that consists of sections.
 type Document struct {
-	// Title heads the page and the Markdown. Markdown without a title is a part of another
-	// document, and so has no headings.
+	// Title is the heading of the HTML page and of the Markdown. Markdown without a title is meant
+	// to be embedded in another document, so it contains no headings.
 	Title    string
 	Sections []Section
 }
@@ -30,18 +29,20 @@ type Section struct {
 	Title string
 	// Note is plain text. A blank line begins a paragraph.
 	Note string
-	// Plots are shown on the page only.
+	// Plots appear only in the HTML output.
 	Plots []Plot
 	// Table has its header in the first row.
 	Table Table
-	// Left lists the columns of words after the first. The others hold numbers.
+	// Left lists the columns, besides the first, that hold text and are aligned left. The others
+	// hold numbers and are aligned right.
 	Left   []int
 	Claims []Claim
-	// Minor makes the section a part of the last one that is not minor.
+	// Minor makes the section a subsection of the preceding section that is not minor.
 	Minor bool
-	// PageOnly marks details that would crowd a terminal or a summary.
+	// PageOnly restricts the section to the HTML output, for details that would crowd a terminal or
+	// a summary.
 	PageOnly bool
-	// Folded hides the section on the page until the reader opens it.
+	// Folded collapses the section in the HTML output until the reader expands it.
 	Folded bool
 }
 

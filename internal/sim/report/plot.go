@@ -12,19 +12,20 @@ import (
 //go:embed plot.css
 var plotStyle string
 
-// Plot is one picture: a title, series over two axes, and a legend of those that have a name.
+// Plot is one chart: a title, data series over two axes, and a legend of the series that have a
+// name.
 type Plot struct {
 	Title  string
 	X, Y   Axis
 	Series []Series // later ones are drawn over earlier ones
 	Spans  []Span
-	// Width is that of the picture, and Height that of the area between the axes, in pixels.
-	// Zero gives a size of which two fit side by side on a page.
+	// Width is the width of the entire chart, and Height the height of its plotting area, in
+	// pixels. The default size fits two charts side by side on a page.
 	Width, Height float64
 }
 
-// Series is points that are drawn alike. A point outside the axes is drawn at their edge, and
-// one that is not a number is left out.
+// Series is a set of points drawn in one style. A point outside the axes is drawn at their edge,
+// and a NaN point is skipped.
 type Series struct {
 	Name   string
 	Style  Style
@@ -32,7 +33,7 @@ type Series struct {
 	Points []Point
 }
 
-// Point is a place in the units of the axes.
+// Point is a position in the units of the axes.
 type Point struct{ X, Y float64 }
 
 // Along returns a point for each value, at its index.
@@ -44,8 +45,8 @@ func Along[T any](values []T, y func(T) float64) []Point {
 	return points
 }
 
-// Span shades a part of the X axis, or marks one value if From equals To. Its name stands above
-// the plot, if there is room.
+// Span shades a range of the X axis, or marks one value if From equals To. Its name is drawn above
+// the plot if there is space.
 type Span struct {
 	Name     string
 	From, To float64
@@ -64,39 +65,40 @@ const (
 	Area   Style = "area" // opaque down to the X axis: to stack areas, list the greatest sum first
 	Dots   Style = "dots"
 	Rings  Style = "rings"
-	// Bars stand on the X axis, those of several series side by side. If the Y axis has names,
-	// they lie, one for each name.
+	// Bars are vertical, with the bars of several series side by side. If the Y axis has names, the
+	// bars are horizontal, one for each name.
 	Bars Style = "bars"
 )
 
-// Ink is a colour. Those from 1 up to Red can be told apart.
+// Ink is an index into the colour palette. The inks from 1 to Red are visually distinct.
 type Ink int
 
-// The inks that have a meaning.
+// The inks that are reserved for a fixed meaning.
 const (
 	Plain Ink = 0 // the colour of text
 	Grey  Ink = 7
 	Red   Ink = 8
 )
 
-// Colour returns the ink for the k-th of several things, from 0. It is never one that has a meaning.
+// Colour returns the ink for the k-th series, counting from 0. It never returns Plain, Grey or Red.
 func Colour(k int) Ink { return 1 + Ink(k)%(Grey-1) }
 
-// The measures of a picture, in pixels.
+// Dimensions of a plot, in pixels.
 const (
 	plotWidth, plotHeight = 500, 200
 	lineHeight            = 15
-	letterWidth           = 6 // a little more than the mean of the font, so that texts do not meet
+	letterWidth           = 6 // slightly above the font's mean character width, so that labels do not overlap
 	swatchWidth           = 16
 	margin                = 14
-	// maxLanes is how many lines the names of spans may take.
+	// maxLanes is the maximum number of text lines used for the names of spans.
 	maxLanes = 5
 )
 
 // SVG returns the plot as a file of its own.
 func (p Plot) SVG() string { return p.draw("<style>\n"+plotStyle+"</style>\n") + "\n" }
 
-// draw lays the picture out from the top down. style is empty on a page, which has its own.
+// draw returns the plot as an SVG element, laid out from the top down. style is empty within an
+// HTML page, which has its own style sheet.
 func (p Plot) draw(style string) string {
 	c := &canvas{width: cmp.Or(p.Width, plotWidth)}
 	var xs, ys []float64
@@ -133,7 +135,7 @@ func (p Plot) draw(style string) string {
 		c.width, math.Ceil(c.top+lineHeight/2), safe(p.Title), style, &c.body)
 }
 
-// safe makes text fit to stand in XML, which has no escape for control characters.
+// safe escapes text for XML. It also replaces control characters, which XML cannot escape.
 func safe(s string) string { return html.EscapeString(Clean(s, 200)) }
 
 func textWidth(s string) float64 { return letterWidth * float64(len([]rune(s))) }
@@ -141,11 +143,11 @@ func textWidth(s string) float64 { return letterWidth * float64(len([]rune(s))) 
 // canvas is a picture that is being drawn.
 type canvas struct {
 	body       strings.Builder
-	width, top float64 // top is how far down it is filled
+	width, top float64 // top is the y coordinate of the first unused line
 	x, y       scale
 }
 
-// nextLine makes room for a line of text, and returns its base.
+// nextLine reserves space for a line of text, and returns its baseline.
 func (c *canvas) nextLine() float64 {
 	c.top += lineHeight
 	return c.top - 3
@@ -175,7 +177,7 @@ func (c *canvas) axes(title string, rows []tick) {
 	}
 }
 
-// nameSpans puts each name on the first line that has room for it.
+// nameSpans draws each span's name on the first line on which it does not overlap another.
 func (c *canvas) nameSpans(spans []Span) {
 	var ends, bases []float64
 	for _, s := range spans {
@@ -234,7 +236,7 @@ func (c *canvas) bar(all []Series, k int, p Point) string {
 	if c.y.Names != nil {
 		return box(Point{c.x.from, c.y.place(p.Y - 0.3)}, Point{c.x.place(p.X), c.y.place(p.Y + 0.3)}, all[k].Name+" "+c.x.Format(p.X))
 	}
-	// The bars of one name share its width with one gap.
+	// The bars at one X label share the label's width equally with one bar-sized gap.
 	before, slots := 0.5, 1.0
 	for i, s := range all {
 		if s.Style == Bars {
@@ -281,8 +283,9 @@ func box(a, b Point, tooltip string) string {
 	return fmt.Sprintf(`<path d="M%g %gH%gV%gH%[1]gz">%[5]s</path>`, a.X, a.Y, b.X, b.Y, tooltip)
 }
 
-// path returns a line through points that are rounded to tenths. A page may have hundreds of
-// long lines, so it writes steps, which are shorter than places, and joins those that are level.
+// path returns an SVG path through points, which must be rounded to tenths. A page may have
+// hundreds of long lines, so to save bytes it uses relative coordinates and merges consecutive
+// horizontal segments.
 func path(points []Point) string {
 	if len(points) < 2 {
 		return ""

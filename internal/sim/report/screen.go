@@ -34,7 +34,7 @@ func NewScreen(out io.Writer, plain bool) *Screen {
 	return s
 }
 
-// Live tells whether frames can be drawn.
+// Live reports whether the output is a terminal on which frames can be drawn.
 func (s *Screen) Live() bool { return s.file != nil }
 
 // Size returns the terminal's size in characters.
@@ -47,7 +47,7 @@ func (s *Screen) Size() (width, height int) {
 	return 80, 24
 }
 
-// Say prints a permanent line.
+// Say prints a line above the frame. Unlike the frame, the line is never erased.
 func (s *Screen) Say(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

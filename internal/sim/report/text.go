@@ -30,7 +30,7 @@ func Clean(s string, n int) string {
 	return strings.TrimSpace(b.String())
 }
 
-// Count writes a whole number with commas.
+// Count formats v as an integer with thousands separators.
 func Count(v float64) string {
 	if math.IsNaN(v) || math.Abs(v) > 1e15 {
 		return "?"
@@ -67,7 +67,7 @@ func Seconds(d time.Duration) string {
 	return Trimmed(d.Seconds(), 2) + " s"
 }
 
-// Trimmed writes v with at most n decimals and no zeros at the end.
+// Trimmed formats v with at most the given number of decimal places and no trailing zeros.
 func Trimmed(v float64, decimals int) string {
 	s := strconv.FormatFloat(v, 'f', decimals, 64)
 	if strings.Contains(s, ".") {

@@ -37,7 +37,8 @@ func ModuleRoot() (string, error) {
 	return string(out), nil
 }
 
-// binaryVariable passes the binary on to a test process that runs itself again.
+// binaryVariable is the environment variable that holds the path of the built binary, so that a
+// test process that re-executes itself does not build it again.
 const binaryVariable = "TESTBED_SUBAK_BINARY"
 
 // BuildSubak is for TestMain. It builds subak in a temporary directory, or ends the process
@@ -53,7 +54,8 @@ func BuildSubak() (exit func(code int)) {
 	dir, err := os.MkdirTemp("", "subak-test-")
 	if err == nil {
 		path := filepath.Join(dir, "subak")
-		// Unlike go build, go run keeps the executable in its cache, so that a dozen packages link it once.
+		// Unlike go build, go run caches the linked executable, so the tests of many packages link
+		// it only once.
 		copyOut := `sh -c 'cp "$0" "$` + binaryVariable + `"'`
 		if err = os.Setenv(binaryVariable, path); err == nil {
 			err = compile(context.Background(), "", path, "run", "-trimpath", "-exec", copyOut, "github.com/subak-io/subak/cmd/subak")

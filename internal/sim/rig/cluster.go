@@ -16,16 +16,6 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// This part configures and starts the nodes of one Subak cluster on a [rig.Rig], waits
-// until they agree, and changes their roster and budget as an operator would.
-//
-// Nodes are identified by their index in [ClusterConfig.Nodes]. Those that are not Absent form the
-// initial roster. By default a node's admin interface is a unix socket, so it still answers
-// during a partition.
-//
-// Rates are whole requests/s, and parts are millionths (ppm). All methods are safe for concurrent
-// use, but not two that start the same node. Closing the rig ends the cluster.
-
 // Host is where a node runs, such as a host of an emulated network.
 type Host interface {
 	// Start starts a process on the host.
@@ -40,8 +30,9 @@ type Host interface {
 type ClusterNode struct {
 	Name   string
 	Weight int64
-	// Gossip is the IP:port on which it listens for peers, and Proxy the one where it takes
-	// requests. Without them it gets free ports on Loopback (default 127.0.0.1), and one for Admin.
+	// Gossip is the IP:port on which the node listens for peers, and Proxy the one on which it
+	// accepts requests. If Gossip is empty, Gossip, Proxy and Admin get free ports on Loopback
+	// (default 127.0.0.1).
 	Gossip, Proxy, Loopback string
 	// Advertise is the address that peers dial (default Gossip).
 	Advertise string
@@ -51,9 +42,11 @@ type ClusterNode struct {
 	Host Host
 	// Binary is the node's executable (default [ClusterConfig.Binary]).
 	Binary string
-	// Absent nodes are not in the initial roster. They join through an [Edit].
+	// Absent excludes the node from the initial membership roster. It can join later through an
+	// [Edit].
 	Absent bool
-	// Routing, if not empty, are the lines of its listener that replace the backend Origin.
+	// Routing, if not empty, holds YAML lines for the node's listener. They replace the default
+	// backend, [ClusterConfig.Origin].
 	Routing []string
 }
 
@@ -81,12 +74,13 @@ type ClusterConfig struct {
 	Insurance int64         // ppm
 	Takeover  string        // such as "50%"; empty for none
 	Adapt     string        // the value of adapt; empty for none
-	Classes   []Class       // by priority, two at least
+	Classes   []Class       // in order of priority; at least two
 	// Extra is the number of additional idle budgets, which have the same classes.
 	Extra int
 	// KeyLimits, unless empty, is the value of key_limits.
 	KeyLimits string
-	// Policy, if set, returns a node's budgets and listeners in place of those described above.
+	// Policy, if set, returns the budgets and listeners sections of a node's configuration. They
+	// replace the sections generated from the fields above.
 	Policy func(ClusterNode) string
 
 	Tick    time.Duration // default 200 ms
@@ -94,9 +88,19 @@ type ClusterConfig struct {
 	Profile string        // of gossip: wan (default), lan or local
 }
 
-// Cluster is a set of nodes. Create it with [NewCluster].
+// Cluster configures and starts the nodes of one Subak cluster on a [Rig], waits until they agree,
+// and changes their membership and budget as an operator would. Create it with [NewCluster].
+//
+// Nodes are identified by their index in [ClusterConfig.Nodes]. Those that are not Absent form the
+// initial membership roster. By default a node's admin interface is a unix socket, so it stays
+// reachable during a network partition.
+//
+// Rates are whole requests/s, and fractions are in parts per million (ppm). All methods are safe
+// for concurrent use, except for two calls that start the same node. Closing the rig stops the
+// cluster.
 type Cluster struct {
-	// Nodes can be asked, signalled and killed. [Cluster.Start] starts them.
+	// Nodes gives access to each node's admin interface and process. Start them with
+	// [Cluster.Start].
 	Nodes []*Node
 
 	cfg ClusterConfig
@@ -107,9 +111,9 @@ type Cluster struct {
 	current  sharedConfig
 }
 
-// sharedConfig is the configuration that all nodes share, except for the class names.
+// sharedConfig is the changeable part of the configuration that all nodes share.
 type sharedConfig struct {
-	takeover string // replaces Config.Takeover, if set
+	takeover string // replaces ClusterConfig.Takeover, if set
 	roster   []int  // node indexes
 	limit    int64
 	reserve  []int64 // ppm, by class
@@ -180,7 +184,7 @@ func (c *Cluster) Node(i int) ClusterNode { return c.cfg.Nodes[i] }
 // Name returns the cluster's name.
 func (c *Cluster) Name() string { return c.cfg.Name }
 
-// Client talks to the admin interface of node i.
+// Client returns the admin API client of node i.
 func (c *Cluster) Client(i int) *api.Client { return c.Nodes[i].Admin }
 
 // Start writes the current configuration of node i and starts it. The cluster state is "new"

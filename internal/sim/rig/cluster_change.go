@@ -17,18 +17,19 @@ type Edit struct {
 	Roster  []int   // node indexes
 	// Takeover is a percentage such as "50%", or NoTakeover.
 	Takeover string
-	// Forget declares nodes dead. It cannot be combined with other changes.
+	// Forget lists nodes to declare permanently dead, as subak forget does. It cannot be combined
+	// with other changes.
 	Forget []int
-	// Revert allows content that was in force before.
+	// Revert allows the change to restore a configuration that was in force earlier.
 	Revert bool
 }
 
 // NoTakeover turns takeover off in an [Edit].
 const NoTakeover = "off"
 
-// Apply submits a change to node ask, like subak apply or subak forget, and returns once it is
-// accepted; see [Cluster.AwaitChange]. A node refuses to forget a peer that it still hears, so
-// Apply retries a refused Forget until ctx ends.
+// Apply submits a change to the given node, like subak apply or subak forget, and returns once it
+// is accepted; see [Cluster.AwaitChange]. A node refuses to forget a peer that it still considers
+// alive, so Apply retries a refused Forget until ctx ends.
 func (c *Cluster) Apply(ctx context.Context, node int, e Edit) (api.Change, error) {
 	r, next := c.request(e)
 	made, err := c.Client(node).Change(ctx, r)
@@ -37,7 +38,7 @@ func (c *Cluster) Apply(ctx context.Context, node int, e Edit) (api.Change, erro
 			break
 		}
 		if Sleep(ctx, 2*pollEvery) != nil {
-			break // the refusal says more than the context's error
+			break // return the refusal, which is more informative than the context's error
 		}
 		made, err = c.Client(node).Change(ctx, r)
 	}
@@ -50,7 +51,7 @@ func (c *Cluster) Apply(ctx context.Context, node int, e Edit) (api.Change, erro
 	return made, nil
 }
 
-// request returns the request for an edit and the content after it.
+// request returns the API request for an edit, and the shared configuration after the edit.
 func (c *Cluster) request(e Edit) (api.ChangeRequest, sharedConfig) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +80,7 @@ func (now sharedConfig) edited(e Edit) sharedConfig {
 	return now
 }
 
-// AwaitChange waits until a change is in force at every node, as node ask sees it.
+// AwaitChange polls the given node until it reports that the change is in force at every node.
 func (c *Cluster) AwaitChange(ctx context.Context, node int, epoch string) (api.Change, error) {
 	for {
 		now, err := c.Client(node).Progress(ctx, epoch)

@@ -49,7 +49,8 @@ func (c *Cluster) File(i int, state string) string {
 	return b.String()
 }
 
-// seeds are the addresses of the first roster. An absent seed would delay every start.
+// seeds returns the gossip addresses of the initial members. Absent nodes are excluded, because an
+// unreachable seed would delay every start.
 func (c *ClusterConfig) seeds() (all []string) {
 	for _, n := range c.Nodes {
 		if !n.Absent {
@@ -71,7 +72,7 @@ func (c *ClusterConfig) roster(nodes []int) string {
 // BudgetName names the budget that all requests count against.
 const BudgetName = "origin"
 
-// Budget returns that budget's part of a status, or zero if there is none.
+// Budget returns the status of the budget named [BudgetName], or the zero value if there is none.
 func Budget(s *api.Status) api.Budget {
 	if i := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == BudgetName }); i >= 0 {
 		return s.Budgets[i]

@@ -33,7 +33,7 @@ func TestEveryNodeGetsAValidFileThatSaysWhatWasAskedFor(t *testing.T) {
 		if got := f.Specs()[0]; int64(got.Budget) != 1000e6 || int64(got.Classes[2].Reservation) != 333_334_000 || got.InsurancePPM != 100_000 {
 			t.Errorf("node %d: budget %+v", i, got)
 		}
-		if want := []int{3, 3, 3, 4}[i]; len(f.Nodes) != want { // who is not in the roster lists itself too
+		if want := []int{3, 3, 3, 4}[i]; len(f.Nodes) != want { // a node outside the membership roster adds itself to its own file
 			t.Errorf("node %d lists %d nodes, want %d", i, len(f.Nodes), want)
 		}
 		if w := f.Warnings(); len(w) > 0 {

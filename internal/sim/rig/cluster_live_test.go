@@ -18,7 +18,7 @@ func TestACrashIsNamedAndKeptWithItsLog(t *testing.T) {
 	c, err := NewCluster(r, testConfig(t, 3))
 	must(t, err)
 	up(t, c)
-	must(t, c.Nodes[0].Process().Signal(syscall.SIGQUIT)) // Go programs end by it with all stacks
+	must(t, c.Nodes[0].Process().Signal(syscall.SIGQUIT)) // a Go program exits on SIGQUIT with a dump of all stacks
 	until(t, "a crash", func() bool { return c.Crashed() != nil })
 	if text := c.Crashed().Error(); !strings.Contains(text, "node n0: exit status 2") || c.Nodes[0].Alive() {
 		t.Errorf("crash: %s", text)
@@ -33,7 +33,7 @@ func TestACrashIsNamedAndKeptWithItsLog(t *testing.T) {
 			t.Errorf("%s (%v) has no %q", name, err, want)
 		}
 	}
-	must(t, c.Start(0)) // as people do after a crash
+	must(t, c.Start(0)) // restart it, as an operator would after a crash
 	must(t, c.AwaitReady(soon(t), nil, nil))
 }
 
@@ -91,7 +91,7 @@ func TestNodesJoinChangeAndLeave(t *testing.T) {
 	inForce(2, removed.Epoch, err)
 	c.Stop(0)
 	c.Kill(1)
-	forgotten, err := c.Apply(ctx, 3, Edit{Forget: []int{1}}) // which it is heard too well for at first
+	forgotten, err := c.Apply(ctx, 3, Edit{Forget: []int{1}}) // refused at first, while node 1 is still considered alive
 	inForce(3, forgotten.Epoch, err)
 	if got := c.Roster(); !slices.Equal(got, []int{2, 3}) || c.Nodes[0].Alive() || c.Nodes[1].Alive() {
 		t.Errorf("roster %v, want 2 and 3 alone", got)
@@ -113,7 +113,8 @@ func TestKeysAreThoseOfTheNextStart(t *testing.T) {
 	t.Parallel()
 	c := run(t, testConfig(t, 3))
 	old, fresh := c.Keys()[0], NewKey()
-	for i, keys := range [][]string{{old, fresh}, {fresh, old}} { // the second one is heard by the first alone
+	// After the second restart, only node 0 can decrypt the gossip of node 1.
+	for i, keys := range [][]string{{old, fresh}, {fresh, old}} {
 		c.SetKeys(keys)
 		c.Stop(i)
 		must(t, c.Start(i))

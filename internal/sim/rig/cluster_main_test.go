@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// testConfig is a cluster of quick nodes on loopback: all but the last are its
-// first roster.
+// testConfig returns a loopback cluster with short timers. All nodes but the last are initial
+// members.
 func testConfig(t *testing.T, nodes int) ClusterConfig {
 	t.Helper()
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -43,14 +43,14 @@ func newCluster(t *testing.T, cfg ClusterConfig) *Cluster {
 	return c
 }
 
-// soon is a context that ends when something has plainly gone wrong.
+// soon returns a context whose timeout is long enough that only a real failure reaches it.
 func soon(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// run is a cluster whose first roster is up.
+// run returns a cluster whose initial members are up.
 func run(t *testing.T, cfg ClusterConfig) *Cluster { return up(t, newCluster(t, cfg)) }
 
 func up(t *testing.T, c *Cluster) *Cluster {

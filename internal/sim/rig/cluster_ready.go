@@ -11,9 +11,10 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// AwaitReady waits until nodes (nil for the roster) are ready, see each other, agree on their
-// view and have their epoch in force. After each poll it calls say, if not nil, with the nodes
-// still missing. It fails if a node crashes or ctx ends.
+// AwaitReady waits until the given nodes (nil for all current members) are ready, see each other,
+// agree on their view of the cluster and have activated their config epoch. After each poll it
+// calls progress, if not nil, with the nodes that are not ready yet. It fails if a node crashes or
+// ctx ends.
 func (c *Cluster) AwaitReady(ctx context.Context, nodes []int, progress func(waiting []string)) error {
 	if nodes == nil {
 		nodes = c.Roster()
@@ -107,7 +108,7 @@ func (c *Cluster) Crashed() error {
 	return nil
 }
 
-// LastLines are the last lines of the log of every node that runs.
+// LastLines returns the last log lines of every node that is running or has crashed.
 func (c *Cluster) LastLines(lines int) string {
 	var b strings.Builder
 	for _, n := range c.Nodes {

@@ -13,15 +13,16 @@ import (
 	"time"
 )
 
-// MachineCapacity is what the machine carries, in bare requests.
+// MachineCapacity is the measured speed of this machine, in bare requests. A bare request is one
+// HTTP request and its response over loopback, between Go's standard client and server.
 type MachineCapacity struct {
 	Rate int64         // per second, on all cores
 	Cost time.Duration // CPU time per request
 }
 
-// MeasureMachine keeps all cores busy for the given time with requests to a bare HTTP server
-// on loopback. No code of the product takes part, so that a product that has become
-// slower does not make its own test easier.
+// MeasureMachine keeps all cores busy for the given time with requests to an empty HTTP handler on
+// loopback. No Subak code is involved, so a performance regression in Subak cannot lower the load
+// that its tests apply.
 func MeasureMachine(ctx context.Context, length time.Duration) (MachineCapacity, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,7 +54,8 @@ func MeasureMachine(ctx context.Context, length time.Duration) (MachineCapacity,
 	}, nil
 }
 
-// requestUntil sends requests over one connection, at least one, and counts them.
+// requestUntil sends requests over one connection until end, at least one, and returns their
+// number.
 func requestUntil(ctx context.Context, url string, end time.Time) (n int64, err error) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Priority is the nice value of all measured processes, where it may be set.
+// Priority is the nice value that [RaisePriority] sets, if the process is permitted to.
 const Priority = -15
 
-// autogroup has this session's priority among sessions. The priority of a thread counts
-// only within its session.
+// autogroup is the file that holds this session's scheduling priority relative to other sessions. A
+// thread's own priority applies only within its session.
 const autogroup = "/proc/self/autogroup"
 
 // RaisePriority raises the priority of this process and its children. The returned function

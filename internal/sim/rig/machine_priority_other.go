@@ -2,5 +2,5 @@
 
 package rig
 
-// Favour does nothing here.
+// RaisePriority does nothing on systems other than Linux.
 func RaisePriority() (restore func()) { return func() {} }

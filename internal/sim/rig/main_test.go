@@ -28,12 +28,12 @@ func helper(role string) int {
 		fmt.Println("hanging")
 		<-wait
 		return 0
-	case "stubborn": // does not end when asked to
+	case "stubborn": // ignores SIGTERM
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("hanging")
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGUSR1) // or the runtime would end it as deadlocked
 		select {}
-	case "burns": // all the CPU it can get
+	case "burns": // uses as much CPU as it can
 		fmt.Println("burning")
 		for n := 0; ; n++ {
 			if n < 0 {
@@ -68,10 +68,10 @@ func terminated() <-chan os.Signal {
 	return c
 }
 
-// role is this binary in a role.
+// role returns a Launch that runs this test binary as the named helper.
 func role(name string) Launch {
-	// A binary built for coverage complains at its end unless it may write; one built
-	// for races waits a second there.
+	// A binary built with coverage prints a warning at exit unless GOCOVERDIR is set, and one built
+	// with the race detector sleeps for a second at exit.
 	return Launch{Name: name, Path: os.Args[0], Env: []string{helperEnv + "=" + name, "GOCOVERDIR=" + os.TempDir(), "GORACE=atexit_sleep_ms=0"}}
 }
 
@@ -85,7 +85,7 @@ func newRig(t *testing.T) *Rig {
 	return r
 }
 
-// started is a child in a role that has said its first line.
+// started starts the named helper and waits for its first line of output.
 func started(t *testing.T, r *Rig, name string) *Process {
 	t.Helper()
 	p, _, err := r.StartAndReadLine(t.Context(), role(name))

@@ -20,18 +20,19 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Node is one subak node over all its processes: a name, an admin address and files in the
-// rig's directory.
+// Node is one subak node across all its restarts: a name, an admin address and files in the rig's
+// directory.
 type Node struct {
 	Name, AdminAddress string
-	// File is for its configuration and DataDir for its state. LogFile has the log of all starts.
+	// File is the path of the node's configuration and DataDir of its persisted state. LogFile
+	// collects the logs of all its processes.
 	File, DataDir, LogFile string
 	Admin                  *api.Client
 
 	rig *Rig
 	web *http.Client
 
-	mu        sync.Mutex // guards lives
+	mu        sync.Mutex // guards processes
 	processes []*Process
 }
 
@@ -53,18 +54,19 @@ func (r *Rig) Node(name, admin string, timeout time.Duration) (n *Node, err erro
 	return n, nil
 }
 
-// NewKey makes a key for gossip.
+// NewKey returns a random gossip encryption key.
 func NewKey() string {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
 	return base64.StdEncoding.EncodeToString(key)
 }
 
-// Configure writes the node's file.
+// Configure writes the node's configuration file.
 func (n *Node) Configure(text string) error { return os.WriteFile(n.File, []byte(text), 0o600) }
 
-// Launch starts a process of the node and does not wait for it. It sets the name and the log of
-// l, and adds l.Env to [CleanEnv]. An earlier process that was told to end is waited for.
+// Launch starts a process for the node, without waiting for it to become ready. It overrides l.Name
+// and l.LogFile, and adds l.Env to [CleanEnv]. If the previous process is still stopping, Launch
+// first waits for it to exit.
 func (n *Node) Launch(l Launch) error {
 	if n.Alive() {
 		return fmt.Errorf("start node %s: it runs", n.Name)
@@ -103,7 +105,7 @@ func (n *Node) Running() bool {
 	return !gone
 }
 
-// Alive reports whether the node has a process that was not told to end.
+// Alive reports whether the node has a running process on which neither Kill nor Stop was called.
 func (n *Node) Alive() bool { return n.Running() && !n.Process().stopRequested.Load() }
 
 // RanAt is [Process.RanAt] for any of the node's processes.
@@ -113,7 +115,7 @@ func (n *Node) RanAt(at time.Time) bool {
 	return slices.ContainsFunc(n.processes, func(p *Process) bool { return p.RanAt(at) })
 }
 
-// Crashed returns an error if the latest process has ended without being told to.
+// Crashed returns an error if the latest process has exited without a call to Kill or Stop.
 func (n *Node) Crashed() error {
 	if p := n.Process(); p != nil {
 		if gone, _ := p.Ended(); gone && !p.stopRequested.Load() {
@@ -138,7 +140,8 @@ func (n *Node) Dial(ctx context.Context) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, "tcp", n.AdminAddress)
 }
 
-// Get asks the admin address. Without an answer it returns 0 and the error's text.
+// Get sends a GET request to the node's admin address. If there is no response, it returns 0 and
+// the error's text.
 func (n *Node) Get(path string) (code int, body string) {
 	resp, err := n.web.Get("http://localhost" + path)
 	if err != nil {
@@ -152,7 +155,7 @@ func (n *Node) Get(path string) (code int, body string) {
 	return resp.StatusCode, strings.TrimSpace(string(text))
 }
 
-// Readyz returns the answer of /readyz.
+// Readyz reports whether /readyz returns 200, and returns the response body.
 func (n *Node) Readyz() (ready bool, why string) {
 	code, why := n.Get("/readyz")
 	return code == http.StatusOK, why
@@ -164,7 +167,7 @@ func (n *Node) Ready() bool {
 	return ready
 }
 
-// Metrics returns the node's metrics, which are empty if it does not answer.
+// Metrics returns the node's metrics page, which is empty if the request fails.
 func (n *Node) Metrics() Metrics {
 	if code, page := n.Get("/metrics"); code == http.StatusOK {
 		return Metrics(page)

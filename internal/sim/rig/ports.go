@@ -49,7 +49,8 @@ func reserve(a string) error {
 	} else if err == nil {
 		time.AfterFunc(5*time.Minute, func() { _ = mark.Close() })
 	}
-	// A child that is forked now would keep the probe's sockets open until it executes.
+	// Block forks during the probe, because a forked child would keep the probe's sockets open
+	// until its exec.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	return tryListen(a)

@@ -15,19 +15,19 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// Process is one child.
+// Process is one child process.
 type Process struct {
 	name          string
 	cmd           *exec.Cmd
 	log           tail
 	began         time.Time
-	stopRequested atomic.Bool   // to end, by Kill or Stop
+	stopRequested atomic.Bool   // set by Kill and Stop
 	done          chan struct{} // closed when it has ended and been waited for
 	err           error         // valid after done, as is endedAt
 	endedAt       time.Time
 
 	mu sync.Mutex // guards switches
-	// pauseToggles are the instants at which it was paused and resumed, in turn.
+	// pauseToggles holds the times at which the process was paused and resumed, alternately.
 	pauseToggles []time.Time
 }
 
@@ -63,7 +63,8 @@ func (p *Process) Wait() int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// RanAt reports whether the child had started, had not ended and was not paused at an instant.
+// RanAt reports whether the child was running at the given time: started, not exited and not
+// paused.
 func (p *Process) RanAt(at time.Time) bool {
 	if gone, _ := p.Ended(); at.Before(p.began) || gone && !at.Before(p.endedAt) {
 		return false
@@ -73,14 +74,14 @@ func (p *Process) RanAt(at time.Time) bool {
 	return sort.Search(len(p.pauseToggles), func(i int) bool { return p.pauseToggles[i].After(at) })%2 == 0
 }
 
-// How [Process.Await] waits. Only a child that hangs takes as long as patience.
+// The poll interval and timeout of [Process.Await]. Only a hung child should reach the timeout.
 const (
 	awaitInterval = 5 * time.Millisecond
 	awaitTimeout  = time.Minute
 )
 
-// Await waits until something holds that the child brings about. It fails if the child ends, ctx
-// ends or a minute passes.
+// Await polls until holds returns true. what describes the condition in errors. It fails if the
+// child exits, ctx ends or a minute passes.
 func (p *Process) Await(ctx context.Context, what string, holds func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -126,8 +127,8 @@ func (p *Process) Signal(sig os.Signal) error {
 	return nil
 }
 
-// Failure describes a child that ended when it should not have, with the last
-// lines it wrote.
+// Failure returns an error that describes an unexpected exit of the child, including its last log
+// lines.
 func (p *Process) Failure() error {
 	_, err := p.Ended()
 	if err == nil {

@@ -1,17 +1,24 @@
-// Package rig runs real processes for the demo, the testbed, the benchmark and the tests. It
-// builds the binary, finds free ports, writes files, starts children that cannot outlive this
-// process, waits for them, asks, signals and stops them, and keeps their logs.
+// Package rig runs real processes for the demo, the testbed, the benchmark and the tests.
 //
-// A [Rig] puts each [Process] in its own process group, so that Ctrl-C reaches only the parent,
-// and asks the kernel to kill it when the parent ends. The kernel watches the parent's thread, so
-// one goroutine locked to its thread starts all children. A child started by [Launch.Start] lacks
-// this protection: the caller must provide another, such as a pid namespace.
+// A [Rig] puts each [Process] in its own process group, so that Ctrl-C reaches only the parent, and
+// has the kernel kill it when the parent exits. The kernel ties that signal to the thread that
+// started the child, so one goroutine locked to its thread starts all children. A child started by
+// [Launch.Start] lacks this protection: the caller must provide another, such as a pid namespace.
 //
-// A [Node] is one subak node over all its processes. The end of a child's output is kept in
-// memory, and all of a node's in a file.
+// A [Node] is one subak node across all its restarts, and a [Cluster] is a set of nodes with a
+// generated configuration. The end of each child's output is kept in memory, and a node's entire
+// output in a file.
 //
 // All methods may be called from several goroutines at once. [Rig.Close] leaves no process,
-// goroutine, file or file descriptor.
+// goroutine, file or file descriptor behind.
+//
+// # Files
+//
+//   - rig.go, process.go, tail.go: starting, signalling and stopping children, and their logs.
+//   - build.go, ports.go: building the binary, and finding free ports.
+//   - node.go, cluster*.go: nodes and clusters, their configuration, readiness and changes.
+//   - capacity.go, priority_*.go: measuring the machine and raising process priority, so that a
+//     slow or busy machine does not change a verdict.
 package rig
 
 import (
@@ -84,7 +91,7 @@ type Launch struct {
 	Name string
 	Path string
 	Args []string
-	// Env is the whole environment; nil inherits it from this process.
+	// Env is the child's entire environment; nil inherits that of this process.
 	Env []string
 	// Stdin gives the child a standard input that stays open until it stops. Otherwise it has
 	// none.
@@ -117,7 +124,8 @@ func (r *Rig) Start(l Launch) (*Process, error) {
 	return p, nil
 }
 
-// StartAndReadLine starts a child and waits for the first line of its standard output, such as its address.
+// StartAndReadLine starts a child and waits for the first line of its standard output, such as its
+// address.
 func (r *Rig) StartAndReadLine(ctx context.Context, l Launch) (p *Process, line string, err error) {
 	out := &tail{}
 	l.Stdout = out
@@ -189,8 +197,8 @@ func (r *Rig) Close(grace time.Duration) {
 	_ = os.RemoveAll(r.Dir) // a leftover temporary directory is harmless
 }
 
-// CleanEnv returns the environment without the variables that would override a node's file, or how
-// it tunes its garbage collector.
+// CleanEnv returns this process's environment without the variables that would override a node's
+// configuration file (SUBAK_*) or its garbage collector tuning (GOGC).
 func CleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SUBAK_") || strings.HasPrefix(v, "GOGC=") })
 }
@@ -204,7 +212,8 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// Await asks again and again until something holds. If ctx ends first, it returns the cause.
+// Await polls holds at the given interval until it returns true. If ctx ends first, Await returns
+// the cause.
 func Await(ctx context.Context, every time.Duration, holds func() bool) error {
 	for !holds() {
 		if err := Sleep(ctx, every); err != nil {

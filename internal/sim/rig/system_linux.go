@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attributes gives a child its own process group. If bound, it dies with the starting thread.
+// attributes gives a child its own process group. If bound is set, the kernel kills the child when
+// the thread that started it exits.
 func attributes(bound bool) *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{Setpgid: true}
 	if bound {

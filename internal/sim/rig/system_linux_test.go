@@ -26,8 +26,8 @@ func state(t *testing.T, p *Process) string {
 	return stat.State
 }
 
-// burn waits until a child has used so much more CPU, and returns how much it used
-// and how long that took.
+// burn waits until a child has used at least the given additional CPU time, and returns how much it
+// used and how long that took.
 func burn(t *testing.T, p *Process, cpu time.Duration) (used, took time.Duration) {
 	t.Helper()
 	began, first := time.Now(), usage(t, p).CPU

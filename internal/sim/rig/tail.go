@@ -73,7 +73,7 @@ func (t *tail) last(n int) string {
 	return "    " + strings.Join(lines[from:min(from+n, len(lines))], "\n    ")
 }
 
-// first returns the first line that is kept, and whether it has ended.
+// first returns the first buffered line, and whether its newline has been written.
 func (t *tail) first() (line string, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

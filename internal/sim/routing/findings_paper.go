@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// earlyIterations is how many iterations show any movement on a linear scale.
+// earlyIterations is the number of iterations that the linear plots show. Later iterations change
+// too little to be visible.
 const earlyIterations = 100
 
 func paperSection(p *Paper) report.Section {

@@ -54,7 +54,7 @@ func latency(l LocationSplit) string {
 	return ms(l.Latency)
 }
 
-// split lists a location's backends, the largest part first.
+// split formats a location's backends with their fractions of its traffic, largest first.
 func split(p *Placement, l LocationSplit) string {
 	var used []int
 	for j, x := range l.Flow {

@@ -7,12 +7,11 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// This part judges the results of subak sim steer, and writes them as text or as a page.
-
-// Report is everything that one command found. Any part may be missing.
+// Report holds the results of one run of subak sim steer. Any field may be empty.
 type Report struct {
 	Paper *Paper `json:"paper,omitempty"`
-	// Placement is the network as it is, and Changed the network after WhatIf.
+	// Placement is the optimal routing of the original network, and Changed that of the network
+	// after the change described by WhatIf.
 	Placement *Placement `json:"placement,omitempty"`
 	WhatIf    string     `json:"what_if,omitempty"`
 	Changed   *Placement `json:"changed,omitempty"`
@@ -23,7 +22,7 @@ type Report struct {
 	Claims   []Claim   `json:"claims,omitempty"`
 }
 
-// Claim is a report.Claim with the keys of this report.
+// Claim is a report.Claim with this report's JSON keys.
 type Claim struct {
 	Claim    string `json:"claim"`
 	Measured string `json:"measured"`
@@ -31,7 +30,8 @@ type Claim struct {
 	Kept     bool   `json:"kept"`
 }
 
-// CheckClaims checks the claims that are made for the built-in network, and returns how many are broken.
+// CheckClaims checks the results expected of the built-in network, adds them to r.Claims, and
+// returns how many failed.
 func (r *Report) CheckClaims() (broken int) {
 	claim := func(words string, got float64, relation string, bound float64, kept bool) {
 		r.Claims = append(r.Claims, Claim{words, fmt.Sprintf("%.4g", got), fmt.Sprintf("%s %.4g", relation, bound), kept})

@@ -6,11 +6,12 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// router is a method in one run.
+// router is the state of one routing method during one run.
 type router interface {
-	// observe shows it the flow of tick t, after which it plans the next tick.
+	// observe reports the traffic flow of tick t to the router, which then plans the next tick.
 	observe(t int, flow [][]float64)
-	// route writes where a location's rate goes. Any rest is refused.
+	// route splits a location's request rate over the backends, and writes the result to into. Any
+	// remainder is refused.
 	route(location int, rate float64, into []float64)
 }
 
@@ -18,9 +19,10 @@ type router interface {
 type Method struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
-	// Ours says that Subak's nodes run it.
+	// Ours is set for the methods that Subak's nodes implement, as opposed to the baselines.
 	Ours bool `json:"ours"`
-	// Each scenario counts the best of the settings, so that no rival loses by a bad default.
+	// settings lists the parameter choices to try. Each scenario reports the best one, so that no
+	// baseline loses because of a bad default.
 	settings []setting
 }
 

@@ -12,16 +12,14 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// This part describes the locations, backends and routes that subak sim steer simulates:
-// built in, read from a user's files, or changed by a what-if. Rates are requests per second
-// and times are seconds.
-
 const (
-	// DefaultLoad is the demand as a part of the capacity, where nothing states the demand.
+	// DefaultLoad is the total demand as a fraction of the backends' capacity, if the input
+	// specifies no demand.
 	DefaultLoad = 0.7
 	// DefaultService is the time that an idle backend takes for a request.
 	DefaultService = 0.010
-	// localRTT is the round trip within a place, for which a topology has no figure.
+	// localRTT is the round-trip time within one place, in seconds, which a topology does not
+	// specify.
 	localRTT = 0.001
 )
 
@@ -29,9 +27,9 @@ const (
 type Location struct {
 	Name   string
 	Demand float64
-	// UTC is the hours by which its time is ahead of UTC.
+	// UTC is the offset of the location's local time from UTC, in hours.
 	UTC float64
-	// RTT is its round trip to each place, or +Inf without a route.
+	// RTT is the round-trip time to each of Network.Places, or +Inf if there is no route.
 	RTT []float64
 }
 
@@ -41,15 +39,17 @@ type Backend struct {
 	steer.Backend
 }
 
-// Network is where traffic comes from and where it can go.
+// Network describes the locations that send traffic, the backends, and the routes between them. It
+// is built in, read from a user's files, or derived by a what-if [Change]. Rates are requests per
+// second and times are seconds.
 type Network struct {
 	Locations []Location
 	// Places are where backends can be.
 	Places   []string
 	Backends []Backend
-	// weighted says that the demands are only proportions so far.
+	// weighted is set while the locations' demands are relative weights, not yet scaled to rates.
 	weighted bool
-	// even says that they are equal, because a table gave none.
+	// even is set if all demands are equal because the input had no demand column.
 	even bool
 }
 
@@ -125,7 +125,8 @@ func (n *Network) scaleDemand(total float64) {
 	n.weighted = false
 }
 
-// Problem returns the network in numbers, which the caller may change.
+// Problem returns the network as input for the solvers of package steer. The caller may modify the
+// result.
 func (n *Network) Problem() *steer.Problem {
 	p := &steer.Problem{Delay: steer.Matrix(len(n.Locations), len(n.Backends))}
 	for _, l := range n.Locations {
@@ -141,7 +142,7 @@ func (n *Network) Problem() *steer.Problem {
 	return p
 }
 
-// check returns why the network cannot be simulated.
+// check returns an error if the network cannot be simulated.
 func (n *Network) check() error {
 	if len(n.Backends) == 0 || len(n.Backends) > MaxBackends {
 		return fmt.Errorf("there are %d backends with capacity; fix: keep 1 to %d", len(n.Backends), MaxBackends)

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Change is a what-if, as its flags give it. The zero value changes nothing.
+// Change is a what-if change to a network, in the syntax of the command-line flags. The zero value
+// changes nothing.
 type Change struct {
 	Capacity []string // fra=50%, or gru=4000/s for a new backend at that place
 	Demand   []string // ams=300%, ams=900/s, all=+20%
@@ -101,7 +102,7 @@ func (n *Network) setCapacity(name, value string, warnings *[]string) error {
 			return yamlfile.Wrong(name+" is a place that has a backend", "name the backend, such as "+n.Backends[there].Name)
 		}
 		added := backendAt(n.Places[place], 0)
-		if len(n.Backends) > 0 { // it serves the same requests as the others
+		if len(n.Backends) > 0 { // assume the same service times as the existing backends
 			added.Base, added.Queue = n.Backends[0].Base, n.Backends[0].Queue
 		}
 		j, n.Backends = len(n.Backends), append(n.Backends, added)

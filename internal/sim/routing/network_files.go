@@ -17,7 +17,7 @@ const (
 	maxSeconds   = 10 // seconds
 )
 
-// demandHeadings are the headings of a column of demand, the surest first.
+// demandHeadings returns the headings that identify a demand column, the least ambiguous first.
 func demandHeadings() []string {
 	return []string{"demand", "rps", "qps", "rpm", "requests", "request", "reqs", "req", "queries", "calls", "hits", "traffic", "load", "rate", "volume"}
 }
@@ -80,7 +80,8 @@ func numeric(cell string) bool {
 	return strings.IndexAny(strings.TrimLeft(cell, "+-.,"), "0123456789") == 0
 }
 
-// namesAboveNumbers recognizes a header that has no fixed words.
+// namesAboveNumbers scores a row as a possible header, by counting its text cells that have numbers
+// below them. The headings are place names, so they cannot be recognized by keyword.
 func namesAboveNumbers(cells []string, below []csvfile.Row) (score int) {
 	if slices.ContainsFunc(cells[1:], numeric) {
 		return 0

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// Input is a network as the flags of the same names give it. The zero value gives [Cities].
+// Input holds the command-line flags that define a network. The zero value gives [Cities].
 type Input struct {
 	Topology, Latencies string
 	// Backends is a file, or a list such as fra=4000/s,iad=6000/s.
@@ -24,7 +24,7 @@ type Input struct {
 	Demand string
 }
 
-// Load reads the network. The warnings are about values that may not be what the writer meant.
+// Load reads the network. The warnings point out values that may be mistakes.
 func (in Input) Load() (n *Network, warnings []string, err error) {
 	n = Cities()
 	switch {
@@ -79,8 +79,9 @@ func (in Input) read(n *Network) (warnings []string, err error) {
 	return warnings, err
 }
 
-// missingDemandWarning is the warning for a table without demand. A column under a heading that we do
-// not know was read as a place, and shows by having no backend.
+// missingDemandWarning returns the warning for a latency table without a demand column. A demand
+// column with an unrecognized heading is parsed as a place, so the warning lists the places that
+// have no backend as candidates.
 func (n *Network) missingDemandWarning() string {
 	const assumed = "no column is named demand, so all locations send the same"
 	var idle []string
@@ -115,7 +116,8 @@ func readFile(name string, read func([]byte) ([]string, error), warnings *[]stri
 	return nil
 }
 
-// parseRate reads a rate as a configuration writes it. One without a unit is per second.
+// parseRate parses a rate in the syntax of the configuration file. A number without a unit is per
+// second.
 func parseRate(text string, warnings *[]string) (float64, error) {
 	amount, err := config.ParseAmount(text)
 	if err != nil {
@@ -137,7 +139,8 @@ func checkRate(text string, rate float64) error {
 	return yamlfile.Wrong(csvfile.Quote(text)+" is out of range", "keep rates between 0.001/s and 1000M/s")
 }
 
-// rateOrPercent reads a rate, or a percentage of the whole. +20% and -20% are changes.
+// rateOrPercent parses a rate, or a percentage of whole. A signed percentage such as +20% or -20%
+// is a relative change.
 func rateOrPercent(text string, whole float64, warnings *[]string) (float64, error) {
 	number, isPercent := strings.CutSuffix(text, "%")
 	if !isPercent {

@@ -24,7 +24,8 @@ type sheet struct {
 	err      error
 }
 
-// openSheet reads 1 to most rows, each as wide as the header. shape says what the file should be.
+// openSheet reads 1 to maxRows rows, each as wide as the header. shape describes the expected
+// format in error messages.
 func openSheet(text []byte, score csvfile.Score, maxRows int, shape string) (*sheet, error) {
 	r, err := csvfile.Open(bytes.NewReader(text), score)
 	if errors.Is(err, io.EOF) {
@@ -93,7 +94,8 @@ func heading(cell string) (word, unit string) {
 	return cell, ""
 }
 
-// column returns the position of the first of some words that a header has, or -1.
+// column returns the index of the header cell that matches the earliest of words, or -1 if none
+// matches.
 func column(cells []string, words ...string) int {
 	for _, want := range words {
 		if c := slices.IndexFunc(cells, func(cell string) bool { word, _ := heading(cell); return word == want }); c >= 0 {
@@ -103,7 +105,7 @@ func column(cells []string, words ...string) int {
 	return -1
 }
 
-// name reads a name that differs from those before it.
+// name reads a name from a cell, and records an error if the name is invalid or already in before.
 func (s *sheet) name(row csvfile.Row, cell int, before []string) string {
 	name := row.Cells[cell]
 	switch {
@@ -123,7 +125,7 @@ func (s *sheet) rate(row csvfile.Row, cell int) float64 {
 	if errors.Is(err, csvfile.ErrNoNumber) || strings.HasSuffix(text, "ms") {
 		rate, err = parseRate(text, &s.warnings)
 	} else if _, unit := heading(s.header.Cells[cell]); unit != "" {
-		// A day's seconds divide evenly by every usual period.
+		// Parse the unit as 86400 per period, which converts exactly for every common period.
 		daily, wrong := parseRate("86400 "+strings.ReplaceAll(unit, "_", " "), &s.warnings)
 		if rate = rate * daily / 86400; wrong != nil {
 			s.fail(s.header, cell, yamlfile.Wrong(csvfile.Quote(unit)+" is not a unit of requests per time", "write req/s or req/min"))
@@ -134,7 +136,8 @@ func (s *sheet) rate(row csvfile.Row, cell int) float64 {
 	return rate
 }
 
-// seconds reads milliseconds. A missing column or an empty cell gives the fallback.
+// seconds reads a cell in milliseconds and returns it in seconds. A missing column or an empty cell
+// gives the fallback.
 func (s *sheet) seconds(row csvfile.Row, cell int, least, fallback float64) float64 {
 	if cell < 0 || slices.Contains([]string{"", "-", "n/a"}, strings.ToLower(row.Cells[cell])) {
 		return fallback

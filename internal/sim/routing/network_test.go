@@ -16,7 +16,7 @@ const (
 	backendsYAML = "Name,Region,capacity_rps,Service time (ms)\neu,FRA,20.5,25\nus,iad,1k,\n"
 )
 
-// load writes the files into the current directory.
+// load writes the two CSV files into the current directory and loads a network from them.
 func load(latencies, backends string) (*Network, error) {
 	os.WriteFile("l.csv", []byte(latencies), 0o600)
 	os.WriteFile("b.csv", []byte(backends), 0o600)

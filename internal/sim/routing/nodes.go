@@ -8,23 +8,26 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// nodes runs a steer.Node for each view of the rows. In a small network every location has its
-// own; in a large one that would take time by the square of their number.
+// nodes is the router for Subak's methods. It runs one steer.Node for each distinct view of the
+// gossip rows. In a small network every location has its own view. In a large network locations
+// share views, because otherwise the run time would be quadratic in their number.
 type nodes struct {
 	*world
 	nodes []steer.Node
 	plans []*steer.Plan
-	// rows is what the locations published in each tick, and newest what each node has of it.
+	// rows[t][i] is the gossip row that location i published in tick t. newest[k][i] is the tick of
+	// the newest row from location i that node k has received.
 	rows   [][]steer.Source
 	newest [][]int
 	random *rand.Rand
 }
 
 const (
-	// manyLocations is the size above which all nodes plan by the market, whatever their method.
-	// Those with the same rows can then share one solution.
+	// manyLocations is the network size above which all nodes use the market method, whatever their
+	// configured method. Nodes with the same gossip rows can then share one solution.
 	manyLocations = 50
-	// lossyViews is how many groups of nodes then lose different rows.
+	// lossyViews is the number of distinct views simulated in such a large network if rows are
+	// lost.
 	lossyViews = 16
 )
 
@@ -66,7 +69,8 @@ func (r *nodes) observe(t int, flow [][]float64) {
 	}
 }
 
-// planTogether solves the market once for each view, and derives the plans of all who have it.
+// planTogether solves the market once for each view, and derives from it the plans of all locations
+// that share that view.
 func (r *nodes) planTogether(t int) {
 	view := steer.View{Backends: r.ticks[t].Backends, Sources: make([]steer.Source, len(r.plans))}
 	for k, newest := range r.newest {
@@ -93,7 +97,7 @@ func (r *nodes) planEach(t int) {
 		for i, tick := range newest {
 			view.Sources[i], ages[i] = r.rows[tick][i], t-tick
 		}
-		// A node knows the share by which it is about to admit.
+		// A node's own share is never stale: use the share that applies in the next tick.
 		view.Sources[self].Limit = r.ticks[t+1].share[self]
 		slices.Sort(ages)
 		view.Self, view.Stale = self, float64(ages[int(math.Ceil(0.95*float64(len(ages))))-1])

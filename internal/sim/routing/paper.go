@@ -6,7 +6,7 @@ import (
 
 const paperStep, paperIterations = 0.04, 400
 
-// State is a flow of the paper's model and the figures that the paper plots.
+// State holds the figures that the paper plots for one traffic flow of its model.
 type State struct {
 	Objective   float64     `json:"objective"`
 	Utilization []float64   `json:"utilization"`
@@ -18,7 +18,8 @@ type State struct {
 	Margin float64 `json:"margin"`
 }
 
-// Paper is the paper's experiment: its distributed iteration beside the centralized optimum.
+// Paper is the result of the routing experiment from the paper on which the price method is based:
+// its distributed iteration, compared with the centralized optimum.
 type Paper struct {
 	Step     float64 `json:"step"`
 	SafeStep float64 `json:"safe_step"`
@@ -26,11 +27,11 @@ type Paper struct {
 	Bound       float64 `json:"bound"`
 	Centralized State   `json:"centralized"`
 	Distributed State   `json:"distributed"`
-	// Iterations has the state before the first iteration and after each.
+	// Iterations holds the state before the first iteration and after each one.
 	Iterations []State `json:"-"`
 }
 
-// Gap returns the most by which a state misses the optimum, relative to it.
+// Gap returns an upper bound on the relative distance of a state's objective from the optimum.
 func (p *Paper) Gap(s State) float64 { return s.Objective/p.Bound - 1 }
 
 // RunPaper runs four sources and three servers at load 0.7, with M/M/1 routes and servers.

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// Placement is where the optimum sends a network's mean demand.
+// Placement is the optimal assignment of a network's mean demand to its backends.
 type Placement struct {
 	Demand    float64         `json:"demand"`
 	Admitted  float64         `json:"admitted"`

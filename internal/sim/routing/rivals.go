@@ -25,7 +25,7 @@ func (r weighted) route(i int, rate float64, into []float64) {
 	floats.ScaleTo(into, rate/floats.Sum(r.weights[i]), r.weights[i])
 }
 
-// hosts returns each backend's part of the capacity that a location can reach.
+// hosts returns each backend's fraction of the total capacity that location i can reach.
 func (m tickState) hosts(i int) []float64 {
 	hosts := capacities(m.Problem)
 	for j, d := range m.Delay[i] {
@@ -54,9 +54,9 @@ func static(w *world) router {
 	}}
 }
 
-// waterfall is a controller that fills backends up to a utilization, shortest routes first.
-// If the demand does not fit, all backends are overfilled equally. Its reports are as old as
-// a node's rows, and its orders arrive at once.
+// waterfall models a central controller that fills backends up to the utilization full, shortest
+// routes first. If the demand does not fit, all backends are overfilled equally. The controller's
+// load reports are as stale as a node's gossip rows, and its decisions take effect immediately.
 func waterfall(full float64) func(*world) router {
 	return func(w *world) router {
 		newest, random := make([]int, len(w.ticks[0].Rate)), rand.New(rand.NewPCG(w.seed, 2))
@@ -74,7 +74,8 @@ func waterfall(full float64) func(*world) router {
 				left[i] -= weights[i][j]
 				spare[j] -= weights[i][j]
 			}
-			// A location may have no route to the room that is left, or no demand.
+			// Spread any remainder by capacity. A location may have no route to the spare capacity,
+			// or no demand, and its weights must not all be zero.
 			for i, row := range weights {
 				floats.AddScaled(row, left[i]+1e-12, w.ticks[t].hosts(i))
 			}
@@ -105,8 +106,8 @@ func loadAware(threshold float64, period int, smoothing float64) func(*world) ro
 	}
 }
 
-// localityWeights keeps all traffic but the probes local while the local utilization is at
-// most the threshold above the others' mean. Otherwise it splits by headroom.
+// localityWeights keeps all traffic except for probes local while the local utilization exceeds the
+// mean of the other backends by at most threshold. Otherwise it splits traffic by spare capacity.
 func localityWeights(hosts, utilization []float64, local int, threshold float64) []float64 {
 	const probes = 0.03
 	weights, remote := make([]float64, len(hosts)), 1-hosts[local]
@@ -123,9 +124,9 @@ func localityWeights(hosts, utilization []float64, local int, threshold float64)
 	return weights
 }
 
-// leastLatency draws two hosts for each request and takes the one with the lower product of
-// smoothed latency and requests in flight. It reacts with every request, so it alone is
-// simulated in short rounds within the tick that it plans.
+// leastLatency models power-of-two-choices balancing: each request draws two hosts and goes to the
+// one with the lower product of smoothed latency and requests in flight. This method reacts to
+// every request, so unlike the others it is simulated in short rounds within each tick.
 func leastLatency(decay float64) func(*world) router {
 	const rounds, hostsEach = 10, 10
 	return func(w *world) router {
@@ -147,7 +148,8 @@ func leastLatency(decay float64) func(*world) router {
 						}
 						return smoothed[i][j] * (1 + inFlight[i][j]/(hosts[j]*hostsEach*float64(len(row))))
 					}) {
-						// A backend wins if both hosts are from it or worse ones, but not both from worse ones.
+						// A backend gets the request if both drawn hosts belong to it or to worse
+						// backends, but not both to worse backends.
 						won, latency := hosts[j]*(2*worse-hosts[j]), m.Delay[i][j]+atBackend[j]
 						worse -= hosts[j]
 						row[j] += won

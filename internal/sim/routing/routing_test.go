@@ -144,7 +144,8 @@ func TestNodesThatShareASolutionRouteAsNodesThatEachFindIt(t *testing.T) {
 	}
 }
 
-// A node's step reads the rows of all locations, so the steps of a tick must not grow with them.
+// Each node's planning step reads the gossip rows of all locations, so the number of steps per tick
+// must not grow with the number of locations.
 func TestALargeNetworkTakesAFixedNumberOfStepsEachTick(t *testing.T) {
 	for name, want := range map[string]int{"flash": 1, "loss": lossyViews} {
 		w := newWorld(Case{scenario(name), LargeNetwork(), 20, 1}, 2, 1)

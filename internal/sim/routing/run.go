@@ -1,8 +1,18 @@
-// Package routing compares ways to split traffic over backends with the central optimum.
+// Package routing compares methods of splitting traffic over backends with the centrally computed
+// optimum. It implements subak sim steer.
 //
-// Traffic is a fluid and time passes in ticks. Every method gets the same admitted traffic and
-// plans a tick from what it knew at the end of the one before. Subak's methods run
-// [steer.Node]; the others are models. The same plan gives the same results.
+// Traffic is modelled as a fluid, and time passes in ticks. Every method gets the same admitted
+// traffic, and plans each tick from the information available at the end of the previous one.
+// Subak's methods run the real [steer.Node]; the baselines are models. Runs are deterministic.
+//
+// # Files
+//
+//   - network*.go: locations, backends and routes, built in or read from CSV files, and what-if
+//     changes.
+//   - scenario.go, run.go: the events that happen to a network, and the scoring of the methods.
+//   - method.go, nodes.go, baselines.go: the list of methods, Subak's methods, and the baselines.
+//   - placement.go, paper.go: the static optimum, and the experiment from the paper.
+//   - report*.go: the checks of the expected results, and the text and HTML output.
 package routing
 
 import (
@@ -18,7 +28,7 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// Tick is the length of a tick in seconds, as in a node by default.
+// Tick is the length of a simulation step in seconds. It equals a node's default gossip interval.
 const Tick = 0.2
 
 // Case is a scenario on a network, run with the seeds from 1 to Seeds.
@@ -34,14 +44,15 @@ func LargeCase() Case {
 	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, LargeNetwork(), 100, 1}
 }
 
-// Result is how one method did in one case.
+// Result holds the performance of one method in one case.
 type Result struct {
 	Method  string `json:"method"`
 	Setting string `json:"setting,omitempty"`
-	// Latency is the mean over all admitted requests, and Ratio that over the optimum's.
+	// Latency is the mean over all admitted requests, and Ratio is Latency divided by the optimum's
+	// latency.
 	Latency float64 `json:"latency_seconds"`
 	Ratio   float64 `json:"ratio"`
-	// Refused is the part of the admitted requests for which no allotment was left.
+	// Refused is the fraction of the admitted requests that the method assigned to no backend.
 	Refused float64 `json:"refused"`
 	Peak    float64 `json:"peak_utilization"`
 	// Overload is the longest run of ticks with any backend above its capacity.
@@ -50,7 +61,7 @@ type Result struct {
 	Latencies, Peaks []float64 `json:"-"`
 }
 
-// Outcome is how all methods did in one case.
+// Outcome holds the results of all methods in one case.
 type Outcome struct {
 	Case
 	// Shed is the part of the demand that the budget refused before any method saw it.
@@ -59,7 +70,7 @@ type Outcome struct {
 	Results []Result `json:"results"`
 }
 
-// Run runs the methods on a case, with rows that are stale ticks old when a node reads them.
+// Run runs the methods on a case. stale is the age of a gossip row, in ticks, when a node reads it.
 func Run(ctx context.Context, c Case, methods []Method, stale int) (Outcome, error) {
 	out := Outcome{Case: c, Optimum: Result{Method: "optimum", Ratio: 1}}
 	tried := make([][]Result, len(methods))
@@ -105,7 +116,8 @@ func (w *world) shed() float64 {
 // flows returns the flow of a tick. It is called for every tick after the first, in order.
 type flows func(t int) ([][]float64, error)
 
-// optimum knows the traffic of the same tick.
+// optimum returns the optimal flow for tick t. Unlike the methods, it uses the demand of that same
+// tick.
 func (w *world) optimum(t int) ([][]float64, error) {
 	if t < w.warmUp {
 		return nil, nil
@@ -126,7 +138,7 @@ func (w *world) flows(r router) flows {
 	}
 }
 
-// add scores the run of one of several seeds.
+// add runs and scores one seed, and adds the result to r, which averages over seeds runs.
 func (r *Result) add(ctx context.Context, w *world, seeds int, next flows) error {
 	var admitted, waited, refused float64
 	overload := 0
@@ -176,7 +188,8 @@ func score(p *steer.Problem, flow [][]float64) (total, refused float64) {
 // timeout is the time that a request spends at an overloaded backend.
 func timeout(b steer.Backend) float64 { return b.Base + max(1, 200*b.Queue) }
 
-// backendDelays uses the queue's true curve, without the knee of the solvers.
+// backendDelays returns the time that a request spends at each backend. It uses the exact queueing
+// curve, not the solvers' approximation above steer.Knee.
 func backendDelays(p *steer.Problem, flow [][]float64) []float64 {
 	delays := utilizations(p, flow)
 	for j, u := range delays {

@@ -11,13 +11,14 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// Scenario is something that happens to a network.
+// Scenario is a pattern of demand changes and faults that is applied to a network.
 type Scenario struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
-	// event changes the network as it is at a part of the run, from 0 to 1.
+	// event modifies p for the current tick. at is the elapsed fraction of the run, from 0 to 1.
 	event func(p *steer.Problem, n *Network, at float64)
-	// noise is the relative error of a measured latency, and loss the part of the rows that is lost.
+	// noise is the relative error of a measured latency, and loss the fraction of gossip rows that
+	// are lost.
 	noise, loss float64
 }
 
@@ -93,7 +94,8 @@ func ascending(n int, key func(int) float64) []int {
 	return order
 }
 
-// tickState is one tick as it is for every method. Rate is what the budget admits.
+// tickState is the state of the network in one tick, which is the same for every method. Its Rate
+// is the demand that the budget admits.
 type tickState struct {
 	*steer.Problem
 	offered, share []float64
@@ -139,8 +141,9 @@ func (w *world) measure(latency float64, random *rand.Rand) float64 {
 	return latency * math.Exp(w.noise*(random.NormFloat64()-w.noise/2))
 }
 
-// admit models the budget in front of every method: shares follow the demand of the last
-// rows, and the rest of the limit is spread by weight.
+// admit models the budget that limits traffic before any routing method sees it. Each location's
+// share follows the demand in its latest gossip row, and the unused part of the limit is spread by
+// weight.
 func (w *world) admit(t int, weights []float64) {
 	m, limit := &w.ticks[t], steer.Admissible(w.ticks[max(0, t-1)].Backends)
 	m.share = slices.Clone(w.ticks[max(0, t-1-w.stale)].offered)
@@ -154,7 +157,8 @@ func (w *world) admit(t int, weights []float64) {
 	}
 }
 
-// receiveRows updates the tick of the newest row that one listener has from each location.
+// receiveRows simulates the delivery of gossip rows to one receiver in tick t. It updates
+// newest[i], the tick of the newest row received from location i.
 func (w *world) receiveRows(t int, newest []int, random *rand.Rand) {
 	for i := range newest {
 		if w.loss == 0 || random.Float64() >= w.loss {

@@ -15,10 +15,11 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
-// maxCSV is ten times the size of MaxPlaces squared cells with all the digits of a float.
+// maxCSV is the maximum file size in bytes: ten times that of a MaxPlaces x MaxPlaces table of
+// full-precision floats.
 const maxCSV = 1 << 20
 
-// maxProblems ends the reading of a file in which everything is wrong.
+// maxProblems is the number of errors after which the rest of a file is skipped.
 const maxProblems = 20
 
 // Columns of a table that are not round trips to a place.
@@ -30,22 +31,21 @@ const (
 	regionColumn = "region"
 )
 
-// FromCSV reads a table of round trips in ms:
+// FromCSV reads a table of round-trip times in ms:
 //
 //	rtt_ms, weight, ams,  iad, sin
 //	ams,    55,     0,    81,  160
 //	iad,    95,     81.4, 0,   220
 //	sin,    45,     ,     221, 0
 //
-// The header's first cell says nothing; the others are the places, in their order,
-// and optional columns weight (1 when left out), north, east (degrees), utc
-// (hours) and region, as in [Place]. Each place has one row, in any order. The
-// delay from a to b is half of the round trip in row a and column b; a cell left
-// empty takes the one of the other direction. Lines that begin with # are
+// The header's first cell is ignored. The other cells name the places, in order, and the optional
+// columns weight (default 1), north, east (degrees), utc (hours) and region, as in [Place]. Each
+// place has one row, in any order. The delay from a to b is half of the round trip in row a and
+// column b. An empty cell takes the value of the opposite direction. Lines that begin with # are
 // comments.
 //
-// The error lists every problem with its line and fix. At most 1 MiB is read. Package
-// table says which spellings of CSV and numbers are accepted.
+// The error lists every problem with its line and fix. At most 1 MiB is read. Package csvfile
+// defines the accepted CSV dialects and number formats.
 func FromCSV(name string, r io.Reader) (Topology, error) {
 	text, err := textfile.Read(r, maxCSV)
 	if err != nil {
@@ -70,7 +70,8 @@ func FromCSV(name string, r io.Reader) (Topology, error) {
 
 const shapeAdvice = "write a header with a corner cell and the names of the places, then a row for each place with its name in the first cell"
 
-// placesWithRows recognizes the header: its cells are the names of the rows below.
+// placesWithRows scores a row as a possible header, by counting its cells that name one of the rows
+// below it.
 func placesWithRows(cells []string, below []csvfile.Row) (n int) {
 	labels := labelsOf(below)
 	for _, cell := range cells[1:] {
@@ -79,13 +80,13 @@ func placesWithRows(cells []string, below []csvfile.Row) (n int) {
 			n++
 		}
 	}
-	if n < 2 { // one number may equal another by chance
+	if n < 2 { // a single match may be two numbers that are equal by chance
 		return 0
 	}
 	return n
 }
 
-// labelsOf are the first cells of rows, in lower case.
+// labelsOf returns the set of the rows' first cells, in lower case.
 func labelsOf(rows []csvfile.Row) map[string]bool {
 	labels := map[string]bool{}
 	for _, row := range rows {
@@ -94,13 +95,13 @@ func labelsOf(rows []csvfile.Row) map[string]bool {
 	return labels
 }
 
-// matrix is a CSV while it is read.
+// matrix is the parser state for a CSV table of round-trip times.
 type matrix struct {
 	topology Topology
 	header   csvfile.Row
 	numbers  *csvfile.Numbers
 	places   csvfile.Index
-	column   []int // of the header: position of the place, -1 for any other column
+	column   []int // by column: the index of its place, or -1 if the column is not a place
 	seen     []int // line of each place's row, 0 for none yet
 	problems []error
 }
@@ -136,7 +137,7 @@ func (t *matrix) read(rows *csvfile.Reader) {
 	t.finish()
 }
 
-// head reads the header and reports whether rows can be read by it.
+// head parses the header, and reports whether it is valid enough to parse the rows.
 func (t *matrix) head(below []csvfile.Row) bool {
 	line, record, labels := t.header.Line, t.header.Cells, labelsOf(below)
 	t.column = make([]int, len(record))
@@ -146,7 +147,7 @@ func (t *matrix) head(below []csvfile.Row) bool {
 		if c == 0 {
 			continue
 		}
-		if lower := strings.ToLower(name); isAttribute(lower) && !labels[lower] { // East may be a place
+		if lower := strings.ToLower(name); isAttribute(lower) && !labels[lower] { // a heading such as East is a place if a row has that name
 			name = lower
 		}
 		if other, twice := first[name]; twice {
@@ -193,7 +194,7 @@ func isRemark(c int, rows []csvfile.Row) bool {
 	})
 }
 
-// validName reports whether a node may have the name.
+// validName reports whether a string is a valid node name.
 var validName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`).MatchString
 
 func (t *matrix) row(row csvfile.Row) {
@@ -250,7 +251,7 @@ func (t *matrix) attribute(row csvfile.Row, c, i int) {
 	switch column {
 	case weightColumn:
 		w, err := t.numbers.Read(row, c)
-		unclear := t.numbers.Assumed != "" && strings.ContainsAny(text, ".,") // 2.000
+		unclear := t.numbers.Assumed != "" && strings.ContainsAny(text, ".,") // 2.000 could mean two or two thousand
 		if err != nil || unclear || w.Nanos != 0 || w.Whole < 1 || w.Whole > 1_000_000 {
 			t.problem(line, fmt.Sprintf("%s: %q", what, text), "a whole number from 1 to 1000000")
 			return
@@ -286,7 +287,7 @@ func (t *matrix) roundTrip(row csvfile.Row, c, i, j int) {
 // finish reports missing rows and fills empty cells from the other direction.
 func (t *matrix) finish() {
 	if len(t.problems) > 0 {
-		return // a cell that could not be read is not missing
+		return // otherwise an invalid cell would also be reported as missing
 	}
 	for i, line := range t.seen {
 		if line == 0 {

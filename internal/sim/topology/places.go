@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Cities22 is the topology of the evaluation: 22 cities and their weights. Each is
-// named by its airport and placed in the middle of the city.
+// Cities22 returns the topology of the evaluation: 22 cities and their weights. Each is named by
+// its airport code and has the coordinates of the city centre.
 func Cities22() Topology { return fromCoordinates("cities22", cities()) }
 
 // Five is the topology of the demo: five of the 22 cities, on four continents.

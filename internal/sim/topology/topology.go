@@ -1,25 +1,25 @@
-// Package topology has the places, and the delays between them, that the emulated network,
-// the simulator and the contention scenarios use.
+// Package topology defines node locations and the network delays between them, for the emulated
+// network, the simulators and the contention scenarios.
 //
 // # Model
 //
-// A [Place] is one point of presence. A [Topology] is a list of places and the
-// time that a packet takes from each to each. It comes from coordinates, by
-// [Delay], or from a table of measured round trips, by [FromCSV].
+// A [Place] is one point of presence. A [Topology] is a list of places and the one-way delay
+// between each pair. The delays are computed from coordinates by [Delay], or read from a table of
+// measured round trips by [FromCSV].
 //
-// Units: degrees north and east, kilometres, delays as time.Duration one way
-// unless a name says RTT. Weights have no unit: a place's base is the budget times
-// its weight over the sum of weights.
+// Coordinates are degrees north and east, and distances are kilometres. Delays are one-way unless a
+// name says RTT. Weights have no unit: a place's base share is the budget times its weight divided
+// by the sum of all weights.
 //
 // # Invariants
 //
-// A topology has 2 to [MaxPlaces] places with distinct names and weights of at
-// least 1; OneWay is square, zero on the diagonal and from 1 µs to half of
-// [MaxRTT] off it. The built-in places have the same delays on every CPU: results
-// are rounded to a microsecond, far more than CPUs differ in a sine.
+// A topology has 2 to [MaxPlaces] places with distinct names and weights of at least 1. OneWay is
+// square, zero on the diagonal, and between 1 µs and half of [MaxRTT] elsewhere. The built-in
+// topologies have the same delays on every CPU, because results are rounded to a microsecond, which
+// is far coarser than floating-point differences between CPUs.
 //
-// All functions are pure but [Find], which may read a file, and safe for
-// concurrent use; nobody may change a Topology while others read it.
+// All functions are safe for concurrent use, and all but [Find], which may read a file, are pure. A
+// Topology must not be modified while other goroutines read it.
 package topology
 
 import (
@@ -58,7 +58,7 @@ type Topology struct {
 	Places []Place
 	// OneWay is the delay from place i to place j as OneWay[i][j].
 	OneWay [][]time.Duration
-	// Warnings are about values in a file that may not be what the writer meant.
+	// Warnings point out values in the file that may be mistakes.
 	Warnings []string `json:"-"`
 }
 
@@ -78,7 +78,7 @@ func Delay(a, b Place) time.Duration {
 	return time.Duration(us)*time.Microsecond + time.Millisecond
 }
 
-// fromCoordinates makes a topology of places whose delays are those of [Delay].
+// fromCoordinates returns a topology whose delays are computed by [Delay].
 func fromCoordinates(name string, places []Place) Topology {
 	t := Topology{Name: name, Places: places, OneWay: square(len(places))}
 	for i, a := range places {
@@ -109,10 +109,10 @@ func (t Topology) MaxRTT() (rtt time.Duration) {
 	return rtt
 }
 
-// Index is the position of the place of a name, -1 for none.
+// Index returns the position of the named place, or -1 if there is none.
 func (t Topology) Index(name string) int { return slices.Index(t.Names(), name) }
 
-// Names are those of the places, in order.
+// Names returns the names of the places, in order.
 func (t Topology) Names() []string {
 	names := make([]string, len(t.Places))
 	for i := range names {
@@ -121,7 +121,7 @@ func (t Topology) Names() []string {
 	return names
 }
 
-// Weights are those of the places, in order.
+// Weights returns the weights of the places, in order.
 func (t Topology) Weights() []int64 {
 	weights := make([]int64, len(t.Places))
 	for i := range weights {

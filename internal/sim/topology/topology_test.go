@@ -71,7 +71,8 @@ func TestDistancesAreThoseOfTheEarth(t *testing.T) {
 
 func TestDelayIsFibreTimeOverTheDetourPlusTheLastMile(t *testing.T) {
 	pole, equator := Place{North: 90}, Place{}
-	// A quarter of the Earth's circumference is 10,007.5 km: 75.056 ms and one.
+	// A quarter of the Earth's circumference is 10,007.5 km, which takes 75.056 ms plus 1 ms for
+	// the last mile.
 	if got, want := Delay(pole, equator), 76*time.Millisecond+57*time.Microsecond; got < want-time.Microsecond || got > want+time.Microsecond {
 		t.Errorf("pole to equator takes %s, want %s", got, want)
 	}
