@@ -7,43 +7,48 @@ import (
 	"time"
 )
 
-// Countable is implemented by facts that can tell an operator how much a snapshot holds.
+// Countable is an optional interface of a kind, for showing an operator how many items a snapshot
+// holds.
 type Countable interface {
-	// Items returns the number of facts in a chunk that Export has yielded.
+	// Items returns the number of items in a chunk from Export.
 	Items(chunk []byte) int
 }
 
-// Digester is implemented by facts whose chunks differ from one export to the next although nothing has changed.
+// Digester is an optional interface for a kind whose exported bytes vary even when its state is
+// unchanged. It lets a caller detect real changes.
 type Digester interface {
-	// Digest returns the sum of a hash of each fact in a chunk that Export has yielded.
+	// Digest returns the sum of the hashes of the facts in a chunk from Export.
 	Digest(chunk []byte) uint64
 }
 
-// Sharded is implemented by a kind whose facts move between nodes when the membership changes. A
-// snapshot uses it to notice a move while it reads from the nodes, or writes to them.
+// Sharded is an optional interface for a kind whose facts move between nodes when the membership
+// changes. A snapshot uses it to detect such moves during a save or restore.
 type Sharded interface {
 	Placement() Placement
 }
 
 // Placement is one node's view of which nodes hold which facts.
 type Placement struct {
-	// Holders is equal at nodes that have the same view.
+	// Holders is a hash of the assignment of facts to nodes. Nodes that agree on the assignment
+	// have the same value.
 	Holders uint64
-	// Version changes with each change of the view, even one that leads back to an earlier view.
+	// Version changes whenever the assignment changes, even back to an earlier one.
 	Version int64
-	// Moving says that this node has facts, or may have, that their holders have not received yet.
+	// Moving is true if this node may have facts that have not yet reached the nodes they are
+	// assigned to.
 	Moving bool
 }
 
-// Since returns when the cluster's durable state began. Nodes pass the earliest such time on and
-// keep it in their manifests, so it only becomes later if all of them lose their state at once.
+// Since returns when the cluster's durable state was first created. Nodes exchange this time, and
+// keep the earliest in their manifests, so it only advances if all nodes lose their state at once.
 func (d *Driver) Since() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return time.UnixMilli(d.tracker.since)
 }
 
-// Until says, by kind, when the last fact of any node stops mattering, as of the last reports.
+// Until returns, for each kind, when the last fact at any node expires, according to the latest
+// peer reports.
 func (d *Driver) Until() map[string]time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -54,7 +59,7 @@ func (d *Driver) Until() map[string]time.Time {
 	return until
 }
 
-// SaveNow saves all kinds and the manifest without waiting for their turn.
+// SaveNow saves all kinds and the manifest immediately.
 func (d *Driver) SaveNow(ctx context.Context) error {
 	if d.cfg.Dir == "" {
 		return nil
@@ -69,7 +74,7 @@ func (d *Driver) SaveNow(ctx context.Context) error {
 
 var errClosed = errors.New("the node has stopped")
 
-// save keeps the saves of a kind from overlapping, and from following the final one.
+// save saves one kind. It serializes the saves of that kind, and rejects any after the final one.
 func (d *Driver) save(ctx context.Context, kind int, final bool) error {
 	select {
 	case _, open := <-d.saveTurns[kind]:
@@ -90,6 +95,6 @@ func (d *Driver) save(ctx context.Context, kind int, final bool) error {
 // Items implements [Countable] for the log of gaps.
 func (d *Driver) Items(chunk []byte) int {
 	var gaps []json.RawMessage
-	_ = json.Unmarshal(chunk, &gaps) // Export has written it
+	_ = json.Unmarshal(chunk, &gaps) // cannot fail for a chunk from Export
 	return len(gaps)
 }

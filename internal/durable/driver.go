@@ -15,15 +15,17 @@ import (
 
 // The deadlines of the life cycle.
 const (
-	// CatchUpMax is how long a kind may fetch from its peers before it serves with what it has.
+	// CatchUpMax is how long a kind may fetch state from its peers before the node serves without
+	// the rest.
 	CatchUpMax = time.Minute
-	// HandOverMax bounds how long a node that stops waits for its peers to have everything.
+	// HandOverMax is how long a stopping node waits for its peers to confirm that they have its
+	// state.
 	HandOverMax = 5 * time.Second
-	// discoveryTime is how long a node that starts allows for finding its peers.
+	// discoveryTime is how long a starting node allows for finding its peers.
 	discoveryTime = 3 * time.Second
 
-	// A large state is saved less often: the pause after a save is savePauseFactor times as long as the
-	// save took, up to SaveEveryMax.
+	// Large state is saved less often: the pause after a save is savePauseFactor times the duration
+	// of the save, up to SaveEveryMax.
 	savePauseFactor = 100
 	SaveEveryMax    = 5 * time.Minute
 
@@ -33,15 +35,15 @@ const (
 // ErrNobodyStays is the result of a handover when all other nodes are down, or are leaving too.
 var ErrNobodyStays = errors.New("no other node stays")
 
-// View is the node's present knowledge of its peers.
+// View is the node's current view of its peers.
 type View struct {
-	// Live are the other nodes of this lineage that gossip takes for alive.
+	// Live lists the other nodes of this cluster that gossip considers alive.
 	Live []string
-	// Alone says that the cluster has no other member at all.
+	// Alone is true if the cluster has no other member, alive or not.
 	Alone bool
 }
 
-// Config is what the driver needs of its node.
+// Config holds the driver's settings and its dependencies on the node.
 type Config struct {
 	Cluster, Node string
 	Dir           string // the data directory, or "" without one
@@ -49,8 +51,8 @@ type Config struct {
 	View          func() View
 	// Send sends a datagram to the [Driver.Receive] of a peer. It may be lost.
 	Send func(peer string, packet []byte)
-	// SaveOutside, if set, is called after the handover, with whether that has succeeded. It reports
-	// whether it has put the node's facts in a place that outlives all nodes.
+	// SaveOutside, if set, is called after the handover to the peers, with the handover's result.
+	// It reports whether it has saved the node's state in external storage that outlives all nodes.
 	SaveOutside func(handedOver bool) (saved bool)
 }
 
@@ -59,21 +61,21 @@ type Config struct {
 type Driver struct {
 	cfg   Config
 	kinds []Kind // fixed after Load
-	// saveTurns has a channel for each kind, which holds a token while the kind is not being saved.
+	// saveTurns has a semaphore for each kind. It holds a token while the kind is not being saved.
 	saveTurns []chan struct{}
 	inbox     chan inbound
 	wake      chan struct{} // capacity 1
 
-	mu       sync.Mutex // guards the next three
+	mu       sync.Mutex // guards the next three fields
 	tracker  *tracker
-	logged   map[string]bool // for each gap, whether the log last called it open
+	logged   map[string]bool // by gap ID: whether the gap was open when it was last logged
 	reportAt time.Time
 
-	saving sync.Mutex // held while the manifest is written, and guards the rest
+	saving sync.Mutex // held while the manifest is written; guards saved
 	saved  savedManifest
 }
 
-// New returns a driver without kinds, which can already take reports of gaps.
+// New returns a driver without kinds. Gaps can be reported to it even before Load.
 func New(cfg Config) *Driver {
 	return &Driver{
 		cfg: cfg, inbox: make(chan inbound, inboxSize), wake: make(chan struct{}, 1),
@@ -81,8 +83,8 @@ func New(cfg Config) *Driver {
 	}
 }
 
-// Load has the kinds read the disk, in the order given, and checks what they find against the
-// manifest. The data directory must be locked.
+// Load loads each kind from disk, in the given order, and compares the results with the manifest to
+// detect lost files. The data directory must be locked.
 func (d *Driver) Load(kinds ...Kind) error {
 	m, damaged := readManifest(d.cfg.Dir, d.cfg.Cluster)
 	found := make([]Loaded, len(kinds))
@@ -117,13 +119,13 @@ func (d *Driver) Load(kinds ...Kind) error {
 	return nil
 }
 
-// Start takes the first look at the kinds, so that the node's first status shows what it has lost.
+// Start runs the first check for losses, so that the node's first status already reports them.
 func (d *Driver) Start() { d.step() }
 
 // Kinds returns the kinds in the order of Load, which is also that of a restore.
 func (d *Driver) Kinds() []Kind { return d.kinds }
 
-// Unready says what a node that starts still has to fetch, or is empty.
+// Unready describes the state that a starting node must still fetch from its peers, or returns "".
 func (d *Driver) Unready() string {
 	for _, k := range d.kinds {
 		if p := k.Progress(); p.Waiting != "" && !p.Background {
@@ -170,7 +172,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// keepSaving leaves errors to the kind, which raises its own alarm for a failing disk.
+// keepSaving saves one kind periodically until ctx ends. It ignores errors, because each kind
+// raises its own alarm for a failing disk.
 func (d *Driver) keepSaving(ctx context.Context, kind int) {
 	every := d.kinds[kind].Describe().SaveEvery
 	for rest := every; every > 0; {
@@ -185,8 +188,8 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 	}
 }
 
-// step gives the tracker the kinds' progress, and does what it decides. It reports whether there is
-// anything to keep track of.
+// step passes each kind's progress to the tracker, ends overdue catch-ups, and sends a report to
+// the peers if one is due. It reports whether any unexpired facts or gaps exist.
 func (d *Driver) step() (active bool) {
 	progress, view := d.progress(), d.cfg.View()
 	var overdue []int
@@ -200,7 +203,7 @@ func (d *Driver) step() (active bool) {
 			k.progress = progress[i]
 		}
 		overdue, active = t.step(now, view), t.active(now)
-		// Half a step early, since timers are not exact.
+		// Send up to half a step early, since timers are not exact.
 		if t.shouldReport(now) && d.reportAt.Sub(now) < stepEvery/2 {
 			d.reportAt, packet = now.Add(reportEvery(len(view.Live))), encode(reportMessage, t.report(now))
 		}
@@ -224,7 +227,7 @@ func (d *Driver) progress() []Progress {
 	return all
 }
 
-// update calls f under the lock, and logs the gaps that it has opened or closed.
+// update calls f under the lock, and logs the gaps that f opened or closed.
 func (d *Driver) update(f func(*tracker)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -242,21 +245,22 @@ func (d *Driver) update(f func(*tracker)) {
 	}
 }
 
-// Leave tells the peers that this node will stop, so that they do not count on it for their own handover.
+// Leave announces to the peers that this node will stop, so that they do not rely on it for their
+// own handover.
 func (d *Driver) Leave() {
 	d.update(func(t *tracker) { t.leaving, d.reportAt = true, time.Time{} })
 	d.step()
 }
 
-// InUse reports whether any node has facts that still matter.
+// InUse reports whether any node has unexpired facts or gaps.
 func (d *Driver) InUse() (active bool) {
 	d.step()
 	d.update(func(t *tracker) { active = t.active(time.Now()) })
 	return active
 }
 
-// HandOver waits until the peers have all that this node knows, for at most HandOverMax. The last
-// request must have ended, and gossip must not have left.
+// HandOver waits up to HandOverMax for the peers to have all of this node's state. Call it after
+// the last request has ended, and before leaving the gossip cluster.
 func (d *Driver) HandOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), HandOverMax)
 	defer cancel()
@@ -289,8 +293,9 @@ func (d *Driver) HandOver() {
 	}
 }
 
-// handedOver records the result of a handover. A node with a disk loses nothing by a failure. It
-// stays on its peers' lists of holders, so they report a gap if it is missed.
+// handedOver records the result of one kind's handover. A failure is no loss for a node with a
+// disk. Such a node stays on its peers' lists of holders, so they report a gap if its copy turns
+// out to be needed.
 func (d *Driver) handedOver(t *tracker, k *trackedKind, err error, savedOutside bool) {
 	now := time.Now()
 	switch k.handedOver = err == nil; {

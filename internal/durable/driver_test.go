@@ -255,7 +255,7 @@ func TestLogsOfGapsMergeInAnyOrder(t *testing.T) {
 	}
 }
 
-// The text is that of the first version, which every later one must read.
+// The JSON below is a manifest in format 1, which every later release must be able to read.
 func TestTheFirstManifestIsRead(t *testing.T) {
 	inCluster(t, "a", nil, func(c *cluster) {
 		c.crash("a")

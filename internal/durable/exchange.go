@@ -9,13 +9,14 @@ import (
 	"github.com/subak-io/subak/internal/base/decode"
 )
 
-// A datagram is one of these bytes, and then msgpack. Others are ignored.
+// A datagram consists of one of these type bytes, followed by msgpack. Unknown types are ignored.
 const (
 	reportMessage byte = iota
 	gapMessage
 )
 
-// inboxSize holds a peer's whole log of gaps, and the reports that arrive meanwhile.
+// inboxSize is large enough for a peer's entire log of gaps, plus the reports that arrive
+// meanwhile.
 const inboxSize = 4 * maxGaps
 
 // reportEvery is the time between two reports. It grows with the cluster, so that a node sends at
@@ -30,20 +31,21 @@ type inbound struct {
 }
 
 func encode(kind byte, message any) []byte {
-	b, _ := msgpack.Marshal(message) // strings, numbers and times
+	b, _ := msgpack.Marshal(message) // cannot fail: only strings, numbers and times
 	return append([]byte{kind}, b...)
 }
 
-// Receive takes a peer's datagram, and does not keep the bytes.
+// Receive queues a copy of a peer's datagram. It never blocks.
 func (d *Driver) Receive(from string, packet []byte) {
 	select {
 	case d.inbox <- inbound{from, slices.Clone(packet)}:
-	default: // as if the network had lost it
+	default: // the inbox is full, so drop the datagram as the network might
 	}
 }
 
-// receive answers a report whose digest differs with the whole log. The peer does the same, so one
-// round of reports makes the logs equal.
+// receive handles a peer's report or gap. If a report's digest of the gap log differs from this
+// node's, it sends the peer its entire log. The peer does the same, so one round of reports makes
+// the logs equal.
 func (d *Driver) receive(in inbound) {
 	if len(in.packet) == 0 || in.from == d.cfg.Node {
 		return

@@ -12,7 +12,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// The bounds of the log, and of a gap. With them a gap fits one datagram.
+// These constants limit the number of gaps in the log, and the size of a gap, so that a gap fits
+// into one datagram.
 const (
 	maxGaps    = 64
 	maxName    = 64
@@ -20,11 +21,12 @@ const (
 	maxMissing = 8
 )
 
-// gapLog is the gaps that a node knows, oldest first. Logs merge like any other facts, so all nodes
-// end with the same one.
+// gapLog is a node's list of gaps, oldest first. Logs can be merged in any order, so all nodes
+// converge on the same log.
 type gapLog []Gap
 
-// normalized returns the gap within its bounds, in the one form that survives the file and the wire.
+// normalized truncates a gap to the size limits, and rounds its times, so that encoding it for the
+// disk or the wire does not change it.
 func normalized(g Gap) Gap {
 	cut := func(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
 	g.ID, g.Kind, g.Cause = cut(g.ID, maxName), cut(g.Kind, maxName), cut(g.Cause, maxCause)
@@ -53,7 +55,7 @@ func later(a, b time.Time) time.Time {
 // mergeGaps combines two reports of one event. The description is that of the later report.
 func mergeGaps(a, b Gap) Gap {
 	description := func(g Gap) []byte {
-		text, _ := json.Marshal([]any{g.Kind, g.Cause, g.Missing, g.Fatal}) // strings and numbers
+		text, _ := json.Marshal([]any{g.Kind, g.Cause, g.Missing, g.Fatal}) // cannot fail: only strings and numbers
 		return text
 	}
 	if cmp.Or(a.To.Compare(b.To), bytes.Compare(description(a), description(b))) < 0 {
@@ -92,8 +94,9 @@ func (l *gapLog) add(g Gap) (changed bool) {
 	return l.digest() != before
 }
 
-// leastImportant returns the oldest recovered gap, or else the oldest accepted one, or else the
-// oldest. It does not look at the time, so that all nodes drop the same.
+// leastImportant returns the index of the gap to evict: the oldest recovered gap, or else the
+// oldest accepted one, or else the oldest. It ignores the current time, so that all nodes evict the
+// same gap.
 func (l gapLog) leastImportant() int {
 	if i := slices.IndexFunc(l, func(g Gap) bool { return g.Closed() }); i >= 0 {
 		return i
@@ -106,6 +109,6 @@ func (l gapLog) digest() uint64 {
 	if len(l) == 0 {
 		return 0
 	}
-	b, _ := msgpack.Marshal(l) // strings, numbers and times
+	b, _ := msgpack.Marshal(l) // cannot fail: only strings, numbers and times
 	return xxhash.Sum64(b)
 }

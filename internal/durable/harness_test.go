@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// fileKind is the smallest kind: one file, whose facts end at a fixed time.
+// fileKind is a minimal Kind with one file, whose facts expire at a fixed time.
 type fileKind struct {
 	path    string
 	copies  int
@@ -74,7 +74,7 @@ func (k *fileKind) HandOver(ctx context.Context) error {
 func (*fileKind) Export(context.Context, Scope) iter.Seq2[[]byte, error] { return nil }
 func (*fileKind) Merge(context.Context, []byte) error                    { return nil }
 
-// cluster is real drivers with real files, in virtual time.
+// cluster runs real drivers with real files, in virtual time.
 type cluster struct {
 	t       *testing.T
 	root    string // "" for nodes without disks
@@ -84,7 +84,7 @@ type cluster struct {
 	packets atomic.Int64
 
 	mu    sync.Mutex
-	nodes map[string]*member // those that run
+	nodes map[string]*member // the running nodes
 	cut   []string           // one side of a partition
 	old   []string           // live nodes of a release without a driver
 }
@@ -228,7 +228,8 @@ func (m *member) alarm() (text string) {
 	return text
 }
 
-// expectLoss waits, and then wants every running node to have an open gap with these words.
+// expectLoss sleeps, and then checks that every running node has an open gap whose cause contains
+// the given text.
 func (c *cluster) expectLoss(after time.Duration, words string) {
 	c.t.Helper()
 	time.Sleep(after)
@@ -239,7 +240,7 @@ func (c *cluster) expectLoss(after time.Duration, words string) {
 	}
 }
 
-// expectNoLoss wants no running node to have an open gap at any time during a minute.
+// expectNoLoss checks for one minute that no running node has an open gap.
 func (c *cluster) expectNoLoss() {
 	c.t.Helper()
 	for range 60 {

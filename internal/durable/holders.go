@@ -10,53 +10,57 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A node cannot tell from its own state that something is missing: an empty table looks like a
-// quiet month. So every node keeps, for each kind, a list of the nodes that hold its facts, and
-// saves that list in its manifest.
+// This file detects data loss. A node cannot detect it from its own state, because a table that was
+// lost looks like one from a month without traffic. Every node therefore keeps, for each kind, a
+// list of the holders (the nodes that have facts of that kind), and saves the list in its manifest.
 //
-// Each node's state of a kind has a random generation. It stays the same across restarts while
-// the files are whole, and is drawn again when they are missing or damaged. Nodes report their
-// generations to each other. A holder is absent if it has been silent for a while, if it reports
-// another generation, or if it has started from a disk that is older than its last report.
+// Each node's state of a kind has a random generation number. It is preserved across restarts while
+// the files are intact, and is replaced when they are missing or damaged. Nodes report their
+// generations to each other. A holder is absent if it has been silent for a while, reports another
+// generation, or has started from a disk that is older than its last report.
 //
-// A few absent holders cost nothing, because the others have their facts and copy them again.
-// The holder is then taken off the list. But if as many are absent at once as there are copies
-// of a fact, some facts may have no copy left, and the node reports a gap. It is recovered if
-// enough of those holders return with their state.
+// A few absent holders are harmless, because the other nodes have their facts and replicate them
+// again. The absent holder is then removed from the list. But if as many holders are absent at once
+// as there are copies of a fact, some facts may have no copy left, and the node reports a gap. The
+// gap is recovered if enough of those holders return with their state.
 //
-// For example, key counts have two copies, and a, b and c hold them.
+// For example, key counts have two copies, and the holders are a, b and c.
 //
 //   - b loses its disk, and restarts with a new generation. Once it has caught up, and both a and c
-//     have been heard since, the new b replaces the old one in the list. Nothing is reported.
+//     have reported since, the new b replaces the old one in the list. No gap is reported.
 //   - b and c lose their disks together. Two holders are absent, so a reports a gap.
 //   - a is the only node, and its file is deleted. The manifest lists one holder, the old a, which
 //     is absent. So a reports a gap.
 
 const (
-	// A holder that has been silent for this many reports is absent.
+	// silentReports is the number of report intervals after which a silent holder counts as absent.
 	silentReports = 10
-	// recopyTime is how long the others get to copy the facts of a holder that was not replaced.
+	// recopyTime is the time allowed for the remaining holders to replicate the facts of an absent
+	// holder again.
 	recopyTime = 5 * time.Second
 )
 
 // Copy identifies the state of one kind at one node.
 type Copy struct {
 	Generation uint64 `json:"generation,string" msgpack:"g"`
-	// Version is that of the node's manifest when the copy was last heard of.
+	// Version is the version of the node's manifest in the last report of this copy.
 	Version int64 `json:"version" msgpack:"v"`
 }
 
-// observation is what one report says about one kind.
+// observation is the information about one kind in one node's report.
 type observation struct {
 	node string
 	Copy
-	// loaded is the version of the manifest that the process started from, and started its own first one.
+	// loaded is the version of the manifest that the reporting process loaded from disk. started is
+	// the first version that the process itself assigned.
 	loaded, started int64
-	holds           bool // it has facts, and has caught up
+	holds           bool // the node has facts of the kind, and has caught up
 	handedOver      bool
 }
 
-// continues reports whether the node still has everything that an earlier copy had.
+// continues reports whether the observed node still has all data of the earlier copy c. That
+// requires the same generation, and either the same process or a disk that is at least as recent as
+// c.
 func (s *observation) continues(c Copy) bool {
 	return s.Generation == c.Generation && (s.started <= c.Version || s.loaded >= c.Version)
 }
@@ -66,21 +70,23 @@ type holder struct {
 	Node string `json:"node"`
 	Copy
 	lastSeen time.Time
-	replaced bool // the node runs, without this copy
+	replaced bool // the node is running, but has lost this copy
 }
 
-// holders is the list for one kind. It is pure: it is told the time, which never steps back.
+// holders is the list of holders of one kind. It does no I/O. Callers pass in the time, which must
+// never go backwards.
 type holders struct {
 	copies int // see Description.Copies
 	list   []holder
-	// candidates are caught up, but it is not known yet that they had anybody to catch up from.
+	// candidates are nodes that have caught up, but are not listed until it is certain that all
+	// facts were still available when they did so.
 	candidates []holder
 	// unlisted is the number of live nodes that send no reports. They run an older release, and are
-	// assumed to hold their facts.
+	// assumed to have their facts.
 	unlisted int
 }
 
-// observe takes in a report, which may be this node's own.
+// observe updates the list from a report, which may be this node's own.
 func (h *holders) observe(now time.Time, s *observation) {
 	listed := false
 	for i := range h.list {
@@ -104,7 +110,7 @@ func (h *holders) observe(now time.Time, s *observation) {
 	}
 }
 
-// fatal is the number of holders whose absence may lose facts.
+// fatal returns the smallest number of holders whose simultaneous absence may lose facts.
 func (h *holders) fatal() int {
 	all := len(h.list) + h.unlisted
 	if h.copies == 0 {
@@ -113,7 +119,8 @@ func (h *holders) fatal() int {
 	return min(h.copies, all)
 }
 
-// safeAt reports whether every fact is known to have had a copy at t.
+// safeAt reports whether enough holders have reported since t to prove that every fact had a copy
+// at t.
 func (h *holders) safeAt(t time.Time) bool {
 	unseen := 0
 	for _, x := range h.list {
@@ -124,8 +131,8 @@ func (h *holders) safeAt(t time.Time) bool {
 	return len(h.list) == 0 || unseen < h.fatal()
 }
 
-// step brings the list up to date. If too many holders are absent, it takes them off the list and
-// returns them, with the number that is fatal.
+// step updates the list. If too many holders are absent, it removes them and returns them as lost.
+// It also returns the threshold, h.fatal().
 func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fatal int) {
 	silentBefore := now.Add(-silence)
 	absent := func(x holder) bool { return x.replaced || x.lastSeen.Before(silentBefore) }
@@ -153,7 +160,8 @@ func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fat
 	return lost, fatal
 }
 
-// gapOf describes the loss of some holders. damage is what this node found wrong with its own files.
+// gapOf returns the gap for the loss of some holders. damage is the error, if any, that this node
+// found in its own files.
 func gapOf(d Description, lost []holder, fatal int, self string, damage error) Gap {
 	slices.SortFunc(lost, func(a, b holder) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Generation, b.Generation))

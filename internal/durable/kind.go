@@ -1,32 +1,53 @@
-// Package durable gives all state that must outlive a process one life cycle.
+// Package durable manages the life cycle of all replicated state that must outlive a process, such
+// as key counts, overrides and bills, and reports when some of it may be lost.
 //
 // # Model
 //
-// The rule is: replicate facts, never copy rights, and report every gap. A fact (this key has
-// spent 40, that key is blocked) can be merged any number of times, in any order. A right (a vote,
-// a lease, a reservation) is valid only while exactly one process has it, so it never passes
-// through this package.
+// A fact is a piece of state that can be merged any number of times and in any order, such as "this
+// key has spent 40" or "that key is blocked". Only facts pass through this package. An exclusive
+// right, such as a vote, a lease or a reservation, is valid only while exactly one process has it.
+// Rights must never be copied, and belong in the node's own state file (package
+// internal/model/state).
 //
-// Each sort of fact is a [Kind], which keeps its own files and its own replication protocol. The
-// [Driver] takes all kinds through the same stages, and owns their deadlines:
+// Each type of fact is a [Kind], which has its own files and its own replication protocol. The
+// [Driver] takes all kinds through the same stages, and enforces their deadlines:
 //
 //	load       read the node's own disk
 //	catch up   fetch from the peers; the node is not ready until this ends
-//	serve      save regularly, and watch which nodes hold copies
+//	serve      save periodically, and track which nodes hold copies
 //	hand over  at a planned stop, wait until the peers have everything
 //	save       write the files for the last time
 //
-// A stage that runs out of time does not count as done. It ends with a [Gap]: a record that some
-// facts may be missing. Gaps are saved and replicated. They raise the alarm "loss" and mark a bill
-// as incomplete, until the facts no longer matter, the missing copy returns, or an operator
-// accepts the loss.
+// A stage that times out produces a [Gap]: a record that some facts may be missing. Gaps are saved
+// and replicated. They raise the alarm "loss" and mark a bill as incomplete, until the facts
+// expire, the missing copy returns, or an operator accepts the loss.
 //
-// How the driver notices that too many copies are gone is explained in holders.go.
+// # Adding a new kind of stored state
 //
-// # Adding a kind
+//  1. Add a constant with its name to kind.go. The name is stored, so it can never change.
+//  2. Implement Kind in the package that owns the state. For monthly totals, use
+//     parts.Replicator, which already implements it; accounts.Bills is an example.
+//     To replicate other state, use package internal/cluster/peer.
+//  3. Create the kind in Node.wire, in internal/node/open.go, and start any goroutine
+//     that it needs in Node.run.
+//  4. Add it to the list of all kinds: Node.kinds, in internal/node/durable.go.
+//     The list is in the order of loading and restoring.
+//  5. Add it to mergeViews and addFacts in internal/node/merge_test.go, which checks
+//     that merging is idempotent, commutative and associative.
 //
-// Implement [Kind], add it to the list in package node, and add it to the suite of merge laws
-// there. Snapshots and loss reports then cover it.
+// The driver then loads, saves and hands over the new state and reports its losses, and package
+// internal/cluster/snapshot includes it in backups.
+//
+// # Files
+//
+//	kind.go      the Kind interface, and the names of the kinds
+//	driver.go    the stages and their deadlines
+//	tracker.go   the driver's decisions, without I/O
+//	holders.go   how lost copies are detected, with examples
+//	manifest.go  the file that records which state should exist
+//	exchange.go  reports between nodes
+//	gap.go       Gap; gaplog.go merges gaps, and losses.go has the driver's methods for them
+//	backup.go    support for snapshots
 package durable
 
 import (
@@ -43,57 +64,62 @@ const (
 	Allowances = "allowances"
 	Usage      = "usage"
 	Bill       = "bill"
-	GapLog     = "gaps" // the driver's own facts
-	// Configuration is only the kind of a gap: a node has forgotten the configuration in force.
+	GapLog     = "gaps" // the driver's own log of gaps
+	// Configuration is not a Kind. It labels the gap that is reported when a node has lost the
+	// cluster's configuration.
 	Configuration = "configuration"
 )
 
-// Kind is one sort of durable state. All methods are safe for concurrent use, and none is called
-// on the node's loop, except for Progress.
+// Kind is one type of durable state. All methods must be safe for concurrent use. Only Progress is
+// called on the node's main loop.
 type Kind interface {
 	Facts
-	// Describe returns what never changes about the kind.
+	// Describe returns the kind's constant properties.
 	Describe() Description
-	// Load reads the node's own disk, once, before the node serves. An error stops the start, so a
-	// damaged or missing file is reported in the result instead.
+	// Load reads the kind's files, once, before the node serves. An error aborts the start, so a
+	// damaged or missing file should be reported in Loaded instead.
 	Load() (Loaded, error)
-	// Save writes what has changed. final is set for the last call, after all requests have ended.
-	// Calls do not overlap. Without a data directory it does nothing. An error of the last call fails
-	// the stop, and one of another call is reported by a restore that waits for it.
+	// Save writes the changes to disk, and does nothing without a data directory. Calls do not
+	// overlap. final is true for the last call, after all requests have ended. An error from the
+	// final call makes the shutdown fail. An error from another call is reported only if a restore
+	// is waiting for that save.
 	Save(final bool) error
-	// Progress must be cheap, and must not wait for the disk or the loop.
+	// Progress returns the kind's current state. It must be cheap, and must not wait for the disk
+	// or the main loop.
 	Progress() Progress
-	// StopWaiting ends a catch-up that has taken too long. The kind then serves with what it has.
+	// StopWaiting ends a catch-up that has timed out. The kind must then serve with the state that
+	// it has.
 	StopWaiting()
-	// HandOver returns nil once nodes that stay have all that this one knows. It is called after the
-	// last request has ended, and returns an error when ctx ends first, or if no node stays.
+	// HandOver returns nil once nodes that keep running have all of this node's facts. It is called
+	// after the last request has ended. It returns an error if ctx ends first, or if no other node
+	// keeps running.
 	HandOver(ctx context.Context) error
 }
 
 // Facts is the part of a kind that snapshots use.
 type Facts interface {
-	// Export yields the facts that this node has, while it goes on serving. A chunk stands alone,
-	// gives times by the wall clock, and is about ChunkSize bytes or less. The caller may keep it.
-	// Chunks are stored in snapshots, so their format must stay readable by later releases.
+	// Export yields this node's facts while the node keeps serving. Each chunk is self-contained,
+	// uses wall clock times, and has at most about ChunkSize bytes. The caller may keep it. Chunks
+	// are stored in snapshots, so later releases must be able to read their format.
 	Export(ctx context.Context, scope Scope) iter.Seq2[[]byte, error]
-	// Merge takes in a chunk that any node of any cluster has exported. It is idempotent, commutative
-	// and associative, and it never lowers or removes anything, unless the chunk has a later removal.
-	// It keeps only the facts that this node is meant to hold, so a restore gives each chunk to every
-	// node. A chunk that it cannot read changes nothing.
+	// Merge applies a chunk that any node of any cluster has exported. It must be idempotent,
+	// commutative and associative, and must never lower or remove a value unless the chunk records
+	// a later removal. It keeps only the facts that are assigned to this node, so a restore sends
+	// each chunk to every node. An unreadable chunk must change nothing.
 	Merge(ctx context.Context, chunk []byte) error
 }
 
-// ChunkSize is the usual bound of a chunk.
+// ChunkSize is the usual maximum size of an exported chunk, in bytes.
 const ChunkSize = 256 << 10
 
 // Scope selects the facts to export. The zero value selects all that the node has.
 type Scope struct {
-	// Owned leaves out what the node holds only as a replica of a live peer. All nodes together still
-	// export every fact, but most of them only once.
+	// Owned excludes the facts that this node holds only as a replica for a live owner. Together,
+	// the nodes still export every fact, but most facts only once.
 	Owned bool
 }
 
-// Description is what the driver needs to know about a kind.
+// Description holds the constant properties of a kind.
 type Description struct {
 	Name string // one of the constants above
 	// Noun names the facts in a message, such as "the counts of keys".
@@ -101,43 +127,46 @@ type Description struct {
 	// Copies is how many nodes hold each fact, or 0 if all do. Facts may be lost if that many nodes
 	// lose their state at once.
 	Copies int
-	// SaveEvery is the shortest time between two regular saves, and so what a crash of all nodes loses.
+	// SaveEvery is the minimum interval between periodic saves, and therefore how much recent data
+	// is lost if all nodes crash.
 	SaveEvery time.Duration
 }
 
-// Loaded is what a kind has found on the disk.
+// Loaded is the result of loading a kind from disk.
 type Loaded struct {
-	// Found says that its files were there.
+	// Found is true if the kind's files exist.
 	Found bool
-	// Damage names the file that could not be read whole, and why. It is nil if nothing is missing.
+	// Damage names a file that could not be read completely, and the cause. It is nil if nothing is
+	// missing.
 	Damage error
-	// Extent is that of a file which is appended to.
+	// Extent is set by a kind with an append-only file.
 	Extent Extent
 }
 
-// Extent is the length of a file that only grows. Such a file still looks whole after it was cut, so
-// the manifest remembers how long it was. Other kinds leave it zero.
+// Extent is the length of an append-only file. Such a file still looks valid after truncation, so
+// the manifest records its length. Kinds without such a file leave it zero.
 type Extent struct {
-	// File is drawn at random whenever the file is written anew.
+	// File is a random ID that changes whenever the file is rewritten from the start.
 	File   uint64 `json:"file,string"`
 	Length int    `json:"length"`
 }
 
 // Progress is the present state of a kind at one node.
 type Progress struct {
-	// Waiting says what the node still has to fetch, in words for the readiness check. It is empty
-	// once the kind has caught up, and while it is not in use.
+	// Waiting describes what the node must still fetch from its peers, for the readiness check. It
+	// is empty once the kind has caught up, and while the kind is unused.
 	Waiting string
-	// Background says that the node is ready meanwhile, as when it gets its first key limits.
+	// Background is true if the catch-up does not block readiness, as when a running node gets its
+	// first key limits.
 	Background bool
-	// Until is when the last of the node's facts stops mattering, such as the end of the longest
-	// window. It is zero if there are none, and Forever for facts without an end.
+	// Until is when the last of the node's facts expires, such as the end of the longest window. It
+	// is zero if there are no facts, and Forever if some never expire.
 	Until time.Time
-	// Stored says that the kind has files, which the next Load must find.
+	// Stored is true if the kind has written files, which the next Load must find.
 	Stored bool
-	// Extent is what the next Load must find at least.
+	// Extent is the minimum file length that the next Load must find.
 	Extent Extent
 }
 
-// Forever is the Until of facts that have no end.
+// Forever is the Until of facts that never expire.
 var Forever = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)

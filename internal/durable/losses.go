@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// change edits the log, and has the change sent and saved soon.
+// change applies f to the log of gaps. If f reports a change, the log is soon sent to the peers and
+// saved.
 func (d *Driver) change(f func(now time.Time, log *gapLog) bool) {
 	d.update(func(t *tracker) {
 		if f(time.Now(), &t.gaps) {
@@ -57,8 +58,8 @@ func (d *Driver) List(kind string) []Gap {
 	return slices.DeleteFunc(slices.Clone(d.tracker.gaps), func(g Gap) bool { return g.Closed() || kind != "" && g.Kind != kind })
 }
 
-// Accept records an operator's consent to the open gaps with these IDs, or to all open ones if
-// there are no IDs. It returns them once that is saved here and sent to the peers.
+// Accept records that an operator accepts the open gaps with these IDs, or all open gaps if ids is
+// empty. It sends the accepted gaps to the peers, saves them, and returns them.
 func (d *Driver) Accept(ids []string) (accepted []Gap) {
 	d.change(func(now time.Time, log *gapLog) bool {
 		for _, g := range slices.Clone(*log) {

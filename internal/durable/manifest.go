@@ -26,7 +26,7 @@ type manifest struct {
 	Cluster string `json:"cluster"`
 	// Version rises with each save. It is the wall clock in ms, unless that has stepped back.
 	Version int64 `json:"version"`
-	// Since is that of [Driver.Since], in ms.
+	// Since is the value of [Driver.Since], in Unix milliseconds.
 	Since int64                   `json:"since,omitempty"`
 	Kinds map[string]manifestKind `json:"kinds"`
 	Gaps  gapLog                  `json:"gaps,omitempty"`
@@ -36,12 +36,12 @@ type manifestKind struct {
 	Generation uint64    `json:"generation,string"`
 	Stored     bool      `json:"stored,omitempty"` // see Progress
 	Extent     Extent    `json:"extent,omitzero"`
-	Until      time.Time `json:"until,omitzero"` // the latest of any node
+	Until      time.Time `json:"until,omitzero"` // when the last fact at any node expires
 	Holders    []holder  `json:"holders,omitempty"`
 }
 
-// readManifest returns an empty manifest if there is none, as on the disk of an older release, or
-// if it is of another cluster.
+// readManifest reads the manifest in dir. It returns an empty one if the file belongs to another
+// cluster, or is missing, as on the disk of an older release.
 func readManifest(dir, cluster string) (manifest, error) {
 	if dir == "" {
 		return manifest{}, nil
@@ -77,18 +77,19 @@ func writeManifest(dir string, m *manifest) error {
 	return atomicfile.Replace(atomicfile.File{Path: filepath.Join(dir, manifestFile), Data: append(text, '\n')})
 }
 
-// manifestEvery is the time between two saves of a manifest that has not changed, while a kind
-// with few copies has files. The rising version lets the peers notice an old disk.
+// manifestEvery is the interval at which an unchanged manifest is saved again, as long as a kind
+// that is not replicated to all nodes has files. The rising version lets peers detect a restart
+// from an old disk.
 const manifestEvery = 10 * time.Second
 
-// savedManifest is what the driver remembers of its last save.
+// savedManifest describes the driver's last attempt to save the manifest.
 type savedManifest struct {
 	fingerprint string
 	at          time.Time
 	failed      bool
 }
 
-// fingerprint is the part of a manifest whose change must be saved at once.
+// fingerprint summarizes the manifest fields whose changes must be saved immediately.
 func (m *manifest) fingerprint() string {
 	text := fmt.Appendln(nil, m.Gaps.digest(), m.Since)
 	for _, name := range slices.Sorted(maps.Keys(m.Kinds)) {
@@ -112,7 +113,8 @@ func (d *Driver) keepManifest(ctx context.Context, dirty <-chan struct{}) {
 	}
 }
 
-// saveManifest logs a failure. Most callers ignore it: the kinds share the disk, and raise their alarms.
+// saveManifest writes the manifest if it has changed or force is set, and logs a failure. Most
+// callers ignore the error, because the kinds use the same disk and raise their own alarms.
 func (d *Driver) saveManifest(force bool) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()

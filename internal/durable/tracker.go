@@ -9,25 +9,28 @@ import (
 	"time"
 )
 
-// unknownFor is how long a loss matters if nothing says when its facts end: the longest month.
+// unknownFor is how long a loss is reported if the expiry of the lost facts is unknown. It is the
+// length of the longest month.
 const unknownFor = 31 * 24 * time.Hour
 
-// report is what nodes tell each other about their durable state. Unknown fields are ignored.
+// report is the periodic message in which a node describes its durable state to its peers. Unknown
+// fields are ignored.
 type report struct {
-	Version int64                 `msgpack:"v"` // of the manifest on the disk
-	Loaded  int64                 `msgpack:"l"` // see sighting
+	Version int64                 `msgpack:"v"` // version of the sender's manifest
+	Loaded  int64                 `msgpack:"l"` // see observation
 	Started int64                 `msgpack:"s"`
 	Since   int64                 `msgpack:"b"` // see Driver.Since
 	Kinds   map[string]kindReport `msgpack:"k"`
-	Gaps    uint64                `msgpack:"g"` // the digest of the log
-	// Active says that the sender has something to keep track of, and so wants reports.
+	Gaps    uint64                `msgpack:"g"` // digest of the sender's log of gaps
+	// Active is true if the sender tracks unexpired facts or gaps, and therefore needs reports from
+	// its peers.
 	Active  bool `msgpack:"a"`
 	Leaving bool `msgpack:"x"`
 }
 
 type kindReport struct {
 	Generation uint64 `msgpack:"g"`
-	Until      int64  `msgpack:"u"` // ms of the wall clock, or 0
+	Until      int64  `msgpack:"u"` // Unix milliseconds, or 0
 	CaughtUp   bool   `msgpack:"c"`
 	HandedOver bool   `msgpack:"h"`
 }
@@ -43,8 +46,8 @@ func (r *report) observation(node, kind string) *observation {
 	}
 }
 
-// tracker makes the driver's decisions: when a catch-up has taken too long, and what is a gap. It is
-// pure. The times that it is given have both a wall and a monotonic reading.
+// tracker makes the driver's decisions: when a catch-up has timed out, and when to report a gap. It
+// does no I/O. The times passed to it must have both a wall clock and a monotonic reading.
 type tracker struct {
 	self                     string
 	began                    time.Time
@@ -65,10 +68,10 @@ type trackedKind struct {
 	Description
 	holders
 	generation   uint64
-	damage       error // of the files that this process found
+	damage       error // damage that this process found in the kind's files
 	progress     Progress
-	until        time.Time // the latest of any node
-	waitingSince time.Time // zero unless it is catching up
+	until        time.Time // when the last fact at any node expires
+	waitingSince time.Time // zero unless the kind is catching up
 	handedOver   bool
 }
 
@@ -81,11 +84,13 @@ func newTracker(now time.Time, self string, m *manifest) *tracker {
 	return t
 }
 
-// addKind compares what a kind has loaded with what the manifest expects. fresh is a random number.
+// addKind registers a kind, and compares its loaded state with the manifest to detect damage. fresh
+// is a random number, used if the kind needs a new generation.
 func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh uint64) *trackedKind {
 	k := &trackedKind{Description: d, generation: saved.Generation, damage: found.Damage, until: saved.Until}
 	k.holders = holders{copies: d.Copies, list: saved.Holders}
-	beforeStart := t.began.Add(-time.Nanosecond) // the holders have not been heard in this process, but their silence begins now
+	// No holder has reported to this process yet, so measure their silence from the start.
+	beforeStart := t.began.Add(-time.Nanosecond)
 	for i := range k.list {
 		k.list[i].lastSeen = beforeStart
 	}
@@ -107,7 +112,8 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 			k.until = t.began.Add(unknownFor)
 		}
 	}
-	// The last process may have stopped before it had listed itself. Its files are a copy all the same.
+	// The previous process may have stopped before it listed itself as a holder. Its files still
+	// count as a copy.
 	if k.damage == nil && saved.Stored && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self || x.Generation == k.generation }) {
 		k.list = append(k.list, holder{Node: t.self, Copy: Copy{k.generation, t.loaded}, lastSeen: beforeStart})
 	}
@@ -118,7 +124,8 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 	return k
 }
 
-// active reports whether there is anything to keep track of. Otherwise the node sends and saves nothing.
+// active reports whether any unexpired facts or gaps exist. If none do, the node sends and saves
+// nothing.
 func (t *tracker) active(now time.Time) bool {
 	return slices.ContainsFunc(t.kinds, func(k *trackedKind) bool { return now.Before(k.until) }) ||
 		slices.ContainsFunc(t.gaps, func(g Gap) bool { return now.Before(g.Expires) })
@@ -139,8 +146,8 @@ func (t *tracker) report(now time.Time) *report {
 	return r
 }
 
-// receive takes in a report. A node that is leaving keeps its list as it is: peers that stop at the same
-// time may have handed their facts to nobody.
+// receive processes a report. A leaving node does not update its lists of holders, because peers
+// that stop at the same time may not have handed their facts to any node.
 func (t *tracker) receive(now time.Time, from string, r *report) {
 	t.peers[from] = receivedReport{r, now}
 	if r.Since > 0 {
@@ -160,7 +167,8 @@ func (t *tracker) receive(now time.Time, from string, r *report) {
 	}
 }
 
-// step looks at the kinds' progress, which the caller has set. It returns the kinds that must stop waiting.
+// step checks each kind for losses, using the progress that the caller has set. It returns the
+// indexes of the kinds whose catch-up has timed out.
 func (t *tracker) step(now time.Time, view View) (overdue []int) {
 	silence := silentReports * reportEvery(len(view.Live))
 	maps.DeleteFunc(t.peers, func(_ string, p receivedReport) bool { return now.Sub(p.at) > silence })
@@ -200,7 +208,7 @@ func (t *tracker) overdue(now time.Time, k *trackedKind) bool {
 	return false
 }
 
-// timedOut records that a stage has ended without its result.
+// timedOut records a gap for a catch-up or handover that did not complete.
 func (t *tracker) timedOut(now time.Time, k *trackedKind, why string) {
 	if now.Before(k.until) {
 		id := fmt.Sprintf("%s-%08x", k.Name, uint32(k.generation)^uint32(t.started))
@@ -221,7 +229,7 @@ func (t *tracker) unlisted(now time.Time, k *trackedKind, live []string) (n int)
 	return n
 }
 
-// recoverGaps closes the gaps whose missing copies have been heard of again.
+// recoverGaps closes the gaps for which enough of the missing copies have reappeared.
 func (t *tracker) recoverGaps(now time.Time) {
 	for _, g := range slices.Clone(t.gaps) {
 		if g.Fatal == 0 || g.Closed() {
@@ -240,7 +248,7 @@ func (t *tracker) recoverGaps(now time.Time) {
 	}
 }
 
-// shouldReport reports whether the node should send reports.
+// shouldReport reports whether this node or a peer needs reports to be exchanged.
 func (t *tracker) shouldReport(now time.Time) bool {
 	for _, p := range t.peers {
 		if p.Active {
@@ -250,7 +258,7 @@ func (t *tracker) shouldReport(now time.Time) bool {
 	return t.active(now)
 }
 
-// anyPeerStays reports whether a live peer is not known to be leaving.
+// anyPeerStays reports whether some live peer has not announced that it is leaving.
 func (t *tracker) anyPeerStays(live []string) bool {
 	return slices.ContainsFunc(live, func(name string) bool {
 		p, seen := t.peers[name]
@@ -258,7 +266,7 @@ func (t *tracker) anyPeerStays(live []string) bool {
 	})
 }
 
-// manifest returns what is to be saved, without a version.
+// manifest returns the manifest to save. The caller sets its version.
 func (t *tracker) manifest(cluster string) *manifest {
 	m := &manifest{Format: manifestFormat, Cluster: cluster, Since: t.since, Kinds: map[string]manifestKind{}, Gaps: slices.Clone(t.gaps)}
 	for _, k := range t.kinds {
@@ -268,7 +276,8 @@ func (t *tracker) manifest(cluster string) *manifest {
 	return m
 }
 
-// listSelfAtStop lists this node for the facts that it got so shortly before its stop that no step has seen them.
+// listSelfAtStop adds this node as the holder of facts that arrived so shortly before shutdown that
+// no step has seen them.
 func (t *tracker) listSelfAtStop(now time.Time) {
 	for _, k := range t.kinds {
 		if len(k.list) == 0 && now.Before(k.progress.Until) {

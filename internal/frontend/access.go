@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// newAccessLog shows tenants as subak top does.
+// newAccessLog creates the access log. It identifies tenants by the same IDs and names as `subak
+// top`.
 func newAccessLog(cfg *config.Config, log *slog.Logger) *accesslog.Log {
 	return accesslog.New(accesslog.Config{
 		Node: cfg.Node.Name, Names: cfg.Usage.Names, Log: log,
@@ -19,7 +20,7 @@ func newAccessLog(cfg *config.Config, log *slog.Logger) *accesslog.Log {
 	})
 }
 
-// planAccessLog adds the step that changes the access log.
+// planAccessLog opens the configured access log, and adds the step that switches to it.
 func (e *changeSet) planAccessLog(c config.AccessLog) error {
 	requests := accesslog.Requests(max(0, slices.Index(c.Requests.Choices(), string(c.Requests))))
 	commit, discard, err := e.deps.access.Prepare(requests, c.File)

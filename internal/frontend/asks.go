@@ -10,16 +10,17 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// checkPath is where nginx and HAProxy ask about the requests that a key limit may match.
+// checkPath is the path at which nginx and HAProxy check the requests that a key limit may match.
 const checkPath = quota.Path + "/ask"
 
-// staleWarningEvery is how often an old snippet is mentioned in the log.
+// staleWarningEvery is the minimum time between two log warnings about an outdated proxy snippet.
 const staleWarningEvery = time.Minute
 
-// snippetWatch notices proxies whose snippet is older than the key limits.
+// snippetWatch detects proxies whose configuration snippet (from `subak snippet`) was generated for
+// key limits other than the current ones.
 type snippetWatch struct {
 	expected    atomic.Pointer[limitsDigest]
-	nextWarning atomic.Int64 // on the lease clock
+	nextWarning atomic.Int64 // earliest time of the next warning, on the lease clock
 }
 
 type limitsDigest struct {
@@ -40,7 +41,8 @@ func (s *snippetWatch) digestOf(limits *keylimit.Limits) string {
 	return d.text
 }
 
-// isCurrent reports whether a proxy knows the key limits in force, and warns if not.
+// isCurrent reports whether the snippet of the requesting proxy matches the current key limits, and
+// logs a warning if it does not.
 func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 	limits := deps.Keys.Limits()
 	if limits == nil {
@@ -56,7 +58,7 @@ func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 	return false
 }
 
-// serveProxies answers nginx and HAProxy.
+// serveProxies serves the quota requests and key limit checks of nginx and HAProxy.
 func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaHandler) {
 	if !q.authorize(w, r) {
 		return

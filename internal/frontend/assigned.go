@@ -18,39 +18,44 @@ import (
 	"github.com/subak-io/subak/internal/core"
 )
 
-// Envoys keep spending their quotas while the node restarts. A node that knows nothing of
-// them has to leave its whole base unused until they have run out. So it notes them in its
-// data directory before they leave, and its next life renews them without a gap.
+// quotaRecordFile is the file in the data directory that records the quotas assigned to Envoys.
 //
-// The note is not synced to disk. It counts only for a few seconds and only on the machine
-// and boot that wrote it, which also rules out old copies.
+// Envoys keep spending their quotas while the node restarts. Without a record of those quotas, the
+// restarted node must leave its entire base rate unused until they have expired. The node therefore
+// records assignments before it sends them, and the next incarnation renews them without
+// interruption.
+//
+// The file is not synced to disk. It is valid only for a few seconds, and only on the machine and
+// boot that wrote it, which also rules out old copies.
 
 const quotaRecordFile = "quotas.json"
 
-// quotaRecord is the content of that file.
+// quotaRecord is the content of quotaRecordFile.
 type quotaRecord struct {
 	At        int64                         `json:"at_ns"` // lease clock
 	Wall      time.Time                     `json:"wall"`
-	TTL       time.Duration                 `json:"ttl_ns"` // the longest that may be in force
-	Delegated map[string]allocator.Rate     `json:"carved"` // by budget: all that Envoys may be spending
-	Own       map[string]allocator.Rate     `json:"own"`    // by budget: the base less what is lent
+	TTL       time.Duration                 `json:"ttl_ns"` // the longest TTL of an assignment that may still be valid
+	Delegated map[string]allocator.Rate     `json:"carved"` // by budget: the total rate that Envoys may be spending
+	Own       map[string]allocator.Rate     `json:"own"`    // by budget: the node's base rate minus its loans to peers
 	Frontends map[string][]quota.Assignment `json:"doors"`
 }
 
-// spendable returns how long after the node's end Envoys may still use their quotas.
+// spendable returns how long Envoys may keep using their quotas after the node stops.
 func (a *quotaRecord) spendable() time.Duration { return quota.Config{TTL: a.TTL}.Hold() }
 
-// validFor returns how long the note is valid. It is written once a second.
+// validFor returns how long the record is valid after it was written. It is rewritten once a
+// second.
 func (a *quotaRecord) validFor() time.Duration { return a.spendable() + time.Second }
 
-// fresh reports whether both clocks agree that the note was written moments ago.
+// fresh reports whether the record is still valid according to both the lease clock and the wall
+// clock.
 func (a *quotaRecord) fresh(now int64, wall time.Time) bool {
 	age := time.Duration(now - a.At)
 	return age >= 0 && age < a.validFor() && (wall.Sub(a.Wall)-age).Abs() < time.Second
 }
 
-// formerQuotas sums the note up for the core. The node may have lent more after it wrote the
-// note, but nothing of what it was renewing.
+// formerQuotas summarizes the record by budget, for the core. The node may have lent more capacity
+// after it wrote the record, but never capacity that backed a quota which it was renewing.
 func (a *quotaRecord) formerQuotas() map[string]core.FormerQuotas {
 	renewed := map[string]allocator.Rate{}
 	for _, list := range a.Frontends {
@@ -67,14 +72,14 @@ func (a *quotaRecord) formerQuotas() map[string]core.FormerQuotas {
 	return all
 }
 
-// fit shrinks the assignments to the reserved rates. That is needed if the node had
-// borrowed, because loans end with the life that took them.
+// fit shrinks the recorded assignments to the rates that the core has reserved. This is needed if
+// the node had borrowed capacity, because loans end with the incarnation that took them.
 func (a *quotaRecord) fit(reserved map[string]allocator.Rate) {
 	byBudget := map[string][]*quota.Assignment{}
 	for _, list := range a.Frontends {
 		for i := range list {
 			x := &list[i]
-			if x.TTL != a.TTL { // a shorter one may rest on a loan that ends before the others do
+			if x.TTL != a.TTL { // an assignment with a shorter TTL may be backed by a loan that ends early
 				x.Rate = 0
 			}
 			byBudget[x.Budget] = append(byBudget[x.Budget], x)
@@ -85,18 +90,18 @@ func (a *quotaRecord) fit(reserved map[string]allocator.Rate) {
 	}
 }
 
-// quotaRecorder keeps the file for all doors.
+// quotaRecorder maintains quotaRecordFile for all frontends.
 type quotaRecorder struct {
 	deps      Deps
 	path      string // "" without a data directory
-	formerEnd int64  // when the quotas of a former life have run out; set before the doors open
+	formerEnd int64  // when the previous incarnation's quotas expire; set before the frontends open
 
 	mu      sync.Mutex
-	former  quotaRecord // of the life before; each door takes its part once
+	former  quotaRecord // the previous incarnation's record; each frontend removes its entry when it opens
 	current quotaRecord
 	written bool  // the file is up to date
-	warned  bool  // that it cannot be written
-	staleAt int64 // when the last file that was written stops counting
+	warned  bool  // a failure to write the file has been logged
+	staleAt int64 // when the last record that was written expires
 }
 
 func newQuotaRecorder(cfg *config.Config, deps Deps) *quotaRecorder {
@@ -107,8 +112,9 @@ func newQuotaRecorder(cfg *config.Config, deps Deps) *quotaRecorder {
 	return q
 }
 
-// DelegatedBefore returns how long after a start proxies may use quotas of a former life. It
-// cannot know of quota doors that were removed from the file in between.
+// DelegatedBefore returns how long after a start proxies may still use quotas that a previous
+// incarnation assigned. It cannot account for quota services that were removed from the
+// configuration between the two incarnations.
 func DelegatedBefore(cfg *config.Config) (longest time.Duration) {
 	for i := range cfg.Envoy {
 		if e := &cfg.Envoy[i]; e.Quota.Enabled {
@@ -121,8 +127,8 @@ func DelegatedBefore(cfg *config.Config) (longest time.Duration) {
 	return longest
 }
 
-// LoadQuotas reads the note of the life before and removes it, since this life will
-// outdate it. It must come before the first Set.
+// LoadQuotas reads the previous incarnation's quota record and deletes the file, which this
+// incarnation is about to make obsolete. It must be called before the first Set.
 func (m *Manager) LoadQuotas(c *core.Core, provisional bool) {
 	q := m.planners.recorder
 	q.formerEnd = q.deps.Now() + int64(DelegatedBefore(m.planners.startConfig))
@@ -143,7 +149,8 @@ func (m *Manager) LoadQuotas(c *core.Core, provisional bool) {
 	}
 }
 
-// connect gives the quota service of a name its former assignments, and the file.
+// connect gives the named quota service its assignments from the previous incarnation, and a
+// callback that records new ones.
 func (q *quotaRecorder) connect(name string, deps *quota.Deps) {
 	if deps.AnswerFrom = q.formerEnd; q.path == "" {
 		return
@@ -155,7 +162,8 @@ func (q *quotaRecorder) connect(name string, deps *quota.Deps) {
 	deps.Note = func(list []quota.Assignment) bool { return q.record(name, list) }
 }
 
-// record writes the file and reports whether the assignments may leave.
+// record writes a frontend's assignments to the file, and reports whether it is safe to send them
+// to the proxies.
 func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -168,7 +176,7 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 		a.TTL = max(a.TTL, x.TTL)
 	}
 	if a.TTL <= quota.ReportInterval {
-		return true // these run out before an Envoy is back: not worth waiting for a disk
+		return true // such short quotas expire before an Envoy reconnects, so skip the disk write
 	}
 	a.At, a.Wall = q.deps.Now(), time.Now()
 	a.Delegated, a.Own = map[string]allocator.Rate{}, map[string]allocator.Rate{}
@@ -186,12 +194,12 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 		q.warned = true
 		q.deps.Log.Warn("cannot save the Envoys' quotas in cluster.data_dir: a restart of this node will interrupt them", "err", err)
 	}
-	err = os.Remove(q.path) // an outdated note must not be believed
+	err = os.Remove(q.path) // the next incarnation must not trust an outdated record
 	return err == nil || errors.Is(err, fs.ErrNotExist) || a.At >= q.staleAt
 }
 
-// recordNone spares the next life from waiting for quotas, if they have all run out. The doors
-// must be drained.
+// recordNone writes an empty record if all quotas have expired, so that the next incarnation need
+// not wait for them. The frontends must have been drained.
 func (q *quotaRecorder) recordNone() {
 	now := q.deps.Now()
 	delegated := func(b gate.Budget) bool { return b.Limiter.Carved(now, nil) > 0 }
@@ -200,8 +208,8 @@ func (q *quotaRecorder) recordNone() {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	note := quotaRecord{At: now, Wall: time.Now(), TTL: quota.ReportInterval} // the TTL only sets how long the note is valid
-	_ = note.write(q.path)                                                    // without it, the next life waits
+	note := quotaRecord{At: now, Wall: time.Now(), TTL: quota.ReportInterval} // the TTL only sets how long the record is valid
+	_ = note.write(q.path)                                                    // if this fails, the next incarnation merely waits
 }
 
 func (q *quotaRecorder) upToDate() bool {

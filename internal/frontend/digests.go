@@ -1,15 +1,15 @@
 package frontend
 
-// FileDigest stands for something that each node reads from its own disk, and that must be the same
-// at all nodes.
+// FileDigest is the hash of data that each node reads from its own disk, and that must be equal at
+// all nodes: the prices, or a listener's team keys.
 type FileDigest struct {
-	// Listener is the name of the listener whose teams these are, or empty for the prices.
+	// Listener names the listener whose team keys were hashed. It is empty for the prices.
 	Listener string
 	Digest   uint64
 }
 
-// FileDigests returns the digests of the prices and the teams' keys in force. It is empty for a
-// node that has neither.
+// FileDigests returns the digests of the current prices and team keys. The result is empty if the
+// node has neither.
 func (m *Manager) FileDigests() []FileDigest {
 	m.mu.Lock()
 	defer m.mu.Unlock()

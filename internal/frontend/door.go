@@ -7,38 +7,39 @@ import (
 	"slices"
 )
 
-// A door is a socket and what stands behind it. Doors.mu guards it.
+// A frontend is a listening socket together with the service behind it. Manager.mu guards it.
 type frontend[K anyKind] struct {
 	*socket
 	kind K
 }
 
-// anyKind is what all kinds of door do alike.
+// anyKind has the methods of a frontend that do not depend on its configuration type.
 type anyKind interface {
 	listen(address string, at int, name string) (net.Listener, error)
-	// planner returns the door's own quota service, or nil.
+	// planner returns the frontend's own quota service, or nil.
 	planner() *planner
-	// close releases what the server does not own.
+	// close releases the frontend's resources other than its socket and server.
 	close()
 }
 
-// kind is a sort of door, configured by a C.
+// kind is a type of frontend (HTTP, Envoy or JSON) whose configuration has the type C.
 type kind[C any] interface {
 	anyKind
-	// prepare makes what the door needs for entry at of the file and for the limiters in
-	// force. It changes nothing that serves.
+	// prepare builds the frontend's next state from c and the current limiters. at is the index of
+	// c in the configuration file, for error messages. Requests are not affected until the renewal
+	// is committed.
 	prepare(c *C, at int) (renewal, error)
 }
 
-// A renewal is a prepared change of one door. Either commit or discard follows.
+// A renewal is a prepared change to one frontend. The caller must call either commit or discard.
 type renewal struct {
-	server  server // nil if the present one stays
-	restart string // for the log: what needs another server
+	server  server // nil if the current server is kept
+	restart string // for the log: the settings whose change requires a new server
 	commit  func()
 	discard func() // nil if there is nothing to release
 }
 
-// A leaver is a door or a server on its way out.
+// A retiree is a removed frontend or a replaced server that must still be drained and closed.
 type retiree struct {
 	name  string
 	drain func(context.Context) (cut bool)
@@ -47,21 +48,23 @@ type retiree struct {
 
 func nothingToClose() error { return nil }
 
-// leave refuses new connections from its return on.
+// leave stops accepting connections, and returns the retiree that drains the open ones.
 func (d *frontend[K]) leave() retiree {
 	d.stopAccepting()
 	return retiree{d.name, d.kind.planner().drainBefore(d.lease.drain), func() error { d.kind.close(); return d.close() }}
 }
 
-// changeSet collects the steps of a change to the doors, so that all or none are done.
+// changeSet collects the steps of a change to the frontends, so that either all of them are applied
+// or none.
 type changeSet struct {
 	deps     Deps
-	steps    []func(starter) // none can fail
+	steps    []func(starter) // steps cannot fail
 	undos    []func() error
 	retirees []retiree
 }
 
-// do returns what must be drained. start is nil before the node runs, when doors only open.
+// do applies the steps, and returns the retirees to drain. start is nil before the node runs; at
+// that stage frontends are only opened, never replaced.
 func (e *changeSet) do(start starter) []retiree {
 	for _, step := range e.steps {
 		step(start)
@@ -80,8 +83,8 @@ func (e *changeSet) log(what string, s *socket) {
 	e.deps.Log.Info(what, "listener", s.name, "address", s.listener.Addr().String())
 }
 
-// plan adds the steps that turn the open doors of one kind into the configured ones, and
-// returns those.
+// plan adds to e the steps that turn the open frontends of one kind into the configured ones. It
+// returns the frontends that will be open afterwards.
 func plan[C any, K kind[C]](e *changeSet, open []*frontend[K], configured []C, fresh func() K, where func(*C) (name, address string)) ([]*frontend[K], error) {
 	var frontends []*frontend[K]
 	gone := slices.Clone(open)
@@ -119,7 +122,7 @@ func plan[C any, K kind[C]](e *changeSet, open []*frontend[K], configured []C, f
 	return frontends, nil
 }
 
-// open binds the socket now, because that can fail.
+// open binds the socket immediately, because binding can fail and steps must not.
 func (d *frontend[K]) open(e *changeSet, r renewal, at int, name, address string) error {
 	l, err := d.kind.listen(address, at, name)
 	if err != nil {

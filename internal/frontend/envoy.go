@@ -16,15 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// envoyFrontend is a gRPC door for Envoys. Its rules and limiters are replaced in place; the
-// server and its connections stay, unless TLS or the choice of services changes.
+// envoyFrontend is a gRPC frontend for Envoys. Its rules and limiters are replaced in place. The
+// server and its connections are kept unless TLS or the set of services changes.
 type envoyFrontend struct {
 	deps     Deps
 	planners *planners
 	cfg      config.Envoy
 	rates    *envoy.Door // nil without the rate limit service
 	quota    *planner    // nil without the quota service
-	limits   *rateLimit  // nil without ratelimit
+	limits   *rateLimit  // nil unless the ratelimit section is configured
 
 	nodeServes func() bool
 }
@@ -63,7 +63,7 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 		return r, config.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
 	}
 	rates := d.rates
-	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always so for a new door
+	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always true for a new frontend
 		if rates = nil; service != nil {
 			rates = envoy.NewDoor(service)
 		}
@@ -83,14 +83,14 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 		if quotas == nil {
 			return
 		}
-		if err := quotas.Renew(qc, d.deps.Budgets()); err != nil { // it was checked before
+		if err := quotas.Renew(qc, d.deps.Budgets()); err != nil { // not expected: prepare has validated qc
 			d.deps.Log.Error("quota service keeps its previous rules and limits", "listener", c.Name, "err", err)
 		}
 	}
 	return r, err
 }
 
-// service returns the rate limit service in force, or nil.
+// service returns the current rate limit service, or nil.
 func (d *envoyFrontend) service() *envoy.Service {
 	if d.rates == nil {
 		return nil
@@ -98,7 +98,7 @@ func (d *envoyFrontend) service() *envoy.Service {
 	return d.rates.Service()
 }
 
-// nextService makes a rate limit service that continues the counters of the present one.
+// nextService creates a rate limit service that inherits the counters of the current one.
 func (d *envoyFrontend) nextService(name string, ec envoy.Config, limits *rateLimit) (*envoy.Service, error) {
 	if s := d.service(); s != nil && limits == d.limits {
 		return s.Renew(ec, d.deps.Budgets())
@@ -120,7 +120,7 @@ func (d *envoyFrontend) planner() *planner { return d.quota }
 
 func (d *envoyFrontend) close() { d.limits.close() }
 
-// newServer reads the TLS files. Of rates and quotas one may be nil.
+// newServer creates the gRPC server and reads its TLS files. Either rates or quotas may be nil.
 func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {
 	s := &grpcServer{log: d.deps.Log}
 	sc := envoy.ServerConfig{Ready: d.deps.Ready, Log: d.deps.Log, MaxAge: c.MaxAge, MaxAgeGrace: c.MaxAgeGrace}
@@ -142,14 +142,14 @@ func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, qu
 	return s, nil
 }
 
-// grpcServer is an envoy.Server as a server.
+// grpcServer adapts an envoy.Server to the server interface.
 type grpcServer struct {
 	*envoy.Server
 	files *tlsfiles.Files // nil without TLS
 	log   *slog.Logger
 }
 
-// Serve watches the TLS files for as long as it accepts.
+// Serve accepts connections, and meanwhile watches the TLS files for changes.
 func (s *grpcServer) Serve(l net.Listener) error {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()

@@ -1,17 +1,33 @@
-// Package frontend keeps the listeners of a node: those for HTTP, those for Envoys, and the
-// quotas that both assign to proxies.
+// Package frontend opens, reconfigures, drains and closes the ports at which requests reach a node.
 //
-// # Model
+// There are three kinds of frontend: HTTP listeners, the gRPC services for Envoy, and the JSON
+// endpoint that envoyproxy/ratelimit offers. Packages gate, envoy and quota decide on the requests.
+// This package only manages their life cycle, for package node, which calls [Manager].
 //
-// All doors have one life cycle (door.go). A door opens, is renewed for every epoch and every
-// reload, is drained, and closes. It is known by its address, and keeps as much as a change
-// allows: always the socket; the server and its connections unless TLS or the kind of service
-// changes; the counters, the backends' health and the quotas that were assigned. A change is
-// planned first, and then done at all doors or at none.
+// # Life cycle
+//
+// A frontend opens, is renewed at every config epoch and every reload, is drained, and closes. It
+// is identified by its address, and a renewal preserves as much as possible: always the socket; the
+// server and its connections unless TLS or the kind of service changes; and the counters, the
+// backends' health and the assigned quotas. A change is first planned, and then applied to all
+// frontends or to none.
+//
+// # Files
+//
+//	frontend.go          Manager, the entry point
+//	lifecycle.go         planning and applying a change
+//	socket.go            replacing a server without closing its socket
+//	listener.go          HTTP listeners; teams.go and prices.go reload their key files and prices
+//	envoy.go             Envoy frontends; ratelimit.go adds envoyproxy/ratelimit compatibility
+//	quotas.go            quotas for proxies; quota_record.go preserves them across a restart
+//	proxy_checks.go      key limit checks from nginx and HAProxy
+//	steering.go          backend probes and routing tables
+//	weights.go           exporting backend weights to Envoy, nginx and HAProxy
+//	warm.go              delaying requests just after a start
 //
 // # Concurrency
 //
-// Requests take no lock of this package. The methods of [Manager] are safe for concurrent use.
+// Requests take no lock in this package. The methods of [Manager] are safe for concurrent use.
 package frontend
 
 import (
@@ -37,27 +53,30 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 )
 
-// Deps is what the doors need of their node. The functions are called from any goroutine.
+// Deps holds the frontends' dependencies on the node. The functions may be called from any
+// goroutine.
 type Deps struct {
 	Log *slog.Logger
-	// Now is the lease clock. Relaxed is the cheaper reading of it that decisions use.
+	// Now reads the lease clock. Relaxed is a cheaper reading of the same clock, used for decisions
+	// on requests.
 	Now, Relaxed func() int64
-	// Tenant hashes a tenant's name, alike for all doors.
+	// Tenant hashes a tenant's name. All frontends use the same hash.
 	Tenant func(string) uint64
-	// Budgets returns the limiters in force, and Limit a budget's rate over all nodes.
+	// Budgets returns the current limiters. Limit returns a budget's cluster-wide rate.
 	Budgets func() gate.Budgets
 	Limit   func(budget string) allocator.Rate
-	// Keys has the key limits in force. It may be nil.
+	// Keys enforces the current key limits. It may be nil.
 	Keys *keylimit.Service
-	// Spending counts the calls to models. It may be nil.
+	// Spending records the cost of calls to models. It may be nil.
 	Spending *spending.Store
-	// CountsKeys reports whether the node knows its key limits, and can count them. It may be nil.
+	// CountsKeys reports whether the node has its key limits and is able to count against them. It
+	// may be nil.
 	CountsKeys func() bool
-	// Ready answers the health checks of Envoys.
+	// Ready provides the result of Envoy's health checks.
 	Ready func() (ok bool, reason string)
-	// OnCut is told of a usage report that was not believed.
+	// OnCut is called when a proxy's usage report is implausible and is not accepted in full.
 	OnCut func(quota.Cut)
-	// DrainMax, unless it is 0, takes the place of node.drain.
+	// DrainMax overrides node.drain unless it is 0.
 	DrainMax time.Duration
 	// Listen and Backends, if set, replace the system's network for the HTTP listeners.
 	Listen   func(address string) (net.Listener, error)
@@ -70,28 +89,28 @@ type Deps struct {
 	waitQueue *queue.Room
 }
 
-// Manager are all listeners of a node.
+// Manager owns all frontends of a node.
 type Manager struct {
 	deps     Deps
 	planners *planners
 	steering steeringWorkers
 
 	mu        sync.Mutex
-	cfg       *config.Config // in force
+	cfg       *config.Config // the configuration that was last applied
 	listeners []*frontend[*listener]
 	envoys    []*frontend[*envoyFrontend]
 	jsons     []*frontend[*jsonFrontend]
 	start     starter // nil until Serve
-	closed    bool    // the node leaves
+	closed    bool    // the node is stopping
 
-	retiring sync.WaitGroup // servers that are gone from the lists and drained
+	retiring sync.WaitGroup // counts the removed frontends and replaced servers that are still draining
 }
 
-// starter runs a part in the background, for as long as the node lives.
+// starter runs a function in a background goroutine, with a context that ends when the node stops.
 type starter = func(func(context.Context) error)
 
-// New returns a node's doors with none open. cfg is the file at the start, whose data
-// directory and gossip.term hold until the node ends.
+// New returns a manager with no open frontends. cfg is the configuration at startup. Its data
+// directory and gossip.term apply until the node stops.
 func New(cfg *config.Config, deps Deps) *Manager {
 	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Room)
 	deps.names = cfg.Usage.Names
@@ -99,9 +118,9 @@ func New(cfg *config.Config, deps Deps) *Manager {
 	return &Manager{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
 }
 
-// Set applies a configuration to all doors, or to none if one cannot be opened. A door with
-// the same address keeps its socket, and keeps its connections too if only its rules change.
-// A removed door is drained.
+// Set applies a configuration to all frontends, or to none if any cannot be opened. A frontend
+// whose address is unchanged keeps its socket, and also its connections if only its rules change. A
+// removed frontend is drained.
 func (m *Manager) Set(cfg *config.Config) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,11 +134,11 @@ func (m *Manager) Set(cfg *config.Config) error {
 	return nil
 }
 
-// Renew points every door to the limiters in force. That is a reload of the same file.
+// Renew switches every frontend to the current limiters, by applying the same configuration again.
 func (m *Manager) Renew() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.apply(m.cfg); err != nil { // it was applied before, and missing targets are not errors
+	if err := m.apply(m.cfg); err != nil { // not expected: this configuration was applied before, and a missing budget is no error
 		m.deps.Log.Error("the listeners keep their previous rules and limits", "err", err)
 	}
 }
@@ -157,7 +176,8 @@ func (m *Manager) apply(cfg *config.Config) error {
 	return nil
 }
 
-// Serve serves all doors, and from then on every new one, through start.
+// Serve starts the servers of all frontends through start, which is also used for frontends that
+// open later.
 func (m *Manager) Serve(start func(func(context.Context) error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -184,7 +204,8 @@ func (m *Manager) Serve(start func(func(context.Context) error)) {
 	start(m.deps.prices.run)
 }
 
-// sockets lists the listeners, then the doors for Envoys, then theirs for HTTP. ds.mu is held.
+// sockets returns the sockets of the HTTP listeners, the Envoy frontends and the JSON frontends, in
+// that order. The caller holds the manager's lock.
 func (m *Manager) sockets() (all []*socket) {
 	for _, d := range m.listeners {
 		all = append(all, d.socket)
@@ -198,7 +219,8 @@ func (m *Manager) sockets() (all []*socket) {
 	return all
 }
 
-// Addrs returns where the listeners accept, then the doors for Envoys, then theirs for HTTP.
+// Addrs returns the addresses of the HTTP listeners, the Envoy frontends and the JSON frontends, in
+// that order.
 func (m *Manager) Addrs() (addrs []net.Addr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,7 +230,7 @@ func (m *Manager) Addrs() (addrs []net.Addr) {
 	return addrs
 }
 
-// ReloadTLS reads the certificates of all doors now, without waiting for their periodic
+// ReloadTLS reloads the certificates of all frontends immediately, without waiting for the periodic
 // check.
 func (m *Manager) ReloadTLS() {
 	m.mu.Lock()
@@ -222,7 +244,7 @@ func (m *Manager) ReloadTLS() {
 
 const cutOff = "requests still under way were cut off; if they need longer, raise node.drain"
 
-// DrainMax returns how long requests may delay the end of a door.
+// DrainMax returns how long a closing frontend waits for requests in flight.
 func (m *Manager) DrainMax() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -231,7 +253,7 @@ func (m *Manager) DrainMax() time.Duration {
 
 func (m *Manager) drainMaxLocked() time.Duration { return cmp.Or(m.deps.DrainMax, m.cfg.Node.Drain) }
 
-// retire drains a server in the background. ds.mu is held.
+// retire drains and closes a retiree in the background. The caller holds the manager's lock.
 func (m *Manager) retire(d retiree) {
 	m.retiring.Add(1)
 	timeout := m.drainMaxLocked()
@@ -242,14 +264,14 @@ func (m *Manager) retire(d retiree) {
 		if d.drain(ctx) {
 			m.deps.Log.Warn("door closed: "+cutOff, "listener", d.name, "after", timeout)
 		}
-		_ = d.close() // drained: nothing is left to fail
+		_ = d.close() // an error is harmless after the drain
 		return nil
 	})
 }
 
-// end closes all listening sockets, forbids further changes and returns the doors to
-// drain. An open socket would queue connections that nobody answers, while a refused
-// client tries another node.
+// end closes all listening sockets, forbids further changes, and returns the frontends to drain. An
+// open socket would queue connections that are never served, whereas a client that is refused tries
+// another node.
 func (m *Manager) end() (all []retiree) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -269,8 +291,8 @@ func (m *Manager) end() (all []retiree) {
 	return all
 }
 
-// Drain refuses new connections, and waits for the requests under way and for the quotas
-// that were assigned, for at most DrainMax.
+// Drain refuses new connections, and waits up to DrainMax for requests in flight to finish and for
+// assigned quotas to expire.
 func (m *Manager) Drain() {
 	timeout := m.DrainMax()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -284,7 +306,7 @@ func (m *Manager) Drain() {
 		})
 	}
 	draining.Wait()
-	m.retiring.Wait() // each within its own DrainMax, begun earlier
+	m.retiring.Wait() // each retiree has its own, earlier, deadline
 	if m.AssignsQuotas() {
 		m.planners.recorder.recordNone()
 	}
@@ -299,7 +321,8 @@ func (m *Manager) Close() (err error) {
 	return err
 }
 
-// Collectors returns the metrics of whatever doors are open at a scrape.
+// Collectors returns Prometheus collectors that report on the frontends that are open at each
+// scrape.
 func (m *Manager) Collectors() []prometheus.Collector {
 	return append(accessCollectors(m.deps.access),
 		gate.NewCollector(listParts(m, &m.listeners, func(d *frontend[*listener]) *gate.Gate { return d.kind.gate.Load() })),
@@ -311,7 +334,8 @@ func (m *Manager) Collectors() []prometheus.Collector {
 	)
 }
 
-// listParts returns a function that lists one part of every door that has it.
+// listParts returns a function that applies part to every frontend, and collects the non-nil
+// results.
 func listParts[D, P any](m *Manager, frontends *[]D, part func(D) *P) func() []*P {
 	return func() (parts []*P) {
 		m.mu.Lock()

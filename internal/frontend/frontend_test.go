@@ -41,7 +41,8 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 60%}, {nam
 	return cfg
 }
 
-// open returns doors whose limiters are new at every renewal, and the parts that they start.
+// open returns a manager that gets new limiters at every renewal, and the list of background
+// functions that it starts.
 func open(t *testing.T, cfg *config.Config) (*Manager, *[]func(context.Context) error) {
 	t.Helper()
 	now := clock.NewBoot().Now
@@ -57,9 +58,9 @@ func open(t *testing.T, cfg *config.Config) (*Manager, *[]func(context.Context) 
 	return m, &parts
 }
 
-// Whatever else the node has to do, a door that is gone refuses connections from
-// the return of Set on, so that its address is free for the next reload; and
-// a server that comes to run only then ends in peace.
+// A removed frontend refuses connections as soon as Set returns, even if no background goroutine
+// has run yet, so that its address is free for the next reload. A server that starts only after its
+// removal exits without an error.
 func TestARemovedFrontendRefusesConnectionsAtOnce(t *testing.T) {
 	m, parts := open(t, parse(t, `listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low}}]`))
 	address := m.Addrs()[0].String()
@@ -75,7 +76,7 @@ func TestARemovedFrontendRefusesConnectionsAtOnce(t *testing.T) {
 	if len(*parts) != 2 {
 		t.Fatalf("%d parts, want the door's server and its end", len(*parts))
 	}
-	for _, part := range []func(context.Context) error{(*parts)[1], (*parts)[0]} { // the server comes last
+	for _, part := range []func(context.Context) error{(*parts)[1], (*parts)[0]} { // run the server last
 		if err := part(context.Background()); err != nil {
 			t.Error(err)
 		}
@@ -134,8 +135,8 @@ func TestAReloadThatFailsAtItsLastFrontendChangesNone(t *testing.T) {
 	}
 }
 
-// The listeners' own planner stays when a door for Envoys takes over, because its quotas have
-// yet to run out. It must not stay with limiters that are gone.
+// The HTTP listeners' own planner keeps running after an Envoy frontend's planner takes over,
+// because its quotas have not expired. It must still switch to the limiters of each new epoch.
 func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
 	without, _, _ := strings.Cut(steeredAndQuotas, "envoy:")
 	m, _ := open(t, parse(t, without))

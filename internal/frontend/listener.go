@@ -14,14 +14,14 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// listener is a door for HTTP requests. Its gate is replaced as a whole when rules or
-// limiters change; requests under way finish with the gate they met.
+// listener is an HTTP frontend. Its gate (the handler that admits or refuses requests) is replaced
+// when rules or limiters change. Requests in flight finish with the gate at which they started.
 type listener struct {
 	deps        Deps
 	cfg         config.Listener
 	keepsBodies bool                         // gate.Config.KeepsBodies of cfg
-	gate        atomic.Pointer[gate.Gate]    // nil until the door is open
-	quota       atomic.Pointer[quotaHandler] // nil unless it assigns quotas
+	gate        atomic.Pointer[gate.Gate]    // nil until the listener is open
+	quota       atomic.Pointer[quotaHandler] // nil unless the listener assigns quotas
 
 	snippets snippetWatch
 	keys     *keyFile // nil without auth
@@ -80,7 +80,8 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 	return r, err
 }
 
-// nextGate makes a gate that carries on what the present one has learned.
+// nextGate creates a gate that inherits the current gate's state, such as counters and backend
+// health.
 func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, error) {
 	gc.Steering = d.steering(l)
 	if g := d.gate.Load(); g != nil {
@@ -95,10 +96,10 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 	})
 }
 
-// checksOnly reports whether a listener has nothing to do but answer checks.
+// checksOnly reports whether a listener only serves check requests, and has no backends.
 func checksOnly(l *config.Listener) bool { return l.Check.Enabled && len(l.Backends) == 0 }
 
-// planner is nil: all listeners share one.
+// planner returns nil, because all HTTP listeners share one planner.
 func (*listener) planner() *planner { return nil }
 
 func (d *listener) close() { d.gate.Load().Close() }

@@ -12,24 +12,27 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// pricePollEvery is the time between two looks at the table of prices. A change shows at the second.
+// pricePollEvery is the polling interval for the price table file. A change takes effect once two
+// polls have seen it.
 const pricePollEvery = 2 * time.Second
 
-// prices follows the prices of the configuration, and their table.
+// prices holds the current model prices, and reloads them when the configuration or the price table
+// file changes.
 type prices struct {
 	pricing.Prices
 	log       *slog.Logger
-	fileNamed chan struct{} // gets a value when a configuration names a table
+	fileNamed chan struct{} // signalled when a configuration names a price table file
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	cfg     *config.Config
-	watch   *filewatch.Set // nil without a table
-	digest  uint64         // of the prices in force
-	problem string         // why the table in force is not the file's
+	watch   *filewatch.Set // nil without a price table file
+	digest  uint64         // hash of the current prices
+	problem string         // why the price table file could not be loaded, or ""
 }
 
-// planPrices reads the table now, because that can fail. A reload keeps a table that the node has
-// read, so that a file which is being replaced does not stop other changes.
+// planPrices reads the price table immediately, because reading can fail and steps must not. If the
+// same file was loaded before, a read error keeps the previous table, so that a file in the middle
+// of being replaced does not block other changes.
 func (e *changeSet) planPrices(cfg *config.Config) error {
 	p := e.deps.prices
 	p.mu.Lock()
@@ -59,12 +62,13 @@ func (e *changeSet) planPrices(cfg *config.Config) error {
 	return nil
 }
 
-// setLocked puts the prices of p.cfg in force, with a table that may be nil.
+// setLocked activates the prices of p.cfg combined with table, which may be nil.
 func (p *prices) setLocked(table *pricing.Table) {
 	list := p.cfg.PriceList(table)
 	p.Store(list)
 	if list != nil && len(p.cfg.Prices.Providers) == 0 {
-		// Providers that follow from a node's own backends may differ on purpose.
+		// Exclude providers that are derived from this node's backends from the digest, since they
+		// may differ between nodes on purpose.
 		written := *list
 		written.Providers, list = nil, &written
 	}
@@ -85,7 +89,8 @@ func (p *prices) run(ctx context.Context) error {
 	}
 }
 
-// poll reads without the lock, which the node's loop needs for its status.
+// poll reloads the price table if its file has changed. It reads the file without holding the lock,
+// which the node's main loop needs for the status.
 func (p *prices) poll() {
 	p.mu.Lock()
 	cfg, watch := p.cfg, p.watch
@@ -97,7 +102,7 @@ func (p *prices) poll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.cfg != cfg: // a reload has read it
+	case p.cfg != cfg: // a reload has read the file meanwhile
 	case err != nil:
 		p.problem = err.Error()
 		p.log.Error("prices.file is not usable; the previous prices stay in force", "err", err)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasBacklog reports whether a connection waits in the kernel to be accepted.
+// hasBacklog reports whether a connection is waiting in the kernel's accept queue.
 func hasBacklog(l net.Listener) (waiting bool) {
 	c, ok := l.(syscall.Conn)
 	if !ok {
@@ -19,7 +19,7 @@ func hasBacklog(l net.Listener) (waiting bool) {
 	if err != nil {
 		return false
 	}
-	_ = raw.Control(func(fd uintptr) { // fails where the socket is closed already
+	_ = raw.Control(func(fd uintptr) { // fails if the socket is already closed
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
 		waiting = n > 0
 	})

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// lateListener accepts only when somebody looks at its queue.
+// lateListener accepts a connection only when its accept queue is polled.
 type lateListener struct {
 	*net.TCPListener
 	accept func()
@@ -34,7 +34,7 @@ func TestAClosingSocketLetsItsBacklogBeAcceptedFirst(t *testing.T) {
 	}
 	defer client.Close()
 	for end := time.Now().Add(time.Minute); !hasBacklog(tcp) && time.Now().Before(end); {
-		time.Sleep(time.Millisecond) // the last packet of the handshake is on its way
+		time.Sleep(time.Millisecond) // wait for the last packet of the TCP handshake
 	}
 	l := &lateListener{TCPListener: tcp}
 	s, accepted := &socket{listener: l, lease: newServerLease(l, nil)}, false

@@ -25,7 +25,7 @@ type planner struct {
 	started  bool
 }
 
-// run assigns until the node or the service ends.
+// run assigns quotas until the node stops or the planner is drained.
 func (p *planner) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -33,14 +33,14 @@ func (p *planner) run(ctx context.Context) error {
 	return p.Run(ctx)
 }
 
-// drain stops assigning, and ends the service when all quotas have expired or ctx ends.
+// drain stops assigning quotas, and stops the service when all quotas have expired or ctx ends.
 func (p *planner) drain(ctx context.Context) (cut bool) {
 	defer p.end()
 	return p.Drain(ctx) != nil
 }
 
-// drainBefore returns a drain that lets the quotas run out first, while the Envoys are still
-// connected. p may be nil.
+// drainBefore returns a function that first drains p, while the Envoys are still connected, and
+// then calls drain. p may be nil.
 func (p *planner) drainBefore(drain func(context.Context) bool) func(context.Context) bool {
 	if p == nil {
 		return drain
@@ -51,23 +51,24 @@ func (p *planner) drainBefore(drain func(context.Context) bool) func(context.Con
 	}
 }
 
-// planners makes the quota services of a node. Doors.mu guards it, but for notes and fed.
+// planners creates the quota services of a node. Manager.mu guards all fields except recorder and
+// listenerService.
 type planners struct {
 	deps        Deps
 	startConfig *config.Config
 	recorder    *quotaRecorder
-	// countByName counts the services by the name of their door; bounded by the names that the
-	// configuration ever had.
+	// countByName counts the services created for each frontend name. Its size is bounded by the
+	// number of names that were ever configured.
 	countByName     map[string]int
-	proxies         *planner                      // plans for listeners where no door for Envoys does; or nil
-	listenerService atomic.Pointer[quota.Service] // the planner of the listeners
+	proxies         *planner                      // the HTTP listeners' planner if no Envoy frontend provides one; may be nil
+	listenerService atomic.Pointer[quota.Service] // the quota service that the HTTP listeners currently use
 }
 
 func newPlanners(cfg *config.Config, deps Deps) *planners {
 	return &planners{deps: deps, startConfig: cfg, recorder: newQuotaRecorder(cfg, deps), countByName: map[string]int{}}
 }
 
-// next checks a configuration, and returns the present planner, or a new one if that is nil.
+// next validates qc, and returns present, or a new planner if present is nil.
 func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if err := qc.Validate(); err != nil {
 		return nil, err
@@ -78,7 +79,8 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if present != nil {
 		return present, nil
 	}
-	// Quotas under an earlier name may not have expired, so names go NAME, NAME~2, ...
+	// Quotas of an earlier service with this name may still be valid, so successive services are
+	// named NAME, NAME~2, and so on.
 	if ps.countByName[qc.Name]++; ps.countByName[qc.Name] > 1 {
 		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.countByName[qc.Name])
 	}
@@ -92,7 +94,7 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	return &planner{Service: s, lifetime: lifetime, end: end}, nil
 }
 
-// startPlanners runs those that do not run yet.
+// startPlanners starts the planners that are not running yet.
 func startPlanners(start starter, all []*planner) {
 	for _, p := range all {
 		if !p.started {
@@ -102,9 +104,9 @@ func startPlanners(start starter, all []*planner) {
 	}
 }
 
-// forProxies returns the planner of the listeners. nginx and HAProxy get their quotas at a
-// listener. All listeners share one planner: that of the node's Envoys if there is one, since
-// two planners would each leave room for the other's demand.
+// forProxies returns the planner for nginx and HAProxy, which get their quotas at an HTTP listener.
+// All listeners share one planner. They use that of an Envoy frontend if there is one, because two
+// planners would each set capacity aside for the other's demand.
 func (ps *planners) forProxies(envoys []*frontend[*envoyFrontend]) (*planner, error) {
 	for _, d := range envoys {
 		if d.kind.quota != nil && !d.kind.cfg.Shadow {
@@ -123,20 +125,20 @@ func (ps *planners) forProxies(envoys []*frontend[*envoyFrontend]) (*planner, er
 
 func (ps *planners) proxiesConfig() (quota.Config, error) {
 	ttl, errTTL := ps.startConfig.ProxyTTL()
-	none, err := envoy.NewMatcher(envoy.Config{OnUnknown: gate.UnknownDeny}) // proxies name their classes
+	none, err := envoy.NewMatcher(envoy.Config{OnUnknown: gate.UnknownDeny}) // needs no rules: these proxies name the class in each request
 	return quota.Config{Name: "listeners", TTL: ttl, Matcher: none}, errors.Join(errTTL, err)
 }
 
-// quotaHandler answers quota.Path at one listener.
+// quotaHandler serves quota.Path at one HTTP listener.
 type quotaHandler struct {
 	service *quota.Service
-	peers   []netip.Prefix // empty only on a loopback address
+	peers   []netip.Prefix // trusted networks; empty only if the listener is on a loopback address
 	site    *samesite.Guard
 }
 
-// authorize answers a request that does not come from a trusted proxy.
+// authorize reports whether r comes from a trusted proxy. If not, it writes an error response.
 func (d *quotaHandler) authorize(w http.ResponseWriter, r *http.Request) bool {
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // no network contains an invalid address
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // an invalid address matches no network, so it is refused below
 	peer := from.Addr().Unmap().WithZone("")
 	if len(d.peers) > 0 && !slices.ContainsFunc(d.peers, func(p netip.Prefix) bool { return p.Contains(peer) }) {
 		w.Header().Set("Connection", "close")
@@ -154,10 +156,11 @@ func (d *quotaHandler) authorize(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-// renewQuotaHandlers points the listeners to the planner and limiters in force. ds.mu is held.
+// renewQuotaHandlers switches the HTTP listeners to the current planner and limiters. The caller
+// holds the manager's lock.
 func (m *Manager) renewQuotaHandlers() {
-	if p := m.planners.proxies; p != nil { // even if no listener uses it now: its quotas may still run
-		qc, _ := m.planners.proxiesConfig() // p was made from it, so neither call fails
+	if p := m.planners.proxies; p != nil { // even if no listener uses this planner, its quotas may still be valid
+		qc, _ := m.planners.proxiesConfig() // p was created from the same configuration, so neither call fails
 		_ = p.Renew(qc, m.planners.deps.Budgets())
 	}
 	for _, d := range m.listeners {
@@ -175,7 +178,7 @@ func (m *Manager) renewQuotaHandlers() {
 	}
 }
 
-// allPlanners lists those of the open doors. ds.mu is held.
+// allPlanners returns the planners of the open frontends. The caller holds the manager's lock.
 func (m *Manager) allPlanners() []*planner {
 	var all []*planner
 	for _, d := range m.envoys {
@@ -193,18 +196,20 @@ func (m *Manager) quotaServices() (services []*quota.Service) {
 	return services
 }
 
-// AssignsQuotas reports whether any door does.
+// AssignsQuotas reports whether any frontend assigns quotas to proxies.
 func (m *Manager) AssignsQuotas() bool { return len(m.quotaServices()) > 0 }
 
-// FeedQuotas brings the proxies' counts up to date for the next sample of demand.
+// FeedQuotas adds the proxies' request counts to the limiters, so that the next demand sample
+// includes them.
 func (m *Manager) FeedQuotas() {
 	if s := m.planners.listenerService.Load(); s != nil {
 		s.Feed()
 	}
 }
 
-// SuspendQuotas lets the Envoys keep their quotas if the next life can read them. It must
-// come before the node withdraws its demand, which would shrink them.
+// SuspendQuotas lets the Envoys keep their quotas across a restart, provided that the quota record
+// on disk is up to date. It must be called before the node withdraws its demand, which would shrink
+// the quotas.
 func (m *Manager) SuspendQuotas() {
 	if m.planners.recorder.upToDate() {
 		for _, s := range m.quotaServices() {

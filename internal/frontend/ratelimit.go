@@ -19,17 +19,19 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/source"
 )
 
-// rateLimit is the part of a door for Envoys that follows envoyproxy/ratelimit's configuration.
+// rateLimit is the part of an Envoy frontend that loads and enforces configuration in the format of
+// envoyproxy/ratelimit.
 type rateLimit struct {
 	*ratelimit.Service
 	log       *slog.Logger
 	collector prometheus.Collector
 
 	source ruleSource
-	stop   func() // waits for the follower; nil before the first
+	stop   func() // stops the goroutine that watches the source, and waits for it; nil until one is started
 }
 
-// ruleSource is where the configuration comes from. One of the two is set.
+// ruleSource is the source of the envoyproxy/ratelimit configuration: either a directory or an xDS
+// server.
 type ruleSource struct {
 	dir source.Dir
 	xds *source.XDS
@@ -53,7 +55,8 @@ func sourceOf(c *config.RateLimit) ruleSource {
 	}}
 }
 
-// nextRateLimit returns what the door is to have, which may be nil. It starts nothing.
+// nextRateLimit returns the rateLimit that the frontend needs under c, or nil if it needs none. It
+// starts no goroutine.
 func (d *envoyFrontend) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 	if c.RateLimit == nil {
 		return nil, nil
@@ -67,7 +70,8 @@ func (d *envoyFrontend) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 		return d.limits, nil
 	}
 	r := newRateLimit(c.Name, d.deps)
-	// A door without limits makes its node unready, and a reload may reach all nodes at once.
+	// Load the limits before the reload is committed. A frontend without limits makes its node
+	// unready, and a reload may reach all nodes at once.
 	if from := sourceOf(c.RateLimit); from.xds == nil && d.nodeServes() {
 		t, err := source.LoadDir(from.dir)
 		if err != nil {
@@ -78,7 +82,8 @@ func (d *envoyFrontend) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 	return r, nil
 }
 
-// follow puts c in force. After a change of the source, the old tree stays until there is a new one.
+// follow applies c and watches its source. After the source changes, the old rules apply until the
+// new ones are loaded.
 func (r *rateLimit) follow(c *config.RateLimit) {
 	r.Set(c.Settings)
 	from := sourceOf(c)
@@ -109,7 +114,8 @@ func (r *rateLimit) close() {
 	}
 }
 
-// RateLimits returns the services of the doors that have ratelimit, in the order of the file.
+// RateLimits returns the services of the frontends that have a ratelimit section, in configuration
+// order.
 func (m *Manager) RateLimits() (all []*ratelimit.Service) {
 	m.eachRateLimit(func(_ string, r *rateLimit) { all = append(all, r.Service) })
 	return all
@@ -125,7 +131,7 @@ func (m *Manager) eachRateLimit(visit func(name string, r *rateLimit)) {
 	}
 }
 
-// Unready says what a door still waits for, or is empty.
+// Unready returns the reason why a frontend is not ready, or "" if all are ready.
 func (m *Manager) Unready() (reason string) {
 	m.eachRateLimit(func(name string, r *rateLimit) {
 		if why := r.Unready(); why != "" {
@@ -135,7 +141,8 @@ func (m *Manager) Unready() (reason string) {
 	return reason
 }
 
-// Problems has a line for each door whose last rate limit configuration was refused.
+// Problems returns a message for each frontend whose latest rate limit configuration was rejected,
+// and for an unusable price table.
 func (m *Manager) Problems() (lines []string) {
 	m.eachRateLimit(func(name string, r *rateLimit) {
 		if why := r.Problem(); why != "" {
@@ -145,10 +152,10 @@ func (m *Manager) Problems() (lines []string) {
 	return append(lines, m.deps.prices.problems()...)
 }
 
-// rateLimitMetrics exports envoyproxy/ratelimit's metrics, each with its door's name.
+// rateLimitMetrics exports the metrics of envoyproxy/ratelimit, labelled with the frontend's name.
 type rateLimitMetrics struct{ *Manager }
 
-// Describe sends nothing, because the names are known only once they are used.
+// Describe sends nothing, because metric names are not known until they are first used.
 func (rateLimitMetrics) Describe(chan<- *prometheus.Desc) {}
 
 func (m rateLimitMetrics) Collect(out chan<- prometheus.Metric) {
@@ -156,27 +163,28 @@ func (m rateLimitMetrics) Collect(out chan<- prometheus.Metric) {
 	m.eachRateLimit(func(name string, r *rateLimit) {
 		all = append(all, prometheus.WrapCollectorWith(prometheus.Labels{"door": name}, r.collector))
 	})
-	for _, c := range all { // without the doors' lock, which the node's loop needs
+	for _, c := range all { // outside the manager's lock, which the node's main loop needs
 		c.Collect(out)
 	}
 }
 
-// jsonFrontend serves /json and /healthcheck for a door for Envoys.
+// jsonFrontend serves /json and /healthcheck over HTTP on behalf of an Envoy frontend.
 type jsonFrontend struct {
 	deps    Deps
-	at      int // of that door, in the file
+	at      int // index of the Envoy frontend in the configuration file
 	started bool
 	rates   atomic.Pointer[envoy.Door]
 }
 
-// jsonEntry is what a jsonFrontend is configured by.
+// jsonEntry is the configuration of a jsonFrontend.
 type jsonEntry struct {
 	name, address string
 	at            int
 	parent        *envoyFrontend
 }
 
-// planJSON must follow the plan of the doors for Envoys, whose commits then come first.
+// planJSON plans the JSON frontends. Call it after planning the Envoy frontends, so that those are
+// committed first.
 func (m *Manager) planJSON(e *changeSet, cfg *config.Config, envoys []*frontend[*envoyFrontend]) ([]*frontend[*jsonFrontend], error) {
 	var entries []jsonEntry
 	for i := range cfg.Envoy {
@@ -198,7 +206,7 @@ func (d *jsonFrontend) listen(address string, _ int, name string) (net.Listener,
 	return l, nil
 }
 
-// jsonTimeout bounds the reading of a request, and the writing of its answer.
+// jsonTimeout limits the time to read a request, and the time to write the response.
 const jsonTimeout = 10 * time.Second
 
 func (d *jsonFrontend) prepare(j *jsonEntry, _ int) (r renewal, err error) {
@@ -220,7 +228,7 @@ func (*jsonFrontend) planner() *planner { return nil }
 
 func (*jsonFrontend) close() {}
 
-// jsonServer is an http.Server as a server.
+// jsonServer adapts an http.Server to the server interface.
 type jsonServer struct{ *http.Server }
 
 func (jsonServer) ReloadTLS() error { return nil }

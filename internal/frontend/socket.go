@@ -13,35 +13,34 @@ import (
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
-// server is what accepts at a socket: HTTP of package gate, gRPC of package envoy.
+// server accepts connections at a socket. It is an HTTP or a gRPC server.
 type server interface {
-	// Serve accepts until Shutdown or Close.
+	// Serve accepts connections until Shutdown or Close is called.
 	Serve(net.Listener) error
-	// Shutdown accepts nothing more and waits for what is under way until ctx
-	// ends.
+	// Shutdown stops accepting, and waits for requests in flight until ctx ends.
 	Shutdown(ctx context.Context) error
-	// Close cuts everything off.
+	// Close closes all connections immediately.
 	Close() error
-	// ReloadTLS reads the certificates now, if there are any.
+	// ReloadTLS reloads the server's certificates, if it has any.
 	ReloadTLS() error
 }
 
-// socket is an address that a door listens on. The server there may be replaced:
-// meanwhile connections wait in the kernel's queue, and none is refused.
+// socket is the listening socket of a frontend. Its server can be replaced without refusing
+// connections, which wait in the kernel's accept queue meanwhile.
 type socket struct {
-	name     string // of the door
-	address  string // as configured; the socket is kept while that stays the same
+	name     string // the frontend's name
+	address  string // as configured; the socket is kept while this is unchanged
 	listener net.Listener
-	lease    *serverLease // guarded by Doors.mu
+	lease    *serverLease // guarded by Manager.mu
 }
 
-// serverLease is one server's time at a socket, and the listener that the server gets. Closing
-// it leaves the socket open for the next server.
+// serverLease is the net.Listener through which one server uses a socket. Closing it leaves the
+// socket open for the next server.
 type serverLease struct {
 	net.Listener
 	server    server
 	closed    atomic.Bool
-	accepting sync.Mutex // held by an Accept
+	accepting sync.Mutex // held during Accept
 }
 
 func newServerLease(l net.Listener, s server) *serverLease {
@@ -62,20 +61,21 @@ func (t *serverLease) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// Close ends the tenure: when it returns no Accept is under way, and none will be.
+// Close ends the lease. When it returns, no Accept is in progress, and later calls of Accept fail.
 func (t *serverLease) Close() error {
 	if t.closed.Swap(true) {
 		return nil
 	}
-	if l, ok := t.Listener.(interface{ SetDeadline(time.Time) error }); ok { // TCP and unix sockets have one
-		_ = l.SetDeadline(time.Now()) // fails where the socket is closed already
+	if l, ok := t.Listener.(interface{ SetDeadline(time.Time) error }); ok { // true for TCP and Unix sockets
+		_ = l.SetDeadline(time.Now()) // interrupts Accept; fails if the socket is already closed
 	}
 	t.accepting.Lock()
 	defer t.accepting.Unlock()
 	return nil
 }
 
-// run accepts until ctx or the tenure ends; drain should have come first.
+// run serves until ctx ends or the lease is closed. The end of ctx cuts off open connections, so
+// drain the server first.
 func (t *serverLease) run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = t.server.Close() })
 	defer stop()
@@ -86,17 +86,17 @@ func (t *serverLease) run(ctx context.Context) error {
 	return fmt.Errorf("node: listener at %s: %w", t.Addr(), err)
 }
 
-// handoverGrace is how long a replaced server runs before it is shut down. After shutdown,
-// net/http drops even the first request of a connection that it has accepted.
+// handoverGrace is how long a replaced server keeps running before it is shut down. After Shutdown,
+// net/http drops even the first request of a connection that it has already accepted.
 const handoverGrace = 200 * time.Millisecond
 
-// replaceServer replaces the socket's server, runs the new one through start, and returns a
-// function that drains the old one after grace.
+// replaceServer runs next on the socket, through start. It returns a function that waits for grace
+// and then drains the old server.
 func (s *socket) replaceServer(next server, grace time.Duration, start func(func(context.Context) error)) (drain func(context.Context) (cut bool)) {
 	before := s.lease
-	_ = before.Close() // it has no error
+	_ = before.Close() // never fails
 	if l, ok := s.listener.(interface{ SetDeadline(time.Time) error }); ok {
-		_ = l.SetDeadline(time.Time{}) // fails where it is closed, as the server will find
+		_ = l.SetDeadline(time.Time{}) // fails if the socket is closed, which the new server then reports
 	}
 	s.lease = newServerLease(s.listener, next)
 	start(s.lease.run)
@@ -109,22 +109,23 @@ func (s *socket) replaceServer(next server, grace time.Duration, start func(func
 	}
 }
 
-// backlogPolls bounds the wait for an empty queue, which a flood or a server that does not accept
-// would never bring.
+// backlogPolls limits how many times stopAccepting polls for an empty accept queue. The queue never
+// empties under a flood, or if the server is not accepting.
 const backlogPolls = 100
 
-// stopAccepting refuses new connections from its return on; drain waits for the others. Closing a socket
-// resets the connections in its queue, whose clients may have sent a POST that they cannot repeat.
+// stopAccepting closes the socket, but leaves accepted connections open. It first waits briefly for
+// the accept queue to empty, because closing a socket resets the queued connections, whose clients
+// may have sent a POST that they cannot retry.
 func (s *socket) stopAccepting() {
 	for i := 0; i < backlogPolls && hasBacklog(s.listener); i++ {
 		time.Sleep(time.Millisecond)
 	}
 	_ = s.lease.Close()
-	_ = s.listener.Close() // an error means that it is closed already
+	_ = s.listener.Close() // an error means that the socket is already closed
 }
 
-// drain stops accepting and waits for requests under way until ctx ends. It
-// reports whether some were cut off.
+// drain stops accepting, and waits for requests in flight until ctx ends. It reports whether any
+// were cut off.
 func (t *serverLease) drain(ctx context.Context) (cut bool) {
 	if err := t.server.Shutdown(ctx); err != nil {
 		_ = t.server.Close()

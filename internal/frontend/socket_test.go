@@ -15,8 +15,8 @@ type plain struct{ *http.Server }
 
 func (plain) ReloadTLS() error { return nil }
 
-// Clients that come while one server takes over from another wait a moment; none is
-// refused, and none meets a server that is gone.
+// Clients that connect while a server is being replaced wait briefly. None is refused, and none
+// reaches a stopped server.
 func TestNoConnectionIsRefusedWhileServersAreReplaced(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -16,17 +16,18 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// steeringWorkers runs what backends need beside the requests: probes, and the export of weights.
-// Doors.mu guards the lists.
+// steeringWorkers runs the listeners' background tasks: backend probes, weight exporters and key
+// file watchers. Manager.mu guards the slices.
 type steeringWorkers struct {
 	listeners []steering.Listener
 	exporters []*weightExporter
-	next      chan []worker // replaces the running workers; it has room for one list
+	next      chan []worker // delivers the next set of workers to run; capacity 1
 }
 
 type worker interface{ Run(context.Context) }
 
-// steering returns the steering of the door's next gate, or nil.
+// steering returns the backend selection settings for the listener's next gate, or nil if steering
+// is off.
 func (d *listener) steering(l *config.Listener) *gate.Steering {
 	if !l.Steering.On() {
 		return nil
@@ -38,7 +39,8 @@ func (d *listener) steering(l *config.Listener) *gate.Steering {
 	return s
 }
 
-// routeTable keeps the door's table if the backends are the same, and otherwise its ejections.
+// routeTable returns the listener's current routing table if the backends are unchanged. Otherwise
+// it returns a new table in which ejected backends stay ejected.
 func (d *listener) routeTable(l *config.Listener) *route.Table {
 	var old *route.Table
 	var before []config.Backend
@@ -63,7 +65,7 @@ func (d *listener) routeTable(l *config.Listener) *route.Table {
 	return table
 }
 
-// follow replaces the workers by those of the listeners in force.
+// follow replaces the running workers with those that the given listeners need.
 func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*listener]) {
 	s.listeners, s.exporters = nil, nil
 	var workers []worker
@@ -136,8 +138,8 @@ func exporters(l *config.Listener, table *route.Table) (all []*weightExporter) {
 	return all
 }
 
-// run runs the newest workers until ctx ends. The former ones stop first, so that two never
-// write the same file.
+// run runs the latest set of workers until ctx ends. The previous set stops first, so that two
+// workers never write the same file.
 func (s *steeringWorkers) run(ctx context.Context) error {
 	var workers []worker
 	for ctx.Err() == nil {
@@ -156,15 +158,16 @@ func (s *steeringWorkers) run(ctx context.Context) error {
 	return nil
 }
 
-// Steered returns the listeners that steer, for the core to plan.
+// Steered returns the listeners that have steering enabled, so that the core can plan their backend
+// weights.
 func (m *Manager) Steered() []steering.Listener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.steering.listeners
 }
 
-// Alarms names the backends that fail, the proxies that do not get their weights, and the
-// gateways whose costs are not booked.
+// Alarms reports unusable key files, failing backends, failed weight exports, untrusted proxies,
+// and Envoy domains whose reported costs are not charged.
 func (m *Manager) Alarms() []api.Alarm {
 	m.mu.Lock()
 	defer m.mu.Unlock()

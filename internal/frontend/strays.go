@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// MissingTargets warns of this node's rules whose budget or class is missing from doc, and of the
-// entries in its key limits that name no team of this node.
+// MissingTargets returns a warning for each of this node's rules whose budget or class is missing
+// from doc, and for each key limit entry in doc that names a team unknown to this node.
 func (m *Manager) MissingTargets(doc *epoch.Document) (warnings []string) {
 	if doc == nil {
 		return nil

@@ -14,21 +14,23 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// keyPollEvery is how often a key file is looked at. A change counts once two looks have seen it, so
-// a file that is empty for a moment while it is saved revokes nothing.
+// keyPollEvery is the polling interval for a team key file. A change takes effect once two polls
+// have seen it, so a file that is briefly empty while it is being saved revokes no keys.
 const keyPollEvery = 250 * time.Millisecond
 
-// keyFile follows the keys of a listener's teams, with or without node.watch: a revocation must
-// not depend on a reload, which a mistake elsewhere would stop.
+// keyFile watches and reloads the file with a listener's team keys. It does so regardless of
+// node.watch, because revoking a key must not depend on a configuration reload, which an unrelated
+// mistake could block.
 type keyFile struct {
 	auth    config.Auth
 	log     *slog.Logger
 	keys    teams.Keys
-	watch   *filewatch.Set         // belongs to Run
+	watch   *filewatch.Set         // used only by Run
 	problem atomic.Pointer[string] // what is wrong with the file, or nil
 }
 
-// keyFileOf returns the door's key file if the listener still names it, and nil if it names none.
+// keyFileOf returns the key file that l configures, or nil if l has none. It reuses the listener's
+// current keyFile if the auth settings are unchanged.
 func (d *listener) keyFileOf(l *config.Listener) (*keyFile, error) {
 	switch {
 	case l.Auth == nil:
@@ -40,8 +42,8 @@ func (d *listener) keyFileOf(l *config.Listener) (*keyFile, error) {
 	return f, f.read()
 }
 
-// read puts the usable keys of the file in force. Only a file that cannot be read leaves the
-// previous keys.
+// read activates the valid keys in the file. The previous keys are kept only if the file cannot be
+// read at all.
 func (f *keyFile) read() error {
 	list, err := f.auth.Read()
 	if list == nil {
@@ -66,7 +68,7 @@ func (f *keyFile) read() error {
 	return err
 }
 
-// Run follows the file until ctx ends.
+// Run polls the file for changes until ctx ends.
 func (f *keyFile) Run(ctx context.Context) {
 	ticker := time.NewTicker(keyPollEvery)
 	defer ticker.Stop()
@@ -89,7 +91,8 @@ func (f *keyFile) poll() {
 	}
 }
 
-// keyAlarms names the key files that cannot be read, and their ignored lines and weak keys. ds.mu is held.
+// keyAlarms reports key files that are unreadable, or have ignored lines or weak keys. The caller
+// holds the manager's lock.
 func (m *Manager) keyAlarms() []api.Alarm {
 	var problems []string
 	for _, d := range m.listeners {

@@ -37,7 +37,7 @@ func TestAnInvalidLineDoesNotBlockRevocationsAndRaisesAnAlarm(t *testing.T) {
 		if step.text != "" {
 			save(step.text)
 			listener.keys.poll()
-			listener.keys.poll() // a change counts at the second look
+			listener.keys.poll() // a change takes effect at the second poll
 		}
 		for key, want := range step.admitted {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/v1/models", nil)

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// KnownTenants says which tenants requests can have, with the team files as they are in force.
+// KnownTenants returns the tenants that requests can have, given the current configuration and team
+// key files.
 func (m *Manager) KnownTenants() config.KnownTenants {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -20,8 +21,9 @@ func (m *Manager) KnownTenants() config.KnownTenants {
 	return m.cfg.KnownTenants(lists)
 }
 
-// KeyEntryAlarms names the key limits in force that have an entry for a team which does not exist.
-// Either side may change at any time, so the check of the file is not enough.
+// KeyEntryAlarms reports the current key limits that have an entry for a team that does not exist.
+// Key limits and team files can each change at any time, so validating the configuration file is
+// not enough.
 func (m *Manager) KeyEntryAlarms() []api.Alarm {
 	var limits []policy.Limit
 	if inForce := m.deps.Keys.Limits(); inForce != nil {

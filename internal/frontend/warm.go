@@ -7,28 +7,31 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// A restarted node has no share until its peers have heard of it. A balancer without health
-// checks sends it requests as soon as the port is open, and their clients would get 429 far below
-// the limit. So for a moment a reverse proxy lets such requests wait for their tokens. It must
-// accept them first: a node borrows only for demand that it has seen.
-// Other doors answer at once: their callers have short timeouts, and a fallback.
+// These constants control the warm-up after a start.
+//
+// A restarted node has no share of the limit until its peers have received its gossip. A load
+// balancer without health checks sends it requests as soon as the port is open, and clients would
+// get 429 far below the limit. A reverse proxy listener therefore briefly lets such requests wait
+// for tokens. It must accept them first, because a node borrows capacity only for demand that it
+// has seen. Other frontends respond immediately, since their callers have short timeouts and a
+// fallback.
 const (
 	warmMax  = 1500 * time.Millisecond
 	warmPoll = 10 * time.Millisecond
 )
 
-// warmUp ends that wait if no share has come within warmMax, and otherwise when the
-// share is as old as the wait for it was long.
+// warmUp ends the period after a start in which requests may wait for tokens. It does so after
+// warmMax if the node gets no share. If a share arrives after a time t, it waits for another t.
 func (m *Manager) warmUp(ctx context.Context) error {
 	defer m.deps.waitQueue.SetCold(false)
 	if waited, ok := await(ctx, m.isWarm); ok {
-		pause(ctx, waited) // buckets begin empty, and must pay for all that has queued up
+		pause(ctx, waited) // buckets start empty, and need time to collect tokens for the queued requests
 	}
 	return nil
 }
 
-// onceKeysCount returns run, delayed until the node knows its rules and counts its keys, or warmMax
-// is over. Until then a request cannot even be charged, so it stays in the kernel's queue.
+// onceKeysCount wraps run so that it starts when the node is able to count keys, or after warmMax.
+// A request cannot be charged before that, so it stays in the kernel's accept queue.
 func (m *Manager) onceKeysCount(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		await(ctx, m.countsKeys)
@@ -51,7 +54,8 @@ func (m *Manager) isWarm() bool {
 	return len(budgets) == 0
 }
 
-// await reports whether something came true within warmMax, and after how long.
+// await polls isTrue for up to warmMax. It returns how long it waited, and whether isTrue returned
+// true.
 func await(ctx context.Context, isTrue func() bool) (waited time.Duration, ok bool) {
 	for ; !isTrue(); waited += warmPoll {
 		if waited >= warmMax || !pause(ctx, warmPoll) {
@@ -61,7 +65,7 @@ func await(ctx context.Context, isTrue func() bool) (waited time.Duration, ok bo
 	return waited, true
 }
 
-// pause reports whether ctx has outlasted d.
+// pause sleeps for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
-// This part hands a node's split to a proxy that sends the requests itself: Envoy, nginx
-// or HAProxy.
+// This file exports a node's backend weights to a proxy that forwards the requests itself: Envoy,
+// nginx or HAProxy.
 
 const (
 	weightPollEvery = 200 * time.Millisecond
@@ -27,8 +27,8 @@ type weightedServer struct {
 	Weight        float64
 }
 
-// scaled returns an integer weight. A server that is up gets at least 1, so that the proxy can
-// fail over to it without the node.
+// scaled returns the weight multiplied by the given factor, as an integer. A server that is up gets
+// at least 1, so that the proxy can fail over to it without the node's help.
 func (s weightedServer) scaled(scale float64) int {
 	if s.Weight == 0 {
 		return 0
@@ -36,9 +36,9 @@ func (s weightedServer) scaled(scale float64) int {
 	return max(1, int(math.Round(s.Weight*scale)))
 }
 
-// weightedProxy is a receiver of weights.
+// weightedProxy is a proxy whose backend weights can be set.
 type weightedProxy interface {
-	// Apply changes nothing if the proxy has these weights already.
+	// Apply sets the weights. It changes nothing if the proxy already has them.
 	Apply(context.Context, []weightedServer) error
 }
 
@@ -46,16 +46,18 @@ type weightedProxy interface {
 type weightExporter struct {
 	Proxy   weightedProxy
 	Servers []weightedServer
-	// Weights returns the present weights in the order of Servers, or none if they are unknown.
+	// Weights returns the current weights in the order of Servers, or an empty slice if they are
+	// unknown.
 	Weights func() []float64
-	// Interval is the time between two updates. The loss of a server does not wait for it.
+	// Interval is the time between two updates. When a server goes down, the update is sent without
+	// waiting for the interval.
 	Interval time.Duration
 
 	err atomic.Pointer[error]
 }
 
-// Run exports until ctx ends. The proxy then keeps its last weights, as it does while all
-// servers seem to be down.
+// Run exports the weights until ctx ends. The proxy keeps its last weights after that, and also
+// while all servers appear to be down.
 func (e *weightExporter) Run(ctx context.Context) {
 	ticker := time.NewTicker(weightPollEvery)
 	defer ticker.Stop()
@@ -92,8 +94,8 @@ func (e *weightExporter) Err() error {
 	return nil
 }
 
-// replaceFile writes a file unless it has that content. It renames a new file, so that no reader
-// sees half of it, and because Envoy watches only for renames.
+// replaceFile writes a file unless it already has the given content. It renames a temporary file,
+// so that readers never see a partial file, and because Envoy watches only for renames.
 func replaceFile(path string, content []byte) (changed bool, err error) {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return false, nil

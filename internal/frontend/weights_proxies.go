@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// envoyWeights gets a file for its endpoint discovery service (EDS).
+// envoyWeights exports weights as a file for Envoy's endpoint discovery service (EDS).
 type envoyWeights struct{ File, Cluster string }
 
 // Apply implements [weightedProxy]. It omits servers that are down: if most were marked unhealthy,
@@ -42,13 +42,14 @@ func (e envoyWeights) Apply(_ context.Context, servers []weightedServer) error {
 	return err
 }
 
-// nginxWeights gets a file of server lines to include in an upstream block.
+// nginxWeights exports weights as a file of server lines, to be included in an nginx upstream
+// block.
 type nginxWeights struct {
 	File string
-	// Reload is a command and its arguments. It may be empty.
+	// Reload is the command, with arguments, that makes nginx read the file. It may be empty.
 	Reload []string
 
-	loaded bool // nginx has read the file as it is
+	loaded bool // nginx has loaded the file's current content
 }
 
 // Apply implements [weightedProxy].
@@ -74,10 +75,12 @@ func (n *nginxWeights) Apply(ctx context.Context, servers []weightedServer) erro
 	return nil
 }
 
-// haproxyWeights gets commands at its runtime socket. Its servers must have the backends' names.
+// haproxyWeights exports weights through HAProxy's runtime socket. The servers in HAProxy must have
+// the same names as the listener's backends.
 type haproxyWeights struct{ Network, Address, Backend string }
 
-// Apply implements [weightedProxy]. It reads the weights each time, because a reload resets them.
+// Apply implements [weightedProxy]. It reads HAProxy's current weights every time, because a reload
+// of HAProxy resets them.
 func (h haproxyWeights) Apply(ctx context.Context, servers []weightedServer) error {
 	var raise, lower []string
 	for _, s := range servers {
@@ -95,7 +98,7 @@ func (h haproxyWeights) Apply(ctx context.Context, servers []weightedServer) err
 			lower = append(lower, command)
 		}
 	}
-	for _, command := range append(raise, lower...) { // in this order, some server always has weight
+	for _, command := range append(raise, lower...) { // raise weights first, so that they are never all 0
 		reply, err := h.command(ctx, command)
 		if err != nil {
 			return err

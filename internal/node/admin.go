@@ -17,14 +17,15 @@ import (
 	"github.com/subak-io/subak/internal/node/changes"
 )
 
-// admin is the node as the admin interface sees it.
+// admin combines the components that together implement web.Backend, the admin interface's view of
+// the node.
 type admin struct {
 	*Node
 	*changes.Manager
 	*accounts.Accounts
 }
 
-// facts gathers what the parts know for the status.
+// facts collects the input for the status from all components.
 func (n *Node) facts(t loop.Turn) status.Facts {
 	keys, keyAlarms := n.keys.Status()
 	reload := n.reloader.Status(t)
@@ -59,8 +60,8 @@ func (n *Node) Ready() (bool, string) {
 	return s.Ready, s.Reason
 }
 
-// Healthy implements web.Backend: only a loop that stalls for ten seconds
-// is a reason to restart the process.
+// Healthy implements web.Backend. It fails only if the main loop has been stalled for ten seconds,
+// since nothing else justifies restarting the process.
 func (n *Node) Healthy() (bool, string) {
 	if silent := n.watchdog.sinceLastBeat(n.clock.Now()); silent > 10*time.Second {
 		return false, fmt.Sprintf("the decision loop has been stalled for %.0f s", silent.Seconds())
@@ -68,8 +69,8 @@ func (n *Node) Healthy() (bool, string) {
 	return true, "the decision loop runs"
 }
 
-// Freeze implements web.Backend: the kill switch returns the node to its own
-// base with no peer's help.
+// Freeze implements web.Backend. Freezing is a kill switch that returns the node to its own base
+// rate, without help from any peer.
 func (n *Node) Freeze(on bool) error {
 	if !n.calls.Do(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.refreshStatus(t) }) {
 		return loop.ErrBusy
@@ -77,7 +78,8 @@ func (n *Node) Freeze(on bool) error {
 	return nil
 }
 
-// Sums implements web.Backend. A loop that does not answer leaves a gap in the history.
+// Sums implements web.Backend. If the main loop does not respond, it returns nil, which leaves a
+// gap in the history.
 func (n *Node) Sums() []api.Sum {
 	sums, _ := loop.Query(n.calls, func(t loop.Turn) ([]api.Sum, error) { return n.board.Sums(t), nil })
 	return sums
@@ -98,8 +100,8 @@ func (n *Node) Steering() (api.Steering, error) {
 	})
 }
 
-// Reach implements web.Backend: it probes the seeds and asks peers to probe this node. It
-// does not need the loop.
+// Reach implements web.Backend. It probes the seeds, and has peers probe this node. It does not use
+// the main loop.
 func (n *Node) Reach(ctx context.Context) (api.Reach, error) {
 	r, err := n.gossip.Reach(ctx)
 	if errors.Is(err, gossip.ErrBusy) {

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// alarmText returns the words of a standing alarm, empty if there is none.
+// alarmText returns the message of the node's alarm of this kind, or "" if there is none.
 func (l *testNode) alarmText(kind api.AlarmKind) string {
 	for _, a := range l.status().Alarms {
 		if a.Kind == kind {
@@ -23,7 +23,7 @@ func (l *testNode) alarmText(kind api.AlarmKind) string {
 	return ""
 }
 
-// copyDir copies the state file of a node, as a cloned machine has it.
+// copyDir copies a node's state file, as cloning its machine would.
 func copyDir(t *testing.T, from, to string) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(from, "state.json"))
@@ -70,12 +70,12 @@ func TestOneOfTwoDuplicateNodesYieldsAndBothReportIt(t *testing.T) {
 	t.Logf("%s\n%s", gone.alarmText(api.AlarmDuplicateNode), stays.alarmText(api.AlarmDuplicateNode))
 }
 
-// yielded asks the loop.
+// yielded reports whether the node has given way to a duplicate node with the same name.
 func (n *Node) yielded() bool {
 	return n.calls.Is(func(t loop.Turn) bool { return t.Core.Duplicate().Yielded })
 }
 
-// A flag that is left on must not begin a second history.
+// A bootstrap flag that is left set must not start a second lineage.
 func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 	t.Parallel()
 	first := t.TempDir()
@@ -92,7 +92,7 @@ func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 		name      string
 		file      []byte
 		remembers bool
-		reason    string // of not being ready
+		reason    string // why the node is not ready
 	}{
 		{"the memory is whole", completed, true, "quarantine"},
 		{"the memory is torn", completed[:len(completed)/2], false, "this node remembers none"},
@@ -103,7 +103,7 @@ func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, "state.json"), c.file, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			again := begin(t, setup{name: "a", dir: dir}) // state: new still
+			again := begin(t, setup{name: "a", dir: dir}) // the configuration still has state: new
 			s := again.status()
 			if s.Ready || !strings.Contains(s.Reason, c.reason) || s.Provisional == c.remembers || s.Budgets[0].Ceiling != 0 {
 				t.Errorf("ready %v: %s; provisional %v, ceiling %v", s.Ready, s.Reason, s.Provisional, s.Budgets[0].Ceiling)
@@ -127,7 +127,7 @@ func TestAnOldCopyOfThePersistedStateIsReportedAndNotUsed(t *testing.T) {
 	backup := t.TempDir()
 	copyDir(t, dirs[2], backup)
 	nodes[2].end()
-	later := begin(t, setup{name: "c", dir: dirs[2], seed: seed, existing: true}) // a life that the backup does not know
+	later := begin(t, setup{name: "c", dir: dirs[2], seed: seed, existing: true}) // an incarnation that is newer than the backup
 	eventually(t, "c is back, and for so long that no peer hands out older rows", func() bool {
 		s := later.status()
 		return s.Ready && s.Uptime > 2.5 && later.liveMembers() == 3

@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
 
-// firstQuota opens a stream with a report of five seconds and returns the first rate that
-// it is assigned, in requests per second. The stream stays open.
+// firstQuota opens a quota stream, reports five seconds of usage, and returns the first assigned
+// rate in requests per second. The stream stays open.
 func (l *testNode) firstQuota(t *testing.T, allowed, denied uint64) float64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

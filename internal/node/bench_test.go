@@ -13,9 +13,9 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// BenchmarkDemandStep is the time from a demand step at one of five whole nodes
-// on loopback (real gossip, encrypted) to 99 % of its new target in the data
-// plane, in milliseconds and in ticks.
+// BenchmarkDemandStep measures the time from a step in demand at one of five nodes until its
+// limiter reaches 99% of the new target, in milliseconds and in ticks. The nodes use real,
+// encrypted gossip on loopback.
 func BenchmarkDemandStep(b *testing.B) {
 	nodes := benchCluster(b)
 	var level [5]atomic.Int64 // offered units per millisecond
@@ -45,7 +45,7 @@ func BenchmarkDemandStep(b *testing.B) {
 		total += time.Since(start)
 		worst = max(worst, time.Since(start))
 		level[busy].Store(0)
-		pause(time.Second) // until the loans are back
+		pause(time.Second) // wait for the loans to be returned
 	}
 	ms := float64(total.Microseconds()) / 1000 / float64(steps)
 	b.ReportMetric(ms, "ms/step")
@@ -56,7 +56,7 @@ func BenchmarkDemandStep(b *testing.B) {
 
 func pause(d time.Duration) { <-time.After(d) }
 
-// offer decides requests at the given level until stop.
+// offer submits requests to the limiter at the given level until stop is closed.
 func offer(n *Node, level *atomic.Int64, stop <-chan struct{}) {
 	pace := time.NewTicker(time.Millisecond)
 	defer pace.Stop()

@@ -17,13 +17,14 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// pricedGateway is what the nodes of a test share. Each answer has 1,000 tokens in, of which 400
-// are cached, and 1,000 out. At the first prices, that costs 0.0015 + 0.0005 + 0.01 dollars.
+// pricedGateway holds the files and the fake model provider that the nodes of a test share. Each
+// response reports 1,000 input tokens, of which 400 are cached, and 1,000 output tokens. At the
+// initial prices, a call costs 0.0015 + 0.0005 + 0.01 dollars.
 type pricedGateway struct {
 	t              *testing.T
 	dir, url, seed string
-	calls          string       // further fields of the budget for calls
-	held           atomic.Int64 // calls that wait for release
+	calls          string       // extra YAML fields for the budget that limits calls
+	held           atomic.Int64 // calls that are blocked until release is closed
 	release        chan struct{}
 }
 
@@ -63,7 +64,8 @@ func (g *pricedGateway) price(output string) {
 	g.write("prices.json", `{"lark": {"input_cost_per_token": 2.5e-06, "cache_read_input_token_cost": 1.25e-06, "output_cost_per_token": `+output+`}}`)
 }
 
-// start begins the month on a day that is far from today, so that no test sees it end.
+// start starts a node. Its billing month begins on a day far from today, so that the month does not
+// end during a test.
 func (g *pricedGateway) start(name, cluster, nodes string) *testNode {
 	l := beginText(g.t, setup{name: name}, fmt.Sprintf(`
 cluster: {name: gateway, first_day: %d, %s}
@@ -84,8 +86,8 @@ listeners: [{name: g, listen: "127.0.0.1:0", auth: {key_file: %q}, backends: [{u
 
 var farDay = sync.OnceValue(func() int { return (time.Now().UTC().Day()+13)%28 + 1 })
 
-// call tries again if the node has not reached the provider, which costs nothing: a stall of this
-// process may outlast the time for a connection.
+// call makes a model call, and retries if the node could not reach the provider. Such a failure is
+// not billed, and occurs if the test process stalls for longer than the connection timeout.
 func (g *pricedGateway) call(l *testNode, team, model, user string) (status int, header http.Header, body string) {
 	for range 3 {
 		if status, header, body = g.try(l, team, model, user); status != http.StatusBadGateway {
@@ -134,7 +136,7 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 	if status, _, body := g.call(a, "ads", "invented", ""); status != http.StatusForbidden || !strings.Contains(body, `\"invented\" has no price`) {
 		t.Errorf("a model without a price: %d %s", status, body)
 	}
-	for range 20 { // their estimates alone would spend the limit twice
+	for range 20 { // the cost estimates of these calls add up to twice the limit
 		if status, _, body := g.call(a, "ads", "lark", "outage"); status != http.StatusInternalServerError {
 			t.Fatalf("an outage: %d %s", status, body)
 		}
@@ -154,7 +156,7 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 		t.Errorf("the most refused key is %+v, %v", top, err)
 	}
 
-	// Each call holds back a little more than $0.01, so 11 fit into $0.12.
+	// Each call places a hold of a little more than $0.01, so 11 fit into $0.12.
 	var calls sync.WaitGroup
 	var refused atomic.Int64
 	for range 30 {
@@ -182,8 +184,9 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 	}
 }
 
-// A node that stops gives its peers five seconds. If this process stalls for longer, the node must log
-// the bill instead, and the story begins anew. It must be played to its end once.
+// A stopping node waits five seconds for its peers to take the bill. If the test process stalls for
+// longer, the node must log the bill instead, and the scenario is restarted. The scenario must
+// complete once.
 func TestABillOutlastsNodesThatHaveNoDisks(t *testing.T) {
 	t.Parallel()
 	for attempt := range 4 {
@@ -208,7 +211,7 @@ func runBillHandover(t *testing.T) (completed bool) {
 	}
 	complete := func(l *testNode, states string) {
 		var bill api.Usage
-		eventually(t, "the nodes of the bill are "+states, func() bool { // a busy node may answer late
+		eventually(t, "the nodes of the bill are "+states, func() bool { // a busy node may respond late
 			bill = billAt(l)
 			return bill.Complete && fmt.Sprint(bill.Nodes[0].State, " ", bill.Nodes[1].State, " ", bill.Nodes[2].State) == states
 		})
@@ -217,7 +220,7 @@ func runBillHandover(t *testing.T) (completed bool) {
 		}
 	}
 	for i, states := range []string{"stopped current current", "stopped stopped current"} {
-		for _, l := range all[i:] { // after a stall, they may take each other for dead
+		for _, l := range all[i:] { // after a stall, the nodes may consider each other dead
 			eventually(t, l.name+" sees the nodes that run", func() bool { return l.liveMembers() == len(all)-i })
 		}
 		if all[i].end(); strings.Contains(all[i].logged.String(), ",search,lark,output,") {

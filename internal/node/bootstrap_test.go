@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// beginWithBootstrapFile starts a node without memory. The function that it returns
-// writes the node's bootstrap file and has the node look at it.
+// beginWithBootstrapFile starts a node without persisted state. The returned function writes the
+// node's bootstrap file and makes the node read it.
 func beginWithBootstrapFile(t *testing.T, s setup) (*testNode, func(string)) {
 	s.existing, s.bootstrapFile = true, filepath.Join(t.TempDir(), "bootstrap")
 	l := begin(t, s)

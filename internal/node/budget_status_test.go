@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// While a bucket refills, its node asks for its base whatever its traffic is.
+// While a bucket refills, its node reports its base rate as demand, regardless of its traffic.
 func TestAPeersTrafficIsCountedWhereItsDemandFollowsItsBucket(t *testing.T) {
 	t.Parallel()
 	start := func(name, seed string) *testNode {

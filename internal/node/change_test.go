@@ -16,7 +16,7 @@ import (
 
 // These tests change clusters of real nodes through their admin interface.
 
-// client asks a node as an operator does.
+// client returns a client for the node's admin API.
 func (l *testNode) client() *api.Client {
 	l.t.Helper()
 	if l.adminClient == nil {
@@ -29,12 +29,12 @@ func (l *testNode) client() *api.Client {
 	return l.adminClient
 }
 
-// budgetFile is a file of budgets alone.
+// budgetFile returns a configuration file that contains only a budget.
 func budgetFile(limit, first int) string {
 	return fmt.Sprintf("budgets:\n  - name: origin\n    limit: %d/s\n    classes: [{name: high, reserve: %d%%}, {name: low, reserve: %d%%}]\n", limit, first, 100-first)
 }
 
-// change asks for a change that must be made.
+// change submits a change, and fails the test if it is rejected.
 func (l *testNode) change(r api.ChangeRequest) api.Change {
 	l.t.Helper()
 	c, err := l.client().Change(context.Background(), r)
@@ -44,8 +44,8 @@ func (l *testNode) change(r api.ChangeRequest) api.Change {
 	return c
 }
 
-// expectRefused asks for a change that must be refused with a status and words, and
-// must change nothing.
+// expectRefused submits a change, and checks that it is rejected with the given HTTP status and
+// message fragments, and has no effect.
 func (l *testNode) expectRefused(t *testing.T, r api.ChangeRequest, status int, message ...string) {
 	t.Helper()
 	before := l.status().Epoch
@@ -65,7 +65,7 @@ func (l *testNode) expectRefused(t *testing.T, r api.ChangeRequest, status int, 
 	}
 }
 
-// progress is how far an epoch is at l.
+// progress returns the rollout state of an epoch, as reported by l.
 func (l *testNode) progress(epoch string) api.Change {
 	l.t.Helper()
 	c, err := l.client().Progress(context.Background(), epoch)
@@ -75,14 +75,15 @@ func (l *testNode) progress(epoch string) api.Change {
 	return c
 }
 
-// awaitChange waits until the followed change is done in the given state, and returns it.
+// awaitChange waits until the change with this epoch reaches the given state, and returns it.
 func (l *testNode) awaitChange(epoch string, state api.ChangeState) (c api.Change) {
 	l.t.Helper()
 	eventually(l.t, fmt.Sprintf("%s says that %s is %s", l.name, epoch, state), func() bool { c = l.progress(epoch); return c.State == state })
 	return c
 }
 
-// awaitLimitEverywhere waits until all nodes have the same epoch in force and says which.
+// awaitLimitEverywhere waits until all nodes have the same epoch in force, with the given limit,
+// and returns that epoch.
 func awaitLimitEverywhere(t *testing.T, nodes []*testNode, limit float64) api.Epoch {
 	t.Helper()
 	eventually(t, fmt.Sprintf("a limit of %v is in force everywhere", limit), func() bool {
@@ -168,8 +169,8 @@ func TestOneOfTwoConcurrentEditsWinsAndTheOtherIsReportedSuperseded(t *testing.T
 	t.Parallel()
 	nodes := cluster(t)
 	awaitLimitEverywhere(t, nodes, 3000)
-	// Both loops are held until both are about to edit, so neither can have heard
-	// of the other's.
+	// Both main loops block until both are ready to edit, so neither node can have received the
+	// other's edit.
 	var both, done sync.WaitGroup
 	both.Add(2)
 	made := make([]api.Change, 2)
@@ -277,7 +278,8 @@ func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 		t.Error("the log does not say that the change was taken back")
 	}
 
-	// b is dead: a change waits for it by name, and goes on when it is forgotten.
+	// b is dead. A change reports that it waits for b, and proceeds once b is removed with a
+	// forget.
 	cut := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(600, 60), Replace: true})
 	eventually(t, "it waits for b alone", func() bool {
 		p := c.progress("")
@@ -293,7 +295,8 @@ func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 	}
 }
 
-// A node that does not know what is in force must not judge a file by its own.
+// A node that has not received the cluster's configuration must not validate a change against its
+// own file.
 func TestANodeWithoutPersistedStateRejectsChanges(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir(), existing: true})

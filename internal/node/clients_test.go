@@ -19,15 +19,15 @@ import (
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-// clientFrontends are the doors that tell a client about its limit.
+// clientFrontends are the frontends whose responses describe the client's limit.
 var clientFrontends = []string{"proxy", "forward-auth", "rls", "middleware"}
 
-// limitInfo is what a client learns from one answer.
+// limitInfo is the rate limit information in one response.
 type limitInfo struct {
 	status     int
 	retryAfter string
 	policy     string // the name in RateLimit-Policy
-	q, w, r, t int64  // -1 where missing
+	q, w, r, t int64  // parameters of the RateLimit headers; -1 if missing
 	unit       string
 	body       struct {
 		Detail, Cause, Limit string
@@ -35,14 +35,15 @@ type limitInfo struct {
 	}
 }
 
-// apiNode is a node of its own cluster, with a budget api behind every door.
+// apiNode is a single-node cluster that enforces a budget named api at every kind of frontend.
 type apiNode struct {
 	*testNode
 	rls  rlsv3.RateLimitServiceClient
 	text func(budget string) string
 }
 
-// startAPINode takes the fields of the budget, and of a rule for /health if there is one.
+// startAPINode starts an apiNode. budget has the YAML fields of the budget, and health those of an
+// optional rule for /health.
 func startAPINode(t *testing.T, budget, health string) *apiNode {
 	t.Helper()
 	rule, dir, url := "", t.TempDir(), backend(t)
@@ -71,7 +72,7 @@ envoy:
 	return s
 }
 
-// await waits until the class holds so many units.
+// await waits until the class has at least the given number of units available.
 func (s *apiNode) await(units int64) *limit.Class {
 	s.t.Helper()
 	class, err := s.node.Class("api", "default")
@@ -82,7 +83,7 @@ func (s *apiNode) await(units int64) *limit.Class {
 	return class
 }
 
-// request sends one request of a tenant to a door.
+// request sends one request from a tenant to the named frontend.
 func (s *apiNode) request(via, tenant, path string) limitInfo {
 	s.t.Helper()
 	switch via {
@@ -137,7 +138,7 @@ func (s *apiNode) requestRLS(tenant, path string) limitInfo {
 	return s.read(status, h, res.RawBody)
 }
 
-// read parses the quota fields as structured fields, with a parser that is not ours.
+// read parses the RateLimit headers with a third-party parser for structured fields.
 func (s *apiNode) read(status int, h http.Header, body []byte) limitInfo {
 	s.t.Helper()
 	a := limitInfo{status: status, retryAfter: h.Get("Retry-After"), q: -1, w: -1, r: -1, t: -1}
@@ -183,7 +184,7 @@ func (s *apiNode) spend(via, tenant string) (passed int, refusal limitInfo) {
 	return 0, limitInfo{}
 }
 
-// expectPolicy checks the limit that an answer names.
+// expectPolicy checks the policy name, quota and window that the response states.
 func (a limitInfo) expectPolicy(t *testing.T, via, policy string, q, w int64) {
 	t.Helper()
 	if a.policy != policy || a.q != q || w > 0 && a.w != w {
@@ -191,7 +192,8 @@ func (a limitInfo) expectPolicy(t *testing.T, via, policy string, q, w int64) {
 	}
 }
 
-// expectCause checks the problem document, which forward-auth does not have.
+// expectCause checks for status 429, and for the cause in the problem details body, which
+// forward-auth does not send.
 func (a limitInfo) expectCause(t *testing.T, via, cause string, message ...string) {
 	t.Helper()
 	if a.status != http.StatusTooManyRequests {

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// beginCounting starts a node on its own, with an allowance of 1000.
+// beginCounting starts a single-node cluster with an allowance of 1000 a month.
 func beginCounting(t *testing.T, dir string) *testNode {
 	t.Helper()
 	s := setup{name: "a", dir: dir, roster: []string{"a"}, backend: backend(t)}
@@ -70,7 +70,8 @@ func TestCountsThatWereSetAsideAreReadAsOutdated(t *testing.T) {
 			}
 		}
 		a = beginCounting(t, dir)
-		// The whole claim counts, which is more than the node had spent when it saved.
+		// The node's entire reservation counts as used, which is more than it had spent at its last
+		// save.
 		if used := a.used(); torn && used != 0 || !torn && used <= 30 {
 			t.Errorf("torn %v: %d count as used", torn, used)
 		}

@@ -14,7 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 
-// kinds lists all durable state, in the order in which it is loaded and restored.
+// kinds lists every kind of durable state, in the order in which they are loaded and restored. Add
+// a new kind here; package durable describes the steps.
 func (n *Node) kinds() []durable.Kind {
 	return []durable.Kind{
 		n.keys.SecretsKind(),
@@ -47,8 +48,9 @@ func (n *Node) newBackups() *snapshot.Service {
 	})
 }
 
-// newCheckpointer returns nil without a witness. With one, key limits refuse all requests until the
-// restore has ended, since any key may be blocked.
+// newCheckpointer returns nil if no witness (the Kubernetes API) is configured. Otherwise it makes
+// key limits refuse all requests until the checkpoint is restored, since the checkpoint may block
+// any key.
 func (n *Node) newCheckpointer() *snapshot.Checkpointer {
 	client := n.joining.Witness()
 	if client == nil {
@@ -59,7 +61,7 @@ func (n *Node) newCheckpointer() *snapshot.Checkpointer {
 		Secret: client.Snapshot(), Manifest: client.Manifest(), MaxBytes: witness.SnapshotMax, Resumed: n.resumed, Leaving: n.leaving.Load,
 		Restored: func() {
 			n.keys.Suspend(false)
-			n.calls.Do(n.refreshStatus) // the node may be ready now
+			n.calls.Do(n.refreshStatus) // the node may have become ready
 		},
 	})
 }
@@ -71,7 +73,8 @@ func (n *Node) checkpointAlarms() []api.Alarm {
 	return nil
 }
 
-// lossAlarms is the only source of the alarm "loss". It names the open gaps, newest first.
+// lossAlarms is the only source of the alarm "loss". It lists the open gaps (records of possible
+// data loss), newest first.
 func (n *Node) lossAlarms() []api.Alarm {
 	var message []string
 	now := time.Now()
@@ -93,7 +96,7 @@ func (n *Node) lossAlarms() []api.Alarm {
 	return api.AlarmOf(api.AlarmLoss, message)
 }
 
-// losses is the gaps as the admin interface sees them.
+// losses implements web.Losses with the durable driver's log of gaps.
 type losses struct{ node *Node }
 
 // List implements web.Losses.

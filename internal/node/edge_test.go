@@ -21,7 +21,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// loneNode is the start of a file.
+// loneNode is the beginning of the configuration file of a single-node cluster.
 const loneNode = `
 cluster: {name: edge, single: true, state: new}
 gossip: {listen: "127.0.0.1:0", profile: local, tick: 50ms, term: 300ms}
@@ -167,7 +167,7 @@ envoy:
 		"proxy /api 200 admitted origin " + id("second") + " " + origin.Listener.Addr().String(),
 		"rls 0 admitted origin " + id("third"),
 	}
-	slices.Sort(got) // a client may have its answer before the line is written
+	slices.Sort(got) // the order varies, since a client may get its response before the line is written
 	slices.Sort(want)
 	if got, want := strings.Join(got, "\n"), strings.Join(want, "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

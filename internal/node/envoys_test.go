@@ -34,7 +34,7 @@ import (
 
 const rlsName = "envoy.service.ratelimit.v3.RateLimitService"
 
-// envoyLines are the lines of an Envoy door at an address.
+// envoyLines returns the YAML for an Envoy frontend at an address.
 func envoyLines(address, more string) string {
 	if !strings.Contains(more, "quota:") {
 		more += "    quota: {ttl: 1s}\n"
@@ -51,16 +51,17 @@ func envoyLines(address, more string) string {
 `, address, more)
 }
 
-// withLongTerm gives leases a term that an assignment fits in.
+// withLongTerm lengthens gossip.term in a configuration, so that a quota assignment fits into one
+// term.
 func withLongTerm(text string) string { return strings.Replace(text, "term: 1s", "term: 2s", 1) }
 
-// envoyAddr is where the only Envoy door of a node accepts.
+// envoyAddr returns the address of the node's only Envoy frontend.
 func (l *testNode) envoyAddr() net.Addr {
 	addrs := l.node.frontends.Addrs()
 	return addrs[len(addrs)-1]
 }
 
-// dialEnvoy connects to it.
+// dialEnvoy connects to the node's Envoy frontend.
 func (l *testNode) dialEnvoy(t *testing.T, creds credentials.TransportCredentials) *grpc.ClientConn {
 	t.Helper()
 	at := l.envoyAddr()
@@ -76,7 +77,7 @@ func (l *testNode) dialEnvoy(t *testing.T, creds credentials.TransportCredential
 	return conn
 }
 
-// callEnvoy asks as an Envoy does.
+// callEnvoy calls the rate limit service as an Envoy would.
 func callEnvoy(t *testing.T, conn *grpc.ClientConn, path string, hits uint32) (*rlsv3.RateLimitResponse, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -98,7 +99,7 @@ func health(t *testing.T, conn *grpc.ClientConn, service string) healthpb.Health
 	return r.Status
 }
 
-// services lists what reflection says.
+// services returns the service names that gRPC reflection reports.
 func services(t *testing.T, conn *grpc.ClientConn) (names []string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -145,7 +146,7 @@ func TestAnEnvoyFrontendServesAndItsHealthAgreesWithReadiness(t *testing.T) {
 				r, err := callEnvoy(t, conn, "/high/1", 1)
 				return err == nil && r.OverallCode == rlsv3.RateLimitResponse_OK
 			})
-			r, err := callEnvoy(t, conn, "/high/1", 600) // the share of the class, for one second
+			r, err := callEnvoy(t, conn, "/high/1", 600) // one second's worth of the class's share
 			for err == nil && r.OverallCode == rlsv3.RateLimitResponse_OK {
 				r, err = callEnvoy(t, conn, "/high/1", 600)
 			}
@@ -200,7 +201,7 @@ func TestALeavingNodeFailsGRPCHealthChecksAndIsNotDelayedByStreams(t *testing.T)
 		t.Errorf("%s: %s", p.Metric, p.Text)
 	}
 	over := make(chan struct{})
-	go func() { defer close(over); a.end() }() // within its bounds, or the test hangs
+	go func() { defer close(over); a.end() }() // the test hangs unless shutdown respects its timeouts
 	for err == nil {
 		_, err = quota.Recv()
 	}
@@ -221,8 +222,8 @@ func TestALeavingNodeFailsGRPCHealthChecksAndIsNotDelayedByStreams(t *testing.T)
 	}
 }
 
-// spareAddress returns a free address below the ports that the system hands out, so that
-// no other test gets it while it is closed.
+// spareAddress returns a free address below the ephemeral port range, so that no other test is
+// assigned the port while it is closed.
 func spareAddress(t *testing.T) string {
 	t.Helper()
 	for port := 5000 + os.Getpid()%2000; port < 7900; port++ {
@@ -285,7 +286,7 @@ func TestAnEnvoyFrontendFollowsAReload(t *testing.T) {
 		t.Error("a door that is gone accepts")
 	}
 	mustLog(t, a.reload(text(quota)), "door opens")
-	// What the service before has assigned may still be running out.
+	// Quotas of the previous service may still be valid, so the new service needs another name.
 	_, same := metric(t, a, "budget_quota_streams", "service=envoys")
 	if _, all := metric(t, a, "budget_quota_streams"); same != 0 || all != 1 {
 		t.Error("the second quota service carves under the name of the first")
@@ -363,7 +364,8 @@ func (a *authority) issue() int64 {
 	return a.last
 }
 
-// client believes the authority, and shows the present certificate if it should.
+// client returns a TLS configuration that trusts the authority. If show is true, it presents the
+// current certificate as a client certificate.
 func (a *authority) client(show bool) *tls.Config {
 	a.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
@@ -378,7 +380,7 @@ func (a *authority) client(show bool) *tls.Config {
 	return c
 }
 
-// serial is the serial number that a TLS listener shows a client.
+// serial returns the serial number of the certificate that a TLS listener presents.
 func serial(t *testing.T, address string, client *tls.Config) int64 {
 	t.Helper()
 	c, err := tls.Dial("tcp", address, client)

@@ -16,23 +16,26 @@ import (
 )
 
 const (
-	// fileGrace is how long files may differ without any progress. Kubernetes needs up to about that
-	// long to bring a changed Secret to all pods.
+	// fileGrace is how long the nodes' files may differ, with no node changing, before an alarm is
+	// raised. Kubernetes needs up to about this long to propagate a changed Secret to all pods.
 	fileGrace = 90 * time.Second
-	// fileGraceMax is how long they may differ while a roll-out goes on from node to node.
+	// fileGraceMax is how long the nodes' files may differ while a rollout is still progressing
+	// from node to node.
 	fileGraceMax = 10 * time.Minute
-	// digestsValidFor is how long a peer's digests count. A peer that falls silent has stopped, has
-	// been rolled back to a release that sends none, or no longer has such files.
+	// digestsValidFor is how long a peer's file digests stay valid. A peer that stops sending them
+	// has stopped, has been rolled back to a release that sends none, or has had such files
+	// removed.
 	digestsValidFor = 35 * time.Second
 
-	// A message is a list of entries, each the hash of a listener's name and a digest, as two big-endian
-	// integers. The empty name stands for the prices. A receiver skips names that it does not have.
+	// A digest message is a list of entries. Each is two big-endian 64-bit integers: the hash of a
+	// listener's name, and the digest of its key file. The empty name stands for the prices. A
+	// receiver skips unknown names.
 	digestEntryBytes = 16
 	digestEntriesMax = wire.PartSize / digestEntryBytes
 )
 
-// fileComparison finds the peers whose team files or prices keep differing from this node's. It is
-// told the time, and is not safe for concurrent use.
+// fileComparison finds the peers whose team key files or prices persistently differ from this
+// node's. Callers pass in the time. It is not safe for concurrent use.
 type fileComparison struct {
 	grace       time.Duration
 	received    map[string]peerDigests    // by peer
@@ -57,7 +60,7 @@ func encodeDigests(own []frontend.FileDigest) (message []byte) {
 	return message
 }
 
-// receive takes a peer's message, and reports whether it was well-formed.
+// receive stores the digests in a peer's message, and reports whether the message was well-formed.
 func (c *fileComparison) receive(now time.Time, peer string, message []byte) bool {
 	if len(message)%digestEntryBytes != 0 || len(message) > wire.PartSize {
 		return false
@@ -76,8 +79,8 @@ func (c *fileComparison) receive(now time.Time, peer string, message []byte) boo
 	return true
 }
 
-// compare returns a sentence for each file that has differed for too long. running are the sorted
-// names of the peers that run.
+// compare returns a message for each file that has differed for too long. running has the sorted
+// names of the live peers.
 func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, running []string) (problems []string) {
 	maps.DeleteFunc(c.received, func(_ string, p peerDigests) bool { return now.Sub(p.at) > digestsValidFor })
 	before := c.differences

@@ -38,8 +38,8 @@ func TestNodesWhoseTeamsOrPricesDifferRaiseAnAlarm(t *testing.T) {
 
 func TestOnlyALastingDifferenceOfFilesIsAProblem(t *testing.T) {
 	const never = -1
-	// Each function says which version of the file a peer has at a second, or 0 if it sends none.
-	// This node has version 2.
+	// Each function returns the version of the file that a peer has at a given second, or 0 if the
+	// peer sends no digest. This node has version 2.
 	from := func(second, before, after int) func(int) int {
 		return func(now int) int {
 			if now < second {
@@ -50,7 +50,7 @@ func TestOnlyALastingDifferenceOfFilesIsAProblem(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		peers       []func(second int) int
-		first, last int // the seconds with an alarm
+		first, last int // the first and last second at which the alarm is expected
 	}{
 		"a forgotten node":            {[]func(int) int{from(0, 2, 2), from(0, 1, 1)}, 90, 900},
 		"one that is updated late":    {[]func(int) int{from(200, 1, 2)}, 90, 199},

@@ -17,20 +17,22 @@ import (
 
 const (
 	compareFilesEvery = time.Second
-	// repeatDigestsEvery is the time between two messages without news. Several fit into
-	// digestsValidFor, so that a lost one does not matter.
+	// repeatDigestsEvery is the interval at which unchanged digests are sent again. It is a
+	// fraction of digestsValidFor, so that a lost message does no harm.
 	repeatDigestsEvery = 10 * time.Second
 )
 
-// fileDigests is the state of the exchange by which nodes compare their team files and prices.
-// The digests travel as parcels, which releases that do not know their tag drop without a trace.
+// fileDigests is the state of the protocol by which nodes compare their team key files and prices.
+// The digests are sent as chunked messages, which older releases silently ignore because of the
+// unknown tag.
 type fileDigests struct {
-	mu         sync.Mutex // guards the rest
+	mu         sync.Mutex // guards the fields below
 	comparison fileComparison
 	problems   []string
 }
 
-// followFileDigests connects a core. The handler runs on the loop.
+// followFileDigests registers the handler for peers' file digests with the current core. The
+// handler runs on the main loop.
 func (n *Node) followFileDigests(t loop.Turn) {
 	t.Core.Chunked().Handle(chunked.FileDigests, func(_ int64, from string, message []byte) {
 		n.digests.mu.Lock()
@@ -79,7 +81,7 @@ func (n *Node) compareFiles(ctx context.Context) error {
 	}
 }
 
-// runningPeers returns the sorted names of the other members that run.
+// runningPeers returns the sorted names of the other gossip members that are alive or suspect.
 func (n *Node) runningPeers() (names []string) {
 	for _, m := range n.gossip.Members() {
 		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) && m.Name != n.cfg.Node.Name {

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/cluster/witness"
 )
 
-// Host replaces the machine's clock and network, so that whole nodes can run in virtual time. A
-// field that is not set leaves the real thing in place.
+// Host replaces the machine's clock and network, so that complete nodes can run in virtual time.
+// For each unset field, the real implementation is used.
 type Host struct {
 	// Clock is the lease clock.
 	Clock *clock.Boot

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// idleBy waits until a node's status has an idle part whose words begin so.
+// idleBy waits until the node's status reports idle capacity with an explanation that has the given
+// prefix.
 func (l *testNode) idleBy(message string) (found api.Idle) {
 	l.t.Helper()
 	eventually(l.t, l.name+" says "+message, func() bool {
@@ -32,9 +33,9 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 
 	wake := make(chan struct{})
 	defer close(wake)
-	c.node.calls <- func(loop.Turn) { <-wake } // silent, without a goodbye
+	c.node.calls <- func(loop.Turn) { <-wake } // block the loop, so that the node goes silent without leaving
 	var idle api.Idle
-	eventually(t, "the fix is the command", func() bool { // it is another while b is late too
+	eventually(t, "the fix is the command", func() bool { // the suggested fix differs while b is also late
 		idle = a.idleBy("1,000/s idle: c is down since ")
 		return strings.HasSuffix(idle.Fix, "subak forget c")
 	})

@@ -12,16 +12,18 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// inForce is an immutable copy of the limiters (for the doors) and planes (for the
-// watchdog). The loop replaces it when the core or its budgets change.
+// inForce is an immutable view of the current budgets, for goroutines other than the main loop:
+// limiters for the frontends, and planes for the watchdog. The loop replaces it when the core or
+// its budgets change.
 type inForce struct {
 	budgets gate.Budgets
 	planes  []*share.Plane
 	limits  map[string]allocator.Rate // by budget
-	auto    *epoch.Auto               // nil with a listed roster, and while the node is provisional
+	auto    *epoch.Auto               // nil if the configuration lists the nodes, and until the node has joined a cluster
 }
 
-// putInForce publishes the core's budgets to other goroutines. Loop only, or before it runs.
+// putInForce publishes the core's budgets to other goroutines. Call it only on the main loop, or
+// before the loop starts.
 func (n *Node) putInForce() {
 	t, f := n.turn(), &inForce{limits: map[string]allocator.Rate{}}
 	for _, b := range t.Core.Budgets() {
@@ -43,8 +45,8 @@ func (n *Node) putInForce() {
 	n.followKeys(t)
 }
 
-// installed switches the doors to new limiters, because the old ones admit nothing now.
-// Loop only.
+// installed is called on the main loop when the core has installed new budgets. It switches the
+// frontends to the new limiters, because the old ones refuse all requests from then on.
 func (n *Node) installed([]*core.Budget) {
 	n.putInForce()
 	if !n.reloading {
@@ -54,13 +56,14 @@ func (n *Node) installed([]*core.Budget) {
 	n.changes.LogEpoch(n.turn())
 }
 
-// renewFrontends points the doors and the handles to the limiters in force.
+// renewFrontends switches the frontends and the Go library's handles to the current limiters.
 func (n *Node) renewFrontends() {
 	n.handles.Renew(n.inForce.Load().budgets)
 	n.frontends.Renew()
 }
 
-// setFrontends applies a file to the doors, and has the core plan for those that steer.
+// setFrontends applies cfg to the frontends, and passes the listeners that use steering to the
+// core.
 func (n *Node) setFrontends(cfg *config.Config) error {
 	if err := n.frontends.Set(cfg); err != nil {
 		return err
@@ -70,11 +73,11 @@ func (n *Node) setFrontends(cfg *config.Config) error {
 	return nil
 }
 
-// ShedsByMemory reports whether a listener in force has shed.memory.
+// ShedsByMemory reports whether any current listener sets shed.memory.
 func (n *Node) ShedsByMemory() bool { return n.shedsByMemory.Load() }
 
-// swapFile is [reload.ReloadDeps].Swap. The doors are renewed only at its end, so that the old
-// rules never meet the new budgets.
+// swapFile implements [changes.ReloadDeps].Swap. It renews the frontends only at the end, so that
+// the old rules are never combined with the new budgets.
 func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) error {
 	n.reloading = true
 	defer func() {
@@ -86,6 +89,6 @@ func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) e
 		return err
 	}
 	n.loadedConfig = cfg
-	n.followKeys(t) // a new door may need the counter
+	n.followKeys(t) // a new frontend may need the key counter
 	return t.Core.SetFile(t.Now, epoch.FileOf(cfg.Document()))
 }

@@ -13,13 +13,13 @@ func keyLimitFile(amount string) string {
 	return "key_limits: [{name: l, per: {header: K}, limit: " + amount + "}]\n"
 }
 
-// onlyKeyLimits is the node's file with a key limit in place of its budgets.
+// onlyKeyLimits returns the node's configuration with a key limit in place of its budgets.
 func (s setup) onlyKeyLimits(amount string) string {
 	head, _, _ := strings.Cut(s.yaml(), "budgets:")
 	return head + keyLimitFile(amount) + "listeners: [{name: edge, listen: '127.0.0.1:0'}]\n"
 }
 
-// awaitKeyLimit waits until the doors of the nodes have that limit.
+// awaitKeyLimit waits until all nodes are ready and enforce a key limit of this amount.
 func awaitKeyLimit(t *testing.T, amount string, nodes ...*testNode) {
 	t.Helper()
 	eventually(t, "the key limit is "+amount, func() bool {
@@ -57,14 +57,14 @@ func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.awaitChange(change.Epoch, api.ChangeInForce) // before that, b may not know the epoch
+	a.awaitChange(change.Epoch, api.ChangeInForce) // until then, b may not have the epoch
 	b.awaitChange(change.Epoch, api.ChangeInForce)
 	awaitKeyLimit(t, "7/min", nodes...)
 
 	mustLog(t, b.reload(setups[1].onlyKeyLimits("8/min")), "7/min -> 8/min")
 	awaitKeyLimit(t, "8/min", nodes...)
 
-	// It has lost its disk, and its file has a budget and no key limit.
+	// Restart c without its disk, and with a file that has a budget but no key limit.
 	c.end()
 	c = begin(t, setup{name: "c", seed: setups[2].seed, existing: true})
 	awaitKeyLimit(t, "8/min", c)

@@ -13,10 +13,11 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// keysSource is all that the setting of key limits follows from.
+// keysSource holds all inputs from which the key limit settings are derived. It is comparable, so
+// that followKeys can detect changes.
 type keysSource struct {
 	doc             *epoch.Document
-	parent          *epoch.Record // of an epoch that is not in force yet, if it is known
+	parent          *epoch.Record // parent of the adopted epoch while that epoch is not yet in force; nil if unknown
 	adopted, active ledger.EpochID
 	provisional     bool
 	sums            bool
@@ -26,11 +27,11 @@ type keysSource struct {
 	bootstrapped    bool
 }
 
-// limits returns a setting with the limits and the calendar that apply.
+// limits returns a Setting with the key limits and the calendar that currently apply.
 func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
 	adopted := keylimits.Policy{Limits: s.doc.KeyLimits, Calendar: s.doc.Calendar}
 	switch {
-	case s.provisional: // these are only from the node's file
+	case s.provisional: // the node has not joined a cluster, so the limits come from its own file
 		return keylimits.Setting{Limits: adopted.Limits, Calendar: adopted.Calendar}
 	case s.active == s.adopted:
 		return inForce.Active(adopted)
@@ -54,15 +55,17 @@ func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 // Keys returns the key limits, for a program that embeds the node.
 func (n *Node) Keys() *keylimit.Service { return n.keys.Service() }
 
-// CountsKeys reports whether the node runs a counter of keys.
+// CountsKeys reports whether the node's key counter is running.
 func (n *Node) CountsKeys() bool { return n.keys.InUse() }
 
-// RateLimits returns the services of the doors that have ratelimit, in the order of the file.
+// RateLimits returns the services of the frontends that have a ratelimit section, in configuration
+// order.
 func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits() }
 
-// followKeys passes a new epoch or tuning on. Lower limits apply as soon as this node has adopted them,
-// which a canary does alone. Higher limits and a new roster apply only once they are in force: until then
-// they may be abandoned. Loop only, or before it runs.
+// followKeys passes a new config epoch or new tuning to the key limits. Lower limits apply as soon
+// as this node adopts the epoch, which a canary does before the others. Higher limits and a new
+// roster apply only once the epoch is in force, because it may be abandoned until then. Call it
+// only on the main loop, or before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{Lots: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}

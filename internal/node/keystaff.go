@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 
-// keyAdmin is the overrides of keys. They begin to run with the first epoch, before gossip is open.
+// keyAdmin manages the overrides of individual keys. It starts with the first epoch, before gossip
+// is open, so the gossip pointer is set later.
 type keyAdmin struct {
 	*keyadmin.Manager
 	gossip atomic.Pointer[gossip.Gossip]

@@ -13,28 +13,30 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// leaveMax bounds how long the announcement of a leave may take.
+// leaveMax is the timeout for announcing this node's departure by gossip.
 const leaveMax = 1500 * time.Millisecond
 
 const (
-	// lastRequests is how long a door that closes may still get a request: its grace, and a moment
-	// to read what came at the end of it.
+	// lastRequests is how long a closing frontend may still receive requests: its shutdown grace
+	// period, plus time to read a request that arrives at the end of that period.
 	lastRequests = gate.ShutdownGrace + 100*time.Millisecond
-	// shareMax bounds how long quotas and paced bodies delay the removal from the roster.
+	// shareMax is the maximum time by which outstanding quotas and rate-limited response bodies
+	// delay the node's removal from the roster.
 	shareMax = config.DefaultDrain / 2
-	// savingMax allows for the steps after the drain.
+	// savingMax is the time allowed for the shutdown steps that follow the drain.
 	savingMax = 15 * time.Second
 )
 
-// leave stops the node in this order:
+// leave shuts the node down in this order:
 //
-//  1. It is not ready, and closes its doors, so that no request is refused for lack of a share.
-//     Its keys begin to move to their next homes.
-//  2. It returns its loans, hands over its base, and leaves the roster. None of that waits for
-//     slow requests: a process that is killed before it is removed has crashed. Only bodies that
-//     are paid for piece by piece keep the share through a longer drain than the default.
-//  3. It waits for the requests under way, whose costs are still counted.
-//  4. It hands over its counts, and tells gossip that it has left.
+//  1. The node reports that it is not ready and closes its frontends, so that no
+//     request is refused for lack of a share. Its keys start moving to new owners.
+//  2. It returns borrowed capacity, hands over its base, and leaves the roster. These
+//     steps do not wait for slow requests, because a process that is killed before its
+//     removal counts as crashed. The exception is response bodies that are charged as
+//     they stream, which keep the share if the drain is longer than the default.
+//  3. It waits for the requests in flight, whose costs are still counted.
+//  4. It hands its counts to its peers, and announces its departure by gossip.
 func (n *Node) leave() {
 	drain := n.frontends.DrainMax()
 	deadline := time.Now().Add(drain + time.Second)
@@ -59,7 +61,7 @@ func (n *Node) leave() {
 	n.saveTokens()
 	n.returnCapacity()
 	last := n.withdraw(drained)
-	if !n.accounts.InUse() && !n.keys.InUse() && !n.bills.InUse() && !n.durable.InUse() { // nothing more to tell the peers
+	if !n.accounts.InUse() && !n.keys.InUse() && !n.bills.InUse() && !n.durable.InUse() { // there is no state to hand over
 		n.announceLeave()
 		<-drained
 		return
@@ -86,15 +88,15 @@ func (n *Node) returnCapacity() {
 	}
 }
 
-// withdraw waits until the members of an automatic roster have removed this node, and reports
-// whether it is the last one instead. Stopping earlier would count as a crash, and the crash
-// of half of the nodes ends the cluster.
+// withdraw waits until the other members of an automatic roster have removed this node. It returns
+// true if this node is the last member, and so cannot be removed. Stopping before the removal would
+// count as a crash, and the cluster loses its majority if half of its nodes crash.
 func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	timeout := n.removalMax()
 	if timeout == 0 {
 		return false
 	}
-	if n.frontends.AssignsQuotas() || n.pacesBodies() { // a door for Envoys stays open until its quotas have ended
+	if n.frontends.AssignsQuotas() || n.pacesBodies() { // an Envoy frontend stays open until its quotas have expired
 		await(drained, shareMax)
 	}
 	linger := n.cfg.Membership.WaitForSuccessor
@@ -112,8 +114,8 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	return false
 }
 
-// removalMax bounds the wait in withdraw, and is 0 with a listed roster. It allows for the removal
-// of a crashed member, which must come first.
+// removalMax returns how long withdraw waits, or 0 if the configuration lists the nodes. It
+// includes time to remove a crashed member, which must happen first.
 func (n *Node) removalMax() time.Duration {
 	auto := n.inForce.Load().auto
 	if auto == nil {
@@ -129,14 +131,16 @@ func await(done <-chan struct{}, atMost time.Duration) {
 	}
 }
 
-// pacesBodies reports whether an answer under way may still ask the limiters.
+// pacesBodies reports whether any budget limits bytes per second, in which case a response in
+// flight may still need the limiters.
 func (n *Node) pacesBodies() bool {
 	return n.calls.Is(func(t loop.Turn) bool {
 		return slices.ContainsFunc(t.Core.Document().Budgets, func(b epoch.Budget) bool { return b.Unit == "B/s" })
 	})
 }
 
-// awaitLeavers keeps the last member running until the former ones have handed over their counts.
+// awaitLeavers keeps the last member running until the removed members have handed over their
+// counts.
 func (n *Node) awaitLeavers(deadline time.Time) {
 	for time.Now().Before(deadline) && n.calls.Is(func(t loop.Turn) bool {
 		leavers := t.Core.Membership(t.Now).Removed

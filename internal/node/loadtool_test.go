@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// A first test by hand: one URL, one address, and no regard for Retry-After. How
-// soon the shares are right is tested in virtual time, in chaos/scenarios.
+// This test imitates a user's first manual trial: one URL, one client address, and a tool that
+// ignores Retry-After. How quickly the shares converge is tested in virtual time, in
+// chaos/scenarios.
 func TestALoadToolSeesTheWholeLimit(t *testing.T) {
 	wrk, err := exec.LookPath("wrk")
 	if err != nil {
@@ -22,7 +23,7 @@ func TestALoadToolSeesTheWholeLimit(t *testing.T) {
 		}
 		t.Skip(text)
 	}
-	const limit = 150 // so low that a busy machine still sends several times as much
+	const limit = 150 // low enough that even a busy machine sends several times this rate
 	var served atomic.Int64
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
 	t.Cleanup(origin.Close)
@@ -38,9 +39,10 @@ func TestALoadToolSeesTheWholeLimit(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
+		t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context kills the process
 	}
-	// forASecond waits for a second in which ok holds and the origin gets the limit.
+	// forASecond waits for a full second during which ok is true and the origin receives requests
+	// at the limit.
 	forASecond := func(what string, ok func() bool) {
 		from, before := time.Now(), served.Load()
 		eventually(t, what, func() bool {

@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	batchMax    = 256                    // packets merged before the next pass
-	stateEvery  = time.Second            // between two blobs for push/pull
-	statusEvery = 250 * time.Millisecond // between two snapshots, at the least
+	batchMax    = 256                    // maximum packets to receive before running the core again
+	stateEvery  = time.Second            // interval for updating the state that gossip's push/pull sync sends
+	statusEvery = 250 * time.Millisecond // minimum interval between background refreshes of the status
 )
 
-// runLoop owns the core: everything that reads or changes it happens here.
+// runLoop is the node's main loop. It owns the core: all reads and changes of the core happen on
+// this goroutine.
 func (n *Node) runLoop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -39,16 +40,18 @@ func (n *Node) runLoop(ctx context.Context) error {
 	}
 }
 
-// schedule holds when the shell's own periodic work is due, on the lease clock.
+// schedule holds the times, on the lease clock, at which the main loop's periodic tasks are next
+// due.
 type schedule struct{ state, status int64 }
 
-// turn returns what the parts may use just now. Loop only, or before it runs.
+// turn returns the current time and core, for passing to components. Call it only on the main loop,
+// or before the loop starts.
 func (n *Node) turn() loop.Turn {
 	return loop.Turn{Now: n.clock.Now(), Core: n.core, Provisional: n.joining.Provisional()}
 }
 
-// runDueWork does what is due and returns how long to wait for the next. Some steps can replace
-// the core, so those after them take a new turn.
+// runDueWork runs the tasks that are due, and returns the time until the next one. Some tasks can
+// replace the core, so the tasks after them call n.turn again.
 func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	now := n.clock.Now()
 	if stall := n.watchdog.beat(now); stall > 0 {
@@ -107,9 +110,9 @@ func (n *Node) receive(m gossip.Message) {
 	}
 }
 
-// recoverPacketPanic turns a panic over a peer's bytes into a counted drop: one poisoned
-// message must not take down every location at once. The codec and
-// the ledger validate before they change anything.
+// recoverPacketPanic turns a panic while handling a peer's packet into a counted drop, so that one
+// bad message cannot crash all nodes at once. Continuing is safe because the codec and the ledger
+// validate input before they change any state.
 func (n *Node) recoverPacketPanic() {
 	if r := recover(); r != nil {
 		n.drops.Count("panic")

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// autoFile is the file of a cluster that a founds. No stall is taken for a crash.
+// autoFile returns the configuration of a cluster with an automatic roster, founded by node a.
+// remove_after is long, so that a stall is not mistaken for a crash.
 func autoFile(s setup) string {
 	s.roster = []string{"x"}
 	return strings.Replace(s.yaml(), "[{name: x, weight: 1}]", "auto\nmembership: {founder: a, remove_after: 1m}", 1)
@@ -20,7 +21,7 @@ func autoFile(s setup) string {
 
 func beginAuto(t *testing.T, s setup) *testNode { return beginText(t, s, autoFile(s)) }
 
-// noPeer is a seed at which no node answers.
+// noPeer returns a seed address at which no node responds.
 func noPeer(t *testing.T) string {
 	s := httptest.NewServer(nil)
 	t.Cleanup(s.Close)
@@ -118,12 +119,12 @@ func TestAFencedNodeExplainsWhyItRefusesAForget(t *testing.T) {
 	awaitCeiling(t, 1000, a, b, c)
 	for _, l := range []*testNode{a, b, c} {
 		l.node.outbox.muted.Store(true)
-		defer l.node.outbox.muted.Store(false) // or each would wait in vain to be removed
+		defer l.node.outbox.muted.Store(false) // otherwise each node would time out waiting for its removal
 	}
 	eventually(t, "a is fenced", func() bool { return a.status().Membership.Fenced })
 	var err error
 	before := a.status().Epoch.Version
-	eventually(t, "a has not heard b lately", func() bool { // a muted node is still heard now and then
+	eventually(t, "a has not heard b lately", func() bool { // a muted node still sends occasional packets
 		_, err = a.client().Change(t.Context(), api.ChangeRequest{Forget: []string{"b"}})
 		return err == nil || !strings.Contains(err.Error(), "b was heard")
 	})

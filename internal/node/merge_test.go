@@ -11,11 +11,12 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// mergeViews has, for each kind of durable state, what an operator sees of it. The laws are checked
-// on that, since exported bytes also depend on the time of the export.
+// mergeViews has, for each kind of durable state, a function that renders the state as an operator
+// sees it. The merge laws are checked on these views, because the exported bytes also depend on the
+// time of the export.
 var mergeViews = map[string]func(*testNode) string{
 	durable.Secrets: func(l *testNode) string {
-		var values []string // of the secrets that have state
+		var values []string // values of the hash secrets under which state exists
 		for chunk := range l.node.keys.SecretsKind().Export(l.t.Context(), durable.Scope{}) {
 			values = regexp.MustCompile(`"value":"[^"]*"`).FindAllString(string(chunk), -1)
 		}
@@ -63,7 +64,8 @@ func mergeNode(g *pricedGateway, name string) *testNode {
 	return l
 }
 
-// addFacts gives a node new facts of every kind. Those about overrides contradict other nodes' facts.
+// addFacts records new state of every kind at a node. Its overrides conflict with those of other
+// nodes.
 func addFacts(g *pricedGateway, l *testNode, round int) {
 	for range round + 1 {
 		g.mustCall(l, "search")
@@ -80,7 +82,7 @@ func addFacts(g *pricedGateway, l *testNode, round int) {
 	}
 }
 
-// exported is the chunks of each kind, by its name.
+// exported maps the name of each kind to its exported chunks.
 type exported map[string][][]byte
 
 func exportAll(l *testNode) exported {

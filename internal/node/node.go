@@ -1,42 +1,52 @@
-// Package node composes one Subak node: it wires gossip, codec, ledger,
-// allocator, limiters, the doors for requests and the admin interface.
+// Package node assembles and runs one Subak node: gossip, the core that computes shares, the
+// limiters, the frontends and the admin interface.
 //
 // # Model
 //
-// One goroutine, the loop, owns everything that decides shares (package internal/core).
-// Gossip callbacks and admin requests reach it through bounded channels.
-// Requests never do: they are decided by the limiters alone, whose schedules
-// the loop replaces, and go on being decided if the loop, the peers or the
-// network are gone. A watchdog puts the static share in force if the loop
-// stalls.
+// One goroutine, the main loop, owns the core (package internal/core), which decides this node's
+// share of each budget. Gossip messages and admin requests reach the loop through bounded channels.
+// Client requests never involve it. They are decided by the limiters alone, whose rate schedules
+// the loop replaces, so decisions continue if the loop, the peers or the network fail. If the loop
+// stalls, a watchdog falls back to the node's static share.
 //
-// # Parts
+// # Files
 //
-// This package has the loop (loop.go), the start (start.go) and the stop (leave.go). Each other
-// job is a package that owns its state, and is given only what it needs (open.go):
+//	open.go     creates the components and connects them
+//	start.go    loads the persisted state and creates a core
+//	loop.go     the main loop; watchdog.go detects its stalls
+//	inforce.go  publishes new budgets to the frontends
+//	durable.go  lists the kinds of durable state
+//	admin.go    implements the admin interface; status_cache.go caches the status
+//	replica.go  the mode used by `subak ratelimit`
+//	leave.go    graceful shutdown
 //
-//	internal/frontend   listeners for HTTP, Envoys and quotas
-//	internal/durable the life cycle of counts, overrides and bills (durable.go lists them)
+// # Components
+//
+// Each component is a package that owns its state, and receives only the dependencies that it
+// needs:
+//
+//	./joining              joins, founds or leaves a cluster
+//	./changes              configuration changes, canary trials and reloads
+//	./accounts             tenants' usage, allowance counts and bills
+//	./keylimits            the counter for key limits
+//	./keyadmin             overrides of individual keys, and the most refused keys
+//	internal/frontend      HTTP listeners, Envoy services and quotas
+//	internal/durable       loads, saves and hands over counts, overrides and bills
 //	internal/admin/status  status, readiness, alarms and metrics
-//	./loop           the way to the loop's goroutine
-//	./joining        finding, founding and leaving a lineage
-//	./changes        the operator's changes, and trials
-//	./reload         the configuration file
-//	./keystaff       overrides of single keys, and the most refused ones
-//	./accounts       tenants' totals and allowances' counts
-//	./keylimits      the counter of key limits
+//	internal/core/loop     runs functions on the main loop
 //
-// # Start and end
+// # Startup and shutdown
 //
-// A node starts from the state in its data directory, whatever its file says. Without that
-// state it needs --bootstrap; otherwise it enforces 0, asks its peers for the epoch in
-// force and waits for its proof. When its context ends, it closes its doors, gives up
-// its capacity, drains its requests and stops (leave.go). Each stage has a timeout.
+// A node starts from the persisted state in its data directory, which takes precedence over its
+// configuration file. Without such state it needs --bootstrap. Otherwise it admits nothing,
+// requests the current config epoch from its peers, and waits for them to confirm its restart. When
+// its context ends, it closes its frontends, gives up its capacity, drains its requests and stops.
+// Each stage has a timeout.
 //
 // # Concurrency
 //
-// Run blocks until everything it started has stopped. All other methods of Node
-// are safe for concurrent use.
+// Run blocks until all goroutines that it started have stopped. The methods of Node are safe for
+// concurrent use.
 package node
 
 import (
@@ -72,40 +82,42 @@ import (
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
-// Options are what a node is given beside its configuration.
+// Options are the settings of a node that do not come from its configuration file.
 type Options struct {
 	Log     *slog.Logger
 	Version string
-	// DrainMax, unless it is 0, takes the place of node.drain.
+	// DrainMax overrides node.drain unless it is 0.
 	DrainMax time.Duration
 	// Load, if set, reads the configuration again when Reload receives a value (SIGHUP).
 	// Listeners change at this node; nodes and budgets change in the whole cluster.
 	Load   func() (*config.Config, error)
 	Reload <-chan os.Signal
-	// Files are those that Load reads. They are watched if node.watch says so.
+	// Files are the paths that Load reads. They are watched for changes if node.watch is set.
 	Files []string
-	// BootstrapFile, if set, acts like cluster.state: new once it contains "true".
+	// BootstrapFile optionally names a file that has the effect of cluster.state: new once it
+	// contains "true".
 	BootstrapFile string
-	// Level, if set, is that of Log: a reload sets it to log.level.
+	// Level, if set, is the level variable of Log. A reload sets it to log.level.
 	Level *slog.LevelVar
-	// NoAdmin leaves the admin interface out, whatever the configuration says.
+	// NoAdmin disables the admin interface, regardless of the configuration.
 	NoAdmin bool
-	// Baseline makes the node one of those that the product is compared with; see
-	// core.Config. "" is the product.
+	// Baseline selects an alternative algorithm for comparison with Subak's; see core.Config. It is
+	// "" in normal use.
 	Baseline string
-	// Replica, if set, makes a single node share the counts of keys with its like.
+	// Replica, if set, runs the node as one of several independent replicas that share only key
+	// counts.
 	Replica *Replica
-	// Host is the zero value except in the fault campaign.
+	// Host is the zero value except in fault injection tests.
 	Host Host
-	// Started, if set, is called once all listeners accept.
+	// Started, if set, is called once all listeners accept connections.
 	Started func(*Node)
-	// Stopping, if set, is told at the beginning of the stop how long that may take.
+	// Stopping, if set, is called when shutdown begins, with the maximum duration of the shutdown.
 	Stopping func(atMost time.Duration)
 }
 
 // Node is one running node.
 type Node struct {
-	cfg     *config.Config // as at the start
+	cfg     *config.Config // the configuration at startup
 	opts    Options
 	log     *slog.Logger
 	started time.Time
@@ -115,14 +127,14 @@ type Node struct {
 
 	state        *state.Dir // nil without a data directory
 	gossip       *gossip.Gossip
-	rpc          peer.RPC // set its handlers while the node opens
+	rpc          peer.RPC // register all handlers before openParts connects it
 	outbox       *outbox
 	frontends    *frontend.Manager
 	handles      *limit.Set // for a program that embeds the node
 	web          *web.Server
 	backups      *snapshot.Service
 	checkpointer *snapshot.Checkpointer // nil without a witness
-	resumed      bool                   // the node has found its own state on the disk
+	resumed      bool                   // the node found its persisted state at startup
 	joining      *joining.Manager
 	changes      *changes.Manager
 	reloader     *changes.Reloader
@@ -137,29 +149,30 @@ type Node struct {
 	drops        status.Drops
 	watchdog     watchdog
 
-	// Owned by the loop.
+	// The fields below, up to configGap, are owned by the main loop.
 	core         *core.Core
 	board        *status.Reporter
-	loadedConfig *config.Config // the last file whose rules are in force
-	reloading    bool           // the doors are about to get other rules
+	loadedConfig *config.Config // the latest configuration whose rules were applied
+	reloading    bool           // a reload is about to replace the frontends' rules
 	keysFrom     keysSource
 	namesMax     int // see compactNames
-	// bootstrapped says that the operator declared the cluster new when the present core began.
+	// bootstrapped is true if the current core was created by bootstrapping a new cluster.
 	bootstrapped bool
-	// configGap is the ID of the gap for a lost state file, while the node waits for its peers' configuration.
+	// configGap is the ID of the gap (loss record) that was reported for a lost state file. It is
+	// set while the node waits to receive the configuration from its peers.
 	configGap string
 
 	inForce        atomic.Pointer[inForce]
 	lastStatus     atomic.Pointer[api.Status]
 	requestedCells requestedCells
 	epochs         epochWatch
-	statusWanted   atomic.Bool // somebody asked for a snapshot and got an old one
+	statusWanted   atomic.Bool // a caller received an aging status, so the loop should refresh it
 	leaving        atomic.Bool
 	shedsByMemory  atomic.Bool // see ShedsByMemory
 }
 
-// Run runs one node until ctx ends and everything has stopped. It returns an
-// error if the node could not start or a part of it failed.
+// Run runs one node until ctx ends and shutdown is complete. It returns an error if the node could
+// not start or a component failed.
 func Run(ctx context.Context, cfg *config.Config, opts Options) error {
 	n, err := open(cfg, opts)
 	if err != nil {
@@ -168,7 +181,7 @@ func Run(ctx context.Context, cfg *config.Config, opts Options) error {
 	return n.run(ctx)
 }
 
-// run starts everything, waits for the end and stops everything.
+// run starts all components, waits for ctx to end or a component to fail, and stops them.
 func (n *Node) run(ctx context.Context) error {
 	opts, admin, epochName := n.opts, "none", "not known yet"
 	if n.web != nil {
@@ -182,7 +195,7 @@ func (n *Node) run(ctx context.Context) error {
 	}
 	n.log.Info("node starts", "node", n.cfg.Node.Name, "cluster", n.cfg.Cluster.Name, "version", opts.Version,
 		"gossip", n.gossip.Addr(), "admin", admin, "epoch", epochName)
-	// The parts outlive ctx: what is drained after it still needs them.
+	// The components must outlive ctx, because the graceful shutdown still needs them.
 	lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	fail := make(chan error)
@@ -228,8 +241,8 @@ func (n *Node) run(ctx context.Context) error {
 	return errors.Join(err, n.close())
 }
 
-// Class returns the handle of a class for a program that embeds the node. It
-// refuses everything once the node has ended.
+// Class returns the handle of a class, for a program that embeds the node. The handle refuses all
+// requests once the node has stopped.
 func (n *Node) Class(budget, class string) (*limit.Class, error) {
 	return n.handles.Class(budget, class)
 }
@@ -237,14 +250,14 @@ func (n *Node) Class(budget, class string) (*limit.Class, error) {
 // GossipAddr returns the address that gossip listens on.
 func (n *Node) GossipAddr() string { return n.gossip.Addr() }
 
-// GossipMembers returns the other nodes that gossip knows.
+// GossipMembers returns the other nodes in the gossip membership list.
 func (n *Node) GossipMembers() []gossip.Member { return n.gossip.Members() }
 
-// Metrics gathers what /metrics of the admin interface shows.
+// Metrics returns the source of the admin interface's /metrics.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 
-// RequestedCost returns the total cost of all requests since the start. Each key limit counts a request as 1,
-// and so do the sums.
+// RequestedCost returns the total cost of all requests since startup, admitted or refused. A
+// request adds 1 for each key limit that checks it, and for each envoyproxy/ratelimit count.
 func (n *Node) RequestedCost() (sum int64) {
 	for _, b := range n.inForce.Load().budgets {
 		counts := make([]enforce.Counts, len(b.Classes))
@@ -268,7 +281,8 @@ func (n *Node) RequestedCost() (sum int64) {
 
 const watchEvery = 500 * time.Millisecond
 
-// watch looks after the loop and the file descriptors.
+// watch runs the watchdog for the main loop, and checks for file descriptor exhaustion, until ctx
+// ends.
 func (n *Node) watch(ctx context.Context) error {
 	for {
 		select {

@@ -28,8 +28,7 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// A probe of memberlist's own may outlive its Shutdown by the probe's timeout;
-// nothing can join it.
+// A memberlist probe may outlive Shutdown by the probe timeout, and there is no way to wait for it.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).Ping"))
@@ -42,7 +41,7 @@ const (
 	otherKey = "YWJjZGVmZ2hpamtsbW5vcHFyc3R1dnd4eXoxMjM0NTY="
 )
 
-// testNode is one node under test.
+// testNode is one running node under test.
 type testNode struct {
 	t           *testing.T
 	name        string
@@ -51,24 +50,24 @@ type testNode struct {
 	done        chan error
 	ended       bool
 	logged      *syncBuffer
-	file        atomic.Pointer[string] // what a reload reads
+	file        atomic.Pointer[string] // the configuration text that a reload reads
 	hangup      chan os.Signal
 	adminClient *api.Client
 }
 
-// setup is what a test varies about a node.
+// setup holds the settings that tests vary between nodes.
 type setup struct {
 	name, cluster, key, dir, backend string
 	gossip                           string // listen address; "" takes a free port
 	seed                             string
 	limit                            int
 	existing                         bool
-	roster                           []string // of the file; nil means a, b and c
-	watched                          string   // a file that the node watches, and that holds what a reload reads
+	roster                           []string // the nodes in the configuration; nil means a, b and c
+	watched                          string   // path of a configuration file that the node watches and reloads
 	baseline, bootstrapFile          string
-	more                             string        // lines at the end of the file
+	more                             string        // extra lines to append to the configuration
 	drain                            time.Duration // 0 means half a second
-	drainOfFile                      bool          // node.drain counts instead
+	drainOfFile                      bool          // use node.drain from the configuration instead of the drain field
 }
 
 func (s setup) yaml() string {
@@ -115,7 +114,7 @@ func begin(t *testing.T, s setup) *testNode {
 	return beginText(t, s, s.yaml())
 }
 
-// beginText starts it with another text for a file.
+// beginText is like begin, but takes the text of the configuration.
 func beginText(t *testing.T, s setup, text string) *testNode {
 	t.Helper()
 	cfg, err := config.Parse(s.name, []byte(text))
@@ -159,8 +158,8 @@ func beginText(t *testing.T, s setup, text string) *testNode {
 	return l
 }
 
-// isolate gives each test its own gossip key. Nodes keep calling a stopped peer's port,
-// which a parallel test may have been given since.
+// isolate gives each test its own gossip key. Nodes keep contacting a stopped peer's port, which
+// may since have been assigned to a parallel test.
 func isolate(t *testing.T, cfg *config.Config) {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	for i, key := range cfg.Gossip.Keys {
@@ -169,7 +168,7 @@ func isolate(t *testing.T, cfg *config.Config) {
 	}
 }
 
-// end stops the node in order and waits for it.
+// end shuts the node down gracefully, and waits until it has stopped.
 func (l *testNode) end() {
 	l.stop()
 	if l.ended {
@@ -199,13 +198,13 @@ func (l *testNode) liveMembers() (n int) {
 	return n
 }
 
-// cluster starts nodes a, b and c that know each other.
+// cluster starts a cluster of the nodes a, b and c.
 func cluster(t *testing.T) (nodes []*testNode) {
 	t.Helper()
 	return clusterIn(t, map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()})
 }
 
-// clusterIn starts them in the given data directories.
+// clusterIn is like cluster, but uses the given data directories.
 func clusterIn(t *testing.T, dirs map[string]string) (nodes []*testNode) {
 	t.Helper()
 	seed := ""
@@ -222,7 +221,7 @@ func clusterIn(t *testing.T, dirs map[string]string) (nodes []*testNode) {
 	return nodes
 }
 
-// eventually polls a condition; the bound only keeps a broken build from hanging.
+// eventually polls until ok returns true. Its timeout only keeps a broken build from hanging.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	poll := time.NewTicker(10 * time.Millisecond)
@@ -238,7 +237,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// syncBuffer takes a node's log.
+// syncBuffer collects a node's log. It is safe for concurrent use.
 type syncBuffer struct {
 	mu  sync.Mutex
 	buf strings.Builder
@@ -277,7 +276,7 @@ func TestTheOnlyBusyNodeGetsTheWholeBudgetOverRealGossip(t *testing.T) {
 	nodes := cluster(t)
 	stop := make(chan struct{})
 	var load sync.WaitGroup
-	load.Go(func() { // straight at the limiter: the doors have tests of their own
+	load.Go(func() { // call the limiter directly; the frontends have their own tests
 		pace := time.NewTicker(time.Millisecond)
 		defer pace.Stop()
 		for start, sent := time.Now(), int64(0); ; {
@@ -343,7 +342,7 @@ func TestALeaveIsSeenWhileAStreamNeverEnds(t *testing.T) {
 		}
 		return false
 	})
-	b.end() // returns within the drain's bound, or the test hangs
+	b.end() // the test hangs unless the drain times out
 	http.DefaultClient.CloseIdleConnections()
 }
 

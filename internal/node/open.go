@@ -44,7 +44,8 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 	return n, nil
 }
 
-// wire makes the parts that hold no resources yet. tenant names tenants for all doors.
+// wire creates the components that need no resources yet. tenant hashes tenant names for all
+// frontends.
 func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
 	n.incidents = status.NewIncidents(n.clock.Now)
@@ -100,7 +101,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	n.durable.Start()
 	n.backups = n.newBackups()
 	n.checkpointer = n.newCheckpointer()
-	n.refreshStatus(n.turn()) // until the loop runs, it is what status says
+	n.refreshStatus(n.turn()) // provides the status until the main loop runs
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
@@ -120,12 +121,12 @@ func (n *Node) openParts(secrets config.Secrets) error {
 			return err
 		}
 	}
-	n.rpc.Connect(n.gossip) // last, because a method without a handler is answered as unsupported
+	n.rpc.Connect(n.gossip) // connect last, because a call to a method without a handler fails as unsupported
 	return nil
 }
 
-// openGossip opens the network. A node that does not know the epoch in force does
-// not know its lineage either.
+// openGossip starts the gossip transport. A node that has not joined a cluster announces 0 as its
+// lineage (cluster identity).
 func (n *Node) openGossip(keys [][]byte) error {
 	c := n.cfg.Gossip
 	profile, err := gossip.ParseProfile(string(c.Profile))
@@ -154,7 +155,8 @@ func (n *Node) openGossip(keys [][]byte) error {
 	return nil
 }
 
-// rowKey tells gossip which rows replace each other.
+// rowKey identifies the source and order of a gossip row, so that gossip can replace a queued row
+// with a newer one from the same source.
 func rowKey(packet []byte) (key string, order [2]uint64, ok bool) {
 	h, err := wire.Peek(packet)
 	if err != nil || !h.Kind.ForAll() {
@@ -162,11 +164,12 @@ func rowKey(packet []byte) (key string, order [2]uint64, ok bool) {
 	}
 	b := strconv.AppendUint(make([]byte, 0, 48), h.Epoch.Hash, 16)
 	b = strconv.AppendUint(append(b, '/'), uint64(h.Ref), 10)
-	b = strconv.AppendUint(append(b, '/'), h.Inc, 36) // nodes outside the roster share refs
+	// Include the incarnation, since Ref is not unique among nodes outside the roster.
+	b = strconv.AppendUint(append(b, '/'), h.Inc, 36)
 	return string(b), [2]uint64{h.Inc, h.Seq}, true
 }
 
-// close releases the resources of open, however far that got.
+// close releases the resources that open acquired, even if open failed partway.
 func (n *Node) close() error {
 	var errs []error
 	if n.handles != nil {

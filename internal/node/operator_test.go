@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// startError returns why a node with a configuration did not start.
+// startError returns the error with which a node fails to start under the given configuration.
 func startError(t *testing.T, text string) string {
 	t.Helper()
 	cfg, err := config.Parse("a", []byte(text))
@@ -75,7 +75,7 @@ func TestTheLogSaysWhenReadinessChangesAndWhy(t *testing.T) {
 	})
 }
 
-// A full disk is told once, not at every tick, and shows in the readiness.
+// A full disk is logged once, not at every tick, and is reported by the readiness check.
 func TestAFailureToSaveTheStateIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -99,12 +99,12 @@ func TestAFailureToSaveTheStateIsLoggedOnce(t *testing.T) {
 	}
 	save()
 	eventually(t, "it is saved again", func() bool { return strings.Contains(a.logged.String(), "is saved again") })
-	if n := strings.Count(a.logged.String(), `msg="cannot save the durable state`); n != 1 { // readiness may quote it too
+	if n := strings.Count(a.logged.String(), `msg="cannot save the durable state`); n != 1 { // the readiness reason may quote the same text
 		t.Errorf("said %d times, want once\n%s", n, a.logged.String())
 	}
 }
 
-// A frozen node is live and brings nothing; nobody should have to guess why.
+// A frozen node is alive but contributes no capacity. The operator should not have to guess why.
 func TestAFrozenNodeIsExplainedEverywhere(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)

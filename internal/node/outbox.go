@@ -13,21 +13,22 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// outbox is the core's way to the network and the disk. The loop owns it.
+// outbox implements core.Outbox, through which the core sends packets and saves its state. The main
+// loop owns it.
 type outbox struct {
 	log     *slog.Logger
 	drops   *status.Drops
 	gossip  *gossip.Gossip
 	state   *state.Dir  // nil without a data directory
-	muted   atomic.Bool // nothing is published any more
-	unsaved time.Time   // when it was logged last that saving fails; zero while it works
+	muted   atomic.Bool // if set, nothing is broadcast
+	unsaved time.Time   // when a failure to save was last logged; zero while saving works
 }
 
 func (o *outbox) Publish(packet []byte, changed bool) {
 	switch {
 	case o.muted.Load():
 	case len(packet) > wire.MaxPacket:
-		o.drops.Count("row-by-stream") // whole, but slower: not a loss
+		o.drops.Count("row-by-stream") // counted as a drop, but still delivered, over a slower stream
 		o.each(func(name string) { o.gossip.SendReliable(name, packet) })
 	default:
 		o.gossip.Publish(packet, changed)
@@ -71,7 +72,7 @@ func (o *outbox) SendTo(name string, packet []byte) error {
 	return o.gossip.SendTo(name, packet)
 }
 
-// Save writes the durable state. Without a data directory nothing is promised.
+// Save writes the ledger's state to disk. It does nothing without a data directory.
 func (o *outbox) Save(st ledger.Stored) error {
 	if o.state == nil {
 		return nil
@@ -81,8 +82,8 @@ func (o *outbox) Save(st ledger.Stored) error {
 	return err
 }
 
-// logSaving says once that the durable state cannot be saved, again each minute,
-// and when it is over.
+// logSaving logs the first failure to save the state, repeats the message once a minute, and logs
+// the recovery.
 func (o *outbox) logSaving(err error) {
 	switch {
 	case err == nil && o.unsaved.IsZero():
@@ -95,8 +96,8 @@ func (o *outbox) logSaving(err error) {
 	}
 }
 
-// discardOutbox is the outbox of a provisional node, whose decisions must be neither sent nor
-// saved.
+// discardOutbox is the outbox of a provisional node (one that has not joined a cluster), whose
+// decisions must be neither sent nor saved.
 type discardOutbox struct{}
 
 var errProvisional = errors.New("no epoch yet")

@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// unevenBackends are one that serves, and one that answers 503.
+// unevenBackends are two backends: one healthy, and one that responds with 503.
 type unevenBackends struct {
 	good, bad *httptest.Server
-	held      atomic.Bool // a request for /hold is at the good one, until release
+	held      atomic.Bool // the healthy backend is holding a request for /hold until release is called
 	release   func()
-	opened    atomic.Int64 // connections to the good one
+	opened    atomic.Int64 // connections to the healthy backend
 
 	mu    sync.Mutex
-	tried []time.Time // requests to the bad one
+	tried []time.Time // times of the requests to the failing backend
 }
 
 func newUnevenBackends(t *testing.T) *unevenBackends {
@@ -79,7 +79,7 @@ func TestANodeShedsAndAvoidsAFailingBackendAcrossAChange(t *testing.T) {
 				return strings.Contains(a.logged.String(), "backend is avoided")
 			})
 
-			// Beside one request that stays, every other is one too many.
+			// While one request is held open, any further request exceeds the concurrency limit.
 			var holding sync.WaitGroup
 			defer holding.Wait()
 			defer b.release()
@@ -123,7 +123,7 @@ func TestANodeShedsAndAvoidsAFailingBackendAcrossAChange(t *testing.T) {
 			b.release()
 			holding.Wait()
 			served := 0
-			var last time.Time // when the last try was sent, so that a stall on its way shortens no gap
+			var last time.Time // send time of the previous attempt; unlike its arrival time, a stall cannot delay it
 			eventually(t, "it serves again", func() bool {
 				sent := time.Now()
 				if a.get("/high") == http.StatusOK {

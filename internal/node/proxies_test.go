@@ -25,7 +25,7 @@ listeners: [{name: edge, listen: "127.0.0.1:0", quota: {enabled: true}, default:
 ` + more
 }
 
-// requestQuota asks as a flooded proxy does.
+// requestQuota requests a quota as an overloaded proxy would.
 func (l *testNode) requestQuota(t *testing.T) (status int, rate float64) {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -35,7 +35,7 @@ func (l *testNode) requestQuota(t *testing.T) (status int, rate float64) {
 	}
 	defer res.Body.Close()
 	var a struct{ Buckets [1]struct{ Rate float64 } }
-	_ = json.NewDecoder(res.Body).Decode(&a) // an error has no rate
+	_ = json.NewDecoder(res.Body).Decode(&a) // an error response leaves the rate 0
 	return res.StatusCode, a.Buckets[0].Rate
 }
 

@@ -43,7 +43,7 @@ func yearly(unit string, requests int) string {
 	return fmt.Sprintf("domain: edge\ndescriptors:\n  - key: user\n    rate_limit: {unit: %s, requests_per_unit: %d}\n", unit, requests)
 }
 
-// dialTree connects to the first door of a node.
+// dialTree opens a gRPC connection to the node's first frontend.
 func (l *testNode) dialTree() *grpc.ClientConn {
 	conn, err := grpc.NewClient("passthrough:"+l.node.frontends.Addrs()[0].String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -53,7 +53,7 @@ func (l *testNode) dialTree() *grpc.ClientConn {
 	return conn
 }
 
-// spendAs returns the answer to a user's hits in words, such as "OK 4/10".
+// spendAs charges hits to a user, and returns a summary of the response, such as "OK 4/10".
 func spendAs(t *testing.T, conn *grpc.ClientConn, user string, hits uint64) string {
 	r, err := rlsv3.NewRateLimitServiceClient(conn).ShouldRateLimit(t.Context(), &rlsv3.RateLimitRequest{Domain: "edge", Descriptors: []*commonv3.RateLimitDescriptor{
 		{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "user", Value: user}}, HitsAddend: wrapperspb.UInt64(hits)},

@@ -16,9 +16,10 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// These tests start whole nodes with files that are not what is in force.
+// These tests start nodes whose configuration files differ from the cluster's current
+// configuration.
 
-// restart ends a node and starts it again.
+// restart stops a node and starts it again with the setup s.
 func (l *testNode) restart(t *testing.T, s setup) *testNode {
 	t.Helper()
 	s.name, s.existing = l.name, true
@@ -26,7 +27,7 @@ func (l *testNode) restart(t *testing.T, s setup) *testNode {
 	return begin(t, s)
 }
 
-// check asks a node's door, on a connection of its own.
+// check sends a check request to a node's listener, on a new connection.
 func check(t *testing.T, l *testNode) *http.Response {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
@@ -45,14 +46,15 @@ func limits(s api.Status) (out []float64) {
 	return out
 }
 
-// awaitClusterEpoch waits until l serves what the cluster has in force.
+// awaitClusterEpoch waits until l is ready under the same epoch as peer, and enforces the given
+// share.
 func awaitClusterEpoch(t *testing.T, l *testNode, peer *testNode, share float64) {
 	t.Helper()
 	eventually(t, l.name+" is ready, a live member under the cluster's epoch", func() bool {
 		s := l.status()
 		return s.Ready && s.Member && s.Epoch == peer.status().Epoch && l.liveMembers() == peer.liveMembers()
 	})
-	// The demand of a request that a test made takes seconds to be forgotten.
+	// Demand from the test's earlier requests takes a few seconds to decay.
 	eventually(t, fmt.Sprintf("%s enforces %v", l.name, share), func() bool { return math.Abs(l.status().Budgets[0].Share-share) < 2 })
 	if got, want := fmt.Sprint(limits(l.status())), fmt.Sprint(limits(peer.status())); got != want {
 		t.Errorf("%s limits %s, the cluster %s", l.name, got, want)
@@ -98,7 +100,7 @@ func TestANodeOutsideTheRosterWaitsUntilAnEpochTakesItIn(t *testing.T) {
 		t.Error("a cell that does not exist was explained")
 	}
 	for _, l := range nodes {
-		var n int // on a busy machine, a member may be unheard for a moment
+		var n int // on a busy machine, a member may briefly appear silent
 		eventually(t, l.name+" hears the members", func() bool { n = l.liveMembers(); return n >= 3 })
 		if n != 3 {
 			t.Errorf("%s counts %d live members with an observer about, want 3", l.name, n)
@@ -167,15 +169,15 @@ func TestARemovedNodeStaysANonMemberAfterARestart(t *testing.T) {
 		}
 	}
 	eventually(t, "it knows that it is out", out(nodes[2]))
-	c := nodes[2].restart(t, setup{seed: "127.0.0.1:1", dir: dirs["c"]}) // it meets nobody
+	c := nodes[2].restart(t, setup{seed: "127.0.0.1:1", dir: dirs["c"]}) // no peer is reachable at this seed
 	eventually(t, "it knows that still, of itself", out(c))
 	if share := c.status().Budgets[0].Share; share != 0 {
 		t.Errorf("it enforces %v", share)
 	}
 }
 
-// A node that remembers another lineage is a stranger, even with the file
-// of the cluster that it is pointed at.
+// A node whose persisted state belongs to another lineage is refused, even if it has the
+// configuration file of the cluster that it contacts.
 func TestANodeWithStateOfAnotherLineageIsRefusedBothWays(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

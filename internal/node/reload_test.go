@@ -21,7 +21,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// reload makes a node read a file, and waits until it said what came of it.
+// reload makes a node reload the given configuration, and returns its log output once it has logged
+// the result.
 func (l *testNode) reload(text string) (said string) {
 	l.t.Helper()
 	before := len(l.logged.String())
@@ -34,7 +35,7 @@ func (l *testNode) reload(text string) (said string) {
 	return said
 }
 
-// mustLog fails unless the log has all words.
+// mustLog fails the test unless the log contains all the given fragments.
 func mustLog(t *testing.T, said string, message ...string) {
 	t.Helper()
 	for _, w := range message {
@@ -44,8 +45,8 @@ func mustLog(t *testing.T, said string, message ...string) {
 	}
 }
 
-// metric is the sum of the series of a family that have the label values, and
-// how many there are.
+// metric returns the sum and the number of the series in a metric family that have the given label
+// values.
 func metric(t *testing.T, l *testNode, name string, values ...string) (sum float64, series int) {
 	t.Helper()
 	families, err := l.node.reg.Gather()
@@ -71,9 +72,8 @@ func metric(t *testing.T, l *testNode, name string, values ...string) (sum float
 	return sum, series
 }
 
-// sendSteadily sends a request every few milliseconds over connections that are kept,
-// until it is stopped, and fails the test if one has no answer or a fault of the
-// node for one.
+// sendSteadily sends a request every few milliseconds over keep-alive connections, until stop is
+// called. It fails the test if a request gets no response, or an error caused by the node.
 func sendSteadily(t *testing.T, l *testNode, paths ...string) (stop func()) {
 	t.Helper()
 	over := make(chan struct{})
@@ -112,7 +112,7 @@ func sendSteadily(t *testing.T, l *testNode, paths ...string) (stop func()) {
 	})
 }
 
-// get asks a node's first door on a connection of its own.
+// get sends a GET request to the node's first listener, on a new connection.
 func (l *testNode) get(path string) int {
 	l.t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
@@ -192,7 +192,7 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 	stop()
 }
 
-// It runs alone: it gives ports back and takes them again.
+// This test is not parallel, because it releases ports and binds them again.
 func TestAReloadOpensAndClosesFrontendsOrChangesNothing(t *testing.T) {
 	release := make(chan struct{})
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -238,7 +238,7 @@ func TestAReloadOpensAndClosesFrontendsOrChangesNothing(t *testing.T) {
 			c.Close()
 		}
 	}
-	mustLog(t, a.reload(withSecond), "door opens") // at once, while the old one is drained
+	mustLog(t, a.reload(withSecond), "door opens") // immediately, while the old frontend is still draining
 	mustLog(t, a.reload(plain), "door closes")
 	close(release)
 	if body, err := io.ReadAll(resp.Body); err != nil || string(body) != "first\nlast\n" {
@@ -266,7 +266,7 @@ func TestAMoreExpensiveRuleOfAReloadIsServed(t *testing.T) {
 	a := begin(t, setup{name: "a", dir: t.TempDir(), roster: []string{"a", "b"}, backend: url})
 	eventually(t, "a is ready", func() bool { return a.status().Ready })
 	plain := setup{name: "a", roster: []string{"a", "b"}, backend: url}.yaml()
-	expensive := strings.Replace(plain, "class: high}]", "class: high, cost: 1600}]", 1) // the share is 1500, for one second
+	expensive := strings.Replace(plain, "class: high}]", "class: high, cost: 1600}]", 1) // more than one second's worth of the share, which is 1500/s
 	a.reload(expensive)
 	eventually(t, "a request of cost 1600 passes", func() bool { return a.get("/high") == 200 })
 }
@@ -295,7 +295,7 @@ func TestNodesThatReadTheSameFileAtOnceMakeOneEpoch(t *testing.T) {
 	}
 }
 
-// What a node began is stopped, whenever it ends: TestMain looks for leftovers.
+// A node stops all its goroutines, at whatever moment it is shut down. TestMain checks for leaks.
 func TestANodeMayEndInTheMiddleOfAnything(t *testing.T) {
 	t.Parallel()
 	ended := make(chan struct{})

@@ -16,7 +16,7 @@ func TestAReplacementAtAnotherAddressIsReadyWithinTenSeconds(t *testing.T) {
 	b, c := start(setup{name: "b", seed: seed, dir: t.TempDir()}), start(setup{name: "c", seed: seed})
 	eventually(t, "all see all", func() bool { return a.liveMembers() == 3 && b.liveMembers() == 3 && c.liveMembers() == 3 })
 	old := c.node.gossip.Addr()
-	if err := c.node.gossip.Close(); err != nil { // without a word, as if killed
+	if err := c.node.gossip.Close(); err != nil { // without announcing a leave, as if killed
 		t.Fatal(err)
 	}
 	began := time.Now()

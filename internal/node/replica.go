@@ -14,23 +14,25 @@ import (
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
-// Replica makes a node one of several that share nothing but the counts of keys. Such counts add
-// up when nodes meet, so they need no agreed roster and no majority: the members are whoever gossip
-// finds alive. Each replica is a cluster.single without budgets, and its core talks to nobody.
+// Replica configures a node as one of several that share nothing but key counts. Those counts are
+// added up whenever nodes connect, so replicas need no agreed roster and no majority: the members
+// are the nodes that gossip finds alive. Each replica is a cluster.single without budgets, and its
+// core does not communicate.
 type Replica struct {
-	// Lookup resolves the names in gossip.seeds. Nil is DNS.
+	// Lookup resolves the names in gossip.seeds. If it is nil, DNS is used.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Unready is told the number of the counter's members, and says what the health check still
-	// waits for. Calls are answered meanwhile.
+	// Unready receives the number of replicas that share counts, and returns why the health check
+	// should fail, or "". Requests are served either way.
 	Unready func(members int) string
-	// Apart says why the replicas may count apart, or is empty.
+	// Apart returns why the replicas may be counting separately from each other, or "".
 	Apart func() string
-	// DataDir is for the counts and overrides of keys, or is empty. The caller has locked it. Nothing in it
-	// is tied to a name, so it serves a replica at another address, and a node of any cluster.
+	// DataDir is the directory for key counts and overrides, or "". The caller must have locked it.
+	// Its content is not tied to a node or cluster name, so a replica at another address, or a node
+	// of any cluster, can use it.
 	DataDir string
 }
 
-// keysDir returns the directory for the state of keys and for the manifest, or "".
+// keysDir returns the directory for the key limits' state and the durable state manifest, or "".
 func (n *Node) keysDir() string {
 	if r := n.opts.Replica; r != nil {
 		return r.DataDir
@@ -38,7 +40,8 @@ func (n *Node) keysDir() string {
 	return n.cfg.Cluster.DataDir
 }
 
-// overridesOwner returns the cluster that the file of overrides is tied to, or "" for none.
+// overridesOwner returns the name of the cluster to which the overrides file is tied, or "" for a
+// replica.
 func (n *Node) overridesOwner() string {
 	if n.opts.Replica != nil {
 		return ""
@@ -46,10 +49,12 @@ func (n *Node) overridesOwner() string {
 	return n.cfg.Cluster.Name
 }
 
-// ownCountNames is a file that says that a replica has named its counts by variables, which no other node reads.
+// ownCountNames is the name of a marker file. It records that a replica derived the names of its
+// counts from environment variables that ordinary nodes do not read.
 const ownCountNames = "own-count-names"
 
-// MarkOwnCountNames writes or removes that file in a replica's directory.
+// MarkOwnCountNames creates the ownCountNames marker in a replica's directory if own is true, and
+// otherwise removes it.
 func MarkOwnCountNames(dir string, own bool) error {
 	if own {
 		return os.WriteFile(filepath.Join(dir, ownCountNames), nil, 0o600)
@@ -57,7 +62,8 @@ func MarkOwnCountNames(dir string, own bool) error {
 	return os.RemoveAll(filepath.Join(dir, ownCountNames))
 }
 
-// reportReplicaCounts reports, once, that a node has the directory of a replica whose counts it cannot find.
+// reportReplicaCounts reports a loss, once, if the node has inherited the directory of a replica
+// whose counts are stored under names that this node does not use.
 func (n *Node) reportReplicaCounts() {
 	if dir := n.cfg.Cluster.DataDir; dir != "" && os.Remove(filepath.Join(dir, ownCountNames)) == nil {
 		n.durable.Report(durable.Gap{
@@ -85,20 +91,24 @@ func (r *Replica) unready(keys *keylimits.Keys) string {
 }
 
 const (
-	// replicaLineage is what all replicas announce. It keeps them apart from other nodes.
+	// replicaLineage is the lineage (cluster identity) that all replicas announce. It separates
+	// them from ordinary nodes.
 	replicaLineage = 1
-	// peerDiscoveryWait is how long a replica that starts waits for a first peer. If it counted at once, keys
-	// that are spent would pass as new ones during every deploy.
+	// peerDiscoveryWait is how long a starting replica waits for its first peer. If it started
+	// counting immediately, keys that have exhausted their limits would be admitted as new during
+	// every deploy.
 	peerDiscoveryWait = 3 * time.Second
 )
 
-// SharesCounts reports whether a replica can count with a peer, directly or through a relay.
+// SharesCounts reports whether a replica can share counts with the peer m, directly or through a
+// relay.
 func SharesCounts(m *gossip.Member) bool {
 	return m.Refused == "" && (m.State == gossip.Alive || m.Relay != "")
 }
 
-// replicas returns the members of a replica's counter, or nil while it looks for them, and at other
-// nodes. Loop only, or before it runs.
+// replicas returns the names of the replicas that share counts, including this one. It returns nil
+// during peer discovery, and if this node is not a replica. Call it only on the main loop, or
+// before the loop starts.
 func (n *Node) replicas() []string {
 	if n.opts.Replica == nil || n.gossip == nil {
 		return nil

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// setSecrets puts gossip keys and admin tokens in force. Either may fail without the other.
+// setSecrets applies the gossip keys and the admin tokens. A failure of one does not affect the
+// other.
 func (n *Node) setSecrets(s config.Secrets) error {
 	for _, warning := range s.Warnings {
 		n.log.Warn(warning)
@@ -26,7 +27,7 @@ func (n *Node) setSecrets(s config.Secrets) error {
 		return errors.Join(err, refused)
 	}
 	var stamp []byte
-	if len(s.Tokens) > 0 { // a node accepts its tokens in any order
+	if len(s.Tokens) > 0 { // sort the tokens, since their order makes no difference
 		stamp = fmt.Append(nil, slices.Sorted(slices.Values(s.Tokens)), slices.Sorted(slices.Values(s.ReadTokens)))
 	}
 	n.gossip.SetStamp(stamp)

@@ -14,13 +14,16 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// The cells of all budgets are most of the work and memory of a snapshot, and probes, metrics and
-// pages need few or none. So a snapshot has only those that were asked for lately.
+// The status is cached. The cells (figures for one class at one node) account for most of its cost
+// in time and memory, but probes, metrics and web pages need few or none of them. The cached status
+// therefore has cells only for the budgets that were requested recently.
 
-// cellsRetention is how long a budget's cells stay in the snapshots. It outlasts the gaps of a stream.
+// cellsRetention is how long a budget's cells stay in the cached status after they were requested.
+// It is longer than the interval between the updates of a status stream.
 const cellsRetention = 3 * time.Second
 
-// requestedCells remembers whose cells were asked for. It is safe for concurrent use.
+// requestedCells records when each budget's cells were last requested. It is safe for concurrent
+// use.
 type requestedCells struct {
 	mu sync.Mutex
 	at map[string]time.Time // by budget, or status.AllBudgets
@@ -42,11 +45,11 @@ func (a *requestedCells) recent() map[string]time.Time {
 	return maps.Clone(a.at)
 }
 
-// epochWatch notices that the snapshot is from before a change, which an operator who has just
-// been told of that change would take for a failure.
+// epochWatch detects that the cached status predates a configuration change. An operator who has
+// just seen the change succeed would mistake such a status for a failure.
 type epochWatch struct {
-	adopted, active ledger.EpochID // loop only
-	changed         atomic.Bool    // since the last snapshot
+	adopted, active ledger.EpochID // used only on the main loop
+	changed         atomic.Bool    // the epoch has changed since the status was last refreshed
 }
 
 func (w *epochWatch) observe(c *core.Core) {
@@ -66,13 +69,14 @@ func (n *Node) refreshStatus(t loop.Turn) {
 	}))
 }
 
-// Status returns a snapshot that is at most a second old, unless the loop is stalled.
-// Frequent callers get four new ones a second.
+// Status returns a status that is at most a second old, unless the main loop is stalled. With
+// frequent calls, it is refreshed four times a second.
 func (n *Node) Status() api.Status { return n.cachedStatus(status.AllBudgets) }
 
-// cachedStatus is Status with the cells and loans of one budget at least. "" asks for none.
+// cachedStatus is like Status, but guarantees cells and loans only for the named budget, or for
+// none if budget is "".
 func (n *Node) cachedStatus(budget string) api.Status {
-	moved := n.epochs.changed.Load() // first, so that the snapshot is not older than this
+	moved := n.epochs.changed.Load() // load this flag first, so that the status loaded next is at least as recent
 	last, lacking := n.lastStatus.Load(), false
 	if budget == status.AllBudgets {
 		n.requestedCells.record(budget)

@@ -18,10 +18,10 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// gapMin is the shortest time between two rows of a node.
+// gapMin is the minimum time between two gossip rows from one node.
 const gapMin = 40 * time.Millisecond
 
-// openCore reads the durable state and begins the first life.
+// openCore loads the persisted state and creates the first core.
 func (n *Node) openCore() error {
 	stored, torn, err := n.openState()
 	if err != nil {
@@ -44,8 +44,9 @@ func (n *Node) openCore() error {
 	return nil
 }
 
-// reportStateDamage reports a file of the node's own state that was torn or missing. That state is the
-// configuration in force and the node's rights, so it is no kind of durable facts.
+// reportStateDamage reports a corrupt or missing node state file. That file holds the current
+// configuration and the node's exclusive rights, which cannot be merged, so it is not a
+// durable.Kind and the driver does not check it.
 func (n *Node) reportStateDamage() {
 	if n.state == nil {
 		return
@@ -66,8 +67,8 @@ func (n *Node) reportStateDamage() {
 	}
 }
 
-// openState locks the data directory and reads what it remembers. A damaged
-// file means a start without memory.
+// openState locks the data directory and loads the persisted state. If the file is corrupt, the
+// node starts without state, and torn is true.
 func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 	if n.opts.Replica != nil {
 		return nil, false, nil
@@ -96,7 +97,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 	return stored, false, nil
 }
 
-// begin makes the core of a life and puts it in force.
+// begin creates the core for a new incarnation, and makes it the current core.
 func (n *Node) begin(s lineage.Start, provisional bool) error {
 	var out core.Outbox = n.outbox
 	if provisional {
@@ -128,7 +129,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		return err
 	}
 	if !provisional && n.configGap != "" {
-		if !s.Bootstrap { // the peers have remembered the configuration
+		if !s.Bootstrap { // the configuration was recovered from the peers
 			n.durable.Recover(n.configGap)
 		}
 		n.configGap = ""
@@ -148,18 +149,18 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 	return nil
 }
 
-// newIncarnation returns an incarnation above floor that no process of this name
-// had or will have (rule "unique-life").
+// newIncarnation returns an incarnation number above floor that no other process with this node's
+// name has used or will use (rule "unique-life").
 func newIncarnation(floor uint64) (uint64, error) {
 	return ledger.IncarnationAbove(floor, uint64(time.Now().UnixMilli()), rand.Uint32())
 }
 
-// newNamesLimit is how many new names a core may meet before it is replaced. It is random, so
-// that nodes that started together do not replace theirs together.
+// newNamesLimit returns how many new node names a core may encounter before it is replaced. The
+// limit is random, so that nodes that started together do not replace their cores at the same time.
 func newNamesLimit() int { return wire.MaxLearned/2 + rand.IntN(wire.MaxLearned/4) }
 
-// compactNames replaces the core once it has met too many names, because it keeps memory for
-// each. To the peers that is a restart with memory.
+// compactNames replaces the core once it has encountered too many node names, because a core never
+// frees the memory for a name. To the peers, this looks like a restart with persisted state.
 func (n *Node) compactNames(t loop.Turn) {
 	old, now := t.Core, t.Now
 	if !t.Automatic() || old.Names() <= n.namesMax || !old.Ledger().MayEdit() || n.leaving.Load() {
@@ -169,7 +170,7 @@ func (n *Node) compactNames(t loop.Turn) {
 	r, err := epoch.Load(&stored, dir)
 	if err == nil {
 		old.Accounts().Collect(now)
-		old.Retire(now) // it saves its counts, so it must come first
+		old.Retire(now) // saves the old core's counts, so it must precede begin
 		err = n.begin(lineage.Start{Record: r, Directory: dir, Stored: &stored, Inherited: [][]byte{old.Accounts().Counts()}}, false)
 	}
 	if err != nil {

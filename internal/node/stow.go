@@ -12,18 +12,19 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// storedTokensFile has the saved tokens of joint budgets between a stop and the next start.
+// storedTokensFile holds the unspent tokens of shared buckets between a shutdown and the next
+// start.
 const storedTokensFile = "savings.json"
 
-// saveTokens leaves the saved tokens to the node's next life, which would otherwise refuse ordinary
-// calls for up to a period.
+// saveTokens writes the unspent tokens to disk for the node's next incarnation, which would
+// otherwise start with empty buckets and refuse ordinary calls for up to one limit period.
 func (n *Node) saveTokens() {
 	if n.state == nil {
 		return
 	}
 	stowed, err := loop.Query(n.calls, func(t loop.Turn) (core.Stowed, error) { return t.Core.Stow(t.Now), nil })
 	if err == nil && len(stowed.Tokens) > 0 {
-		text, _ := json.Marshal(stowed) // only numbers and names
+		text, _ := json.Marshal(stowed) // cannot fail: only numbers and strings
 		err = atomicfile.Replace(atomicfile.File{Path: filepath.Join(n.cfg.Cluster.DataDir, storedTokensFile), Data: text})
 	}
 	if err != nil {
@@ -31,7 +32,8 @@ func (n *Node) saveTokens() {
 	}
 }
 
-// loadTokens returns what the former life has left, but only once no later life can find it too.
+// loadTokens returns the tokens that the previous incarnation saved. It returns them only if the
+// file has been durably deleted, so that no later incarnation can spend them again.
 func (n *Node) loadTokens() (stowed core.Stowed) {
 	if n.state == nil {
 		return stowed

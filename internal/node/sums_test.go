@@ -25,8 +25,8 @@ func TestTheHistorysSumsAreThoseOfTheStatus(t *testing.T) {
 	}
 	for _, l := range nodes {
 		var sums [2][]api.Sum
-		// Of a sum over zeros nothing can be missing, so two classes of one node are
-		// asked for something: not of the last node, whose demand ends the sum.
+		// A missing term would go unnoticed in a sum of zeros, so create demand in two classes of
+		// one node. Do not use the last node, whose demand is the final term of the sum.
 		eventually(t, l.name+" knows of shares and demand", func() bool {
 			busy := nodes[0].node
 			for range 10 {

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// requestAs asks the first listener in the name of a tenant.
+// requestAs sends a request from a tenant to the first listener.
 func (l *testNode) requestAs(tenant, path string) int {
 	l.t.Helper()
 	r, err := http.NewRequest(http.MethodGet, l.url(path), nil)
@@ -31,8 +31,8 @@ func (l *testNode) requestAs(tenant, path string) int {
 	return resp.StatusCode
 }
 
-// A tenant of a node has one bucket, whichever door it comes by, and bounds that
-// are changed at one node hold at the others.
+// A tenant has one bucket per node, shared by all frontends. Tenant limits that are changed at one
+// node also apply at the others.
 func TestATenantHasOneBucketAtAllFrontendsAndItsLimitPropagates(t *testing.T) {
 	t.Parallel()
 	two := []string{"a", "b"}
@@ -69,7 +69,7 @@ func TestATenantHasOneBucketAtAllFrontendsAndItsLimitPropagates(t *testing.T) {
 	eventually(t, "b bounds its tenants, too", func() bool { return limited(b, "greedy") })
 
 	conn := b.dialEnvoy(t, insecure.NewCredentials())
-	r, err := callEnvoy(t, conn, "greedy", 1) // the tenant of a descriptor is its path here
+	r, err := callEnvoy(t, conn, "greedy", 1) // in this configuration, a descriptor's path is its tenant
 	if err != nil || r.OverallCode != rlsv3.RateLimitResponse_OVER_LIMIT {
 		t.Errorf("the tenant that is refused by HTTP is admitted by gRPC: %v, %v", r, err)
 	}
@@ -90,7 +90,7 @@ func TestATenantHasOneBucketAtAllFrontendsAndItsLimitPropagates(t *testing.T) {
 	out := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(3000, 60), Revert: true})
 	a.awaitChange(out.Epoch, api.ChangeInForce)
 	eventually(t, "a file without bounds takes them away", func() bool {
-		for range 3 { // a bounded one has saved up two at most
+		for range 3 { // a limited tenant has at most two stored tokens
 			if b.requestAs("greedy", "/high") != 200 {
 				return false
 			}
@@ -106,7 +106,7 @@ func TestCoarseClockIsThatOfANodesLimiters(t *testing.T) {
 		s.more = fmt.Sprintf("node: {name: a, coarse_clock: %v}\n", coarse)
 		a := beginText(t, s, strings.Replace(s.yaml(), "node: {name: a}\n", "", 1))
 		leased := func(l *enforce.Limiter, class int) (prepaid bool) {
-			for range 1000 { // so busy, in units, that this core gets tokens of its own
+			for range 1000 { // enough load that this CPU core gets its own cache of tokens
 				l.Decide(a.node.clock.Relaxed(), class, 5000)
 				l.Decide(a.node.clock.Relaxed(), class, 1)
 				prepaid = prepaid || l.Prepaid(class, 1)

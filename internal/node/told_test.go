@@ -25,7 +25,8 @@ import (
 // idle is a budget that these tests never exhaust.
 const idle = "limit: 100000/s, "
 
-// runConcurrently runs a subtest that mostly waits. Parallel ones would take turns by the processor.
+// runConcurrently runs a subtest in a goroutine. These subtests mostly sleep, and t.Parallel would
+// limit how many run at once.
 func runConcurrently(t *testing.T, all *sync.WaitGroup, name string, test func(*testing.T)) {
 	all.Go(func() { t.Run(name, test) })
 }
@@ -41,7 +42,7 @@ func TestANewTenantHasItsBurstAndCountsItDownAtEveryFrontend(t *testing.T) {
 				if a.status != http.StatusOK {
 					t.Fatalf("%s under %s: refused with %d to go", via, tenants, left+1)
 				}
-				if via == "forward-auth" { // it sends no fields for a request that passes
+				if via == "forward-auth" { // forward-auth sends no RateLimit headers for an admitted request
 					continue
 				}
 				if a.expectPolicy(t, via, "api/default/each", 5, 3600); a.r != left {
@@ -94,7 +95,7 @@ func TestAClientThatWaitsForRetryAfterThenPasses(t *testing.T) {
 				if err != nil || seconds > 3 {
 					t.Fatalf("%+v: %v", a, err)
 				}
-				<-time.After(time.Duration(seconds) * time.Second) // the wait is the claim
+				<-time.After(time.Duration(seconds) * time.Second) // the test is that exactly this wait suffices
 				if again := s.request(via, "acme", "/"); again.status != http.StatusOK {
 					t.Errorf("told %+v, and then %+v", a, again)
 				}

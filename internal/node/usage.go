@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// partsCluster is the node as the replicators of the bill and of the tenants' usage see it.
+// partsCluster returns the view of the cluster that the replicators of the bill and of the tenants'
+// usage need.
 func (n *Node) partsCluster() parts.Cluster {
 	return parts.Cluster{
 		Leaving: n.leaving.Load,
@@ -22,7 +23,8 @@ func (n *Node) partsCluster() parts.Cluster {
 	}
 }
 
-// usage returns a month's bill with the tenants' usage. Each waits for the other nodes, so both ask at once.
+// usage returns a month's bill together with the tenants' usage. Both require a round trip to all
+// nodes, so they are fetched concurrently.
 func (n *Node) usage(ctx context.Context, month string) (api.Usage, error) {
 	restoring := n.checkpointer.Waiting() != ""
 	var tenants *api.TenantUsage

@@ -15,14 +15,14 @@ import (
 
 var fullBatch = flag.Bool("batch", false, "send batches of 1,000 requests with wait, and judge their timing")
 
-// account is a fair budget of so many calls a second. If per is set, it is one of a model's
-// tokens, of which each call takes 100, and is written for that period.
+// account describes a fair budget of limit calls per second. If per is set, the budget is instead
+// expressed in model tokens per that period, at 100 tokens a call.
 type account struct {
 	limit int
 	per   time.Duration
 }
 
-// waitingCluster is three nodes whose requests may wait.
+// waitingCluster starts three nodes at which requests may queue for capacity.
 func waitingCluster(t *testing.T, a account, arrives func()) (nodes []*testNode) {
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		arrives()
@@ -87,7 +87,8 @@ func TestABatchThatWaitsFinishesWithoutAFailure(t *testing.T) {
 	}
 }
 
-// runBatch sends a batch to some of the nodes at once, while a small team calls each once a second.
+// runBatch sends a batch of calls to some of the nodes at once, while a small team calls each node
+// once a second.
 func runBatch(t *testing.T, size, spread int, a account) (used float64, slowest time.Duration) {
 	var mu sync.Mutex
 	var arrivals []time.Time
@@ -117,7 +118,7 @@ func runBatch(t *testing.T, size, spread int, a account) (used float64, slowest 
 	if !*fullBatch {
 		return 0, 0
 	}
-	if a.per == time.Minute { // what the buckets have saved passes at once, and would flatter the rate
+	if a.per == time.Minute { // stored tokens admit a burst at the start, which would inflate the measured rate
 		seen = seen[60*a.limit:]
 	}
 	all := seen[len(seen)-1].Sub(seen[0])

@@ -29,8 +29,8 @@ func (l *testNode) awaitProblem(message string) {
 	eventually(l.t, "status says "+message, func() bool { return strings.Contains(strings.Join(l.status().Reload.Problems, "\n"), message) })
 }
 
-// startWithPendingReload returns a node whose file asks for 5000/s while a change to 4000/s
-// waits for node b.
+// startWithPendingReload returns a node whose watched file sets 5000/s while a change to 4000/s is
+// still waiting for node b.
 func startWithPendingReload(t *testing.T) *testNode {
 	s := watchedSetup(t)
 	a := begin(t, s)

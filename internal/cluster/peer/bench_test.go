@@ -32,7 +32,7 @@ func onLoopback(b *testing.B, name string, seeds ...string) (*gossip.Gossip, *pe
 func BenchmarkCall(b *testing.B) {
 	callee, _ := onLoopback(b, "callee")
 	_, caller := onLoopback(b, "caller", callee.Addr())
-	for attempt := 0; ; attempt++ { // each waits a little for the two to meet
+	for attempt := 0; ; attempt++ { // each attempt waits briefly for the two nodes to find each other
 		if _, err := caller.Call(b.Context(), "callee", "discard", nil); err == nil {
 			break
 		} else if attempt == 100 {

@@ -12,25 +12,30 @@ import (
 	"time"
 )
 
-// ErrNoLegacyResponse says that a [Fallback] has used the old format, and got no answer.
+// ErrNoLegacyResponse means that a [Fallback] sent a request in the old format, and received no
+// response.
 var ErrNoLegacyResponse = errors.New("no answer in the format of older releases")
 
 // Numbering says how an old format matches a response to its request.
 type Numbering int
 
-// The numberings.
+// The values of Numbering.
 const (
-	// NumberPerCall repeats a request unchanged, so that the parts of its copies complete each other.
+	// NumberPerCall uses one number for all attempts, so that fragments from different attempts can
+	// be combined.
 	NumberPerCall Numbering = iota
-	// NumberPerAttempt keeps the fragments of different responses apart, because they may disagree.
+	// NumberPerAttempt uses a new number for each attempt, for responses that may differ and whose
+	// fragments must not be mixed.
 	NumberPerAttempt
-	// Unnumbered is for a format without numbers. The number is 0, and any response of the peer ends a call.
+	// Unnumbered is for a format without request numbers. The number is 0, and any response from
+	// the peer completes a call.
 	Unnumbered
 )
 
-// Fallback calls a method that v0.3.0 has too, but in messages that may be lost and with a framing of
-// their own. It numbers, repeats and times out those requests. Its user does the framing, in Send and
-// before [Fallback.Deliver], and answers the requests that older peers send. It is safe for concurrent use.
+// Fallback makes a call by RPC if possible, and otherwise in the format of v0.3.0, which uses
+// unreliable messages with a different framing for each method. It numbers, retries and times out
+// such requests. The user of a Fallback does the framing, in Send and before [Fallback.Deliver],
+// and serves the requests of older peers. It is safe for concurrent use.
 type Fallback struct {
 	Method    string
 	Numbering Numbering
@@ -41,9 +46,9 @@ type Fallback struct {
 	pending map[*pendingResponse]struct{}
 }
 
-// Timing bounds a call of a [Fallback].
+// Timing holds the timeouts and the retry limit for a call of a [Fallback].
 type Timing struct {
-	Timeout time.Duration // of the whole call; a new stream takes three round trips
+	Timeout time.Duration // for the entire call; a call on a new stream takes three round trips
 	// A request in the old format is sent at most Attempts times, and each waits for Interval.
 	Attempts int
 	Interval time.Duration
@@ -56,7 +61,7 @@ type Fragment struct {
 	Data         []byte
 }
 
-// SingleFragment returns the only fragment of a response.
+// SingleFragment returns a Fragment that holds a complete response.
 func SingleFragment(number uint64, response []byte) Fragment {
 	return Fragment{Number: number, Count: 1, Data: response}
 }
@@ -95,7 +100,7 @@ func (f *Fallback) Call(ctx context.Context, rpc *RPC, peer string, request []by
 	return nil, fmt.Errorf("call %s at %s: %w", f.Method, peer, ErrNoLegacyResponse)
 }
 
-// expect returns the number for a request, whose response will go to complete.
+// expect registers a pending request and returns its number. The response will be sent to complete.
 func (f *Fallback) expect(peer string, complete chan<- []byte) (number uint64) {
 	if f.Numbering != Unnumbered {
 		number = rand.Uint64()
@@ -115,8 +120,8 @@ func (f *Fallback) removePending(complete chan<- []byte) {
 	maps.DeleteFunc(f.pending, func(p *pendingResponse, _ struct{}) bool { return p.complete == complete })
 }
 
-// Deliver takes a fragment and keeps its bytes. It ignores one that no call waits for, and never blocks.
-// The caller must bound Count.
+// Deliver passes a received fragment to the call that waits for it, and ignores it if there is
+// none. It retains the bytes, and never blocks. The caller must limit Count.
 func (f *Fallback) Deliver(from string, fragment Fragment) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

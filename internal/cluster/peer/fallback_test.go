@@ -34,13 +34,13 @@ func TestAFallbackUsesTheOldFormatOnlyWhereItMust(t *testing.T) {
 func TestAFallbackRepeatsRequestsAndMatchesResponses(t *testing.T) {
 	type reply struct {
 		from           string
-		attempt, index int // the attempt whose number it has
+		attempt, index int // attempt: the attempt whose request number the reply carries
 		data           string
 	}
 	for _, c := range []struct {
 		name      string
 		numbering Numbering
-		replies   [3][]reply // to each attempt; a response has two fragments
+		replies   [3][]reply // the replies to each attempt; a response has two fragments
 		want      string
 		numbers   int
 		took      time.Duration

@@ -1,8 +1,9 @@
-// Package peer is how the parts of a node talk to the same parts of other nodes, beside the rows
-// of the budget protocol.
+// Package peer provides node-to-node messaging for everything except the budget protocol's gossip
+// rows, such as key counts, overrides and snapshots.
 //
-// A [Mux] shares gossip's datagrams among several channels. An [RPC] makes request/response calls
-// over gossip's streams.
+// Both of its mechanisms use the transport of package gossip. A [Mux] multiplexes unreliable
+// datagrams by channel (mux.go). An [RPC] makes request/response calls over streams (rpc.go). A
+// [Fallback] adds compatibility with releases that have no RPC (fallback.go).
 package peer
 
 import (
@@ -10,12 +11,12 @@ import (
 	"sync/atomic"
 )
 
-// Channel is the first byte of a datagram, and says which part of the node it is for. The numbers
-// are part of the wire format. A node ignores a channel that it does not know, so a new kind of
-// message gets a new channel.
+// Channel is the first byte of a datagram, and selects the component that receives it. The values
+// are part of the wire format. A node ignores unknown channels, so give a new kind of message a new
+// channel.
 type Channel byte
 
-// The channels. v0.3.0 knows the first three.
+// The channels. v0.3.0 supports the first three.
 const (
 	Counts    Channel = iota // the key counter
 	Secrets                  // the secrets of the key hash
@@ -24,10 +25,11 @@ const (
 	channels
 )
 
-// MaxPacket is the most bytes for [Mux.Send]. With all headers they fit an MTU of 1280.
+// MaxPacket is the maximum payload of [Mux.Send] in bytes. With all headers, it fits an MTU of
+// 1280.
 const MaxPacket = 1100
 
-// Network carries datagrams within the node's lineage, as gossip.Gossip does.
+// Network carries datagrams between the nodes of one cluster. gossip.Gossip implements it.
 type Network interface {
 	SendExpress(peer string, packet []byte) bool
 	OnExpress(func(from string, packet []byte))

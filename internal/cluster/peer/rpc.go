@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// MaxMessage is the most bytes in a request or a response.
+// MaxMessage is the maximum size of a request or a response, in bytes.
 const MaxMessage = 8 << 20
 
 const (
@@ -26,9 +26,9 @@ const (
 )
 
 var (
-	// ErrUnsupported says that the peer runs an older release, or has no handler for the method.
+	// ErrUnsupported means that the peer runs an older release, or has no handler for the method.
 	ErrUnsupported = errors.New("the peer does not support this call; upgrade it")
-	// ErrTooLarge says that the request or the response is over MaxMessage.
+	// ErrTooLarge means that the request or the response exceeds MaxMessage.
 	ErrTooLarge = errors.New("the message is over the limit of 8 MiB")
 )
 
@@ -37,7 +37,8 @@ type RemoteError string
 
 func (e RemoteError) Error() string { return string(e) }
 
-// Streams opens and accepts encrypted streams within the node's lineage, as gossip.Gossip does.
+// Streams opens and accepts encrypted streams between the nodes of one cluster. gossip.Gossip
+// implements it.
 type Streams interface {
 	// OpenStream returns errors.ErrUnsupported if the peer accepts no streams.
 	OpenStream(ctx context.Context, peer string) (io.ReadWriteCloser, error)
@@ -67,12 +68,13 @@ func (r *RPC) Connect(s Streams) {
 	s.OnStream(r.serve)
 }
 
-// Call runs a method at a peer and returns its response. It does not keep the request.
+// Call runs a method at a peer and returns its response. It does not retain the request. A node
+// cannot call itself.
 //
-// If the stream fails, Call tries again a few times within 350 ms, so the handler may run more than once.
-// It gives up when ctx ends, or after a minute if ctx has no deadline. The error wraps [ErrUnsupported],
-// [ErrTooLarge] or a [RemoteError] if that is the answer. After any other error, the handler may or may
-// not have run. A node cannot call itself.
+// If the stream fails, Call retries a few times within 350 ms, so the handler may run more than
+// once. It gives up when ctx ends, or after a minute if ctx has no deadline. The error wraps
+// [ErrUnsupported], [ErrTooLarge] or a [RemoteError] if the outcome is known. After any other
+// error, the handler may or may not have run.
 func (r *RPC) Call(ctx context.Context, peer, method string, request []byte) (response []byte, err error) {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc

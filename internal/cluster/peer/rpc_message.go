@@ -7,7 +7,8 @@ import (
 	"math"
 )
 
-// A stream carries a request, its response, the next request, and so on. Both have this form:
+// message is a request or a response. A stream carries a request, its response, the next request,
+// and so on. Both have this layout, with sizes in bytes:
 //
 //	status(1) method length(1) body length(4) method body
 //

@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	// maxServed bounds the accepted streams. Above half of it, streams are not kept for further calls.
+	// maxServed limits the number of accepted streams. Above half of the limit, streams are closed
+	// after one call.
 	maxServed = 512
 	// maxRunning is how many calls of one method are served at once, which bounds the memory for their
 	// messages. Further calls wait, and do not delay those of other methods.
 	maxRunning = 8
-	// stallTimeout ends a stream that moves no bytes while no handler runs. It is above idleTimeout,
-	// so that the caller normally closes first.
+	// stallTimeout closes a stream that transfers no bytes while no handler is running. It exceeds
+	// idleTimeout, so that the caller normally closes first.
 	stallTimeout = 2 * idleTimeout
-	// progressStep is the most that is written without renewing stallTimeout.
+	// progressStep is the maximum number of bytes written between two resets of the stall timer.
 	progressStep = 64 << 10
 )
 
@@ -43,7 +44,7 @@ func (r *RPC) method(name string) *method {
 	return r.methods[name]
 }
 
-// serve answers the calls on one stream, one after another.
+// serve handles the calls on one stream, one after another.
 func (r *RPC) serve(from string, stream io.ReadWriteCloser) {
 	defer r.serving.Add(-1)
 	if r.serving.Add(1) > maxServed {
@@ -93,7 +94,7 @@ type servedStream struct {
 	stream io.ReadWriteCloser
 	stall  *time.Timer
 	in     *bufio.Reader
-	peeked chan struct{} // closed when peek no longer uses in; nil before the first call
+	peeked chan struct{} // closed when peek's goroutine has stopped reading from in; nil before the first call
 }
 
 // peek calls cancel when the stream ends or the next request begins. A caller that gives up closes the
@@ -103,7 +104,7 @@ func (s *servedStream) peek(cancel context.CancelFunc) {
 	s.peeked = peeked
 	go func() {
 		defer close(peeked)
-		_, _ = s.in.Peek(1) // the next read fails in the same way
+		_, _ = s.in.Peek(1) // an error is reported by the next read
 		cancel()
 	}()
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// The node that saves pulls each node's export of a kind in batches, so a slow client slows the
-// exports down and nothing piles up. Between two calls, the exporting node keeps its position.
+// The node that saves a snapshot pulls each node's export in batches, so a slow client slows the
+// exports down instead of filling a buffer. The exporting node keeps its position between calls.
 
 const (
-	// An export is dropped when it has not been continued for exportIdle, or when maxExports newer
-	// ones are open. Its save was probably interrupted; if not, it begins that export again.
+	// An export is dropped after exportIdle without a call, or when maxExports newer ones are open.
+	// Its save was probably interrupted. If not, the saving node restarts that export.
 	exportIdle = time.Minute
 	maxExports = 8
 )
@@ -33,7 +33,8 @@ type exportRequest struct {
 type exportResponse struct {
 	Chunks []exported `msgpack:"c"`
 	Done   bool       `msgpack:"d"`
-	// Lost says that the export must begin again, as after a call that was retried.
+	// Lost means that the exporting node has lost its position, for example after a retried call,
+	// so the export must restart.
 	Lost bool `msgpack:"l"`
 }
 
@@ -42,10 +43,11 @@ type exported struct {
 	Data  []byte `msgpack:"d"`
 }
 
-// export is an export that has begun. It belongs either to the list or to one call.
+// export is an export in progress. It is owned either by the exports list or by the one call that
+// is serving it.
 type export struct {
 	id     uint64
-	batch  int // the next one
+	batch  int // number of the next batch
 	next   func() ([]byte, error, bool)
 	stop   func()
 	expiry *time.Timer
@@ -83,7 +85,7 @@ func (s *Service) serveExport(_ context.Context, r exportRequest) (response expo
 	return response, nil
 }
 
-// exports are those that wait for their next call, oldest first.
+// exports holds the exports that are waiting for their next call, oldest first.
 type exports struct {
 	mu      sync.Mutex
 	waiting []*export
@@ -123,7 +125,7 @@ func (x *exports) close() {
 	x.trim()
 }
 
-// trim ends the exports for which there is no room.
+// trim stops the oldest exports beyond maxExports, or all of them after close.
 func (x *exports) trim() {
 	x.mu.Lock()
 	excess := max(0, len(x.waiting)-maxExports)

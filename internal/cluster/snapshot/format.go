@@ -1,10 +1,10 @@
-// Package snapshot backs up the durable state of a whole cluster into one file, and restores it.
+// Package snapshot backs up the durable state of an entire cluster into one file, and restores it.
 //
-// A snapshot holds facts only, as the chunks that each [durable.Facts] exports. This package does
-// not interpret them. [Writer] and [Reader] implement the file format, and need no cluster. Each
-// node has a [Service], which gathers from all nodes (save.go) and merges into them (verify.go and
-// restore.go), in memory that does not grow with the file. With a witness, a [Checkpointer] also keeps a
-// snapshot in a Kubernetes Secret.
+// A snapshot consists of the chunks that each [durable.Facts] exports, which this package treats as
+// opaque. [Writer] and [Reader] implement the file format, and need no cluster. Each node has a
+// [Service], which collects the state from all nodes (save.go) and merges a file into them
+// (verify.go and restore.go), without holding the file in memory. If a witness is configured, a
+// [Checkpointer] also keeps an up-to-date snapshot in a Kubernetes Secret (checkpointer.go).
 //
 // # File format, version 1
 //
@@ -14,8 +14,8 @@
 //
 // The CRC-32 (IEEE) covers the type and the length, so that a damaged length is not mistaken for a
 // truncated file. The SHA-256 covers the SHA-256 of the previous record, or the first line if there
-// is none, and then all other bytes of this record. So each checksum vouches for the whole file up
-// to that point, and records cannot be dropped, reordered or taken from another file unnoticed.
+// is none, and then all other bytes of this record. Each checksum therefore covers the entire file
+// up to that point, and detects records that were dropped, reordered or taken from another file.
 // The checksums detect accidents. They are not a signature, and nothing is encrypted.
 //
 // There is one header, any number of chunks, and one trailer, after which the file must end:
@@ -60,7 +60,8 @@ var (
 	ErrDamaged      = errors.New("the snapshot is damaged")
 )
 
-// Header is what is known when a save begins.
+// Header is the first record of a snapshot. It has the metadata that is available when a save
+// begins.
 type Header struct {
 	Cluster string `json:"cluster"`
 	// Taken is when the save began. Facts that were recorded later may or may not be included.
@@ -68,12 +69,12 @@ type Header struct {
 	// Node wrote the file, and Release is its version.
 	Node    string `json:"node"`
 	Release string `json:"release"`
-	// Since is when the cluster's state began. A cluster that has lost all its state has a later
-	// one, which is how a restore recognizes that loss.
+	// Since is when the cluster's durable state was first created. A cluster that has lost all its
+	// state has a later value, which is how a restore detects that loss.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// Chunk is one export of a kind.
+// Chunk is one self-contained piece of the exported state of a kind.
 type Chunk struct {
 	Kind string
 	// Items is how many facts Data holds. It is only shown to people.
@@ -81,26 +82,28 @@ type Chunk struct {
 	Data  []byte
 }
 
-// Trailer is what is known when a save ends.
+// Trailer is the last record of a snapshot. It has the metadata that is available only when a save
+// ends.
 type Trailer struct {
-	// Nodes contributed their facts. Absent ones did not, which matters only if Lacks says so.
+	// Nodes lists the nodes that contributed state, and Absent those that did not. An absent node
+	// causes missing data only if Lacks has an entry for it.
 	Nodes  []string  `json:"nodes"`
 	Absent []Absence `json:"absent,omitempty"`
 	// Lacks is empty if the snapshot is complete.
 	Lacks []Lack `json:"lacks,omitempty"`
-	// Until says, by kind, when the last of its facts stops mattering.
+	// Until gives, for each kind, the time at which its last fact expires.
 	Until map[string]time.Time `json:"until,omitempty"`
-	// Checkpoint is set only in the snapshot at the witness.
+	// Checkpoint is set only in the snapshot that a Checkpointer stores in the Kubernetes Secret.
 	Checkpoint *CheckpointState `json:"custody,omitempty"`
 }
 
-// Absence says why a node took no part.
+// Absence records why a node did not contribute to a snapshot.
 type Absence struct {
 	Node  string `json:"node"`
 	Cause string `json:"cause"`
 }
 
-// Lack says why facts of a kind may be missing from a snapshot.
+// Lack records why state of one kind may be missing from a snapshot.
 type Lack struct {
 	Kind  string `json:"kind"`
 	Cause string `json:"cause"`
@@ -113,7 +116,7 @@ type Info struct {
 	// Kinds are in the order of their first chunks.
 	Kinds []Total
 	Bytes int64
-	// Checksum is that of the last record, which identifies the whole file.
+	// Checksum is the checksum of the last record, which identifies the entire file.
 	Checksum Checksum
 }
 

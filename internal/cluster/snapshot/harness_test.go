@@ -20,11 +20,12 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// mutantFailurePrefix begins the failure of a rule's test, in the form that chaos/mutants recognizes.
+// mutantFailurePrefix starts the failure message of a protocol rule's test, in the form that
+// chaos/mutants recognizes.
 const mutantFailurePrefix = `checker "snapshot" objects at a peak of 0 ppm: `
 
-// cluster is nodes with real drivers and services in a synctest bubble. Their facts are sets of
-// numbers, of which the test decides the holders.
+// cluster runs nodes with real drivers and services in a synctest bubble. Their state consists of
+// sets of numbers, which the test assigns to nodes.
 type cluster struct {
 	t *testing.T
 	// intercept may fail a call, or change the cluster, before the call is served.
@@ -32,7 +33,7 @@ type cluster struct {
 	// padding is added to each chunk, which holds one number.
 	padding int
 
-	mu      sync.Mutex // guards the rest, and all facts
+	mu      sync.Mutex // guards the fields below, and the state of all nodes
 	nodes   map[string]*testNode
 	ring    []string // number n is owned by ring[n%len], and its replica is at the next node
 	version int64
@@ -148,7 +149,8 @@ func (n *testNode) Call(ctx context.Context, to, method string, request []byte) 
 	return response, nil
 }
 
-// fill gives the cluster the counts 0 to n-1 and the block 7, and lets the drivers hear each other.
+// fill gives the cluster the counts 0 to n-1 and the block 7, and waits for the drivers to exchange
+// reports.
 func (c *cluster) fill(n int) {
 	c.with(func() {
 		for _, node := range c.nodes {
@@ -227,12 +229,13 @@ func countsIn(file []byte) int {
 	return len(found)
 }
 
-// numbers is a kind. With two copies it follows the ring, and otherwise all nodes hold everything.
+// numbers is a durable.Kind that holds a set of integers. With two copies it is sharded by the
+// ring. Otherwise every node holds all numbers.
 type numbers struct {
 	node               *testNode
 	about              durable.Description
 	has                map[int]bool
-	saved              int // how many it had at its last save
+	saved              int // the size of the set at the last save
 	waiting            string
 	mergeErr, saveErr  error
 	exporting, exports int
@@ -275,7 +278,8 @@ func (k *numbers) Placement() (p durable.Placement) {
 	return p
 }
 
-// Export looks at each number only when its turn comes, as the real kinds do with their slots.
+// Export reads each number only when the iteration reaches it, as the real kinds do with their
+// table slots.
 func (k *numbers) Export(_ context.Context, scope durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		c := k.node.cluster

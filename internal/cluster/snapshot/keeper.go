@@ -16,70 +16,83 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// A cluster with a witness keeps a snapshot in a Kubernetes Secret, so that its state outlives all pods.
+// A cluster with a witness keeps a snapshot, called the checkpoint, in a Kubernetes Secret, so that
+// its state outlives all pods.
 //
-// The Secret is only replaced by compare-and-swap, and only by a node that has merged what it held.
-// There are three writers:
+// The Secret is replaced only by compare-and-swap, and only by a node that has merged its previous
+// content. There are three writers:
 //
-//   - A node that starts merges the snapshot before it is ready, and lists itself as running (keeper_start.go).
-//   - The live member with the lowest name regularly gathers from all nodes (keeper_save.go).
-//   - A node that stops adds its own facts, and lists itself as stopped (keeper_save.go).
+//   - A starting node merges the checkpoint before it becomes ready, and lists itself as running
+//     (checkpointer_start.go).
+//   - The live member with the lowest name periodically collects the state of all nodes
+//     (checkpointer_save.go).
+//   - A stopping node adds its own state, and lists itself as stopped (checkpointer_save.go).
 //
-// So the snapshot is final exactly if it lists no running node. For example, a, b and c stop together.
-// a and b add their facts, and c is killed. The next cluster finds c listed as running, and reports a gap.
+// The checkpoint is therefore final if and only if it lists no running node. For example, a, b and
+// c stop together. a and b add their state, but c is killed. The next cluster finds c listed as
+// running, and reports a gap (a possible loss).
 //
-// A node tells a new cluster from the one that wrote the snapshot by [durable.Driver.Since]. If the
-// Secret is gone, the manifest in the ConfigMap still says which kinds had facts.
+// A node uses [durable.Driver.Since] to distinguish a new cluster from the one that wrote the
+// checkpoint. If the Secret is gone, the manifest in the ConfigMap still records which kinds had
+// state.
 
 const (
-	// storeEvery is the shortest time between two regular saves, and so what a crash of all pods loses.
+	// storeEvery is the minimum interval between periodic checkpoints, and therefore how much
+	// recent data is lost if all pods crash.
 	storeEvery = 10 * time.Second
 	// recheckEvery is how often an idle cluster checks that the Secret still has its snapshot.
 	recheckEvery = 5 * time.Minute
-	// pollEvery is how soon the first facts of a kind are saved.
+	// pollEvery is the interval of Run's checks, which determines how soon the first state of a
+	// kind is saved.
 	pollEvery = time.Second
-	// shortWait bounds the calls of a start or stop that can do without them, and lastSaveMax those of another stop.
+	// shortWait is the timeout for Kubernetes API calls at a start or stop if the state is also
+	// available elsewhere. lastSaveMax is the timeout for the final save if it is not.
 	shortWait   = 3 * time.Second
 	lastSaveMax = 8 * time.Second
 )
 
-// Entry is a [witness.Entry].
+// Entry is a value in a Kubernetes object that is replaced by compare-and-swap. [witness.Entry]
+// implements it.
 type Entry interface {
 	fmt.Stringer
 	Read(ctx context.Context) (version string, data []byte, err error)
 	Swap(ctx context.Context, version string, data []byte) (newVersion string, err error)
 }
 
-// CheckpointerConfig is what a keeper needs beside its service.
+// CheckpointerConfig configures a Checkpointer.
 type CheckpointerConfig struct {
 	Secret, Manifest Entry
-	// MaxBytes is the size of the largest snapshot, in bytes.
+	// MaxBytes is the maximum size of the compressed snapshot.
 	MaxBytes int
-	// Resumed says that the node has started from its own disk, and so need not wait for the API server.
+	// Resumed is true if the node has started from its own disk, and so need not wait for the API
+	// server.
 	Resumed bool
 	Leaving func() bool
 	// Restored is called once, when the node may serve.
 	Restored func()
 }
 
-// Checkpointer keeps the cluster's snapshot at the witness. It is safe for concurrent use. Waiting and
-// Failure may be called on nil, which stands for a node without a witness.
+// Checkpointer keeps a snapshot of the cluster's durable state in a Kubernetes Secret, and restores
+// it at startup. It is safe for concurrent use. Waiting and Failure may be called on a nil
+// Checkpointer, which stands for a node without a witness.
 type Checkpointer struct {
 	*Service
 	witness CheckpointerConfig
 	failure atomic.Pointer[string]
-	// turn holds a token while nobody writes. Its holder owns the rest.
+	// turn is a semaphore that serializes writers. The goroutine that has taken its token owns the
+	// fields below.
 	turn  chan struct{}
-	since time.Time // the earliest that a survey has shown
+	since time.Time // the earliest Driver.Since that any node has reported
 	last  lastSave
-	// merged says that the node has all that it could get from the witness.
+	// merged is true once the node has merged all state that it could get from the Secret.
 	merged bool
-	// interrupt ends the work of Run, so that the last save need not wait for it.
+	// interrupt cancels the work of Run, so that the final save need not wait for it.
 	interrupted context.Context
 	interrupt   context.CancelFunc
 }
 
-// NewCheckpointer returns a keeper that has not restored yet.
+// NewCheckpointer returns a checkpointer. The node is not ready until Run has attempted the
+// restore.
 func NewCheckpointer(s *Service, cfg CheckpointerConfig) *Checkpointer {
 	k := &Checkpointer{Service: s, witness: cfg, turn: make(chan struct{}, 1), since: s.cfg.Driver.Since()}
 	k.turn <- struct{}{}
@@ -88,7 +101,7 @@ func NewCheckpointer(s *Service, cfg CheckpointerConfig) *Checkpointer {
 	return k
 }
 
-// Waiting says why the node is not ready yet, or is empty.
+// Waiting returns a readiness message while the restore is in progress, and "" afterwards.
 func (k *Checkpointer) Waiting() string {
 	if k == nil || !k.restoring.Load() {
 		return ""
@@ -100,7 +113,8 @@ func (k *Checkpointer) Waiting() string {
 	return words
 }
 
-// Failure says why the state is not being saved, or is empty. A cluster without state needs no Secret.
+// Failure returns why the checkpoint cannot be saved, or "". It returns "" for a cluster without
+// state, which needs no Secret.
 func (k *Checkpointer) Failure() string {
 	if k == nil {
 		return ""
@@ -119,7 +133,7 @@ func (k *Checkpointer) recordResult(err error) {
 	}
 }
 
-// Run restores, and then saves regularly, until ctx ends or the node stops.
+// Run restores the checkpoint, and then saves it periodically, until ctx ends or the node stops.
 func (k *Checkpointer) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, k.interrupt)()
 	ctx = k.interrupted
@@ -142,12 +156,12 @@ func (k *Checkpointer) Run(ctx context.Context) error {
 			continue
 		case !registered:
 			err = k.restore(ctx)
-			// Without state, a missing Secret or Role is no reason to keep asking.
+			// If there is no state to save, do not retry because of a missing Secret or Role.
 			registered = err == nil || kinds == 0 && isDenied(err)
 		case k.savesForAll():
 			err = k.saveAll(ctx)
 		case k.failure.Load() != nil:
-			err = k.restore(ctx) // to see whether the failure is over
+			err = k.restore(ctx) // only to check whether the failure has ended
 		}
 		if ctx.Err() == nil {
 			k.recordResult(err)
@@ -169,8 +183,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// untilSwapped repeats a read, merge and swap that has lost against another writer. The pauses are
-// random, because all pods may start or stop at the same moment.
+// untilSwapped retries a read-merge-swap attempt for as long as it conflicts with another writer.
+// The backoff is randomized, because all pods may start or stop at the same moment.
 func untilSwapped(ctx context.Context, attempt func() error) error {
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
 		if err := attempt(); !errors.Is(err, witness.ErrChanged) || !sleep(ctx, rand.N(pause)) {
@@ -179,7 +193,8 @@ func untilSwapped(ctx context.Context, attempt func() error) error {
 	}
 }
 
-// checkpointKinds returns the kinds, most important first. Allowances are in the witness's own record.
+// checkpointKinds returns the kinds that the checkpoint includes, most important first. It excludes
+// allowances, which are stored in the witness record in the ConfigMap.
 func (k *Checkpointer) checkpointKinds() []kind {
 	all := slices.DeleteFunc(k.kinds(), func(x kind) bool { return x.Name == durable.Allowances })
 	rank := func(x kind) int {
@@ -192,7 +207,8 @@ func (k *Checkpointer) checkpointKinds() []kind {
 	return all
 }
 
-// ownUntil says which kinds have facts at any node, as far as this one has heard.
+// ownUntil returns the expiry of each checkpointed kind that has unexpired state at any node,
+// according to the reports that this node has received.
 func (k *Checkpointer) ownUntil() map[string]time.Time {
 	until := k.cfg.Driver.Until()
 	delete(until, durable.Allowances)
@@ -214,7 +230,8 @@ func (k *Checkpointer) surveyAll(ctx context.Context) (*participants, error) {
 	return p, err
 }
 
-// readManifest takes one that cannot be decoded for none, as it is before the first save.
+// readManifest reads the manifest from the ConfigMap. It returns an empty manifest if the entry
+// cannot be decoded, as before the first save.
 func (k *Checkpointer) readManifest(ctx context.Context) (version string, m witnessManifest, err error) {
 	version, data, err := k.witness.Manifest.Read(ctx)
 	if json.Unmarshal(data, &m) != nil {
@@ -223,7 +240,8 @@ func (k *Checkpointer) readManifest(ctx context.Context) (version string, m witn
 	return version, m, err
 }
 
-// read fails only if another attempt may succeed. Writers change the Secret first, so it is read last.
+// read reads the manifest and the Secret. It returns only errors that a retry may fix, and records
+// permanent ones in the result. Writers change the Secret first, so it is read last.
 func (k *Checkpointer) read(ctx context.Context) (r *witnessState, err error) {
 	r = &witnessState{}
 	if _, r.manifest, err = k.readManifest(ctx); err != nil && !isDenied(err) {
@@ -243,8 +261,9 @@ func (k *Checkpointer) read(ctx context.Context) (r *witnessState, err error) {
 	return r, nil
 }
 
-// write replaces what was read, and returns the Secret's new version. It brings the manifest up to
-// date even if the Secret cannot be written, because that is when the manifest is needed.
+// write replaces the checkpoint in r with s, and returns the Secret's new version. It updates the
+// manifest even if the Secret cannot be written, because that is when the manifest is needed to
+// detect a loss.
 func (k *Checkpointer) write(ctx context.Context, r *witnessState, s *checkpoint) (version string, err error) {
 	now := time.Now()
 	s.Cluster, s.Node, s.Release, s.Since = k.cfg.Cluster, k.cfg.Node, k.cfg.Release, k.clusterSince()
@@ -283,7 +302,7 @@ func (k *Checkpointer) writeManifest(ctx context.Context, m witnessManifest) err
 	if err != nil || present.Version > m.Version && !m.Failed {
 		return err
 	}
-	if m.Failed { // this node may not have seen all that the others have
+	if m.Failed { // merge the manifests, since this node may lack information that other nodes have written
 		m.Version, m.Until = max(m.Version, present.Version), latestUntil(time.Now(), m.Until, present.Until)
 	}
 	data, err := json.Marshal(m)

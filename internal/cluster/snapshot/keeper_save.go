@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// lastSave is what the node that saves for all remembers, so that it need not read the Secret each time.
+// lastSave caches the last periodic checkpoint, so that the saving node need not read the Secret
+// each time.
 type lastSave struct {
 	reading *witnessState // nil if the Secret may hold facts that the cluster has not merged
 	readAt  time.Time
@@ -22,7 +23,7 @@ func (k *Checkpointer) savesForAll() bool {
 	return slices.Contains(k.cfg.Members(), k.cfg.Node) && k.liveMembers()[0] == k.cfg.Node
 }
 
-// saveAll gathers from all nodes, and writes the result if it has changed.
+// saveAll collects the state of all nodes, and writes it to the Secret if it has changed.
 func (k *Checkpointer) saveAll(ctx context.Context) error {
 	return untilSwapped(ctx, func() (err error) {
 		last := k.last
@@ -66,14 +67,14 @@ func (k *Checkpointer) saveAll(ctx context.Context) error {
 	})
 }
 
-// gatherAll fills s. If it is doubtful that the nodes which have answered hold all that r has, it
-// carries that over, and says so.
+// gatherAll collects the state of all nodes into s. If the responding nodes might lack some of the
+// state in the old checkpoint r, it copies those chunks into s as well, and returns true.
 func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnessState, s *checkpoint, doubtful bool) (bool, error) {
 	save := &saver{participants: p, trailer: Trailer{Until: map[string]time.Time{}}}
 	for _, x := range k.checkpointKinds() {
 		all := &collector{}
 		if save.out = all; x.Name == durable.GapLog {
-			all.chunks = k.exportHere(ctx, x, s) // the logs of all nodes are the same
+			all.chunks = k.exportHere(ctx, x, s) // all nodes have the same log of gaps
 		} else if err := save.addKind(ctx, x); err != nil {
 			return false, err
 		}
@@ -91,11 +92,12 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	}
 	s.Stopped = without(s.Stopped, k.cfg.Node)
 	s.Running = union(s.Running, without(k.liveMembers(), s.Stopped...))
-	// A node that has stopped may still be the owner of keys, and what it is given now ends with it.
+	// A node that has made its final save may still own keys, and counts that it receives
+	// afterwards are lost when it exits.
 	doubtful = doubtful || len(save.trailer.Lacks) > 0 || len(without(live, s.Stopped...)) < len(live)
 	s.until = save.trailer.Until
 	for i, c := range old.chunks() {
-		x, unknown := k.kind(c.Kind) // as after a rollback
+		x, unknown := k.kind(c.Kind) // a kind may be unknown after a rollback
 		if unknown == nil && (x.Copies == 0 || !doubtful) {
 			continue
 		}
@@ -127,8 +129,9 @@ func (k *Checkpointer) digest(s *checkpoint) uint64 {
 	return sum
 }
 
-// SaveLast adds this node's facts to the Secret after its last request, and reports whether they are
-// there. handedOver says that a node which stays has them too. Run does nothing more afterwards.
+// SaveLast adds this node's state to the Secret after its last request, and reports whether that
+// succeeded. handedOver means that a peer which keeps running also has the state. SaveLast also
+// stops Run.
 func (k *Checkpointer) SaveLast(handedOver bool) (saved bool) {
 	k.interrupt()
 	<-k.turn
@@ -168,7 +171,7 @@ func (k *Checkpointer) addOwn(ctx context.Context, own *checkpoint, handedOver b
 	}
 	continued := r.continuedBy(k.clusterSince())
 	if !continued && k.restoring.Load() {
-		return false, nil // it has served nothing, and the snapshot is still that of the cluster before
+		return false, nil // this node has served nothing, and the checkpoint still belongs to the previous cluster
 	}
 	s := k.mergeHere(ctx, r)
 	if !continued || r.stored.Version == 0 {

@@ -10,10 +10,11 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// memberPoll is the time between two looks at whether the node has joined and caught up.
+// memberPoll is the interval for checking whether the node has joined the cluster and caught up.
 const memberPoll = 50 * time.Millisecond
 
-// start restores, and then lets the node serve. It reports whether the Secret knows of this node.
+// start restores the checkpoint, and then lets the node serve. It reports whether the restore
+// succeeded, which includes listing this node as running in a checkpoint that has state.
 func (k *Checkpointer) start(ctx context.Context) (registered bool) {
 	for !slices.Contains(k.cfg.Members(), k.cfg.Node) || k.cfg.Driver.Unready() != "" {
 		if !sleep(ctx, memberPoll) {
@@ -47,13 +48,14 @@ func (k *Checkpointer) start(ctx context.Context) (registered bool) {
 	return err == nil
 }
 
-// peerServes reports whether another node is past its restore, or is of a release that has none.
+// peerServes reports whether another node has finished its restore, or runs a release without
+// checkpoints.
 func (k *Checkpointer) peerServes(ctx context.Context) bool {
 	p, err := k.surveyAll(ctx)
 	return err == nil && (p.olderPeer || slices.ContainsFunc(p.latest.nodes(), func(node string) bool { return !p.latest[node].Restoring }))
 }
 
-// reportUnread records that the node serves without knowing what the witness has.
+// reportUnread reports gaps because the node starts serving without having read the checkpoint.
 func (k *Checkpointer) reportUnread(err error) {
 	since := k.clusterSince()
 	for _, name := range []string{durable.Overrides, durable.KeyCounts, durable.Bill} {
@@ -66,7 +68,8 @@ func (k *Checkpointer) reportUnread(err error) {
 	}
 }
 
-// restore merges what the witness has, and lists this node as running, so that its crash will show.
+// restore merges the checkpoint, and lists this node in it as running, so that a later crash is
+// detected.
 func (k *Checkpointer) restore(ctx context.Context) error {
 	return untilSwapped(ctx, func() error {
 		r, err := k.read(ctx)
@@ -83,7 +86,8 @@ func (k *Checkpointer) restore(ctx context.Context) error {
 		}
 		continued := r.continuedBy(k.clusterSince())
 		if !continued {
-			// The other nodes may own keys that this one is about to be asked for.
+			// Restore at all nodes, since other nodes may own keys for which this node is about to
+			// get requests.
 			if _, err := k.mergeEverywhere(ctx, p, r); err != nil {
 				return err
 			}
@@ -101,7 +105,8 @@ func (k *Checkpointer) restore(ctx context.Context) error {
 	})
 }
 
-// surveyForEarlierState gives silent members some time before it concludes that none has the earlier state.
+// surveyForEarlierState queries all nodes. It waits up to settleTime for unresponsive members
+// before concluding that no node has the state from which the checkpoint was written.
 func (k *Checkpointer) surveyForEarlierState(ctx context.Context, r *witnessState) (*participants, error) {
 	for began := time.Now(); ; sleep(ctx, settleEvery) {
 		p, err := k.surveyAll(ctx)
@@ -111,15 +116,15 @@ func (k *Checkpointer) surveyForEarlierState(ctx context.Context, r *witnessStat
 	}
 }
 
-// mergeable returns the chunks that are safe to merge. Removals of overrides are forgotten after a
-// while, so old ones are left out if any cluster has run since they were written.
+// mergeable returns the chunks that are safe to merge. Tombstones of removed overrides expire, so
+// the overrides in an old checkpoint are excluded if any cluster has run since it was written.
 func (k *Checkpointer) mergeable(r *witnessState) []Chunk {
 	outdated := time.Since(time.UnixMilli(r.stored.Version)) > safeOverridesAge && (r.behind() || r.continuedBy(k.clusterSince()))
 	return slices.DeleteFunc(r.stored.chunks(), func(c Chunk) bool { return outdated && c.Kind == durable.Overrides })
 }
 
-// mergeEverywhere gives the snapshot to all nodes. It reports whether the owners kept changing, so
-// that some facts may have reached none.
+// mergeEverywhere sends the checkpoint to all nodes. It returns true if ownership kept changing, so
+// that some state may not have reached its owner.
 func (k *Checkpointer) mergeEverywhere(ctx context.Context, p *participants, r *witnessState) (moved bool, err error) {
 	chunks := k.mergeable(r)
 	var kinds []Total
@@ -147,10 +152,11 @@ func (k *Checkpointer) mergeEverywhere(ctx context.Context, p *participants, r *
 	return moved, nil
 }
 
-// reportLoss gives the driver the gaps that the witness knows of, and those that a loss of the whole cluster has left.
+// reportLoss passes to the driver the gaps in the manifest, and any gaps that result from the loss
+// of the entire cluster.
 func (k *Checkpointer) reportLoss(ctx context.Context, r *witnessState) {
 	if len(r.manifest.Gaps) > 0 {
-		_ = k.cfg.Driver.Merge(ctx, r.manifest.Gaps) // the snapshot has them too
+		_ = k.cfg.Driver.Merge(ctx, r.manifest.Gaps) // an error is harmless, since the checkpoint has the same gaps
 	}
 	if since := k.clusterSince(); !r.continuedBy(since) {
 		for _, g := range r.gaps(time.Now(), since, k.checkpointKinds(), k.witness.Secret.String()) {
@@ -159,8 +165,9 @@ func (k *Checkpointer) reportLoss(ctx context.Context, r *witnessState) {
 	}
 }
 
-// mergeHere merges the snapshot into this node, and returns its successor. Kinds that every node holds
-// are exported again, which merges their chunks. Those of other kinds can only be carried over.
+// mergeHere merges the checkpoint into this node, and returns the next checkpoint to write. Kinds
+// that every node holds in full are exported again, which consolidates their chunks. Chunks of
+// sharded kinds are copied unchanged.
 func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoint {
 	k.reportLoss(ctx, r)
 	since, old := k.clusterSince(), &r.stored
@@ -203,7 +210,7 @@ func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoi
 	return s
 }
 
-// exportHere returns this node's chunks of a kind, and notes in s if those are not all.
+// exportHere returns this node's chunks of a kind, and records in s if they are incomplete.
 func (k *Checkpointer) exportHere(ctx context.Context, x kind, s *checkpoint) []Chunk {
 	var all collector
 	for data, err := range x.Export(ctx, durable.Scope{}) {
@@ -218,7 +225,7 @@ func (k *Checkpointer) exportHere(ctx context.Context, x kind, s *checkpoint) []
 	return all.chunks
 }
 
-// liveMembers is sorted, and includes this node.
+// liveMembers returns the sorted names of the live roster members, always including this node.
 func (k *Checkpointer) liveMembers() []string {
 	members := k.cfg.Members()
 	return union(slices.DeleteFunc(slices.Clone(k.cfg.Live()), func(node string) bool { return !slices.Contains(members, node) }), []string{k.cfg.Node})

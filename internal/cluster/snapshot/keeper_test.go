@@ -17,7 +17,7 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// entry is an entry at the API server. A swap takes time, so that writers conflict.
+// entry is a fake Entry of the Kubernetes API server. A swap takes time, so that writers conflict.
 type entry struct {
 	mu      sync.Mutex
 	data    []byte
@@ -63,7 +63,7 @@ func (e *entry) state() (version string, data []byte) {
 	return version, data
 }
 
-// pods is a cluster without disks, with a keeper at each node.
+// pods is a cluster without disks, with a Checkpointer at each node.
 type pods struct {
 	*cluster
 	secret, manifest *entry
@@ -103,12 +103,12 @@ func (p *pods) kill(name string) {
 	p.fail(name, errDown)
 }
 
-// stop lets nodes save for the last time, all at once.
+// stop runs the final save of the named nodes concurrently.
 func (p *pods) stop(names ...string) {
 	var all sync.WaitGroup
 	for _, name := range names {
 		all.Go(func() {
-			p.nodes[name].driver.InUse() // looks at the kinds, as a handover does
+			p.nodes[name].driver.InUse() // refreshes the kinds' progress, as a handover does
 			p.checkpointers[name].SaveLast(false)
 		})
 	}

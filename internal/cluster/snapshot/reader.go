@@ -18,9 +18,9 @@ import (
 // [Inspect] first. It is not safe for concurrent use.
 type Reader struct {
 	in       *bufio.Reader
-	previous []byte // what the next checksum begins with
+	previous []byte // the previous checksum, which is input to the next one
 	info     Info
-	err      error // that ended the reading
+	err      error // the error that ended reading
 }
 
 // Inspect reads and verifies a whole file.

@@ -17,17 +17,18 @@ import (
 )
 
 const (
-	// safeOverridesAge is the age up to which every override that was removed after a save is still
-	// remembered as removed. An hour is left for differences between clocks.
+	// safeOverridesAge is the maximum age of a snapshot for which every override removed since the
+	// save still has its tombstone. It leaves an hour for clock skew.
 	safeOverridesAge = overrides.Retention - time.Hour
 	// A restore waits this long for nodes that are starting or stopping, and then goes ahead.
 	settleTime  = 10 * time.Second
 	settleEvery = 250 * time.Millisecond
-	// longestWindow is how long lost facts matter if the snapshot cannot tell.
+	// longestWindow is how long a loss is reported if the snapshot does not record when the lost
+	// facts expire.
 	longestWindow = 31 * 24 * time.Hour
 )
 
-// RestoreOptions are an operator's choices, and what is known about the file.
+// RestoreOptions configures a restore.
 type RestoreOptions struct {
 	// OldOverrides is api.RestoreOld or api.SkipOld. It is needed only for a snapshot that is so old
 	// that it could revive removed overrides.
@@ -41,8 +42,8 @@ type mergeRequest struct {
 	Chunks [][]byte `msgpack:"c"`
 }
 
-// outcome is the response to a merge or a flush. A failure is not an error of the call, because
-// the node can still take part in the rest.
+// outcome is the response to a merge or flush call. A failure is reported here and not as an RPC
+// error, because the node can still take part in the rest of the restore.
 type outcome struct {
 	Failure string `msgpack:"f"`
 }
@@ -81,7 +82,8 @@ type restorer struct {
 }
 
 // Restore merges a file that has just passed [Service.Verify] into all nodes, and returns when they
-// have saved it. What a node did not take is no error: the result names it.
+// have saved it. Failures at individual nodes are listed in the result, and are not returned as an
+// error.
 func (s *Service) Restore(ctx context.Context, in io.Reader, o RestoreOptions) (api.Restored, error) {
 	r, err := NewReader(in)
 	if err != nil {
@@ -89,7 +91,7 @@ func (s *Service) Restore(ctx context.Context, in io.Reader, o RestoreOptions) (
 	}
 	file := s.verified.take(r.Info().Checksum)
 	if file == nil || o.Size > 0 && o.Size != file.info.Bytes {
-		_, err := s.verify(r) // a fault of the file is the more useful answer
+		_, err := s.verify(r) // prefer an error about the file itself, which is more useful
 		return api.Restored{}, cmp.Or(err, error(errNotVerified))
 	}
 	skipped, err := kindsToSkip(&file.info, o, time.Now())
@@ -157,7 +159,8 @@ func (r *restorer) run(ctx context.Context, in *Reader, file *verifiedFile) erro
 
 var errNotTheVerifiedFile = errors.New("the file differs from the one that was verified")
 
-// awaitSettled waits a while for the owners to be agreed, as they are not yet just after a cluster was founded.
+// awaitSettled waits up to settleTime for the nodes to agree on the owners of the facts. They may
+// disagree just after a cluster was founded.
 func (r *restorer) awaitSettled(ctx context.Context, kinds []Total) error {
 	unsettled := func(t Total) bool { return !r.latest.settled(t.Kind) }
 	for start := time.Now(); slices.ContainsFunc(kinds, unsettled) && time.Since(start) < settleTime; {
@@ -219,8 +222,8 @@ func (r *restorer) miss(node, kind, cause string) {
 	}
 }
 
-// conclude completes the result. A node keeps only the facts that it is meant to hold when a chunk
-// arrives, so one that became their holder meanwhile may lack some.
+// conclude completes the result of the restore. A node keeps only the facts that are assigned to it
+// when a chunk arrives, so the restore must be repeated if assignments changed meanwhile.
 func (r *restorer) conclude(before survey, kinds []Total) {
 	for _, node := range r.absentMembers() {
 		r.miss(node, "", r.absent[node])
@@ -246,7 +249,7 @@ func (r *restorer) conclude(before survey, kinds []Total) {
 	})
 }
 
-// recordLoss gives all nodes the gaps that the snapshot leaves.
+// recordLoss sends all nodes the gaps for the data that the snapshot cannot restore.
 func (r *restorer) recordLoss(ctx context.Context, info *Info) error {
 	gaps := gapsAfter(info, r.latest.since(), r.service.kinds())
 	if len(gaps) == 0 {
@@ -262,9 +265,10 @@ func (r *restorer) recordLoss(ctx context.Context, info *Info) error {
 	return r.broadcast(ctx, durable.GapLog, mergeMethod, mergeRequest{durable.GapLog, [][]byte{chunk}})
 }
 
-// gapsAfter returns what is still missing when a snapshot is restored into a cluster whose state
-// began at since. If that is later than the snapshot's, the cluster has lost everything in between.
-// The IDs depend only on that loss, so a second restore reports nothing new.
+// gapsAfter returns the gaps that remain when a snapshot is restored into a cluster whose state was
+// created at since. If since is later than the snapshot's Since, the cluster has lost all changes
+// between the snapshot and since. The gap IDs depend only on that loss, so a second restore reports
+// nothing new.
 func gapsAfter(info *Info, since time.Time, kinds []kind) (gaps []durable.Gap) {
 	//mutant:restore-leaves-gap set true
 	continuous := !since.After(info.Since)
@@ -272,13 +276,14 @@ func gapsAfter(info *Info, since time.Time, kinds []kind) (gaps []durable.Gap) {
 		return nil
 	}
 	end := since
-	if !end.After(info.Taken) { // the clocks differ
+	if !end.After(info.Taken) { // possible with clock skew
 		end = info.Taken.Add(time.Second)
 	}
 	for _, k := range kinds {
 		until, hadFacts := info.Until[k.Name]
 		lacking := slices.ContainsFunc(info.Lacks, func(l Lack) bool { return l.Kind == k.Name })
-		// A secret matters only to the counts and overrides under it, which have gaps of their own.
+		// Skip hash secrets: they matter only to the counts and overrides that use them, which get
+		// their own gaps.
 		if !hadFacts && !lacking || k.Name == durable.Secrets {
 			continue
 		}

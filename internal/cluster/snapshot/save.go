@@ -15,19 +15,20 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// A save is not a picture of one instant, and does not need to be: facts only merge, so it is enough
-// that every fact that existed at its start is in the file at least once.
+// A snapshot is not a point-in-time copy, and need not be. Facts can be merged, so it is enough
+// that every fact that existed at the start of the save is in the file at least once.
 //
-// Normally each node exports only what it owns. That is safe while all nodes answer and agree on
-// the owners. Otherwise each exports its replicas too. But nodes are read at different times, so a
-// fact could move from a node that has not been read yet to one that has. The save therefore
-// surveys the nodes before and after each kind, and gathers the kind again if the owners have
-// changed. The chunks of the earlier pass stay in the file, where they do no harm.
+// Normally each node exports only the facts that it owns. That is safe while all nodes respond and
+// agree on the owners. Otherwise each node exports its replicas too. But nodes are read at
+// different times, so a fact could move from a node that has not been read yet to one that has. The
+// save therefore surveys the nodes before and after each kind, and collects the kind again if the
+// owners have changed. The chunks of the earlier pass stay in the file, where they do no harm.
 
 const (
-	// maxPasses is how often a kind is gathered before the save gives up on a quiet moment.
+	// maxPasses is the maximum number of times that a kind is collected while its owners keep
+	// changing.
 	maxPasses = 4
-	// maxRestarts is how often one node's export may begin again.
+	// maxRestarts is the maximum number of times that one node's export is restarted.
 	maxRestarts = 2
 )
 
@@ -35,12 +36,12 @@ const (
 type saver struct {
 	*participants
 	out     interface{ Add(Chunk) error }
-	written map[Checksum]bool // of the present kind's chunks; many are the same at all nodes
+	written map[Checksum]bool // hashes of the current kind's chunks, to skip duplicates from other nodes
 	trailer Trailer
 }
 
-// Save writes a snapshot of all nodes. Nodes that do not take part are no error: the trailer names
-// them, and what is missing because of them. After a [Refusal], nothing has been written.
+// Save writes a snapshot of all nodes. An unreachable node is not an error: the trailer names it,
+// and any state that is missing as a result. If Save returns a [Refusal], it has written nothing.
 func (s *Service) Save(ctx context.Context, out io.Writer) error {
 	taken := time.Now().UTC()
 	p, err := s.findParticipants(ctx)
@@ -96,8 +97,8 @@ func (s *saver) addKind(ctx context.Context, k kind) error {
 	}
 }
 
-// checkCopies records a lack if some facts may be held only by absent nodes. A node that is catching
-// up cannot stand in for one of those.
+// checkCopies marks a kind as incomplete if some of its facts may exist only at absent nodes. A
+// node that is still catching up does not count as a copy.
 func (s *saver) checkCopies(k kind, before survey) {
 	absent, behind := s.absentMembers(), before.catchingUp(k.Name)
 	behind = slices.DeleteFunc(behind, func(node string) bool { return s.absent[node] != "" })
@@ -126,7 +127,8 @@ func (s *saver) lack(k kind, why string) {
 	}
 }
 
-// gather writes what all participants export of one kind, and drops those that fail.
+// gather writes the exports of one kind from all participants, and drops the participants that
+// fail.
 func (s *saver) gather(ctx context.Context, k kind, scope durable.Scope) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -157,7 +159,8 @@ func (s *saver) gather(ctx context.Context, k kind, scope durable.Scope) (err er
 	return err
 }
 
-// pull sends all chunks of one node's export to a channel, which must be read until it returns.
+// pull sends all chunks of one node's export to a channel. The caller must keep reading the channel
+// until pull returns.
 func (s *Service) pull(ctx context.Context, node string, r exportRequest, chunks chan<- exported) error {
 	for range 1 + maxRestarts {
 		for r.ID, r.Batch = rand.Uint64(), 0; ; r.Batch++ {

@@ -68,7 +68,8 @@ func TestASaveNamesAbsentNodesAndLacksOnlyWhatNoOtherNodeHas(t *testing.T) {
 	}
 }
 
-// whenExportingCounts runs f before each call for b's counts, once the other nodes have been read.
+// whenExportingCounts runs f before each call that exports b's counts, once the other nodes have
+// been read.
 func (c *cluster) whenExportingCounts(f func() error) {
 	c.intercept = func(to, method string) (err error) {
 		if to == "b" && method == exportMethod {

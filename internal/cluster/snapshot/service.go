@@ -27,7 +27,8 @@ const (
 )
 
 const (
-	// A node that takes longer for a call is left out of the rest of the save or restore.
+	// Timeouts for the calls. A node that exceeds one is excluded from the rest of the save or
+	// restore.
 	surveyTimeout = 10 * time.Second
 	batchTimeout  = 30 * time.Second
 	flushTimeout  = 90 * time.Second
@@ -44,7 +45,7 @@ type RPC interface {
 	Handle(method string, h func(ctx context.Context, from string, request []byte) ([]byte, error))
 }
 
-// Config is what a service needs of its node.
+// Config holds a service's settings and its dependencies on the node.
 type Config struct {
 	Cluster, Node, Release string
 	Log                    *slog.Logger
@@ -63,20 +64,20 @@ type Service struct {
 	handlers map[string]handler
 	exports  exports
 	verified verifiedFiles
-	// restoring is set until a [Checkpointer] lets the node serve.
+	// restoring is true until a [Checkpointer] has finished its restore at startup.
 	restoring atomic.Bool
 }
 
 type handler = func(ctx context.Context, from string, request []byte) ([]byte, error)
 
-// Refusal says why a save or a restore was not begun. Nothing has changed.
+// Refusal is the error for a save or a restore that was rejected before it changed anything.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
 const errNotJoined = Refusal("this node has not joined a cluster yet; wait until subak status says that it is ready, or ask another node")
 
-// New returns a service that answers its peers. The driver must have loaded its kinds.
+// New returns a service, and registers its RPC handlers. The driver must have loaded its kinds.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	s.handlers = map[string]handler{
@@ -92,13 +93,14 @@ func New(cfg Config) *Service {
 // Close ends the exports that other nodes have begun here.
 func (s *Service) Close() { s.exports.close() }
 
-// kind is a kind of facts with its description.
+// kind is a kind of durable state together with its description.
 type kind struct {
 	durable.Description
 	durable.Facts
 }
 
-// items takes a chunk for one item if the kind cannot count.
+// items returns the number of items in a chunk, or 1 if the kind does not implement
+// durable.Countable.
 func (k kind) items(chunk []byte) int {
 	if countable, ok := k.Facts.(durable.Countable); ok {
 		return countable.Items(chunk)
@@ -140,7 +142,7 @@ func serve[Request, Response any](h func(context.Context, Request) (Response, er
 }
 
 func pack(message any) []byte {
-	b, _ := msgpack.Marshal(message) // strings, numbers and bytes
+	b, _ := msgpack.Marshal(message) // cannot fail: only strings, numbers and bytes
 	return b
 }
 

@@ -13,26 +13,29 @@ import (
 )
 
 const (
-	// rawMax bounds the memory for the chunks of one kind. More than that cannot be compressed enough to fit.
+	// rawMax limits the uncompressed bytes collected for one kind. More data could not be
+	// compressed enough to fit into the Secret.
 	rawMax = 16 << 20
-	// trailerReserve is left for the header and the trailer.
+	// trailerReserve is the space in the Secret, in bytes, that is reserved for the header and the
+	// trailer.
 	trailerReserve = 24 << 10
 )
 
-// CheckpointState is the part of a trailer that only the snapshot at the witness has.
+// CheckpointState is the part of a trailer that only the snapshot in the Kubernetes Secret has.
 type CheckpointState struct {
 	// Version rises with each write. It is the wall clock in ms, unless that has stepped back.
 	Version int64 `json:"version"`
-	// Running nodes may have newer facts. Stopped ones have added their last.
+	// Running lists the nodes that may have newer state than the checkpoint. Stopped lists the
+	// nodes that have added their final state.
 	Running []string `json:"running,omitempty"`
 	Stopped []string `json:"stopped,omitempty"`
-	// Spare is how many chunks at the end have facts that running nodes hold too. They are the first
-	// to be left out for lack of room, and Trimmed says that this has happened.
+	// Spare is the number of chunks at the end whose facts are also held by running nodes. They are
+	// dropped first if the Secret is full. Trimmed is true if some were dropped.
 	Spare   int  `json:"spare,omitempty"`
 	Trimmed bool `json:"trimmed,omitempty"`
 }
 
-// checkpoint is the snapshot at the witness, in memory. Its Version is 0 if there is none.
+// checkpoint is the decoded snapshot from the Secret. Its Version is 0 if the Secret is empty.
 type checkpoint struct {
 	Header
 	CheckpointState
@@ -41,7 +44,7 @@ type checkpoint struct {
 	needed, spare []Chunk
 }
 
-// decodeCheckpoint reads a snapshot that is compressed with gzip. It returns an empty one with any error.
+// decodeCheckpoint decodes a gzip-compressed snapshot. On any error, the result is empty.
 func decodeCheckpoint(data []byte, cluster string) (checkpoint, error) {
 	if len(data) == 0 {
 		return checkpoint{}, nil
@@ -78,8 +81,8 @@ func (s *checkpoint) lack(kind string) {
 	}
 }
 
-// fit drops the chunks that no longer matter, and then the least important ones until the rest takes
-// at most room bytes. order names the kinds, most important first.
+// fit drops the expired chunks, and then the least important ones, until the checkpoint takes at
+// most capacity bytes. order names the kinds, most important first.
 func (s *checkpoint) fit(now time.Time, order []string, capacity int) {
 	rank := func(c Chunk) int {
 		if i := slices.Index(order, c.Kind); i >= 0 {
@@ -107,14 +110,15 @@ func (s *checkpoint) fit(now time.Time, order []string, capacity int) {
 	s.spare = keep(s.spare, func(string) { s.Trimmed = true })
 }
 
-// compressedSize does not bother to compress a small chunk.
+// compressedSize returns the size of data after gzip. For data below 1 KiB, it returns the
+// uncompressed size.
 func compressedSize(data []byte) int {
 	if len(data) < 1<<10 {
 		return len(data)
 	}
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
-	_, _ = w.Write(data) // a buffer takes everything
+	_, _ = w.Write(data) // writing to a buffer cannot fail
 	_ = w.Close()
 	return out.Len()
 }
@@ -130,7 +134,7 @@ func (s *checkpoint) encode() ([]byte, error) {
 		if err := w.Add(c); err != nil {
 			return nil, err
 		}
-		_ = compressed.Flush() // a block of its own, so that the chunk takes no more than fit has measured
+		_ = compressed.Flush() // compress each chunk as its own block, so that it is no larger than fit measured
 	}
 	s.Spare = len(s.spare)
 	if err := w.Close(Trailer{Nodes: union(s.Running, s.Stopped), Lacks: s.lacks, Until: s.until, Checkpoint: &s.CheckpointState}); err != nil {
@@ -155,21 +159,23 @@ func (c *collector) Add(chunk Chunk) error {
 
 func (c *collector) overflowed() bool { return c.size > rawMax }
 
-// witnessManifest says what the Secret should hold. It has no key and no secret. Its JSON is an
-// entry of the ConfigMap.
+// witnessManifest records what the Secret should contain, so that its loss can be detected. It is
+// stored as JSON in the ConfigMap, and contains no keys or secrets.
 type witnessManifest struct {
-	// Version is the least that the Secret must have. After a failed write it is above the Secret's.
+	// Version is the minimum checkpoint version that the Secret should have. After a failed write,
+	// it exceeds the Secret's version.
 	Version int64 `json:"version"`
 	// Since and Until are as in a snapshot.
 	Since time.Time            `json:"since"`
 	Until map[string]time.Time `json:"until,omitempty"`
-	// Final says that the last node has stopped and saved everything, and Failed that a write has failed.
+	// Final is true if the last node has stopped and saved all state. Failed is true if a write of
+	// the Secret has failed.
 	Final  bool            `json:"final,omitempty"`
 	Failed bool            `json:"failed,omitempty"`
 	Gaps   json.RawMessage `json:"gaps,omitempty"`
 }
 
-// fingerprint is the part whose change is worth a write.
+// fingerprint summarizes the manifest fields whose changes require a write.
 func (m *witnessManifest) fingerprint() string {
 	hours := map[string]int64{}
 	for kind, until := range m.Until {
@@ -178,7 +184,8 @@ func (m *witnessManifest) fingerprint() string {
 	return fmt.Sprint(m.Since.UnixMilli(), hours, m.Final, m.Failed, string(m.Gaps))
 }
 
-// latestUntil merges maps of the times at which kinds stop mattering, without those that have passed.
+// latestUntil merges maps of expiry times by kind. It keeps the latest time of each kind, and omits
+// times that have passed.
 func latestUntil(now time.Time, all ...map[string]time.Time) map[string]time.Time {
 	merged := map[string]time.Time{}
 	for _, m := range all {
@@ -191,24 +198,25 @@ func latestUntil(now time.Time, all ...map[string]time.Time) map[string]time.Tim
 	return merged
 }
 
-// witnessState is what a node has found at the witness.
+// witnessState is the manifest and the checkpoint, as read from the Kubernetes API.
 type witnessState struct {
 	manifest witnessManifest
 	stored   checkpoint
-	version  string // of the Secret
+	version  string // the Secret's resource version
 	// damage says why the snapshot in the Secret was unusable. denied is set if the Secret must not
 	// or cannot be written either.
 	damage, denied error
 }
 
-// behind reports whether the Secret lacks a write that the manifest knows of.
+// behind reports whether the Secret lacks a write that the manifest records.
 func (r *witnessState) behind() bool { return r.stored.Version < r.manifest.Version }
 
 func (r *witnessState) until(now time.Time) map[string]time.Time {
 	return latestUntil(now, r.stored.until, r.manifest.Until)
 }
 
-// continuedBy reports whether a cluster whose state began at since is the one that wrote last.
+// continuedBy reports whether a cluster whose state was created at since is the same cluster that
+// last wrote the checkpoint.
 func (r *witnessState) continuedBy(since time.Time) bool {
 	if r.behind() {
 		return !since.After(r.manifest.Since)
@@ -216,8 +224,8 @@ func (r *witnessState) continuedBy(since time.Time) bool {
 	return !since.After(r.stored.Since)
 }
 
-// gaps returns what a cluster that has lost its state still lacks after it has merged the Secret.
-// All nodes derive the same IDs.
+// gaps returns the gaps that remain after a cluster that has lost its state has merged the
+// checkpoint. All nodes derive the same gap IDs.
 func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (gaps []durable.Gap) {
 	until, s := r.until(now), &r.stored
 	for _, k := range kinds {
@@ -233,7 +241,7 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 			g.Cause = secret + " is empty"
 		case lacking || !final && s.Trimmed && k.Copies > 0:
 			g.Cause = "not all of them fit into " + secret
-		case final || k.Name == durable.Secrets: // a secret matters only for the kinds that use it
+		case final || k.Name == durable.Secrets: // a hash secret matters only to the kinds that use it
 			continue
 		default:
 			g.From = s.Taken

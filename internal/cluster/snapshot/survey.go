@@ -11,18 +11,19 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// nodeState is a node's answer to a survey.
+// nodeState is a node's response to a survey, which queries all nodes for the status of their
+// durable state.
 type nodeState struct {
-	Since int64                `msgpack:"s"` // ms of the wall clock
+	Since int64                `msgpack:"s"` // Unix milliseconds
 	Kinds map[string]kindState `msgpack:"k"`
-	// Restoring says that the node still waits for the snapshot at the witness.
+	// Restoring is true while the node is restoring the checkpoint from the Secret.
 	Restoring bool `msgpack:"r"`
 }
 
 type kindState struct {
-	Until      int64 `msgpack:"u"` // ms of the wall clock, or 0 without facts
+	Until      int64 `msgpack:"u"` // Unix milliseconds, or 0 if the kind has no facts
 	CatchingUp bool  `msgpack:"c"`
-	// The rest is a [durable.Placement].
+	// The remaining fields are those of [durable.Placement].
 	Holders uint64 `msgpack:"h"`
 	Version int64  `msgpack:"v"`
 	Moving  bool   `msgpack:"m"`
@@ -45,12 +46,12 @@ func (s *Service) serveSurvey(context.Context, struct{}) (nodeState, error) {
 	return state, nil
 }
 
-// survey is the state of the nodes that have answered, by name.
+// survey holds the state of the nodes that responded, by name.
 type survey map[string]nodeState
 
 func (s survey) nodes() []string { return slices.Sorted(maps.Keys(s)) }
 
-// since returns when the cluster's state began.
+// since returns when the cluster's durable state was first created.
 func (s survey) since() (earliest time.Time) {
 	for _, state := range s {
 		if t := time.UnixMilli(state.Since).UTC(); earliest.IsZero() || t.Before(earliest) {
@@ -60,7 +61,7 @@ func (s survey) since() (earliest time.Time) {
 	return earliest
 }
 
-// until returns when the last fact of a kind stops mattering, or zero if there is none.
+// until returns when the last fact of a kind expires, or zero if there is none.
 func (s survey) until(kind string) (latest time.Time) {
 	for _, state := range s {
 		if ms := state.Kinds[kind].Until; ms > 0 && time.UnixMilli(ms).After(latest) {
@@ -74,7 +75,8 @@ func (s survey) catchingUp(kind string) []string {
 	return slices.DeleteFunc(s.nodes(), func(node string) bool { return !s[node].Kinds[kind].CatchingUp })
 }
 
-// settled reports whether all nodes agree on the owners of a kind's facts, and those have them.
+// settled reports whether all nodes agree on the owners of a kind's facts, and no facts are still
+// being transferred.
 func (s survey) settled(kind string) bool {
 	views := map[uint64]bool{}
 	for _, state := range s {
@@ -86,7 +88,8 @@ func (s survey) settled(kind string) bool {
 	return len(views) <= 1
 }
 
-// reassigned reports whether any node has changed its mind about who holds a kind's facts.
+// reassigned reports whether any node's assignment of a kind's facts to nodes differs between s and
+// later.
 func (s survey) reassigned(later survey, kind string) bool {
 	for node, state := range later {
 		if before, now := s[node].Kinds[kind], state.Kinds[kind]; before.Holders != now.Holders || before.Version != now.Version {
@@ -99,10 +102,10 @@ func (s survey) reassigned(later survey, kind string) bool {
 // participants tracks which nodes take part in one save or restore. It is not safe for concurrent use.
 type participants struct {
 	service *Service
-	members []string          // all that were in the roster at any survey
-	absent  map[string]string // the cause, by node; such a node is not asked again
-	latest  survey            // without the absent nodes
-	// olderPeer says that one of the absent nodes runs a release without snapshots.
+	members []string          // every node that was in the roster during any survey
+	absent  map[string]string // why each absent node failed; such a node is not called again
+	latest  survey            // the latest survey, without the absent nodes
+	// olderPeer is true if an absent node runs a release without snapshots.
 	olderPeer bool
 }
 
@@ -114,7 +117,7 @@ func (s *Service) findParticipants(ctx context.Context) (*participants, error) {
 	return p, p.survey(ctx)
 }
 
-// survey asks all nodes for their state. It fails only if ctx has ended.
+// survey queries all nodes for their state. It fails only if ctx has ended.
 func (p *participants) survey(ctx context.Context) error {
 	cfg := &p.service.cfg
 	roster := cfg.Members()
@@ -133,13 +136,13 @@ func (p *participants) survey(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// drop leaves a node out from now on.
+// drop excludes a node from the rest of the save or restore.
 func (p *participants) drop(node string, err error) {
 	p.absent[node], p.olderPeer = causeOf(err), p.olderPeer || errors.Is(err, peer.ErrUnsupported)
 	delete(p.latest, node)
 }
 
-// absentMembers returns the absent nodes that are meant to hold facts.
+// absentMembers returns the absent nodes that are roster members, and so should hold state.
 func (p *participants) absentMembers() []string {
 	return slices.DeleteFunc(slices.Clone(p.members), func(node string) bool { return p.absent[node] == "" })
 }

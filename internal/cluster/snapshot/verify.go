@@ -10,20 +10,20 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Nothing may be merged before the whole file is known to be intact, but a node can keep a large file
-// neither in memory nor, without a data directory, on disk. So it is sent the file twice. Verify reads
-// it to its end and remembers only the checksum of each record. Restore then merges a chunk only if
-// it has the checksum that was remembered for its position.
+// Nothing may be merged until the entire file is known to be intact. But a node cannot hold a large
+// file in memory, and may have no disk, so the client sends the file twice. Verify reads it to the
+// end, and stores only the checksum of each record. Restore then merges a chunk only if its
+// checksum matches the one stored for its position.
 
 const (
-	maxVerified = 4       // files that await their restore
-	maxChunks   = 1 << 18 // in a file; at the usual size of a chunk, that is 64 GiB
+	maxVerified = 4       // maximum number of verified files that await their restore
+	maxChunks   = 1 << 18 // per file; at the usual chunk size, that is 64 GiB
 )
 
 const errNotVerified = Refusal("nothing was restored, because this node has not verified the file yet: post it to " +
 	api.SnapshotVerifyPath + " first, and then again to " + api.SnapshotRestorePath + " at the same node; subak snapshot restore does both")
 
-// verifiedFile is what is remembered of an intact file.
+// verifiedFile holds the checksums and the metadata of a file that Verify found intact.
 type verifiedFile struct {
 	header Checksum
 	chunks []Checksum
@@ -42,8 +42,8 @@ func (v *verifiedFiles) add(f *verifiedFile) {
 	v.files = slices.Delete(v.files, 0, max(0, len(v.files)-maxVerified))
 }
 
-// take forgets the file with this header and returns it, or nil. A verification is good for one
-// restore, so that it cannot vouch for a copy that is damaged later.
+// take removes and returns the file with this header checksum, or nil. A verification permits only
+// one restore, so that it cannot be applied to a copy that is damaged later.
 func (v *verifiedFiles) take(header Checksum) *verifiedFile {
 	v.mu.Lock()
 	defer v.mu.Unlock()

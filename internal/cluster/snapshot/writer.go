@@ -10,14 +10,14 @@ import (
 	"strconv"
 )
 
-// errChunkTooLarge leaves the file as it was, so further chunks may be added.
+// errChunkTooLarge is returned by Add without writing anything, so further chunks may be added.
 var errChunkTooLarge = errors.New("a chunk is too large for a snapshot")
 
 // Writer writes a snapshot, and keeps none of it in memory. A file on which Close was not called,
 // or has failed, reads as truncated. It is not safe for concurrent use.
 type Writer struct {
 	out      io.Writer
-	previous []byte // what the next checksum begins with
+	previous []byte // the previous checksum, which is input to the next one
 	err      error  // the first error of out
 }
 

@@ -29,13 +29,13 @@ const (
 	responseMax = 32 << 20 // bytes; a page of pods with large annotations
 )
 
-// Client speaks to the API server of the pod in which this process runs.
+// Client calls the Kubernetes API server of the cluster in which this process's pod runs.
 type Client struct {
 	server    string // host:port
-	dir       string // of the service account
+	dir       string // directory of the service account's files
 	namespace string
 	pod       string
-	name      string // of the ConfigMap and the Secret
+	name      string // name of both the ConfigMap and the Secret
 	transport Transport
 }
 
@@ -45,8 +45,8 @@ type Transport interface {
 	CloseIdleConnections()
 }
 
-// Open returns the witness of the Subak cluster of this name. It reads only the environment and
-// the files of the pod's service account.
+// Open returns a client for the witness of the named Subak cluster. It makes no request, and reads
+// only the environment and the files of the pod's service account.
 func Open(cluster string) (*Client, error) {
 	c, err := open(cluster, accountDir, os.Getenv)
 	if err != nil {
@@ -58,7 +58,7 @@ func Open(cluster string) (*Client, error) {
 // OpenPod returns a client that is only good for [Client.Siblings] and [Client.OutOfService].
 func OpenPod(getenv func(string) string) (*Client, error) { return open("", accountDir, getenv) }
 
-// OpenVia returns the witness of a simulated pod. dir has the file token of its service account.
+// OpenVia returns a client for a simulated pod. dir must contain its service account's token file.
 func OpenVia(transport Transport, cluster, pod, dir string) *Client {
 	return &Client{server: "kubernetes", dir: dir, namespace: "default", pod: pod, name: ObjectName(cluster), transport: transport}
 }
@@ -95,7 +95,7 @@ func open(cluster, dir string, getenv func(string) string) (*Client, error) {
 // Pod is the name of the pod in which this process runs.
 func (c *Client) Pod() string { return c.pod }
 
-// Close closes the connections that wait for the next call.
+// Close closes the idle connections.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
 func (c *Client) file(name string) (string, error) {
@@ -106,7 +106,8 @@ func (c *Client) file(name string) (string, error) {
 	return strings.TrimSpace(string(text)), nil
 }
 
-// podOf returns the pod to which a token is bound, or "". The host name is not always the pod's.
+// podOf returns the pod to which a service account token is bound, or "". The host name is not
+// used, because it may differ from the pod's name.
 func podOf(token string) string {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
@@ -126,12 +127,12 @@ func podOf(token string) string {
 
 // call is one request to the API server.
 type call struct {
-	verb           string // as a Role names it
+	verb           string // the RBAC verb, for error messages
 	method         string
 	resource, name string
 	query          url.Values
 	body           any    // a JSON merge patch
-	metadataKind   string // the kind that holds only the metadata of the answer, if that is enough
+	metadataKind   string // if set, requests only the metadata, as an object of this kind
 }
 
 func (c *Client) do(ctx context.Context, call call, answer any) error {
@@ -160,7 +161,7 @@ func (c *Client) do(ctx context.Context, call call, answer any) error {
 }
 
 func (c *Client) request(ctx context.Context, call call) (*http.Request, error) {
-	token, err := c.file("token") // the kubelet replaces it about once an hour
+	token, err := c.file("token") // read every time, because the kubelet replaces it about once an hour
 	if err != nil {
 		return nil, err
 	}
@@ -186,12 +187,12 @@ func (c *Client) request(ctx context.Context, call call) (*http.Request, error) 
 	return request, nil
 }
 
-// refusal says what to do about an answer that is not 200.
+// refusal converts a response other than 200 into an error that suggests a fix.
 func (c *Client) refusal(call call, code int, text []byte) error {
 	var status struct {
 		Message string `json:"message"`
 	}
-	_ = json.Unmarshal(text, &status) // a proxy may answer in another form
+	_ = json.Unmarshal(text, &status) // a proxy may respond in another format
 	description := fmt.Sprintf("%d %.300s", code, cmp.Or(status.Message, http.StatusText(code)))
 	switch {
 	case code == http.StatusConflict && call.body != nil:

@@ -8,7 +8,8 @@ import (
 	"net/url"
 )
 
-// The sizes in bytes of the largest entries. The manifest shares the 1 MiB of the ConfigMap with the record.
+// The maximum sizes of the entries, in bytes. The manifest shares the ConfigMap's 1 MiB with the
+// witness record.
 const (
 	SnapshotMax = 1 << 20
 	ManifestMax = 100 << 10
@@ -22,7 +23,8 @@ type denial struct{ error }
 
 func (denial) Is(target error) bool { return target == ErrDenied }
 
-// Entry is one entry of an object, which is read and replaced by compare-and-swap.
+// Entry is one key of a Kubernetes Secret or ConfigMap, whose value is replaced by
+// compare-and-swap.
 type Entry struct {
 	client               *Client
 	resource, field, key string
@@ -32,7 +34,7 @@ type Entry struct {
 // Snapshot returns the entry of the Secret that holds the cluster's durable state.
 func (c *Client) Snapshot() Entry { return Entry{c, "secrets", "data", "snapshot.gz", SnapshotMax} }
 
-// Manifest returns the entry of the ConfigMap that says what the Secret should hold.
+// Manifest returns the entry of the ConfigMap that records what the Secret should contain.
 func (c *Client) Manifest() Entry {
 	return Entry{c, "configmaps", "binaryData", "manifest", ManifestMax}
 }
@@ -68,7 +70,7 @@ func (e Entry) Read(ctx context.Context) (version string, data []byte, err error
 // Swap replaces the entry under the rules of [Client.Swap], and returns the object's new version.
 func (e Entry) Swap(ctx context.Context, version string, data []byte) (string, error) {
 	if version == "" {
-		return "", errors.New("a swap needs the version that was read") // the server would not compare
+		return "", errors.New("a swap needs the version that was read") // without a version, the server would write unconditionally
 	}
 	if len(data) > e.maxBytes {
 		return "", fmt.Errorf("%d bytes do not fit the entry %s of %s, which holds %d", len(data), e.key, e, e.maxBytes)

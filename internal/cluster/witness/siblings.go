@@ -41,14 +41,16 @@ type condition struct {
 }
 
 const (
-	// Flagger copies a Deployment, and appends this to the copy's name and to its label.
+	// primary is the suffix that Flagger appends to the name and the label of its copy of a
+	// Deployment.
 	primary = "-primary"
 	// The revisions of a Knative service have Deployments of their own, and differ in the label app.
 	knativeLabel   = "serving.knative.dev/configuration"
 	openShiftLabel = "deploymentconfig"
 )
 
-// workload names what made the pod. It is the same for all revisions of one service.
+// workload returns the name of the workload, such as a Deployment, that created the pod. It is the
+// same for all revisions of one service.
 func (p *pod) workload() string {
 	labels := p.Metadata.Labels
 	for _, label := range []string{knativeLabel, openShiftLabel} {
@@ -69,7 +71,9 @@ func (p *pod) workload() string {
 	return strings.TrimSuffix(name, primary)
 }
 
-// selectors spare the server most of a namespace. Other labels may change with every deploy.
+// selectors returns label selectors for pods with the same application name, so that the server
+// need not list the entire namespace. Other labels are not used, since they may change with every
+// deploy.
 func (p *pod) selectors() []string {
 	labels := p.Metadata.Labels
 	if value, ok := labels[knativeLabel]; ok {
@@ -104,8 +108,9 @@ func (p *pod) hasAddress(a netip.Addr) bool {
 	return p.Status.IP == a
 }
 
-// service returns what two workloads have in common if they are versions of one service: their
-// images without the versions, and all that would mark them as separate.
+// service returns the attributes that two workloads share if they are versions of one service:
+// their images without tags or digests, and the variables and labels that would identify separate
+// installations.
 func (p *pod) service() (marks []string) {
 	for _, c := range p.Spec.Containers {
 		image, _, _ := strings.Cut(c.Image, "@")
@@ -150,18 +155,19 @@ func (c *Client) Siblings(ctx context.Context) (addrs []netip.Addr, lookalikes m
 	return addrs, lookalikes, nil
 }
 
-// OutOfService returns those of some addresses whose pods are known to get no calls: they are
-// terminating, finished, pending or not ready.
+// OutOfService returns the subset of addrs whose pods are known to receive no traffic, because they
+// are terminating, finished, pending or not ready.
 func (c *Client) OutOfService(ctx context.Context, addrs []netip.Addr) ([]netip.Addr, error) {
 	_, all, err := c.neighbours(ctx, "")
 	return slices.DeleteFunc(slices.Clone(addrs), func(a netip.Addr) bool {
-		// A finished pod still shows an address that another may have by now.
+		// A finished pod still lists its address, which another pod may have been given since.
 		return !slices.ContainsFunc(all, func(p pod) bool { return p.hasAddress(a) }) ||
 			slices.ContainsFunc(all, func(p pod) bool { return p.hasAddress(a) && p.serves() })
 	}), err
 }
 
-// neighbours returns this pod, and those with its name label that have some fields.
+// neighbours returns this pod, and the pods that have the same application name label and match the
+// field selector.
 func (c *Client) neighbours(ctx context.Context, fields string) (own *pod, all []pod, err error) {
 	found, err := c.pods(ctx, "metadata.name="+c.pod, "")
 	if err != nil {

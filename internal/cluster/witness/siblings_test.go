@@ -11,11 +11,12 @@ import (
 	"testing"
 )
 
-// madePod is a pod that has the address 10.0.0.N by its place in a list. The first is the client's own.
+// madePod describes a fake pod. Its address is 10.0.0.N, where N is its position in a list. The
+// first pod is the client's own.
 type madePod struct {
 	owner, labels string // labels as in a=1,b=2
 	image, env    string
-	metadata      string // more members
+	metadata      string // extra JSON members of the metadata
 	phase, ready  string
 }
 
@@ -111,7 +112,7 @@ func TestPodsThatGetNoCallsAreOutOfService(t *testing.T) {
 		{phase: "Pending"}, {phase: "Succeeded"}, {phase: "Failed"},
 	}
 	var addrs []netip.Addr
-	for i := range len(pods) + 1 { // the last is no pod's
+	for i := range len(pods) + 1 { // the last address belongs to no pod
 		addrs = append(addrs, netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}))
 	}
 	if got, err := among(t, pods...).OutOfService(t.Context(), addrs); err != nil || !slices.Equal(got, addrs[2:len(pods)]) {

@@ -1,14 +1,19 @@
-// Package witness asks the Kubernetes API which pods of a Subak cluster may be running, and
-// keeps one record there that is changed by compare-and-swap. It does not read the record.
+// Package witness is a small Kubernetes API client. Nodes that have lost their majority use it to
+// find out which pods of their cluster may still be running.
 //
-// The record is in a ConfigMap that the chart creates, beside the label selector of the
-// cluster's pods. The account needs get and patch on that ConfigMap, and list on pods.
-// These reads are consistent: none may be answered from a stale cache.
+// It also stores one opaque record there, which is changed by compare-and-swap. Package lineage
+// decides what the record contains, and how to act on the list of pods.
 //
-// A Secret of the same name holds the cluster's durable state, and a second entry of the ConfigMap
-// says what it should hold: see [Entry]. The account needs get and patch on that Secret too.
+// The record is in a ConfigMap that the Helm chart creates, next to the label selector of the
+// cluster's pods (witness.go). The service account needs get and patch on that ConfigMap, and list
+// on pods. These reads are consistent: none may be served from a stale cache.
 //
-// [Client.Siblings] serves another user of the same account: a replica that looks for its peers.
+// A Secret of the same name holds a snapshot of the cluster's durable state, and a second entry of
+// the ConfigMap records what the Secret should contain (secret.go). The account needs get and patch
+// on that Secret too.
+//
+// Independently of the witness, a `subak ratelimit` replica uses [Client.Siblings] to discover its
+// peers (siblings.go).
 //
 // A [Client] is safe for concurrent use.
 package witness
@@ -31,18 +36,19 @@ const (
 	podsPerPage = 250
 	pagesMax    = 80 // twice the pods of the largest roster
 
-	// mayRun selects the pods that have a machine and have not ended for good. A terminating
-	// pod is among them, and so is one whose container has exited: the kubelet may have
-	// started it again since its last report.
+	// mayRun is the field selector for pods that are scheduled and have not finished permanently.
+	// It includes terminating pods, and pods whose container has exited, because the kubelet may
+	// have restarted the container since its last report.
 	mayRun = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed"
 )
 
 // ErrChanged is returned by [Client.Swap] if the object is no longer of the given version.
 var ErrChanged = errors.New("the witness has changed since it was read")
 
-// State is what the API server said.
+// State is the result of reading the witness.
 type State struct {
-	// Version is that of the object. It also changes when Helm or a person edits the object.
+	// Version is the ConfigMap's resource version. It also changes when Helm or a person edits the
+	// ConfigMap.
 	Version string
 	// Record is nil if none was saved.
 	Record []byte
@@ -84,8 +90,9 @@ func (m *configMap) state() State {
 	return s
 }
 
-// ReadWithPods reads the object and then lists the pods. In this order, a pod that acted on an
-// earlier version is listed or has ended, and one that writes a later version fails the swap.
+// ReadWithPods reads the ConfigMap and then lists the pods. This order guarantees that a pod which
+// acted on an earlier version is either listed or has ended, and that a pod which writes a later
+// version makes the caller's swap fail.
 func (c *Client) ReadWithPods(ctx context.Context) (State, error) {
 	m, err := c.get(ctx)
 	if err != nil {
@@ -99,7 +106,7 @@ func (c *Client) ReadWithPods(ctx context.Context) (State, error) {
 	if s.Pods, err = c.list(ctx, selector); err != nil {
 		return State{}, err
 	}
-	// With a selector that matches nothing, every pod would take itself for the only one.
+	// With a selector that matches nothing, every pod would assume that it is the only one.
 	if !slices.Contains(s.Pods, c.pod) {
 		return State{}, fmt.Errorf("this pod, %s, is not among the running pods with the labels %s; fix: correct the entry selector of %s", c.pod, selector, c.object())
 	}
@@ -120,7 +127,7 @@ func (c *Client) Read(ctx context.Context) (State, error) {
 // may have been replaced or not.
 func (c *Client) Swap(ctx context.Context, version string, record []byte) error {
 	if version == "" {
-		return errors.New("a swap needs the version that was read") // the server would not compare
+		return errors.New("a swap needs the version that was read") // without a version, the server would write unconditionally
 	}
 	if len(record) > RecordMax {
 		return fmt.Errorf("a record of %d bytes does not fit %s, which holds %d", len(record), c.object(), RecordMax)
@@ -145,7 +152,7 @@ func (c *Client) get(ctx context.Context) (*configMap, error) {
 	return &m, nil
 }
 
-// list returns the pods of one moment: the server answers all pages from one snapshot.
+// list returns a consistent list of the pods, since the server serves all pages from one snapshot.
 func (c *Client) list(ctx context.Context, selector string) ([]string, error) {
 	query := url.Values{"labelSelector": {selector}, "fieldSelector": {mayRun}, "limit": {strconv.Itoa(podsPerPage)}}
 	var names []string

@@ -15,7 +15,8 @@ import (
 	"testing"
 )
 
-// These tests script answers that a real API server rarely gives. make chart-test has the real one.
+// These tests script responses that a real API server rarely gives. make chart-test uses a real
+// server.
 
 const object = `{"metadata": {"resourceVersion": "7"}, "data": {"selector": "app=subak"}, "binaryData": {"record": "AQI="}}`
 
@@ -30,7 +31,8 @@ func write(t *testing.T, dir, name, text string) {
 	}
 }
 
-// inPod gives the files and the environment of the pod "me".
+// inPod starts a fake API server, and returns the service account directory and the environment of
+// a pod named "me".
 func inPod(t *testing.T, handler http.HandlerFunc) (dir string, getenv func(string) string) {
 	server := httptest.NewTLSServer(handler)
 	t.Cleanup(server.Close)

@@ -5,51 +5,56 @@ import (
 	"time"
 )
 
-// An exchange gives two nodes the same parts of one month. One node asks, and the other answers
-// with the heads of its parts. Further questions bring the parts that the other lacks, and want
-// those that it has. The node that answers remembers nothing, and a part may arrive any number of
-// times, so the asker repeats a question until it has an answer.
+// An exchange synchronizes one month's parts between two nodes. The requester sends a request, and
+// the peer responds with the heads (metadata) of its parts. Further requests carry the parts that
+// the peer lacks, and list those that the requester wants. The peer keeps no state for the
+// exchange, and receiving a part twice is harmless, so the requester can retry any request.
 
 const (
-	// messageBytes is where a letter takes no further part.
+	// messageBytes is the size in bytes beyond which no further part is added to a message.
 	messageBytes = 1 << 20
-	// thirdPartyMaxAge is how old a copy of a running third node's part may get. If each exchange brought
-	// them all up to date, the traffic would grow with the square of the nodes.
+	// thirdPartyMaxAge is how outdated the copy of a running third node's part may be before an
+	// exchange updates it. If every exchange updated all copies, traffic would grow with the square
+	// of the number of nodes.
 	thirdPartyMaxAge = time.Minute
 )
 
-// Request is one step of an exchange. Unknown fields are ignored, as in an Answer.
+// Request is the requester's message in an exchange. Unknown fields are ignored, as in a Response.
 type Request struct {
 	Month string `json:"month"`
-	// Closed is the digest of the asker's closed parts. If it is the same, the answer leaves them out.
+	// Closed is the digest of the requester's closed parts. If the peer has the same digest, its
+	// response omits the heads of closed parts.
 	Closed uint64 `json:"closed"`
-	// Fresh asks for a new version of the peer's own part.
+	// Fresh makes the peer seal a new version of its own part before it responds.
 	Fresh bool     `json:"fresh,omitempty"`
 	Want  []uint64 `json:"want,omitempty"`
 	Parts [][]byte `json:"parts,omitempty"`
 }
 
-// Response is the answer to a question.
+// Response is the peer's reply to a Request.
 type Response struct {
 	Heads    []Head   `json:"heads,omitempty"`
-	AllHeads bool     `json:"whole,omitempty"` // the heads include those of closed parts
+	AllHeads bool     `json:"whole,omitempty"` // Heads includes the closed parts
 	Parts    [][]byte `json:"parts,omitempty"`
-	// Months has the digest of each month, and Oldest is the first that the node keeps.
+	// Months has the digest of each month's parts. Oldest is the first month that the peer retains.
 	Months map[string]uint64 `json:"months,omitempty"`
 	Oldest string            `json:"oldest"`
-	// Open is the id of the part that the process counts in, or 0.
+	// Open is the ID of the part in which the peer is currently counting, or 0.
 	Open uint64 `json:"open,omitempty"`
-	// Refused says that it has not kept all parts of the question, and Leaving that it will stop soon.
+	// Refused is true if the peer did not store all parts in the request. Leaving is true if it
+	// will stop soon.
 	Refused bool `json:"refused,omitempty"`
 	Leaving bool `json:"leaving,omitempty"`
-	// CatchingUp says that the node has just started, and may not have all parts yet.
+	// CatchingUp is true if the peer has just started, and may not have all parts yet.
 	CatchingUp bool `json:"catching_up,omitempty"`
-	// Damaged are the parts whose files it has lost. Full says that it takes no further parts of the month.
+	// Damaged lists the parts whose files the peer has lost. Full is true if it accepts no more
+	// parts for the month.
 	Damaged []uint64 `json:"damaged,omitempty"`
 	Full    bool     `json:"full,omitempty"`
 }
 
-// digest does not depend on the order. Ids are random, so their sum is as good as a hash.
+// digest hashes the IDs and versions of the closed parts, or of all parts if openToo is set,
+// independently of their order. IDs are random, so a sum is as good as a hash function.
 func digest(heads []Head, openToo bool) (sum uint64) {
 	for _, h := range heads {
 		if h.Closed || openToo {
@@ -59,12 +64,13 @@ func digest(heads []Head, openToo bool) (sum uint64) {
 	return sum
 }
 
-// keeps reports whether a month is kept. A peer's month may begin a little earlier.
+// keeps reports whether a month is within the retention period. That includes the near future,
+// because a peer's month may begin a little earlier.
 func (b *Store) keeps(now time.Time, month string) bool {
 	return month >= b.Oldest(now) && month <= now.AddDate(0, 2, 0).Format(monthLayout)
 }
 
-// take reports whether all parts were sound, and are kept.
+// take stores parts from a peer, and reports whether all were valid and were stored.
 func (b *Store) take(now time.Time, parts [][]byte) (all bool) {
 	all = true
 	for _, data := range parts {
@@ -78,7 +84,7 @@ func (b *Store) take(now time.Time, parts [][]byte) (all bool) {
 	return all
 }
 
-// Respond answers a question, which it does not trust. It may wait for the disk.
+// Respond serves a peer's request, which is untrusted input. It may block on the disk.
 func (b *Store) Respond(now time.Time, q *Request) *Response {
 	if q.Fresh {
 		b.Seal(now)
@@ -89,7 +95,7 @@ func (b *Store) Respond(now time.Time, q *Request) *Response {
 		if size >= messageBytes {
 			break
 		}
-		if data, _ := b.storage.read(q.Month, id); data != nil { // the asker notices that it is missing
+		if data, _ := b.storage.read(q.Month, id); data != nil { // skip an unreadable part; the requester detects the omission
 			a.Parts, size = append(a.Parts, data), size+len(data)
 		}
 	}
@@ -104,29 +110,30 @@ func (b *Store) Respond(now time.Time, q *Request) *Response {
 	return a
 }
 
-// Exchange is the asker's side. It is for one goroutine.
+// Exchange is the requester's state in an exchange. It is not safe for concurrent use.
 type Exchange struct {
-	// Last is the latest answer.
+	// Last is the latest response.
 	Last *Response
-	// Failed says that a part did not get to the other side.
+	// Failed is true if some part could not be transferred.
 	Failed bool
 
 	store       *Store
 	month       string
 	third       func(node string) bool
-	moved       map[uint64]bool // each part moves once, so that the exchange ends
+	moved       map[uint64]bool // each part is transferred at most once, so that the exchange terminates
 	lastRequest *Request
 }
 
-// Exchange begins one, and returns its first question. third reports whether a node runs, and is
-// neither of the two.
+// Exchange starts an exchange of one month's parts, and returns the first request. third reports
+// whether a node is running and is neither this node nor the peer.
 func (b *Store) Exchange(month string, fresh bool, third func(node string) bool) (*Exchange, *Request) {
 	x := &Exchange{store: b, month: month, third: third, moved: map[uint64]bool{}}
 	x.lastRequest = &Request{Month: month, Closed: digest(b.storage.heads(month), false), Fresh: fresh}
 	return x, x.lastRequest
 }
 
-// Receive takes the answer to the last question. It returns the next one, or nil at the end.
+// Receive processes the response to the last request. It returns the next request, or nil if the
+// exchange is complete.
 func (x *Exchange) Receive(now time.Time, a *Response) *Request {
 	b := x.store
 	if !b.take(now, a.Parts) || a.Refused || len(a.Parts) < len(x.lastRequest.Want) {
@@ -158,8 +165,8 @@ func (x *Exchange) Receive(now time.Time, a *Response) *Request {
 	return q
 }
 
-// newer returns a letter's worth of the parts that should move from one side to the other. full
-// says that the other side takes no new ones.
+// newer returns the parts that are newer in from than in to, as many as fit into one message. full
+// means that the destination accepts only updates of parts that it already has.
 func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head) {
 	has, size := make(map[uint64]Head, len(to)), 0
 	for _, h := range to {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// savedAtOnce bounds the open files.
+	// savedAtOnce limits the number of files that a save has open.
 	savedAtOnce = 16
 	partSuffix  = ".part"
 	// indexFile has a line MONTH/ID for each part that was saved, so that a deleted one is noticed.
@@ -48,13 +48,14 @@ func (b *Store) Load() error {
 	}
 	s.loadIndex(b.monthsKept())
 	if len(b.Months()) > 0 {
-		s.indexDue = true // an older release may have added parts
+		s.indexDue = true // rewrite the index, since an older release may have added parts without updating it
 		b.begin()
 	}
 	return err
 }
 
-// isTemporary reports whether a file is left from an interrupted save of another.
+// isTemporary reports whether name is a temporary file left by an interrupted save of the file
+// named of.
 func isTemporary(name, of string) bool {
 	after, ok := strings.CutPrefix(name, of+".")
 	return ok && strings.Trim(after, ".0123456789") == ""
@@ -68,7 +69,7 @@ func (s *storage) load(month string) error {
 		switch path := filepath.Join(s.dir, month, f.Name()); {
 		case notOurs != nil:
 		case path == s.path(month, id):
-			data, _ := os.ReadFile(path) // what cannot be read counts as damaged
+			data, _ := os.ReadFile(path) // an unreadable file counts as damaged
 			if h, _, err := s.split(data); err == nil && h.ID == id && h.Month == month {
 				s.put(&encodedPart{Head: h}, true)
 			} else {
@@ -81,7 +82,7 @@ func (s *storage) load(month string) error {
 	return err
 }
 
-// noteMissing marks a part as damaged, unless the shelf has it.
+// noteMissing marks a part as damaged, unless a valid version is stored.
 func (s *storage) noteMissing(month string, id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +91,8 @@ func (s *storage) noteMissing(month string, id uint64) {
 	}
 }
 
-// loadIndex skips what it cannot read: the index holds no counts, and the next save writes it again.
+// loadIndex marks as damaged the parts that the index lists but that were not loaded. It skips
+// unreadable lines, since the index holds no counts and the next save rewrites it.
 func (s *storage) loadIndex(monthsKept int) {
 	index, _ := os.ReadFile(filepath.Join(s.dir, indexFile))
 	// An older release drops old months without updating the index.
@@ -106,7 +108,8 @@ func (s *storage) loadIndex(monthsKept int) {
 	}
 }
 
-// Damage names a file that is missing or cannot be read, and that no peer has replaced, or is nil.
+// Damage returns an error that names a missing or unreadable file which no peer has replaced yet,
+// or nil.
 func (b *Store) Damage() error {
 	var paths []string
 	for _, month := range b.Months() {
@@ -124,8 +127,8 @@ func (b *Store) Damage() error {
 	return fmt.Errorf("%s and %d more are missing or damaged", paths[0], len(paths)-1)
 }
 
-// Save writes the new versions, and drops the months that are no longer kept. What it cannot
-// write stays in memory for the next call.
+// Save writes the new versions of parts, and deletes the months that are past retention. Parts that
+// cannot be written stay in memory for the next call.
 func (b *Store) Save(now time.Time) (err error) {
 	s := &b.storage
 	s.saving.Lock()
@@ -156,7 +159,8 @@ func (b *Store) Save(now time.Time) (err error) {
 	return s.saveIndex()
 }
 
-// saveIndex comes after the parts, so that a crash leaves no line without its file.
+// saveIndex writes the index. Call it after writing the parts, so that a crash cannot leave an
+// index entry without its file.
 func (s *storage) saveIndex() error {
 	if !s.indexDue {
 		return nil
@@ -191,8 +195,8 @@ func (s *storage) unsaved() (parts []*encodedPart) {
 	return parts
 }
 
-// prune goes by the number of months as well as by their age, so that a clock that jumps ahead by
-// years does not erase them all. What it cannot remove does no harm.
+// prune deletes the months before oldest, but always retains the newest kept months, so that a
+// clock that jumps ahead by years does not erase everything. Failures to delete are harmless.
 func (s *storage) prune(oldest string, kept int) (pruned bool) {
 	s.mu.Lock()
 	months := slices.Sorted(maps.Keys(s.months))
@@ -209,7 +213,7 @@ func (s *storage) prune(oldest string, kept int) (pruned bool) {
 	return len(gone) > 0
 }
 
-// Stored reports whether a file has counts.
+// Stored reports whether any counts have been saved to disk.
 func (b *Store) Stored() bool {
 	b.storage.mu.Lock()
 	defer b.storage.mu.Unlock()

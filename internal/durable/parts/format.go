@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// A part is the same bytes on a disk, on the wire and in a snapshot: a line with the format, a line
-// of JSON with the head, the body, and a CRC-32 of all that.
+// A part has the same encoding on disk, on the wire and in a snapshot: a line that names the
+// format, a line with the Head as JSON, the body, and a CRC-32 of all preceding bytes.
 
 const (
 	monthLayout  = "2006-01"
-	maxHeadBytes = 1 << 10 // bytes, with the format
+	maxHeadBytes = 1 << 10 // includes the format line
 	maxPartBytes = 32 << 20
 )
 
@@ -27,26 +27,26 @@ type Head struct {
 	Version uint64 `json:"version"`
 	Month   string `json:"month"`
 	Node    string `json:"node"`
-	// The part has all that its process counted From one time Until another, in Unix milliseconds of
+	// The part contains all counts of its process between From and Until, in Unix milliseconds of
 	// that node's clock.
 	From   int64 `json:"from"`
 	Until  int64 `json:"until"`
 	Closed bool  `json:"closed,omitempty"`
-	// Empty says that nothing is counted yet. Imported marks a part of [Store.AddClosed], whose times
-	// say nothing about its counts or its process.
+	// Empty is true if nothing has been counted yet. Imported marks a part from [Store.AddClosed],
+	// whose From and Until are unrelated to its counts and to any process.
 	Empty    bool `json:"empty,omitempty"`
 	Imported bool `json:"imported,omitempty"`
-	Size     int  `json:"size,omitempty"` // of the part; not stored
+	Size     int  `json:"size,omitempty"` // size of the encoded part in bytes; not stored
 }
 
-// IsMonth reports whether a text is such as 2026-03.
+// IsMonth reports whether text is a month in the form 2026-03.
 func IsMonth(text string) bool {
 	_, err := time.Parse(monthLayout, text)
 	return err == nil
 }
 
 func (s *storage) encode(h Head, body []byte) *encodedPart {
-	head, _ := json.Marshal(h) // strings and integers
+	head, _ := json.Marshal(h) // cannot fail: only strings and integers
 	data := slices.Concat([]byte(s.format), head, []byte{'\n'}, body, make([]byte, crc32.Size))
 	end := len(data) - crc32.Size
 	binary.BigEndian.PutUint32(data[end:], crc32.ChecksumIEEE(data[:end]))
@@ -54,7 +54,8 @@ func (s *storage) encode(h Head, body []byte) *encodedPart {
 	return &encodedPart{h, data}
 }
 
-// split checks all of a part but its body. The month must be valid, since it names a directory.
+// split validates an encoded part, except for its body, and returns the head and the body. The
+// month must be valid, since it is used as a directory name.
 func (s *storage) split(data []byte) (h Head, body []byte, err error) {
 	end := len(data) - crc32.Size
 	if end < 0 || len(data) > maxPartBytes || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
@@ -69,7 +70,7 @@ func (s *storage) split(data []byte) (h Head, body []byte, err error) {
 	return h, body, nil
 }
 
-// decode does not trust its bytes. The result keeps them.
+// decode validates an untrusted encoded part. The result refers to data without copying it.
 func (s *storage) decode(data []byte) (*encodedPart, error) {
 	h, body, err := s.split(data)
 	if err != nil || !s.valid(body) {

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// Kind says what the parts count.
+// Kind identifies the kind of durable state that the parts hold.
 type Kind struct {
 	Name, Noun string // as in [durable.Description]
 	Gaps       durable.Gaps
@@ -65,7 +65,7 @@ func (r *Replicator) InUse() bool {
 	}
 }
 
-// Progress implements [durable.Kind]. A node that knows no peer yet waits for nothing.
+// Progress implements [durable.Kind]. A node without known peers does not wait to catch up.
 func (r *Replicator) Progress() (p durable.Progress) {
 	if !r.caughtUp.Load() && r.cluster.Ready() {
 		r.background.Store(true) // a node that already serves stays ready
@@ -87,12 +87,13 @@ func (r *Replicator) Progress() (p durable.Progress) {
 // StopWaiting implements [durable.Kind].
 func (r *Replicator) StopWaiting() { r.caughtUp.Store(true) }
 
-// HandOver implements [durable.Kind]. It closes this process's part, and gives all parts to peers that stay.
+// HandOver implements [durable.Kind]. It closes this process's part, and sends all parts to peers
+// that keep running.
 func (r *Replicator) HandOver(ctx context.Context) error {
 	if r.store.Close(time.Now()); len(r.store.Months()) == 0 {
 		return nil
 	}
-	_ = r.save() // the last Save tries again, and reports it
+	_ = r.save() // the final Save retries, and reports any error
 	for {
 		peers := r.cluster.Peers()
 		switch r.handedOver.Store(r.give(ctx, peers)); {
@@ -100,11 +101,11 @@ func (r *Replicator) HandOver(ctx context.Context) error {
 			return nil
 		case !r.anySilent(peers, ErrUnsupported):
 			return durable.ErrNobodyStays
-		case !pause(ctx, retryEvery): // a peer that has stalled may be the only one that stays
+		case !pause(ctx, retryEvery): // retry, since a stalled peer may be the only one that keeps running
 			return fmt.Errorf("no node that stays has answered: %w", ctx.Err())
 		}
 	}
 }
 
-// HandedOver reports whether a peer that stays has all that this node has counted.
+// HandedOver reports whether a peer that keeps running has all of this node's counts.
 func (r *Replicator) HandedOver() bool { return r.handedOver.Load() }

@@ -1,17 +1,19 @@
 // Package parts replicates monthly totals, such as the bill, so that nothing is counted twice.
 //
-// Each process counts in a part of its own, under a random id. Only that process changes the part,
-// and it numbers the versions. All nodes keep copies of all parts, and a total is the sum of the
-// newest version of each. This is a grow-only counter with one entry for each process. Counts never
-// move from one part to another, so no lost or repeated message and no restored backup can count
-// anything twice.
+// The design is a grow-only counter CRDT with one entry, called a part, for each process and month.
+// A part has a random ID. Only its process changes it, and numbers its versions. All nodes keep
+// copies of all parts, and a total is the sum of the newest version of each. Counts never move
+// between parts, so a lost or repeated message or a restored backup cannot count anything twice.
 //
-// A part is closed when its process stops or its month ends. One that stays open without its process
-// may lack its last counts. A process that expects to count opens an empty part before it serves, so
-// that its crash shows even if none of its counts has reached a disk or a peer.
+// A part is closed when its process stops or its month ends. A part that is still open after its
+// process has gone may lack the last counts. A process that expects to count opens an empty part
+// before it serves, so that its crash is detected even if none of its counts has reached a disk or
+// a peer.
 //
-// A [Store] holds the parts. It is told the time, and does not look into their content. A [Replicator]
-// exchanges them with the peers, and makes them a [durable.Kind]. Both are safe for concurrent use.
+// A [Store] holds the parts (parts.go, storage.go, files.go). It treats their content as opaque,
+// and callers pass in the time. A [Replicator] exchanges the parts with the peers (replicator.go,
+// exchange.go), implements [durable.Kind] (kind.go), and reports whether a total is complete
+// (report.go). Both are safe for concurrent use.
 package parts
 
 import (
@@ -22,7 +24,7 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// Content is what one process has counted in one month.
+// Content holds the counts of one process in one month.
 type Content interface {
 	// Encode returns the body of the part, which is empty if nothing is counted.
 	Encode() []byte
@@ -31,36 +33,37 @@ type Content interface {
 // Config configures a store.
 type Config struct {
 	Node string
-	Dir  string // for its files; empty for none
+	Dir  string // directory for the part files; "" keeps the parts in memory only
 	// Format is the first line of each part, with its line feed.
 	Format string
 	New    func() Content
 	// Valid reports whether an untrusted body can be decoded.
 	Valid func(body []byte) bool
-	// MonthBytes, unless it is 0, is the size of a month from which further parts of peers are refused.
+	// MonthBytes, unless it is 0, is the total size of a month's parts at which new parts from
+	// peers are refused.
 	MonthBytes int
 	Random     func() uint64
 }
 
-// Store is what one node knows of the parts. Update never waits for the disk.
+// Store holds one node's copies of the parts. Update never waits for the disk.
 type Store struct {
 	cfg      Config
-	begun    chan struct{} // closed at the first count or part
+	begun    chan struct{} // closed when the first count or part arrives
 	begin    func()
 	expected atomic.Bool // the process keeps a part open, even without counts
 	storage  storage
 
 	sealing sync.Mutex // keeps versions in order; taken before mu
 
-	mu       sync.Mutex // guards the rest
+	mu       sync.Mutex // guards the fields below
 	calendar calendar.Calendar
 	month    string
-	ends     time.Time // of the month
+	ends     time.Time // end of the current month
 	own      *draft    // nil while no part is open
-	ended    []*draft  // of months that are over, until they are sealed
+	ended    []*draft  // parts of past months that are yet to be sealed
 }
 
-// draft is a part that this process counts in.
+// draft is the mutable form of a part in which this process is counting.
 type draft struct {
 	Head
 	content Content
@@ -75,10 +78,11 @@ func NewStore(cfg Config) *Store {
 	return b
 }
 
-// Begun is closed once there may be anything to save or to exchange.
+// Begun returns a channel that is closed once there may be anything to save or to exchange.
 func (b *Store) Begun() <-chan struct{} { return b.begun }
 
-// Expect says that this process may count. From the next Seal until Close, it has an open part.
+// Expect declares that this process may count. The process then has an open part from the next Seal
+// until Close, even without counts.
 func (b *Store) Expect() {
 	if !b.expected.Load() {
 		b.expected.Store(true)
@@ -86,7 +90,7 @@ func (b *Store) Expect() {
 	}
 }
 
-// SetCalendar says when months begin from now on.
+// SetCalendar sets the calendar that determines when months begin.
 func (b *Store) SetCalendar(c calendar.Calendar) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -106,7 +110,8 @@ func (b *Store) Window(month string) (start, end time.Time) {
 	first, _ := time.Parse(monthLayout, month)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	// The month that holds the 15th begins either in the same month or in the one before.
+	// The billing month that contains the 15th begins either in the same calendar month or in the
+	// previous one.
 	start, end = b.calendar.Window(calendar.Month, first.AddDate(0, 0, 14))
 	if b.calendar.In(start).Format(monthLayout) != month {
 		return b.calendar.Window(calendar.Month, end)
@@ -114,8 +119,8 @@ func (b *Store) Window(month string) (start, end time.Time) {
 	return start, end
 }
 
-// advanceMonthLocked begins a new month when it is due. Counting does not go back from a month that has
-// counts to an earlier one, whose bill may have been sent.
+// advanceMonthLocked starts a new month when one is due. It never moves back from a month that has
+// counts to the previous month, whose bill may already have been sent.
 func (b *Store) advanceMonthLocked(now time.Time) {
 	if now.Before(b.ends) {
 		return
@@ -137,7 +142,8 @@ func (b *Store) openLocked(now time.Time) {
 	b.begin()
 }
 
-// Update lets count change this process's part. count runs under a lock, and must not call the store.
+// Update calls count to modify this process's part. count runs under a lock, and must not call the
+// store.
 func (b *Store) Update(now time.Time, count func(Content)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -151,8 +157,8 @@ func (b *Store) Update(now time.Time, count func(Content)) {
 	count(b.own.content)
 }
 
-// View shows this process's part to read, under the rules of Update. It returns the present month
-// and the id of the part. If there is none, the id is 0 and read is not called.
+// View calls read with this process's part, under the same rules as Update. It returns the current
+// month and the part's ID. If no part is open, the ID is 0 and read is not called.
 func (b *Store) View(now time.Time, read func(Content)) (month string, id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -163,11 +169,11 @@ func (b *Store) View(now time.Time, read func(Content)) (month string, id uint64
 	return b.month, b.own.ID
 }
 
-// Seal makes a new version of this process's part, if it has new counts. Only versions are saved
-// and exchanged.
+// Seal creates a new immutable version of this process's part, if it has new counts. Only sealed
+// versions are saved and exchanged.
 func (b *Store) Seal(now time.Time) { b.seal(now, false) }
 
-// Close seals the part for good. A later count begins another.
+// Close seals the final version of this process's part. A later count opens a new part.
 func (b *Store) Close(now time.Time) {
 	b.expected.Store(false)
 	b.seal(now, true)
@@ -201,8 +207,8 @@ func (b *Store) seal(now time.Time, last bool) {
 	}
 }
 
-// AddClosed adds counts from outside as a closed part of their own. The head needs a month, a version,
-// and an id that is derived from the source of the counts, so that adding them again changes nothing.
+// AddClosed imports external counts as a separate, closed part. h needs a month, a version, and an
+// ID derived from the source of the counts, so that importing them again changes nothing.
 func (b *Store) AddClosed(now time.Time, h Head, c Content) {
 	h.Node, h.From, h.Until, h.Closed, h.Imported = b.cfg.Node, now.UnixMilli(), now.UnixMilli(), true, true
 	b.storage.put(b.storage.encode(h, c.Encode()), true)
@@ -230,7 +236,8 @@ func (b *Store) Counted() []string {
 	return b.storage.counted(own)
 }
 
-// monthsKept is fewer without files, because memory is dearer than a disk.
+// monthsKept returns how many months are retained. A store without a directory retains fewer,
+// because memory is scarcer than disk space.
 func (b *Store) monthsKept() int {
 	if b.cfg.Dir == "" {
 		return 2
@@ -247,8 +254,8 @@ func (b *Store) Oldest(now time.Time) string {
 // Heads lists the sealed parts of a month.
 func (b *Store) Heads(month string) []Head { return b.storage.heads(month) }
 
-// Read calls visit with the body of each of the parts, and returns the versions that it has read.
-// It leaves out those whose files are damaged.
+// Read calls visit with the body of each listed part, and returns the heads of the versions that it
+// read. It skips parts whose files are damaged.
 func (b *Store) Read(heads []Head, visit func(body []byte)) (read []Head, err error) {
 	for _, h := range heads {
 		data, err := b.storage.read(h.Month, h.ID)
@@ -256,7 +263,7 @@ func (b *Store) Read(heads []Head, visit func(body []byte)) (read []Head, err er
 			return read, err
 		}
 		if data != nil {
-			h, body, _ := b.storage.split(data) // it is valid
+			h, body, _ := b.storage.split(data) // cannot fail: read has validated the data
 			visit(body)
 			read = append(read, h)
 		}

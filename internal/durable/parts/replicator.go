@@ -10,36 +10,40 @@ import (
 )
 
 const (
-	// sealEvery is the time between two versions of this process's part, and so what a crash can lose.
+	// sealEvery is the interval between two versions of this process's part, and therefore how much
+	// recent data a crash can lose.
 	sealEvery = 5 * time.Second
-	// copies is how many neighbours get each version at once.
+	// copies is the number of ring neighbours to which each new version is sent immediately.
 	copies = 2
-	// idleInterval is the time between two exchanges without news, and for which a silent peer is passed over.
+	// idleInterval is the interval between exchanges when nothing has changed. It is also how long
+	// a peer is tried last after a failed request.
 	idleInterval = 30 * time.Second
 	// retryEvery is the shortest time between two attempts to reach the same peers.
 	retryEvery = 250 * time.Millisecond
 )
 
-// Results of [Cluster].Ask at a peer of an older release.
+// Errors that [Cluster].Call returns for a peer that runs an older release.
 var (
-	// ErrUnsupported says that the peer does not know these parts.
+	// ErrUnsupported means that the peer does not support this kind of parts.
 	ErrUnsupported = errors.New("the peer runs an older release")
-	// ErrOlderPeerSilent says that it has not answered, which may or may not be for that reason.
+	// ErrOlderPeerSilent means that the peer has not responded, either because it does not support
+	// this kind of parts or for another reason.
 	ErrOlderPeerSilent = errors.New("the peer runs an older release, and has not answered")
 )
 
-// Cluster is what a replicator needs of its node. The functions are called from any goroutine.
+// Cluster holds a replicator's dependencies on the node. The functions may be called from any
+// goroutine.
 type Cluster struct {
-	// Peers returns the sorted names of the other nodes that can be asked.
+	// Peers returns the sorted names of the reachable peers.
 	Peers func() []string
-	// Call takes a question to the [Replicator.Respond] of a peer. It gives up after a few seconds.
+	// Call sends a request to a peer's [Replicator.Respond]. It times out after a few seconds.
 	Call    func(ctx context.Context, peer string, q *Request) (*Response, error)
 	Leaving func() bool
-	// Ready reports whether the node has told anybody that it is ready.
+	// Ready reports whether the node's status has reported it as ready.
 	Ready func() bool
 }
 
-// Replicator keeps the parts of a store at all nodes, and implements [durable.Kind].
+// Replicator replicates the parts of a store to all nodes, and implements [durable.Kind].
 type Replicator struct {
 	store   *Store
 	cfg     Kind
@@ -48,8 +52,8 @@ type Replicator struct {
 	saveErr atomic.Pointer[error]
 
 	caughtUp   atomic.Bool
-	background atomic.Bool // the catch-up no longer delays readiness
-	handedOver atomic.Bool // a peer that stays has all parts
+	background atomic.Bool // the catch-up does not block readiness
+	handedOver atomic.Bool // a peer that keeps running has all parts
 
 	mu       sync.Mutex
 	failures map[string]failure // by peer
@@ -60,20 +64,20 @@ type failure struct {
 	err error
 }
 
-// NewReplicator returns a replicator, which does nothing until the store has begun.
+// NewReplicator returns a replicator. It stays idle until the store's Begun channel is closed.
 func NewReplicator(store *Store, kind Kind, cluster Cluster) *Replicator {
 	return &Replicator{store: store, cfg: kind, cluster: cluster, wake: make(chan struct{}, 1), failures: map[string]failure{}}
 }
 
-// Respond answers the question of a peer.
+// Respond serves a peer's request.
 func (r *Replicator) Respond(q *Request) *Response {
 	a := r.store.Respond(time.Now(), q)
 	a.Leaving, a.CatchingUp = r.cluster.Leaving(), !r.caughtUp.Load()
 	return a
 }
 
-// Run exchanges parts with the next peers in the order of names, until ctx ends. Each node does, so
-// every part goes round the ring.
+// Run exchanges parts with the next peers in name order, until ctx ends. Every node does the same,
+// so each part travels around the ring.
 func (r *Replicator) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -86,7 +90,7 @@ func (r *Replicator) Run(ctx context.Context) error {
 	for open := uint64(0); ; {
 		r.store.Seal(time.Now())
 		if id := r.store.Open(); id != open {
-			open, _ = id, r.save() // so that a crash shows; an error raises an alarm
+			open, _ = id, r.save() // save a new part at once, so that a crash is detectable; an error raises an alarm
 		}
 		r.signal()
 		if !pause(ctx, sealEvery) {
@@ -111,8 +115,8 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// spread exchanges when there is news or another neighbour. Otherwise it does so only now and then, to
-// repair damaged files, and not at all while nothing is counted.
+// spread exchanges parts with the ring neighbours whenever a part or a neighbour changes. Otherwise
+// it does so every idleInterval, to repair damaged files, and not at all while there are no counts.
 func (r *Replicator) spread(ctx context.Context) {
 	var last time.Time
 	var changes uint64
@@ -142,9 +146,9 @@ func (r *Replicator) spread(ctx context.Context) {
 	}
 }
 
-// catchUp fetches all parts, and tells a peer of this process's own. One peer that has caught up itself
-// is enough. If all have just started, or are of an older release, the node has what there is once each
-// has been asked.
+// catchUp fetches all parts, and sends this process's part to a peer. One exchange with a peer that
+// has itself caught up is enough. If all peers have just started, or run an older release, the
+// catch-up ends once each has been tried.
 func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 	if len(peers) == 0 {
 		return
@@ -173,7 +177,8 @@ func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 	}
 }
 
-// neighbours returns the peers from this node on. Those that have failed lately come last.
+// neighbours returns the peers in ring order, starting after this node. Peers with a recent failure
+// come last.
 func (r *Replicator) neighbours(peers []string) []string {
 	at, _ := slices.BinarySearch(peers, r.store.cfg.Node)
 	r.mu.Lock()
@@ -194,7 +199,8 @@ func (r *Replicator) neighbours(peers []string) []string {
 	return append(answering, others...)
 }
 
-// anySilent reports whether the last question to one of the peers has failed for another reason than these.
+// anySilent reports whether the last request to any of the peers failed with an error that is not
+// in except.
 func (r *Replicator) anySilent(peers []string, except ...error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,7 +210,7 @@ func (r *Replicator) anySilent(peers []string, except ...error) bool {
 	})
 }
 
-// exchange gives this node and a peer the same parts of a month. It returns nil if the peer falls silent.
+// exchange synchronizes one month's parts with a peer. It returns nil if a request fails.
 func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh bool, peers []string) *Exchange {
 	x, q := r.store.Exchange(month, fresh, func(node string) bool {
 		_, runs := slices.BinarySearch(peers, node)
@@ -213,7 +219,7 @@ func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh boo
 	for q != nil {
 		a, err := r.cluster.Call(ctx, peer, q)
 		if errors.Is(ctx.Err(), context.Canceled) {
-			return nil // which says nothing about the peer
+			return nil // a cancellation is not the peer's failure
 		}
 		r.mu.Lock()
 		if delete(r.failures, peer); err != nil {
@@ -228,7 +234,8 @@ func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh boo
 	return x
 }
 
-// exchangeAll exchanges all months. It returns the peer's last answer if both now have the same parts.
+// exchangeAll synchronizes all months with a peer. It returns the peer's last response, or nil if
+// any part could not be transferred.
 func (r *Replicator) exchangeAll(ctx context.Context, peer string, peers []string) *Response {
 	x := r.exchange(ctx, peer, r.store.Month(time.Now()), false, peers)
 	if x == nil {
@@ -247,12 +254,13 @@ func (r *Replicator) exchangeAll(ctx context.Context, peer string, peers []strin
 	return x.Last
 }
 
-// give tries each peer at most once, and reports whether one that stays has all parts.
+// give sends all parts to the peers, trying each at most once. It reports whether a peer that keeps
+// running has received them all.
 func (r *Replicator) give(ctx context.Context, peers []string) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var safe atomic.Int64
-	// Several at once, since many may be leaving too, or be of an older version.
+	// Try several peers at once, since many may be leaving too, or run an older release.
 	for some := range slices.Chunk(r.neighbours(peers), 2*copies) {
 		var all sync.WaitGroup
 		for _, peer := range some {

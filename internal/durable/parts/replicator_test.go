@@ -20,7 +20,7 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// tally is the simplest content.
+// tally is a minimal Content: a single counter.
 type tally struct{ n int }
 
 func (c *tally) Encode() []byte { return []byte(strings.Repeat("|", c.n)) }
@@ -117,7 +117,8 @@ func (n *testNode) stop() error {
 	return errors.Join(err, n.Save(true))
 }
 
-// expect checks the sum of the present month, and that the gaps have a text, or that there are none.
+// expect checks the sum for the current month. It also checks that the report's gaps contain the
+// text gap, or that there are none if gap is "".
 func (c *testCluster) expect(n *testNode, want int, gap string) {
 	c.t.Helper()
 	got, q := 0, Query{Month: n.store.Month(time.Now()), Roster: []string{}, Items: "calls", Escape: func(s string) string { return s }}
@@ -195,7 +196,7 @@ func TestEveryLostFileIsDamageUntilAPeerReplacesIt(t *testing.T) {
 				c.t.Fatal(err)
 			}
 			c.isolate("peer", true)
-			for range 2 { // a restart does not forget it
+			for range 2 { // the damage is still reported after a restart
 				a := c.start("a", dir)
 				if err := a.loaded.Damage; err == nil || !strings.Contains(err.Error(), filepath.Base(first)) {
 					c.t.Errorf("the damage is %v", err)

@@ -10,48 +10,52 @@ import (
 	"time"
 )
 
-// gatherTimeout is how long a report waits for the other nodes. It is shorter than a command's timeout.
+// gatherTimeout is how long Gather waits for the other nodes. It is shorter than the timeout of the
+// CLI commands.
 const gatherTimeout = 3500 * time.Millisecond
 
-// Report says how much of a month the sum of its parts covers.
+// Report describes how complete the sum of a month's parts is.
 type Report struct {
-	Nodes []Node // by name
+	Nodes []Node // sorted by name
 	// Since is the time of the first count, if that is known.
 	Since time.Time
-	// Gaps say what may be missing. The sum is complete if there are none.
+	// Gaps describe the counts that may be missing. The sum is complete if Gaps is empty.
 	Gaps []string
 }
 
-// Node says how much of one node's counts a sum has.
+// Node describes how completely a sum includes one node's counts.
 type Node struct {
 	Name  string
 	State State
-	Until time.Time // up to when a node is counted that has stopped, crashed or not answered
+	Until time.Time // for a node that has stopped, crashed or not responded: the time up to which its counts are included
 }
 
-// State is that of a node in a report.
+// State is the state of a node in a report.
 type State string
 
-// The states, as the admin API names them. A sum has all counts of a node in the first two.
+// The states, as the admin API names them. A sum includes all counts of a node that is Current or
+// Stopped.
 const (
-	Current State = "current" // it has answered
-	Stopped State = "stopped" // as planned
-	Crashed State = "crashed" // and runs again
-	Old     State = "old"     // it does not answer, and a copy stands in
-	Missing State = "missing" // it does not answer, and there is no copy
+	Current State = "current" // the node responded
+	Stopped State = "stopped" // the node shut down cleanly
+	Crashed State = "crashed" // the node crashed and has restarted
+	Old     State = "old"     // the node did not respond, so an earlier copy of its part is used
+	Missing State = "missing" // the node did not respond, and no copy of its part exists
 )
 
 // Query selects a report.
 type Query struct {
 	Month string
-	// Roster is the members, who are expected to answer. It is nil while this node has not joined its cluster.
+	// Roster lists the members, which are expected to respond. It is nil until this node has joined
+	// its cluster.
 	Roster []string
 	// Items names what is counted, such as "calls", and Escape makes the name of a node safe to show.
 	Items  string
 	Escape func(string) string
 }
 
-// Gather asks all nodes for their newest parts of a month, and calls visit with the body of each part.
+// Gather fetches the newest parts of a month from all nodes, and calls visit with the body of each
+// part.
 func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte)) (Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
@@ -105,16 +109,16 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	return report, nil
 }
 
-// survey is what one question to all nodes has shown.
+// survey holds the results of querying all nodes for one month.
 type survey struct {
 	Query
 	running []string
-	open    map[string]uint64 // the part that each node which has answered counts in, or 0
-	damaged []uint64          // the parts whose files any of them has lost
+	open    map[string]uint64 // for each node that responded: the ID of its open part, or 0
+	damaged []uint64          // the parts whose files any node has lost
 	before  []Head            // the parts of the month before
 }
 
-// check says of each node how much of its counts the parts have.
+// check determines, for each node, how completely the parts that were read cover its counts.
 func (s *survey) check(read []Head) (r Report) {
 	byNode, lost := map[string][]Head{}, map[uint64]bool{}
 	for _, name := range slices.Concat(s.Roster, s.running, slices.Collect(maps.Keys(s.open))) {
@@ -132,8 +136,9 @@ func (s *survey) check(read []Head) (r Report) {
 			r.Since = from
 		}
 	}
-	// A process that was cut off before the month began, and then ended, has told nobody of its part
-	// of this month. It shows only as a part of the month before that is still open, and its node's last.
+	// A process that was partitioned before the month began, and then ended, has sent its part for
+	// this month to no peer. The only evidence is that its node's last part of the previous month
+	// is still open.
 	last := map[string]Head{}
 	for _, h := range s.before {
 		if !h.Imported && h.Until >= last[h.Node].Until {

@@ -10,10 +10,11 @@ import (
 	"sync"
 )
 
-// maxPartsPerMonth bounds the parts of a month: a hundred nodes that each restart six times a day.
+// maxPartsPerMonth limits the number of parts in a month. It allows for a hundred nodes that each
+// restart six times a day.
 const maxPartsPerMonth = 20_000
 
-// storage has the newest known version of each part: in a file MONTH/ID.part, or else in memory.
+// storage holds the newest known version of each part, either in a file MONTH/ID.part or in memory.
 type storage struct {
 	dir, format string
 	monthBytes  int
@@ -22,24 +23,24 @@ type storage struct {
 	saving   sync.Mutex // taken before mu; guards indexDue
 	indexDue bool
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	months  map[string]*monthParts
 	changes uint64
 }
 
-// monthParts is the parts of one month.
+// monthParts holds the parts of one month.
 type monthParts struct {
 	parts   map[uint64]*encodedPart
-	damaged map[uint64]bool // files that cannot be read, until a peer has replaced them
+	damaged map[uint64]bool // parts with unreadable files that no peer has replaced yet
 	saved   map[uint64]bool // parts of which some version has a file
-	full    bool            // some part found no room
+	full    bool            // a part was refused because the month reached its size limit
 	counted bool            // some part is not empty
 	bytes   int
 }
 
 type encodedPart struct {
 	Head
-	data []byte // nil once it is saved
+	data []byte // nil once the part is saved to disk
 }
 
 func (s *storage) monthLocked(month string) *monthParts {
@@ -49,7 +50,8 @@ func (s *storage) monthLocked(month string) *monthParts {
 	return s.months[month]
 }
 
-// put reports whether the shelf now has this version or a later one.
+// put stores p unless a newer version is present. It returns false if p is a new part and the month
+// is full; always disables that limit.
 func (s *storage) put(p *encodedPart, always bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,8 +85,8 @@ func (s *storage) heads(month string) (all []Head) {
 	return all
 }
 
-// read returns the bytes of a part, which are sound. A damaged file leaves the shelf, so that
-// the next exchange brings the part again.
+// read returns the validated bytes of a part, or nil. If the file is damaged, it removes the part,
+// so that the next exchange fetches it again.
 func (s *storage) read(month string, id uint64) (data []byte, err error) {
 	s.mu.Lock()
 	p := cmp.Or(s.months[month], &monthParts{}).parts[id]
@@ -125,7 +127,8 @@ func (b *Store) Changes() uint64 {
 	return b.storage.changes
 }
 
-// lacks returns the damaged parts of a month, and whether a part has found no room.
+// lacks returns the damaged parts of a month, and whether any part was refused because the month is
+// full.
 func (s *storage) lacks(month string) (damaged []uint64, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +136,8 @@ func (s *storage) lacks(month string) (damaged []uint64, full bool) {
 	return slices.Sorted(maps.Keys(r.damaged)), r.full
 }
 
-// Lacks returns how many files of a month are missing or damaged, and whether a part has found no room.
+// Lacks returns how many files of a month are missing or damaged, and whether any part was refused
+// because the month is full.
 func (b *Store) Lacks(month string) (damaged int, full bool) {
 	ids, full := b.storage.lacks(month)
 	return len(ids), full

@@ -11,10 +11,12 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// A chunk is whole parts, each after its length as a varint. The parts name their own format.
+// A snapshot chunk is a sequence of complete parts, each preceded by its length as a varint. Each
+// part names its own format.
 
-// Export implements [durable.Facts]. The newest month comes first. It ignores the scope: parts of
-// processes that have ended have no owner, and a live owner may be of a release without snapshots.
+// Export implements [durable.Facts]. It yields the newest month first. It ignores the scope,
+// because the parts of ended processes have no owner, and a live owner may run a release without
+// snapshots.
 func (r *Replicator) Export(ctx context.Context, _ durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		b := r.store
@@ -76,7 +78,7 @@ func (r *Replicator) Merge(_ context.Context, chunk []byte) error {
 // Items implements [durable.Countable]. An item is what one process has counted in one month.
 func (r *Replicator) Items(chunk []byte) (parts int) {
 	for ; len(chunk) > 0; parts++ {
-		size, n := binary.Uvarint(chunk) // Export has written it
+		size, n := binary.Uvarint(chunk) // valid, because the chunk comes from Export
 		chunk = chunk[n+int(size):]
 	}
 	return parts

@@ -1,10 +1,19 @@
-// Package accounts is the shell around what a node counts over days and months: the tenants'
-// totals (package internal/usage has their files and rules) and the allowances' counts (package
-// internal/core/allowance decides). It makes each a [durable.Kind] (usage.go, allowances.go),
-// and answers `subak top`, `subak correct` and the tenants' half of `subak usage`.
+// Package accounts stores, replicates and reports the totals that a node counts over days and
+// months.
 //
-// ForCore and the methods that take a [loop.Turn] run on the loop, which owns the counts. The
-// others are safe for concurrent use.
+// It does the I/O for three kinds of durable state (see [durable.Kind]), whose logic is in other
+// packages:
+//
+//	tenants' usage    usage.go, totals.go    package internal/usage
+//	allowance counts  allowances.go          package internal/core/allowance
+//	bills for models  bills.go               package internal/gateway/spending
+//
+// Usage and bills are replicated by package internal/durable/parts. This package also serves `subak
+// top` (top.go), `subak usage` (usage_report.go and bills_report.go) and `subak correct`
+// (allowance_store.go).
+//
+// ForCore and the methods that take a [loop.Turn] run on the node's main loop, which owns the
+// counts. The other methods are safe for concurrent use.
 package accounts
 
 import (
@@ -34,29 +43,30 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// Deps is what the accounts need of their node.
+// Deps holds the dependencies of Accounts on the node.
 type Deps struct {
-	Config *config.Config        // as at the start
-	File   func() *config.Config // as last loaded; loop only
+	Config *config.Config        // the configuration at startup
+	File   func() *config.Config // the latest configuration; call only on the main loop
 	Log    *slog.Logger
 	Now    func() int64 // lease clock
 	Calls  loop.Calls
 	Gaps   durable.Gaps
 	Drops  *status.Drops
 	RPC    *peer.RPC
-	// Peers is called from any goroutine, once the node runs.
+	// Peers returns the gossip members. It is called from any goroutine, once the node is running.
 	Peers   func() []gossip.Member
-	Cluster parts.Cluster // needs no Ask
-	// Core returns the core once the loop has ended, or nil if the node did not start.
+	Cluster parts.Cluster // Cluster.Call need not be set
+	// Core returns the core, or nil if the node did not start. It is called only after the main
+	// loop has ended.
 	Core func() *core.Core
-	// Calendar is told the calendar in force. It may be nil.
+	// Calendar, if set, is called with the cluster's current calendar.
 	Calendar func(calendar.Calendar)
 }
 
 func (d *Deps) hasDisk() bool { return d.Config.Cluster.DataDir != "" }
 
-// Accounts is the durable side of tenants and allowances. Its directories inside
-// cluster.data_dir are made when they are first needed.
+// Accounts stores and reports the tenants' usage and the allowance counts. Its directories in
+// cluster.data_dir are created on first use.
 type Accounts struct {
 	deps          Deps
 	inUse         atomic.Bool // some budget has a fair class or an allowance
@@ -67,11 +77,11 @@ type Accounts struct {
 	transfer      *totalsTransfer
 	counts        allowanceStore
 	names         *nameResolver
-	periods       status.Periods // loop only
-	bounded       bool           // some class has only tenants.each; loop only
+	periods       status.Periods // used only on the main loop
+	bounded       bool           // some class has tenants.each but is not fair; used only on the main loop
 }
 
-// New returns empty accounts. The driver loads their kinds.
+// New returns empty accounts. The durable driver loads their state from disk.
 func New(deps Deps) *Accounts {
 	a := &Accounts{deps: deps, counts: allowanceStore{cfg: deps.Config}, names: newNameResolver(deps)}
 	a.usage = newUsageKind(a)
@@ -83,10 +93,11 @@ func New(deps Deps) *Accounts {
 // InUse reports whether any budget in force has a fair class or an allowance.
 func (a *Accounts) InUse() bool { return a.inUse.Load() }
 
-// HasTenantReport reports whether Tenants has anything to show. Loop only.
+// HasTenantReport reports whether Tenants has anything to show. Call it only on the main loop.
 func (a *Accounts) HasTenantReport() bool { return a.InUse() || a.bounded }
 
-// ForCore connects a new core. A provisional one saves nothing.
+// ForCore returns the callbacks through which a new core records usage and saves allowance counts.
+// A provisional core (of a node that has not joined a cluster) saves nothing.
 func (a *Accounts) ForCore(provisional bool) core.Usage {
 	c := core.Usage{Record: func(budget, class string, id epoch.TenantID, x enforce.TenantUse) {
 		a.usage.count(usage.Class{Budget: budget, Name: class}, id,
@@ -104,7 +115,7 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 	return c
 }
 
-// Follow takes note of a new core, or of its new budgets.
+// Follow updates the accounts after the core or its budgets have been replaced.
 func (a *Accounts) Follow(t loop.Turn) {
 	t.Core.Chunked().Handle(chunked.Usage, a.transfer.receive)
 	a.names.listen(t)
@@ -117,14 +128,14 @@ func (a *Accounts) Follow(t loop.Turn) {
 		a.usage.parts.Expect()
 	}
 	roster := t.Core.Document().NodeNames()
-	if t.Provisional { // with nodes: auto, the file names no other node
+	if t.Provisional { // the roster is unknown: with nodes: auto, the file names no other node
 		roster = nil
 	}
 	a.roster.Store(&roster)
 	a.adoptUnused(t)
 }
 
-// Run replicates the tenants' usage, and passes totals to and from other nodes.
+// Run replicates the tenants' usage, and transfers totals to and from other nodes, until ctx ends.
 func (a *Accounts) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -133,8 +144,8 @@ func (a *Accounts) Run(ctx context.Context) error {
 	return a.usage.Run(ctx)
 }
 
-// Alarms names the first allowance that needs an operator, and a disk that takes no totals.
-// A tenant that has spent its own allowance needs none.
+// Alarms reports the first allowance that needs an operator's attention, and any failure to save
+// the totals. A tenant that has spent its own allowance raises no alarm.
 func (a *Accounts) Alarms(t loop.Turn) (list []api.Alarm) {
 	for _, x := range a.allowances(t) {
 		if x.State == "ok" || x.State == "spent" && x.Tenant != "" || t.Provisional {

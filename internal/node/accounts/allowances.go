@@ -15,15 +15,16 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// syncTimeout bounds how long a restore waits for a node to learn its cluster's counts.
+// syncTimeout is how long a restore waits for the node to receive its cluster's allowance counts.
 const syncTimeout = 10 * time.Second
 
-// allowanceKind is what was spent of the allowances, as a [durable.Kind]. A count must be on the disk
-// before it is spent, so the loop saves it, and only the last save is left to the driver. The loop also
-// decides when a new node has caught up, since that is part of having capacity.
+// allowanceKind implements [durable.Kind] for the spent amounts of allowances. A count must be on
+// disk before it is spent, so the main loop saves it, and the driver triggers only the final save.
+// The loop also decides when a new node has caught up, since that determines whether the node has
+// capacity.
 type allowanceKind struct{ *Accounts }
 
-// AllowanceKind returns the allowances for the driver.
+// AllowanceKind returns the allowance counts as a kind of durable state.
 func (a *Accounts) AllowanceKind() durable.Kind { return allowanceKind{a} }
 
 func (allowanceKind) Describe() durable.Description {
@@ -41,14 +42,15 @@ func (k allowanceKind) Save(final bool) error {
 	if !final {
 		return nil
 	}
-	if c := k.deps.Core(); c != nil && k.InUse() { // the loop has ended
+	if c := k.deps.Core(); c != nil && k.InUse() { // safe, because the main loop has ended
 		c.Accounts().Close(k.deps.Now())
 		k.Observe(loop.Turn{Now: k.deps.Now(), Core: c})
 	}
 	return k.counts.close()
 }
 
-// Observe notes until when the counts matter. Call it about once a second.
+// Observe records when the last allowance window with a nonzero count ends. Call it about once a
+// second.
 func (a *Accounts) Observe(t loop.Turn) {
 	if t.Provisional {
 		return
@@ -72,7 +74,8 @@ func (k allowanceKind) Progress() durable.Progress {
 
 func (allowanceKind) StopWaiting() {}
 
-// HandOver only waits: a core that is leaving sends its last claims by itself.
+// HandOver only waits for the peers' confirmation, because a leaving core sends its final counts by
+// itself.
 func (k allowanceKind) HandOver(ctx context.Context) error {
 	for k.hasAllowances.Load() {
 		live := len(k.deps.Cluster.Peers())
@@ -101,12 +104,13 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Export ignores the scope. The counts are small, and a peer may be of a release without snapshots.
+// Export exports all counts regardless of the scope. They are small, and a peer may run a release
+// that does not support snapshots.
 func (k allowanceKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		chunks, err := loop.Query(k.deps.Calls, func(t loop.Turn) ([][]byte, error) {
 			if t.Provisional {
-				return nil, nil // it has admitted nothing
+				return nil, nil // a node that has not joined a cluster has admitted nothing
 			}
 			return t.Core.Accounts().Facts(t.Now, time.Now()), nil
 		})
@@ -146,12 +150,14 @@ func (k allowanceKind) Merge(ctx context.Context, chunk []byte) error {
 	}
 }
 
-// unusedGap names the gap for restored counts that have no allowance.
+// unusedGap returns the ID of the gap that is reported when a snapshot has counts for an allowance
+// that is not configured.
 func unusedGap(budget string, per calendar.Period) string {
 	return fmt.Sprintf("%s-%08x", durable.Allowances, uint32(xxhash.Sum64String(string(per)+" "+budget)))
 }
 
-// adoptUnused closes those gaps for the allowances that are configured now.
+// adoptUnused closes the gaps named by unusedGap for the allowances that have since been
+// configured.
 func (a *Accounts) adoptUnused(t loop.Turn) {
 	if t.Provisional || len(a.deps.Gaps.List(durable.Allowances)) == 0 {
 		return

@@ -22,25 +22,24 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// This part is the shell around the months' bills. Package spending counts the calls, and package
-// parts stores and replicates them. This one connects both to the node, and answers `subak usage`. It
-// does nothing unless this node or a peer measures the tokens of calls.
-//
-// Follow runs on the loop. The other methods are safe for concurrent use, and must not run there.
-
-// BillsDeps is what the bills need of their node.
+// BillsDeps holds the dependencies of Bills on the node.
 type BillsDeps struct {
-	Config *config.Config // as at the start
+	Config *config.Config // the configuration at startup
 	Log    *slog.Logger
 	Calls  loop.Calls
 	Drops  *status.Drops
 	RPC    *peer.RPC
 	Gaps   durable.Gaps
-	// Cluster needs no Ask.
+	// Cluster.Call need not be set.
 	Cluster parts.Cluster
 }
 
-// Bills is a node's side of the bills, and their [durable.Kind].
+// Bills is the [durable.Kind] for the monthly bills of model calls. It connects package spending,
+// which counts the calls, and package parts, which stores and replicates the counts, to the node.
+// It does nothing unless this node or a peer measures the tokens of calls.
+//
+// Follow runs on the main loop. The other methods are safe for concurrent use, and must not be
+// called on the loop unless they say so.
 type Bills struct {
 	*parts.Replicator
 	Spending *spending.Store
@@ -50,7 +49,7 @@ type Bills struct {
 	roster    atomic.Pointer[[]string]
 }
 
-// NewBills returns the bills, with an empty book.
+// NewBills returns empty bills. The durable driver loads their state from disk.
 func NewBills(deps BillsDeps) *Bills {
 	cfg := spending.Config{Node: deps.Config.Node.Name, Tenants: deps.Config.Usage.Tenants, Random: rand.Uint64}
 	if cfg.DisplayName = func(tenant string) string { return epoch.IDOf(tenant).String() }; deps.Config.Usage.Names {
@@ -75,14 +74,14 @@ func (b *Bills) Load() (durable.Loaded, error) {
 	return found, nil
 }
 
-// Follow takes note of a new core, or of its new epoch.
+// Follow updates the bills after the core or its epoch has changed.
 func (b *Bills) Follow(t loop.Turn) {
 	b.transport.listen(t.Core.Chunked())
 	var names []string
 	for _, n := range t.Core.Document().Nodes {
 		names = append(names, n.Name)
 	}
-	if t.Provisional { // with nodes: auto, the file names no other node
+	if t.Provisional { // the roster is unknown: with nodes: auto, the file names no other node
 		names = nil
 	}
 	b.roster.Store(&names)
@@ -91,7 +90,7 @@ func (b *Bills) Follow(t loop.Turn) {
 	}
 }
 
-// Run answers the peers, and keeps the neighbours' copies.
+// Run serves the peers' requests and replicates the bills, until ctx ends.
 func (b *Bills) Run(ctx context.Context) error {
 	var answering sync.WaitGroup
 	defer answering.Wait()
@@ -99,7 +98,8 @@ func (b *Bills) Run(ctx context.Context) error {
 	return b.Replicator.Run(ctx)
 }
 
-// Save implements [durable.Kind]. If the bills would end with the process, they go to the log.
+// Save implements [durable.Kind]. The final save writes the bills to the log if they would
+// otherwise be lost with the process.
 func (b *Bills) Save(final bool) error {
 	cfg, err := b.deps.Config, b.Replicator.Save(final)
 	if volatile := err != nil || cfg.Cluster.DataDir == "" || cfg.Usage.HandOver; final && volatile && !b.HandedOver() {
@@ -111,12 +111,12 @@ func (b *Bills) Save(final bool) error {
 	return nil
 }
 
-// log writes the two newest bills, with many lines of their CSV in each line of the log.
+// log writes the two newest bills to the log as CSV, with many rows in each log line.
 func (b *Bills) log() {
 	const loggedEach = 50
 	months := b.Spending.Counted()
 	for _, month := range months[:min(len(months), 2)] {
-		sum, _ := b.Spending.Sum(month) // what can be read is better than nothing
+		sum, _ := b.Spending.Sum(month) // on an error, log the lines that could be read
 		bill := usageOf(month, sum.Lines)
 		for rows := range slices.Chunk(bill.CSV()[1:], loggedEach) {
 			b.deps.Log.Warn("no node that stays has confirmed this bill; it is that of all nodes, so keep one node's and add no other to it", "csv", strings.Join(rows, " "))
@@ -124,7 +124,7 @@ func (b *Bills) log() {
 	}
 }
 
-// Alarms reports a disk that takes no bills. It may run on the loop.
+// Alarms reports a failure to save the bills. It may be called on the main loop.
 func (b *Bills) Alarms() []api.Alarm {
 	err := b.SaveError()
 	if err == nil {

@@ -14,20 +14,25 @@ import (
 )
 
 const (
-	// exchangeMethod takes a parts.Request and returns a parts.Response, both as JSON.
+	// exchangeMethod is the RPC that takes a parts.Request and returns a parts.Response, both as
+	// JSON.
 	exchangeMethod = "bills.exchange"
-	// billRequestTimeout is how long a question waits for its answer.
+	// billRequestTimeout is how long a request waits for its response. It is doubled if parts are
+	// transferred.
 	billRequestTimeout = 2 * time.Second
 
-	// v0.3.0 sends the same JSON in parcels, behind the number of the question. Parcels also carry
-	// the rare part of a bill that is too large for an RPC.
+	// numberBytes is the size of the request number that precedes the JSON in a chunked message.
+	// Chunked messages are used with v0.3.0 peers, and for the rare part of a bill that is too
+	// large for an RPC.
 	numberBytes = 8
 	repeatEvery = 500 * time.Millisecond
-	// Questions in parcels beyond these are dropped, and repeated by their askers.
+	// queuedRequestsMax limits the queue of chunked requests. Further ones are dropped, and their
+	// senders retry.
 	queuedRequestsMax = 64
 )
 
-// billTransport carries the questions and answers of an exchange.
+// billTransport carries the requests and responses that replicate the bills, by RPC or as chunked
+// messages.
 type billTransport struct {
 	deps     BillsDeps
 	respond  func(*parts.Request) *parts.Response
@@ -53,13 +58,13 @@ func newBillTransport(deps BillsDeps, respond func(*parts.Request) *parts.Respon
 	return p
 }
 
-// request is [parts.Cluster].Ask.
+// request implements [parts.Cluster].Call.
 func (p *billTransport) request(ctx context.Context, to string, q *parts.Request) (*parts.Response, error) {
 	timing := peer.Timing{Timeout: billRequestTimeout, Attempts: int(billRequestTimeout / repeatEvery), Interval: repeatEvery}
-	if len(q.Want)+len(q.Parts) > 0 { // the peer is there, and the messages may be long
+	if len(q.Want)+len(q.Parts) > 0 { // the peer has already responded once, and these messages may be large
 		timing.Timeout, timing.Interval = 2*billRequestTimeout, 2*repeatEvery
 	}
-	request, _ := json.Marshal(q) // strings, bytes and integers
+	request, _ := json.Marshal(q) // cannot fail: only strings, bytes and integers
 	reply, err := p.call.Call(ctx, p.deps.RPC, to, request, timing)
 	if errors.Is(err, peer.ErrNoLegacyResponse) {
 		return nil, parts.ErrOlderPeerSilent
@@ -74,7 +79,7 @@ func (p *billTransport) request(ctx context.Context, to string, q *parts.Request
 	return &a, nil
 }
 
-// handle answers a question, whichever way it came.
+// handle serves a request that arrived by RPC or as a chunked message.
 func (p *billTransport) handle(_ context.Context, _ string, request []byte) ([]byte, error) {
 	var q parts.Request
 	if json.Unmarshal(request, &q) != nil || !parts.IsMonth(q.Month) {
@@ -84,7 +89,8 @@ func (p *billTransport) handle(_ context.Context, _ string, request []byte) ([]b
 	return json.Marshal(p.respond(&q))
 }
 
-// listen connects a core's parcels. Their handlers run on the loop, so they only pass the bytes on.
+// listen registers the handlers for chunked messages with a core's transport. They run on the main
+// loop, so they only forward the bytes.
 func (p *billTransport) listen(transport *chunked.Transport) {
 	for _, tag := range []chunked.Tag{chunked.BillRequests, chunked.BillResponses} {
 		transport.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })
@@ -105,7 +111,7 @@ func (p *billTransport) receive(from string, tag chunked.Tag, data []byte) {
 	}
 }
 
-// serveChunked answers the questions that come in parcels, until ctx ends.
+// serveChunked serves the requests that arrive as chunked messages, until ctx ends.
 func (p *billTransport) serveChunked(ctx context.Context) {
 	for {
 		select {

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// Usage asks all nodes for their parts of a month, or of the present one for "", and adds them up.
+// Usage fetches the counts of a month from all nodes, and returns their sum as a bill. The month ""
+// means the current one.
 func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 	q := parts.Query{Month: cmp.Or(month, b.Spending.Month(time.Now())), Items: "calls", Escape: usage.Field}
 	if roster := b.roster.Load(); roster != nil {
@@ -29,7 +30,7 @@ func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 	return bill, nil
 }
 
-// NodesOf returns the nodes of a report for the admin API.
+// NodesOf converts the nodes of a report to the admin API's type.
 func NodesOf(r *parts.Report) (nodes []api.UsageNode) {
 	for _, n := range r.Nodes {
 		nodes = append(nodes, api.UsageNode{Name: n.Name, State: api.UsageState(n.State), Until: n.Until})
@@ -56,7 +57,8 @@ func usageOf(month string, lines []*spending.Line) api.Usage {
 	return bill
 }
 
-// escapeName escapes a name, so that it needs no quotes in a CSV, and acts on no spreadsheet or terminal.
+// escapeName escapes a name, so that it needs no quotes in CSV, and cannot act as a spreadsheet
+// formula or terminal control sequence.
 func escapeName(name string) string {
 	if name == spending.Other || name == spending.None {
 		return name

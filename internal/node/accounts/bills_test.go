@@ -26,10 +26,10 @@ func oneOfTwo(name string) *Bills {
 	return NewBills(BillsDeps{Config: cfg, RPC: &peer.RPC{}, Cluster: parts.Cluster{Leaving: func() bool { return false }, Peers: func() []string { return other }}})
 }
 
-// stalledLink connects node a to node b, which does nothing until a time.
+// stalledLink connects node a to node b, which does not respond before the time until.
 type stalledLink struct {
 	until time.Time
-	older bool // b is of a release that has only parcels
+	older bool // b runs an older release, with chunked messages but no RPC
 	serve func(from string, stream io.ReadWriteCloser)
 }
 
@@ -79,7 +79,7 @@ func TestANodeThatStopsWaitsForAPeerThatStalls(t *testing.T) {
 					if took := time.Since(began); len(bill.Lines) != want || (err == nil) != (want > 0) || took > min(stall+repeatEvery, durable.HandOverMax) {
 						t.Errorf("the peer has %d lines after %v, want %d", len(bill.Lines), took, want)
 					}
-					time.Sleep(time.Minute) // idle streams end
+					time.Sleep(time.Minute) // let the idle streams time out
 				})
 			})
 		}

@@ -22,20 +22,20 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// allowanceStore keeps the allowances' counts on disk. The loop owns it.
+// allowanceStore stores the allowance counts on disk. The main loop owns it.
 type allowanceStore struct {
 	cfg     *config.Config
 	dir     *state.Dir // nil until something is saved
 	stored  *allowance.Stored
 	saveErr error
 
-	// For other goroutines:
+	// These fields may be read from other goroutines.
 	onDisk atomic.Bool
 	until  atomic.Int64 // Unix seconds at which the last window with a count ends, or 0
 }
 
-// outdatedFile is the last saved state of the allowances, once the node has gone on without
-// saving. Older versions do not find it, and start like a node without a disk.
+// outdatedFile is the name to which the allowance state file is moved when the node keeps spending
+// although it cannot save. Older releases ignore the file, and start like a node without a disk.
 const outdatedFile = "outdated.json"
 
 func (c *allowanceStore) path() string { return filepath.Join(c.cfg.Cluster.DataDir, "allowances") }
@@ -75,7 +75,7 @@ func (c *allowanceStore) load(log *slog.Logger) (found durable.Loaded, err error
 	return found, nil
 }
 
-// save is [allowance.Config].Save.
+// save implements [allowance.Config].Save.
 func (c *allowanceStore) save(s allowance.Stored) error {
 	if c.saveErr = c.open(); c.saveErr == nil {
 		c.saveErr = c.dir.Save(s)
@@ -83,11 +83,11 @@ func (c *allowanceStore) save(s allowance.Stored) error {
 	if c.saveErr == nil {
 		c.onDisk.Store(true)
 	}
-	c.stored, s.Outdated = &s, c.saveErr != nil // the next core must not take it for saved
+	c.stored, s.Outdated = &s, c.saveErr != nil // the next core must not assume that this state is on disk
 	return c.saveErr
 }
 
-// setAside is [allowance.Config].SetAside. It needs no free space.
+// setAside implements [allowance.Config].SetAside. It works on a full disk.
 func (c *allowanceStore) setAside() error {
 	if c.dir == nil {
 		return nil // nothing was ever saved
@@ -108,7 +108,7 @@ func (c *allowanceStore) close() (err error) {
 	return errors.Join(err, c.dir.Close())
 }
 
-// correctionTimeout bounds the wait for a majority to have a correction.
+// correctionTimeout is how long Correct waits for a majority of nodes to confirm a correction.
 const correctionTimeout = 3 * time.Second
 
 // Correct implements web.Backend.

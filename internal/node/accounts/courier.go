@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	queuedMessagesMax = 64 // that wait; more are dropped, and repeated by their senders
-	// closeMax bounds how long a node that stops waits for its givers.
+	queuedMessagesMax = 64 // size of each message queue; further messages are dropped, and their senders retry
+	// closeMax is how long a stopping node waits for incoming transfers to finish.
 	closeMax = 3 * time.Second
-	// refusalsMax bounds the takers that one month is tried with.
+	// refusalsMax is how many refused offers end the attempt to transfer one month.
 	refusalsMax = 3
 )
 
-// totalsTransfer passes the tenants' totals to and from other nodes; internal/usage/handover.go has the
-// rules. It works beside the loop, because a taker waits for its disk.
+// totalsTransfer moves the tenants' totals between nodes, with the Giver and Taker protocol of
+// package usage. It runs outside the main loop, because the receiving side waits for its disk.
 type totalsTransfer struct {
 	deps               Deps
 	totals             *totals
@@ -31,7 +31,7 @@ type totalsTransfer struct {
 	forTaker, forGiver chan transferMessage
 	due                chan struct{} // capacity 1; see scheduleTransfer
 
-	giving chan struct{} // has a value during a handover
+	giving chan struct{} // semaphore, held during an outgoing transfer
 
 	taking sync.Mutex // guards taker
 	taker  *usage.Receiver
@@ -52,7 +52,7 @@ func (c *totalsTransfer) send(to string, data []byte) {
 	c.deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.Usage, data) })
 }
 
-// receive is called on the loop.
+// receive queues a peer's message. It is called on the main loop.
 func (c *totalsTransfer) receive(_ int64, from string, data []byte) {
 	l, err := usage.ReadMessage(data)
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *totalsTransfer) receive(_ int64, from string, data []byte) {
 	}
 }
 
-// run answers the givers.
+// run serves incoming transfers until ctx ends.
 func (c *totalsTransfer) run(ctx context.Context) {
 	for {
 		select {
@@ -95,7 +95,7 @@ func (c *totalsTransfer) Save(from string, l usage.Message, b *usage.Totals) {
 	}
 	c.totals.store.Attach(b)
 	c.totals.taken.Add(b.Requests())
-	_ = c.totals.flush() // if it fails, these counts are passed on with the node's own
+	_ = c.totals.flush() // if saving fails, these counts are later transferred together with the node's own
 	c.deps.Log.Info("usage taken over", "from", from, "month", b.Month, "requests", b.Requests(), "handover", handoverName(l.ID))
 }
 
@@ -106,7 +106,7 @@ func (c *totalsTransfer) addImport(x usage.Import) {
 
 func handoverName(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// stopTaking waits for the handovers to this node, and refuses later ones.
+// stopTaking waits for incoming transfers to finish, and refuses later ones.
 func (c *totalsTransfer) stopTaking() {
 	for start := time.Now(); ; time.Sleep(loop.HandoverPoll) {
 		c.taking.Lock()
@@ -118,7 +118,7 @@ func (c *totalsTransfer) stopTaking() {
 	}
 }
 
-// scheduleTransfer has the totals passed on that are not safe here, without waiting for that.
+// scheduleTransfer starts a background transfer of the totals that this node cannot store safely.
 func (c *totalsTransfer) scheduleTransfer() {
 	select {
 	case c.due <- struct{}{}:
@@ -126,7 +126,8 @@ func (c *totalsTransfer) scheduleTransfer() {
 	}
 }
 
-// runTransfers serves scheduleTransfer. A node that stays gives its totals only to a peer with a disk.
+// runTransfers runs the transfers that scheduleTransfer requests. Unless the node is stopping, it
+// offers its totals only to peers with a disk.
 func (c *totalsTransfer) runTransfers(ctx context.Context) {
 	for {
 		select {
@@ -142,7 +143,8 @@ func (c *totalsTransfer) runTransfers(ctx context.Context) {
 	}
 }
 
-// transferMonths gives a part of each month away. What nobody takes stays in the store.
+// transferMonths offers the selected part of each month's totals to the peers. Totals that no peer
+// accepts stay in the store.
 func (c *totalsTransfer) transferMonths(ctx context.Context, part usage.Scope, toDisk bool) {
 	c.giving <- struct{}{}
 	defer func() { <-c.giving }()
@@ -156,10 +158,10 @@ func (c *totalsTransfer) transferMonths(ctx context.Context, part usage.Scope, t
 			})
 		}
 		if outcome != usage.Taken {
-			return // older months would fare no better
+			return // transfers of older months would fail too
 		}
 		if part == usage.AllCounts {
-			_ = c.totals.flush() // at once, or a crash would leave the counts in two nodes' files
+			_ = c.totals.flush() // save immediately, or a crash would leave the counts in two nodes' files
 		}
 	}
 }
@@ -194,7 +196,7 @@ func (c *totalsTransfer) give(ctx context.Context, o usage.Offer) usage.Outcome 
 	return g.Outcome
 }
 
-// peers returns those that can be asked, in random order.
+// peers returns the names of the live peers that have joined the cluster, in random order.
 func (c *totalsTransfer) peers() (names []string) {
 	for _, m := range c.deps.Peers() {
 		if m.Refused == "" && !m.Provisional && m.State == gossip.Alive && m.Name != c.deps.Config.Node.Name {

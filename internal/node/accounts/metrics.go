@@ -9,14 +9,14 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// heavyTenant is a tenant in a scrape.
+// heavyTenant holds the metric values of one of the tenants with the highest usage.
 type heavyTenant struct {
 	total api.Totals
-	own   usage.Account // without what was handed over, which rate() would count as traffic
+	own   usage.Account // excludes counts transferred from other nodes, which PromQL's rate() would show as traffic
 }
 
-// Collector exports the allowances, and the usage.metrics tenants of each class that have
-// cost the most this month. That set changes slowly, so few series come and go.
+// Collector exports metrics for the allowances, and for the tenants of each class with the highest
+// cost this month; usage.metrics sets how many. That set changes slowly, which limits series churn.
 func (a *Accounts) Collector() prometheus.Collector {
 	class := status.Each(func(all *api.Tenants, f func(*api.TenantClass, ...string)) {
 		for _, k := range all.Classes {
@@ -56,7 +56,7 @@ func (a *Accounts) scrape() *api.Tenants {
 	}
 	all, err := a.Tenants(api.TenantQuery{By: "cost", Top: a.deps.Config.Usage.Metrics})
 	if err != nil {
-		return nil // the loop is stalled, which other series show
+		return nil // the main loop is stalled, which other metrics report
 	}
 	return &all
 }
@@ -65,7 +65,7 @@ func (a *Accounts) heavyTenants(all *api.Tenants, f func(*heavyTenant, ...string
 	for _, k := range all.Classes {
 		for _, t := range k.Tenants {
 			if t.Total == (api.Totals{}) {
-				continue // only peers have seen it
+				continue // the tenant has sent requests only to other nodes
 			}
 			id, _ := epoch.ParseID(t.ID)
 			f(&heavyTenant{t.Total, a.totals.store.Own(usage.Class{Budget: k.Budget, Name: k.Class}, id)}, k.Budget, k.Class, t.ID, t.Name)

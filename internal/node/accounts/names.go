@@ -15,24 +15,25 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Rows carry the ids of tenants, so a node does not know the name of a tenant that calls only its
-// peers. When it is to show one, it asks a node that the tenant calls. Names travel only between
-// nodes that both have usage.names. An id is the hash of its name, so an answer cannot be wrong.
+// Gossip rows identify tenants by ID, so a node lacks the name of a tenant that only sends requests
+// to other nodes. To display such a name, it requests the name from one of those nodes. Names are
+// exchanged only if both nodes set usage.names. An ID is the hash of the name, so a response cannot
+// assign a wrong name.
 
 const (
-	// namesMethod takes a list of ids and returns a list of names, both as JSON. v0.3.0 sends the same
-	// JSON in parcels.
+	// namesMethod is the RPC that takes a list of tenant IDs and returns a list of names, both as
+	// JSON. v0.3.0 sends the same JSON in chunked messages.
 	namesMethod     = "accounts.names"
 	namesPerRequest = 256
 	namesKept       = 4096
-	// namesTimeout is how long `subak top` waits for the answers. It waits only namesFallbackTimeout for a
-	// parcel, because an older node without usage.names sends none.
+	// namesTimeout is how long `subak top` waits for the responses. For a chunked response it waits
+	// only namesFallbackTimeout, because an older node without usage.names never sends one.
 	namesTimeout         = 1500 * time.Millisecond
 	namesFallbackTimeout = 500 * time.Millisecond
 	namesRetry           = 10 * time.Second
 )
 
-// nameResolver is the names that were asked for. It is safe for concurrent use.
+// nameResolver fetches tenant names from peers and caches them. It is safe for concurrent use.
 type nameResolver struct {
 	deps Deps
 	call peer.Fallback
@@ -42,7 +43,7 @@ type nameResolver struct {
 }
 
 type cachedName struct {
-	name string // empty until it is answered
+	name string // empty until a response arrives
 	at   time.Time
 }
 
@@ -57,14 +58,14 @@ func newNameResolver(deps Deps) *nameResolver {
 	return n
 }
 
-// listen connects the parcels of a new core.
+// listen registers the handlers for chunked name requests and responses with a new core.
 func (n *nameResolver) listen(t loop.Turn) {
 	if !n.deps.Config.Usage.Names {
 		return
 	}
 	c := t.Core
 	c.Chunked().Handle(chunked.NameResponses, func(_ int64, from string, response []byte) {
-		n.receive(response) // an answer that is too late for its call still serves the next look
+		n.receive(response) // cache the names even if the call has already timed out
 		n.call.Deliver(from, peer.SingleFragment(0, response))
 	})
 	c.Chunked().Handle(chunked.NameRequests, func(_ int64, from string, request []byte) {
@@ -74,7 +75,7 @@ func (n *nameResolver) listen(t loop.Turn) {
 	})
 }
 
-// respond returns the names that this node knows. Loop only.
+// respond returns the requested tenant names that this node has. Call it only on the main loop.
 func (n *nameResolver) respond(c *core.Core, request []byte) ([]byte, error) {
 	if !n.deps.Config.Usage.Names {
 		return nil, errors.New("usage.names is off at this node")
@@ -109,12 +110,13 @@ func (n *nameResolver) receive(value []byte) {
 	}
 }
 
-// fetch asks for the names that it does not have, each at its node, and waits briefly.
+// fetch requests each name that is not cached from the node that nodeOf gives for it, and waits
+// briefly for the responses.
 func (n *nameResolver) fetch(nodeOf map[epoch.TenantID]string) {
 	var calls sync.WaitGroup
 	for node, ids := range n.requests(nodeOf) {
 		calls.Go(func() {
-			request, _ := json.Marshal(ids) // ids always encode
+			request, _ := json.Marshal(ids) // cannot fail
 			timing := peer.Timing{Timeout: namesTimeout, Attempts: 1, Interval: namesFallbackTimeout}
 			if response, err := n.call.Call(context.Background(), n.deps.RPC, node, request, timing); err == nil {
 				n.receive(response)

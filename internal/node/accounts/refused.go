@@ -17,7 +17,8 @@ func boundsTenants(now int64, b *core.Budget) bool {
 	return false
 }
 
-// refusedTenants lists whom this node refuses in the classes that are not fair.
+// refusedTenants lists the tenants that this node refuses most, for the classes that limit each
+// tenant but are not fair.
 func (a *Accounts) refusedTenants(t loop.Turn, q api.TenantQuery) (classes []api.TenantClass) {
 	for _, b := range t.Core.Budgets() {
 		for k, spec := range b.Doc.Spec.Classes {

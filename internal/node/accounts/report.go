@@ -14,7 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// tenantsSummed bounds the memory of a sum. Beyond it, the lightest tenants of a class count as other.
+// tenantsSummed limits the tenants per class in a cluster-wide sum, to bound its memory. Beyond the
+// limit, the tenants with the lowest usage are combined as "other".
 const tenantsSummed = 250_000
 
 // Export implements [durable.Facts].
@@ -23,8 +24,8 @@ func (k *usageKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[
 	return k.Replicator.Export(ctx, scope)
 }
 
-// Usage adds up what the tenants have used at all nodes in a month, or in the present one for "". It
-// returns nil in a cluster that has never had a fair class.
+// Usage returns the tenants' usage in a month, summed over all nodes. The month "" means the
+// current one. It returns nil if the cluster has never had a fair class.
 func (a *Accounts) Usage(ctx context.Context, month string) (*api.TenantUsage, error) {
 	k := a.usage
 	if !k.InUse() {

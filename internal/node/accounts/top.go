@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// Tenants implements web.Backend. The loop only copies the figures.
+// Tenants implements web.Backend. Only copying the figures happens on the main loop.
 func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
 	var refused []api.TenantClass
@@ -35,7 +35,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	all.Allowances = slices.DeleteFunc(allowances, func(x api.Allowance) bool {
 		return !selects(q.Budget, x.Budget) || x.Tenant != "" && !selects(q.ID, x.Tenant)
 	})
-	unnamed := map[epoch.TenantID]string{} // and a node that it calls
+	unnamed := map[epoch.TenantID]string{} // tenants without a name, each with a node that receives its requests
 	for _, c := range classes {
 		if !selects(q.Budget, c.Budget) || !selects(q.Class, c.Name) {
 			continue
@@ -71,7 +71,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	return all, nil
 }
 
-// nameFromPeers fills in the names that only other nodes know.
+// nameFromPeers fills in the tenant names that only other nodes have.
 func (a *Accounts) nameFromPeers(classes []api.TenantClass, nodeOf map[epoch.TenantID]string) {
 	a.names.fetch(nodeOf)
 	for _, c := range classes {
@@ -119,7 +119,8 @@ func (a *Accounts) tenantClass(c *tenants.Class, accounts usage.Accounts, q api.
 	return out
 }
 
-// keepTop keeps the first tenants of an order, and hides their names unless they may be shown.
+// keepTop sorts the tenants by the given criterion, keeps the first top of them, and hides their
+// names unless usage.names is set.
 func (a *Accounts) keepTop(c *api.TenantClass, by string, top int) {
 	slices.SortFunc(c.Tenants, func(x, y api.Tenant) int { return cmp.Or(compareTenants(&y, &x, by), cmp.Compare(x.ID, y.ID)) })
 	c.Tenants = c.Tenants[:min(len(c.Tenants), top)]
@@ -128,7 +129,8 @@ func (a *Accounts) keepTop(c *api.TenantClass, by string, top int) {
 	}
 }
 
-// shownName is the only way by which a tenant's name reaches the admin interface.
+// shownName returns a tenant's printable name if usage.names permits showing it. Every name must
+// pass through here before it reaches the admin interface.
 func (a *Accounts) shownName(id, name string) string {
 	switch {
 	case id == epoch.IDOf("").String():
@@ -139,7 +141,7 @@ func (a *Accounts) shownName(id, name string) string {
 	return ""
 }
 
-// allowances lists the present windows.
+// allowances returns the state of each allowance in its current day or month.
 func (a *Accounts) allowances(t loop.Turn) []api.Allowance {
 	list := []api.Allowance{}
 	for _, s := range t.Core.Accounts().Allowances(t.Now) {

@@ -17,17 +17,18 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// loggedEach is how many accounts share a line of the log. With one each, a journal would
-// drop lines.
+// loggedEach is how many CSV rows are written in one log line. With a line per row, the system
+// journal would drop lines.
 const loggedEach = 50
 
-// totals is what the tenants have used. It is safe for concurrent use.
+// totals holds this node's totals of each tenant's usage. It is safe for concurrent use.
 type totals struct {
-	deps                 Deps
-	store                *usage.Store
-	flushErr             atomic.Pointer[error] // of the last flush
-	taken, given, logged atomic.Int64          // requests
-	imports              atomic.Int64          // handovers to and from older releases
+	deps     Deps
+	store    *usage.Store
+	flushErr atomic.Pointer[error] // the result of the last flush
+	// Requests whose counts were received from peers, sent to peers, or written to the log.
+	taken, given, logged atomic.Int64
+	imports              atomic.Int64 // handovers to and from older releases
 	givenToOlder         atomic.Bool
 }
 
@@ -38,7 +39,8 @@ func (t *totals) failure() error {
 	return nil
 }
 
-// unsavedRequests returns the requests whose counts a failing disk has not taken.
+// unsavedRequests returns the number of requests whose counts are only in memory because saving has
+// failed.
 func (t *totals) unsavedRequests() int64 {
 	if t.failure() == nil {
 		return 0
@@ -77,7 +79,8 @@ func (t *totals) flush() error {
 	return err
 }
 
-// close saves the totals for the last time, and logs those that would end with the process.
+// close saves the totals for the last time, and logs any that would otherwise be lost with the
+// process.
 func (t *totals) close() error {
 	err := t.flush()
 	level, why := slog.LevelWarn, "no other node has taken this usage; add it to the bill"
@@ -97,12 +100,12 @@ func (t *totals) close() error {
 	return nil
 }
 
-// lostOnStop reports whether some totals would be lost if the node stopped now.
+// lostOnStop reports whether stopping the node would lose some totals.
 func (t *totals) lostOnStop() bool {
 	return t.failure() != nil || !t.deps.hasDisk() || t.deps.Config.Usage.HandOver
 }
 
-// volatile is the part of the totals that ends with the node.
+// volatile returns the part of the totals that is lost when the node stops.
 func (t *totals) volatile() usage.Scope {
 	if t.deps.Config.Usage.HandOver {
 		return usage.AllCounts
@@ -110,7 +113,7 @@ func (t *totals) volatile() usage.Scope {
 	return usage.UnsavedCounts
 }
 
-// log writes the lines that the CSV would have, separated by spaces.
+// log writes the totals to the log as CSV rows, separated by spaces.
 func (t *totals) log(level slog.Level, why string, b *usage.Totals, args ...any) {
 	t.logged.Add(b.Requests())
 	for lines := range slices.Chunk(strings.Fields(string(b.CSV(t.deps.Config.Node.Name)))[1:], loggedEach) {

@@ -20,26 +20,27 @@ import (
 )
 
 const (
-	// usageMethod takes a parts.Request and returns a parts.Response, both as JSON.
+	// usageMethod is the RPC that takes a parts.Request and returns a parts.Response, both as JSON.
 	usageMethod = "usage.exchange"
-	// usageRequestTimeout is how long a question waits for its answer, or twice that if parts travel.
+	// usageRequestTimeout is how long a request waits for its response. It is doubled if parts are
+	// transferred.
 	usageRequestTimeout = 2 * time.Second
 
-	// The most bytes of parts that a node keeps for a month.
+	// The maximum total size of the parts that a node stores for one month.
 	monthBytesInMemory = 32 << 20
 	monthBytesOnDisk   = 256 << 20
 )
 
-// usageKind is the tenants' usage as a [durable.Kind]. It has two forms: the parts of all processes,
-// which add up to the cluster's usage, and this node's own totals, for its files and metrics.
-// internal/usage/older.go explains how they relate.
+// usageKind implements [durable.Kind] for the tenants' usage. Usage is kept in two forms: the
+// replicated parts of all processes, which add up to the cluster's usage, and this node's own
+// totals, for its files and metrics. Package usage explains how they relate.
 type usageKind struct {
 	*parts.Replicator
 	accounts *Accounts
 	parts    *parts.Store
 }
 
-// UsageKind returns the tenants' usage for the driver.
+// UsageKind returns the tenants' usage as a kind of durable state.
 func (a *Accounts) UsageKind() durable.Kind { return a.usage }
 
 func newUsageKind(a *Accounts) *usageKind {
@@ -68,7 +69,7 @@ func (k *usageKind) request(ctx context.Context, to string, q *parts.Request) (*
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	request, _ := json.Marshal(q) // strings, bytes and integers
+	request, _ := json.Marshal(q) // cannot fail: only strings, bytes and integers
 	reply, err := k.accounts.deps.RPC.Call(ctx, to, usageMethod, request)
 	if errors.Is(err, peer.ErrUnsupported) {
 		return nil, parts.ErrUnsupported
@@ -91,7 +92,7 @@ func (k *usageKind) handle(_ context.Context, _ string, request []byte) ([]byte,
 	return json.Marshal(k.Respond(&q))
 }
 
-// count runs on the loop.
+// count adds a tenant's usage to both the totals and the replicated part. It runs on the main loop.
 func (k *usageKind) count(c usage.Class, id epoch.TenantID, use usage.Account) {
 	if use.Empty() {
 		return
@@ -102,7 +103,8 @@ func (k *usageKind) count(c usage.Class, id epoch.TenantID, use usage.Account) {
 	k.parts.Update(now, func(own parts.Content) { own.(*usage.Totals).Add(c, id, use) })
 }
 
-// addImport enters what an older release has done to the totals.
+// addImport stores, as a closed part, counts that a node of an older release has added to the
+// totals or taken from them.
 func (k *usageKind) addImport(x usage.Import) error {
 	cfg := k.accounts.deps.Config
 	counts := usage.New(x.Counts.Month, tenantsSummed, cfg.Usage.Names)
@@ -115,7 +117,8 @@ func (k *usageKind) addImport(x usage.Import) error {
 	return k.Replicator.Save(false)
 }
 
-// Load leaves an error of the totals' files to the next save, which raises an alarm.
+// Load implements [durable.Kind]. An error in the totals' files does not stop the start; the next
+// save raises an alarm for it.
 func (k *usageKind) Load() (durable.Loaded, error) {
 	found, err := k.Replicator.Load()
 	if err != nil {
@@ -133,7 +136,7 @@ func (k *usageKind) Load() (durable.Loaded, error) {
 func (k *usageKind) Save(final bool) error {
 	a := k.accounts
 	if final {
-		if c := a.deps.Core(); c != nil && a.InUse() { // the loop has ended
+		if c := a.deps.Core(); c != nil && a.InUse() { // safe, because the main loop has ended
 			c.Accounts().Collect(a.deps.Now())
 		}
 		partsErr := k.Replicator.Save(true)
@@ -146,20 +149,23 @@ func (k *usageKind) Save(final bool) error {
 	if !a.InUse() && !k.InUse() && a.totals.failure() == nil {
 		return err
 	}
-	// A node that is draining passes its totals on early, in case it is killed before its last request ends.
+	// A draining node transfers its totals early, in case it is killed before its last request
+	// ends.
 	if a.totals.flush() != nil || a.deps.Cluster.Leaving() && a.totals.lostOnStop() {
 		a.transfer.scheduleTransfer()
 	}
 	return errors.Join(err, a.totals.failure())
 }
 
-// HandOver gives the parts to peers that stay, and also the totals if they would end with the node.
+// HandOver sends the parts to peers that keep running. It also transfers the totals if they would
+// be lost with this node.
 func (k *usageKind) HandOver(ctx context.Context) error {
 	a := k.accounts
 	a.collect()
 	imports := a.totals.imports.Load()
 	var passing sync.WaitGroup
-	// Totals that are under way must get their answer, so they keep their own deadlines.
+	// A transfer in progress must wait for its confirmation, so it uses its own deadlines and
+	// ignores ctx.
 	passing.Go(func() {
 		a.transfer.stopTaking()
 		if _ = a.totals.flush(); a.totals.lostOnStop() {
@@ -171,12 +177,12 @@ func (k *usageKind) HandOver(ctx context.Context) error {
 		err = k.Replicator.HandOver(ctx)
 	}
 	if a.totals.givenToOlder.Load() && len(a.totals.store.Months(a.totals.volatile())) == 0 {
-		return nil // in a rollback, the totals are all that the nodes which stay can use
+		return nil // during a rollback, the remaining nodes can use only the totals, not the parts
 	}
 	return err
 }
 
-// collect records the requests so far, without waiting for a tick.
+// collect records the usage of all requests so far, without waiting for the next tick.
 func (a *Accounts) collect() {
 	if a.InUse() {
 		a.deps.Calls.Do(func(t loop.Turn) { t.Core.Accounts().Collect(t.Now) })

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// explainTenant explains the only tenant of c.
+// explainTenant returns sentences that explain the rates and limits of the only tenant in c.
 func explainTenant(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words []string) {
 	t := &c.Tenants[0]
 	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
@@ -58,7 +58,7 @@ func explainTenant(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (word
 	return words
 }
 
-// explainPart says what a tenant's part gives it.
+// explainPart adds sentences that explain the tenant's fair share of the class.
 func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any)) {
 	const slight = 0.05
 	t := &c.Tenants[0]

@@ -1,9 +1,17 @@
-// Package changes is the operator's way to change nodes and budgets: it reads a request, hands
-// it to the core, watches a canary's trial, and says how far a change has come. Package
-// internal/core/change decides what may change.
+// Package changes applies configuration changes to a running cluster, from the admin API or from a
+// reload of the node's file.
 //
-// Methods that take a [loop.Turn] run on the loop, and own the desk's state. The others wait
-// for the loop, and are safe for concurrent use.
+// Package internal/core/change decides whether a change is allowed. This package parses the input,
+// submits it to the core, and reports the result:
+//
+//	changes.go   Manager, which serves `subak apply`
+//	progress.go  how far a change has spread
+//	trial.go     trying a change at one canary node first
+//	versions.go  rejecting settings that older members cannot read
+//	reload.go    Reloader, which reloads the file on SIGHUP or when it changes
+//
+// Methods that take a [loop.Turn] run on the node's main loop, which owns the state. The other
+// methods of Manager wait for the loop, and are safe for concurrent use.
 package changes
 
 import (
@@ -26,38 +34,41 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Deps is what a desk needs of its node.
+// Deps holds the dependencies of a Manager on the node.
 type Deps struct {
-	Config *config.Config // as at the start
+	Config *config.Config // the configuration at startup
 	Log    *slog.Logger
 	Calls  loop.Calls
-	// MissingTargets warns of this node's rules that a document would leave without a target.
+	// MissingTargets returns warnings for this node's rules whose budget or class is missing from a
+	// document.
 	MissingTargets func(*epoch.Document) []string
-	// HasRateLimit reports whether one of this node's doors now brings limits of its own.
+	// HasRateLimit reports whether any of this node's frontends has its own limits, in the format
+	// of envoyproxy/ratelimit.
 	HasRateLimit func() bool
-	// Peers is called on the loop, once the node runs.
+	// Peers returns the gossip members. It is called on the main loop, once the node is running.
 	Peers func() []gossip.Member
 }
 
-// Manager takes changes, and says how far they have come.
+// Manager submits configuration changes to the core, and reports their progress.
 type Manager struct {
 	deps      Deps
 	trial     trial
 	logged    loggedEpoch
-	firstSeen map[ledger.EpochID]int64 // when epochs were first seen
+	firstSeen map[ledger.EpochID]int64 // when this node first saw each epoch, on the lease clock
 }
 
-// New returns a desk with no change under way.
+// New returns a manager with no change in progress.
 func New(deps Deps) *Manager { return &Manager{deps: deps, firstSeen: map[ledger.EpochID]int64{}} }
 
-// UnderWay reports whether a change was refused because of another one. With an automatic
-// roster that is common, and only for the moment.
+// UnderWay reports whether err rejects a change because another one is in progress. With an
+// automatic roster, this is common and brief.
 func UnderWay(err error) bool {
 	_, is := errors.AsType[*change.UnderWayError](err)
 	return is
 }
 
-// Change implements web.Backend: it makes the epoch of a file, or its plan.
+// Change implements web.Backend. It creates a new config epoch from the request, or for a dry run
+// only returns the plan.
 func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 	span, err := trialDuration(&r)
 	if err != nil {
@@ -92,14 +103,15 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 // supplies its defaults has changed.
 const changeTries = 5
 
-// rosterChangeTimeout is how long an operator's change waits for a change of the roster.
+// rosterChangeTimeout is how long an operator's change waits for an automatic roster change to
+// finish.
 const rosterChangeTimeout = 3 * time.Second
 
-// errEpochChanged means that another epoch was adopted while a file was parsed.
+// errEpochChanged means that another epoch was adopted while a file was being parsed.
 var errEpochChanged = errors.New("what is in force has changed meanwhile")
 
-// change reads the file of a request against the document in force, and hands it
-// to the core if that is still in force then.
+// change parses the request's file, with defaults from the current configuration. It submits the
+// result to the core, unless the configuration has changed meanwhile.
 func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duration) (api.Change, error) {
 	present, err := loop.Query(d.deps.Calls, func(t loop.Turn) (*epoch.Document, error) {
 		if t.Provisional {
@@ -137,9 +149,10 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 	return out, nil
 }
 
-// Apply makes a change. span is how long its canary, if any, must stay healthy.
+// Apply submits a change to the core. span is how long the canary, if there is one, must stay
+// healthy.
 func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Change, error) {
-	if t.Provisional { // the core stands for the file alone
+	if t.Provisional { // the node has not joined a cluster, so its core reflects only the local file
 		return api.Change{}, change.ErrNotReady
 	}
 	if err := errors.Join(d.checkAuto(ch.Document), d.checkVersions(ch.Document, t.Core.Document())); err != nil {
@@ -169,7 +182,8 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	return out, nil
 }
 
-// checkAuto refuses what a partial file can get past its own checks.
+// checkAuto validates the settings of an automatic roster against this node's configuration. A
+// partial file lacks the context to be fully validated by itself.
 func (d *Manager) checkAuto(doc *epoch.Document) error {
 	if doc == nil || doc.Auto == nil {
 		return nil
@@ -190,10 +204,11 @@ func (d *Manager) checkAuto(doc *epoch.Document) error {
 	return nil
 }
 
-// errFenced is a case of [change.ErrNotReady], with the true cause.
+// errFenced wraps [change.ErrNotReady] with the specific cause that the node is cut off from the
+// majority.
 var errFenced = fmt.Errorf("most members do not hear this node and may have removed it, so %w", change.ErrNotReady)
 
-// changeError adds the fix to a refusal.
+// changeError adds a suggested fix and an admin API error class to the error of a rejected change.
 func changeError(err error) error {
 	fix := ""
 	switch {
@@ -231,7 +246,7 @@ func changeError(err error) error {
 	return fmt.Errorf("%w: %w; fix: %s", web.ErrConflict, err, fix)
 }
 
-// describePlan is a plan in sentences.
+// describePlan returns a plan as sentences for the operator.
 func describePlan(p *core.Plan) []string {
 	out := []string{}
 	for _, d := range p.Differences {
@@ -249,7 +264,7 @@ func describePlan(p *core.Plan) []string {
 	return out
 }
 
-// parseEpoch reads VERSION-HASH.
+// parseEpoch parses an epoch ID of the form VERSION-HASH.
 func parseEpoch(text string) (ledger.EpochID, error) {
 	version, hash, _ := strings.Cut(text, "-")
 	v, err1 := strconv.ParseUint(version, 10, 64)

@@ -40,8 +40,7 @@ func (d *Manager) Progress(text string) (api.Change, error) {
 	return out, err
 }
 
-// describe says how far an epoch that is known here has come, zero for the
-// newest.
+// describe returns the progress of an epoch that this node has. The zero ID means the newest epoch.
 func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 	p := t.Core.Progress(t.Now)
 	if id == (ledger.EpochID{}) {
@@ -50,7 +49,7 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 		}
 	}
 	lost, superseded := t.Core.SupersededBy(id)
-	if superseded && len(lost.Differs) == 0 { // promoted, or the same wish of another node
+	if superseded && len(lost.Differs) == 0 { // the trial was promoted, or another node made the same change
 		return d.describe(t, lost.Winner)
 	}
 	out := api.Change{Epoch: id.String(), Plan: []string{}, Nodes: []api.ChangeNode{}, Seconds: d.knownFor(t, id)}
@@ -82,10 +81,10 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 	return out
 }
 
-// nodesOf lists the nodes of the newest change and those that it waits for. It waits for
-// none once it is in force at every node that is heard.
+// nodesOf returns the state of each node in the newest change, and the names of the nodes that the
+// change is waiting for. waits is empty once the change is in force at every reachable node.
 func (d *Manager) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []string) {
-	var dead, late []string // declared dead, whose loans run out; have acknowledged, and wait themselves
+	var dead, late []string // dead: declared dead, with loans yet to expire; late: acknowledged, but waiting for others
 	for _, x := range p.Nodes {
 		age := -1.0
 		if x.Heard >= 0 {
@@ -111,7 +110,7 @@ func (d *Manager) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []s
 	return nodes, waits
 }
 
-// knownFor is how long an epoch has been known here.
+// knownFor returns the seconds since this node first saw an epoch.
 func (d *Manager) knownFor(t loop.Turn, id ledger.EpochID) float64 {
 	at, ok := d.firstSeen[id]
 	if !ok {
@@ -123,7 +122,7 @@ func (d *Manager) knownFor(t loop.Turn, id ledger.EpochID) float64 {
 	return time.Duration(t.Now - at).Seconds()
 }
 
-// Summary says what changes just now, for the status.
+// Summary describes the change in progress, if any, for the status.
 func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	if t.Provisional {
 		return s
@@ -140,7 +139,7 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	case p.Trial == (ledger.EpochID{}) && p.Epoch.Version == 1: // the first epoch changes nothing
 	case c.State == api.ChangeCanary:
 		s.Words = fmt.Sprintf("epoch %s is on trial at %s; %s", c.Epoch, c.Canary, c.Reason)
-	case c.State == api.ChangeInForce: // at all members, and this node is none
+	case c.State == api.ChangeInForce: // in force at all members, and this node is not a member
 	case strings.HasPrefix(c.Reason, "waits for"):
 		s.Words = fmt.Sprintf("epoch %s is not in force here yet; it %s", c.Epoch, c.Reason)
 	default:
@@ -149,14 +148,13 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	return s
 }
 
-// loggedEpoch is the epoch that was logged last.
+// loggedEpoch is the epoch that was last logged.
 type loggedEpoch struct {
 	id     ledger.EpochID
 	active bool
 }
 
-// LogEpoch logs, once each, that another epoch was adopted and that it is in
-// force here.
+// LogEpoch logs when this node adopts a new epoch, and again when that epoch comes into force here.
 func (d *Manager) LogEpoch(t loop.Turn) {
 	if t.Provisional {
 		return
@@ -177,7 +175,7 @@ func (d *Manager) LogEpoch(t loop.Turn) {
 	d.logged.active = d.logged.active || active
 }
 
-// logRoster says whom an automatic epoch adds and removes.
+// logRoster logs the nodes that an automatic roster change adds and removes.
 func (d *Manager) logRoster(t loop.Turn) {
 	e := t.Core.Epoch()
 	silent := status.RemovedAsSilent(t.Core)
@@ -197,8 +195,8 @@ func (d *Manager) logRoster(t loop.Turn) {
 	}
 }
 
-// ResetForIncarnation forgets the last epoch, when the node enters or leaves a lineage. A node that has
-// left one watches no trial.
+// ResetForIncarnation clears the last logged epoch when the node joins or leaves a cluster. After
+// leaving one, it also stops supervising any canary trial.
 func (d *Manager) ResetForIncarnation(provisional bool) {
 	if d.logged = (loggedEpoch{}); provisional {
 		d.trial = trial{}

@@ -21,23 +21,16 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// This part reads a node's configuration again, on a signal or when a watched file
-// changes, and puts it in force: listeners at this node, nodes and budgets in the whole
-// cluster. It remembers what was refused, tries again where that can help, and says how the
-// file differs from what is in force.
-//
-// Run reads the files beside the loop. All other methods of [Reloader] belong to the loop.
-
-// pollEvery is the polling interval for watched files. A change counts once two polls have
+// pollEvery is the polling interval for watched files. A change takes effect once two polls have
 // seen it.
 const pollEvery = 500 * time.Millisecond
 
-// ReloadDeps is what a reload needs of its node.
+// ReloadDeps holds the dependencies of a Reloader on the node.
 type ReloadDeps struct {
-	Config  *config.Config // as at the start
-	Secrets config.Secrets // likewise
+	Config  *config.Config // the configuration at startup
+	Secrets config.Secrets // the secrets at startup
 	Log     *slog.Logger
-	Level   *slog.LevelVar // of Log, or nil
+	Level   *slog.LevelVar // the level variable of Log, or nil
 	Calls   loop.Calls
 	// Load, if set, reads Files again when Signals receives a value, or when they change.
 	Load      func() (*config.Config, error)
@@ -45,35 +38,41 @@ type ReloadDeps struct {
 	Signals   <-chan os.Signal
 	Changes   *Manager
 	ReloadTLS func()
-	// SetSecrets puts keys and tokens in force. It is called beside the loop.
+	// SetSecrets applies gossip keys and admin tokens. It is called outside the main loop.
 	SetSecrets func(config.Secrets) error
-	// Swap calls changeBudgets, and then puts the file's listeners in force. It returns why
-	// those stay as they are.
+	// Swap calls changeBudgets, and then applies the listeners of cfg. After an error, the
+	// listeners are unchanged.
 	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func()) error
-	// Done is called after each reload, whatever came of it.
+	// Done is called after each reload, successful or not.
 	Done func(loop.Turn)
 }
 
-// Reloader is a node's configuration file, and how much of it is in force.
+// Reloader reloads the node's configuration on a signal, or when a watched file changes. It applies
+// listeners at this node, and nodes and budgets in the entire cluster. It records what was
+// rejected, retries where that can help, and reports how the file differs from the configuration in
+// force.
+//
+// Run reads the files outside the main loop. All other methods must be called on the loop.
 type Reloader struct {
 	deps     ReloadDeps
 	reader   *configReader
 	doc      *epoch.Document
 	compared cachedDiff
-	outcome  api.Reload // but for Problems, which are made of the errors
-	// Why the whole file, its keys and tokens, its listeners, and its nodes and budgets are not
-	// in force.
+	outcome  api.Reload // without Problems, which Status derives from the errors below
+	// These errors say why parts of the file are not in force: the entire file, its keys and
+	// tokens, its listeners, and its cluster-wide nodes and budgets.
 	fileErr, secretsErr, frontendsErr, sharedErr error
-	// pending is a change that the node could not make yet, and over is what was in
-	// force then (nil if that was not known).
+	// pending is a change that the node could not apply yet. pendingBase is the configuration that
+	// was in force at the last attempt, or nil if that was unknown.
 	pending     *core.Change
 	pendingBase *epoch.Document
 }
 
-// errAtStart: a node begins with what the cluster has in force, not with its file.
+// errAtStart explains a difference that exists from startup, since a node starts with the cluster's
+// configuration and not with its own file.
 var errAtStart = errors.New("the cluster had a different configuration when this node started")
 
-// NewReloader returns the file as it was at the start.
+// NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
 	r := &Reloader{deps: deps, reader: newConfigReader(deps), doc: canonical(deps.Config)}
 	if r.watching() { // a watched file is expected to be in force
@@ -88,11 +87,11 @@ func canonical(cfg *config.Config) *epoch.Document {
 	return doc
 }
 
-// Document returns the file's nodes and budgets, which must not be changed.
+// Document returns the nodes and budgets in the file. The caller must not modify the result.
 func (r *Reloader) Document() *epoch.Document { return r.doc }
 
-// Run reads the configuration again when it is told to or a watched file has
-// changed, until ctx ends.
+// Run reloads the configuration on each signal, and whenever a watched file changes, until ctx
+// ends.
 func (r *Reloader) Run(ctx context.Context) error {
 	files, secretFiles := filewatch.New(), []string(nil)
 	follow := func(cfg *config.Config) {
@@ -124,7 +123,7 @@ func (r *Reloader) Run(ctx context.Context) error {
 	}
 }
 
-// changedSinceStart reports whether a file changed before it was watched.
+// changedSinceStart reports whether a file changed between startup and the start of watching.
 func (r *Reloader) changedSinceStart() bool {
 	cfg, err := r.deps.Load()
 	if err != nil || !reflect.DeepEqual(cfg, r.deps.Config) {
@@ -136,9 +135,9 @@ func (r *Reloader) changedSinceStart() bool {
 
 func (r *Reloader) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
 
-// reloadOnce reads the TLS files and the configuration, and hands that to the loop.
-// It waits for a loop that is busy: a watched change comes only once. It returns the
-// configuration, or nil if that has errors.
+// reloadOnce reloads the TLS files, reads the configuration, and passes it to the main loop. It
+// waits even for a busy loop, because a file change is detected only once. It returns the
+// configuration, or nil if the file has errors.
 func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	r.deps.ReloadTLS()
 	if r.deps.Load == nil {
@@ -173,7 +172,7 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	return cfg
 }
 
-// applySecrets reads the keys and tokens, and puts them in force.
+// applySecrets reads and applies the gossip keys and admin tokens.
 func (r *Reloader) applySecrets(cfg *config.Config) error {
 	s, err := cfg.Secrets()
 	if err == nil {
@@ -187,15 +186,15 @@ func (r *Reloader) applySecrets(cfg *config.Config) error {
 	return err
 }
 
-// apply puts a checked configuration in force: listeners here, nodes and budgets in
-// the cluster. Either may fail without the other. It is one turn of the loop, so
-// that no request meets the rules of one file with the budgets of another.
+// apply applies a validated configuration: listeners at this node, and nodes and budgets in the
+// cluster. Either can fail without the other. Both happen in one iteration of the main loop, so
+// that no request sees the rules of one file with the budgets of another.
 func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	if r.outcome.NeedRestart = restart; len(restart) > 0 {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
-	// A file that said what is in force, and now says something older, was restored
-	// on purpose. One that already differed may only lag behind the cluster.
+	// If the file matched the cluster before this reload, then a change to older content is a
+	// deliberate revert. If it already differed, it may merely lag behind the cluster.
 	inStep := !t.Provisional && len(r.Differs(t)) == 0
 	doc, former := canonical(cfg), r.doc.Sizes
 	r.doc = doc.Clone()
@@ -213,7 +212,8 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	r.deps.Log.Info("reload: listeners are as in the file", "listeners", len(cfg.Listeners), "envoy", len(cfg.Envoy))
 }
 
-// applyFile tries to put the file's nodes and budgets in force.
+// applyFile submits the file's nodes and budgets as a change, and keeps the change for a retry if
+// the failure is temporary.
 func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 	c, err := r.deps.Changes.Apply(t, ch, 0)
 	r.sharedErr, r.pending, r.pendingBase = err, nil, nil
@@ -230,22 +230,23 @@ func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 	}
 }
 
-// FollowUp drops a refusal once the cluster has the file's content after all,
-// and tries a pending change again.
+// FollowUp clears the error of a rejected change once the cluster's configuration matches the file,
+// and retries a pending change.
 func (r *Reloader) FollowUp(t loop.Turn) {
 	switch {
 	case r.sharedErr == nil || t.Provisional:
 	case len(r.Differs(t)) == 0:
 		r.sharedErr, r.pending = nil, nil
 	case r.pending == nil:
-	case r.pendingBase != nil && len(epoch.Diff(r.pendingBase.Over(t.Core.Document()), t.Core.Document())) > 0: // such as a forget, which the file would undo
+	// For example `subak forget`, which applying the file would undo.
+	case r.pendingBase != nil && len(epoch.Diff(r.pendingBase.Over(t.Core.Document()), t.Core.Document())) > 0:
 		r.sharedErr, r.pending = errors.New("somebody made another change while this one waited"), nil
 	default:
 		r.applyFile(t, *r.pending)
 	}
 }
 
-// Status says what came of the reloads.
+// Status reports the results of the reloads.
 func (r *Reloader) Status(t loop.Turn) api.Reload {
 	s := r.outcome
 	s.Watching = r.watching()
@@ -265,7 +266,7 @@ func (r *Reloader) Status(t loop.Turn) api.Reload {
 	return s
 }
 
-// sharedProblem says why the file's nodes and budgets were refused, and what to type.
+// sharedProblem explains why the file's nodes and budgets were rejected, and suggests a command.
 func (r *Reloader) sharedProblem() string {
 	command := "subak apply -f FILE --revert"
 	if len(r.deps.Files) == 1 {
@@ -286,11 +287,12 @@ func (r *Reloader) sharedProblem() string {
 	return fmt.Sprintf("%v. Update the file, or put it in force at a node that is ready: %s", err, command)
 }
 
-// Differs says in words how the file differs from the epoch that this
-// node works under. Lower costs are no change: other nodes may have more expensive rules.
+// Differs describes how the file differs from the config epoch that this node has adopted. Lower
+// maximum request costs do not count as a difference, because other nodes may have more expensive
+// rules.
 func (r *Reloader) Differs(t loop.Turn) []string {
 	if t.Provisional {
-		return nil // unknown yet
+		return nil // the cluster's configuration is not known yet
 	}
 	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
 		r.compared = cachedDiff{inForce: d, file: r.doc}
@@ -307,7 +309,7 @@ type cachedDiff struct {
 	words         []string // read only
 }
 
-// WarnIfDiffers says that the file is not what is in force.
+// WarnIfDiffers logs a warning if the file differs from the configuration in force.
 func (r *Reloader) WarnIfDiffers(t loop.Turn) {
 	words := api.Abbreviate(r.Differs(t), 5)
 	if len(words) == 0 {

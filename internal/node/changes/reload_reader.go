@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// configReader loads the configuration, and follows what depends on its last content: the files that
-// its values refer to, and the warnings that were given. It belongs to Run.
+// configReader loads the configuration. It watches the files that values in the configuration refer
+// to, and logs each warning only when it first appears. Only Reloader.Run uses it.
 type configReader struct {
 	load   func() (*config.Config, error)
 	log    *slog.Logger
@@ -26,7 +26,7 @@ func (r *configReader) read() (*config.Config, error) {
 	cfg, err := r.load()
 	if err == nil && !slices.Equal(cfg.ReferencedFiles(), r.last.ReferencedFiles()) {
 		r.values = filewatch.New(cfg.ReferencedFiles()...)
-		cfg, err = r.load() // one of them may have changed before it was watched
+		cfg, err = r.load() // read again, since a referenced file may have changed before it was watched
 	}
 	if err != nil {
 		return nil, err

@@ -13,25 +13,25 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// trialDefault is how long a trial takes unless the request says.
+// trialDefault is the duration of a canary trial if the request specifies none.
 const trialDefault = 10 * time.Second
 
-// trialEvery is the time between two looks at a trial.
+// trialEvery is the interval between two evaluations of a canary trial.
 const trialEvery = 250 * time.Millisecond
 
-// trial is a change that one node tries, watched by the node that made it. Should
-// that node go away, the members abandon the change.
+// trial is a change that a single canary node tries first. The node that submitted the change
+// supervises the trial. If that node disappears, the members abandon the change.
 type trial struct {
 	epoch     ledger.EpochID
 	canary    string
 	span      time.Duration // how long the canary must stay healthy
-	healthy   int64         // since when it has been healthy, lease clock; 0 while it is not
-	unhealthy int64         // since when it has not, or since the trial began
-	due       int64         // of the next look
-	failed    bool          // the trial could not be ended; that is logged
+	healthy   int64         // lease clock time since which the canary has been healthy; 0 while it is unhealthy
+	unhealthy int64         // time since which the canary has been unhealthy; initially the start of the trial
+	due       int64         // time of the next evaluation
+	failed    bool          // a failure to end the trial has been logged
 }
 
-// trialDuration is how long the canary of a request must stay healthy.
+// trialDuration returns how long the canary of a request must stay healthy.
 func trialDuration(r *api.ChangeRequest) (time.Duration, error) {
 	switch s := r.CanarySeconds; {
 	case s < 0 || s > change.TrialMax.Seconds():
@@ -43,7 +43,7 @@ func trialDuration(r *api.ChangeRequest) (time.Duration, error) {
 	}
 }
 
-// verdict is what becomes of a trial.
+// verdict is the result of evaluating a trial.
 type verdict uint8
 
 const (
@@ -52,11 +52,12 @@ const (
 	failed
 )
 
-// unhealthyMax is how many terms in a row a canary may be unhealthy. Recalling its loans
-// takes one, and it may restart meanwhile.
+// unhealthyMax is how many consecutive loan terms a canary may be unhealthy before the trial fails.
+// Recalling its loans takes one term, and it may restart meanwhile.
 const unhealthyMax = 3
 
-// isHealthy reports whether the canary is heard under the epoch and has acknowledged it.
+// isHealthy reports whether the canary has adopted and acknowledged the epoch, and has sent gossip
+// within the last term.
 func (t *trial) isHealthy(p *change.Progress, term time.Duration) bool {
 	for _, x := range p.Nodes {
 		if x.Node == t.canary {
@@ -66,7 +67,7 @@ func (t *trial) isHealthy(p *change.Progress, term time.Duration) bool {
 	return false
 }
 
-// evaluate looks at a trial.
+// evaluate updates the canary's health, and returns whether to promote, fail or continue the trial.
 func (t *trial) evaluate(now int64, p *change.Progress, term time.Duration) verdict {
 	healthy := t.isHealthy(p, term)
 	switch {
@@ -84,20 +85,20 @@ func (t *trial) evaluate(now int64, p *change.Progress, term time.Duration) verd
 	return undecided
 }
 
-// describeTrial says who ends the trial under way, and when.
+// describeTrial explains how and when the current trial will end.
 func (d *Manager) describeTrial(t loop.Turn, p *change.Progress) string {
 	tr, term := d.trial, d.deps.Config.Gossip.Term
 	if tr.epoch != p.Trial {
 		return "the node that began the trial ends it; if that has restarted, the change is rolled back; to end it now, run subak change promote or subak change abandon"
 	}
-	tr.evaluate(t.Now, p, term) // as of now; the verdict itself is for WatchTrial
+	tr.evaluate(t.Now, p, term) // only updates the health in this copy; WatchTrial acts on the verdict
 	if tr.healthy == 0 {
 		return fmt.Sprintf("it is rolled back in %s unless %s adopts it", status.Seconds(tr.unhealthy+unhealthyMax*term.Nanoseconds()-t.Now), tr.canary)
 	}
 	return fmt.Sprintf("it goes to all nodes in %s if %s stays healthy", status.Seconds(tr.healthy+tr.span.Nanoseconds()-t.Now), tr.canary)
 }
 
-// WatchTrial ends the trial that this node watches when its time has come.
+// WatchTrial promotes or abandons the trial that this node supervises, once there is a verdict.
 func (d *Manager) WatchTrial(t loop.Turn) {
 	if d.trial.canary == "" || t.Now < d.trial.due {
 		return

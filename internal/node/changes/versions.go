@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// checkVersions refuses to give a calendar or key limits to members that cannot read them. They
-// would never adopt the epoch, and so would confirm no advance on an allowance and count no key.
+// checkVersions rejects a change that introduces settings, such as a calendar or key limits, which
+// some members' releases cannot read. Those members would never adopt the epoch, and so would
+// neither confirm reservations of an allowance nor count keys.
 func (d *Manager) checkVersions(doc, present *epoch.Document) error {
 	var fields string
 	switch {
@@ -30,7 +31,7 @@ func (d *Manager) checkVersions(doc, present *epoch.Document) error {
 	nodes := doc.Over(present).Nodes
 	for _, m := range d.deps.Peers() {
 		member := slices.ContainsFunc(nodes, func(n epoch.Node) bool { return n.Name == m.Name })
-		// The versions without greetings are those without these fields.
+		// The releases that send no gossip greetings are exactly those that lack these settings.
 		if member && !m.Greets && m.Refused == "" && m.State <= gossip.Suspect {
 			older = append(older, m.Name)
 		}
@@ -41,5 +42,6 @@ func (d *Manager) checkVersions(doc, present *epoch.Document) error {
 	return fmt.Errorf("%s are unknown to the version that runs on %s; fix: upgrade all nodes first", fields, strings.Join(older, ", "))
 }
 
-// limitsNothing is so where the doors bring all limits themselves.
+// limitsNothing reports whether doc has neither budgets nor key limits, as when all limits come
+// from the frontends' ratelimit sections.
 func limitsNothing(doc *epoch.Document) bool { return len(doc.Budgets)+len(doc.KeyLimits) == 0 }

@@ -11,11 +11,11 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// lateBootstrap lets the operator declare a cluster new after its nodes have started,
-// by writing "true" to a file. An orchestrator starts every life of a node with the
-// same command line, so --bootstrap would still be there when a disk is lost.
+// lateBootstrap lets the operator bootstrap a cluster after its nodes have started, by writing
+// "true" to a file. An orchestrator restarts a node with the same command line, so a --bootstrap
+// flag would still be set after a disk is lost.
 type lateBootstrap struct {
-	file   string // "" once the node no longer looks at it
+	file   string // "" once the node has stopped checking the file
 	warned bool
 }
 
@@ -36,7 +36,8 @@ func (b *lateBootstrap) requested() (bool, error) {
 	return text == "true", err
 }
 
-// BootstrapIfRequested looks at the bootstrap file. It may replace the core.
+// BootstrapIfRequested checks the bootstrap file, and bootstraps the cluster if the file requests
+// it. It may replace the core.
 func (l *Manager) BootstrapIfRequested() {
 	b := &l.bootstrap
 	if l.deps.Config.Nodes.Auto() {
@@ -63,12 +64,12 @@ func (l *Manager) BootstrapIfRequested() {
 	}
 }
 
-// bootstrapNow starts a life as --bootstrap would, unless the cluster may not be new.
+// bootstrapNow starts an incarnation as --bootstrap would, unless the cluster might already exist.
 func (l *Manager) bootstrapNow() error {
 	doc := l.deps.File()
 	if l.joiner == nil {
-		// A peer got the request first, and this node has joined it. That one peer
-		// is no majority that could confirm this node, so it bootstraps too.
+		// A peer bootstrapped first, and this node has joined it. That one peer is not a majority
+		// that could confirm this node, so this node bootstraps too.
 		doc = l.deps.Core().Document()
 	} else if l.joiner.stage != noLineage || !l.majorityMet() {
 		return nil
@@ -88,7 +89,7 @@ func (l *Manager) bootstrapNow() error {
 	return l.adopt(s)
 }
 
-// majorityMet reports whether this node and its live peers are most of the file's roster.
+// majorityMet reports whether this node and its live peers are a majority of the nodes in the file.
 func (l *Manager) majorityMet() bool {
 	live := map[string]bool{l.deps.Config.Node.Name: true}
 	for _, m := range l.gossip.Members() {
@@ -105,13 +106,13 @@ func (l *Manager) majorityMet() bool {
 	return 2*met > len(l.deps.File().Nodes)
 }
 
-// bootstrapAdvice is the reason for which a node that waits for its file is not ready.
+// bootstrapAdvice returns the readiness message of a node that is waiting for its bootstrap file.
 func bootstrapAdvice(file string) string {
 	return "no epoch yet: neither this node nor its peers remember one; if the cluster is new, start most of its nodes and write true to " +
 		file + " on each (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
 }
 
-// readFounder notes whether the operator has named this node as the founder.
+// readFounder checks whether the operator has named this node as the founder of a new cluster.
 func (l *Manager) readFounder() error {
 	if l.joiner == nil {
 		l.founder = false

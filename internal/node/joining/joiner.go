@@ -13,47 +13,49 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A node that joins a cluster without saved state does not know the epoch in force. Its
-// file may be older or newer, so it must not derive an epoch from it (rule "proof"). It is
-// provisional: it enforces 0, announces no lineage and asks its peers.
+// A node that starts without persisted state does not have the cluster's current config epoch. Its
+// file may be older or newer, so it must not derive an epoch from the file (rule "proof"). Such a
+// node is provisional: it admits nothing, announces no lineage, and requests the epoch from its
+// peers.
 
 const (
-	// requestEvery is the time between two questions, each to another peer, in ns.
+	// requestEvery is the interval between two requests for the epoch, in ns. Each goes to the next
+	// peer.
 	requestEvery = int64(500 * time.Millisecond)
-	// gatherTime is how long a node that met the first peer with a lineage waits
-	// for others, in ns: they may be of another one.
+	// gatherTime is how long, in ns, a node waits for more peers after it finds the first one with
+	// a lineage, because other peers may belong to a different lineage.
 	gatherTime = int64(500 * time.Millisecond)
-	// responseTimeout is how long after a question the answer is read, in ns.
+	// responseTimeout is how long after a request, in ns, a response is still accepted.
 	responseTimeout = 10 * int64(time.Second)
 )
 
-// stage is how far a joiner has come.
+// stage is the progress of a joiner.
 type stage uint8
 
 const (
-	noPeers         stage = iota // no peer met
-	noLineage                    // none of the peers met knows a lineage
-	severalLineages              // peers of several lineages
+	noPeers         stage = iota // no peer has been found
+	noLineage                    // no peer belongs to a lineage
+	severalLineages              // the peers belong to different lineages
 	requesting
 )
 
-// joiner finds out what epoch is in force. It is told the time, the members and
-// the packets, and is owned by the loop.
+// joiner obtains the cluster's current epoch from the peers. It does no I/O: the caller passes in
+// the time, the members and the packets. The main loop owns it.
 type joiner struct {
 	cluster string
 	enc     *wire.Encoder
 	dec     *wire.Decoder
 
 	stage       stage
-	lineages    map[uint64][]string // names of the live peers by fingerprint
-	firstMetAt  int64               // when the first of them was met, lease clock; 0 for not yet
-	requestedAt map[string]int64    // when each was asked; bounded by the live peers
-	due         int64               // of the next question
-	last        string              // who was asked last
+	lineages    map[uint64][]string // names of the live peers, by lineage
+	firstMetAt  int64               // lease clock time at which the first peer with a lineage was found, or 0
+	requestedAt map[string]int64    // time of the last request to each live peer
+	due         int64               // time of the next request
+	last        string              // the peer that received the last request
 
-	found *epoch.Record // the newest answer of the only lineage
+	found *epoch.Record // the newest epoch received
 	dir   *ledger.Directory
-	err   error // of the last answer that could not be used
+	err   error // why the last unusable response was rejected
 
 	duplicate string // see duplicateHint
 
@@ -62,13 +64,13 @@ type joiner struct {
 
 func newJoiner(cluster string) *joiner {
 	j := &joiner{cluster: cluster, lineages: map[uint64][]string{}, requestedAt: map[string]int64{}}
-	dir, vectors := ledger.NewDirectory(), wire.NewVectors() // nothing that is learned by name
+	dir, vectors := ledger.NewDirectory(), wire.NewVectors() // empty: the joiner's messages need no table of names
 	j.enc = wire.NewEncoder(0, dir, vectors)
 	j.dec = wire.NewDecoder(0, dir, vectors, j.known)
 	return j
 }
 
-// known lets the decoder skip an answer that is already here.
+// known returns the epoch with this ID if it was already received, so that the decoder can skip it.
 func (j *joiner) known(id ledger.EpochID) *ledger.Epoch {
 	if j.found != nil && j.found.Epoch.ID == id {
 		return j.found.Epoch
@@ -76,9 +78,9 @@ func (j *joiner) known(id ledger.EpochID) *ledger.Epoch {
 	return nil
 }
 
-// receive takes one packet of a peer and says why it was dropped, "" if it was
-// not. Only parts of an epoch count, from a peer that was asked, of the lineage
-// that this peer announces.
+// receive handles a peer's packet. It returns the reason for dropping the packet, or "". It accepts
+// only fragments of an epoch, only from a peer that was recently sent a request, and only for the
+// lineage that the peer announces.
 func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 	h, err := wire.Peek(m.Packet)
 	switch at, asked := j.requestedAt[m.From]; {
@@ -91,7 +93,7 @@ func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 	switch {
 	case err != nil:
 		return wire.ReasonOf(err).String()
-	case got.Epoch == nil: // some part is still missing, or it is here already
+	case got.Epoch == nil: // a fragment is still missing, or the epoch was already received
 		return ""
 	}
 	switch err := j.accept(got.Epoch, m.Fingerprint); {
@@ -104,13 +106,13 @@ func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 	return ""
 }
 
-// errOnTrial rejects an epoch that only a canary has adopted. Other peers have a better
-// answer.
+// errOnTrial rejects an epoch that only a canary has adopted. Other peers can supply the epoch that
+// is in force.
 var errOnTrial = errors.New("it is on trial")
 
-// accept judges a whole answer and keeps it if it is the newest.
+// accept validates a complete epoch, and keeps it if it is the newest so far.
 func (j *joiner) accept(b *wire.EpochBody, fingerprint uint64) error {
-	dir := ledger.NewDirectory() // what a refused answer names leaves no trace
+	dir := ledger.NewDirectory() // a new directory, so that a rejected response leaves no names behind
 	r, err := epoch.Decode(b.ID, b.Body, dir)
 	switch {
 	case err != nil:
@@ -128,12 +130,13 @@ func (j *joiner) accept(b *wire.EpochBody, fingerprint uint64) error {
 	return nil
 }
 
-// turn returns the peer to ask now, if any, or the cluster's epoch once it is known.
+// turn returns the peer to send a request to, if one is due, or the cluster's epoch once it has
+// been received.
 func (j *joiner) turn(now int64, members []gossip.Member) (target string, response *epoch.Record) {
 	if j.groupPeers(now, members); j.stage != requesting {
 		return "", nil
 	}
-	for root, names := range j.lineages { // the only one
+	for root, names := range j.lineages { // there is exactly one lineage
 		if j.found != nil && j.found.Epoch.Root == root && now-j.firstMetAt >= gatherTime {
 			return "", j.found
 		}
@@ -145,13 +148,13 @@ func (j *joiner) turn(now int64, members []gossip.Member) (target string, respon
 	return target, nil
 }
 
-// refuse drops an answer that no core can be built from.
+// refuse discards the received epoch because no core could be created from it.
 func (j *joiner) refuse(err error) {
 	j.found, j.dir = nil, nil
 	j.err = fmt.Errorf("the epoch from its peers cannot be used: %w", err)
 }
 
-// groupPeers sorts the live peers by lineage.
+// groupPeers groups the live peers by lineage, and updates the stage.
 func (j *joiner) groupPeers(now int64, members []gossip.Member) {
 	clear(j.lineages)
 	j.stage = noPeers
@@ -202,7 +205,7 @@ type joinerState struct {
 
 func (j *joiner) state() joinerState { return joinerState{j.stage, j.err != nil, j.duplicate} }
 
-// reason says in words what a joiner waits for, with the fix.
+// reason explains to the operator what the joiner is waiting for, and suggests a fix.
 func (j *joiner) reason() string {
 	const none = "no epoch yet: this node remembers none, and "
 	switch j.stage {
@@ -222,7 +225,7 @@ func (j *joiner) reason() string {
 	return none + "peers are being asked" + j.duplicate
 }
 
-// describeLineages lists the peers of each lineage, in a fixed order.
+// describeLineages lists the peers of each lineage, in a stable order.
 func (j *joiner) describeLineages() string {
 	var sides []string
 	for root, names := range j.lineages {

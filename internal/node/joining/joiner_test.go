@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// contents is a cluster's document with the given limit, in units per second.
+// contents returns a cluster's configuration with the given limit, in units per second.
 func contents(cluster string, limit allocator.Rate, nodes ...string) *epoch.Document {
 	d := &epoch.Document{Cluster: cluster}
 	weights := make([]int64, len(nodes))
@@ -28,7 +28,7 @@ func contents(cluster string, limit allocator.Rate, nodes ...string) *epoch.Docu
 	return d
 }
 
-// lineageOf is the first epoch of a document, and one that follows it.
+// lineageOf returns a first epoch made from d, and its child made from next.
 func lineageOf(t testing.TB, d *epoch.Document, next *epoch.Document, canary string) (root, child *epoch.Record) {
 	t.Helper()
 	dir := ledger.NewDirectory()
@@ -45,7 +45,7 @@ func lineageOf(t testing.TB, d *epoch.Document, next *epoch.Document, canary str
 	return root, child
 }
 
-// responses are the messages by which a peer tells an epoch.
+// responses returns the messages in which a peer sends an epoch.
 func responses(t testing.TB, from string, r *epoch.Record) (out []gossip.Message) {
 	t.Helper()
 	packets, err := wire.NewEncoder(r.Epoch.Root, ledger.NewDirectory(), wire.NewVectors()).Epoch(r.Epoch)
@@ -187,7 +187,7 @@ func TestAJoinerReadsOnlyResponsesToItsRequests(t *testing.T) {
 
 func TestALongEpochArrivesOverALossyLinkByAskingAgain(t *testing.T) {
 	d := contents("test", 100, "a", "b")
-	for i := range 300 { // bodies are packed: names that pack badly
+	for i := range 300 { // epochs are compressed, so use names that compress badly
 		b := d.Budgets[0]
 		b.Name = "budget-" + strings.Repeat(string(rune('a'+i%26)), 3) + time.Duration(i*i*7919).String()
 		d.Budgets = append(d.Budgets, b)
@@ -203,7 +203,7 @@ func TestALongEpochArrivesOverALossyLinkByAskingAgain(t *testing.T) {
 	for try := range 2 {
 		j.turn(now, peers)
 		for i, m := range parts {
-			if i%2 == try { // half of each answer is lost
+			if i%2 == try { // half of the packets of each response are lost
 				j.receive(now, m)
 			}
 		}
@@ -233,8 +233,8 @@ func TestAnUnusableEpochIsReportedAndRequestedAgain(t *testing.T) {
 	}
 }
 
-// FuzzAnswer: whatever peers send, a joiner neither panics nor takes an epoch
-// that does not hash to its id, and what it holds is bounded by its questions.
+// Whatever peers send, a joiner must not panic, accept an epoch whose hash does not match its ID,
+// or hold more data than its requests allow for.
 func FuzzAnswer(f *testing.F) {
 	root, child := lineageOf(f, contents("test", 100, "a", "b"), contents("test", 200, "a", "b", "c"), "")
 	fp := root.Epoch.Root

@@ -1,9 +1,18 @@
-// Package joining finds the lineage that a node belongs to: from its saved state, from the
-// operator's word that the cluster is new, or from its peers. Until then the node is
-// provisional. It is also the shell of package lineage, which decides when a running process
-// founds, leaves or joins one.
+// Package joining determines which cluster a node belongs to, at startup and after a loss of the
+// majority.
 //
-// The loop owns a [Manager]. Only the requests to the witness run beside it.
+// A lineage is a cluster's identity: the chain of config epochs since its bootstrap. A node gets
+// its lineage from its persisted state, from the operator's confirmation that the cluster is new,
+// or from its peers. Until then it is provisional, and admits no requests.
+//
+//	joining.go    Manager, the entry point
+//	joiner.go     requests the current epoch from the peers
+//	bootstrap.go  bootstrapping through a file
+//	lineage.go    I/O for package lineage, which decides when to found, leave or join a lineage
+//	witness.go    requests to the witness (the Kubernetes API)
+//	status.go     readiness messages and alarms
+//
+// The node's main loop owns the [Manager]. Only requests to the witness run on other goroutines.
 package joining
 
 import (
@@ -24,52 +33,55 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Deps is what the shell needs of its node. The functions are called on the loop.
+// Deps holds the dependencies of a Manager on the node. The functions are called on the main loop.
 type Deps struct {
-	Config *config.Config // as at the start
+	Config *config.Config // the configuration at startup
 	Log    *slog.Logger
 	Now    func() int64 // lease clock
 	Calls  loop.Calls
 	Drops  *status.Drops
-	// BootstrapFile, if set, may declare the cluster new after the start.
+	// BootstrapFile optionally names a file through which the operator can bootstrap the cluster
+	// after startup.
 	BootstrapFile string
-	// Witness, if set, replaces the API server of this process's pod.
+	// Witness, if set, is used instead of a client for the pod's Kubernetes API server.
 	Witness *witness.Client
 	// File returns the nodes and budgets of this node's file, as read last.
 	File func() *epoch.Document
-	// Core returns the present core, and Begin replaces it by that of a new life.
+	// Core returns the current core. Begin replaces it with the core of a new incarnation.
 	Core    func() *core.Core
 	Begin   func(s lineage.Start, provisional bool) error
 	Leaving func() bool
 }
 
-// Manager knows whether the node is in a lineage, and takes it into one.
+// Manager tracks whether the node belongs to a lineage (a bootstrapped cluster), and joins or
+// founds one if it does not.
 type Manager struct {
 	deps      Deps
 	gossip    *gossip.Gossip // nil until Connect
-	joiner    *joiner        // while the epoch in force is not known, else nil
+	joiner    *joiner        // non-nil only while the node is provisional
 	bootstrap lateBootstrap
-	hadState  bool // a durable state was found that cannot be used
+	hadState  bool // persisted state was found, but is unusable
 
 	agent   *lineage.Agent
 	witness *witnessCalls // nil without a witness
 	founder bool          // the operator has asked this node to found a cluster
-	due     int64         // of the agent's next turn
+	due     int64         // time at which the agent runs next
 	logged  lineage.Events
 }
 
-// New returns the shell of a node that has no core yet. Call Start, OpenAgent and Connect, in
+// New returns the manager for a node that has no core yet. Call Start, OpenAgent and Connect, in
 // that order.
 func New(deps Deps) *Manager {
 	return &Manager{deps: deps, bootstrap: lateBootstrap{file: deps.BootstrapFile}}
 }
 
-// Provisional reports that the epoch in force is not known.
+// Provisional reports whether the node has yet to obtain its cluster's current config epoch.
 func (l *Manager) Provisional() bool { return l.joiner != nil }
 
-// Start begins the first life. The saved state wins over the file, because the cluster agreed
-// on it. Without saved state the file counts only when the operator bootstraps the cluster.
-// Otherwise the node asks its peers. torn says that there was a state which cannot be read.
+// Start creates the node's first incarnation. Persisted state takes precedence over the file,
+// because the cluster agreed on it. Without persisted state, the file is used only if the operator
+// bootstraps the cluster. Otherwise the node requests the epoch from its peers. torn means that a
+// state file exists but is corrupt.
 func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 	cfg := l.deps.Config
 	if l.hadState = torn; stored != nil || torn || cfg.Membership.WithoutMajority == config.Witness {
@@ -87,8 +99,8 @@ func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 		l.hadState = true
 		l.deps.Log.Error("starting without memory: the stored epoch cannot be read", "err", err)
 	}
-	// To bootstrap is the operator's word that no memory can be missing. A file that cannot be
-	// read shows that it is wrong: there was a memory.
+	// By bootstrapping, the operator confirms that no earlier state exists. An unreadable state
+	// file proves that wrong, so it prevents the bootstrap.
 	if bootstrap := cfg.Cluster.State == config.New && !l.hadState && !cfg.Nodes.Auto() || cfg.Cluster.Single; !bootstrap {
 		return l.beginProvisional()
 	}
@@ -100,7 +112,7 @@ func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 	return l.deps.Begin(s, false)
 }
 
-// beginProvisional leaves the node without an epoch. Its core is only for the status, and for
+// beginProvisional starts an incarnation without an epoch. Its core only provides the status, and
 // limiters that admit nothing.
 func (l *Manager) beginProvisional() error {
 	l.joiner = newJoiner(l.deps.Config.Cluster.Name)
@@ -112,7 +124,7 @@ func (l *Manager) beginProvisional() error {
 	return l.deps.Begin(s, true)
 }
 
-// adopt begins a life in a lineage, which ends the provisional stage.
+// adopt starts an incarnation in a lineage, which ends the provisional stage.
 func (l *Manager) adopt(s lineage.Start) error {
 	j := l.joiner
 	l.joiner = nil
@@ -132,21 +144,22 @@ func (l *Manager) adopt(s lineage.Start) error {
 	return nil
 }
 
-// rootStart is the first life under the file, in a lineage that every node derives alike.
+// rootStart returns the start of a new lineage whose first epoch is doc. All nodes derive the same
+// lineage from the same document.
 func rootStart(doc *epoch.Document) (lineage.Start, error) {
 	doc, dir := doc.Clone(), ledger.NewDirectory() // the core keeps the document
 	e, err := epoch.Root(doc, dir)
 	return lineage.Start{Record: &epoch.Record{Epoch: e, Doc: doc}, Directory: dir}, err
 }
 
-// Connect gives the shell the network.
+// Connect gives the manager access to gossip.
 func (l *Manager) Connect(g *gossip.Gossip) { l.gossip = g }
 
-// seekEvery is the time between two looks at the members while provisional, ns.
+// seekEvery is the interval, in ns, at which a provisional node checks the gossip members.
 const seekEvery = int64(100 * time.Millisecond)
 
-// Turn runs the agent, and asks the peers while the node is provisional. It may replace the
-// core, and returns when to call again.
+// Turn runs the lineage agent and, while the node is provisional, requests the epoch from the
+// peers. It may replace the core. It returns the time at which to call it again.
 func (l *Manager) Turn(now int64) (next int64) {
 	if next = l.runAgent(now); l.joiner == nil {
 		return next
@@ -172,7 +185,8 @@ func (l *Manager) Turn(now int64) (next int64) {
 	return min(next, now+seekEvery)
 }
 
-// Receive takes the packets that are not for the core, and reports whether m was one.
+// Receive handles or drops the packets that must not reach the core, and reports whether m was such
+// a packet.
 func (l *Manager) Receive(now int64, m gossip.Message) (taken bool) {
 	drop := ""
 	switch {
@@ -193,9 +207,9 @@ func (l *Manager) Receive(now int64, m gossip.Message) (taken bool) {
 	return true
 }
 
-// forCore reports whether the core may see a packet. A provisional peer may only ask
-// for the lineage. Packets of another lineage can still be in the inbox after this node
-// has joined.
+// forCore reports whether a packet may be passed to the core. From a provisional peer, only a
+// request for the lineage is allowed. Packets of another lineage, which may still be queued after
+// this node has joined, are not.
 func (l *Manager) forCore(m gossip.Message) bool {
 	if m.Fingerprint == 0 {
 		h, err := wire.Peek(m.Packet)

@@ -12,11 +12,11 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// foreignPeerTTL is how long a peer of another lineage counts as present after it was met. Its
-// greetings and calls renew that.
+// foreignPeerTTL is how long a peer of another lineage counts as present after the last contact.
+// Each greeting or connection attempt from the peer renews it.
 const foreignPeerTTL = 30 * time.Second
 
-// OpenAgent makes the agent, which may stop the first life at once.
+// OpenAgent creates the lineage agent, which may immediately stop the first incarnation.
 func (l *Manager) OpenAgent() (err error) {
 	cfg := l.deps.Config
 	c := lineage.Config{
@@ -40,7 +40,7 @@ func (l *Manager) OpenAgent() (err error) {
 // runAgent runs the agent if that is due, and returns the latest time for the next call.
 func (l *Manager) runAgent(now int64) (next int64) {
 	interval := int64(l.agent.Interval())
-	slack := interval / 4 // the loop mostly turns within it anyway, and need not wake for the agent
+	slack := interval / 4 // the loop usually runs within this time anyway, which saves a wakeup
 	if now < l.due {
 		return l.due + slack
 	}
@@ -62,7 +62,7 @@ func (l *Manager) runAgent(now int64) (next int64) {
 	return l.due + slack
 }
 
-// process is the shell as a [lineage.Process].
+// process adapts a Manager to the [lineage.Process] interface.
 type process struct{ *Manager }
 
 func (l process) Core() *core.Core {
@@ -94,7 +94,7 @@ func (l process) ReadWitness(pods bool) { l.witness.read(l.agent, pods) }
 
 func (l process) SwapWitness(version string, record []byte) { l.witness.swap(l.agent, version, record) }
 
-// acceptable returns the members that a provisional node may ask for the epoch.
+// acceptable returns the members from which a provisional node may request the epoch.
 func (l *Manager) acceptable(now int64) (members []gossip.Member) {
 	accepts := map[uint64]bool{0: true}
 	for _, m := range l.gossip.Members() {
@@ -108,7 +108,7 @@ func (l *Manager) acceptable(now int64) (members []gossip.Member) {
 	return members
 }
 
-// Close ends the requests to the witness. The loop and the doors must have stopped.
+// Close cancels the requests to the witness. The main loop and the frontends must have stopped.
 func (l *Manager) Close() {
 	if l.witness != nil {
 		l.witness.close(l.agent)

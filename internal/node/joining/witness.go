@@ -11,11 +11,11 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// lastSaveMax bounds how long the last save of the record may delay a stop.
+// lastSaveMax is the timeout for the final save of the witness record at shutdown.
 const lastSaveMax = 2 * time.Second
 
-// witnessCalls makes the agent's requests to the witness beside the loop, which never waits
-// for the API server.
+// witnessCalls sends the lineage agent's requests to the witness from separate goroutines, so that
+// the main loop never waits for the Kubernetes API server.
 type witnessCalls struct {
 	deps    Deps
 	client  *witness.Client
@@ -45,7 +45,8 @@ func (l *Manager) Witness() *witness.Client {
 	return l.witness.client
 }
 
-// call makes a request, and has the loop run what it returns.
+// call runs request in a goroutine, and then runs the function that request returns on the main
+// loop.
 func (w *witnessCalls) call(request func() (response func(loop.Turn))) {
 	w.running.Go(func() { w.deps.Calls.Send(w.ctx, request()) })
 }
@@ -71,8 +72,8 @@ func (w *witnessCalls) swap(agent *lineage.Agent, version string, record []byte)
 	})
 }
 
-// close ends the requests, and saves the exact counts if this node keeps the record. The loop
-// and the doors must have stopped.
+// close cancels the requests. If this node maintains the witness record, it saves the exact final
+// counts there. The main loop and the frontends must have stopped.
 func (w *witnessCalls) close(agent *lineage.Agent) {
 	defer w.client.Close()
 	w.cancel()
@@ -86,7 +87,7 @@ func (w *witnessCalls) close(agent *lineage.Agent) {
 	defer cancel()
 	record := agent.Record(now)
 	err := witness.ErrChanged
-	for errors.Is(err, witness.ErrChanged) { // other nodes that stop write the manifest into the same object
+	for errors.Is(err, witness.ErrChanged) { // other stopping nodes write the manifest to the same ConfigMap
 		var s witness.State
 		if s, err = w.client.Read(ctx); err == nil && lineage.SameLineage(s.Record, record) {
 			err = w.client.Swap(ctx, s.Version, record)

@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// regroupedFor is how long the alarm for a regrouping lasts.
+	// regroupedFor is how long the alarm lasts after the nodes have founded a new lineage without a
+	// majority.
 	regroupedFor = int64(10 * time.Minute)
-	// witnessAlarmAfter is how long the witness may fail before that is an alarm.
+	// witnessAlarmAfter is how long requests to the witness may fail before an alarm is raised.
 	witnessAlarmAfter = time.Minute
 )
 
@@ -34,10 +35,12 @@ func (l *Manager) logEvents(now int64) {
 	l.logged = e
 }
 
-// Regroups returns how often this process has founded a lineage without a majority. Loop only.
+// Regroups returns how often this process has founded a lineage without a majority. Call it only on
+// the main loop.
 func (l *Manager) Regroups() int { return l.logged.Regroups }
 
-// Alarms tells of a second cluster, a recent regrouping and a failing witness.
+// Alarms reports a second cluster with the same name, a recent recovery without a majority, and a
+// failing witness.
 func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 	s := l.agent.Status(now)
 	if s.Rivals != nil {
@@ -60,7 +63,8 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 	return list
 }
 
-// regroupReason says what the nodes without a majority wait for.
+// regroupReason explains what nodes without a majority are waiting for before they found a new
+// lineage.
 func (l *Manager) regroupReason(now int64) string {
 	s := l.agent.Status(now)
 	const begin = "the nodes that hear each other begin anew "
@@ -85,7 +89,7 @@ func (l *Manager) regroupReason(now int64) string {
 	return begin + fmt.Sprintf("when no majority has been heard for %v", l.deps.Config.Membership.RemoveAfter)
 }
 
-// provisionalReason is the reason why a provisional node is not ready.
+// provisionalReason explains why a provisional node is not ready.
 func (l *Manager) provisionalReason(now int64) string {
 	s, j := l.agent.Status(now), l.joiner
 	switch {
@@ -114,11 +118,11 @@ func (l *Manager) provisionalReason(now int64) string {
 	return none + "start one node with --bootstrap --founder NAME, where NAME is its own; or set membership.without_majority: " + string(config.Regroup)
 }
 
-// duplicateHint is what to add to the reason why this node is not ready if its peers know
-// its name at another address, and "" otherwise.
+// duplicateHint returns a suffix for the readiness message if the peers have this node's name at
+// another address, and "" otherwise.
 func (l *Manager) duplicateHint() string {
 	for _, c := range l.gossip.Conflicts() {
-		if c.Name == l.deps.Config.Node.Name && time.Since(c.Last) < 30*time.Second { // every contact with a seed renews it
+		if c.Name == l.deps.Config.Node.Name && time.Since(c.Last) < 30*time.Second { // every contact with a seed updates c.Last
 			return fmt.Sprintf("; the cluster already knows a node named %s at %s. If that one is dead, this one takes its place in a few seconds; "+
 				"if it is running, stop one of the two or give this one another name", c.Name, c.Other)
 		}
@@ -126,7 +130,7 @@ func (l *Manager) duplicateHint() string {
 	return ""
 }
 
-// Status says what this node waits for, for the status.
+// Status returns the messages about joining that the node's status shows.
 func (l *Manager) Status(now int64) status.Lineage {
 	w := status.Lineage{Regroup: l.regroupReason(now), Duplicate: l.duplicateHint()}
 	if l.joiner != nil {
