@@ -32,17 +32,17 @@ func (a *nodeCommand) withFlags(cmd *cobra.Command) *cobra.Command {
 	a.withConfig(cmd)
 	a.withAddress(cmd)
 	a.withToken(cmd)
-	cmd.Flags().DurationVar(&a.timeout, "timeout", 5*time.Second, "how long to wait for an answer")
+	cmd.Flags().DurationVar(&a.timeout, "timeout", 5*time.Second, "request timeout")
 	return a.withJSON(cmd)
 }
 
 func (a *nodeCommand) withAddress(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin `ADDRESS`, HOST:PORT or unix:/PATH (env %s; default admin.listen of --config, or %s)", config.EnvAdmin, defaultAdmin))
+	cmd.Flags().StringVar(&a.address, "admin", "", fmt.Sprintf("admin `ADDRESS`: HOST:PORT or unix:/PATH (env %s; default admin.listen in --config, or %s)", config.EnvAdmin, defaultAdmin))
 }
 
 func (a *nodeCommand) withToken(cmd *cobra.Command) {
 	a.sendsToken = true
-	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("`FILE` with the node's admin token (env %s; default admin.token_file of --config)", config.EnvTokenFile))
+	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("admin token `FILE` (env %s; default admin.token_file in --config)", config.EnvTokenFile))
 }
 
 func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {

@@ -51,22 +51,22 @@ func (p *program) applyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Change the nodes, budgets and key limits of a running cluster",
-		Long: `Send a file to any node, which puts it in force in the whole cluster. Only the
-sections "nodes", "budgets" and "key_limits" are applied, with cluster.time_zone
-and cluster.first_day. If the file leaves out a section, that stays unchanged.
-But a whole configuration, with "cluster", "nodes" and one of the other two,
-removes the budgets or key limits that it does not have.
+		Long: `Send a configuration file to any node, which applies it to the entire cluster.
+Only "nodes", "budgets", "key_limits", cluster.time_zone and cluster.first_day are
+applied. A section that the file omits stays unchanged, with one exception: a file
+that has "cluster", "nodes" and either "budgets" or "key_limits" counts as complete,
+and the budgets or key limits that it omits are removed.
 
 The command first prints the plan: the changes, and the nodes that must
-acknowledge them. Decreases take effect at once; increases wait until all those
+acknowledge them. Decreases take effect immediately; increases wait until all those
 nodes have acknowledged. The cluster keeps serving, and never exceeds the larger
 of the old and the new limit.
 
-With --canary, one node tries the change first. If it stays healthy for --trial,
-the change goes to all nodes; otherwise it is rolled back. To end the trial early,
-run "subak change promote" or "subak change abandon".
+With --canary, one node tries the change first. If that node stays healthy for
+--trial, the change goes to all nodes; otherwise it is rolled back. To end the trial
+early, run "subak change promote" or "subak change abandon".
 
-Going back to an earlier configuration needs --revert, so that an outdated file
+Returning to an earlier configuration requires --revert, so that an outdated file
 cannot be applied by accident.`,
 		Example: `  subak apply -f budgets.yaml --dry-run
   subak apply -f budgets.yaml --wait
@@ -90,13 +90,13 @@ cannot be applied by accident.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&file, "file", "f", "", "`FILE` with nodes, budgets or both; - reads standard input (default: the one file of --config)")
+	flags.StringVarP(&file, "file", "f", "", "`FILE` to apply; - reads standard input (default: the --config file, if there is only one)")
 	flags.StringVar(&r.Canary, "canary", "", "try the change on this node first")
 	flags.DurationVar(&trial, "trial", 10*time.Second, "how long the canary must stay healthy")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")
 	flags.BoolVar(&r.Revert, "revert", false, "allow going back to an earlier configuration")
 	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress")
-	flags.StringVar(&r.Expect, "expect", "", "apply only if this epoch is in force (VERSION-HASH, see subak change)")
+	flags.StringVar(&r.Expect, "expect", "", "apply only if this configuration version is in force (VERSION-HASH, see subak change)")
 	return c.withFlags(cmd)
 }
 
@@ -105,12 +105,13 @@ func (p *program) forgetCommand() *cobra.Command {
 	var r api.ChangeRequest
 	cmd := &cobra.Command{
 		Use:   "forget NODE...",
-		Short: "Remove dead nodes and give their capacity to the others",
-		Long: `Declare nodes dead and remove them from the cluster. Their part of every budget
-goes to the other nodes one gossip.term later, when all their loans have expired.
+		Short: "Remove dead nodes and give their capacity to the remaining nodes",
+		Long: `Declare nodes dead and remove them from the cluster. The remaining nodes get their
+part of every budget after gossip.term, when all capacity that the dead nodes
+lent or borrowed has expired.
 
-Make sure that their processes have ended. A node that is only cut off, paused or
-suspended can still use its part, and the cluster could then exceed the budget.
+Make sure that the nodes' processes have ended. A node that is only partitioned,
+paused or suspended can still use its part, and the cluster could exceed the budget.
 
 The command refuses to forget a node that is still sending data, or half or more
 of the nodes at once. A forgotten node that starts again gets no share until you
@@ -130,7 +131,7 @@ func (p *program) changeCommand() *cobra.Command {
 	c := p.newChangeRunner()
 	cmd := &cobra.Command{
 		Use:   "change [EPOCH]",
-		Short: "Show the progress of the latest change, or of the given epoch",
+		Short: "Show the progress of the latest configuration change, or of version EPOCH",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: c.runWithClient(func(ctx context.Context, client *api.Client, args []string) error {
 			now, err := client.Progress(ctx, strings.Join(args, ""))
@@ -203,7 +204,7 @@ func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err err
 		}
 		plan := planPage(&made)
 		if r.File != "" && config.HasFrontends([]byte(r.File)) {
-			plan.line("note: apply leaves doors and their rules as they are; if you changed those, reload each node with SIGHUP")
+			plan.line("note: apply leaves frontends (listeners, envoy) and their rules as they are; if you changed those, reload each node with SIGHUP")
 		}
 		if err := c.print(plan); err != nil {
 			return err

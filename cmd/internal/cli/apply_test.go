@@ -172,8 +172,8 @@ func TestApplyNeedsAFileThatCanBeRead(t *testing.T) {
 }
 
 func TestApplyNotesThatFrontendsNeedAReload(t *testing.T) {
-	const whole, doors = "cluster: {name: shop}\nbudgets: []\n", "listeners: [{name: web, listen: '${env:UNSET}'}]\n"
-	for text, want := range map[string]bool{whole: false, whole + doors: true, whole + "envoy: [{name: e}]\n": true} {
+	const whole, listeners = "cluster: {name: shop}\nbudgets: []\n", "listeners: [{name: web, listen: '${env:UNSET}'}]\n"
+	for text, want := range map[string]bool{whole: false, whole + listeners: true, whole + "envoy: [{name: e}]\n": true} {
 		address, _ := serveChange(t, 200, api.Change{Epoch: "3-0000000000000099", State: api.ChangeNone})
 		got := subak(t, nil, "apply", "-f", file(t, text), "--admin", address)
 		if got.code != exitOK || strings.Contains(got.out, "SIGHUP") != want {

@@ -24,11 +24,11 @@ func (p *program) auditCommand() *cobra.Command {
 	var o audit.Options
 	cmd := &cobra.Command{
 		Use:   "audit [FILE...]",
-		Short: "Measure what a client gains by tricks against a configuration",
-		Long: `Play ten strategies against each class and key limit, on simulated nodes.
-Print what a client gets with and without each trick, and the setting that removes
-the gain. Exit with 1 if a gain is above --max-gain. No running cluster is needed
-or touched.`,
+		Short: "Measure how much a client can gain by gaming a configuration",
+		Long: `Simulate ten strategies with which a client might get more than its share, against
+each class and key limit. Print what the client gets with and without each strategy
+(the ratio is the gain), and the setting that removes the gain. The exit code is 1 if
+a gain exceeds --max-gain. The command does not contact a cluster.`,
 		Example: `  subak audit --config subak.yaml
   subak audit --config subak.yaml --max-gain 1.25 --json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +61,7 @@ or touched.`,
 	hideInShortHelp(cmd, "policy")
 	cmd.Flags().BoolVar(&quiet, "quiet", false, "do not show progress")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed of the simulated traffic")
-	cmd.Flags().Float64Var(&o.MaxGain, "max-gain", 1.1, "highest gain that passes")
+	cmd.Flags().Float64Var(&o.MaxGain, "max-gain", 1.1, "maximum gain that passes the audit")
 	return p.withJSON(cmd)
 }
 

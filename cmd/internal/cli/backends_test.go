@@ -16,14 +16,14 @@ func TestConnectionsToASlowBackendLeaveFileDescriptorsForProbes(t *testing.T) {
 	defer silent.Close()
 	proxy := fmt.Sprintf(`limits: {header_timeout: 1h}, backends: [{url: "http://%s"}]`, silent.Addr())
 	p := launch(t, strings.NewReplacer("check: {enabled: true}", proxy, "100/s", "100/s\n    shadow: true").Replace(withListener))
-	door := p.await(p.log, `listener=edge address=(\S+)`)[1]
+	address := p.await(p.log, `listener=edge address=(\S+)`)[1]
 	clients := make([]net.Conn, 64)
 	for i := range clients {
-		clients[i], err = net.Dial("tcp", door)
+		clients[i], err = net.Dial("tcp", address)
 		p.must(err)
 		defer clients[i].Close()
 	}
-	p.await(p.withExtraConnection(door, p.log), `out of file descriptors`)
+	p.await(p.withExtraConnection(address, p.log), `out of file descriptors`)
 	for _, c := range clients {
 		fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	}

@@ -39,11 +39,11 @@ func (p *program) configCheckCommand() *cobra.Command {
 		Use:   "check FILE...",
 		Short: "Report every error in a configuration",
 		Long: `Report every error in a configuration, with its line, its field and a fix.
-Environment variables and flags apply as in "subak run". With several files, a
-later one overrides an earlier one.
+Environment variables and flags apply as in "subak run". Later files override
+earlier ones.
 
-A directory or files of envoyproxy/ratelimit are checked as that service reads
-them. So is the ratelimit.dir of a door, if it exists on this machine.`,
+The command also accepts a directory or files in the format of envoyproxy/ratelimit.
+It checks the ratelimit.dir of an Envoy frontend too, if that exists on this machine.`,
 		Args: p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files := p.files(args)
@@ -58,7 +58,7 @@ them. So is the ratelimit.dir of a door, if it exists on this machine.`,
 		},
 	}
 	p.withFields(cmd, "node")
-	cmd.Flags().BoolVar(&rateLimitDir.Merge, "merge-domains", false, "for envoyproxy/ratelimit's files: several may have one domain, as with MERGE_DOMAIN_CONFIG")
+	cmd.Flags().BoolVar(&rateLimitDir.Merge, "merge-domains", false, "for envoyproxy/ratelimit's files: allow a domain to span several files, as with MERGE_DOMAIN_CONFIG")
 	cmd.Flags().BoolVar(&rateLimitDir.IgnoreDotFiles, "ignore-dot-files", false, "for envoyproxy/ratelimit's files: skip names that begin with a dot, as with RUNTIME_IGNOREDOTFILES")
 	return p.withJSON(cmd)
 }
@@ -126,7 +126,7 @@ func withoutMajorityPart(p *page, choice config.WithoutMajority) {
 		p.line("  To go on without one, set membership.without_majority to witness (in Kubernetes; the limit always holds)")
 		p.line("  or to regroup (anywhere; groups that are cut off from each other may each use the whole limit).")
 	case config.Regroup:
-		p.line("  without a majority: regroup. The nodes that hear each other go on; groups that are cut off")
+		p.line("  without a majority: regroup. The nodes that reach each other go on; groups that are cut off")
 		p.line("  from each other may each use the whole limit.")
 	case config.Witness:
 		p.line("  without a majority: witness. The nodes go on once Kubernetes says that no other pod runs.")
@@ -177,8 +177,8 @@ func (p *program) configExampleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "example",
 		Short: "Print a reference file with a comment on every field",
-		Long: `Print a file that shows and explains every field. It is for looking things up.
-To get a short file that does your job, run "subak init".`,
+		Long: `Print a reference configuration that explains every field. To generate a short
+configuration for your use case, run "subak init" instead.`,
 		Example: `  subak config example | less`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

@@ -9,19 +9,19 @@ import (
 
 func TestConfigCheckReadsTheFilesOfRatelimit(t *testing.T) {
 	t.Chdir(t.TempDir())
-	door := func(dir string) string {
+	withDir := func(dir string) string {
 		return "node: {name: a}\nnodes: [{name: a}]\ncluster: {name: c, single: true}\nenvoy: [{name: e, listen: '127.0.0.1:8081', ratelimit: {dir: " + dir + "}}]\n"
 	}
 	for name, text := range map[string]string{
 		"good/shop.yaml": "domain: shop\ndescriptors:\n- key: user\n  rate_limit: {unit: hour, requests_per_unit: 9, shadow_mode: true}\n",
 		"twice/a.yaml":   "domain: shop\n",
 		"twice/b.yaml":   "\ndomain: shop\n",
-		"good.yaml":      door("good"),
-		"twice.yaml":     door("twice"),
-		"far.yaml":       door("elsewhere"),
+		"good.yaml":      withDir("good"),
+		"twice.yaml":     withDir("twice"),
+		"far.yaml":       withDir("elsewhere"),
 		"map.yaml":       "apiVersion: v1\nkind: ConfigMap\ndata:\n  shop.yaml: |\n    domain: shop\n",
 		"stray/README":   "Our limits.\n",
-		"paid.yaml":      strings.Replace(door("good"), "}}]", "}, domains: [{name: shop, budget: api}]}]\nbudgets: [{name: api, limit: 5/s}]", 1),
+		"paid.yaml":      strings.Replace(withDir("good"), "}}]", "}, domains: [{name: shop, budget: api}]}]\nbudgets: [{name: api, limit: 5/s}]", 1),
 	} {
 		if dir, _, ok := strings.Cut(name, "/"); ok {
 			os.Mkdir(dir, 0o700)

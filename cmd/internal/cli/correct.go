@@ -13,8 +13,9 @@ func (p *program) correctCommand() *cobra.Command {
 	var correction api.Correction
 	cmd := &cobra.Command{
 		Use: "correct", Short: "Set how much of an allowance is used",
-		Long: `Sets the count of the present day or month for the whole cluster, up or down.
-Ask any node. The usage files keep what was reported.`,
+		Long: `Raise or lower the used amount of a daily or monthly allowance, for the current
+period and the entire cluster. You can send the command to any node. The usage files
+keep the originally reported amounts.`,
 		Example: "  subak correct --tenant acme --used 1200\n  subak correct --budget api --per month --used 0",
 		Args:    cobra.NoArgs,
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -30,10 +31,10 @@ Ask any node. The usage files keep what was reported.`,
 			return p.show(done, page)
 		}),
 	}
-	cmd.Flags().StringVar(&correction.Budget, "budget", "", "the budget, if several have such an allowance")
-	cmd.Flags().StringVar(&correction.Tenant, "tenant", "", "the tenant's name or ID; without it, the budget's own allowance")
-	cmd.Flags().StringVar(&correction.Per, "per", "", "day or month, if there are both")
-	cmd.Flags().Int64Var(&correction.Used, "used", 0, "the right count, in requests, tokens or bytes")
+	cmd.Flags().StringVar(&correction.Budget, "budget", "", "budget name, if several budgets have a matching allowance")
+	cmd.Flags().StringVar(&correction.Tenant, "tenant", "", "tenant name or ID (default: the allowance of the entire budget)")
+	cmd.Flags().StringVar(&correction.Per, "per", "", "day or month, if both a daily and a monthly allowance exist")
+	cmd.Flags().Int64Var(&correction.Used, "used", 0, "the new used amount, in requests, tokens or bytes")
 	_ = cmd.MarkFlagRequired("used") // fails only for an unknown flag
 	return a.withFlags(cmd)
 }

@@ -14,22 +14,21 @@ func (p *program) demoCommand() *cobra.Command {
 	var short, changes, tokens bool
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Watch five nodes keep an origin at its cap through floods and a crash",
-		Long: `Start an origin that enforces nothing, five nodes and a load generator on this
-machine, and play about a minute of calm, flood, flash crowd, crash, restart, and an origin
-that throttles.
-A table then shows what was served. The exit code is 1 if the origin ever got more
-than the budget allows.
+		Short: "Watch five local nodes enforce one budget through floods and a crash",
+		Long: `Start five nodes, a load generator and an unprotected test service (the origin) on
+this machine. The demo takes about a minute and runs through normal load, a flood, a
+flash crowd, a crash, a restart and a throttling origin. It then prints what was served.
+The exit code is 1 if the origin ever received more than the budget allows.
 
-Without --limit, the demo first measures this machine and sizes the budget to it. If the
-machine gets too busy for a verdict all the same, it plays again with half the load.
+Without --limit, the demo measures this machine and sizes the budget to fit. If the
+machine is still too busy for a reliable result, the demo reruns with half the load.
 
-With --changes, the demo changes the cluster under load instead. It cuts and restores
-the budget, changes the reservations, and adds, removes and forgets a node.
+With --changes, the demo instead reconfigures the cluster under load. It lowers and
+restores the budget, changes the reservations, and adds, removes and forgets a node.
 
-With --tokens, three gateways share a language model's provider among teams. It shows
-their keys, a dollar limit, a deployment that fails and the bill, and then small teams
-beside a greedy one. It takes a little over two minutes.
+With --tokens, three gateways share a model provider's account among teams. The demo
+shows team keys, a dollar limit, a failing deployment, the bill, and how small teams
+fare beside a greedy one. It takes a little over two minutes.
 
 The demo picks free ports and leaves no processes or files behind.`,
 		Args: cobra.NoArgs,
@@ -60,7 +59,7 @@ The demo picks free ports and leaves no processes or files behind.`,
 	cmd.Flags().BoolVar(&short, "short", false, "run in a third of the time")
 	cmd.Flags().BoolVar(&changes, "changes", false, "change budget, classes and nodes under load, in place of floods and a crash")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "random seed of the load generator")
-	cmd.Flags().Var((*perSecond)(&o.Limit), "limit", "the `RATE` of the budget; the load grows with it (default: what this machine carries, at most 1000/s)")
+	cmd.Flags().Var((*perSecond)(&o.Limit), "limit", "the `RATE` of the budget; the load grows with it (default: what this machine can sustain, at most 1000/s)")
 	cmd.Flags().BoolVar(&tokens, "tokens", false, "share a provider's requests and tokens among teams, in place of floods and a crash")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "changes")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "limit")
@@ -75,7 +74,7 @@ const shortScale = 1.0 / 3
 func (p *program) originCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: demo.OriginCommand, Hidden: true, Args: cobra.NoArgs,
-		Short: "The demo's origin: enforces nothing, remembers arrivals",
+		Short: "Run the demo's origin, which accepts and records every request",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return untilSignal(cmd.Context(), demo.ServeOrigin)
 		},

@@ -21,17 +21,17 @@ func (p *program) doctorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE...]",
 		Short: "Diagnose a node's configuration, machine and network",
-		Long: `Check the configuration, the machine and the network: whether the seeds answer
-over UDP and TCP, and whether peers can reach the address that this node
-advertises. Run it on the node's machine, as the node's user, with the node's
+		Long: `Check the configuration, the machine and the network, including whether the seed
+nodes respond over UDP and TCP and whether peers can reach this node's advertised
+address. Run doctor on the node's machine, as the node's user, with the node's
 configuration, environment and flags.
 
-If the node is running, doctor queries its admin interface. Otherwise doctor checks
-that the node's ports are free and uses the gossip port for a few seconds. Peers
-then see a node called NAME.doctor, which gets no share.
+If the node is running, doctor queries its admin API. Otherwise doctor checks that
+the node's ports are free and uses the gossip port for a few seconds. Peers then see
+a node called NAME.doctor, which gets no share.
 
-The exit code is 1 if any check says FAIL. It is only a warning if no peer is up
-before the first start, or if a running node has not received any request.`,
+The exit code is 1 if any check reports FAIL. Having no peer before the cluster's
+first start, or no requests at a running node, is only a warning.`,
 		Example: `  subak doctor --config /etc/subak.yaml --node ams`,
 		Args:    p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {

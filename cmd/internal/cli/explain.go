@@ -15,12 +15,12 @@ func (p *program) explainCommand() *cobra.Command {
 	var steering bool
 	cmd := &cobra.Command{
 		Use:   "explain BUDGET [CLASS [NODE]]",
-		Short: "Explain the share of a class, or where a listener sends requests",
+		Short: "Explain a class's share of a budget, or a listener's choice of backend",
 		Long: `Show how the share of a class on a node was computed, and what limits it. NODE
 defaults to the node that you query. CLASS is optional if the budget has only one.
 
-With the arguments LISTENER [BACKEND [NODE]], show why a listener that steers sends
-requests to a backend, and what would change that.`,
+With the arguments LISTENER [BACKEND [NODE]], show why a listener with steering sends
+requests to a backend, and what would shift that traffic.`,
 		Example: `  subak explain origin confirmed
   subak explain origin uncleared fra
   subak explain edge tokyo fra      why fra sends requests to the backend tokyo`,

@@ -18,7 +18,7 @@ import (
 
 // withConfig adds --config.
 func (p *program) withConfig(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVarP(&p.configs, "config", "c", nil, "the node's configuration `FILE`; a later one overrides an earlier one (env "+config.EnvConfig+")")
+	cmd.Flags().StringArrayVarP(&p.configs, "config", "c", nil, "configuration `FILE`; later files override earlier ones (env "+config.EnvConfig+")")
 }
 
 // withFields adds --config and one flag for each configuration field. --help lists only the fields

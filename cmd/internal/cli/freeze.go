@@ -10,9 +10,9 @@ import (
 
 func (p *program) freezeCommand() *cobra.Command {
 	return p.newFreezeCommand("freeze", true, "Stop a node from borrowing and lending",
-		`The kill switch for sharing. The node returns the capacity that it borrowed,
-recalls the capacity that it lent, and keeps serving on its own base. This needs no
-peer, and lasts until "subak unfreeze" or a restart.`,
+		`An emergency switch that stops one node from sharing capacity. The node returns what
+it borrowed, recalls what it lent, and keeps serving with its own part of the limit
+(its base). Freezing works without peers, and lasts until "subak unfreeze" or a restart.`,
 		"frozen: the node uses only its own base; undo with subak unfreeze")
 }
 

@@ -30,7 +30,7 @@ func (p *program) healthCommand() *cobra.Command {
 		Long: fmt.Sprintf(`Exit with 0 if the node is ready for traffic. Otherwise print the reason and exit
 with 1. No token is needed.
 
-With --live, fail only if the process is stuck or does not answer. Use --live for
+With --live, fail only if the process is stuck or does not respond. Use --live for
 checks that trigger a restart: a node is not ready for a while after every start,
 and another restart would not help.
 
@@ -55,7 +55,7 @@ The node's address is the first of: --admin, admin.listen in the --config file,
 	flags.BoolVar(&live, "live", false, "check liveness instead of readiness")
 	flags.BoolVar(&wait, "wait", false, "wait until the node runs and passes the check; fail after --wait-max")
 	flags.DurationVar(&waitMax, "wait-max", 30*time.Second, "time limit of --wait")
-	flags.DurationVar(&a.timeout, "timeout", healthTimeout, "how long to wait for an answer")
+	flags.DurationVar(&a.timeout, "timeout", healthTimeout, "request timeout")
 	return p.withJSON(cmd)
 }
 

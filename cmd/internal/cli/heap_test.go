@@ -8,12 +8,12 @@ import (
 func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	h := gcTuner{percent: idleGOGC}
 	const little = 1 << 20
-	asked := int64(busyUnits)
-	seconds := func(n int, cycles, alive uint64, want int) {
+	requested := int64(busyUnits)
+	seconds := func(n int, cycles, live uint64, want int) {
 		t.Helper()
 		for i := range n {
-			if got := h.next(asked, cycles, alive); got != want {
-				t.Fatalf("second %d with %d collections and %d alive: %d percent, want %d", i, cycles, alive, got, want)
+			if got := h.next(requested, cycles, live); got != want {
+				t.Fatalf("second %d with %d collections and %d live: %d percent, want %d", i, cycles, live, got, want)
 			}
 		}
 	}
@@ -26,7 +26,7 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	seconds(1, 1, 100<<20, defaultGOGC) // with a large live heap, the default GOGC allows enough garbage
 	seconds(1, busyCycles, little, maxBusyGOGC)
 	seconds(100, 0, little, maxBusyGOGC)
-	asked = busyUnits - 1
+	requested = busyUnits - 1
 	seconds(idleAfterSeconds-1, 0, little, maxBusyGOGC)
 	seconds(1, 0, little, idleGOGC)
 	if got := h.next(busyUnits-1, 100, little); got != idleGOGC {
@@ -35,24 +35,24 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 }
 
 func TestABusyKeyOwnerUsesExactlyItsGarbageAllowance(t *testing.T) {
-	for alive := uint64(4 << 20); alive <= garbageAllowance; alive += 1 << 19 {
+	for live := uint64(4 << 20); live <= garbageAllowance; live += 1 << 19 {
 		h := gcTuner{percent: idleGOGC, ownsKeys: true}
-		if got := h.next(ownerBusyUnits-1, 1, alive); got != idleGOGC {
-			t.Errorf("%d alive and few requests: %d percent", alive, got)
+		if got := h.next(ownerBusyUnits-1, 1, live); got != idleGOGC {
+			t.Errorf("%d live and few requests: %d percent", live, got)
 		}
-		if room := alive * uint64(h.next(ownerBusyUnits, 1, alive)) / 100; room > garbageAllowance || room+alive/2 < garbageAllowance {
-			t.Errorf("%d alive: room for %d", alive, room)
+		if garbage := live * uint64(h.next(ownerBusyUnits, 1, live)) / 100; garbage > garbageAllowance || garbage+live/2 < garbageAllowance {
+			t.Errorf("%d live bytes: garbage allowance is %d", live, garbage)
 		}
 	}
 }
 
 func TestASurgeDoublesAKeyOwnersGarbageAllowanceForAWhile(t *testing.T) {
-	const alive = 4 << 20
+	const live = 4 << 20
 	h := gcTuner{percent: idleGOGC, ownsKeys: true}
-	second := func(asked int64, cycles, want uint64) {
+	second := func(requested int64, cycles, want uint64) {
 		t.Helper()
-		if room := alive * uint64(gogcIgnoringTables(h.next(asked, cycles, alive), alive, alive/2, h.maxGarbage())) / 100; room != want {
-			t.Fatalf("%d asked: room for %d, want %d", asked, room, want)
+		if garbage := live * uint64(gogcIgnoringTables(h.next(requested, cycles, live), live, live/2, h.maxGarbage())) / 100; garbage != want {
+			t.Fatalf("%d units requested: garbage allowance is %d, want %d", requested, garbage, want)
 		}
 	}
 	second(ownerSurgeUnits-1, 1, garbageAllowance)
@@ -70,11 +70,11 @@ func TestASurgeDoublesAKeyOwnersGarbageAllowanceForAWhile(t *testing.T) {
 func TestAnIdleHeapDoesNotGrowForABriefPeak(t *testing.T) {
 	h := gcTuner{percent: idleGOGC}
 	for i, second := range []struct {
-		alive uint64
+		live uint64
 		want  int
 	}{{400, idleGOGC}, {500, 48}, {400, idleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, idleGOGC}} {
-		if got := h.next(0, 1, second.alive); got != second.want {
-			t.Errorf("second %d with %d alive: %d percent, want %d", i, second.alive, got, second.want)
+		if got := h.next(0, 1, second.live); got != second.want {
+			t.Errorf("second %d with %d live: %d percent, want %d", i, second.live, got, second.want)
 		}
 	}
 }
@@ -83,10 +83,10 @@ func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
 	const mb = 1 << 20
 	for _, tc := range []struct {
 		percent        int
-		alive, scanned uint64
+		live, scanned uint64
 		want           int
 	}{{maxBusyGOGC, 4 * mb, mb, maxBusyGOGC}, {defaultGOGC, 200 * mb, 200 * mb, defaultGOGC}, {defaultGOGC, 200 * mb, 10 * mb, 19}} {
-		if got := gogcIgnoringTables(tc.percent, tc.alive, tc.scanned, garbageAllowance); got != tc.want {
+		if got := gogcIgnoringTables(tc.percent, tc.live, tc.scanned, garbageAllowance); got != tc.want {
 			t.Errorf("%+v: %d percent", tc, got)
 		}
 	}

@@ -40,7 +40,7 @@ func shortenHelp(root *cobra.Command) {
 					left++
 				}
 			})
-			all.Usage = fmt.Sprintf("help with %s that few need", count(left, "more flag", "more flags"))
+			all.Usage = fmt.Sprintf("help with %s for special cases", count(left, "more flag", "more flags"))
 		}
 		var text strings.Builder
 		out := cmd.OutOrStdout()

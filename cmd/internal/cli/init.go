@@ -43,8 +43,9 @@ func (p *program) initCommand() *cobra.Command {
 		Use:   "init",
 		Short: "Write a first configuration, and print the commands that run it",
 		Long: `Write subak.yaml and a gossip key into this directory, and print what to do next.
-At a terminal, init asks what the flags do not say. Elsewhere it takes the defaults.
-It replaces no file without --force, and never a key. The jobs are:
+At a terminal, init prompts for settings that have no flag; otherwise it uses defaults.
+It overwrites configuration files only with --force, and never overwrites a key.
+--job selects the use case:
 
 ` + jobList(),
 		Example: `  subak init
@@ -72,8 +73,8 @@ It replaces no file without --force, and never a key. The jobs are:
 		flags.String(q.Name, q.Default, q.Help)
 	}
 	flags.BoolVar(&n.Auto, "auto", false, "let further nodes join by starting and leave by stopping (nodes: auto)")
-	flags.BoolVarP(&n.yes, "yes", "y", false, "ask nothing, and take the defaults")
-	flags.BoolVar(&n.force, "force", false, "replace configuration files that exist")
+	flags.BoolVarP(&n.yes, "yes", "y", false, "do not prompt; use the defaults")
+	flags.BoolVar(&n.force, "force", false, "overwrite existing configuration files")
 	return p.withJSON(cmd)
 }
 

@@ -24,25 +24,29 @@ import (
 // maxKeyBytes is larger than the longest key that any frontend accepts.
 const maxKeyBytes = 80 << 10
 
-const keyArguments = `NAME is that of an entry of key_limits. KEY is one of:
+const keyArguments = `NAME is the name of an entry in key_limits. KEY is one of:
 
-  the key       as requests send it; several parts are joined by commas; a team's name
-  -             read the key from standard input, to keep it out of the shell's history
-  fp:...        a fingerprint, as subak top and subak key print it
-  a key_id      as the access log has it
+  the key   as requests send it, with multiple parts joined by commas; or a team name
+  -         read the key from standard input, to keep it out of the shell's history
+  fp:...    a fingerprint, as printed by subak top and subak key
+  a key_id  from the access log
 
-For ratelimit, NAME is a limit as subak top lists it, such as shop.user, and the key is
-the caller's value. Or give the domain and a whole descriptor: shop user=ada,path=/cart.`
+For limits in envoyproxy/ratelimit's files, NAME is the limit as subak top lists it,
+such as shop.user, and KEY is the descriptor's value. Alternatively, give the domain
+and a full descriptor: shop user=ada,path=/cart.`
+
+const keyArgumentsBrief = `NAME is a key limit. KEY is a key, a fingerprint, or - to read the key from standard
+input; "subak key --help" lists all forms.`
 
 const keySetHelp = `
 
-The amounts replace all that the key had, and the command lists those that it drops.
-To change one period and keep the others, add --keep.`
+The given amounts replace all of the key's limits, and the command lists the limits
+that it drops. To change the limit of one period and keep the others, add --keep.`
 
 func (p *program) keyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "key", Short: "Show, change, block or reset one key of a key limit",
-		Long: "Ask any node. A change is in force at all nodes within a second, and is saved.\n\n" + keyArguments,
+		Long: "You can send these commands to any node. A change reaches all nodes within a second,\nand is persisted.\n\n" + keyArguments,
 		Example: `  subak key show per-key -
   subak key set per-key - 5000/hour --keep --note "ticket 4711"
   subak key block login 192.0.2.1 --for 24h
@@ -56,11 +60,11 @@ func (p *program) keyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(
-		p.keyAction(api.KeyShow, "Show a key's limits and what is left, without spending anything", "subak key show plans acme --plan pro"),
-		p.keyAction(api.KeySet, "Give a key limits of its own, or make it unlimited", "subak key set per-key - 500/s --keep\n  subak key set per-key - 10/s 5000/hour\n  subak key set per-key - unlimited --for 2h\n  subak key set spend search 2000USD/month"),
+		p.keyAction(api.KeyShow, "Show a key's limits and remaining amounts, without charging it", "subak key show plans acme --plan pro"),
+		p.keyAction(api.KeySet, "Override a key's limits, or make it unlimited", "subak key set per-key - 500/s --keep\n  subak key set per-key - 10/s 5000/hour\n  subak key set per-key - unlimited --for 2h\n  subak key set spend search 2000USD/month"),
 		p.keyAction(api.KeyBlock, "Refuse all requests of a key that the limit applies to", "subak key block login 192.0.2.1 --for 24h"),
 		p.keyAction(api.KeyUnset, "Undo set or block", "subak key unset login 192.0.2.1"),
-		p.keyAction(api.KeyReset, "Forget what a key has used", "subak key reset login 192.0.2.1"),
+		p.keyAction(api.KeyReset, "Reset a key's usage to zero", "subak key reset login 192.0.2.1"),
 		p.keyListCommand(),
 	)
 	return cmd
@@ -74,7 +78,7 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 	var r api.KeyRequest
 	var lasts time.Duration
 	cmd := &cobra.Command{
-		Use: string(action) + " " + use, Short: short, Long: long + "\n\n" + keyArguments, Example: "  " + example,
+		Use: string(action) + " " + use, Short: short, Long: long + "\n\n" + keyArgumentsBrief, Example: "  " + example,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) < 2 || len(args) > 2 != (action == api.KeySet):
@@ -109,13 +113,13 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 	}
 	cmd.Flags().StringVar(&r.Plan, "plan", "", "treat the key as if its requests named this `PLAN`")
 	if action == api.KeySet {
-		cmd.Flags().BoolVar(&r.Keep, "keep", false, "keep the key's amounts for the periods that are not named")
+		cmd.Flags().BoolVar(&r.Keep, "keep", false, "keep the key's amounts for the periods that this command does not set")
 	}
 	if action == api.KeySet || action == api.KeyBlock {
-		cmd.Flags().Var((*durationWithDays)(&lasts), "for", "end it after this time, such as 30m, 24h or 7d (default: when it is unset)")
+		cmd.Flags().Var((*durationWithDays)(&lasts), "for", "expire the override after this time, such as 30m, 24h or 7d (default: never)")
 	}
 	if action != api.KeyShow && action != api.KeyUnset {
-		cmd.Flags().StringVar(&r.Note, "note", "", "a `TEXT` for subak key list, such as a ticket; no secret")
+		cmd.Flags().StringVar(&r.Note, "note", "", "`TEXT` shown by subak key list, such as a ticket number; do not include secrets")
 	}
 	return a.withFlags(cmd)
 }

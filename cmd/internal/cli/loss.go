@@ -12,10 +12,11 @@ import (
 
 func (p *program) lossCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "loss", Short: "List or accept losses of counts, overrides and bills",
-		Long: `A node reports a loss when counts, overrides or parts of a bill may have no copy
-left. The alarm "loss" lasts until the missing nodes return with their data, the
-counts would have ended anyway, or you accept the loss. Ask any node.`,
+		Use: "loss", Short: "List or accept the loss of key counts, overrides and billing records",
+		Long: `A node reports a loss when key counts, overrides or billing records may have no
+surviving copy. The alarm "loss" stays active until the missing nodes return with their
+data, the lost counts would have expired, or you accept the loss. You can send these
+commands to any node.`,
 		Example: "  subak loss list\n  subak loss accept key-counts-5f3a91c2",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -43,9 +44,9 @@ func (p *program) lossAcceptCommand() *cobra.Command {
 	var request api.AcceptLosses
 	cmd := &cobra.Command{
 		Use: "accept [ID...]", Short: "Accept that the missing data will not come back",
-		Long: `Ends the alarm at all nodes. Strict key limits that were waiting for the missing
-counts go on without them, so their keys may exceed their limits once. A bill
-that lacks calls stays marked as incomplete.`,
+		Long: `Clear the alarm "loss" on all nodes. Strict key limits that were waiting for the
+missing counts resume without them, so their keys may exceed their limits once. A bill
+with missing calls stays marked as incomplete.`,
 		Example: "  subak loss accept key-counts-5f3a91c2\n  subak loss accept --all",
 		Args: func(_ *cobra.Command, ids []string) error {
 			if request.IDs = ids; request.All == (len(ids) > 0) {

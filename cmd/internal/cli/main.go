@@ -44,8 +44,8 @@ const exitCodes = `Exit codes:
   1  a check failed (budget exceeded, data lost, invalid configuration,
      refused reload, failed demo), or any other failure
   2  invalid command line
-  3  no answer from the node
-  4  the node answered but is not ready
+  3  the node is unreachable
+  4  the node is reachable but not ready
   5  the node refused: wrong or missing token, unknown budget, class or node, or
      a change that conflicts with the cluster's state`
 
@@ -169,16 +169,22 @@ func (p *program) getenv(name string) string {
 func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "subak",
-		Short: "Share one capacity budget across many locations, without a controller",
-		Long: `Subak shares one conserved capacity budget (requests or bytes per second) across
-many locations and service classes without a controller. Run one node per
-location; together they never admit more than the budget.
+		Short: "Share one capacity budget across many PoPs by gossip, without a controller",
+		Long: `Subak is a distributed rate limiter. It enforces one capacity budget, such as 20,000
+requests a second to a service, across many points of presence (PoPs) and service
+classes. You run one node in each PoP. The nodes gossip their demand and lend each
+other unused capacity, with no controller and no database.
+
+Subak can also
+  - limit every API key or client address, counted across all nodes (subak init),
+  - replace envoyproxy/ratelimit, without Redis (subak ratelimit), and
+  - share one account at a model provider among teams (subak init --job gateway).
 
 ` + exitCodes,
 		Example: `  subak init                       write a first configuration, and print the next commands
   subak demo                       watch five nodes share a budget
   subak run --config subak.yaml    run a node
-  subak status                     show its state
+  subak status                     show the node's state
   subak apply -f subak.yaml        change nodes and budgets at run time`,
 		SilenceErrors:    true,
 		SilenceUsage:     true,
@@ -187,9 +193,9 @@ location; together they never admit more than the budget.
 	root.SetOut(p.out)
 	root.SetErr(p.err)
 	addGroup(root, "Start", p.initCommand(), p.runCommand(), rateLimitCommand(p), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
-	addGroup(root, "Watch", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), usageCommand(p), p.explainCommand())
+	addGroup(root, "Inspect", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), usageCommand(p), p.explainCommand())
 	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), snapshotCommand(p), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
-	addGroup(root, "Ask what if", p.simCommand(), p.auditCommand(), p.traceCommand())
+	addGroup(root, "Simulate", p.simCommand(), p.auditCommand(), p.traceCommand())
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	shortenHelp(root)
 	acceptFileSpellings(root)

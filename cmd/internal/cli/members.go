@@ -23,7 +23,8 @@ func (p *program) membersCommand() *cobra.Command {
   RTT     round-trip time
   VIEW    whether that node sees the same demand as this one
 
-Below the table, the IDs of gossip keys and admin tokens show how far a rotation has come.`,
+Below the table, the IDs of each node's gossip keys and admin tokens show the progress
+of a key or token rotation.`,
 		Args: cobra.NoArgs,
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			members, err := c.Members(ctx)

@@ -44,7 +44,7 @@ func (p *program) versionCommand() *cobra.Command {
 func (p *program) keygenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keygen",
-		Short: "Make a key for gossip encryption, or a token",
+		Short: "Generate a gossip encryption key or an admin token",
 		Long: `Print 32 random bytes as base64: a key for gossip.keys or gossip.key_file, or a
 token for admin.token_file.`,
 		Example: `  (umask 077; subak keygen > gossip.keys)`,

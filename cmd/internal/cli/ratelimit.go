@@ -37,15 +37,15 @@ func rateLimitCommand(p *program) *cobra.Command {
 		Use:   "ratelimit",
 		Short: "Run in place of envoyproxy/ratelimit, without Redis",
 		Long: `Run in place of envoyproxy/ratelimit, with its environment variables, files and
-ports, and without Redis. The program does the same when its name is ratelimit.
-Variables that have no effect here are named in the log.
+ports, and without Redis. The binary also runs this command when it is invoked under
+the name ratelimit. Variables that have no effect in Subak are listed in the log.
 
-Replicas share their counts over port 7946, TCP and UDP. These variables are new:
+Replicas share their counts over port 7946, TCP and UDP. Subak adds these variables:
 
   SUBAK_PEERS        a name that resolves to all replicas, a list of them, or none.
-                     Without it, a pod asks Kubernetes, and needs "list" on pods.
-  SUBAK_GOSSIP_KEYS  their shared key, from "subak keygen". Without it, the key is
-                     derived from GRPC_SERVER_TLS_KEY, or there is none.`,
+                     If unset, a pod queries Kubernetes, and needs "list" on pods.
+  SUBAK_GOSSIP_KEYS  the shared key, from "subak keygen". If unset, the key is
+                     derived from GRPC_SERVER_TLS_KEY; without that, no key is used.`,
 		Example: `  RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=ratelimit SUBAK_PEERS=ratelimit-peers subak ratelimit`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

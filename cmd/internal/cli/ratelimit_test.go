@@ -135,14 +135,14 @@ func TestTheStatusOfAReplicaWithoutPeersHasAnAlarmAndItsDomain(t *testing.T) {
 
 func TestTheStatusNamesAFewDomainsAndCountsAll(t *testing.T) {
 	var d *api.Domains
-	for _, door := range []struct{ names, want string }{
+	for _, tc := range []struct{ names, want string }{
 		{"", "none is loaded for ratelimit"},
 		{"a b c", "3 loaded: a, b, c"},
 		{"d e f g", "7 loaded: a, b, c, d, e and 2 more"},
 		{"h", "8 loaded: a, b, c, d, e and 3 more"},
 	} {
-		if d = d.With(strings.Fields(door.names)); domainWords(d) != door.want {
-			t.Errorf("got %q, want %q", domainWords(d), door.want)
+		if d = d.With(strings.Fields(tc.names)); domainWords(d) != tc.want {
+			t.Errorf("got %q, want %q", domainWords(d), tc.want)
 		}
 	}
 }

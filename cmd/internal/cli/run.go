@@ -17,13 +17,14 @@ func (p *program) runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [FILE...]",
 		Short: "Run one node",
-		Long: `Run one node until it receives SIGTERM or SIGINT. It then returns borrowed
-capacity, tells its peers, drains requests and exits. A second signal ends it at once.
+		Long: `Run one node until it receives SIGTERM or SIGINT. The node then returns borrowed
+capacity, notifies its peers, drains requests and exits. A second signal ends it
+immediately.
 
-SIGHUP reloads the TLS files and the configuration; --watch does so whenever a file
-changes. The sections "listeners" and "envoy" change on this node; "nodes" and
-"budgets" change in the whole cluster, as with "subak apply". A file with errors
-changes nothing, and "subak status" reports it.
+SIGHUP reloads the configuration and the TLS files; --watch does so whenever a file
+changes. Changes to "listeners" and "envoy" apply to this node. Changes to "nodes" and
+"budgets" apply to the entire cluster, as with "subak apply". A file with errors
+changes nothing, and "subak status" reports the errors.
 
 Every configuration field outside a list is also a flag and an environment
 variable: gossip.listen is --gossip-listen and SUBAK_GOSSIP_LISTEN. Flags override the

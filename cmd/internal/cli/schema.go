@@ -17,8 +17,8 @@ Save it beside the file, and begin the file with the line
 
   # yaml-language-server: $schema=subak.schema.json
 
-as "subak init" does. Save it again after an upgrade. The schema knows names and
-kinds of values; "subak config check" also knows how they must fit together.`,
+as "subak init" does. Save it again after an upgrade. The schema covers field
+names and types; "subak config check" also checks the constraints between fields.`,
 		Example: "  subak config schema > subak.schema.json",
 	})
 }

@@ -24,7 +24,7 @@ func (p *program) simCommand() *cobra.Command {
 		Use:   "sim",
 		Short: "Simulate how much demand different ways of sharing a budget serve",
 		Long: `Compare ways of sharing a budget on the eight built-in contention scenarios, on a
-scenario file, or on a trace of your traffic. No running cluster is needed or touched.`,
+scenario file, or on a trace of your traffic. The simulator does not contact a cluster.`,
 	}
 	cmd.AddCommand(p.simScenariosCommand(), p.simMethodsCommand(), p.simRunCommand(), p.simAblateCommand(), p.simSteerCommand())
 	return cmd
@@ -107,17 +107,16 @@ func (p *program) simRunCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [all | SCENARIO | FILE.yaml]...",
 		Short: "Simulate scenarios or a trace and print what is served",
-		Long: `Print how much of the demand each method of sharing serves. Give scenario names,
-scenario files or "all". To simulate your own traffic, give --trace and --config.
+		Long: `Print how much of the demand each sharing method serves. The arguments are scenario
+names, scenario files or "all". To simulate your own traffic, pass --trace and --config.
 
-A trace is CSV with the columns time, location, class and demand: seconds or dates,
-nodes and classes of the budget, and units per second. An optional column, legit, is
-the legitimate part of the demand. The file needs only nodes and budgets; a node's
-configuration works too. The result is one line for each class; --tables compares
-all methods.
+A trace is a CSV file with the columns time (seconds or a date), location (a node's
+name), class and demand (units per second). The optional column legit is the legitimate
+part of the demand. The --config file needs only nodes and budgets; a node's full
+configuration works too. The output has one line per class; --tables compares all methods.
 
 --against, --set-limit, --set-reserve, --set-weight and --without compare the budget
-with a changed one. The clients of a lost node go to the others, by weight.`,
+with a modified one. --without moves a node's demand to the other nodes, by weight.`,
 		Example: `  subak sim run all
   subak sim run S3 S5 --method paper,pool-first,revocable --lag 1
   subak sim run mine.yaml --seeds 1
@@ -135,15 +134,15 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.methods, "method", "", "methods to compare, such as paper,pool-first (see subak sim methods); default all")
-	f.StringVar(&s.lags, "lag", "1,0", "cycles by which targets lag behind demand: 0, 1 or both")
+	f.StringVar(&s.lags, "lag", "1,0", "delay between demand and allocation, in cycles (time steps): 0, 1 or 1,0")
 	s.limit = 100_000
 	f.Var((*perSecond)(&s.limit), "limit", "the `RATE` of a scenario's budget")
-	f.StringVar(&s.topology, "topology", "cities22", "places of a scenario: cities22, five or a .csv of round trips")
-	f.StringVar(&s.trace, "trace", "", "CSV of your own demand")
-	f.StringVar(&s.decimal, "decimal", "", "decimal mark of the trace, point or comma; by default its numbers decide")
+	f.StringVar(&s.topology, "topology", "cities22", "node locations for scenarios: cities22, five or a .csv of round-trip times")
+	f.StringVar(&s.trace, "trace", "", "CSV file with your own demand")
+	f.StringVar(&s.decimal, "decimal", "", "decimal mark of the trace: point or comma (default: detected)")
 	f.BoolVar(&s.tables, "tables", false, "with --trace, print the tables of all methods instead of the summary")
 	p.withConfig(cmd)
-	f.StringVar(&s.budget, "budget", "", "the budget's `NAME`, if --config has several; without --config, the file")
+	f.StringVar(&s.budget, "budget", "", "the budget's `NAME`, if --config has several; without --config, the configuration file")
 	f.StringVar(&s.budgetName, "budget-name", "", "the budget's name, if --budget is the file")
 	hideInShortHelp(cmd, "budget-name")
 	f.StringVar(&s.against, "against", "", "another file with a budget for the same nodes and classes, to compare with")
@@ -151,7 +150,7 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 	f.StringToStringVar(&s.change.Reserve, "set-reserve", nil, "what if classes had these reservations, such as high=70%,low=30%")
 	f.StringToStringVar(&s.change.Weights, "set-weight", nil, "what if nodes had these weights, such as ams=80")
 	f.StringSliceVar(&s.change.Without, "without", nil, "what if these nodes were lost")
-	f.BoolVar(&s.protocol, "protocol", true, "with all, also simulate whole nodes; this takes most of the time")
+	f.BoolVar(&s.protocol, "protocol", true, "with \"all\", also simulate complete nodes that gossip; this takes most of the run time")
 	f.BoolVar(&s.csv, "csv", false, "print CSV instead of tables")
 	f.StringVar(&s.report, "report", "", "write an HTML page with plots to this file")
 	return s.withFlags(cmd)
@@ -161,7 +160,7 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 func (s *simRun) withFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	f.IntVar(&s.seeds, "seeds", 5, "number of seeds for each scenario")
-	f.IntVar(&s.cycles, "cycles", 600, "length of a scenario, in cycles")
+	f.IntVar(&s.cycles, "cycles", 600, "length of a scenario, in cycles (time steps)")
 	f.IntVar(&s.workers, "workers", 0, "number of parallel simulations (default one per core)")
 	f.BoolVar(&s.markdown, "markdown", false, "print tables in Markdown")
 	f.BoolVar(&s.quiet, "quiet", false, "do not show progress")
@@ -176,7 +175,7 @@ func (s *simRun) run(ctx context.Context, args []string) error {
 	if s.traceBudget != nil && !s.tables {
 		return s.summarize(ctx, plan)
 	}
-	r, err := s.runPlan(ctx, plan, "plays")
+	r, err := s.runPlan(ctx, plan, "runs")
 	if err != nil {
 		return err
 	}
@@ -303,7 +302,7 @@ func (s *simRun) plan(args []string) (plan *evaluation.Plan, checkable bool, err
 	}
 	if s.trace != "" || s.budget != "" {
 		if len(args) > 0 || s.trace == "" || s.budget == "" {
-			return nil, false, simUsageError("a trace is played by --trace FILE.csv with --config FILE.yaml, and without scenarios")
+			return nil, false, simUsageError("a trace is simulated by --trace FILE.csv with --config FILE.yaml, and without scenarios")
 		}
 		plan.Seeds = []uint64{0}
 		plan.Cases, err = s.traceCases()

@@ -15,9 +15,10 @@ func (p *program) simAblateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ablate",
 		Short: "Measure what each part of Subak's allocation contributes",
-		Long: `Simulate the eight scenarios at lag 1 and change one thing at a time: limits on
-lending, headroom, insurance, or the forecast of demand. A second table shows what
-borrowing adds, depending on how far the low class's demand drops between floods.`,
+		Long: `Simulate the eight built-in scenarios with --lag 1, varying one feature of the allocator
+at a time: the limits on lending, headroom, insurance, or the demand forecast. A second
+table shows the benefit of borrowing between classes, depending on how far the
+low-priority class's demand drops between floods.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a, err := s.ablate(cmd.Context())

@@ -37,7 +37,7 @@ func (p *program) simSteerCommand() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "steer [all | SCENARIO]...",
-		Short: "Simulate ways of steering traffic over backends, beside the optimum",
+		Short: "Compare methods of steering traffic over backends with the optimum",
 		Long: `Compare ways of splitting traffic over backends with the central optimum, on 22 cities
 and five backends or on your own network. The scenarios are:
 
@@ -45,8 +45,8 @@ and five backends or on your own network. The scenarios are:
   placement  where the optimum sends the mean demand
 ` + scenarios.String() + `  large      the flash crowds on 330 locations and 20 backends
 
-The default is all but placement and large. With your own network or a what-if, it is
-placement, steady, flash and half-lost.
+By default all scenarios run except placement and large. With your own network, --set-*
+or --without, the default is placement, steady, flash and half-lost.
 
 --backends is a list, or CSV with the columns backend, place and capacity. --latencies
 is CSV with a row for each location: its name, its demand, and its round trip in ms to
@@ -58,7 +58,7 @@ each place, under a header such as location,demand,fra,iad.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return s.run(cmd.Context(), args) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.input.Topology, "topology", "", "places: cities22 (the default), five or a .csv of round trips between all of them")
+	f.StringVar(&s.input.Topology, "topology", "", "locations: cities22 (the default), five or a .csv of round-trip times between all locations")
 	f.StringVar(&s.input.Latencies, "latencies", "", "CSV of round trips from locations to backends, instead of --topology")
 	f.StringVar(&s.input.Backends, "backends", "", "CSV of backends, or places with capacities such as fra=4000/s,iad=6000/s")
 	f.StringVar(&s.input.Demand, "demand", "", "total demand, such as 7000/s, or 80% of the capacity")
@@ -67,7 +67,7 @@ each place, under a header such as location,demand,fra,iad.`,
 	f.StringSliceVar(&s.change.RTT, "set-rtt", nil, "what if routes had these round trips, such as ams:fra=80ms")
 	f.StringSliceVar(&s.change.Without, "without", nil, "what if these backends were lost")
 	f.StringSliceVar(&s.methods, "method", nil, "methods to compare (default "+strings.Join(steerMethodNames(), ",")+")")
-	f.IntVar(&s.stale, "stale", steerStale, "age of the peers' rows, in ticks")
+	f.IntVar(&s.stale, "stale", steerStale, "age of the data that a node has from its peers, in ticks of 200ms")
 	f.IntVar(&s.ticks, "ticks", steerTicks, "length of a scenario, in ticks of 200ms")
 	f.IntVar(&s.seeds, "seeds", 3, "number of seeds for each scenario")
 	f.StringVar(&s.report, "report", "", "write an HTML page with plots to this file")

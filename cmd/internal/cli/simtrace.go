@@ -105,7 +105,7 @@ func (s *simRun) summarize(ctx context.Context, plan *evaluation.Plan) (err erro
 	}
 	plan.Lags = []int{1}
 	var stop func()
-	plan.Progress, stop = s.progress("plays", s.quiet)
+	plan.Progress, stop = s.progress("runs", s.quiet)
 	outcomes, err := evaluation.Run(ctx, plan)
 	stop()
 	if err != nil {

@@ -34,10 +34,10 @@ const (
 func snapshotCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "snapshot", Short: "Back up and restore counts, overrides, allowances and the bill",
-		Long: `A snapshot is one file with what all nodes have counted and recorded: the counts and
-overrides of keys, allowances, usage and the bill. It does not hold the configuration.
-Ask any node, with the admin token. Keep the file secret: it lets its reader test
-guesses of keys.`,
+		Long: `A snapshot is one file with the cluster's data: key counts and overrides, allowances,
+usage and the bill. It does not contain the configuration. You can send these commands
+to any node, with the admin token. Keep the file secret: whoever has it can check
+whether a guessed API key is in use.`,
 		Example: `  subak snapshot save backup.snap
   subak snapshot inspect backup.snap
   subak snapshot restore backup.snap`,
@@ -60,7 +60,7 @@ func oneFile(_ *cobra.Command, args []string) error {
 func withTransferFlags(a *nodeCommand, cmd *cobra.Command) *cobra.Command {
 	timeout := a.withFlags(cmd).Flags().Lookup("timeout")
 	a.timeout, timeout.DefValue = snapshotTimeout, snapshotTimeout.String()
-	cmd.Long += "\n\n--timeout bounds the time without any progress, and not the whole transfer."
+	cmd.Long += "\n\n--timeout limits the time without progress, not the duration of the transfer."
 	return cmd
 }
 
@@ -77,12 +77,12 @@ type savedSnapshot struct {
 func saveCommand(p *program) *cobra.Command {
 	a := &nodeCommand{program: p}
 	return withTransferFlags(a, &cobra.Command{
-		Use: "save FILE", Short: "Write a snapshot of the whole cluster, while it serves",
-		Long: `Write a snapshot of the whole cluster, while it serves. FILE gets mode 0600, and is
-replaced only once the new snapshot is verified. "-" writes to standard output.
+		Use: "save FILE", Short: "Write a snapshot of the running cluster",
+		Long: `Write a snapshot of the entire cluster, which keeps serving. FILE gets mode 0600, and
+is replaced only after the new snapshot is verified. "-" writes to standard output.
 
-If nodes are missing whose state nobody else has, the snapshot is incomplete, and the
-exit code is 1. If FILE exists, it is then left alone, and FILE.incomplete is written.`,
+If an unreachable node holds the only copy of some data, the snapshot is incomplete and
+the exit code is 1. An existing FILE is then kept, and FILE.incomplete is written.`,
 		Example: "  subak snapshot save backup.snap",
 		Args:    oneFile,
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -224,12 +224,12 @@ func restoreCommand(p *program) *cobra.Command {
 	var oldOverrides string
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Merge a snapshot into the running cluster",
-		Long: `Merge a snapshot into the running cluster, which must have the same cluster.name and
-the key limits and budgets that the snapshot has counts for. Nothing is rolled back,
-and a second restore changes nothing. The whole file is verified first.
+		Long: `Merge a snapshot into the running cluster. The cluster must have the same cluster.name,
+and must define the key limits and budgets that the snapshot has counts for. The entire
+file is verified first. Newer data is not rolled back, and a second restore changes nothing.
 
-The command returns when all nodes have the data, and have saved it if they have a data
-directory. It names the nodes that do not, and the exit code is then 1.`,
+The command returns when all nodes have received the data, and have saved it if they have
+a data directory. If some nodes have not, it lists them and exits with 1.`,
 		Example: "  subak snapshot restore backup.snap",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if oldOverrides != "" && oldOverrides != api.RestoreOld && oldOverrides != api.SkipOld {
@@ -245,7 +245,7 @@ directory. It names the nodes that do not, and the exit code is then 1.`,
 			return failUnless(p.show(restored, restoredPage(args[0], &restored)), restored.Complete)
 		}),
 	}
-	cmd.Flags().StringVar(&oldOverrides, "old-overrides", "", "`CHOICE` for a snapshot that is 30 days old or more, and could revive removed overrides: restore or skip")
+	cmd.Flags().StringVar(&oldOverrides, "old-overrides", "", "`CHOICE` for the overrides in a snapshot at least 30 days old, which may since have been removed: restore or skip")
 	return withTransferFlags(a, cmd)
 }
 

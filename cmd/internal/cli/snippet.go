@@ -20,13 +20,14 @@ func (p *program) snippetCommand() *cobra.Command {
 	proxies := snippet.Proxies()
 	cmd := &cobra.Command{
 		Use:   "snippet " + strings.Join(proxies, "|") + " [FILE...]",
-		Short: "Print a proxy's configuration for a node's file",
-		Long: `Print the configuration that connects a proxy to a node, for the addresses, rules,
-budgets and classes in the node's file. Its first lines say how to include it.
+		Short: "Generate the configuration that connects a proxy to a node",
+		Long: `Print the configuration that connects a proxy to a node, based on the addresses, rules,
+budgets and classes in the node's file. The output's first lines explain how to include it.
 
-nginx and HAProxy decide by themselves, from quotas that the node assigns: their
-listener needs quota: {enabled: true}. Print the snippet again after changing rules.
-Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
+nginx and HAProxy decide locally, from quotas that the node assigns. This requires
+quota: {enabled: true} on the node's listener, and a new snippet whenever the rules change.
+Caddy and Traefik query the node for each request. Envoy does either, depending on
+quota.enabled in the node's "envoy" section.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
   subak snippet nginx subak.yaml --fallback 20/s --fallback origin/confirmed=pass
@@ -77,10 +78,10 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Frontend, "door", "", "`NAME` of the listener or Envoy door, if several fit")
-	f.StringVar(&o.Domain, "domain", "", "`NAME` of Envoy's domain, if the door has several")
-	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the door (default: where it listens)")
-	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is gone: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
+	f.StringVar(&o.Frontend, "door", "", "`NAME` of the listener or Envoy frontend, if several are suitable")
+	f.StringVar(&o.Domain, "domain", "", "`NAME` of Envoy's domain, if the frontend has several")
+	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the node (default: the listen address)")
+	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is unreachable: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each frontend that has the line \"# subak\"")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")

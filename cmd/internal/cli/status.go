@@ -24,10 +24,10 @@ func (p *program) statusCommand() *cobra.Command {
 		Use:   "status [BUDGET]",
 		Short: "Show a node's readiness, alarms, budgets and traffic",
 		Long: `Show one node's view of itself, its peers and its budgets. With --watch, repeat
-until Ctrl-C, even while the node does not answer.
+until Ctrl-C, even while the node is unreachable.
 
-Of more than 20 budgets, it sums up all and lists a page; name one to see it in full.
---json has them all, unless you name a budget or a page.
+With more than 20 budgets, the output has a summary and one page of budgets; name a
+budget to see its details. --json prints all budgets unless you name a budget or a page.
 
 ` + exitCodes,
 		Example: `  subak status
@@ -57,7 +57,7 @@ Of more than 20 budgets, it sums up all and lists a page; name one to see it in 
 			})
 		},
 	}
-	cmd.Flags().IntVar(&q.page, "page", 0, "which page of many budgets to list, from 1")
+	cmd.Flags().IntVar(&q.page, "page", 0, "page of budgets to list, starting at 1")
 	cmd.Flags().DurationVar(&watch, "watch", 0, "repeat at this interval until Ctrl-C")
 	cmd.Flags().Lookup("watch").NoOptDefVal = "1s"
 	return a.withFlags(cmd)

@@ -23,8 +23,8 @@ func (p *program) topCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top [BUDGET [CLASS] | KEY-LIMIT]",
 		Short: "List the heaviest tenants, the allowances and the most refused keys",
-		Long: `List the heaviest tenants of each fair class, and how much of each allowance is used.
-Of a class with only tenants.each, list the tenants that this node refuses most.
+		Long: `List the heaviest tenants of each class with fair sharing, and the usage of each
+allowance. For a class with only tenants.each, list the tenants that this node refuses most.
 
   USE, REFUSED              recent rates over all nodes
   NODES                     how many nodes report the tenant
@@ -33,9 +33,9 @@ Of a class with only tenants.each, list the tenants that this node refuses most.
 Tenants are shown by id unless the node has usage.names set, because a name may be
 an API key.
 
-Of each key limit, list up to 30 keys that all nodes have refused most in the last five
-minutes. A key that is no address or team is shown by a fingerprint, which subak key accepts.
-The limits of ratelimit are listed in the same way, under names such as shop.user.`,
+For each key limit, list up to 30 keys with the most refusals across all nodes in the last
+five minutes. Keys other than addresses and teams are shown as fingerprints, which subak key
+accepts. Limits from envoyproxy/ratelimit's files appear under names such as shop.user.`,
 		Example: `  subak top
   subak top api --by refusals -n 5
   watch subak top`,
@@ -52,7 +52,7 @@ The limits of ratelimit are listed in the same way, under names such as shop.use
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return a.showTop(cmd.Context(), q, args) },
 	}
-	cmd.Flags().StringVar(&q.By, "by", "use", "the order: "+orders)
+	cmd.Flags().StringVar(&q.By, "by", "use", "sort order: "+orders)
 	cmd.Flags().IntVarP(&q.Top, "number", "n", api.TenantsDefault, "how many tenants to list in each class, and keys in each key limit")
 	return a.withFlags(cmd)
 }
@@ -85,7 +85,7 @@ func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args [
 func explainTenants(cmd *cobra.Command, a *nodeCommand) {
 	flags, cellArgs, cellRun := cmd.Flags(), cmd.Args, cmd.RunE
 	name := flags.String("tenant", "", "explain the tenant with this name instead; BUDGET and CLASS are then optional")
-	id := flags.String("tenant-id", "", "likewise, by the id that subak top shows")
+	id := flags.String("tenant-id", "", "like --tenant, but with the id that subak top shows")
 	cmd.Example += "\n  subak explain --tenant acme"
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch _, isID := epoch.ParseID(*id); {

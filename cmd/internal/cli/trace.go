@@ -48,7 +48,7 @@ func (p *program) traceRecordCommand() *cobra.Command {
 		Short: "Write the demand of every location and class to a file, until Ctrl-C",
 		Long: `Poll one node for the demand of every location and class, and write a trace for
 subak sim run --trace. Recording ends after --for, or at Ctrl-C, and only then does the
-file appear. A location has no rows while the node does not hear it.`,
+file appear. A location has no rows for times at which it was not live.`,
 		Example: `  subak trace record --for 1h --out monday.csv
   subak sim run --trace monday.csv --budget subak.yaml --without fra`,
 		Args: cobra.NoArgs,
@@ -69,7 +69,7 @@ file appear. A location has no rows while the node does not hear it.`,
 	f := cmd.Flags()
 	f.StringVar(&r.budget, "budget", "", "budget to record, if there are several")
 	f.StringVar(&r.out, "out", "", "the file to write")
-	f.DurationVar(&r.every, "every", time.Second, "time between two readings")
+	f.DurationVar(&r.every, "every", time.Second, "polling interval")
 	f.DurationVar(&r.duration, "for", 0, "how long to record; until Ctrl-C by default")
 	return r.withFlags(cmd)
 }

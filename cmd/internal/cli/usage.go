@@ -25,12 +25,13 @@ func usageCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage [--month [YYYY-MM]]",
 		Short: "Show the month's bill by team and model, and its usage by tenant",
-		Long: `Ask any node. It adds up the calls of all nodes, also of those that have left, and says if
-some may be missing. A call has the price that was in force when it was made.
+		Long: `Show a month's calls to model providers, summed over all nodes, including nodes that have
+left. You can query any node, and the output warns if calls may be missing. Each call is
+billed at the price that was configured when it was made.
 
-The table rounds to the cent. CSV and JSON have exact dollars, and every kind of token.
+The table rounds to the cent. CSV and JSON have exact amounts and every kind of token.
 
-With fair classes, a second table has what their heaviest tenants have used at all nodes.`,
+If classes use fair sharing, a second table has the cluster-wide usage of their heaviest tenants.`,
 		Example: `  subak usage --month
   subak usage --month 2026-03 --csv > march.csv
   subak usage --tenants --csv > tenants.csv`,
@@ -71,10 +72,10 @@ With fair classes, a second table has what their heaviest tenants have used at a
 			return p.writeCSV(bill.CSV(), bill.Gaps)
 		}),
 	}
-	cmd.Flags().StringVar(&month, "month", "", "the month, as `YYYY-MM` (default the present one)")
+	cmd.Flags().StringVar(&month, "month", "", "the month, as `YYYY-MM` (default: the current month)")
 	cmd.Flags().Lookup("month").NoOptDefVal = thisMonth
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV, with a line for each team, model and kind of token")
-	cmd.Flags().BoolVar(&onlyTenants, "tenants", false, "show every tenant of the fair classes instead of the bill, also with --csv")
+	cmd.Flags().BoolVar(&onlyTenants, "tenants", false, "list every tenant of the classes with fair sharing instead of the bill; works with --csv")
 	return a.withFlags(cmd)
 }
 
@@ -156,7 +157,7 @@ func billPage(bill *api.Usage) *page {
 		p.line("")
 	}
 	if total.guessed > 0 {
-		p.line("The tokens of %s are estimates, since the answer was cut or did not state them.", count(int(total.guessed), "call", "calls"))
+		p.line("The tokens of %s are estimates, since the response was truncated or did not state them.", count(int(total.guessed), "call", "calls"))
 	}
 	if total.unpriced > 0 {
 		p.line("There is no cost for %s, since the node had no prices.", count(int(total.unpriced), "call", "calls"))

@@ -64,7 +64,7 @@ func (x *examination) checkTraffic(s *api.Status) {
 		return
 	}
 	if s.RateLimitCalls > 0 {
-		x.ok("traffic", "requests arrive: doors with ratelimit got %d calls in %v", s.RateLimitCalls, up)
+		x.ok("traffic", "requests arrive: Envoy frontends with ratelimit got %d calls in %v", s.RateLimitCalls, up)
 		return
 	}
 	advice := "send a request the way clients do and run this again; if nothing changes, it bypasses this node or matches no rule"

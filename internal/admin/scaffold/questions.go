@@ -41,21 +41,21 @@ type Question struct {
 // Questions returns all questions, in the order in which to ask them.
 func Questions() []Question {
 	return []Question{
-		{JobName, Jobs()[0].Name, "Which job?", "what the nodes do: the `NAME` of a job above", ""},
+		{JobName, Jobs()[0].Name, "Which job?", "the use case: the `NAME` of a job listed above", ""},
 		{Nodes, "1", "How many nodes on this machine? Or list machines, such as 10.0.0.1,10.0.0.2,10.0.0.3",
 			"a number of `NODES` on this machine, or a list of machines, each as HOST or NAME=HOST", `^(nodes|node\.|gossip\.)`},
-		{Provider, providers()[0].name, "Which provider: openai, anthropic, gemini or azure?", "for gateway, the `NAME` of the provider: openai (also for servers that speak its API), anthropic, gemini or azure", ""},
+		{Provider, providers()[0].name, "Which provider: openai, anthropic, gemini or azure?", "for gateway, the `NAME` of the provider: openai (also for servers with a compatible API), anthropic, gemini or azure", ""},
 		{Limit, "100/s", "The limit of all nodes together, such as 100/s or 600/min", "the `RATE` that all nodes together admit", `^budgets\[0\](\.limit|$)`},
-		{Tokens, "200k/min", "The provider's limit in tokens", "for gateway, the provider's `RATE` of tokens; --limit is that of calls, by default 500/min", `^budgets\[1\]`},
+		{Tokens, "200k/min", "The provider's limit in tokens", "for gateway, the provider's `RATE` limit in tokens; --limit is its limit in calls, by default 500/min", `^budgets\[1\]`},
 		{Teams, "search,support", "The teams, each of which gets a key", "for gateway, the `NAMES` of the teams, each of which gets a key", ""},
-		{Each, "10/s", "The limit of each one, over all nodes, such as 10/s or 100/min", "for per-client and per-key, the `AMOUNT` of each address or key, over all nodes", `^key_limits\[0\]\.limit`},
+		{Each, "10/s", "The limit for each client or key, over all nodes, such as 10/s or 100/min", "for per-client and per-key, the `AMOUNT` that each address or key may use, across all nodes", `^key_limits\[0\]\.limit`},
 		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
 		{Header, "X-Tenant", "The header that names the tenant", "for fair, the `HEADER` that names the tenant", `\.tenant\b`},
 		{Backend, "http://127.0.0.1:9000", "The address of your service", "the `URL` of your service; for gateway, by default the provider's", `\.backends\b`},
 		{Listen, "", "", "`IP:PORT` at which the first node takes requests (default: port 8080, or 8081 beside a proxy, or the next free one)", `^(listeners|envoy)\[0\]`},
 		{Cluster, "subak", "", "the cluster's `NAME`", `^cluster\.`},
-		{Admin, "", "", "`IP:PORT` of the first node's status, metrics and dashboard; any but loopback gets a token (default 127.0.0.1:7947)", `^admin\.`},
-		{Gossip, "", "", "`IP:PORT` at which the first node hears its peers (default: port 7946, or the next free one)", ""},
+		{Admin, "", "", "`IP:PORT` of the first node's status, metrics and dashboard; a non-loopback address gets a token (default 127.0.0.1:7947)", `^admin\.`},
+		{Gossip, "", "", "`IP:PORT` of the first node's gossip (default: port 7946, or the next free one)", ""},
 	}
 }
 

@@ -218,7 +218,7 @@ func (p *plan) fill(text, frontend string) string {
 	p.addGateway(v)
 	var b strings.Builder
 	if err := template.Must(template.New("").Option("missingkey=error").Parse(text)).Execute(&b, v); err != nil {
-		panic(fmt.Sprintf("starter: job %s: %v", p.job.Name, err))
+		panic(fmt.Sprintf("scaffold: job %s: %v", p.job.Name, err))
 	}
 	return b.String()
 }

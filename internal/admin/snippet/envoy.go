@@ -39,15 +39,15 @@ func inline(v any) string {
 }
 
 func (w *writer) envoy() (*envoyPlan, error) {
-	e, err := choose(w.cfg.Envoy, "envoy door", "--door", w.Frontend, func(e *config.Envoy) (string, string) { return e.Name, "" })
+	e, err := choose(w.cfg.Envoy, "envoy frontend", "--door", w.Frontend, func(e *config.Envoy) (string, string) { return e.Name, "" })
 	if err != nil {
 		return nil, err
 	}
 	if e.RateLimit != nil {
 		if len(e.Domains) == 0 && w.Domain == "" {
-			return nil, fmt.Errorf("envoy door %s takes its domains from the rate limit configuration; fix: name one with --domain", e.Name)
+			return nil, fmt.Errorf("envoy frontend %s takes its domains from the rate limit configuration; fix: name one with --domain", e.Name)
 		}
-		w.warn("the snippet knows nothing of the door's ratelimit: a limit there applies only once the rate limit filter has actions that send its keys, in its order")
+		w.warn("the snippet does not cover the frontend's ratelimit: a limit there applies only once the rate limit filter has actions that send its keys, in its order")
 	}
 	d := &config.Domain{Name: cmp.Or(w.Domain, e.Name)} // without configured domains, the frontend's default applies to any domain
 	if len(e.Domains) > 0 {
@@ -72,7 +72,7 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	if len(w.cfg.KeyLimits) > 0 {
 		w.ignored("key_limits")
 	}
-	w.warn("Envoy calls its quota filter unfinished; without quota.enabled on the door, this prints the rate limit filter")
+	w.warn("Envoy calls its quota filter unfinished; without quota.enabled on the frontend, this prints the rate limit filter")
 	p.Rest = envoyBucket{ID: bucketID(map[string]string{"subak": "rest"}), Pass: p.Pass}
 	for _, r := range d.Rules {
 		p.Buckets = append(p.Buckets, envoyBucket{w.predicate(r.Match), bucketID(r.Match), p.Pass})

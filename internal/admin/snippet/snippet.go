@@ -137,7 +137,7 @@ func choose[T any](list []T, kind, flag, want string, inspect func(*T) (name, la
 func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.AddrPort, error) {
 	switch {
 	case tls.CertFile != "":
-		return listen, errors.New("the door uses TLS, which snippets do not set up; add a door without TLS on a loopback or private address")
+		return listen, errors.New("the frontend uses TLS, which snippets do not set up; add a frontend without TLS on a loopback or private address")
 	case w.Address != "":
 		given, err := netip.ParseAddrPort(w.Address)
 		if err != nil || given.Port() == 0 || given.Addr().Zone() != "" {
@@ -145,7 +145,7 @@ func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.A
 		}
 		return given, nil
 	case listen.Port() == 0:
-		return listen, errors.New("the door listens on port 0; give it a fixed port, or pass --address IP:PORT")
+		return listen, errors.New("the frontend listens on port 0; give it a fixed port, or pass --address IP:PORT")
 	case listen.Addr().IsUnspecified():
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), listen.Port()), nil
 	}

@@ -76,7 +76,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		want             string
 	}{
 		{"nginx", "", Options{}, "has no listener"},
-		{"envoy", plain, Options{}, "has no envoy door"},
+		{"envoy", plain, Options{}, "has no envoy frontend"},
 		{"envoy", files, Options{}, "name one with --domain"},
 		{"envoy", files, Options{Domain: "shop"}, "actions that send its keys"},
 		{"nginx", plain, Options{}, "listener x needs quota: {enabled: true}"},

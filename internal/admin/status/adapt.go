@@ -59,7 +59,7 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 	a.Words = fmt.Sprintf("lowered to %s (%s of the limit%s) since %s, because %s", api.RateWords(a.Rate, unit), percentWords(s.Factor), least, since, s.Reason.Words()) +
 		v.nonAdaptingWords(b)
 	if a.Seen == "" {
-		a.Seen = "no door has lately seen the origin serve or throttle a request"
+		a.Seen = "no frontend has lately seen the origin serve or throttle a request"
 	}
 	return a
 }
@@ -218,8 +218,8 @@ func adaptFamilies() []Family[Scrape] {
 		}
 	}, "budget")
 	return []Family[Scrape]{
-		budget("adapt_factor_ratio", "Part of the limit that is enforced because of the origin: 1 is all of it, and 0 a pause.", func(a *api.Adapt) float64 { return a.Factor }),
-		NewFamily("adapt_since_timestamp_seconds", "Unix time since which the factor has been below 1; absent if it is 1. why is throttling, queueing, stated, loaded, paused or recovering.", func(s *Scrape, add Add) {
+		budget("adapt_factor_ratio", "Fraction of the configured limit that adapt allows: 1 is the full limit, and 0 means that traffic is paused.", func(a *api.Adapt) float64 { return a.Factor }),
+		NewFamily("adapt_since_timestamp_seconds", "Unix time since which adapt has lowered the limit; absent at the full limit. The label why is throttling, queueing, stated, loaded, paused or recovering.", func(s *Scrape, add Add) {
 			for i := range s.Budgets {
 				if b := &s.Budgets[i]; b.Lowered() {
 					add(float64(b.Adapt.Since.Unix()), b.Name, b.Adapt.Why)

@@ -40,30 +40,30 @@ func nodeFamilies() []Family[Scrape] {
 			}
 		}, "baseline"),
 		nodeMetric("node_ready", "1 if the node should get traffic.", func(s *Scrape) float64 { return bit(s.Ready) }),
-		nodeMetric("node_frozen", "1 while the kill switch is on.", func(s *Scrape) float64 { return bit(s.Frozen) }),
+		nodeMetric("node_frozen", "1 while subak freeze stops this node from borrowing and lending.", func(s *Scrape) float64 { return bit(s.Frozen) }),
 		NewFamily("node_join_state", "1 for the node's current join state, 0 for the others.", func(s *Scrape, add Add) {
 			for _, j := range []api.JoinState{api.NeverJoined, api.Joined, api.LostPeers, api.Alone} {
 				add(bit(s.Join == j), string(j))
 			}
 		}, "state"),
-		NewFamily("node_epoch_active", "1 if the adopted config epoch is in force.", func(s *Scrape, add Add) { add(bit(s.Epoch.Active), s.Epoch.Hash) }, "version"),
-		nodeMetric("node_loop_stalls_total", "Stalls of the decision loop.", func(s *Scrape) float64 { return float64(s.Stalls) }),
+		NewFamily("node_epoch_active", "1 if the latest configuration version (epoch) that this node has adopted is in force.", func(s *Scrape, add Add) { add(bit(s.Epoch.Active), s.Epoch.Hash) }, "version"),
+		nodeMetric("node_loop_stalls_total", "Times the node's decision loop, which processes gossip and updates shares, has stalled.", func(s *Scrape) float64 { return float64(s.Stalls) }),
 		nodeMetric("node_loop_silent_seconds", "Time since the decision loop last ran.", func(s *Scrape) float64 { return s.Silent.Seconds() }),
 		nodeMetric("node_clock_suspended_seconds_total", "Time that the machine has spent suspended since the node started.", func(s *Scrape) float64 { return s.Suspended.Seconds() }),
 		nodeMetric("node_own_name_seen_total", "Times a peer reported another process with this node's name.", func(s *Scrape) float64 { return float64(s.Dropped["own_name_higher"]) }),
-		NewFamily("node_dropped_total", "Packets that the decision loop dropped and actions that it could not complete, by reason. None of them can exceed the limit.", func(s *Scrape, add Add) {
+		NewFamily("node_dropped_total", "Packets that the decision loop dropped and actions that it could not complete, by reason. These drops cannot cause the limit to be exceeded.", func(s *Scrape, add Add) {
 			for reason, n := range s.Dropped {
 				add(float64(n), reason)
 			}
 		}, "reason"),
 		NewFamily("node_alarm", "1 while an alarm of this kind is active. subak status shows the details.", readAlarms, "kind"),
-		NewFamily("config_reloads_total", "Times the node's own file was read again, by result: success or failure. The limits of a door with ratelimit have a source of their own, and count in ratelimit_service_config_load_success and _error.", func(s *Scrape, add Add) {
+		NewFamily("config_reloads_total", "Reloads of the node's configuration file, by result: success or failure. Reloads of the limits of an Envoy frontend with ratelimit are counted separately, in ratelimit_service_config_load_success and _error.", func(s *Scrape, add Add) {
 			add(float64(s.Reload.Succeeded), "success")
 			add(float64(s.Reload.Failed), "failure")
 		}, "result"),
-		nodeMetric("config_last_reload_successful", "0 while the file, a part of it, or the limits of a door with ratelimit are refused, and the last good one stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
+		nodeMetric("config_last_reload_successful", "0 if the last reload rejected the file, a part of it, or the limits of an Envoy frontend with ratelimit. The last valid configuration stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
 		nodeMetric("config_restart_needed", "1 if a reload found changed settings that need a restart.", func(s *Scrape) float64 { return bit(len(s.Reload.NeedRestart) > 0) }),
-		nodeMetric("config_file_differs", "1 if the nodes and budgets of this node's file are not those in force.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
+		nodeMetric("config_file_differs", "1 if the nodes or budgets in this node's file differ from the cluster's active configuration.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
 	}
 }
 
@@ -106,19 +106,19 @@ func memberFamilies() []Family[Scrape] {
 		f(cmp.Or(s.Membership, &api.Membership{Majority: true}))
 	})
 	return []Family[Scrape]{
-		nodeMetric("node_view_digests", "Distinct view digests among live peers and this node. 1 means that all agree.", func(s *Scrape) float64 { return float64(s.Digests) }),
-		nodeMetric("node_live_members", "Members that have recently exchanged rows with this node, including itself.",
+		nodeMetric("node_view_digests", "Number of distinct views of the cluster's demand among this node and its live peers. 1 means that all agree.", func(s *Scrape) float64 { return float64(s.Digests) }),
+		nodeMetric("node_live_members", "Members that have recently exchanged gossip messages with this node, including itself.",
 			func(s *Scrape) float64 { return count(s, func(m *api.Member) bool { return m.Live }) }),
-		nodeMetric("node_roster_members", "Nodes in the roster of the adopted epoch.",
+		nodeMetric("node_roster_members", "Nodes in the membership list (roster) of this node's latest configuration version.",
 			func(s *Scrape) float64 {
 				return count(s, func(m *api.Member) bool { return m.Listed && !s.Provisional })
 			}),
-		peer("node_peer_age_seconds", "Age of the newest row of a member; absent if none was ever seen.", func(m *api.Member) float64 { return m.AgeMillis / 1000 }),
+		peer("node_peer_age_seconds", "Age of the newest gossip message from a peer; absent if none was ever received.", func(m *api.Member) float64 { return m.AgeMillis / 1000 }),
 		clock("clock_rate_low_ppm", "Lower bound on how much faster a peer's clock runs than this node's, in parts per million.", func(m *api.Member) float64 { return float64(m.Clock.LowPPM) }),
 		clock("clock_rate_high_ppm", "Upper bound on how much faster a peer's clock runs than this node's, in parts per million.", func(m *api.Member) float64 { return float64(m.Clock.HighPPM) }),
 		clock("clock_beyond_eps", "1 while a peer's clock drifts by more than protocol.eps, which stops loans with that peer.", func(m *api.Member) float64 { return bit(m.Clock.Verdict != "within") }),
-		roster("node_joining_members", "Nodes that wait to join an automatic roster.", func(m *api.Membership) float64 { return float64(len(m.Joining)) }),
-		roster("node_roster_stuck", "1 if this node hears too few members for an automatic roster to change, or the change needs subak forget.",
+		roster("node_joining_members", "Nodes that are waiting to join a cluster with nodes: auto.", func(m *api.Membership) float64 { return float64(len(m.Joining)) }),
+		roster("node_roster_stuck", "1 if no node can join or leave a cluster with nodes: auto, because this node reaches too few members or subak forget is needed.",
 			func(m *api.Membership) float64 { return bit(!m.Majority || m.NeedForget != nil) }),
 		roster("node_fenced_total", "Times this node stopped admitting requests because the members may have removed it.", func(m *api.Membership) float64 { return float64(m.FencedTotal) }),
 	}
@@ -140,14 +140,14 @@ func budgetFamilies() []Family[Scrape] {
 	takeover := func(b *api.Budget) *api.Takeover { return cmp.Or(b.Takeover, &api.Takeover{}) }
 	return []Family[Scrape]{
 		budget("limit_rate", "Limit for the whole cluster, units per second.", func(b *api.Budget) float64 { return b.Limit }),
-		budget("base_rate", "This node's own part of the budget, units per second.", func(b *api.Budget) float64 { return b.Base }),
-		budget("ceiling_rate", "Base that may be used or lent now, units per second.", func(b *api.Budget) float64 { return b.Ceiling }),
+		budget("base_rate", "This node's base share of the budget, set by its weight, units per second.", func(b *api.Budget) float64 { return b.Base }),
+		budget("ceiling_rate", "Capacity that this node may currently use or lend, excluding borrowed capacity, units per second.", func(b *api.Budget) float64 { return b.Ceiling }),
 		budget("share_rate", "Rate that this node enforces now, units per second.", func(b *api.Budget) float64 { return b.Share }),
 		budget("target_rate", "Rate that the allocation assigns to this node, units per second.", func(b *api.Budget) float64 { return b.Target }),
 		budget("lent_rate", "Upper bound on the capacity that peers have borrowed from this node, units per second.", func(b *api.Budget) float64 { return b.Lent }),
 		budget("borrowed_rate", "Capacity that this node has borrowed from peers, units per second.", func(b *api.Budget) float64 { return b.Borrow }),
 		budget("idle_rate", "Part of the limit that this node and its live peers cannot use, units per second.", (*api.Budget).IdleRate),
-		NewFamily("idle_since_timestamp_seconds", "Unix time since which part of the limit has been idle; absent if none is. The labels repeat the text of subak status.", func(s *Scrape, add Add) {
+		NewFamily("idle_since_timestamp_seconds", "Unix time since which part of the limit has been idle; absent if none is. The labels words and fix carry the text that subak status shows.", func(s *Scrape, add Add) {
 			for _, b := range s.Budgets {
 				for _, x := range b.Idle {
 					add(float64(x.Since.Unix()), b.Name, string(x.Cause), strings.Join(x.Nodes, ","), x.Words, x.Fix)
@@ -155,7 +155,7 @@ func budgetFamilies() []Family[Scrape] {
 			}
 		}, "budget", "cause", "nodes", "words", "fix"),
 		budget("taken_over_rate", "Capacity that this node has taken over from absent nodes, units per second.", func(b *api.Budget) float64 { return takeover(b).Taken }),
-		budget("given_up_rate", "Base that this node may not use because no majority hears it or it is stopping, units per second.",
+		budget("given_up_rate", "Part of its base share that this node may not use because it is cut off from a majority or is stopping, units per second.",
 			func(b *api.Budget) float64 { return takeover(b).GivenUp }),
 		NewFamily("portion_rate", "Capacity that this node has taken over from one peer, units per second; absent if none.", func(s *Scrape, add Add) {
 			for _, b := range s.Budgets {
@@ -193,20 +193,20 @@ func steeringFamilies() []Family[Scrape] {
 		}
 	}, "listener", "backend")
 	return []Family[Scrape]{
-		listener("steering_spread_seconds", "Marginal cost of this node's most expensive route in use, less that of its cheapest route. 0 at the optimum.",
+		listener("steering_spread_seconds", "Marginal cost of this node's most expensive route in use, minus that of its cheapest route. 0 at the optimum.",
 			func(l *api.SteeredListener) float64 { return l.SpreadMillis / 1000 }),
 		listener("steering_admissible_rate", "Requests per second that the healthy backends can take from all nodes.", func(l *api.SteeredListener) float64 { return l.Admissible }),
-		listener("steering_refused_total", "Admitted requests for which no backend had room.", func(l *api.SteeredListener) float64 { return float64(l.Refused) }),
+		listener("steering_refused_total", "Admitted requests for which no backend had free capacity.", func(l *api.SteeredListener) float64 { return float64(l.Refused) }),
 		backend("steering_backend_up", "1 if this node can use the backend.", func(b *api.SteeredBackend) float64 { return bit(b.Up) }),
-		backend("steering_backend_capacity_rate", "Capacity in force for the live nodes, in requests per second.", func(b *api.SteeredBackend) float64 { return b.Capacity }),
-		backend("steering_backend_load_rate", "Requests per second from all live nodes.", func(b *api.SteeredBackend) float64 { return b.Load }),
+		backend("steering_backend_capacity_rate", "Backend's capacity that the live nodes may use, in requests per second.", func(b *api.SteeredBackend) float64 { return b.Capacity }),
+		backend("steering_backend_load_rate", "Requests per second that all live nodes send to the backend.", func(b *api.SteeredBackend) float64 { return b.Load }),
 		backend("steering_backend_utilization_ratio", "Utilization as the backend reports it, or else load over capacity.", func(b *api.SteeredBackend) float64 { return b.Utilization }),
 		backend("steering_backend_price_seconds", "Delay that one more request adds to all requests at the backend.",
 			func(b *api.SteeredBackend) float64 { return valueIf(b.Up, b.PriceMillis/1000) }),
-		backend("steering_route_latency_seconds", "Latency from this node without load, including the penalty.",
+		backend("steering_route_latency_seconds", "Latency from this node to the unloaded backend, including its penalty.",
 			func(b *api.SteeredBackend) float64 { return valueIf(b.Up, b.LatencyMillis/1000) }),
 		backend("steering_route_weight_ratio", "Fraction of this node's requests planned for the backend.", func(b *api.SteeredBackend) float64 { return b.Weight }),
-		backend("steering_route_allotment_rate", "Most requests per second that this node may send to the backend.", func(b *api.SteeredBackend) float64 { return b.Allotment }),
+		backend("steering_route_allotment_rate", "Maximum requests per second that this node may send to the backend.", func(b *api.SteeredBackend) float64 { return b.Allotment }),
 		backend("steering_route_requests_total", "Requests that this node's proxy steered to the backend.", func(b *api.SteeredBackend) float64 { return float64(b.Sent) }),
 	}
 }

@@ -42,11 +42,11 @@ func descriptions() map[string]Operation {
 	budget := Parameter{Name: "budget", About: "The name of a budget.", Required: true}
 	oneBudget := Parameter{Name: "budget", About: "Only this budget."}
 	page := []Parameter{
-		{Name: "limit", About: "Asks for a page: a summary of all budgets, and at most this many of them.", Number: true},
+		{Name: "limit", About: "Enables paging: the response has a summary of all budgets, and at most this many budgets.", Number: true},
 		{Name: "offset", About: "How many budgets the page skips.", Number: true},
 		{Name: "order", About: "The order of the pages; urgent puts budgets in trouble first.", Choices: []string{"name", "urgent"}},
 		{Name: "match", About: "The page lists only budgets whose name contains this."},
-		{Name: "budget", About: "The only budget with cells and loans, in a page or a stream."},
+		{Name: "budget", About: "In a page or a stream, the only budget for which per-node figures (cells) and loans are included."},
 	}
 	key, changed := reflect.TypeFor[api.KeyRequest](), reflect.TypeFor[api.KeyChange]()
 	oneLimit := Parameter{Name: "name", About: "Only this key limit."}
@@ -58,13 +58,13 @@ func descriptions() map[string]Operation {
 		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Response: reflect.TypeFor[api.Status](), Query: page},
 		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Response: reflect.TypeFor[api.Shares]()},
 		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Response: reflect.TypeFor[api.Steering]()},
-		"/v1/history":  {ID: "getHistory", Summary: "The last minutes of a budget", Response: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
+		"/v1/history":  {ID: "getHistory", Summary: "A budget's limit, shares and demand over the last minutes", Response: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
 		"/v1/events": {
 			ID: "streamEvents", Summary: "Server-sent events: history (a History) once, then status (a Status) twice a second",
 			Text: "text/event-stream", Query: page,
 		},
-		"/v1/explain": {ID: "explain", Summary: "Where a share comes from", Response: reflect.TypeFor[api.Explanation](), Query: []Parameter{
-			budget, {Name: "class", About: "The name of one of its classes.", Required: true}, {Name: "node", About: "Another node than the one that answers."},
+		"/v1/explain": {ID: "explain", Summary: "How a class's share at a node was computed", Response: reflect.TypeFor[api.Explanation](), Query: []Parameter{
+			budget, {Name: "class", About: "The name of one of its classes.", Required: true}, {Name: "node", About: "The node to explain. Default: the node that is queried."},
 		}},
 		"/v1/tenants": {ID: "getTenants", Summary: "The heaviest tenants, and the allowances", Response: reflect.TypeFor[api.Tenants](), Query: []Parameter{
 			oneBudget,
@@ -74,16 +74,16 @@ func descriptions() map[string]Operation {
 			{Name: "top", About: fmt.Sprintf("How many tenants of each class, 1 to %d. Default %d.", api.TenantsMax, api.TenantsDefault), Number: true},
 		}},
 		api.UsagePath: {ID: "getUsage", Summary: "A month's tokens and dollars by team and model, and its usage by tenant, over all nodes", Response: reflect.TypeFor[api.Usage](), Query: []Parameter{
-			{Name: "month", About: "The month, as YYYY-MM. Default the present one."},
+			{Name: "month", About: "The month, as YYYY-MM. Default: the current month."},
 		}},
 
-		api.KeyShow.Path():  {ID: "showKey", Summary: "A key's limits and what is left of them; it spends nothing", Body: key, Response: reflect.TypeFor[api.Key]()},
-		api.KeySet.Path():   {ID: "setKey", Summary: "Give a key limits of its own", Body: key, Response: changed},
+		api.KeyShow.Path():  {ID: "showKey", Summary: "A key's limits and remaining amounts, without charging it", Body: key, Response: reflect.TypeFor[api.Key]()},
+		api.KeySet.Path():   {ID: "setKey", Summary: "Override a key's limits", Body: key, Response: changed},
 		api.KeyBlock.Path(): {ID: "blockKey", Summary: "Refuse all requests of a key", Body: key, Response: changed},
-		api.KeyUnset.Path(): {ID: "unsetKey", Summary: "Remove a key's own limits or its block", Body: key, Response: changed},
-		api.KeyReset.Path(): {ID: "resetKey", Summary: "Forget what a key has used", Body: key, Response: changed},
+		api.KeyUnset.Path(): {ID: "unsetKey", Summary: "Remove a key's override or block", Body: key, Response: changed},
+		api.KeyReset.Path(): {ID: "resetKey", Summary: "Reset a key's usage to zero", Body: key, Response: changed},
 		api.OverridesPath: {ID: "getOverrides", Summary: fmt.Sprintf("The overrides of keys, %d at a time", api.OverridesPage), Response: reflect.TypeFor[api.Overrides](), Query: []Parameter{
-			oneLimit, {Name: "after", About: "The field next of the page before."},
+			oneLimit, {Name: "after", About: "The value of the field next in the previous page."},
 		}},
 		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Response: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
 			oneLimit, {Name: "top", About: fmt.Sprintf("How many keys of each limit, 1 to %d. Default %d.", api.RefusedKeysMax, api.RefusedKeysDefault), Number: true},
@@ -102,16 +102,16 @@ func descriptions() map[string]Operation {
 		},
 
 		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Response: change, Query: []Parameter{
-			{Name: "epoch", About: "Its epoch, as VERSION-HASH. Default the latest."},
+			{Name: "epoch", About: "The configuration version (epoch), as VERSION-HASH. Default: the latest."},
 		}},
 		applyPath:            {ID: "apply", Summary: "Start or plan a change of nodes and budgets", Body: reflect.TypeFor[api.ChangeRequest](), Response: change},
 		"/v1/promote":        {ID: "promote", Summary: "End a canary's trial, and give the change to all nodes", Response: change},
 		"/v1/abandon":        {ID: "abandon", Summary: "End a canary's trial, and roll the change back", Response: change},
-		api.CorrectPath:      {ID: "correct", Summary: "Set the count of an allowance", Body: reflect.TypeFor[api.Correction](), Response: reflect.TypeFor[api.Corrected]()},
+		api.CorrectPath:      {ID: "correct", Summary: "Set the used amount of an allowance", Body: reflect.TypeFor[api.Correction](), Response: reflect.TypeFor[api.Corrected]()},
 		api.LossesPath:       {ID: "getLosses", Summary: "The counts, overrides and bills that may have been lost", Response: reflect.TypeFor[api.Losses]()},
 		api.AcceptLossesPath: {ID: "acceptLosses", Summary: "Accept losses, and end their alarm", Body: reflect.TypeFor[api.AcceptLosses](), Response: reflect.TypeFor[api.Losses]()},
-		"/v1/freeze":         {ID: "freeze", Summary: "Turn the kill switch on", Response: frozen},
-		"/v1/unfreeze":       {ID: "unfreeze", Summary: "Turn the kill switch off", Response: frozen},
+		"/v1/freeze":         {ID: "freeze", Summary: "Stop this node from borrowing and lending capacity", Response: frozen},
+		"/v1/unfreeze":       {ID: "unfreeze", Summary: "Let this node borrow and lend capacity again", Response: frozen},
 		"/v1/reach":          {ID: "reach", Summary: "Test whether peers can reach this node", Response: reflect.TypeFor[api.Reach]()},
 	}
 }

@@ -18,7 +18,7 @@ func newMetrics() metrics {
 	return metrics{
 		streams: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "budget_admin_streams",
-			Help: "Event streams open now.",
+			Help: "Open event streams of the admin API, such as those of dashboards.",
 		}),
 		streamsClosed: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "budget_admin_streams_dropped_total",
@@ -26,11 +26,11 @@ func newMetrics() metrics {
 		}, []string{"reason"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "budget_admin_refused_total",
-			Help: "Admin requests refused, by the check that failed. The reason connections counts unused connections that were closed to make room.",
+			Help: "Admin requests refused, by the check that failed. The reason connections counts idle connections that were closed at the connection limit.",
 		}, []string{"reason"}),
 		budgetsDropped: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "budget_admin_history_dropped_total",
-			Help: "Samples dropped because the history has reached its maximum number of budgets.",
+			Help: "Samples dropped because the dashboard's history has reached its maximum number of budgets.",
 		}),
 	}
 }

@@ -6,14 +6,14 @@
 
 local min, max, floor = math.min, math.max, math.floor
 
-local AGAIN = 0.25 -- between questions, unless the node says otherwise
-local TIMEOUT = 1 -- of a question
+local AGAIN = 0.25 -- seconds between quota requests, unless the node sets another interval
+local TIMEOUT = 1 -- seconds, for a request to the node
 local UNLIMITED = 1e9 -- tokens
 local NAME_MAX, NAME_KEPT = 128, 64 -- bytes of a tenant's name, and of a longer one before its hash
 
 -- The state of a bucket has tokens as of the time `at`, and an assignment: rate and burst
--- until `till`. After that the fallback rate applies. A new bucket has nothing until the
--- first question is answered or has failed, so that a reload does not start the fallback.
+-- until `till`. After that the fallback rate applies. A new bucket has no tokens until the
+-- first quota request succeeds or fails, so that a reload does not start the fallback.
 local function begin(state, now)
 	state.tokens, state.at, state.rate, state.burst, state.till = 0, now, 0, 0, now + TIMEOUT
 	return state
@@ -77,7 +77,7 @@ end
 
 local function escape(c) return ("\\u%04x"):format(c:byte()) end
 
--- The name false stands for all tenants for which there was no room.
+-- The name false stands for all tenants that did not fit in the table.
 local function encode_tenant(name, counts, cost)
 	local who = name and '"name":"' .. name:gsub('[%c"\\]', escape) .. '"' or '"rest":true'
 	return "{" .. who .. "," .. encode_counts(counts, cost) .. "}"
@@ -94,7 +94,7 @@ local function number_in(object, field)
 	return n
 end
 
--- Patterns are enough to read an answer: its objects are flat and its names have no escapes.
+-- Lua patterns are enough to parse the JSON response: its objects are flat and its names have no escapes.
 local function decode(body, sent)
 	local answer = { number = number_in(body, "answer"), again = min(max(number_in(body, "again"), 0.02), 0.5), quotas = {} }
 	for object in (body:match '"buckets":(%b[])' or error("the answer has no buckets", 0)):gmatch "%b{}" do
@@ -134,14 +134,14 @@ local function unexpected(status, body)
 	error(("status %s: %s"):format(tostring(status), body:sub(1, 200):match "[^%c]*"), 0)
 end
 
--- exchange asks for quotas.
+-- exchange reports usage to the node and returns the new quotas.
 local function exchange(socket, question, keys)
 	local status, _, body = post(socket, "/v1/quota", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,"buckets":[%s]}'):format(
 		question.holder, question.got, tostring(question.last or false), table.concat(question.buckets, ",")))
 	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end
 
--- reporter returns a function that logs the outcome of a question when it changes.
+-- reporter returns a function that logs the outcome of a quota request when it changes.
 local function reporter(settings, log)
 	local before
 	return function(ok, answer)

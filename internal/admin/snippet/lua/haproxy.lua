@@ -8,7 +8,7 @@ local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 -- HAProxy names a list by the file that it was read from, and these two begin empty.
 local TICKETS, REFUSALS = "/dev/./null", "/dev/././null"
 local SPACING = 10000000000 -- between the ticket numbers of two buckets
-local WRAP = 1 << 32 -- of HAProxy's counters
+local WRAP = 1 << 32 -- HAProxy's counters wrap around at this value
 local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
 local TICK = 0.01 -- also the resolution of the clock
 local RELOAD_MAX = 30 -- seconds in which the tables of the old process may arrive
@@ -38,7 +38,8 @@ local function since(before, now)
 	return moved < 1 << 26 and moved or nil
 end
 
--- offer lets count tickets from first on pass. It adds before it deletes, to leave no gap.
+-- offer makes count tickets valid, starting at number first. It adds the new ranges before it
+-- deletes the old ones, so that no request is refused in between.
 local function offer(bucket, first, count)
 	local ranges = {}
 	first = first % WRAP
@@ -60,7 +61,7 @@ local function set_wait(bucket, id, seconds)
 	core.set_map(REFUSALS, tostring(id), ("%d:%s/%s"):format(seconds, bucket.budget, bucket.class))
 end
 
--- set_shadow tells the rules whether tenants over their limits pass.
+-- set_shadow sets the marker that makes the rules admit tenants over their limits (shadow mode).
 local function set_shadow(bucket, shadow)
 	if shadow == bucket.shadow then return end
 	bucket.shadow = shadow
@@ -93,13 +94,14 @@ end
 
 local started, young_till -- the date in milliseconds, and a time of the clock
 
--- inherited reports whether an entry came in a reload. The old process has reported its counts.
+-- inherited reports whether a stick table entry was inherited in a reload. The old process has
+-- already reported the counts of such an entry.
 local function inherited(entry)
 	return (entry.gpt or 0) ~= 0 and clock() < young_till and (entry.gpt - started) % WRAP > 2 * RELOAD_MAX * 1000
 end
 
 -- tenant_counts lists what has changed in the bucket's table of tenants. An entry's first tag is
--- when it was made, which tells it from an earlier one that has expired.
+-- its creation time, which distinguishes it from an expired entry of the same tenant.
 local function tenant_counts(bucket)
 	local list, entries = {}, core.backends[bucket.table].stktable:dump()
 	for key, entry in pairs(entries) do
@@ -194,7 +196,7 @@ local function keep_refilling()
 	core.add_acl(TICKETS, "0:" .. WRAP) -- requests that no limit applies to
 	for _, bucket in ipairs(settings.buckets) do
 		begin(bucket.state, clock())
-		-- Only the snippets of earlier releases have each.
+		-- Only snippets from earlier releases set bucket.each.
 		if bucket.each then set_wait(bucket, -bucket.id, math.ceil(bucket.cost / bucket.each)) end
 	end
 	while true do
@@ -238,8 +240,8 @@ end)
 local idle = {} -- sockets by thread, because only the thread that opened one may use it
 local IDLE_MAX = 64
 
--- with_socket takes an idle socket if there is one. That may have been closed meanwhile, which
--- shows at once.
+-- with_socket takes an idle socket if there is one. If the node has closed that socket, the
+-- call fails immediately and is retried on another.
 local function with_socket(thread, use)
 	idle[thread] = idle[thread] or {}
 	local list, began = idle[thread], clock()
@@ -283,8 +285,8 @@ core.register_action("subak_ask", { "http-req" }, function(txn)
 	end
 end)
 
--- subak_tell keeps the tighter of the node's quota fields and the backend's. The snippet then adds those
--- whose variables are still set.
+-- subak_tell keeps the tighter of the node's quota fields and the backend's. The snippet then adds the
+-- fields whose variables are still set.
 core.register_action("subak_tell", { "http-res" }, function(txn)
 	local ours, theirs = {}, {}
 	for _, family in ipairs { DRAFT_FIELDS, X_FIELDS } do

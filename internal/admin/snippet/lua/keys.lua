@@ -2,14 +2,14 @@
 -- limit may match, budgets included. A request here has client, method, target, host and headers,
 -- each header a list of values.
 
-local KEPT_BYTES_MAX = 4194304 -- of the refusals that a process keeps
+local KEPT_BYTES_MAX = 4194304 -- size limit of the cache of refusals in each process
 local NOT_FOR_CLIENTS = { ["x-subak-keep"] = true, date = true, ["content-length"] = true, connection = true }
 local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Control"] = "no-store" }, body = "" }
 
 local kept, kept_bytes, kept_till = {}, 0, 0
 local silent_till, ask_problem = 0, nil
 
--- identity is the same for requests that have the same keys.
+-- identity returns a cache key, which is equal for requests with the same rate limit keys.
 local function identity(keys, request)
 	local path, query = request.target:match "^([^?]*)(.*)"
 	local parts = { request.method, request.host, keys.path and path or "", keys.query and query or "", keys.client and request.client or "" }
@@ -19,7 +19,7 @@ local function identity(keys, request)
 	return table.concat(parts, "\n")
 end
 
--- A node lets refusals be kept for at most a second, so all are simply dropped now and then.
+-- keep caches a refusal. Entries are valid for at most a second, so the cache is simply cleared periodically.
 local function keep(id, decision, now)
 	if now >= kept_till then kept, kept_bytes, kept_till = {}, 0, now + 5 end
 	if decision.keep > 0 and kept_bytes < KEPT_BYTES_MAX then
@@ -60,8 +60,9 @@ local function decision_for(request, strict, keys, own)
 	return strict and NO_NODE or nil
 end
 
--- least_left returns the least remainder that some headers state, each a list of values under a name in
--- lower case, and whether RateLimit is a list of named limits. Tokens count only if none are left.
+-- least_left returns the smallest remaining quota that the rate limit headers state, and whether RateLimit
+-- is a list of named limits. headers maps lower-case names to lists of values. A header about model
+-- tokens counts only if it is 0.
 local function least_left(headers)
 	local least, named = math.huge, false
 	for name, values in pairs(headers) do
@@ -85,8 +86,8 @@ for name in ("limit remaining reset reset-after retry-after used policy window r
 	X_FIELDS[#X_FIELDS + 1] = "x-ratelimit-" .. name
 end
 
--- choose_fields compares the node's quota fields with a backend's answer, as the node's own reverse proxy
--- does. If the client should get the node's, it returns the names of the backend's that they replace.
+-- choose_fields compares the node's quota fields with those in a backend's response, as the node's own
+-- reverse proxy does. If the client should get the node's fields, it returns the backend fields to remove.
 local function choose_fields(ours, status, theirs)
 	local their_left, named = least_left(theirs)
 	if ours.ratelimit and named then return {} end -- both fit in one list

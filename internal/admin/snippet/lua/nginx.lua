@@ -1,6 +1,6 @@
 -- nginx. The buckets are in shared memory, which a reload keeps. A request takes its token
 -- from a counter there with one atomic step. Every few milliseconds a worker locks the
--- bucket and refills that counter. Worker 0 asks the node.
+-- bucket and refills that counter. Worker 0 requests quotas from the node.
 
 local ffi = require "ffi"
 assert(ffi.os == "Linux", "subak: quotas need Linux; use forward-auth elsewhere")
@@ -10,7 +10,7 @@ local GAP_MIN, GAP_MAX = 0.001, 0.02 -- between a worker's refills of a busy buc
 local LOCK_TTL = 3 -- frees the lock of a worker that has crashed
 local CLOCK_BOOTTIME = 7
 
--- A reload keeps these bytes: if the fields change, so must the name of their key.
+-- This struct survives a reload in shared memory. If its fields change, rename its key too.
 local State = ffi.typeof "struct { double tokens, at, rate, burst, till, due, offered, admitted, refused, limited; }"
 local STATE_SIZE = ffi.sizeof(State)
 
@@ -113,7 +113,7 @@ local function count_tenant(bucket, name, outcome)
 end
 
 -- pay charges a tenant's own limit, and returns the seconds by which the request is too early. A
--- tenant's clock is the time by which its requests so far are paid for.
+-- tenant's clock is the time by which its token bucket will have refilled.
 local function pay(key, limit, step, now)
 	local full = limit.depth / limit.rate
 	local paid = tenant_clocks:incr(key, step, now + full - limit.start / limit.rate) or now
@@ -121,8 +121,8 @@ local function pay(key, limit, step, now)
 	return paid - now - full - step * 1e-3 -- the last request of a burst is not lost to rounding
 end
 
--- take_for is take within a tenant's own limit. If that refuses, it returns the limit too, and
--- the seconds to wait.
+-- take_for checks a tenant's own limit and then calls take. If the tenant's limit refuses the
+-- request, it also returns that limit and the seconds to wait.
 local function take_for(name, bucket, now)
 	local limit, key, step = bucket.named[name] or bucket.limit, nil, nil
 	if limit and not bucket.shadow then
@@ -184,11 +184,11 @@ function M.ask()
 	ngx.req.discard_body()
 	ngx.status, ngx.header.content_length = decision.status, #decision.body
 	ngx.print(decision.body)
-	return ngx.exit(ngx.HTTP_OK) -- which only ends the request
+	return ngx.exit(ngx.HTTP_OK) -- ends the request and keeps the status set above
 end
 
 -- tell may be called in header_filter_by_lua_block. nginx has then added the backend's quota fields to
--- those that ask has set, and it keeps the tighter ones.
+-- the fields that ask has set, and tell keeps the tighter ones.
 function M.tell()
 	local ours, theirs = {}, {}
 	for name, value in pairs(ngx.ctx.subak_headers or {}) do
@@ -206,7 +206,8 @@ function M.tell()
 	for name, value in pairs(ours) do ngx.header[name] = replaced and value or theirs[name] end
 end
 
--- decided reports whether the node has decided the request, and says so if it could not be asked.
+-- decided reports whether the node has decided the request. It logs an error if the server
+-- block lacks the call to ask.
 local function decided()
 	if not settings.keys or not settings.asks(var, M) then return false end
 	local asked = ngx.ctx.subak_asked
@@ -217,7 +218,7 @@ local function decided()
 	return asked
 end
 
--- check is decide for servers that have no line for 400, as earlier releases wrote them.
+-- check is decide without the 400 for malformed paths. Server blocks from earlier releases call it directly.
 function M.check()
 	if is_internal() then return end -- a redirect or subrequest of a request that was decided
 	if decided() then return end
@@ -242,8 +243,8 @@ local function malformed(target)
 	return odd and settings.malformed and find(target, settings.malformed, "jo")
 end
 
--- decide returns the status of a refusal, or nothing. content_type is that of the text with which
--- the server refuses. Without it, nginx would choose a type by the extension of the request's path.
+-- decide returns the status of a refusal, or nothing. content_type is the media type of the
+-- refusal's body. Without it, nginx would choose a type by the extension of the request's path.
 function M.decide(content_type)
 	local status = malformed(var.request_uri or "") and not is_internal() and "400" or M.check()
 	if status and content_type then ngx.header.content_type = content_type end
@@ -270,7 +271,7 @@ function M.client_between(first, last)
 	return #bytes == #first and first <= bytes and bytes <= last
 end
 
--- flush passes this worker's counts on to the one that asks, and learns of shadow mode.
+-- flush moves this worker's counts to shared memory, for worker 0 to report. It also picks up shadow mode.
 local function flush()
 	for _, bucket in ipairs(settings.buckets) do
 		if bucket.admitted + bucket.refused + bucket.limited > 0 or bucket.limits then refill(bucket) end
@@ -304,13 +305,13 @@ local function ask(socket)
 		local quota = answer.quotas[bucket.left]
 		if quota then edit(bucket, assign, quota) end
 	end
-	shared:safe_set("got", answer.number) -- last, because it says that all quotas are in force
+	shared:safe_set("got", answer.number) -- last, because it acknowledges that all quotas are in force
 	return answer
 end
 
 local function expire(bucket_state) bucket_state.till = min(bucket_state.till, bucket_state.at) end
 
--- poll returns the time until the next question. It locks, because the old and the new
+-- poll returns the time until the next quota request. It locks, because the old and the new
 -- worker 0 overlap in a reload.
 local function poll(report)
 	if not shared:safe_add("asking", true, LOCK_TTL) then return AGAIN end
@@ -325,12 +326,12 @@ local function poll(report)
 end
 
 local function prepare_limits(bucket)
-	if bucket.each then -- as the snippets of earlier releases say it
+	if bucket.each then -- set by snippets from earlier releases
 		local depth = max(bucket.each * bucket.each_burst, 2 * bucket.cost)
 		bucket.limit = { rate = bucket.each, start = depth, depth = depth, policy = bucket.name }
 	end
 	bucket.named = bucket.named or {}
-	local function prepare(limit) -- under another rate, a tenant is new
+	local function prepare(limit) -- the key includes the rate, so a changed rate resets the tenants
 		limit.key, bucket.limits = ("%s %g "):format(bucket.name, limit.rate or 0), true
 	end
 	if bucket.limit then prepare(bucket.limit) end

@@ -16,14 +16,14 @@ import { Plot } from './plot.js';
 import { Heat, METRICS } from './heat.js';
 import { Explain } from './explain.js';
 
-const STALE = 2500; // ms without data after which the page says so
+const STALE = 2500; // ms without data after which the page is marked as stale
 
 const state = {
   status: null,
-  budget: '', // the chosen one
-  heard: 0, // performance.now() of the newest data
+  budget: '', // name of the selected budget
+  lastData: 0, // performance.now() of the newest data
   problem: '', // why the stream is down
-  lost: false, // whether the page shows that it has lost the node
+  lost: false, // whether the page shows that the connection is lost
 };
 
 const plot = new Plot(byId('plot'), byId('plot-legend'));
@@ -37,7 +37,7 @@ const heat = new Heat(byId('heat'), (where, cls) => {
 const stream = new Stream({
   status(status, millis) {
     keep(status);
-    state.heard = performance.now();
+    state.lastData = performance.now();
     state.problem = '';
     const b = current();
     if (b) plot.samples.add({ t: millis, limit: b.limit, share: b.sum_share, demand: b.sum_demand });
@@ -53,7 +53,7 @@ const stream = new Stream({
   refused: () => askToken(token.get() ? 'That token is no longer accepted.' : ''),
 });
 
-// keep stores a status, with each budget's unit as it is shown.
+// keep stores a status, converting each budget's unit to its display form.
 function keep(status) {
   for (const b of status.budgets ?? []) b.unit = shownUnit(b);
   state.status = status;
@@ -61,7 +61,7 @@ function keep(status) {
 
 const current = () => state.status?.budgets?.find((b) => b.name === state.budget);
 
-// choose switches the budget shown; the URL remembers it.
+// choose switches the budget shown; the URL stores the choice.
 function choose(budget) {
   if (budget !== state.budget) {
     plot.samples.points = [];
@@ -74,7 +74,7 @@ function choose(budget) {
 
 const follow = () => stream.open({ ...budgets.page, budget: state.budget });
 
-// start fetches the status once, to learn which budget to show and whether a token is
+// start fetches the status once, to find out which budget to show and whether a token is
 // needed.
 async function start() {
   const wanted = (new URLSearchParams(location.hash.slice(1)).get('budget') ?? '').slice(0, 256);
@@ -94,7 +94,7 @@ async function start() {
   byId('main').hidden = false;
   byId('freeze').hidden = false;
   byId('sign-out').hidden = !token.get();
-  state.heard = performance.now();
+  state.lastData = performance.now();
   const all = (state.status.budgets ?? []).map((b) => b.name);
   choose(all.includes(wanted) ? wanted : all[0] ?? '');
   render();
@@ -114,7 +114,7 @@ function askToken(message) {
   showLink();
 }
 
-// render draws everything from the newest status. A hidden tab waits.
+// render draws everything from the newest status. It skips drawing while the tab is hidden.
 function render() {
   const s = state.status;
   if (!s || document.hidden) return;
@@ -137,14 +137,14 @@ function render() {
   text(byId('plot-title'), `${name(b.title ?? b.name)}: shares and demand`);
   text(byId('plot-note'), `${b.refills ? 'Demand is what nodes ask for to refill their buckets, not the traffic' : 'Demand leaves out most repeats of refused requests'}. Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
   plot.unit = b.unit;
-  plot.most = b.refills ? 3 : Infinity; // a few large calls at once would flatten all lines
+  plot.maxScale = b.refills ? 3 : Infinity; // cap the axis, or a few large calls would flatten all lines
   plot.draw();
-  if (!b.cells) return; // they come with this budget's stream
+  if (!b.cells) return; // per-node figures arrive once this budget's stream is open
   heat.draw(b, s.node);
   flow.draw(byId('flow'), b.loans ?? [], b.unit);
 }
 
-// showVerdict also puts the level in the tab's title.
+// showVerdict draws the summary, and puts its severity in the tab's title.
 function showVerdict() {
   const s = state.status;
   if (!s) return;
@@ -168,9 +168,9 @@ function showLink() {
   const pill = byId('link');
   const lost = byId('lost');
   const signedOut = !byId('login').hidden;
-  const age = performance.now() - state.heard;
-  const stale = state.heard > 0 && age > STALE && !signedOut;
-  const level = signedOut ? 'idle' : stale || (state.problem && !state.heard) ? 'bad' : state.heard ? 'ok' : 'idle';
+  const age = performance.now() - state.lastData;
+  const stale = state.lastData > 0 && age > STALE && !signedOut;
+  const level = signedOut ? 'idle' : stale || (state.problem && !state.lastData) ? 'bad' : state.lastData ? 'ok' : 'idle';
   attr(pill, 'data-level', level);
   text(pill, { idle: signedOut ? 'Signed out' : 'Connecting', ok: 'Live', bad: 'Connection lost' }[level]);
   lost.hidden = level !== 'bad';
@@ -180,7 +180,7 @@ function showLink() {
   }
   document.body.classList.toggle('stale', level === 'bad');
   if (level === 'bad') {
-    const last = state.heard ? `last data ${span(Math.floor(age / 1000) * 1000)} ago` : 'no data yet';
+    const last = state.lastData ? `last data ${span(Math.floor(age / 1000) * 1000)} ago` : 'no data yet';
     text(lost, `Connection lost, ${last}. Trying again.${state.problem ? ` (${state.problem})` : ''}`);
   }
 }

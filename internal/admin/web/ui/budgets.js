@@ -1,4 +1,4 @@
-// The list of budgets: one button each, with the limit against the sums. Of many budgets it
+// The list of budgets: one button each, comparing the limit with the cluster totals. With many budgets it
 // shows a page, with a search by name.
 
 import { byId, el, keyed, text, attr } from './dom.js';
@@ -32,7 +32,7 @@ function showPages({ budgets, matching, offset, listed }) {
   byId('budgets-next').disabled = offset + listed >= matching;
 }
 
-// show draws the list when there is a choice; choose is called with a name.
+// show draws the list if there are several budgets; choose is called with a name.
 export function show({ budgets, summary }, chosen, choose) {
   byId('budget-list').hidden = summary.budgets < 2;
   showPages(summary);
@@ -46,7 +46,7 @@ export function show({ budgets, summary }, chosen, choose) {
       return button;
     },
     (button, b) => {
-      // The track is 1.25 limits long, so that an excess has room to show.
+      // The track is 1.25 limits long, so that usage above the limit is visible.
       const at = (v) => Math.max(0, Math.min(1, v / ((b.adapt?.rate || b.limit) * 1.25 || 1)));
       attr(button, 'aria-pressed', String(b.name === chosen));
       text(button.querySelector('.budget-name'), name(b.title ?? b.name) + (b.shadow ? ' (shadow)' : '') + (b.adapt?.factor < 1 ? ' (lowered)' : ''));

@@ -72,7 +72,7 @@ const SHAPES = {
   idle: 'M8 .8a7.2 7.2 0 1 0 0 14.4A7.2 7.2 0 0 0 8 .8z',
 };
 
-// icon is the sign of a level (ok, warn, bad, idle). Each has its own shape: no
+// icon returns the icon for a severity level (ok, warn, bad, idle). Each has its own shape: no
 // meaning rests on colour alone.
 export function icon(level) {
   return svg('svg', { class: 'icon', viewBox: '0 0 16 16', 'data-level': level, 'aria-hidden': 'true' },

@@ -1,4 +1,4 @@
-// The explanation of one cell: the node's sentences, and its figures as bars.
+// The explanation of one class's share at one node: the text from the API, and its figures as bars.
 
 import { byId, el } from './dom.js';
 import { name, rate } from './format.js';
@@ -28,7 +28,7 @@ function figures(answer, unit) {
 // Explain fills the panel for one cell at a time.
 export class Explain {
   constructor(closed) {
-    this.turn = 0; // counts requests; a late answer to an older one is dropped
+    this.turn = 0; // counts requests; a late response to an older request is dropped
     this.closed = closed;
     byId('explain-close').addEventListener('click', () => this.close());
     document.addEventListener('keydown', (e) => { if (e.key === 'Escape' && !byId('confirm').open) this.close(); });
@@ -53,7 +53,7 @@ export class Explain {
     } catch (error) {
       if (turn === this.turn) body.replaceChildren(el('p', { class: 'error' }, `No explanation: ${error.message}`));
     }
-    // On a narrow screen the words are below the table, maybe out of sight.
+    // On a narrow screen the explanation is below the table, possibly out of sight.
     if (byId('explain').getBoundingClientRect().top > window.innerHeight - 80) byId('explain').scrollIntoView({ block: 'nearest' });
   }
 

@@ -4,7 +4,7 @@
 import { byId, el, keyed, svg, text } from './dom.js';
 import { figure, name, rate, shortRate } from './format.js';
 
-const SIDES = 6; // nodes drawn on each side; the smallest are put together
+const SIDES = 6; // nodes drawn on each side; the smallest are merged into one
 const BANDS = 130; // px for all loans together
 const SLOT = 34; // px a node needs for its two lines of text
 const GAP = 8;
@@ -37,7 +37,7 @@ export function layout(loans) {
   return { lenders, borrowers, bands: [...bands].map(([k, amount]) => ({ from: JSON.parse(k)[0], to: JSON.parse(k)[1], amount })) };
 }
 
-// place gives each node of a side its top, centred in height.
+// place sets the top coordinate of each node on one side, centring them vertically.
 function place(nodes, scale, height) {
   const slots = nodes.map((n) => Math.max(SLOT, n.amount * scale));
   let y = (height - slots.reduce((a, b) => a + b, 0) - GAP * (nodes.length - 1)) / 2;
@@ -52,7 +52,7 @@ function place(nodes, scale, height) {
 const label = (n) => (n.key === REST ? `${n.count} others` : name(n.key));
 
 function sideLabels(nodes, x, anchor, sign, unit, column) {
-  const most = Math.max(4, Math.floor((column - 14) / 8.5)); // letters that fit
+  const most = Math.max(4, Math.floor((column - 14) / 8.5)); // characters that fit
   return nodes.flatMap((n) => {
     const middle = n.top + n.thick / 2;
     const full = label(n);
@@ -79,7 +79,7 @@ export function draw(host, loans, unit) {
     summary: `${loans.length} loans, together ${rate(total, unit)}. The table below lists them.` });
 }
 
-// diagram draws any flows that have the shape of loans, labelled with words.
+// diagram draws any flows with the same fields as loans; words supplies the labels.
 export function diagram(host, loans, unit, words) {
   const total = loans.reduce((t, l) => t + l.amount, 0);
   const { lenders, borrowers, bands } = layout(loans);
@@ -118,12 +118,12 @@ function drawBands(lenders, borrowers, bands, left, right, scale, unit, verb) {
     borrowers[b.j].used += b.thick;
   }
   const bend = (right - left) * 0.45;
-  const taken = []; // the heights of the labels so far
+  const taken = []; // y positions of the labels placed so far
   return ordered.sort((p, q) => q.thick - p.thick).flatMap((b) => {
     const d = `M${left} ${b.y0}C${left + bend} ${b.y0} ${right - bend} ${b.y1} ${right} ${b.y1}`;
     const words = `${label(lenders[b.i])} ${verb} ${label(borrowers[b.j])} ${rate(b.amount, unit)}`;
     const out = [svg('path', { class: 'flow-band', d, 'stroke-width': b.thick }, svg('title', {}, words))];
-    // A third of the way over, bands that end together are still apart. Where bands cross there,
+    // Labels go a third of the way across, where bands with the same end are still apart. If bands cross there,
     // only the thickest has a label.
     const y = b.y0 + (b.y1 - b.y0) * 0.216 + 4;
     if (b.thick >= LINE && ordered.length <= 8 && taken.every((other) => Math.abs(other - y) >= LINE)) {

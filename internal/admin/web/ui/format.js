@@ -1,4 +1,4 @@
-// Figures as people read them. Pure functions.
+// Formatting of numbers, rates and names. Pure functions.
 
 const MINUS = '\u2212';
 const NBSP = '\u00a0';
@@ -44,7 +44,7 @@ export const perPeriod = (n, unit) => n * periodOf(unit).seconds;
 // figure writes a rate in three digits, without its unit.
 export const figure = (n, unit) => short(perPeriod(n, unit));
 
-// rate writes a rate with its unit, to the unit: 20,000/s, 5.20 MB/s.
+// rate writes a rate unabbreviated, with its unit: 20,000/s, 5.20 MB/s.
 export function rate(n, unit) {
   return isBytes(unit) ? shortRate(n, unit) : grouped(perPeriod(n, unit)) + unit;
 }
@@ -56,7 +56,7 @@ export function shortRate(n, unit) {
   return isBytes(unit) ? digits + NBSP + prefix + unit : digits + prefix + periodOf(unit).per;
 }
 
-// axisTitle is what the vertical axis of a plot counts.
+// axisTitle returns the title of a plot's vertical axis.
 export const axisTitle = (unit) => `${isBytes(unit) ? 'bytes' : unit.split('/')[0]} per ${periodOf(unit).word}`.trim();
 
 // span writes a length of time in milliseconds: 240 ms, 3.2 s, 4 min, 3 h 20 min, 5 d 3 h.

@@ -18,7 +18,7 @@ const value = (location, metric, k) => location[metric]?.[k] ?? 0;
 const sum = (location, metric) => (location[metric] ?? []).reduce((a, b) => a + b, 0);
 
 // heat maps a figure to 0..1 by its square root: a flood in one cell must not
-// wash out all others.
+// make all other cells look the same.
 export const heat = (v, max) => (max > 0 && v > 0 ? Math.sqrt(Math.min(1, v / max)) : 0);
 
 // paint sets a cell's colour: pale to strong up to TURN, then strong to deep. The text

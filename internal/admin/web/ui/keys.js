@@ -1,5 +1,5 @@
 // The most refused keys of each key limit. They are not part of the status, because the node has
-// to ask all others, so they are fetched while the page is visible.
+// to query all its peers, so they are fetched while the page is visible.
 
 import { byId, el, keyed, text } from './dom.js';
 import { grouped, name, names } from './format.js';

@@ -4,7 +4,7 @@
 import { byId, el, keyed, setIcon, text, attr } from './dom.js';
 import { name, span } from './format.js';
 
-// state is a member's level and the words for it.
+// state returns a member's severity level and label.
 export function state(m) {
   const words = name(m.note ?? (m.live ? 'live' : 'not live'), 200);
   if (m.refused) return { level: 'bad', words };

@@ -1,4 +1,4 @@
-// This node: what it enforces for the chosen budget, and how it is doing.
+// This node: what it enforces for the chosen budget, and its health.
 
 import { byId, el, keyed, text, attr } from './dom.js';
 import { figure, grouped, name, rate, shortRate, span } from './format.js';
@@ -23,7 +23,7 @@ export function show(status, b) {
   keyed(byId('node-facts'), facts, (f) => f[0], (f) => el('div', {}, el('dt', {}, f[0]), el('dd')), (div, f) => text(div.lastElementChild, f[1]));
 }
 
-// differs describes how this node's file differs from the epoch.
+// differs describes how this node's file differs from the cluster's configuration.
 function differs(words) {
   if (!words.length) return 'matches the cluster';
   return `differs from the cluster: ${name(words.slice(0, 3).join('; '), 300)}${words.length > 3 ? `; and ${words.length - 3} more` : ''}`;

@@ -1,10 +1,10 @@
-// Problems that need an operator, as the node words them: alarms, a refused file, idle
+// Problems that need an operator, with the text from the node: alarms, a rejected file, idle
 // capacity.
 
 import { byId, el, keyed, setIcon, text, attr } from './dom.js';
 import { name } from './format.js';
 
-const LONGEST = 2000; // characters of one line
+const LONGEST = 2000; // maximum characters in one line
 
 // show lists the notices of the node and of budget b, which may be missing.
 export function show(status, b) {

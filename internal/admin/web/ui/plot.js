@@ -5,7 +5,7 @@ import { el, svg, text, tip } from './dom.js';
 import { axisTitle, perPeriod, rate, ticks, trim } from './format.js';
 
 const KEEP = 310_000; // ms of samples kept
-const GAP = 2_500; // ms between samples that break a line
+const GAP = 2_500; // ms; a longer gap between samples breaks the line
 const PAD = { left: 46, right: 10, top: 28, bottom: 26 };
 
 export const SERIES = [
@@ -64,7 +64,7 @@ function ago(ms, span) {
   return span > 60_000 ? `\u2212${ms / 60_000} min` : `\u2212${ms / 1000} s`;
 }
 
-// Plot draws into host and legend. Set unit, samples, span, fit and most, then draw.
+// Plot draws into host and legend. Set unit, samples, span, fit and maxScale, then draw.
 export class Plot {
   constructor(host, legend) {
     this.host = host;
@@ -72,7 +72,7 @@ export class Plot {
     this.unit = '/s';
     this.span = 300_000;
     this.fit = false; // true: scale to the limit and cut demand off
-    this.most = Infinity; // limits; demand above that is cut off in any case
+    this.maxScale = Infinity; // in multiples of the limit; higher demand is always clipped
     this.cursor = null; // index among the points drawn
     this.values = {};
     legend.replaceChildren(...SERIES.map(({ key, label }) => {
@@ -96,7 +96,7 @@ export class Plot {
   }
 
   leave() {
-    if (this.cursor !== null) tip(null); // a tip of something else may be up
+    if (this.cursor !== null) tip(null); // another element's tooltip may be showing
     this.cursor = null;
     this.mark();
   }
@@ -121,7 +121,7 @@ export class Plot {
     const first = points.findIndex((p) => p.t >= now - this.span);
     this.shown = points.slice(Math.max(0, first));
     const limit = points.at(-1)?.limit ?? 0;
-    const highest = this.shown.reduce((m, p) => Math.max(m, p.limit, p.share, Math.min(p.demand, this.most * p.limit)), limit);
+    const highest = this.shown.reduce((m, p) => Math.max(m, p.limit, p.share, Math.min(p.demand, this.maxScale * p.limit)), limit);
     const marks = ticks(perPeriod(this.fit ? limit * 1.1 : highest * 1.02, this.unit), 4).map((v) => v / perPeriod(1, this.unit));
     const top = this.fit ? limit * 1.2 || 1 : marks.at(-1);
     const inner = { w: width - PAD.left - PAD.right, h: height - PAD.top - PAD.bottom };
@@ -154,7 +154,7 @@ export class Plot {
     }
     const step = this.span > 60_000 ? 60_000 : 15_000;
     const bottom = PAD.top + inner.h;
-    const each = step * (inner.w < 400 && this.span / step > 4 ? 2 : 1); // room for the words
+    const each = step * (inner.w < 400 && this.span / step > 4 ? 2 : 1); // leave space for the labels
     for (let ms = 0; ms <= this.span; ms += each) {
       const x = PAD.left + inner.w * (1 - ms / this.span);
       const anchor = ms === 0 ? 'end' : ms === this.span ? 'start' : 'middle';

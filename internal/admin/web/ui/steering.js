@@ -6,7 +6,7 @@ import { diagram } from './flow.js';
 import { get } from './stream.js';
 
 const EVERY = 1000; // ms between two requests; the event stream leaves out the flows
-const THIN = 0.01; // of a node's requests; less than that only measures a route
+const THIN = 0.01; // fraction of a node's requests; less traffic only probes a route
 const COLUMNS = ['Load', 'Capacity', 'Used', 'Price', 'Latency from here', 'Weight here'];
 const WORDS = { from: 'nodes', to: 'backends', verb: 'sends', signs: ['', ''] };
 
@@ -20,7 +20,7 @@ export async function show(status) {
   byId('steering').hidden = !status.steering;
   if (!status.steering || performance.now() < due) return;
   due = Infinity;
-  const view = await get('v1/steering').catch(() => null); // the page reports a lost node already
+  const view = await get('v1/steering').catch(() => null); // app.js already reports a lost connection
   due = performance.now() + EVERY;
   if (!view) return;
   // A new panel joins the page first, because the diagram needs its width.

@@ -1,4 +1,4 @@
-// Talking to the node. Server-sent events are read through fetch, because an
+// The client of the admin API. Server-sent events are read through fetch, because an
 // EventSource cannot send the token in a header, and a token in an address ends
 // up in logs.
 
@@ -22,7 +22,7 @@ export class Refused extends Error {
 
 // Paths are relative and cookies are sent: the page may be under any path of a proxy,
 // behind its login.
-async function ask(path, options = {}) {
+async function request(path, options = {}) {
   const headers = {};
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
   const response = await fetch(path, { ...options, headers, cache: 'no-store', credentials: 'same-origin' });
@@ -31,7 +31,7 @@ async function ask(path, options = {}) {
   try {
     message = (await response.json()).error || message;
   } catch {
-    // Not our JSON: a proxy in between, perhaps. The status says enough.
+    // The body is not JSON and may come from a proxy, so report only the HTTP status.
   }
   throw new Refused(response.status, message);
 }
@@ -39,13 +39,13 @@ async function ask(path, options = {}) {
 // get fetches JSON, giving up after TIMEOUT.
 export async function get(path, query = {}) {
   const search = new URLSearchParams(query).toString();
-  const response = await ask(search ? `${path}?${search}` : path, { signal: AbortSignal.timeout(TIMEOUT) });
+  const response = await request(search ? `${path}?${search}` : path, { signal: AbortSignal.timeout(TIMEOUT) });
   return response.json();
 }
 
 // post sends an empty POST and fetches JSON.
 export async function post(path) {
-  return (await ask(path, { method: 'POST', signal: AbortSignal.timeout(TIMEOUT) })).json();
+  return (await request(path, { method: 'POST', signal: AbortSignal.timeout(TIMEOUT) })).json();
 }
 
 // parser returns a function that takes pieces of an event stream and calls
@@ -75,7 +75,7 @@ const WAITS = [500, 1000, 2000, 4000]; // ms before a new attempt; the last valu
 export class Stream {
   constructor(handlers) {
     this.handlers = handlers;
-    this.run = 0; // counts opens; an older run stops by itself
+    this.run = 0; // incremented by open; a reader with an older number stops
   }
 
   // open starts over, asking for a page and the details of one budget.
@@ -113,7 +113,7 @@ export class Stream {
     this.abort = abort;
     let watchdog = setTimeout(() => abort.abort(), SILENCE);
     try {
-      const response = await ask(`v1/events?${new URLSearchParams(query)}`, { signal: abort.signal });
+      const response = await request(`v1/events?${new URLSearchParams(query)}`, { signal: abort.signal });
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       const feed = parser((event) => this.emit(event));
       for (;;) {

@@ -4,10 +4,10 @@
 import { byId, el, keyed, setIcon, text, attr } from './dom.js';
 import { grouped, name, names, perPeriod, rate } from './format.js';
 
-// some writes the budgets that a summary counts.
+// some lists the first budgets of a summary entry, and how many more there are.
 const some = ({ count, names: first }, most) => names(first.slice(0, most)) + (count > most ? ` and ${count - most} more` : '');
 
-// The node's sum does not depend on the ages of its data, so one excess is enough.
+// The node's sum of shares is not distorted by stale data, so a single sample over the limit is a violation.
 function judgeBudgets({ budgets, summary, epoch, keys }) {
   const limits = (keys?.limits ?? []).map((l) => l.name);
   if (!summary.budgets && limits.length) {
@@ -64,7 +64,7 @@ function judgeNode(status) {
 const REFUSING = 0.01;
 const refusing = (b) => b.refuses_more || (perPeriod(b.sum_refused, b.unit) >= 0.01 && b.sum_refused > REFUSING * (b.sum_admitted + b.sum_refused));
 
-// traffic says what becomes of the requests of budget b.
+// traffic describes how many of budget b's requests are admitted and refused.
 function traffic(b, several) {
   const of = (n) => rate(n, b.unit);
   const refused = of(b.sum_refused) + (b.refuses_more ? ' or more' : '');
@@ -99,16 +99,16 @@ export function judge(status, b) {
   const level = all.reduce((worst, t) => (RANK[t.level] > RANK[worst] ? t.level : worst), 'ok');
   const wrong = all.slice(1).filter((t) => RANK[t.level] >= RANK.warn).map((t) => t.title.replace(/^This node is/, 'this node is'));
   const say = tiles[0].title + (wrong.length ? `${exceeded || status.summary.lowered.count ? ';' : ', but'} ${wrong.join(', ')}` : '');
-  // A broken budget goes before everything else.
+  // An exceeded budget takes precedence over every other headline.
   return { level, line: b && !exceeded ? traffic(b, status.summary.budgets > 1) : tiles[0].title, say, tiles };
 }
 
-// outdated marks a judgement as stale after the connection was lost.
+// outdated marks judge's result as stale after the connection was lost.
 export function outdated(judged) {
   return { ...judged, level: 'idle', line: `Last known: ${judged.line}`, say: 'Connection lost' };
 }
 
-// show draws a judgement.
+// show draws judge's result.
 export function show({ level, line, say, tiles }) {
   text(byId('say'), say);
   const node = byId('verdict-line');
