@@ -38,6 +38,6 @@ func (c *Clock) When(t, reading int64) int64 {
 	return t
 }
 
-// Rho returns the greatest deviation of a clock's rate, in ppm, that a margin of eps ppm
-// covers: 1+eps >= (1+rho)/(1-rho). See rule "drift-margin".
+// Rho returns the maximum clock drift, in ppm, that a lease safety margin of eps ppm can absorb:
+// the largest rho with 1+eps >= (1+rho)/(1-rho). See rule "drift-margin".
 func Rho(eps int64) int64 { return eps * 1_000_000 / (2_000_000 + eps) }

@@ -59,7 +59,8 @@ func wholeTaskRule(ahead int64) drfRule {
 	}
 }
 
-// percentOf returns a task that needs between low and high percent of each of t's resources.
+// percentOf returns a random task whose need for each resource is between low and high percent of
+// that of t.
 func percentOf(r *rand.Rand, t task, low, high int64) task {
 	for i := range t {
 		t[i] = (low*t[i] + r.Int64N((high-low)*t[i])) / 100

@@ -18,7 +18,7 @@ func TestAdaptationIsReportedButDoesNotAffectTheVerdict(t *testing.T) {
 	}
 	polled, _, _ := w.summary()
 	e.watched[last].FirstHalf, e.watched[last].SharesLast = polled[last].FirstHalf, 480
-	for i := range e.load.Streams { // as if the nodes had overreacted
+	for i := range e.load.Streams { // simulate nodes that reduced their rate too far
 		c := &e.load.Streams[i].Cells[last]
 		c.Admitted, c.Refused = 0, c.Offered
 	}

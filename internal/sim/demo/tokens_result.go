@@ -46,7 +46,7 @@ func (r *GatewayResult) refused(team string, pause time.Duration) {
 	r.Teams[team] = t
 }
 
-// Tokens returns what all teams used.
+// Tokens returns the total number of tokens that all teams used.
 func (r *GatewayResult) Tokens() (sum int64) {
 	for _, t := range r.Teams {
 		sum += t.Tokens
@@ -80,7 +80,7 @@ func (c *Comparison) Claims(label string) []report.Claim {
 	}
 }
 
-// Table has a line for each team.
+// Table formats the comparison as a text table with one row per team.
 func (c *Comparison) Table() string {
 	table := report.Table{{"team", "calls", "tokens", "429s", "mean wait", "without " + GreedyTeam}}
 	for _, name := range slices.Sorted(maps.Keys(c.With.Teams)) {

@@ -8,7 +8,7 @@ import (
 
 // A run that misses one of these thresholds is void, meaning inconclusive.
 const (
-	minFlood         = 1.2  // requests decided during a flood, relative to the limit
+	minFlood         = 1.2  // minimum requests decided during a flood, as a multiple of the limit
 	minAdmitted      = 0.8  // requests admitted relative to the ideal limiter, with all nodes up
 	maxLate          = 0.10 // fraction of requests sent later than lateAfter
 	lateAfter        = 100 * time.Millisecond

@@ -9,7 +9,7 @@ const (
 	stateArrival              // the state from a push/pull exchange reaches a host
 	timerWakeup               // the timer of a host's loop fires
 	requestGroup              // a group of requests reaches a host
-	// Custom is the first kind that is free for [World.At].
+	// Custom is the first Kind value that callers of [World.At] may use for their own events.
 	Custom
 )
 

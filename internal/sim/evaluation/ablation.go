@@ -42,7 +42,7 @@ func Ablations() []Method {
 	return append(all, estimates()...)
 }
 
-// estimates are the variants that forecast demand.
+// estimates returns the variants of Subak's rule that allocate by a forecast of demand.
 func estimates() (all []Method) {
 	add := func(name, title, text string, by estimator) {
 		all = append(all, product(name, title, text, nil, by))

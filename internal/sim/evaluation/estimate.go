@@ -39,7 +39,8 @@ func toward(from, to allocator.Rate, num, den int64) allocator.Rate {
 	return from - allocator.Rate(muldiv(from-to, num, den))
 }
 
-// hysteresis keeps its estimate until demand has risen by up or fallen by down, in ppm.
+// hysteresis returns an estimator that keeps its estimate until demand has risen by more than up or
+// fallen by more than down, both in ppm of the estimate.
 func hysteresis(up, down int64) estimator {
 	return func(p *history, dst []allocator.Rate) {
 		for c, d := range dst {

@@ -30,7 +30,7 @@ func Mark(kept bool) string {
 	return "BROKEN"
 }
 
-// Claims returns a line for each claim.
+// Claims formats the claims as a text table with one row per claim.
 func Claims(claims []Claim) string {
 	var t Table
 	for _, c := range claims {
@@ -39,8 +39,8 @@ func Claims(claims []Claim) string {
 	return t.Text("  ", 1, 2, 3)
 }
 
-// Conclude writes the claims and the verdict of the named command, and reports whether
-// all claims were kept.
+// Conclude writes the claims and the overall verdict of the named command, and reports whether all
+// claims held.
 func Conclude(w io.Writer, name string, claims []Claim) bool {
 	kept, verdict := len(claims), "ok"
 	for _, c := range claims {

@@ -101,7 +101,7 @@ func backendAt(place string, capacity float64) Backend {
 	return Backend{place, place, steer.Backend{Capacity: capacity, Base: DefaultService, Queue: steer.DefaultQueue}}
 }
 
-// Capacity is the sum over the backends.
+// Capacity returns the total capacity of the backends, in requests/s.
 func (n *Network) Capacity() (sum float64) {
 	for _, b := range n.Backends {
 		sum += b.Capacity
@@ -109,7 +109,7 @@ func (n *Network) Capacity() (sum float64) {
 	return sum
 }
 
-// Demand is the sum over the locations.
+// Demand returns the total demand of the locations, in requests/s.
 func (n *Network) Demand() (sum float64) {
 	for _, l := range n.Locations {
 		sum += l.Demand

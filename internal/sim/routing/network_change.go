@@ -12,7 +12,7 @@ import (
 // Change is a what-if change to a network, in the syntax of the command-line flags. The zero value
 // changes nothing.
 type Change struct {
-	Capacity []string // fra=50%, or gru=4000/s for a new backend at that place
+	Capacity []string // for example fra=50%, or gru=4000/s for a new backend at that place
 	Demand   []string // ams=300%, ams=900/s, all=+20%
 	RTT      []string // ams:fra=80ms
 	Without  []string // backends

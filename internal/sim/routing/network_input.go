@@ -20,7 +20,7 @@ type Input struct {
 	Topology, Latencies string
 	// Backends is a file, or a list such as fra=4000/s,iad=6000/s.
 	Backends string
-	// Demand is the total, as a rate or a percentage of the capacity.
+	// Demand is the total demand, as a rate or as a percentage of the backends' capacity.
 	Demand string
 }
 
