@@ -61,7 +61,7 @@ var keyRemedies = []struct {
 
 func (g keyAudit) audit(ctx context.Context, maxGain float64) (Class, error) {
 	c := Class{Class: g.limit.Name, Unit: cmp.Or(g.limit.Unit, string(config.Requests))}
-	c.Notes = append(c.Notes, fmt.Sprintf("The audit plays %v.", g.limit.Default.Amounts[0]))
+	c.Notes = append(c.Notes, fmt.Sprintf("The audit tests the limit %v.", g.limit.Default.Amounts[0]))
 	if !g.open && g.limit.KeyIsSecret() {
 		c.Notes = append(c.Notes, "The audit assumes that your proxy authenticates clients and sets their key.")
 	}

@@ -51,7 +51,7 @@ func TestEverySchemeHasItsKnownGain(t *testing.T) {
 		delete(ranges, name)
 	}
 	if len(ranges) > 0 {
-		t.Errorf("not played: %v", ranges)
+		t.Errorf("not run: %v", ranges)
 	}
 }
 

@@ -7,7 +7,7 @@
 // the limiters that it checks. A window includes both of its ends.
 //
 // If B changes ([Config.Changes]), B*w is its integral over the window, and B*burst uses the
-// limit at the start of the window. At the instant of a change the smaller limit applies,
+// limit at the start of the window. At the exact time of a change the smaller limit applies,
 // because raising a limit adds no tokens at once and lowering it clamps them.
 //
 // A Checker takes admissions in time order and keeps only those within the longest window. It

@@ -16,7 +16,7 @@ type limits struct {
 
 func (c *Config) validateChanges() error {
 	if len(c.Changes) > 0 && c.Grain > 0 {
-		return fmt.Errorf("%w: changes of the limit are judged exactly, without a grain", ErrConfig)
+		return fmt.Errorf("%w: changes of the limit are checked exactly, without a grain", ErrConfig)
 	}
 	for i, ch := range c.Changes {
 		if ch.Limit < 0 {

@@ -78,7 +78,7 @@ func (r Row) Claims(c Simulation) []report.Claim {
 	violation := cmp.Or(r.Subak.Violation, r.Static.Violation)
 	claims := []report.Claim{
 		report.AtMost(about+"enforced above the budget, %", max(r.Subak.Over, r.Static.Over), 0),
-		{Claim: about + "no checker objects", Measured: violation, Kept: violation == ""},
+		{Claim: about + "no invariant is violated", Measured: violation, Kept: violation == ""},
 	}
 	if c.Cycle < minCycleForClaims || c.InsurancePPM < minInsuranceForClaims {
 		return claims

@@ -63,8 +63,8 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 	}{
 		{"above the budget", true, func(r *Row) { r.Subak.Over = 0.1 }},
 		{"above the budget", true, func(r *Row) { r.Static.Over = 0.1 }},
-		{"no checker objects", true, func(r *Row) { r.Subak.Violation = "budget at 1s" }},
-		{"no checker objects", true, func(r *Row) { r.Static.Violation = "budget at 1s" }},
+		{"no invariant is violated", true, func(r *Row) { r.Subak.Violation = "budget at 1s" }},
+		{"no invariant is violated", true, func(r *Row) { r.Static.Violation = "budget at 1s" }},
 		{"high class served", false, func(r *Row) { r.Subak.High = 79.9 }},
 		{"idle beyond", false, func(r *Row) { r.Subak.Idle = 9.1 }},
 	} {

@@ -134,7 +134,7 @@ func (c Simulation) validate() error {
 	case c.Cycle < requestInterval || c.Cycle > time.Hour:
 		return fmt.Errorf("cycle %s: use %s to 1h", c.Cycle, requestInterval)
 	case c.Cycles < 1 || c.First < 0:
-		return fmt.Errorf("%d cycles from cycle %d: play at least 1, from cycle 0 or later", c.Cycles, c.First)
+		return fmt.Errorf("%d cycles from cycle %d: run at least 1, from cycle 0 or later", c.Cycles, c.First)
 	case c.InsurancePPM < 0 || c.InsurancePPM > 1_000_000:
 		return fmt.Errorf("insurance above 1000000 or below 0 ppm: %d", c.InsurancePPM)
 	case c.Limit > 1_000_000:

@@ -285,7 +285,7 @@ func (r *ChangesResult) check(l load.Report) {
 			r.Broken = append(r.Broken, fmt.Sprintf("%s: service fell to %s, at least %s was expected", s.Name, perSecond(s.Least), perSecond(s.Floor)))
 		}
 		if s.Errors > 0 {
-			r.Broken = append(r.Broken, fmt.Sprintf("%s: %d requests to live nodes had no answer", s.Name, s.Errors))
+			r.Broken = append(r.Broken, fmt.Sprintf("%s: %d requests to live nodes got no response", s.Name, s.Errors))
 		}
 	}
 	switch {
@@ -335,7 +335,7 @@ took   the time until the change was in force at every node
 peak   the most requests at the origin in any second / the bound
 bound  limit * (1s + burst + %s spread) + 12; during a change, the larger limit counts
 least  the lowest rate at the origin in any half second
-lost   requests to running nodes that got no answer
+lost   requests to running nodes that got no response
 %s`, t.Text("", 1), short(r.Spread), problems(r.Broken, r.Void))
 }
 

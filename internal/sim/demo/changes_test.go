@@ -64,7 +64,7 @@ func TestEachFailureOfAChangeIsReported(t *testing.T) {
 		"late ones count not":    {func(r *ChangesResult, _ *load.Report) { r.Steps[1].UnderWay[1].Peak = 1 << 20 }, "changes kept"},
 		"service interrupted":    {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least = 699 }, "BROKEN: join: service fell to 699/s, at least 700/s was expected"},
 		"the generator stalls":   {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least, r.Steps[4].Late = 300, 9 }, "no verdict: join: service fell to 300/s while"},
-		"a request lost":         {func(r *ChangesResult, _ *load.Report) { r.Steps[5].Errors = 1 }, "BROKEN: remove: 1 requests to live nodes had no answer"},
+		"a request lost":         {func(r *ChangesResult, _ *load.Report) { r.Steps[5].Errors = 1 }, "BROKEN: remove: 1 requests to live nodes got no response"},
 		"nobody watched":         {func(r *ChangesResult, _ *load.Report) { r.Steps[2].Settled = nil }, "BROKEN: restore: the origin did not watch all of it"},
 		"two things":             {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least, r.Steps[5].Errors = 0, 7 }, "BROKEN: join: service fell to 0/s"},
 		"the generator is late":  {func(_ *ChangesResult, l *load.Report) { l.Streams[0].Cells[0].Late = 500 }, "no verdict: the generator was late"},
@@ -100,7 +100,7 @@ func TestTheChangesEndInTimeAndSayWhatIsInForce(t *testing.T) {
 			limit = s.edit.Limit
 		}
 		if s.limit != limit {
-			t.Errorf("%s: judged by a limit of %d, in force is %d", s.name, s.limit, limit)
+			t.Errorf("%s: checked against a limit of %d, in force is %d", s.name, s.limit, limit)
 		}
 	}
 	if length > time.Minute {

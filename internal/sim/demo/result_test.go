@@ -151,7 +151,7 @@ func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 		{"someone else answered", func(_ *plan, e *evidence) {
 			e.origin.Phases[1].Arrivals[0] -= 1
 		}, "", "reached the origin"},
-		{"the origin forgot", func(_ *plan, e *evidence) { e.origin.Dropped = 3 }, "", "no room for 3"},
+		{"the origin dropped arrivals", func(_ *plan, e *evidence) { e.origin.Dropped = 3 }, "", "could not record 3"},
 		{"nobody could be asked", func(_ *plan, e *evidence) { e.watched[0].PollsFull = 9 }, "", "calm: only 9 of 20 polls"},
 		{"the origin missed a phase", func(_ *plan, e *evidence) {
 			e.origin.Phases[4].Arrivals[0] += e.origin.Phases[5].Arrivals[0]

@@ -152,7 +152,7 @@ func (w *watcher) liveView(phase int, end time.Duration) liveView {
 		case n.down:
 			ns.state = "killed"
 		case !n.up:
-			ns.state = "no answer"
+			ns.state = "no response"
 		case !n.status.Ready:
 			ns.state = "not ready: " + n.status.Reason
 		}

@@ -54,7 +54,7 @@ func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(
 		}
 		full := planFor(maxLimit, opt.Scale)
 		if opt.Limit, runs = fittingLimit(&full, m.Rate), maxRuns; opt.Limit < maxLimit {
-			ui.Say("this machine carries %s bare requests/s at the moment, so the demo plays at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/maxLimit)
+			ui.Say("this machine handles %s plain HTTP requests/s at the moment, so the demo runs at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/maxLimit)
 		}
 	}
 	for ; ; opt.Limit = max(minLimit, opt.Limit/2) {
@@ -72,6 +72,6 @@ func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(
 		if c.close(); err != nil {
 			return nil, err
 		}
-		ui.Say("\nthis run proves nothing (%s), so the demo plays again\n", void[0])
+		ui.Say("\nthis run is inconclusive (%s), so the demo runs again\n", void[0])
 	}
 }

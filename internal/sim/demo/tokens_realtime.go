@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-var errWorkloadDone = errors.New("the scene is over")
+var errWorkloadDone = errors.New("the workload has ended")
 
 // Deployment is a set of running gateways configured with [WorkloadPolicy], and the provider
 // account behind them.
@@ -92,7 +92,7 @@ func (p *realTimeRun) try(ctx context.Context, c *caller, next call) (pause time
 		pause = c.pause(time.Duration(max(seconds, 1)) * time.Second)
 		p.result.refused(c.team, pause)
 	default:
-		err = fmt.Errorf("the gateway answered %s", res.Status)
+		err = fmt.Errorf("the gateway responded with %s", res.Status)
 	}
 	p.mu.Unlock()
 	_, cut := io.Copy(io.Discard, res.Body)

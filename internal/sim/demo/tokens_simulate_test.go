@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	length = flag.Duration("length", 20*time.Minute, "virtual time of each story")
-	seeds  = flag.Uint64("seeds", 1, "how many seeds to play")
+	length = flag.Duration("length", 20*time.Minute, "virtual time of each scenario")
+	seeds  = flag.Uint64("seeds", 1, "how many seeds to run")
 )
 
 func TestTeamsShareOneKeyBesideAGreedyOne(t *testing.T) {

@@ -26,10 +26,10 @@ func voidReasons(r *Result, p *plan, e evidence) []string {
 	}
 	why = append(why, tooBusy(r.Late+r.Overflow, r.Offered, r.Spread)...)
 	if r.Arrived < r.Admitted {
-		because("%s requests were answered as admitted, but only %s reached the origin", comma(int(r.Admitted)), comma(int(r.Arrived)))
+		because("%s requests were reported as admitted, but only %s reached the origin", comma(int(r.Admitted)), comma(int(r.Arrived)))
 	}
 	if n := e.origin.Dropped + e.origin.Evicted; n > 0 {
-		because("the origin had no room for %d arrivals", n)
+		because("the origin could not record %d arrivals", n)
 	}
 	if r.BackAfter == 0 && slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.start >= 0 }) {
 		because("the killed node was never ready again")

@@ -122,7 +122,7 @@ func TestANodeThatDoesNotAnswerIsNotUp(t *testing.T) {
 	w := newWatcher(&p, []statusClient{fakeNode{status: *statusWith(1, 10, 5)}, fakeNode{err: errors.New("gone")}}, nil, time.Now())
 	w.pollOnce(t.Context())
 	s := w.liveView(1, time.Second)
-	if s.nodes[0].state != "" || s.nodes[1].state != "no answer" || s.shares != 10 || w.polls[0].complete {
-		t.Errorf("scene %+v", s)
+	if s.nodes[0].state != "" || s.nodes[1].state != "no response" || s.shares != 10 || w.polls[0].complete {
+		t.Errorf("view %+v", s)
 	}
 }

@@ -49,14 +49,14 @@ func estimates() (all []Method) {
 	}
 	for _, percent := range []int64{2, 5, 10} {
 		ppm := percent * allocator.Whole / 100
-		add(fmt.Sprintf("hysteresis%d", percent), fmt.Sprintf("hysteresis %d %%", percent), "demand that moved by less is not heard", hysteresis(ppm, ppm))
+		add(fmt.Sprintf("hysteresis%d", percent), fmt.Sprintf("hysteresis %d %%", percent), "smaller changes of demand are ignored", hysteresis(ppm, ppm))
 	}
 	add("hysteresis-down10", "hysteresis 10 %, downward only", "raised at once, lowered by more than a tenth only", hysteresis(0, allocator.Whole/10))
 	for _, cycles := range []int{2, 4, longestWindow} {
 		add(fmt.Sprintf("window%d", cycles), fmt.Sprintf("most of %d cycles", cycles), "peak-hold", window(cycles))
 	}
 	for _, part := range []int64{2, 4} {
-		add(fmt.Sprintf("smooth%d", part), fmt.Sprintf("smoothed, 1/%d a cycle", part), "an average that forgets", smooth(part, part))
+		add(fmt.Sprintf("smooth%d", part), fmt.Sprintf("smoothed, 1/%d a cycle", part), "an exponential moving average", smooth(part, part))
 		add(fmt.Sprintf("slow-down%d", part), fmt.Sprintf("raised at once, lowered by 1/%d", part), "asymmetric smoothing", smooth(1, part))
 	}
 	add("trend50", "trend, half a step on", "goes on by half of the last step", trend)

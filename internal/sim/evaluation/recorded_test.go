@@ -126,7 +126,7 @@ func FuzzReadCSV(f *testing.F) {
 		}
 		demands, legits := cyclesOf(r.Replay)
 		if len(demands) != r.Cycles() || len(demands) == 0 {
-			t.Fatalf("%d cycles played of %d", len(demands), r.Cycles())
+			t.Fatalf("%d cycles replayed of %d", len(demands), r.Cycles())
 		}
 		for i := range demands {
 			for n, l := range legits[i] {

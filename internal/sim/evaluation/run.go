@@ -85,7 +85,7 @@ func Worst(r *Result) float64    { return float64(r.Worst) / 10_000 }
 // method and lag, whatever the number of workers.
 func Run(ctx context.Context, p *Plan) ([]Row, error) {
 	if len(p.Cases) == 0 || len(p.Methods) == 0 || len(p.Lags) == 0 || len(p.Seeds) == 0 {
-		return nil, errors.New("nothing to play: a plan needs cases, methods, lags and seeds")
+		return nil, errors.New("nothing to run: a plan needs cases, methods, lags and seeds")
 	}
 	rows := make([]Row, 0, len(p.Cases)*len(p.Methods)*len(p.Lags))
 	for i := range p.Cases {

@@ -151,7 +151,7 @@ func TestAnArrivalBelongsToThePhaseItWasDueIn(t *testing.T) {
 	}, func(w http.ResponseWriter, _ *http.Request) { time.Sleep(1500 * time.Millisecond) })
 	checkSum(t, r)
 	if one, two := r.Streams[0].Cells[0], r.Streams[0].Cells[1]; one.Admitted != one.Offered || one.Offered == 0 || two.Offered != 0 || two.Admitted != 0 {
-		t.Errorf("phases %+v and %+v: the answers left the phase of their arrival", one, two)
+		t.Errorf("phases %+v and %+v: responses were counted outside the phase of their arrival", one, two)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestOverLoopbackEveryAnswerIsCountedByItsKind(t *testing.T) {
 	var clients sync.Map
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if stamp, err := strconv.ParseInt(r.Header.Get(StampHeader), 10, 64); err != nil || stamp > Monotonic() {
-			t.Errorf("stamp %q is not a past instant", r.Header.Get(StampHeader))
+			t.Errorf("stamp %q is not in the past", r.Header.Get(StampHeader))
 		}
 		clients.Store(r.Header.Get("X-Forwarded-For"), true)
 		n, _ := strconv.Atoi(strings.TrimPrefix(r.URL.Path, "/"))

@@ -164,7 +164,7 @@ func TestOneRequestDecidesWhetherTheBoundHolds(t *testing.T) {
 		}
 	}
 	if _, err := o.Check(Expectation{Limit: -1}); err == nil {
-		t.Error("a negative limit is judged by")
+		t.Error("a negative limit was accepted")
 	}
 }
 
@@ -189,7 +189,7 @@ func TestEachWindowIsCheckedAgainstTheLimitInForce(t *testing.T) {
 	}
 	for _, expected := range []Expectation{{Changes: []Change{{At: 2}, {At: 1}}}, {Changes: []Change{{Limit: -1}}}} {
 		if _, err := o.Check(expected); err == nil {
-			t.Errorf("%+v is judged by", expected)
+			t.Errorf("%+v was accepted", expected)
 		}
 	}
 }

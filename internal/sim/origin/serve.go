@@ -84,7 +84,7 @@ func Serve(ctx context.Context, host string, out io.Writer, in io.Reader) error 
 		}()
 	}
 	if err := json.NewEncoder(out).Encode(Addresses{data.Addr().String(), control.Addr().String()}); err != nil {
-		return fmt.Errorf("origin: tell the addresses: %w", err)
+		return fmt.Errorf("origin: write the addresses: %w", err)
 	}
 	return ServeAll(ctx, map[net.Listener]http.Handler{data: o, control: o.Control()})
 }

@@ -134,7 +134,7 @@ func TestAwaitReadyTimesOutAndNamesTheMissingNodes(t *testing.T) {
 	defer cancel()
 	var said []string
 	err := c.AwaitReady(ctx, nil, func(waiting []string) { said = waiting })
-	if err == nil || !strings.Contains(err.Error(), "n1 (no answer yet)") || len(said) != 2 {
+	if err == nil || !strings.Contains(err.Error(), "n1 (no response yet)") || len(said) != 2 {
 		t.Errorf("waiting for %q: %v", said, err)
 	}
 }

@@ -58,7 +58,7 @@ func (c *Cluster) unready(ctx context.Context, nodes []int) (waiting []string) {
 func (c *Cluster) unreadyReason(ctx context.Context, i int, nodes []int) string {
 	s, err := c.Client(i).Status(ctx)
 	if err != nil {
-		return "no answer yet"
+		return "no response yet"
 	}
 	if !s.Ready {
 		return s.Reason

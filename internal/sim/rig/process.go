@@ -90,7 +90,7 @@ func (p *Process) Await(ctx context.Context, what string, holds func() bool) err
 			return p.Failure()
 		}
 		if err := Sleep(ctx, awaitInterval); err != nil {
-			return fmt.Errorf("%s: waited in vain for %s: %w; its last lines:\n%s", p.name, what, err, p.Last(15))
+			return fmt.Errorf("%s: gave up waiting for %s: %w; its last lines:\n%s", p.name, what, err, p.Last(15))
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func Methods() []Method {
 	return []Method{
 		{"nearest", "the backend with the shortest round trip", false, []setting{{"", nearest}}},
 		{"static", "all backends in proportion to their capacity", false, []setting{{"", static}}},
-		{"waterfall", "the nearest backend with room, then the next, by a controller", false, fills},
+		{"waterfall", "the nearest backend with spare capacity, then the next, by a controller", false, fills},
 		{"load-aware", "Envoy's load-aware locality rule", false, localities},
 		{"least-latency", "the better of two hosts by smoothed latency and requests in flight", false,
 			[]setting{{"decay 10 s", leastLatency(10)}, {"decay 1 s", leastLatency(1)}}},
