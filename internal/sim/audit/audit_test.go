@@ -177,8 +177,8 @@ func TestALimitPerMinuteTakesFewEvents(t *testing.T) {
 }
 
 func TestTheSeedDecidesTheResult(t *testing.T) {
-	play := func(seed uint64) Line { return evaluated(t, file(three, "limit: 100/s", ""), "window-edges", seed) }
-	if a, again, b := play(1), play(1), play(2); a != again || a == b {
+	run := func(seed uint64) Line { return evaluated(t, file(three, "limit: 100/s", ""), "window-edges", seed) }
+	if a, again, b := run(1), run(1), run(2); a != again || a == b {
 		t.Errorf("seeds 1, 1 and 2 give %+v, %+v and %+v", a, again, b)
 	}
 }

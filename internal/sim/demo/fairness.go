@@ -19,13 +19,13 @@ const workloadWarmup, workloadLength = 30 * time.Second, 90 * time.Second
 
 // compare runs a workload on two new clusters concurrently: one with the greedy team, and one
 // without it.
-func compare(ctx context.Context, opt Options, scene Workload) (c Comparison, err error) {
+func compare(ctx context.Context, opt Options, workload Workload) (c Comparison, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	alone := scene
+	alone := workload
 	alone.GreedyRegions = 0
 	var both sync.WaitGroup
-	for result, scene := range map[*GatewayResult]Workload{&c.With: scene, &c.Without: alone} {
+	for result, workload := range map[*GatewayResult]Workload{&c.With: workload, &c.Without: alone} {
 		var g gateways
 		defer g.close()
 		if err := g.startForWorkload(opt); err != nil {
@@ -34,7 +34,7 @@ func compare(ctx context.Context, opt Options, scene Workload) (c Comparison, er
 		}
 		both.Go(func() {
 			var err error
-			if *result, err = g.runWorkload(ctx, scene); err != nil {
+			if *result, err = g.runWorkload(ctx, workload); err != nil {
 				fail(err)
 			}
 		})
@@ -58,11 +58,11 @@ func (g *gateways) startForWorkload(opt Options) error {
 	return g.startWith(address, func(n rig.ClusterNode) string { return WorkloadPolicy(n.Proxy, address) })
 }
 
-func (g *gateways) runWorkload(ctx context.Context, scene Workload) (r GatewayResult, err error) {
+func (g *gateways) runWorkload(ctx context.Context, workload Workload) (r GatewayResult, err error) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	if err = g.awaitReady(ctx); err == nil {
-		r, err = scene.RunRealTime(ctx, Deployment{Gateways: g.proxies(), Account: g.accounts[0], Transport: transport})
+		r, err = workload.RunRealTime(ctx, Deployment{Gateways: g.proxies(), Account: g.accounts[0], Transport: transport})
 	}
 	return r, cmp.Or(g.nodes.Crashed(), err)
 }

@@ -56,15 +56,15 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 	if err = cmp.Or(g.nodes.Crashed(), err); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
 	}
-	scene := Workload{Seed: opt.Seed, Warmup: workloadWarmup, Length: time.Duration(opt.Scale * float64(workloadLength)).Round(time.Second), GreedyRegions: 2}
+	workload := Workload{Seed: opt.Seed, Warmup: workloadWarmup, Length: time.Duration(opt.Scale * float64(workloadLength)).Round(time.Second), GreedyRegions: 2}
 	ui.Say("7. In a new cluster, team %s has no dollar limit and calls without pause. A second cluster runs without that team.", GreedyTeam)
-	ui.Say("   The buckets fill for %.0f s, and the calls take %.0f s.", scene.Warmup.Seconds(), scene.Length.Seconds())
-	if r.Real, err = compare(ctx, opt, scene); err != nil {
+	ui.Say("   The buckets fill for %.0f s, and the calls take %.0f s.", workload.Warmup.Seconds(), workload.Length.Seconds())
+	if r.Real, err = compare(ctx, opt, workload); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
 	}
 	ui.Say("8. The same for an hour, in virtual time.")
-	scene.Length = time.Hour
-	if r.Simulated, err = scene.Simulate(); err != nil {
+	workload.Length = time.Hour
+	if r.Simulated, err = workload.Simulate(); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
 	}
 	if err := r.conclude(&opt); err != nil || !opt.Keep {

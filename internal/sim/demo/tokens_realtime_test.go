@@ -21,9 +21,9 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestARealTimeRunMatchesTheProvidersTotals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		scene, account := Workload{Seed: 1, Length: 20 * time.Second, GreedyRegions: 1}, provider.New(provider.Limits{Requests: RequestsPerMinute, Tokens: TokensPerMinute})
-		stage := Deployment{Gateways: []string{"a", "b", "c"}, Account: account, Transport: direct{account}}
-		got, err := scene.RunRealTime(t.Context(), stage)
+		workload, account := Workload{Seed: 1, Length: 20 * time.Second, GreedyRegions: 1}, provider.New(provider.Limits{Requests: RequestsPerMinute, Tokens: TokensPerMinute})
+		deployment := Deployment{Gateways: []string{"a", "b", "c"}, Account: account, Transport: direct{account}}
+		got, err := workload.RunRealTime(t.Context(), deployment)
 		var calls, refusals int64
 		for _, team := range got.Teams {
 			calls, refusals = calls+team.Calls, refusals+team.Refusals
@@ -34,7 +34,7 @@ func TestARealTimeRunMatchesTheProvidersTotals(t *testing.T) {
 			t.Errorf("%+v, %v; the provider has seen %+v", got, err, seen)
 		}
 		account.SetState(provider.Down)
-		if _, err := scene.RunRealTime(t.Context(), stage); err == nil {
+		if _, err := workload.RunRealTime(t.Context(), deployment); err == nil {
 			t.Error("an outage gives a result")
 		}
 	})

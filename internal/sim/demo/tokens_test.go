@@ -11,12 +11,12 @@ import (
 )
 
 func TestTheGatewayJSONKeepsAllReleasedKeys(t *testing.T) {
-	scene := func(used int64) Comparison {
+	workload := func(used int64) Comparison {
 		r := GatewayResult{Seconds: 60, Teams: map[string]Team{"batch": {Calls: 1, Tokens: used, Refusals: 2, WaitSeconds: 3}}}
 		return Comparison{With: r, Without: r}
 	}
 	var out bytes.Buffer
-	r := TokensResult{Real: scene(50_000), Simulated: scene(99_000), Claims: []report.Claim{report.AtMost("of the tour", 0, 0)}}
+	r := TokensResult{Real: workload(50_000), Simulated: workload(99_000), Claims: []report.Claim{report.AtMost("of the tour", 0, 0)}}
 	var got map[string]any
 	if err := r.conclude(&Options{Out: &out, JSON: true, Seed: 7}); err != nil || json.Unmarshal(out.Bytes(), &got) != nil {
 		t.Fatalf("%v: %s", err, &out)

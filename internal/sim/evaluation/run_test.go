@@ -25,7 +25,7 @@ func TestTheResultsDoNotDependOnTheNumberOfWorkers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	play := func(workers int) []Row {
+	run := func(workers int) []Row {
 		told := 0
 		rows, err := Run(t.Context(), &Plan{Cases: cases(t, 60), Methods: ms, Lags: []int{0, 1}, Seeds: []uint64{1, 2, 3}, Workers: workers,
 			Progress: func(done, all int) {
@@ -38,7 +38,7 @@ func TestTheResultsDoNotDependOnTheNumberOfWorkers(t *testing.T) {
 		}
 		return rows
 	}
-	if diff := cmp.Diff(play(1), play(5), cmp.AllowUnexported(Total{})); diff != "" {
+	if diff := cmp.Diff(run(1), run(5), cmp.AllowUnexported(Total{})); diff != "" {
 		t.Errorf("(-one worker +five):\n%s", diff)
 	}
 }

@@ -109,7 +109,7 @@ func TestConnectionsToARestartedTargetAreNotReused(t *testing.T) {
 		handlers[i] = httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		defer handlers[i].Close()
 	}
-	var life atomic.Int64
+	var incarnation atomic.Int64
 	served := make(chan struct{}, 1000)
 	g, err := New(Config{
 		Phases: []Phase{{"before", 300 * time.Millisecond}, {"down", 300 * time.Millisecond}, {"after", 300 * time.Millisecond}},
@@ -117,7 +117,7 @@ func TestConnectionsToARestartedTargetAreNotReused(t *testing.T) {
 			Name: "s", URL: "http://x/", Rates: []float64{50, 0, 50}, Arrivals: Uniform, Conns: 3,
 			Dial: func(ctx context.Context, n, _ string) (net.Conn, error) {
 				served <- struct{}{}
-				return (&net.Dialer{}).DialContext(ctx, n, handlers[life.Load()].Listener.Addr().String())
+				return (&net.Dialer{}).DialContext(ctx, n, handlers[incarnation.Load()].Listener.Addr().String())
 			},
 		}},
 	})
@@ -130,7 +130,7 @@ func TestConnectionsToARestartedTargetAreNotReused(t *testing.T) {
 		timer := time.NewTimer(time.Until(g.Start().Add(400 * time.Millisecond))) // nothing is offered then
 		<-timer.C
 		g.Away(0, true)
-		life.Store(1)
+		incarnation.Store(1)
 		handlers[0].CloseClientConnections()
 		g.Away(0, false)
 	}()

@@ -64,10 +64,10 @@ func TestNodesJoinChangeAndLeave(t *testing.T) {
 	t.Parallel()
 	c := run(t, testConfig(t, 4))
 	ctx := soon(t)
-	inForce := func(ask int, epoch string, err error) {
+	inForce := func(node int, epoch string, err error) {
 		t.Helper()
 		must(t, err)
-		_, err = c.AwaitChange(ctx, ask, epoch)
+		_, err = c.AwaitChange(ctx, node, epoch)
 		must(t, err)
 	}
 	must(t, c.Start(3))
