@@ -13,43 +13,69 @@ import (
 )
 
 func commands() *page {
-	p := newPage("Commands", "the help in cmd/internal/cli", "`subak COMMAND --help` and the manual pages say the same.")
-	p.command(cli.Commands())
+	p := newPage("Commands", "the help in cmd/internal/cli", "`subak COMMAND --help` and the manual pages have the same text.")
+	root := cli.Commands()
+	status, _, _ := root.Find([]string{"status"})
+	common := pflag.NewFlagSet("", pflag.ContinueOnError)
+	for _, name := range []string{"admin", "config", "json", "timeout", "token-file"} {
+		common.AddFlag(status.Flags().Lookup(name))
+	}
+	p.command(root, common)
+	p.printf("\n## Common flags\n\nMany commands take some of these flags. Each command's section names the ones that it takes.\n")
+	p.printf("\n| Flag | Meaning |\n| --- | --- |\n")
+	common.VisitAll(func(f *pflag.Flag) { p.flag(status.CommandPath(), f) })
 	return p
 }
 
 // command writes the section of cmd, and those of its subcommands.
-func (p *page) command(cmd *cobra.Command) {
+func (p *page) command(cmd *cobra.Command, common *pflag.FlagSet) {
 	path := cmd.CommandPath()
 	p.printf("\n## %s\n\n%s.\n", path, p.describe(path, cmd.Short))
-	help := slices.DeleteFunc([]string{cmd.UseLine(), cmd.Long, cmd.Example}, func(s string) bool { return s == "" })
+	long := strings.TrimLeft(strings.TrimPrefix(cmd.Long, cmd.Short+"."), " \n")
+	help := slices.DeleteFunc([]string{cmd.UseLine(), long, cmd.Example}, func(s string) bool { return s == "" })
 	p.printf("\n```text\n%s\n```\n", strings.Join(help, "\n\n"))
-
-	if cmd.HasAvailableLocalFlags() {
-		p.printf("\n| Flag | Meaning |\n| --- | --- |\n")
-	}
-	ofFields := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.AddFlags(ofFields)
-	hasFields := cmd.Flags().Lookup("bootstrap") != nil
-	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		// Flags that set configuration fields are listed only under subak run.
-		if !f.Hidden && (cmd.Name() == "run" || !hasFields || f.Name == "node" || ofFields.Lookup(f.Name) == nil) {
-			p.flag(path, f)
-		}
-	})
-	if hasFields && cmd.Name() != "run" {
-		p.printf("\nIt also takes the flags of [`subak run`](#subak-run) that set fields.\n")
-	}
+	p.flags(cmd, common)
 
 	below := slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
 	if len(below) > 0 {
-		p.printf("\n| Command | Job |\n| --- | --- |\n")
+		p.printf("\n| Command | Purpose |\n| --- | --- |\n")
 	}
 	for _, c := range below {
 		p.printf("| [`%s`](#%s) | %s |\n", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"), c.Short)
 	}
 	for _, c := range below {
-		p.command(c)
+		p.command(c, common)
+	}
+}
+
+// flags writes the table of a command's flags. To avoid repetition, it only names the flags that
+// are the same as in common, and lists those that set configuration fields only under subak run.
+func (p *page) flags(cmd *cobra.Command, common *pflag.FlagSet) {
+	ofFields := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(ofFields)
+	sharesRunFlags := cmd.Flags().Lookup("bootstrap") != nil && cmd.Name() != "run"
+	var own []*pflag.Flag
+	var shared []string
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		switch c := common.Lookup(f.Name); {
+		case f.Hidden, sharesRunFlags && f.Name != "node" && ofFields.Lookup(f.Name) != nil:
+		case c != nil && c.Usage == f.Usage && c.DefValue == f.DefValue:
+			shared = append(shared, "`--"+f.Name+"`")
+		default:
+			own = append(own, f)
+		}
+	})
+	if len(own) > 0 {
+		p.printf("\n| Flag | Meaning |\n| --- | --- |\n")
+	}
+	for _, f := range own {
+		p.flag(cmd.CommandPath(), f)
+	}
+	if len(shared) > 0 {
+		p.printf("\n[Common flags](#common-flags): %s.\n", strings.Join(shared, ", "))
+	}
+	if sharesRunFlags {
+		p.printf("\nIt also takes the flags of [`subak run`](#subak-run) that set fields.\n")
 	}
 }
 
