@@ -36,7 +36,7 @@ func (m *Manager) newEnvoyFrontend() *envoyFrontend {
 func (*envoyFrontend) listen(address string, at int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
-		return nil, config.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
+		return nil, config.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy frontend %q: %w", name, err))
 	}
 	return l, nil
 }
@@ -57,10 +57,10 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 		}
 	}
 	if err != nil {
-		return r, fmt.Errorf("node: envoy door %q: %w", c.Name, err)
+		return r, fmt.Errorf("node: envoy frontend %q: %w", c.Name, err)
 	}
 	if service == nil && quotas == nil {
-		return r, config.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
+		return r, config.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the frontend")
 	}
 	rates := d.rates
 	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always true for a new frontend
@@ -127,7 +127,7 @@ func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, qu
 	if tc := c.TLS.Files(); tc != nil {
 		var err error
 		if s.files, err = tlsfiles.Open(*tc, "h2"); err != nil {
-			return nil, config.TLSError(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy door %q: %w", c.Name, err))
+			return nil, config.TLSError(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy frontend %q: %w", c.Name, err))
 		}
 		sc.TLS = s.files.TLS()
 	}

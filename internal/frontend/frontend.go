@@ -262,7 +262,7 @@ func (m *Manager) retire(d retiree) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if d.drain(ctx) {
-			m.deps.Log.Warn("door closed: "+cutOff, "listener", d.name, "after", timeout)
+			m.deps.Log.Warn("frontend closed: "+cutOff, "listener", d.name, "after", timeout)
 		}
 		_ = d.close() // an error is harmless after the drain
 		return nil

@@ -68,13 +68,13 @@ func TestARemovedFrontendRefusesConnectionsAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("a door that is gone: %v, want connection refused", err)
+		t.Errorf("a removed frontend: %v, want connection refused", err)
 		if c != nil {
 			c.Close()
 		}
 	}
 	if len(*parts) != 2 {
-		t.Fatalf("%d parts, want the door's server and its end", len(*parts))
+		t.Fatalf("%d parts, want the frontend's server and its drain", len(*parts))
 	}
 	for _, part := range []func(context.Context) error{(*parts)[1], (*parts)[0]} { // run the server last
 		if err := part(context.Background()); err != nil {
@@ -109,7 +109,7 @@ func TestServersQuotasAndEjectionsOutliveEpochsAndReloads(t *testing.T) {
 			t.Fatal(err)
 		}
 		if edge.gate.Load() == before || m.envoys[0].kind.service() == rates {
-			t.Errorf("%s: a door keeps its old limiters", c.name)
+			t.Errorf("%s: a frontend keeps its old limiters", c.name)
 		}
 		if edge.gate.Load().Routes().Health(1).Down == "" {
 			t.Errorf("%s: the failing backend is used again", c.name)
@@ -125,13 +125,13 @@ func TestAReloadThatFailsAtItsLastFrontendChangesNone(t *testing.T) {
 	before, addrs := m.listeners[0].kind.gate.Load(), fmt.Sprint(m.Addrs())
 	missing := fmt.Sprintf("envoys, tls: {cert_file: %q, key_file: %[1]q},", filepath.Join(t.TempDir(), "none"))
 	if err := m.Set(parse(t, strings.Replace(steeredAndQuotas, "envoys,", missing, 1))); err == nil {
-		t.Fatal("a door without its certificate was accepted")
+		t.Fatal("a frontend without its certificate was accepted")
 	}
 	if m.listeners[0].kind.gate.Load() != before || fmt.Sprint(m.Addrs()) != addrs {
-		t.Error("a door has changed")
+		t.Error("a frontend has changed")
 	}
 	if m.Renew(); m.listeners[0].kind.gate.Load() == before {
-		t.Error("the next epoch does not reach the doors")
+		t.Error("the next epoch does not reach the frontends")
 	}
 }
 

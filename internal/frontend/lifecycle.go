@@ -115,7 +115,7 @@ func plan[C any, K kind[C]](e *changeSet, open []*frontend[K], configured []C, f
 	}
 	for _, d := range gone {
 		e.steps = append(e.steps, func(starter) {
-			e.log("door closes", d.socket)
+			e.log("frontend closes", d.socket)
 			e.retirees = append(e.retirees, d.leave())
 		})
 	}
@@ -132,7 +132,7 @@ func (d *frontend[K]) open(e *changeSet, r renewal, at int, name, address string
 	e.undos = append(e.undos, d.close)
 	e.steps = append(e.steps, func(start starter) {
 		r.commit()
-		if e.log("door opens", d.socket); start != nil {
+		if e.log("frontend opens", d.socket); start != nil {
 			start(d.lease.run)
 		}
 	})

@@ -39,7 +39,7 @@ func (m *Manager) MissingTargets(doc *epoch.Document) (warnings []string) {
 	}
 	const unknown = "its descriptors are handled by on_unknown"
 	for _, c := range m.cfg.Envoy {
-		name := "envoy door " + c.Name
+		name := "envoy frontend " + c.Name
 		for _, d := range c.Domains {
 			for i, r := range d.Rules {
 				if !r.Allow {

@@ -44,5 +44,5 @@ func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
 	}
 	expect("after a reload", 1, 1)
 	write(`{"m": {"input_cost_per_token": 2e-6, "output_cost_per_token": 0}}`)
-	expect("mended", 2, 0)
+	expect("repaired", 2, 0)
 }

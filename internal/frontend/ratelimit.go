@@ -135,7 +135,7 @@ func (m *Manager) eachRateLimit(visit func(name string, r *rateLimit)) {
 func (m *Manager) Unready() (reason string) {
 	m.eachRateLimit(func(name string, r *rateLimit) {
 		if why := r.Unready(); why != "" {
-			reason = fmt.Sprintf("envoy door %s: %s", name, why)
+			reason = fmt.Sprintf("envoy frontend %s: %s", name, why)
 		}
 	})
 	return reason
@@ -146,7 +146,7 @@ func (m *Manager) Unready() (reason string) {
 func (m *Manager) Problems() (lines []string) {
 	m.eachRateLimit(func(name string, r *rateLimit) {
 		if why := r.Problem(); why != "" {
-			lines = append(lines, fmt.Sprintf("envoy door %s: %s", name, why))
+			lines = append(lines, fmt.Sprintf("envoy frontend %s: %s", name, why))
 		}
 	})
 	return append(lines, m.deps.prices.problems()...)
@@ -201,7 +201,7 @@ var _ kind[jsonEntry] = (*jsonFrontend)(nil)
 func (d *jsonFrontend) listen(address string, _ int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
-		return nil, config.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
+		return nil, config.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy frontend %q: %w", name, err))
 	}
 	return l, nil
 }

@@ -188,7 +188,7 @@ func (m *Manager) Alarms() []api.Alarm {
 	}
 	for _, d := range m.envoys {
 		if s := d.kind.service(); s != nil && s.Unbooked() != "" {
-			unbooked = append(unbooked, fmt.Sprintf("at envoy door %s, domain %q checks with 0 and reports costs afterwards, so it is not limited; "+
+			unbooked = append(unbooked, fmt.Sprintf("at envoy frontend %s, domain %q checks with 0 and reports costs afterwards, so it is not limited; "+
 				"fix: set costs_afterwards: true for that domain or rule", d.kind.cfg.Name, s.Unbooked()))
 		}
 	}

@@ -25,7 +25,7 @@ func TestRequestsMayWaitForTwiceAsLongAsTheFirstShareTook(t *testing.T) {
 			}}}
 			m.deps.waitQueue.SetCold(true)
 			if err := m.warmUp(t.Context()); err != nil || time.Since(start) != want || m.deps.waitQueue.Cold() {
-				t.Errorf("with a share after %v the room closes after %v (%v), want %v", shareAt, time.Since(start), err, want)
+				t.Errorf("with a share after %v the warm-up ends after %v (%v), want %v", shareAt, time.Since(start), err, want)
 			}
 		})
 	}

@@ -48,12 +48,12 @@ func TestOneOfTwoDuplicateNodesYieldsAndBothReportIt(t *testing.T) {
 	}
 	copyDir(t, dirs[2], dirs[3])
 	start := time.Now()
-	twin := begin(t, setup{name: "c", dir: dirs[3], seed: a.node.gossip.Addr(), existing: true})
-	eventually(t, "one of the two gives way", func() bool { return c.node.yielded() || twin.node.yielded() })
+	duplicate := begin(t, setup{name: "c", dir: dirs[3], seed: a.node.gossip.Addr(), existing: true})
+	eventually(t, "one of the two gives way", func() bool { return c.node.yielded() || duplicate.node.yielded() })
 	t.Logf("one gave way %s after the start of the second", time.Since(start))
-	gone, stays := c, twin
-	if twin.node.yielded() {
-		gone, stays = twin, c
+	gone, stays := c, duplicate
+	if duplicate.node.yielded() {
+		gone, stays = duplicate, c
 	}
 	eventually(t, "it says so", func() bool {
 		ready, reason := gone.node.Ready()
@@ -95,8 +95,8 @@ func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 		reason    string // why the node is not ready
 	}{
 		{"the memory is whole", completed, true, "quarantine"},
-		{"the memory is torn", completed[:len(completed)/2], false, "this node remembers none"},
-		{"a bit of the memory is flipped", flipped, false, "this node remembers none"},
+		{"the state file is truncated", completed[:len(completed)/2], false, "this node remembers none"},
+		{"a bit of the state file is flipped", flipped, false, "this node remembers none"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -195,7 +195,7 @@ func TestABillOutlastsNodesThatHaveNoDisks(t *testing.T) {
 			return
 		}
 	}
-	t.Error("in every play, a node has stopped without handing its bill over")
+	t.Error("in every attempt, a node has stopped without handing its bill over")
 }
 
 func runBillHandover(t *testing.T) (completed bool) {

@@ -156,7 +156,7 @@ func TestAnEnvoyFrontendServesAndItsHealthAgreesWithReadiness(t *testing.T) {
 			if n, _ := metric(t, a, "budget_envoy_decisions_total", "class=high"); n < 2 {
 				t.Errorf("%v decisions counted", n)
 			}
-			eventually(t, "the door's demand is the class's", func() bool {
+			eventually(t, "the frontend's demand is the class's", func() bool {
 				c := a.status().Budgets[0].Classes[0]
 				return c.Refused > 0 && c.Offered > c.Refused
 			})
@@ -244,7 +244,7 @@ func TestAnEnvoyFrontendFollowsAReload(t *testing.T) {
 	a := beginText(t, s, text(""))
 	eventually(t, "a is ready", func() bool { return a.status().Ready })
 
-	mustLog(t, a.reload(text(envoyLines(address, ""))), "door opens", "listener=envoys", "listeners are as in the file")
+	mustLog(t, a.reload(text(envoyLines(address, ""))), "frontend opens", "listener=envoys", "listeners are as in the file")
 	conn := a.dialEnvoy(t, insecure.NewCredentials())
 	code := func(path string) rlsv3.RateLimitResponse_Code {
 		r, err := callEnvoy(t, conn, path, 1)
@@ -278,18 +278,18 @@ func TestAnEnvoyFrontendFollowsAReload(t *testing.T) {
 	taken := strings.Replace(quota, "    listen: ", "    listen: \"203.0.113.1:81\" #", 1)
 	mustLog(t, a.reload(text(taken)), "listeners stay as they are", "envoy[0].listen", "address of this machine")
 	if c := code("/other"); c == rlsv3.RateLimitResponse_UNKNOWN {
-		t.Error("the door of before is gone")
+		t.Error("the existing frontend was closed")
 	}
-	mustLog(t, a.reload(text("")), "door closes", "listener=envoys")
+	mustLog(t, a.reload(text("")), "frontend closes", "listener=envoys")
 	if c, err := net.Dial("tcp", address); err == nil {
 		c.Close()
-		t.Error("a door that is gone accepts")
+		t.Error("a removed frontend accepts")
 	}
-	mustLog(t, a.reload(text(quota)), "door opens")
+	mustLog(t, a.reload(text(quota)), "frontend opens")
 	// Quotas of the previous service may still be valid, so the new service needs another name.
 	_, same := metric(t, a, "budget_quota_streams", "service=envoys")
 	if _, all := metric(t, a, "budget_quota_streams"); same != 0 || all != 1 {
-		t.Error("the second quota service carves under the name of the first")
+		t.Error("the second quota service assigns quotas under the name of the first")
 	}
 	eventually(t, "it admits again", func() bool {
 		r, err := callEnvoy(t, conn, "/high", 1)

@@ -155,8 +155,8 @@ func (n *Node) openGossip(keys [][]byte) error {
 	return nil
 }
 
-// rowKey identifies the source and order of a gossip row, so that gossip can replace a queued row
-// with a newer one from the same source.
+// rowKey returns the source and the sequence position of a gossip row. For gossip, a later row
+// supersedes an earlier one with the same key.
 func rowKey(packet []byte) (key string, order [2]uint64, ok bool) {
 	h, err := wire.Peek(packet)
 	if err != nil || !h.Kind.ForAll() {

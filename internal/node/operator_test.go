@@ -52,7 +52,7 @@ func TestAStartThatFailsNamesTheFieldAndTheFix(t *testing.T) {
 	}
 	for _, tc := range []struct{ name, text, field, fix string }{
 		{"admin address taken", at("admin: {"), "admin.listen: ", "another port"},
-		{"door taken", at("edge, "), "listeners[0].listen: ", "another port"},
+		{"listener port taken", at("edge, "), "listeners[0].listen: ", "another port"},
 		{"gossip address taken", setup{name: "a", dir: t.TempDir(), gossip: taken.Addr().String()}.yaml(), "gossip.listen: ", "another port"},
 		{"gossip address of another machine", setup{name: "a", dir: t.TempDir(), gossip: "192.0.2.1:7946"}.yaml(), "gossip.listen: ", "of this machine"},
 		{"data directory is a file", setup{name: "a", dir: file}.yaml(), "cluster.data_dir: ", "a directory that this user can"},

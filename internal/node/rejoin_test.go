@@ -134,7 +134,7 @@ func TestANodeRejoinsUnderTheClustersEpochWhateverItsFileAndState(t *testing.T) 
 		file   setup
 		share  float64
 	}{
-		{"without memory, with the file in force", nil, setup{dir: dirs["c"] + "/new"}, 1000},
+		{"without persisted state, with the file in force", nil, setup{dir: dirs["c"] + "/new"}, 1000},
 		{"with memory and the file of before a change", raise, setup{dir: dirs["c"] + "/new"}, 2000},
 		{"without a disk, with a file of other nodes and budgets", nil, setup{limit: 1, roster: []string{"c", "d", "e", "f"}}, 2000},
 	} {
@@ -148,7 +148,7 @@ func TestANodeRejoinsUnderTheClustersEpochWhateverItsFileAndState(t *testing.T) 
 			t.Errorf("right after the start: ready %v with share %v", s.Ready, s.Budgets[0].Share)
 		}
 		awaitClusterEpoch(t, nodes[2], nodes[0], tc.share)
-		eventually(t, "its door admits", func() bool { return check(t, nodes[2]).StatusCode == http.StatusOK })
+		eventually(t, "its listener admits", func() bool { return check(t, nodes[2]).StatusCode == http.StatusOK })
 	}
 }
 
@@ -224,7 +224,7 @@ func TestANodeWithStateOfAnotherLineageIsRefusedBothWays(t *testing.T) {
 		}
 	}
 	if !strings.Contains(stranger.logged.String(), "the file differs") {
-		t.Error("its file is the cluster's, its memory is not: that was not said")
+		t.Error("its file is the cluster's, but its persisted state is not, and that was not reported")
 	}
 }
 

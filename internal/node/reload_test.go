@@ -214,10 +214,10 @@ func TestAReloadOpensAndClosesFrontendsOrChangesNothing(t *testing.T) {
 
 	mustLog(t, a.reload(withSecond), "listeners stay as they are", "listeners[1].listen", "address already in use", "another port")
 	if n := len(a.node.frontends.Addrs()); n != 1 {
-		t.Errorf("%d doors, want the one from before", n)
+		t.Errorf("%d frontends, want the one from before", n)
 	}
 	free.Close()
-	mustLog(t, a.reload(withSecond), "door opens", "listener=second", "listeners are as in the file")
+	mustLog(t, a.reload(withSecond), "frontend opens", "listener=second", "listeners are as in the file")
 
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	var resp *http.Response
@@ -231,15 +231,15 @@ func TestAReloadOpensAndClosesFrontendsOrChangesNothing(t *testing.T) {
 		return resp.StatusCode == 200
 	})
 	defer resp.Body.Close()
-	mustLog(t, a.reload(plain), "door closes", "listener=second")
+	mustLog(t, a.reload(plain), "frontend closes", "listener=second")
 	if c, err := net.Dial("tcp", second); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("a door that is gone: %v, want connection refused", err)
+		t.Errorf("a removed frontend: %v, want connection refused", err)
 		if c != nil {
 			c.Close()
 		}
 	}
-	mustLog(t, a.reload(withSecond), "door opens") // immediately, while the old frontend is still draining
-	mustLog(t, a.reload(plain), "door closes")
+	mustLog(t, a.reload(withSecond), "frontend opens") // immediately, while the old frontend is still draining
+	mustLog(t, a.reload(plain), "frontend closes")
 	close(release)
 	if body, err := io.ReadAll(resp.Body); err != nil || string(body) != "first\nlast\n" {
 		t.Errorf("a request under way ended with %q, %v", body, err)
@@ -250,10 +250,10 @@ func TestAReloadOpensAndClosesFrontendsOrChangesNothing(t *testing.T) {
 		"unknown class":    {strings.Replace(plain, "class: high}]", "class: higher}]", 1), "higher"},
 		"a tick of no use": {strings.Replace(plain, "tick: 100ms", "tick: 100h", 1), "gossip.tick"},
 	} {
-		before, doors := a.status().Epoch, a.node.frontends.Addrs()
+		before, addrs := a.status().Epoch, a.node.frontends.Addrs()
 		said := a.reload(tc.text)
 		mustLog(t, said, tc.says, "nothing is changed")
-		if a.status().Epoch != before || !slices.Equal(a.node.frontends.Addrs(), doors) || strings.Contains(said, "reload: listeners") {
+		if a.status().Epoch != before || !slices.Equal(a.node.frontends.Addrs(), addrs) || strings.Contains(said, "reload: listeners") {
 			t.Errorf("%s: something changed", name)
 		}
 	}
@@ -330,7 +330,7 @@ func TestANodeMayEndInTheMiddleOfAnything(t *testing.T) {
 	defer resp.Body.Close()
 	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Canary: "b", CanarySeconds: 3600})
 	moved := strings.Replace(setup{name: "a", roster: []string{"a", "b"}}.yaml(), `edge, listen: "127.0.0.1:0"`, `edge, listen: "[::1]:0"`, 1)
-	mustLog(t, a.reload(moved), "door opens", "door closes")
+	mustLog(t, a.reload(moved), "frontend opens", "frontend closes")
 	a.hangup <- os.Signal(syscall.SIGHUP)
 	a.end()
 	<-ended

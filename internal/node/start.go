@@ -86,8 +86,8 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 	found, err := dir.Load(stored)
 	switch {
 	case errors.Is(err, state.ErrTorn):
-		n.log.Error("cluster.data_dir: starting without memory; the base comes back once a majority of the other nodes has heard of this restart; "+
-			"fix: check that peers are running; only if every node lost its memory, empty all data directories and start all with --bootstrap", "err", err)
+		n.log.Error("cluster.data_dir: starting without persisted state; the base comes back once a majority of the other nodes has seen this restart; "+
+			"fix: check that peers are running; only if every node lost its persisted state, empty all data directories and start all with --bootstrap", "err", err)
 		return nil, true, nil
 	case err != nil:
 		return nil, false, config.DataDirError(err)

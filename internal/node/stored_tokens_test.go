@@ -31,9 +31,9 @@ listeners: [{name: edge, listen: "127.0.0.1:0", backends: [{url: %q}], budget: c
 	}
 	for lifetime := range 2 {
 		l := beginText(t, s, text)
-		eventually(t, fmt.Sprint("a call passes in life ", lifetime), func() bool { return passes(l) })
+		eventually(t, fmt.Sprint("a call passes in incarnation ", lifetime), func() bool { return passes(l) })
 		if _, err := os.Stat(filepath.Join(s.dir, storedTokensFile)); err == nil {
-			t.Error("a crash would leave the same tokens to another life")
+			t.Error("a crash would leave the same tokens to another incarnation")
 		}
 		if lifetime == 1 && passes(l) {
 			t.Error("the restart has filled the bucket")

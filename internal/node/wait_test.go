@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var fullBatch = flag.Bool("batch", false, "send batches of 1,000 requests with wait, and judge their timing")
+var fullBatch = flag.Bool("batch", false, "send batches of 1,000 requests with wait, and check their timing")
 
 // account describes a fair budget of limit calls per second. If per is set, the budget is instead
 // expressed in model tokens per that period, at 100 tokens a call.

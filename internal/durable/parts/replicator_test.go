@@ -291,7 +291,7 @@ func TestAFullMonthTakesNoFurtherPartsAndSaysSo(t *testing.T) {
 				c.t.Errorf("%s stops with %v", name, err)
 			}
 		}
-		c.expect(a, 1000, "found no room")
+		c.expect(a, 1000, "exceeded the storage limit")
 	})
 }
 

@@ -95,7 +95,7 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 		report.Gaps = append(report.Gaps, "this node has not joined its cluster yet; ask again once it is ready")
 	}
 	if full {
-		report.Gaps = append(report.Gaps, "nodes have started so often in this month that some of their parts found no room")
+		report.Gaps = append(report.Gaps, "nodes have started so often in this month that some of their counts exceeded the storage limit")
 	}
 	if oldest := b.Oldest(time.Now()); q.Month < oldest {
 		report.Gaps = append(report.Gaps, fmt.Sprintf("this node keeps no month before %s", oldest))

@@ -69,7 +69,7 @@ func (r *Replicator) Merge(_ context.Context, chunk []byte) error {
 		case r.store.storage.put(p, false):
 			r.store.begin()
 		default:
-			return fmt.Errorf("there is no room for further parts of %s in %s", r.cfg.Noun, p.Month)
+			return fmt.Errorf("the storage limit for parts of %s in %s has been reached", r.cfg.Noun, p.Month)
 		}
 	}
 	return r.save()

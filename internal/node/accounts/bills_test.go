@@ -54,7 +54,7 @@ func (l *stalledLink) connect(t *testing.T, a, b *Bills) {
 	b.deps.RPC.Connect(l)
 	a.transport.send = func(_ string, tag chunked.Tag, data []byte) {
 		if !l.older {
-			t.Error("a parcel was sent to a peer that has the RPC")
+			t.Error("a chunked message was sent to a peer that has the RPC")
 		}
 		if !time.Now().Before(l.until) {
 			b.transport.receive("a", tag, data)

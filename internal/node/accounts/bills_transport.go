@@ -84,7 +84,7 @@ func (p *billTransport) handle(_ context.Context, _ string, request []byte) ([]b
 	var q parts.Request
 	if json.Unmarshal(request, &q) != nil || !parts.IsMonth(q.Month) {
 		p.deps.Drops.Count("bills-malformed")
-		return nil, errors.New("the question about a bill is malformed")
+		return nil, errors.New("the request for a bill is malformed")
 	}
 	return json.Marshal(p.respond(&q))
 }

@@ -84,7 +84,7 @@ func (k *usageKind) handle(_ context.Context, _ string, request []byte) ([]byte,
 	var q parts.Request
 	if json.Unmarshal(request, &q) != nil || !parts.IsMonth(q.Month) {
 		k.accounts.deps.Drops.Count("usage-malformed")
-		return nil, errors.New("the question about usage is malformed")
+		return nil, errors.New("the request for usage is malformed")
 	}
 	if q.Fresh {
 		k.accounts.collect()

@@ -57,7 +57,7 @@ type joiner struct {
 	dir   *ledger.Directory
 	err   error // why the last unusable response was rejected
 
-	duplicate string // see duplicateHint
+	duplicate string // see Manager.duplicateHint
 
 	bootstrapFile string // see lateBootstrap
 }
@@ -215,7 +215,7 @@ func (j *joiner) reason() string {
 		if j.bootstrapFile != "" {
 			return bootstrapAdvice(j.bootstrapFile)
 		}
-		return none + "neither does any peer that it has reached; if the whole cluster lost its memory, start all nodes with --bootstrap once"
+		return none + "neither does any peer that it has reached; if the whole cluster lost its persisted state, start all nodes with --bootstrap once"
 	case severalLineages:
 		return none + "peers of several lineages answer, so two clusters share this name and key: " + j.describeLineages() + "; separate them, or stop the wrong one"
 	}

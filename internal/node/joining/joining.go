@@ -97,7 +97,7 @@ func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 			return config.FieldError("cluster.data_dir", err, "start the version that wrote it, or a later one")
 		}
 		l.hadState = true
-		l.deps.Log.Error("starting without memory: the stored epoch cannot be read", "err", err)
+		l.deps.Log.Error("starting without persisted state: the stored epoch cannot be read", "err", err)
 	}
 	// By bootstrapping, the operator confirms that no earlier state exists. An unreadable state
 	// file proves that wrong, so it prevents the bootstrap.
