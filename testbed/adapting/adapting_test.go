@@ -18,12 +18,12 @@ var (
 	together = flag.Int("together", 4, "scenes that are played at once, in one cluster")
 )
 
-// Clients offer a quarter more than the limit, so that it binds.
+// Clients offer 25 % more requests/s than the limit, so that the limit is what restricts them.
 const limit, offered = 200, 250
 
 func TestTheLimitFollowsTheOrigin(t *testing.T) {
 	all := slices.DeleteFunc(allScenarios(), func(s *scenario) bool { return !regexp.MustCompile(*only).MatchString(s.name) })
-	for some := range slices.Chunk(all, *together) { // two cores cannot carry all at once
+	for some := range slices.Chunk(all, *together) { // two cores cannot run all scenarios at once
 		t.Run("round", func(t *testing.T) {
 			runScenarios(t, some)
 			for _, s := range some {
@@ -66,7 +66,8 @@ func allScenarios() []*scenario {
 			origin: &model{}, streams: []stream{{name: "all", rate: 1.25}}, check: untouched,
 		},
 		tokens("tokens", ", cost: 1000, max: 5000", nil, 3),
-		// Without a cost the nodes save up a minute's tokens, which must not defeat the factor.
+		// Without a configured cost, the nodes store a minute's worth of tokens. Those tokens must
+		// not defeat the reduction of the limit.
 		tokens("saved-tokens", "", nil, 3),
 		tokens("token-headers", "", openAIHeaders("Tokens"), 0.5),
 		{
@@ -90,7 +91,8 @@ func plain(name string, o origin, check func(*testing.T, *scenario)) *scenario {
 	}
 }
 
-// tokens has calls of 500 to 1,500 tokens, whose cost shows only in the answer.
+// tokens returns a scenario whose calls cost 500 to 1,500 tokens. The cost is known only from the
+// response.
 func tokens(name, sizes string, setHeaders func(http.Header, float64, float64, time.Duration, bool), most float64) *scenario {
 	const cost, perSecond = 1000, 100_000
 	return &scenario{
@@ -139,12 +141,13 @@ func queued(left workerPool) func(*testing.T, *scenario) {
 	}
 }
 
-// recovers judges the 10 s that begin 15 s after the origin is well again.
+// recovers checks the admitted rate in the 10 s that begin 15 s after the origin is healthy again.
 func recovers(t *testing.T, s *scenario) {
 	atLeast(t, "admitted of the limit from 15 s after the recovery, %", 100*s.over(healedAt+15*time.Second, endAt, "").admits/s.limit, 95)
 }
 
-// untouched judges by the status, because what is admitted also depends on chance.
+// untouched checks that adapt did not lower the limit. It reads the node's status, because the
+// admitted rate also varies with the random arrivals.
 func untouched(t *testing.T, s *scenario) {
 	var sum float64
 	for _, part := range s.parts {
@@ -159,7 +162,8 @@ func keepsService(t *testing.T, s *scenario, stream string, least float64) {
 	atLeast(t, "admitted of "+stream+"'s requests during all the trouble, %", 100*sum.admitted/sum.offered, least)
 }
 
-// longestUnderMin is what the manual states.
+// longestUnderMin is how many seconds the admitted rate may stay below the configured minimum, as
+// the manual states.
 const longestUnderMin = 60
 
 func boundedUnderFalseSignals(t *testing.T, s *scenario) {
@@ -167,7 +171,7 @@ func boundedUnderFalseSignals(t *testing.T, s *scenario) {
 	var most, under, longest float64
 	for at := degradedAt; at+window <= endAt; at += time.Second {
 		part := s.over(at, at+window, "").admits / s.limit
-		if most, under = math.Max(most, part), under+1; part >= 0.04 { // min, less what chance takes of 50 requests
+		if most, under = math.Max(most, part), under+1; part >= 0.04 { // the minimum rate, less the random variation of 50 requests
 			under = 0
 		}
 		longest = math.Max(longest, under)

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// origin is a backend that shares no code with the nodes. Its workers sleep, so a busy machine
-// does not change what it takes.
+// origin is a simulated backend that shares no code with the nodes. Its workers sleep instead of
+// computing, so a busy machine does not change its capacity.
 type origin interface {
 	http.Handler
 	setDegraded(bool)
 }
 
 type state struct {
-	mu       sync.Mutex // guards the whole origin
+	mu       sync.Mutex // guards all fields of the origin
 	degraded bool
 }
 
@@ -31,7 +31,7 @@ func (s *state) setDegraded(degraded bool) {
 	s.degraded = degraded
 }
 
-// around returns a time between half of mean and one and a half times it.
+// around returns a random duration between 0.5 and 1.5 times mean.
 func around(mean time.Duration) time.Duration { return mean/2 + rand.N(mean) }
 
 func hold(r *http.Request, d time.Duration) {
@@ -41,19 +41,20 @@ func hold(r *http.Request, d time.Duration) {
 	}
 }
 
-// quota refuses what a token bucket cannot pay.
+// quota is an origin that refuses requests when its token bucket is empty.
 type quota struct {
 	state
-	healthy, lowered float64       // units a second
-	depth            time.Duration // at that rate
-	// setHeaders writes the fields of an answer, or is nil. short is what a refused request lacked.
+	healthy, lowered float64       // units per second
+	depth            time.Duration // bucket size, as a duration at the current rate
+	// setHeaders writes the rate limit headers of a response. It may be nil.
 	setHeaders func(h http.Header, rate, left float64, full time.Duration, refused bool)
 
 	level float64
 	at    time.Time
 }
 
-// setDegraded also takes the saved tokens, which would hide the lower rate for a minute.
+// setDegraded also removes the stored tokens, which would otherwise hide the lower rate for a
+// minute.
 func (q *quota) setDegraded(degraded bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -110,7 +111,7 @@ func openAIHeaders(what string) func(http.Header, float64, float64, time.Duratio
 	}
 }
 
-// workerPool is some workers and what each needs for a request.
+// workerPool is a number of workers and the service time of one request.
 type workerPool struct {
 	workers int
 	service time.Duration
@@ -118,11 +119,11 @@ type workerPool struct {
 
 func (c workerPool) capacity() float64 { return float64(c.workers) / c.service.Seconds() }
 
-// queue makes requests wait in order for a worker, however many there are.
+// queue is an origin with an unbounded FIFO queue in front of its workers.
 type queue struct {
 	state
 	healthy, lowered workerPool
-	free             []time.Time // when each worker is
+	free             []time.Time // when each worker becomes free
 }
 
 func (q *queue) ServeHTTP(_ http.ResponseWriter, r *http.Request) { hold(r, q.enter()) }
@@ -143,14 +144,15 @@ func (q *queue) enter() time.Duration {
 	return takes
 }
 
-// model has no queue. Its answers take from 50 ms to 60 s, evenly on a logarithmic scale.
+// model is an origin without a queue. Its response times are log-uniform between 50 ms and 60 s.
 type model struct{ state }
 
 func (*model) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	hold(r, time.Duration(float64(50*time.Millisecond)*math.Pow(1200, rand.Float64())))
 }
 
-// fixedResponse gives one answer to everything while it is troubled.
+// fixedResponse is an origin that sends the same status and headers for every request while it is
+// degraded.
 type fixedResponse struct {
 	state
 	status int

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { rig.BuildSubak()(m.Run()) }
 
-// The course of every case, from the first request.
+// The timeline of every scenario, measured from the first request.
 const (
 	degradedAt = 15 * time.Second
 	checkedAt  = degradedAt + 20*time.Second
@@ -32,42 +32,42 @@ const (
 
 const (
 	nodes = 3
-	// maxOpenRequests requests end the run before the process has no file descriptors left.
+	// maxOpenRequests open requests abort the run, before the process runs out of file descriptors.
 	maxOpenRequests = 5000
 )
 
 // scenario is one budget with its listeners, origin and clients.
 type scenario struct {
 	name     string
-	limit    float64 // units a second
-	budget   string  // its fields but for name and adapt
-	listener string  // more fields of its listener
+	limit    float64 // units per second
+	budget   string  // the budget's YAML fields, except name and adapt
+	listener string  // additional YAML fields of the listener
 	origin   origin
 	streams  []stream
 	check    func(*testing.T, *scenario)
 
-	listeners []string // by node
+	listeners []string // listener address of each node
 	mu        sync.Mutex
 	calls     []call    // guarded by mu
-	parts     []float64 // of the limit that a node enforced, at each look
+	parts     []float64 // fraction of the limit that the first node enforced, per sample
 }
 
-// stream is requests that arrive at random, each at a random node.
+// stream is a sequence of requests that arrive at random times, each at a random node.
 type stream struct {
-	name string // its path, and its tenant
+	name string // used as both request path and tenant
 	rate float64
-	cost int // the mean; 0 for always 1
+	cost int // mean cost of a request; 0 means always 1
 }
 
 type call struct {
 	stream   string
 	at, took time.Duration
 	cost     float64
-	admitted bool // it reached the origin
-	status   int  // 0 if it had no answer by the end
+	admitted bool // the request reached the origin
+	status   int  // 0 if no response arrived before the run ended
 }
 
-// runScenarios runs the scenes at once, in one cluster.
+// runScenarios runs the scenarios concurrently, in one cluster.
 func runScenarios(t *testing.T, scenarios []*scenario) {
 	c := start(t, scenarios)
 	starting, started := context.WithTimeout(t.Context(), time.Minute)
@@ -108,7 +108,7 @@ func start(t *testing.T, scenarios []*scenario) *rig.Cluster {
 	for _, s := range scenarios {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Origin", "reached")
-			_, _ = io.Copy(io.Discard, r.Body) // or it would not notice that the client has left
+			_, _ = io.Copy(io.Discard, r.Body) // otherwise the server would not notice a client disconnect
 			s.origin.ServeHTTP(w, r)
 		}))
 		t.Cleanup(server.Close)
@@ -137,9 +137,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// sampleLimits notes what part of each limit the first node enforces.
+// sampleLimits records the fraction of each limit that the first node enforces.
 func sampleLimits(ctx context.Context, c *rig.Cluster, scenarios []*scenario) {
-	status, _ := c.Client(0).Status(ctx) // a busy node may miss a look
+	status, _ := c.Client(0).Status(ctx) // a busy node may miss a sample
 	for _, b := range status.Budgets {
 		part := 1.0
 		if b.ShedTo > 0 {
@@ -163,7 +163,7 @@ func (s *scenario) send(ctx context.Context, client *http.Client, x stream, bega
 		res.Body.Close()
 		c.status, c.admitted = res.StatusCode, res.Header.Get("X-Origin") != ""
 	} else {
-		c.admitted = ctx.Err() != nil // a refusal comes at once
+		c.admitted = ctx.Err() != nil // still pending, so admitted: refusals return immediately
 	}
 	c.took = time.Since(began) - c.at
 	s.mu.Lock()
@@ -171,14 +171,14 @@ func (s *scenario) send(ctx context.Context, client *http.Client, x stream, bega
 	s.calls = append(s.calls, c)
 }
 
-// tally sums up the calls that began in a stretch of time.
+// tally summarizes the calls that began in a time interval.
 type tally struct {
 	offered, admitted, throttled float64 // calls
-	admits, serves               float64 // units a second
+	admits, serves               float64 // units per second
 	median                       time.Duration
 }
 
-// over tallies one stream, or all with "".
+// over summarizes the calls of one stream between two times, or of all streams if stream is "".
 func (s *scenario) over(from, to time.Duration, stream string) (sum tally) {
 	var times []time.Duration
 	for _, c := range s.calls {
@@ -203,7 +203,7 @@ func (s *scenario) over(from, to time.Duration, stream string) (sum tally) {
 	return sum
 }
 
-// timeline returns what was admitted in each 5 s, in percent of the limit.
+// timeline returns the admitted rate in each 5 s interval, in percent of the limit.
 func (s *scenario) timeline() (words string) {
 	const step = 5 * time.Second
 	for at := time.Duration(0); at < endAt; at += step {

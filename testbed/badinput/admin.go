@@ -43,7 +43,8 @@ func requests() []request {
 	}
 }
 
-// sendAdminRequest sends random bytes on one connection and an invalid request on another.
+// sendAdminRequest sends random bytes to the node's admin interface on one connection, and an
+// invalid request on another.
 func sendAdminRequest(ctx context.Context, rng *rand.Rand, n *rig.Node) (requestsSent, refused int) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

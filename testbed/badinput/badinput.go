@@ -1,14 +1,14 @@
-// Package badinput sends invalid input to a cluster's nodes from a given host. Without the key,
-// it sends noise and nearly valid packets to their gossip ports. As a member with the key, it
-// sends invalid rows. It also sends invalid admin requests.
+// Package badinput sends invalid input to the nodes of a test cluster. Without the gossip key, it
+// sends random bytes and nearly valid packets to their gossip ports. As a cluster member with the
+// key, it sends invalid gossip rows. It also sends invalid admin requests.
 //
-// Nothing that is sent is valid, because no protocol can keep a budget against rows forged
-// with the key. Well-formed packets carry an invalid number or length, or are too short or too
-// long. The nodes must refuse them, count them and keep serving.
+// Nothing that is sent is valid, because no protocol can enforce a budget against rows forged with
+// the key. Well-formed packets carry an invalid number or length, or are too short or too long. The
+// nodes must reject them, count them and keep serving.
 //
-// The seed determines the bytes sent, except for corrupted copies of real packets, which depend
-// on what the network delivered. [Send] is safe for concurrent use and leaves no goroutine or
-// socket behind.
+// The seed determines the bytes sent, except for corrupted copies of real packets, which depend on
+// what the network delivered. [Send] is safe for concurrent use and leaves no goroutine or socket
+// behind.
 package badinput
 
 import (
@@ -22,17 +22,18 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// Sent counts what was sent. The nodes' metrics show what became of it.
+// Sent counts the invalid messages that were sent. The nodes' metrics show how they were handled.
 type Sent struct {
 	Datagrams int // to gossip ports, without the key
-	Streams   int // likewise
+	Streams   int // TCP connections to gossip ports, without the key
 	Packets   int // with the key, as a member
 	Corrupted int // Packets that were corrupted copies of real ones
 	Requests  int // to admin interfaces
 	Refused   int // Requests that got no response or a status other than 2xx
 }
 
-// Accepted is the number of requests that a node accepted. Any is a defect.
+// Accepted returns the number of invalid admin requests that a node accepted. Anything above 0 is a
+// bug.
 func (s Sent) Accepted() int { return s.Requests - s.Refused }
 
 const (
@@ -71,7 +72,7 @@ func Send(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int, round
 	return sent, nil
 }
 
-// outsider has no key.
+// outsider sends to the gossip ports without having the gossip key.
 type outsider struct {
 	from  rig.Host
 	label []byte // memberlist's prefix on every message
@@ -98,8 +99,8 @@ func (o outsider) noise(rng *rand.Rand, most int) []byte {
 	return append(append(o.label[:len(o.label):len(o.label)], byte(rng.IntN(16))), b...)
 }
 
-// write reports 1 if the bytes went out. A node that hangs up halfway has refused
-// them.
+// write sends b on a new connection. It returns 1 if any bytes were written, even if the node then
+// closed the connection, and otherwise 0.
 func (o outsider) write(ctx context.Context, network, to string, b []byte) int {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -115,5 +116,5 @@ func (o outsider) write(ctx context.Context, network, to string, b []byte) int {
 	return 1
 }
 
-// address is where peers reach a node.
+// address returns the gossip address at which peers reach the node.
 func address(n rig.ClusterNode) string { return cmp.Or(n.Advertise, n.Gossip) }

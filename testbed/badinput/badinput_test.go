@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// three is a cluster of three nodes that is up.
+// three starts a cluster of three nodes and waits until it is ready.
 func three(t *testing.T, ctx context.Context) *rig.Cluster {
 	t.Helper()
 	r, err := rig.New("sbk")
@@ -63,7 +63,7 @@ func TestBadInputIsRefusedCountedAndHarmless(t *testing.T) {
 	if sent.Datagrams < 80 || sent.Streams < 80 || sent.Packets < 300 || sent.Corrupted < 20 || sent.Requests < 80 || sent.Accepted() != 0 {
 		t.Errorf("sent %+v, %d requests accepted", sent, sent.Accepted())
 	}
-	must(t, c.AwaitReady(ctx, nil, nil)) // nobody crashed either
+	must(t, c.AwaitReady(ctx, nil, nil)) // also shows that no node crashed
 	for _, n := range c.Nodes {
 		page := n.Metrics()
 		dropped, _ := page.Sum(malformed)

@@ -6,7 +6,7 @@ import (
 	"os/exec"
 )
 
-// localHost is the Host for the local machine, without network emulation.
+// localHost is the rig.Host for the local machine, without network emulation.
 type localHost struct{}
 
 func (localHost) Start(cmd *exec.Cmd) error { return cmd.Start() }

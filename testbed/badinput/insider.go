@@ -27,8 +27,8 @@ const memberName = "poisoner"
 // maxRealPackets limits how many of the cluster's packets the insider keeps.
 const maxRealPackets = 64
 
-// insider is a member that publishes nonsense. It uses the product's gossip, so that its
-// packets reach the decoder.
+// insider is a cluster member that publishes invalid packets. It uses the product's gossip layer,
+// so that its packets reach the nodes' decoder.
 type insider struct {
 	gossip *gossip.Gossip
 	root   uint32
@@ -58,7 +58,7 @@ func newInsider(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int)
 	}
 	cfg := gossip.Config{
 		Cluster: c.Name(), Name: memberName, Transport: transport, Fingerprint: fingerprint, Profile: gossip.WAN,
-		// Received packets get no key, so none is forwarded twice.
+		// Received packets get no deduplication key, so none is forwarded twice.
 		Key: func([]byte) (string, [2]uint64, bool) { return "", [2]uint64{}, false },
 	}
 	for _, i := range nodes {

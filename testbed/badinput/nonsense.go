@@ -13,7 +13,7 @@ import (
 var kinds = [...]int{1, 2, 3, 4, 5, 7, 8, 9, 77, 1 << 40}
 
 // invalidPacket returns a packet that every decoder must reject. It may be a corrupted copy of one
-// of the real packets. root is the value in the cluster's packet headers.
+// of the real packets. root is the cluster identifier in packet headers.
 func invalidPacket(rng *rand.Rand, real [][]byte, root uint32) (packet []byte, corrupted bool) {
 	if len(real) > 0 && rng.IntN(2) == 0 {
 		return corrupt(rng, real[rng.IntN(len(real))]), true
@@ -35,11 +35,11 @@ func noise(rng *rand.Rand) []byte {
 	for i := range b {
 		b[i] = byte(rng.Uint32())
 	}
-	b[0] &= 0x7f // a number
+	b[0] &= 0x7f // a msgpack integer
 	return b
 }
 
-// corrupt cuts a packet short or adds bytes to it.
+// corrupt truncates a packet or appends bytes to it.
 func corrupt(rng *rand.Rand, real []byte) []byte {
 	if rng.IntN(2) == 0 {
 		return bytes.Clone(real[:rng.IntN(len(real))])
@@ -49,7 +49,7 @@ func corrupt(rng *rand.Rand, real []byte) []byte {
 
 // almostValid returns a packet with a valid header, followed by a field that is not a valid number.
 func almostValid(rng *rand.Rand, root uint32) []byte {
-	const format = 1 << 4 // major 1
+	const format = 1 << 4 // wire format major version 1
 	wrong := []any{nil, -1, math.NaN(), math.Inf(1), "one", []int{1}, map[string]int{"a": 1}, true, int64(math.MinInt64)}
 	fields := []any{format, kinds[rng.IntN(len(kinds))], root, wrong[rng.IntN(len(wrong))]}
 	for range rng.IntN(20) {

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// reaction judges the timed demand steps.
+// reaction checks how quickly a node's share follows each step increase in demand.
 func reaction(j *checker, c *scenario.Expectation) []report.Claim {
 	stmt := statement{evidence.StepExpectation + "mean", "at most " + duration(c.Within)}
 	planned := 0
@@ -62,7 +62,7 @@ func quantile(d []time.Duration, q int) time.Duration {
 	return d[max(0, (len(d)*q+99)/100-1)]
 }
 
-// steady judges how far shares stray from their medians.
+// steady checks how far each node's share deviates from its median.
 func steady(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"shares stay near their medians" + during(c.Phase), "within " + part(c.Most)}
 	w := j.phase(c.Phase)
@@ -88,10 +88,10 @@ func steady(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(far <= fraction(c.Most), "%s", percent(far)+" at "+j.r.Nodes[worst])
 }
 
-// minChange is the fraction of its base by which a share must move to count as changed.
+// minChange is the fraction of a node's base by which its share must move to count as changed.
 const minChange = 0.01
 
-// changes judges how often shares change.
+// changes checks how often each node's share changes.
 func changes(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"changes of a share by more than 1 % of its base" + during(c.Phase), "at most " + count(c.Count)}
 	w := j.phase(c.Phase)
@@ -111,8 +111,8 @@ func changes(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(by[worst] <= float64(c.Count), "%s at %s", count(int64(by[worst])), j.r.Nodes[worst])
 }
 
-// latency judges the p99 response time in a phase. No overall distribution is kept, so it
-// averages the streams' p99, weighted by requests.
+// latency checks the p99 response time in a phase. No overall distribution is recorded, so it
+// averages the p99 of the load streams, weighted by their request counts.
 func latency(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"99th percentile of answers" + during(c.Phase), "at most " + duration(c.Within)}
 	got, n := j.p99(c.Phase)

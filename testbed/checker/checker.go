@@ -1,19 +1,24 @@
-// Package checker decides which claims of a scenario a run has kept.
+// Package checker decides whether a recorded testbed run met the expectations of its scenario.
+//
+// Package scenario defines the expectations, and package run records the evidence. checker.go maps
+// each kind of expectation to the function that checks it. expected.go derives expected values, and
+// injected.go verifies that the faults took effect.
 //
 // # Model
 //
-// [Check] uses only the scenario and the evidence. Expected values, such as bases and the time
-// a restart may take, follow from the scenario's weights, limit, term and delays. The window
-// bound was checked at the origin in exact integers; see [bound.Report].
+// [Check] uses only the scenario and the evidence. Expected values, such as the nodes' bases and
+// the time a restart may take, follow from the scenario's weights, limit, term and delays. The
+// bound on arrivals per time window was checked at the origin in exact integers; see
+// [bound.Report].
 //
-// A claim that was kept because nothing happened proves nothing. So the first
-// verdict is whether every fault did happen, and a claim whose premise was not
-// met fails as "not tested".
+// An expectation that was met because nothing happened proves nothing. So the first verdict is
+// whether every fault was injected, and an expectation whose precondition did not hold fails as
+// "not tested".
 //
 // # Units
 //
-// Times count from the start of the load. A time read from a series is accurate to one bin of
-// the run. Rates are requests/s.
+// Times count from the start of the load. A time read from a series is accurate to one bin
+// (sampling interval) of the run. Rates are requests/s.
 //
 // The package is pure and safe for concurrent use.
 package checker
@@ -29,8 +34,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// Check returns the verdicts on every claim about the run's variant: first that
-// the faults happened, then the claims in the scenario's order.
+// Check returns the verdicts for a run: first whether the faults were injected, then one or more
+// for each expectation of the run's variant, in the scenario's order.
 func Check(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 	sized := s.Sized(r.Machine.Size)
 	j := checker{s: sized.For(r.Variant), r: r}
@@ -48,7 +53,7 @@ func Check(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 	return all
 }
 
-// checker answers what the [rules] ask about a run and its scenario.
+// checker holds a run and its scenario, and provides the queries that the [rules] use.
 type checker struct {
 	s scenario.Scenario // resolved for the run's variant
 	r *evidence.Run
@@ -70,10 +75,10 @@ func (j *checker) unusable() []report.Claim {
 	return []report.Claim{{Claim: "the run left its evidence", Measured: what, Bound: "all of it"}}
 }
 
-// rule gives the verdicts on a claim.
+// rule checks one expectation and returns its verdicts.
 type rule func(*checker, *scenario.Expectation) []report.Claim
 
-// rules has one for every kind of claim.
+// rules maps every kind of expectation to its check.
 var rules = map[scenario.ExpectationKind]rule{
 	scenario.BoundKept:      boundKept,
 	scenario.BoundBroken:    boundBroken,
@@ -119,15 +124,15 @@ func single(f func(*checker, *scenario.Expectation) report.Claim) rule {
 
 func one(v report.Claim) []report.Claim { return []report.Claim{v} }
 
-// statement is a claim in words, before its verdict.
+// statement is the text of an expectation and of its bound, as the report shows them.
 type statement struct{ expectation, bound string }
 
-// verdict says whether the claim was kept, and what was measured.
+// verdict returns the result for the expectation: whether it was met, and the measured value.
 func (s statement) verdict(kept bool, format string, args ...any) report.Claim {
 	return report.Claim{Claim: s.expectation, Measured: fmt.Sprintf(format, args...), Bound: s.bound, Kept: kept}
 }
 
-// untested is the verdict on a claim whose premise was not met.
+// untested returns the failing verdict for an expectation whose precondition did not hold.
 func (s statement) untested(format string, args ...any) report.Claim {
 	return s.verdict(false, "not tested: "+format, args...)
 }
@@ -139,7 +144,7 @@ func (s span) len() int { return max(0, s.to-s.from) }
 
 func (j *checker) bins() int { return j.bin(j.r.Length + j.r.Bin - 1) }
 
-// bin is the bin of an instant; it may lie outside the run.
+// bin returns the index of the bin that contains a time. The index may lie outside the run.
 func (j *checker) bin(at time.Duration) int { return int(at / j.r.Bin) }
 
 // since returns the time from at to the start of bin b, or 0 if b began earlier.
@@ -147,12 +152,12 @@ func (j *checker) since(at time.Duration, b int) time.Duration {
 	return max(0, time.Duration(b)*j.r.Bin-at)
 }
 
-// spanOf is the whole bins between two instants.
+// spanOf returns the bins that lie entirely between two times.
 func (j *checker) spanOf(from, to time.Duration) span {
 	return span{min(j.bin(from+j.r.Bin-1), j.bins()), min(j.bin(to), j.bins())}
 }
 
-// phase is a phase's span; the whole run for "".
+// phase returns the bins of the named phase, or of the entire run if name is "".
 func (j *checker) phase(name string) span {
 	for _, p := range j.r.Phases {
 		if p.Name == name {
@@ -165,7 +170,7 @@ func (j *checker) phase(name string) span {
 	return span{}
 }
 
-// during returns " during PHASE", or "" for the whole run.
+// during returns " during PHASE", or "" for the entire run.
 func during(phase string) string {
 	if phase == "" {
 		return ""
@@ -213,7 +218,7 @@ func (j *checker) classes(name string) (all []int) {
 	return all
 }
 
-// up reports whether a node answered in a bin.
+// up reports whether node i responded to status polls in bin b.
 func (j *checker) up(i, b int) bool { return at(j.r.Series[i].Up, b) == 1 }
 
 func (j *checker) countUp(b int) int {
@@ -241,10 +246,11 @@ func total(s [][]uint32, classes []int, w span) (sum float64) {
 	return sum
 }
 
-// second is the number of bins in a second.
+// second returns the number of bins in a second.
 func (j *checker) second() int { return max(1, j.bin(time.Second)) }
 
-// highest returns the first of the nodes with the greatest value above 0, and that value.
+// highest returns the node with the largest positive value, and that value. The first node wins a
+// tie.
 func highest(nodes []int, of func(i int) float64) (worst int, most float64) {
 	for _, i := range nodes {
 		if v := of(i); v > most {

@@ -105,14 +105,14 @@ func TestSilenceAfterAStartHasItsOwnBound(t *testing.T) {
 	quiet := func(i int, from, to float64) func(*evidence.Run) {
 		return func(r *evidence.Run) { fill(r.Series[i].Admitted[1], from, to, 0) }
 	}
-	// 1.5 s + 3.03 s + 2 x (300 ms + 2 x 200 ms)
+	// A restarted node may admit nothing for 1.5 s + 3.03 s + 2 x (300 ms + 2 x 200 ms).
 	restarted := func(silent float64) func(*evidence.Run) {
 		return func(r *evidence.Run) {
 			fill(r.Series[fra].Up, 6, 8, 0)
 			quiet(fra, 6, 8+silent)(r)
 		}
 	}
-	// back within a bin, so that its series shows no gap
+	// The node restarts within one bin, so its series shows no gap.
 	atOnce := func(silent float64) func(*evidence.Run) {
 		return func(r *evidence.Run) {
 			r.Events = append(r.Events, event(8.05, fra, "start", "restart"))
@@ -135,8 +135,8 @@ func TestSilenceAfterAStartHasItsOwnBound(t *testing.T) {
 
 const cut = "faults: [{kind: partition, in: during, groups: [[ams, fra]]}]\n"
 
-// partitioned is a cut from 6 s to 14 s; fra had borrowed 400/s from iad. Each side
-// keeps its bases once that is over.
+// partitioned adds a partition from 6 s to 14 s, before which fra had borrowed 400/s from iad. Once
+// that loan expires, each side enforces its own bases.
 func partitioned(r *evidence.Run) {
 	r.Bands = append(r.Bands, band("partition", "partition", 6, 14))
 	shift(r, iad, fra, 400, 0, 9)

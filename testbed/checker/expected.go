@@ -11,26 +11,30 @@ const (
 	guard      = 25 * time.Millisecond
 )
 
-// lease is how long a lender waits for a silent borrower (rule "term-from-hearing").
+// lease returns how long a lender waits before it reclaims a loan from an unresponsive borrower
+// (rule "term-from-hearing").
 func (j *checker) lease() time.Duration { return j.r.Term + j.r.Term*epsPercent/100 }
 
-// propagationTime is the longest time, without loss, until every node has learned of a change and
-// answered: a round trip plus a tick at each end.
+// propagationTime returns the maximum time, without packet loss, until every node has received a
+// change and responded: a round trip plus a gossip tick at each end.
 func (j *checker) propagationTime() time.Duration { return j.r.MaxRTT + 2*j.r.Tick }
 
-// independentAt is when the sides of a cut work independently: the loans across it have ended, and
-// each side has shared out its own bases.
+// independentAt returns the time at which the sides of a partition work independently: the loans
+// across the cut have expired, and each side has redistributed its own bases.
 func (j *checker) independentAt(cut time.Duration) time.Duration {
 	return cut + j.lease() + 2*j.propagationTime() + j.r.Bin
 }
 
-// startupTime is the time from a process's start until all peers hear it, on a busy machine.
+// startupTime is the time from the start of a process until all peers receive its gossip, on a busy
+// machine.
 const startupTime = 1500 * time.Millisecond
 
-// restartTime is how long a restarted node may have no share (rules "quarantine" and "proof").
+// restartTime returns how long a restarted node may be without a share (rules "quarantine" and
+// "proof").
 func (j *checker) restartTime() time.Duration { return startupTime + j.lease() + 2*j.propagationTime() }
 
-// limit is the budget in a bin, in requests/s; the smaller one while it changes.
+// limit returns the budget's limit in bin b, in requests/s. During a change, it returns the smaller
+// of the old and new limits.
 func (j *checker) limit(b int) float64 {
 	now := j.r.Limit
 	t := time.Duration(b) * j.r.Bin
@@ -45,8 +49,8 @@ func (j *checker) limit(b int) float64 {
 	return float64(now)
 }
 
-// base returns the base of node i in bin b under the initial roster. Scenarios make no claims
-// about bases after they change the roster.
+// base returns the base (guaranteed capacity) of node i in bin b under the initial membership
+// roster. Scenarios have no expectations about bases after they change the roster.
 func (j *checker) base(i, b int) float64 {
 	if slices.Contains(j.s.Absent, j.r.Nodes[i]) {
 		return 0
@@ -60,8 +64,8 @@ func (j *checker) base(i, b int) float64 {
 	return j.limit(b) * float64(j.r.Weights[i]) / float64(max(sum, 1))
 }
 
-// flow is how much a set of nodes has borrowed in a bin, as a part of the limit; negative if
-// it has lent.
+// flow returns the net capacity that a set of nodes has borrowed in bin b, as a fraction of the
+// limit. It is negative if the nodes are net lenders.
 func (j *checker) flow(nodes []int, b int) float64 {
 	sum := 0.0
 	for _, i := range nodes {

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// planned is a run that goes as the allocation says: in every bin each node
-// enforces its target of the demand that is offered then.
+// planned returns a checker for an ideal run: in every bin, each node enforces the share that the
+// allocator computes from the demand in that bin.
 func planned(t *testing.T, s *scenario.Scenario) *checker {
 	t.Helper()
 	spec := s.For(evidence.Subak)
@@ -56,7 +56,7 @@ func planned(t *testing.T, s *scenario.Scenario) *checker {
 	return j
 }
 
-// A partition or a death proves little if nothing was lent across it.
+// A partition or a crash proves little unless it interrupts a loan of capacity.
 func TestEveryFaultAffectsOutstandingLoans(t *testing.T) {
 	all, err := scenario.Files()
 	if err != nil {
@@ -83,7 +83,7 @@ func TestEveryFaultAffectsOutstandingLoans(t *testing.T) {
 	}
 }
 
-// A bound that nobody could break proves nothing.
+// Staying within the bound proves nothing unless clients offer more than the limit.
 func TestScenariosThatCheckTheBoundExceedTheLimit(t *testing.T) {
 	all, err := scenario.Files()
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// testScenario is a scenario of five nodes with a limit of 3200/s, so that a base is ten
-// times the weight: ams 550, fra 800, iad 950, gru 450, sin 450. Its phases are
-// calm to 6 s, during to 14 s and after to 20 s.
+// testScenario returns a scenario of five nodes with a limit of 3200/s, so that each base is ten
+// times the node's weight: ams 550, fra 800, iad 950, gru 450, sin 450. Its phases are calm until 6
+// s, during until 14 s and after until 20 s.
 func testScenario(t *testing.T, more string) scenario.Scenario {
 	t.Helper()
 	s, err := scenario.Parse("trial.yaml", []byte(`
@@ -30,7 +30,7 @@ phases: [{name: calm, length: 6s}, {name: during, length: 8s}, {name: after, len
 	return s
 }
 
-// Nodes by position.
+// Indexes of the nodes.
 const (
 	ams = iota
 	fra
@@ -41,8 +41,8 @@ const (
 
 const bins = 200
 
-// healthy is the evidence of a run in which everybody serves its base, is asked for
-// a tenth more, and nothing happens.
+// healthy returns the evidence of a run without faults, in which every node is offered 10 % more
+// than its base and serves its base.
 func healthy() *evidence.Run {
 	r := &evidence.Run{
 		Variant: evidence.Subak, Nodes: []string{"ams", "fra", "iad", "gru", "sin"}, Weights: []int64{55, 80, 95, 45, 45},
@@ -70,9 +70,9 @@ func healthy() *evidence.Run {
 
 func s(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
 
-// constant is a node that serves its base, ten times its weight, all the time.
+// constant returns the series of a node that always serves its base, which is ten times its weight.
 func constant(weight float64) evidence.Series {
-	each := uint32(weight) // requests in a bin
+	each := uint32(weight) // requests per bin
 	var n evidence.Series
 	n.Demand = make([][]float64, 2)
 	n.Offered, n.Admitted, n.Refused, n.Errors = make([][]uint32, 2), make([][]uint32, 2), make([][]uint32, 2), make([][]uint32, 2)
@@ -94,7 +94,7 @@ func constant(weight float64) evidence.Series {
 	return n
 }
 
-// fill sets a part of a series, by seconds.
+// fill sets a series to v between two times, given in seconds.
 func fill[T any](series []T, from, to float64, v T) {
 	for b := int(from * 10); b < int(to*10) && b < len(series); b++ {
 		series[b] = v
@@ -117,14 +117,14 @@ func event(at float64, node int, kind, text string) evidence.Event {
 	return evidence.Event{At: s(at), Node: node, Kind: kind, Text: text}
 }
 
-// trial is one claim judged twice or more.
+// trial is a test case: a scenario, a change to healthy evidence, and the expected verdict.
 type trial struct {
 	name        string
 	spec        string
 	do          func(r *evidence.Run)
-	expectation string // part of the claim of the verdict that is meant
+	expectation string // substring that selects the verdict to check
 	kept        bool
-	measured    string // part of what was measured
+	measured    string // expected substring of the measured value
 }
 
 func (c trial) run(t *testing.T) {
@@ -162,7 +162,7 @@ func trials(t *testing.T, all []trial) {
 	}
 }
 
-// withoutWaiting returns what arrives at the origin if no admitted request waits.
+// withoutWaiting returns the arrivals at the origin, assuming that no admitted request is delayed.
 func withoutWaiting(r *evidence.Run) [][]uint32 {
 	all := [][]uint32{make([]uint32, bins), make([]uint32, bins)}
 	for _, node := range r.Series {

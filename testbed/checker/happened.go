@@ -14,13 +14,14 @@ import (
 
 // Thresholds for a fault to count as injected.
 const (
-	maxFaultDelay = 2 * time.Second // how late it may start
+	maxFaultDelay = 2 * time.Second // how late a fault may start
 	// minLoanFlow is the fraction of the limit that must be on loan before the fault, either across
-	// the cut or to or from the node that dies.
+	// the cut or to or from the node that is killed.
 	minLoanFlow = 0.02
 )
 
-// checkFaultsInjected is the verdict that everything planned was done and had an effect.
+// checkFaultsInjected returns the verdict on whether every planned fault was injected on time and
+// had an effect.
 func (j *checker) checkFaultsInjected() []report.Claim {
 	if len(j.s.Faults) == 0 && j.s.Links == (scenario.Rule{}) {
 		return nil
@@ -88,7 +89,7 @@ func (j *checker) ineffective(f *scenario.Fault, b evidence.Band) string {
 	return ""
 }
 
-// down counts the bins in which a node did not answer.
+// down counts the bins of w in which node i did not respond.
 func (j *checker) down(i int, w span) (n int) {
 	for b := w.from; b < w.to; b++ {
 		if !j.up(i, b) {
@@ -98,9 +99,9 @@ func (j *checker) down(i int, w span) (n int) {
 	return n
 }
 
-// whyNoLoans returns a reason if too little was on loan across the fault in the second before it,
-// otherwise "". Baselines have no loans and are exempt. So is takeover, where votes cross
-// every fault.
+// whyNoLoans returns a reason if too little capacity was on loan across the fault in the second
+// before it began, and otherwise "". Baseline variants have no loans and are exempt. So are budgets
+// with takeover, whose votes cross every fault.
 func (j *checker) whyNoLoans(f *scenario.Fault, b evidence.Band) string {
 	before := j.spanOf(max(0, b.From-time.Second), b.From)
 	if j.r.Variant != evidence.Subak || j.s.Budget.Takeover != nil || before.len() == 0 {
@@ -157,7 +158,7 @@ func (j *checker) sides(f *scenario.Fault) [][]int {
 	return sides
 }
 
-// whyNotSlowed returns a reason if a node exceeded its CPU limit, otherwise "".
+// whyNotSlowed returns a reason if a node exceeded its CPU limit, and otherwise "".
 func (j *checker) whyNotSlowed(f *scenario.Fault, w span) string {
 	const tolerance = config.Whole / 20 // CPU time is accounted in coarse steps
 	for _, i := range j.nodes(f.Nodes) {
@@ -168,7 +169,7 @@ func (j *checker) whyNotSlowed(f *scenario.Fault, w span) string {
 	return ""
 }
 
-// coreUse is the part of a core that a node used.
+// coreUse returns the fraction of one core that node i used during w.
 func (j *checker) coreUse(i int, w span) float64 {
 	if w.len() < 2 {
 		return 0

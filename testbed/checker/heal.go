@@ -15,10 +15,10 @@ import (
 // stableFor is how long a condition must hold before the cluster counts as healed.
 const stableFor = 500 * time.Millisecond
 
-// minConverged is the default for the part of the usable capacity that must be in use.
+// minConverged is the default fraction of the usable capacity that must be in use after healing.
 const minConverged = 0.99
 
-// healed judges how soon after the end of a fault a condition holds.
+// healed checks how soon after the end of a fault the expectation's recovery condition holds.
 func healed(j *checker, c *scenario.Expectation) report.Claim {
 	expectation, holds := j.condition(c)
 	stmt := statement{expectation, "within " + duration(c.Within)}
@@ -50,7 +50,8 @@ func healed(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(false, "not within %s", duration(j.r.Length-b.To))
 }
 
-// condition returns the wording of a recovery claim and its test for bin k.
+// condition returns the text of a recovery expectation, and a predicate that evaluates it for bin
+// k.
 func (j *checker) condition(c *scenario.Expectation) (expectation string, holds func(k int) bool) {
 	switch c.Kind {
 	case scenario.Digest:
@@ -72,7 +73,7 @@ func (j *checker) allUp(f *scenario.Fault, b evidence.Band) bool {
 	return !slices.ContainsFunc(j.nodes(f.Nodes), func(i int) bool { return j.down(i, after) == after.len() })
 }
 
-// allLive reports whether each node that is up sees as many live nodes as are up.
+// allLive reports whether, in bin k, every running node counts all running nodes as live.
 func (j *checker) allLive(k int) bool {
 	n := j.countUp(k)
 	for i := range j.r.Nodes {
@@ -83,7 +84,7 @@ func (j *checker) allLive(k int) bool {
 	return n > 0
 }
 
-// agreed reports whether all nodes that are up show one digest.
+// agreed reports whether all running nodes report the same digest of the cluster state in bin k.
 func (j *checker) agreed(k int) bool {
 	first := ""
 	for i := range j.r.Nodes {
@@ -99,8 +100,8 @@ func (j *checker) agreed(k int) bool {
 	return first != ""
 }
 
-// useful is the part of the usable capacity that is in use. A node can use its ideal target up
-// to its demand, so headroom and insurance do not count.
+// useful returns the fraction of the usable capacity that is in use in bin k. A node's usable
+// capacity is its ideal allocation, capped at its demand, so headroom and insurance do not count.
 func (j *checker) useful(k int) float64 {
 	n := len(j.r.Nodes)
 	alloc, err := allocator.New(j.spec(j.limit(k)))

@@ -8,7 +8,9 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// keysAtHand counts the decisions by the clients' answers, and the waits by the nodes' metrics.
+// keysAtHand checks the fraction of key limit decisions that did not wait for another node. The
+// nodes' metrics count decisions and waits, and the clients' responses confirm the number of
+// decisions.
 func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"decisions on keys that wait for no other node", "at least " + part(c.Least)}
 	var all int64
@@ -26,8 +28,8 @@ func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(atHand >= fraction(c.Least), "%s of %s", percent(atHand), count(int64(decided)))
 }
 
-// keysKept allows for the debt of the last window, which the run ends too early to see repaid: each
-// node may have advanced one request.
+// keysKept checks that no key exceeds its limit. It allows one extra request per node, because
+// nodes admit requests in advance and the run ends before the last window's debt is repaid.
 func keysKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	k := j.s.Keys
 	limit := k.Limit * int64((j.r.Length+k.Window-1)/k.Window)

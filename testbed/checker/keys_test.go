@@ -15,7 +15,7 @@ func TestKeyExpectationsFailWhenTheyShould(t *testing.T) {
 	for name, tc := range map[string]struct {
 		greedy, modest evidence.Key
 		waits, decided float64
-		want           []bool // at hand, kept, fair
+		want           []bool // verdicts: no waiting, limit kept, no unfair refusal
 	}{
 		"all is well":       {evidence.Key{Admitted: 202, Refused: 700}, evidence.Key{Admitted: 98}, 50, 1000, []bool{true, true, true}},
 		"all is wrong":      {evidence.Key{Admitted: 203, Refused: 700}, evidence.Key{Admitted: 96, Refused: 1}, 51, 1000, []bool{false, false, false}},

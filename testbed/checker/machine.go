@@ -11,7 +11,7 @@ import (
 
 const megabyte = 1_000_000
 
-// counter judges the sum of a Prometheus counter over nodes.
+// counter checks the sum of a Prometheus counter over nodes.
 func counter(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{c.Counter, "at least " + count(c.Count)}
 	sum, known := 0.0, false
@@ -25,7 +25,7 @@ func counter(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(sum >= float64(c.Count), "%s", count(int64(sum)))
 }
 
-// memory judges the resident memory of the largest node.
+// memory checks the peak resident memory of the node that used the most.
 func memory(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"resident memory of a node", fmt.Sprintf("at most %d MB", c.Count)}
 	worst, most := highest(j.nodes(nil), func(i int) float64 { return float64(slices.Max(slices.Concat(j.r.Series[i].RSS, []int64{0}))) })
@@ -35,11 +35,11 @@ func memory(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(most <= float64(c.Count*megabyte), "%.1f MB at %s", most/megabyte, j.r.Nodes[worst])
 }
 
-// referenceCost is the CPU time of a bare request on the core for which claims about
-// CPU are written. On a slower core the same work takes longer in proportion.
+// referenceCost is the CPU time of a bare HTTP request on the core for which CPU expectations are
+// written. Measurements from a slower core are scaled down in proportion.
 const referenceCost = 60 * time.Microsecond
 
-// cpu judges the busiest node.
+// cpu checks the CPU usage of the busiest node.
 func cpu(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"part of a core used by a node" + during(c.Phase), "at most " + part(c.Most)}
 	worst, most := highest(j.nodes(nil), func(i int) float64 { return j.coreUse(i, j.phase(c.Phase)) })
@@ -54,8 +54,8 @@ func cpu(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(most <= fraction(c.Most), "%s", measured)
 }
 
-// gossipSent judges the bytes/s that a node sends to its peers. If c.Count is 0, it only reports
-// them.
+// gossipSent checks the bytes/s that a node sends to its peers. If c.Count is 0, it only reports
+// the figure.
 func gossipSent(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"gossip sent by a node" + during(c.Phase), "reported"}
 	if c.Count > 0 {

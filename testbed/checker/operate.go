@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// gap is a time between two events of a node.
+// gap is the time between two events of a node.
 type gap struct {
 	node  int
 	took  time.Duration
@@ -32,7 +32,7 @@ func (j *checker) gaps(fault, from, to string) (all []gap) {
 	return all
 }
 
-// slowest judges the longest of some gaps.
+// slowest checks that the longest of the gaps does not exceed within.
 func (j *checker) slowest(expectation string, all []gap, within time.Duration, nothing string) report.Claim {
 	stmt := statement{expectation, "within " + duration(within)}
 	if len(all) == 0 {
@@ -53,18 +53,18 @@ func (j *checker) slowest(expectation string, all []gap, within time.Duration, n
 	return stmt.verdict(worst.took <= within, "%s", duration(worst.took))
 }
 
-// ready judges how soon restarted nodes are ready.
+// ready checks how soon restarted nodes are ready.
 func ready(j *checker, c *scenario.Expectation) report.Claim {
 	within := cmp.Or(c.Within, j.restartTime())
 	return j.slowest("nodes started by "+c.Fault+" are ready", j.gaps(c.Fault, "start", "ready"), within, "nothing was started")
 }
 
-// exit judges how soon a process told to stop has ended.
+// exit checks how soon a process exits after SIGTERM.
 func exit(j *checker, c *scenario.Expectation) report.Claim {
 	return j.slowest("a node stopped by "+c.Fault+" has ended", j.gaps(c.Fault, "stop", "exit"), c.Within, "nothing was stopped")
 }
 
-// inForce judges how soon a change is in force at every node.
+// inForce checks how soon a configuration change takes effect at every node.
 func inForce(j *checker, c *scenario.Expectation) report.Claim {
 	var all []gap
 	for _, a := range j.events(c.Fault, "apply") {
@@ -79,7 +79,7 @@ func inForce(j *checker, c *scenario.Expectation) report.Claim {
 	return j.slowest("what "+c.Fault+" applied is in force at every node", all, c.Within, "nothing was applied")
 }
 
-// leaveSeen judges how soon the others stop counting a node that was told to stop.
+// leaveSeen checks how soon peers stop counting a node as live after it receives SIGTERM.
 func leaveSeen(j *checker, c *scenario.Expectation) report.Claim {
 	var all []gap
 	for _, e := range j.events(c.Fault, "stop") {
@@ -99,7 +99,7 @@ func leaveSeen(j *checker, c *scenario.Expectation) report.Claim {
 }
 
 // uncounted reports whether no other node counts node n as live in bin k. Node n may still be
-// up, if it has left or its rows are stale.
+// running, if it has announced its leave or its gossip rows are stale.
 func (j *checker) uncounted(n, k int) bool {
 	others := j.countUp(k)
 	if j.up(n, k) {
@@ -116,12 +116,12 @@ func (j *checker) uncounted(n, k int) bool {
 // reuseSlack is the tolerance for shares while demand fluctuates, as a fraction of the limit.
 const reuseSlack = 0.01
 
-// reuse judges when the others use what a killed node had borrowed: not before
-// its leases have run out everywhere, and soon after.
+// reuse checks when the surviving nodes use the capacity that a killed node had borrowed: not
+// before its leases have expired everywhere, but soon after.
 func reuse(j *checker, c *scenario.Expectation) []report.Claim {
 	const not, after = "what a killed node borrowed is not used before its lease is over", "and is used soon after"
 	b, ok := j.band(c.Fault)
-	// The last row that a lender received was sent up to a tick before the kill.
+	// The last gossip row that a lender received was sent up to a tick before the kill.
 	first := j.spanOf(b.From, b.From+j.lease()-j.r.Tick)
 	within := j.lease() + guard + 2*j.propagationTime() + 2*j.r.Bin
 	if !ok || b.To < b.From+within {
@@ -140,7 +140,8 @@ func reuse(j *checker, c *scenario.Expectation) []report.Claim {
 		held += least
 	}
 	limit := j.limit(k)
-	// What it released after its last sample shows only at the others.
+	// Capacity that the killed node released after its last sample is visible only in the shares of
+	// the other nodes.
 	for m := first.from; m <= j.bin(b.From+j.propagationTime()); m++ {
 		held = min(held, limit-j.others(dead, m))
 	}
@@ -165,11 +166,11 @@ func reuse(j *checker, c *scenario.Expectation) []report.Claim {
 	return []report.Claim{early, late}
 }
 
-// shareAveragingWindow is the period over which a sum of shares is averaged. Nodes are polled at different
-// instants, so capacity that is moving may be counted twice or not at all.
+// shareAveragingWindow is the period over which a sum of shares is averaged. Nodes are polled at
+// different times, so capacity that is moving between them may be counted twice or not at all.
 const shareAveragingWindow = time.Second
 
-// peakShares returns the peak of [judge.others] in w, averaged over [sampled].
+// peakShares returns the peak of [checker.others] in w, averaged over [shareAveragingWindow].
 func (j *checker) peakShares(but map[int]bool, w span) (most float64) {
 	n := max(1, int(shareAveragingWindow/j.r.Bin))
 	for b := w.from; b+n <= w.to; b++ {
@@ -217,7 +218,7 @@ func refused(j *checker, c *scenario.Expectation) []report.Claim {
 	}}
 }
 
-// doctored judges what subak doctor said.
+// doctored checks that subak doctor reported no problem.
 func doctored(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"subak doctor finds no problem", "ok at every node asked"}
 	said := j.events(c.Fault, "doctor")

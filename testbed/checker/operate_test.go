@@ -8,8 +8,8 @@ import (
 
 const kill = "faults: [{kind: kill, in: during, nodes: [iad]}]\n"
 
-// killed is iad dead from 6 s to 14 s with 600/s borrowed from fra and gru, which
-// they have back at 9.2 s.
+// killed kills iad from 6 s to 14 s. It had borrowed 600/s from fra and gru, which regain that
+// capacity at 9.2 s.
 func killed(r *evidence.Run) {
 	r.Bands = append(r.Bands, band("kill", "kill", 6, 14, iad))
 	r.Events = append(r.Events, event(6, iad, "kill", "kill"), event(14, iad, "start", "kill"), event(17, iad, "ready", "kill"))
@@ -45,8 +45,7 @@ func TestWhatADeadNodeBorrowedIsReusedAfterItsLease(t *testing.T) {
 
 const stop = "faults: [{kind: stop, in: during, nodes: [fra]}]\n"
 
-// stopped is fra told to stop at 6 s, gone from the others' view at 6.4 s and ended
-// at 16.9 s.
+// stopped sends fra SIGTERM at 6 s. Its peers stop counting it at 6.4 s, and it exits at 16.9 s.
 func stopped(r *evidence.Run) {
 	r.Bands = append(r.Bands, band("stop", "stop", 6, 14, fra))
 	r.Events = append(r.Events, event(6, fra, "stop", "stop"), event(16.9, fra, "exit", "stop after 10.9s"))

@@ -9,10 +9,11 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// At most one in slowArrivalsOneIn arrivals may be excluded because its transit exceeded the spread.
+// At most one in slowArrivalsOneIn arrivals may be excluded from the bound check because its
+// transit time exceeded the allowed spread.
 const slowArrivalsOneIn = 100
 
-// fullest returns the most requests offered in any second.
+// fullest returns the maximum number of requests offered in any one second.
 func (j *checker) fullest() float64 {
 	second := j.second()
 	sum, most := 0.0, 0.0
@@ -30,7 +31,8 @@ func (j *checker) fullest() float64 {
 	return most
 }
 
-// boundKept judges the arrivals at the origin, in windows of all lengths.
+// boundKept checks that the arrivals at the origin stayed within the bound, in time windows of all
+// lengths.
 func boundKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	o := &j.r.Origin
 	worst := o.Bound.Worst()
@@ -52,7 +54,7 @@ func boundKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	return one(v)
 }
 
-// boundBroken judges by how much a baseline exceeded the bound in its worst window.
+// boundBroken checks by how much a baseline variant exceeded the bound in its worst window.
 func boundBroken(j *checker, c *scenario.Expectation) []report.Claim {
 	stmt := statement{fmt.Sprintf("%s lets more than the bound through", j.r.Variant), "above the bound by at least " + part(c.Least)}
 	if fullest, most := j.fullest(), float64(j.r.Limit); fullest <= most*(1+fraction(c.Least)) {

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// describeRequests describes the class and the nodes of a claim.
+// describeRequests returns the class and the nodes of an expectation as text.
 func (j *checker) describeRequests(c *scenario.Expectation) string {
 	what := "requests"
 	if c.Class != "" {
@@ -23,7 +23,7 @@ func (j *checker) describeRequests(c *scenario.Expectation) string {
 	return what
 }
 
-// served judges what part of the requests to nodes that were up was admitted.
+// served checks the fraction of the requests to running nodes that were admitted.
 func served(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{j.describeRequests(c) + " served" + during(c.Phase), "at least " + part(c.Least)}
 	offered, admitted := j.service(c.Nodes, c.Class, j.phase(c.Phase))
@@ -34,7 +34,7 @@ func served(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(got >= fraction(c.Least), "%s of %s", percent(got), count(int64(offered)))
 }
 
-// service sums what was offered to nodes that were up, and what they admitted.
+// service sums the requests that were offered to running nodes, and those that the nodes admitted.
 func (j *checker) service(nodes []string, class string, w span) (offered, admitted float64) {
 	classes := j.classes(class)
 	for _, i := range j.nodes(nodes) {
@@ -48,11 +48,11 @@ func (j *checker) service(nodes []string, class string, w span) (offered, admitt
 	return offered, admitted
 }
 
-// idle judges the unused part of the limit in seconds whose demand reached it. Insurance is
-// unused on purpose and does not count.
+// idle checks the unused fraction of the limit, over the seconds in which demand reached the limit.
+// Insurance (headroom for the first class) is unused on purpose and does not count.
 //
-// Use is counted at the origin. The generator books an admission under the time at which it sent the
-// request, which is too early for one that waits for a new node's first share.
+// Usage is counted at the origin. The load generator records an admission at the time it sent the
+// request, which is too early for a request that waits for a new node's first share.
 func idle(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
 	insured := fraction(j.s.Budget.Insurance)
@@ -81,7 +81,8 @@ func idle(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(got <= fraction(c.Most), "%s", percent(got))
 }
 
-// minRefusedForSilence is how many requests a node must refuse for a silence to count.
+// minRefusedForSilence is how many requests a node must refuse in a row for the period to count as
+// an outage.
 const minRefusedForSilence = 3
 
 // silences returns the longest period in which node i ran and admitted none of its requests: in
@@ -107,7 +108,7 @@ func (j *checker) silences(i int) (longest, afterStart time.Duration) {
 		}
 		begins := j.begins(i, b)
 		if begins {
-			end() // closes the previous life's silence
+			end() // ends the outage of the previous process
 		}
 		if run == 0 {
 			restart = begins || b > 0 && (j.begins(i, b-1) || !j.serves(i, b-1))
@@ -140,10 +141,10 @@ func (j *checker) serves(i, b int) bool {
 	return true
 }
 
-// maxSilence is how long a node that was not restarted may admit nothing.
+// maxSilence is how long a node that was not restarted may admit no request.
 const maxSilence = time.Second
 
-// silence judges how long any node was without service.
+// silence checks the longest time for which any running node admitted no request.
 func silence(j *checker, c *scenario.Expectation) report.Claim {
 	most := cmp.Or(c.Within, maxSilence)
 	stmt := statement{expectation: "longest time in which a running node refused everything"}
@@ -166,8 +167,8 @@ func silence(j *checker, c *scenario.Expectation) report.Claim {
 	return v
 }
 
-// failures judges the requests that got no response or a status of 500 or above. A bin counts
-// only if the node was also up in the bins before and after it.
+// failures checks the number of requests that got no response or a status of 500 or above. A bin
+// counts only if the node was also up in the bins before and after it.
 func failures(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"requests to nodes that are up fail" + during(c.Phase), "none"}
 	if c.Count > 0 {
@@ -197,8 +198,8 @@ func failures(j *checker, c *scenario.Expectation) report.Claim {
 	return v
 }
 
-// drainedBins marks the bins in which the balancer avoids node i: from one bin before it stops until
-// it is up again.
+// drainedBins marks the bins in which a load balancer would avoid node i: from one bin before the
+// node stops until it is up again.
 func (j *checker) drainedBins(i int) []bool {
 	out := make([]bool, j.bins()+1)
 	for _, e := range j.events("", "stop", "kill") {

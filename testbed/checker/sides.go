@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// By default, a side must use minUsed of what it can reach and enforce minBase of its
-// bases.
+// By default, each side of a partition must serve minUsed of the smaller of its demand and its
+// bases, and its shares must add up to minBase of its bases.
 const (
 	minUsed = 0.95
 	minBase = 0.99
@@ -20,24 +20,25 @@ const (
 	minFullDemand = 0.98
 )
 
-// cut returns the band and the sides of the claim's fault.
+// cut returns the time band of the expectation's fault, and the sets of nodes that the fault
+// separates.
 func (j *checker) cut(c *scenario.Expectation) (b evidence.Band, sides [][]int, ok bool) {
 	f, found := j.s.FaultNamed(c.Fault)
 	b, injected := j.band(c.Fault)
 	return b, j.sides(&f), found && injected
 }
 
-// side is the measurements of one side of a cut while it was separated.
+// side holds the measurements of one side of a partition while it was separated.
 type side struct {
 	nodes       []int
 	base, share float64 // requests/s
-	// could is the smaller of demand and bases in each second, averaged. reached is the fraction
-	// of it that the side served.
+	// could is the mean over all seconds of the smaller of the side's demand and its bases. reached
+	// is the fraction of could that the side served.
 	could, reached float64
 }
 
-// used judges what each side of a cut served and enforced. With more than two sides, it
-// reports only the worst.
+// used checks the rate that each side of a partition served, and the shares that it enforced. With
+// more than two sides, it reports only the worst.
 func used(j *checker, c *scenario.Expectation) []report.Claim {
 	least := cmp.Or(fraction(c.Least), minUsed)
 	stmt := statement{expectation: "each side of " + c.Fault + " uses what it can reach"}
@@ -99,8 +100,8 @@ func (j *checker) side(nodes []int, w span) side {
 	return s
 }
 
-// ownBase judges that nodes that are cut off enforce no more than their own base
-// once what they borrowed has run out.
+// ownBase checks that isolated nodes enforce no more than their own base once their loans have
+// expired.
 func ownBase(j *checker, c *scenario.Expectation) report.Claim {
 	const rounding = 1.001
 	nodes := j.nodes(c.Nodes)
@@ -126,9 +127,9 @@ func ownBase(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(most <= rounding, "%s", percent(most))
 }
 
-// unseen judges how soon nodes that are cut off stop counting one another.
+// unseen checks how soon partitioned nodes stop counting one another as live.
 func unseen(j *checker, c *scenario.Expectation) report.Claim {
-	// A peer counts as live for one term; add the time until the next sample.
+	// A peer counts as live for one term (lease duration). Add the time until the next sample.
 	within := cmp.Or(c.Within, j.r.Term+j.propagationTime()+3*j.r.Bin)
 	stmt := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
 	b, sides, ok := j.cut(c)

@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// simulated compares the demand served for a class with what the allocator alone serves on the
-// same trace, one cycle late. Processes, network and loans may cost up to c.Most.
+// simulated compares the fraction of a class's demand that real nodes served with the fraction that
+// the bare allocator serves on the same trace, one cycle late. The real nodes may serve up to
+// c.Most less.
 func simulated(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{c.Class + " served beside the simulated allocation, one cycle late", "at most " + part(c.Most) + " of its demand less"}
 	want, err := j.simulate(j.classes(c.Class))
@@ -40,7 +41,8 @@ func (j *checker) simulate(classes []int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	// A play leaves out its first cycles, so it begins before the run, as far as the trace does.
+	// The simulation excludes its warm-up cycles from the result, so start that many cycles before
+	// the run, as far back as the trace goes.
 	cycles := func(yield func(demand, legit []allocator.Rate) bool) {
 		for n := -evaluation.WarmupCycles; n < j.s.Trace.Cycles; n++ {
 			for demand, legit := range evaluation.Cycles(trace, max(0, j.s.Trace.First+n), 1) {

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// traced is a contention scenario, and a run of it in which nothing is filled in
-// but what a judgement of the simulation reads.
+// traced returns a contention scenario, and a run with only the fields that the comparison with the
+// simulator reads.
 func traced(t *testing.T, topology, name string, cycles int) (scenario.Scenario, *evidence.Run) {
 	t.Helper()
 	s, err := scenario.Parse("trace.yaml", fmt.Appendf(nil, `
@@ -60,8 +60,8 @@ func TestRealProcessesAreComparedWithTheSimulatedAllocation(t *testing.T) {
 	}
 }
 
-// The simulated allocation is the one of the evaluation: pool-first with an
-// insurance of 10 %, one cycle late.
+// The checker must simulate the same allocation as the evaluation report: pool-first with 10 %
+// insurance, one cycle late.
 func TestTheSimulationGivesTheFiguresOfTheEvaluation(t *testing.T) {
 	for name, want := range map[string]float64{"S1": 0.898, "S2": 0.996, "S3": 0.995, "S8": 0.684} {
 		s, r := traced(t, "cities22", name, 600)

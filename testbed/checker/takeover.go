@@ -11,13 +11,14 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// How far a side may be from its part, as a fraction of the limit.
+// Tolerances for the capacity that a side enforces and serves, as fractions of the limit.
 const (
 	enforcedWithin = 0.01
 	servedWithin   = 0.02
 )
 
-// takenOver judges what each side enforces and serves while a fault lasts.
+// takenOver checks the capacity that each side enforces and serves during a fault, in a budget with
+// takeover.
 func takenOver(j *checker, c *scenario.Expectation) (out []report.Claim) {
 	f, _ := j.s.FaultNamed(c.Fault)
 	b, sides, ok := j.cut(c)
@@ -56,7 +57,8 @@ func takenOver(j *checker, c *scenario.Expectation) (out []report.Claim) {
 	return out
 }
 
-// isMajority is rule "majority".
+// isMajority reports whether the nodes form a majority (rule "majority"). Of two equal halves, the
+// one with the heaviest node wins.
 func (j *checker) isMajority(nodes []int) bool {
 	if 2*len(nodes) != len(j.r.Nodes) {
 		return 2*len(nodes) > len(j.r.Nodes)
@@ -70,7 +72,7 @@ func (j *checker) isMajority(nodes []int) bool {
 	return slices.Contains(nodes, tie)
 }
 
-// enforced is the sum of the shares of those nodes that are up in bin k.
+// enforced sums the shares of the given nodes that are up in bin k.
 func (j *checker) enforced(nodes []int, k int) (sum float64) {
 	for _, i := range nodes {
 		if j.up(i, k) {
@@ -80,7 +82,8 @@ func (j *checker) enforced(nodes []int, k int) (sum float64) {
 	return sum
 }
 
-// baseBack judges the nodes that start again at the end of a fault. They need demand.
+// baseBack checks that nodes that restart at the end of a fault first borrow capacity and then
+// regain their bases. The scenario must offer load to those nodes.
 func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	f, _ := j.s.FaultNamed(c.Fault)
 	nodes := j.nodes(f.Nodes)
@@ -90,7 +93,7 @@ func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	if !ok || b.To+c.Within >= j.r.Length {
 		return stmt.untested("the run ended too soon")
 	}
-	// from returns the time after which the nodes always have their bases in a series.
+	// from returns the time after which a series never falls below the base at any of the nodes.
 	from := func(series func(*evidence.Series) []float64) time.Duration {
 		k := j.bins() - 1
 		lacks := func(i int) bool { return !j.up(i, k-1) || at(series(&j.r.Series[i]), k-1) < minBase*j.base(i, k-1) }
@@ -104,7 +107,8 @@ func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
 }
 
-// oneShort judges for how long the shares lack more than the largest base.
+// oneShort checks how long the sum of all shares falls short of the limit by more than the largest
+// base.
 func oneShort(j *checker, c *scenario.Expectation) report.Claim {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
 	run, longest := 0, 0

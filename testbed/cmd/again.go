@@ -12,8 +12,8 @@ import (
 
 const maxTries = 3
 
-// retryUntilConclusive plays until a run says something about the product, or the tries are used up. The
-// last run is the outcome, and lists what broke in those before it.
+// retryUntilConclusive repeats a run until its result is [conclusive], at most maxTries times. It
+// returns the last run, which lists the expectations that failed in the earlier ones.
 func retryUntilConclusive(say func(format string, args ...any), runOnce func() evidence.Outcome) evidence.Outcome {
 	var discarded []string
 	for try := 1; ; try++ {
@@ -30,8 +30,8 @@ func retryUntilConclusive(say func(format string, args ...any), runOnce func() e
 	}
 }
 
-// conclusive reports whether a busy machine cannot explain a run's verdicts. It explains lateness, but
-// never an origin that got too much.
+// conclusive reports whether a run's verdicts cannot be blamed on a busy machine. A busy machine
+// can explain delays, but never an origin that received more than the bound.
 func conclusive(o *evidence.Outcome) bool {
 	return o.Kept() || len(o.Run.Busy) == 0 ||
 		o.Run.Variant == evidence.Subak && !o.Run.Origin.Bound.OK() ||

@@ -21,9 +21,9 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// builder makes the executables that scenarios need, below the module's bin.
+// builder builds the executables that scenarios need, in the module's bin directory.
 type builder struct {
-	root string // of the module
+	root string // root directory of the module
 	bin  string
 }
 
@@ -60,7 +60,7 @@ func (b *builder) version() string {
 
 func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) error {
 	bins := b.names(all)
-	// With the flags of make build, an executable that is up to date is not linked again.
+	// Use the same flags as make build, so that an up-to-date executable is not linked again.
 	flags := []string{"-ldflags", "-s -w -X main.version=" + bins.Version}
 	if err := rig.Build(ctx, b.root, "./cmd/subak", bins.Subak, flags...); err != nil {
 		return err
@@ -84,9 +84,10 @@ func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) 
 	return nil
 }
 
-// rewriteByPages makes a node's resident memory comparable between runs. Linux caches a file in pieces
-// as large as the writes that made it, and counts a whole piece when a process touches a byte of it.
-// That alone moves the figure by up to 16 MB, and none of those are the node's own.
+// rewriteByPages rewrites an executable one page at a time, to make a node's resident memory
+// comparable between runs. Linux caches a file in chunks as large as the writes that created it,
+// and counts an entire chunk as resident when a process touches one byte. That alone changes the
+// figure by up to 16 MB, none of which is the node's private memory.
 func rewriteByPages(executable string) error {
 	content, err := os.ReadFile(executable)
 	if err != nil {
@@ -103,7 +104,7 @@ func rewriteByPages(executable string) error {
 	return errors.Join(err, os.Chmod(executable, 0o755))
 }
 
-// older builds another commit from its archive, once.
+// older builds the binary of another commit from its git archive, unless the binary already exists.
 func (b *builder) older(ctx context.Context, commit, path string) error {
 	if _, err := os.Stat(path); err == nil {
 		return nil

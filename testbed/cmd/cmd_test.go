@@ -173,7 +173,7 @@ func TestProgressListsNodesThatAreDown(t *testing.T) {
 	}
 	var out bytes.Buffer
 	s := newScreen(&out, "steady")
-	s.progress(run.Progress{}) // too soon for a line that stays
+	s.progress(run.Progress{}) // too soon after the last progress line to print another
 	s.say("x %d", 1)
 	if out.String() != "steady: x 1\n" {
 		t.Errorf("%q", out.String())

@@ -21,7 +21,7 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// verdict returns the summary line and whether every claim was kept.
+// verdict returns the summary line and whether every expectation was met.
 func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool) {
 	t, word := render.Count(all), "kept"
 	if kept = t.Kept == t.Expectations; !kept {
@@ -40,7 +40,7 @@ func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool
 	return line, kept
 }
 
-// conclude prints the claims and writes the report into dir.
+// conclude prints the verdicts and writes the report into dir.
 func conclude(out io.Writer, dir string, all []evidence.Outcome, command string) error {
 	about := render.About{Machine: hardware(), Command: command}
 	if err := errors.Join(render.Document(all, about).Text(out), render.Write(dir, all, about)); err != nil {
@@ -85,8 +85,8 @@ with those of the claims as they are now.`,
 	return cmd
 }
 
-// recheck judges stored runs against the current claims. It skips incomplete runs and those
-// whose scenario no longer exists.
+// recheck checks stored runs against the current expectations. It skips incomplete runs and those
+// whose scenario does not exist.
 func recheck(dir string, outcomes []evidence.Outcome) error {
 	all, err := scenario.Files()
 	if err != nil {

@@ -32,7 +32,7 @@ func (o *options) fit(ctx context.Context, s *screen, sc *scenario.Scenario) (ev
 	return m, nil
 }
 
-// smallest is the smallest size, in percent, at which scenarios are played.
+// smallest is the minimum size at which scenarios are run, in percent of their full size.
 const smallest = 30
 
 // largestSize returns the size, in percent, at which m can run s, or smallest and false. A
@@ -49,12 +49,13 @@ func largestSize(s *scenario.Scenario, m evidence.Machine) (percent int, fits bo
 	return smallest, false
 }
 
-// need is what s needs in each second of its busiest phase.
+// need returns the machine capacity that the busiest phase of s requires, in bare HTTP requests per
+// second.
 func need(s scenario.Scenario) int64 {
 	peak, err := s.Peak()
 	top, noNet := s.Net()
 	if err != nil || noNet != nil {
-		return 0 // the run reports it
+		return 0 // the run will report the error
 	}
 	return rig.MachineWork{
 		Offered: int64(peak), Admitted: int64(min(peak, s.Limit())), Nodes: len(top.Places), Tick: s.Cluster.Tick,

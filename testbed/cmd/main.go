@@ -1,12 +1,12 @@
 //go:build linux
 
-// Command testbed plays scenarios with real subak processes on an emulated
-// wide-area network and judges their claims; see package scenario for what a
-// scenario is and package run for how it is played.
+// Command testbed runs scenarios with real subak processes on an emulated wide-area network, and
+// checks their expectations. Package scenario defines the scenarios, package run runs them, package
+// checker checks the results, and package render draws the report.
 //
-// "testbed run" builds the binaries, restarts itself in new namespaces, plays the scenarios in
-// turn, stores each outcome and prints a summary line. It exits with 0 if every claim is kept,
-// 1 if a claim is broken or a run fails, and 2 for a usage error or a missing prerequisite.
+// "testbed run" builds the binaries, restarts itself in new namespaces, runs the scenarios in turn,
+// stores each outcome and prints a summary line. It exits with 0 if every expectation is met, 1 if
+// an expectation or a run fails, and 2 for a usage error or a missing prerequisite.
 package main
 
 import (

@@ -26,13 +26,14 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-// These environment variables tell the restarted process what has been built.
+// These environment variables pass the result of the build to the process that restarts in new
+// namespaces.
 const (
 	builtVariable   = "SUBAK_TESTBED_BUILT"
 	versionVariable = "SUBAK_TESTBED_VERSION"
 )
 
-// runCompleted is the claim reported as broken when a run fails to complete.
+// runCompleted is the expectation that is reported as failed when a run does not complete.
 const runCompleted = "the run goes through"
 
 // options are the flags and arguments of testbed run.
@@ -108,15 +109,15 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// buildAndIsolate prepares the run and then restarts the program in new namespaces without a network.
-// It returns only in the restarted process.
+// buildAndIsolate builds the binaries and then restarts the program in new namespaces without a
+// network. On success, it returns only in the restarted process.
 func (o *options) buildAndIsolate(ctx context.Context, out io.Writer, picked []scenario.Scenario) (*builder, error) {
 	b, err := newBuilder()
 	if err != nil {
 		return nil, err
 	}
 	if os.Getenv(builtVariable) != "" {
-		return b, nil // see main
+		return b, nil // this is the restarted process; see main
 	}
 	if err := missing(); err != nil {
 		return nil, err
@@ -125,13 +126,13 @@ func (o *options) buildAndIsolate(ctx context.Context, out io.Writer, picked []s
 	if err := b.build(ctx, o.choice, picked); err != nil {
 		return nil, err
 	}
-	_ = os.Setenv(versionVariable, b.version()) // fails for a bad name only
+	_ = os.Setenv(versionVariable, b.version()) // fails only for an invalid name
 	_ = os.Setenv(builtVariable, "1")
 	return b, wan.Isolate()
 }
 
-// runAll plays every variant of every scenario. It continues after a failed run, unless ctx
-// has ended.
+// runAll runs every variant of every scenario. It continues after a failed run, unless ctx has
+// ended.
 func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.Scenario, bins run.Binaries) (all []evidence.Outcome, err error) {
 	total := 0
 	for i := range picked {
@@ -170,7 +171,7 @@ func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.S
 	return all, nil
 }
 
-// runOne plays and judges one run. An incomplete run counts as a broken claim.
+// runOne runs one variant and checks the result. An incomplete run counts as a failed expectation.
 func (o *options) runOne(ctx context.Context, s *screen, sc *scenario.Scenario, opt run.Options) evidence.Outcome {
 	var verdicts []report.Claim
 	opt.Seed, opt.Say, opt.Progress, opt.Logs = o.seed, s.say, s.progress, filepath.Join(o.out, "logs")
@@ -189,7 +190,8 @@ func (o *options) runOne(ctx context.Context, s *screen, sc *scenario.Scenario, 
 	return evidence.Outcome{Run: r, Verdicts: verdicts}
 }
 
-// simulate plays the trace of a run in virtual time, if it has one, for the report to compare.
+// simulate runs the scenario's demand trace, if it has one, in the simulator, so that the report
+// can compare it with the real run.
 func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) error {
 	v := outcome.Run.Variant
 	if sc.Trace == nil || v != evidence.Subak && v != evidence.Static {
@@ -206,7 +208,7 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 	return err
 }
 
-// simulation gives the simulator the same budget, trace and seed as the real run.
+// simulation configures the simulator with the same budget, trace and seed as the real run.
 func (o *options) simulation(s scenario.Scenario) (c contention.Simulation, err error) {
 	c = contention.DefaultSimulation()
 	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, scenario.Seed)

@@ -18,7 +18,7 @@ import (
 type screen struct {
 	*report.Screen
 	name  string
-	shown time.Time // of the last progress line; progress is called by one goroutine
+	shown time.Time // time of the last progress line; only one goroutine calls progress
 }
 
 // plainEvery is the interval between progress lines without a terminal.
@@ -28,7 +28,7 @@ func newScreen(out io.Writer, name string) *screen {
 	return &screen{report.NewScreen(out, false), name, time.Now()}
 }
 
-// say prints a permanent line.
+// say prints a line that the progress display does not overwrite.
 func (s *screen) say(format string, args ...any) {
 	s.Say("%s: %s", s.name, fmt.Sprintf(format, args...))
 }

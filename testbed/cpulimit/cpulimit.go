@@ -1,8 +1,8 @@
 //go:build linux
 
-// Package cpulimit leaves a process a part of one core. It uses a CPU quota of the kernel or,
-// where control groups cannot be written, stops and continues the process in turn. Both work in
-// periods of 100 ms. A process must not be paused while it is limited.
+// Package cpulimit limits a process to a fraction of one core. It uses a cgroup CPU quota or, where
+// cgroups are not writable, alternates SIGSTOP and SIGCONT. Both methods work in periods of 100 ms.
+// A process must not be paused while it is limited.
 package cpulimit
 
 import (
@@ -15,11 +15,11 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// limitPeriod is the kernel's default for quotas.
+// limitPeriod is the kernel's default period for CPU quotas.
 const limitPeriod = 100 * time.Millisecond
 
-// Limit throttles p to 1 to 99 percent of one core, and says how: by "quota" or by "turns". The
-// caller must call lift, even if the process has ended.
+// Limit throttles p to between 1 and 99 percent of one core. It returns the method used: "quota"
+// for a cgroup, or "turns" for signals. The caller must call lift, even if the process has exited.
 func Limit(p *rig.Process, percent int) (how string, lift func() error, err error) {
 	if percent < 1 || percent > 99 {
 		return "", nil, fmt.Errorf("limit %s to %d %% of a core: want 1 to 99", p.Name(), percent)
@@ -36,13 +36,13 @@ func Limit(p *rig.Process, percent int) (how string, lift func() error, err erro
 func dutyCycle(p *rig.Process, percent int) (lift func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	turn := func(sig syscall.Signal, length time.Duration) {
-		_ = p.Signal(sig) // it may have ended
+		_ = p.Signal(sig) // the process may have exited
 		_ = rig.Sleep(ctx, length)
 	}
 	run := limitPeriod * time.Duration(percent) / 100
 	var turns sync.WaitGroup
 	turns.Go(func() {
-		for ctx.Err() == nil { // the last turn is always one in which it runs
+		for ctx.Err() == nil { // each cycle ends with SIGCONT, so the process is left running
 			turn(syscall.SIGSTOP, limitPeriod-run)
 			turn(syscall.SIGCONT, run)
 		}

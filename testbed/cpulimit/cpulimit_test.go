@@ -20,7 +20,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// burner is a child that takes all the CPU it can get.
+// burner starts a child process that runs a busy loop.
 func burner(t *testing.T) *rig.Process {
 	r, err := rig.New("starve-")
 	must(t, err)
@@ -35,7 +35,7 @@ func TestALimitThrottlesAndCanBeLifted(t *testing.T) {
 	how, lift, err := Limit(p, 10)
 	must(t, err)
 	t.Logf("limited by %s", how)
-	burn(t, p, 20*time.Millisecond) // what the kernel had granted before
+	burn(t, p, 20*time.Millisecond) // use up CPU time granted before the limit
 	checkThrottled(t, p, 10)
 	must(t, lift())
 	burn(t, p, 50*time.Millisecond)
@@ -55,7 +55,7 @@ func TestDutyCyclingWorksWithoutQuotas(t *testing.T) {
 	must(t, lift())
 	burn(t, p, 20*time.Millisecond)
 	lift = dutyCycle(p, 50)
-	p.Kill() // in either turn
+	p.Kill() // whether it is currently stopped or running
 	must(t, lift())
 }
 
@@ -110,20 +110,20 @@ func TestTheQuotaIsSetBeforeTheProcessJoins(t *testing.T) {
 	}
 }
 
-// checkThrottled fails if a child that wants more gets more than its part. That it gets
-// less on a busy machine proves nothing.
+// checkThrottled fails if a busy child process gets more than percent of a core. There is no lower
+// bound, because a busy machine may give it less.
 func checkThrottled(t *testing.T, p *rig.Process, percent int) {
 	t.Helper()
 	used, took := burn(t, p, 40*time.Millisecond)
-	// One period's part may have been left, and /proc counts in 10 ms.
+	// Allow for one period's unused quota, and for the 10 ms resolution of /proc.
 	most := took*time.Duration(percent)/100 + limitPeriod*time.Duration(percent)/100 + 20*time.Millisecond
 	if used > most {
 		t.Errorf("used %v of CPU within %v, want at most %v", used, took, most)
 	}
 }
 
-// burn waits until a child has used so much more CPU, and returns how much it used
-// and how long that took.
+// burn waits until a child process has used another cpu of CPU time. It returns the CPU time used
+// and the wall time elapsed.
 func burn(t *testing.T, p *rig.Process, cpu time.Duration) (used, took time.Duration) {
 	t.Helper()
 	began, first := time.Now(), usage(t, p).CPU

@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// quota is a control group with a CPU quota and one process. A parent that is
-// killed leaves it behind, empty.
+// quota is a control group with a CPU quota and one process. If the test process is killed, the
+// empty group is left behind.
 type quota struct {
 	dir      string
 	original string // the group to which lift returns the process
@@ -69,7 +69,7 @@ func (q *quota) lift() error {
 	return nil
 }
 
-// cpuGroups is where groups with a CPU quota can be made.
+// cpuGroups is the location in which control groups with a CPU quota can be created.
 type cpuGroups struct {
 	v2       bool
 	parent   string // directory in which to create groups

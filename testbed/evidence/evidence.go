@@ -1,11 +1,12 @@
-// Package evidence is the record of one run of a scenario. Claims are judged and reports are
-// drawn from it alone, so both can be repeated without running anything.
+// Package evidence defines the record of one run of a testbed scenario. Package checker and package
+// render work from this record alone, so checks and reports can be repeated without running
+// anything.
 //
-// Units: times are time.Duration since the start of the load (negative before
-// it), rates requests/s, counts requests unless a name says bytes. Series have
-// one value for each bin of length Run.Bin, from time 0. Nodes and classes are
-// named by their position in Run.Nodes and Run.Classes; -1 is "none in
-// particular". A Run holds plain data and is written as JSON.
+// Units: times are time.Duration since the start of the load (negative before it), rates are
+// requests/s, and counts are requests unless a name says bytes. Series have one value for each bin
+// (sampling interval) of length Run.Bin, from time 0. Nodes and classes are identified by their
+// index in Run.Nodes and Run.Classes; -1 means none in particular. A Run holds plain data and is
+// stored as JSON.
 package evidence
 
 import (
@@ -23,20 +24,20 @@ type Variant string
 
 // The product and its baselines.
 const (
-	// Subak is the product as people run it.
+	// Subak is the unmodified product.
 	Subak Variant = "subak"
-	// Static fixes every node at its base, without loans.
+	// Static gives every node a fixed share of the budget, with no lending between nodes.
 	Static Variant = "static"
-	// Naive uses gossip without loans. Each node enforces the target that it computes from its own
+	// Naive uses gossip but no leases. Each node enforces the share that it computes from its own
 	// view of the live nodes.
 	Naive Variant = "naive"
 )
 
-// Run is one scenario run once.
+// Run is the record of one run of one scenario variant.
 type Run struct {
 	Scenario string    `json:"scenario"`
 	Title    string    `json:"title"`
-	Why      string    `json:"why,omitempty"` // the scenario's reason
+	Why      string    `json:"why,omitempty"` // what the scenario is meant to test
 	Variant  Variant   `json:"variant"`
 	Version  string    `json:"version"` // of the binary
 	Started  time.Time `json:"started"`
@@ -57,36 +58,39 @@ type Run struct {
 	Length time.Duration `json:"length_ns"`
 	Bin    time.Duration `json:"bin_ns"`
 	Phases []Phase       `json:"phases"`
-	Bands  []Band        `json:"bands"`  // faults as they really happened
-	Events []Event       `json:"events"` // single instants
+	Bands  []Band        `json:"bands"`  // faults, with their actual times
+	Events []Event       `json:"events"` // point-in-time events
 
-	// Load is what the generators saw: Load.Streams[class*len(Nodes)+node].
+	// Load holds the load generator's results, indexed as Load.Streams[class*len(Nodes)+node].
 	Load load.Report `json:"load"`
 	// LegitOffered and LegitAdmitted count the legitimate traffic in a trace's last class. Nodes
-	// cannot tell it from the flood, so admissions are attributed in proportion, by place and
-	// cycle.
+	// cannot distinguish it from the flood, so admissions are attributed in proportion, for each
+	// node and cycle.
 	LegitOffered  float64 `json:"legit_offered,omitempty"`
 	LegitAdmitted float64 `json:"legit_admitted,omitempty"`
 
 	Origin Origin   `json:"origin"`
 	Series []Series `json:"series"` // one for each node
-	// Keys are those of a scenario that has any, the most frequent first.
+	// Keys has the results for each client key, most frequent first, if the scenario has a key
+	// limit.
 	Keys []Key `json:"keys,omitempty"`
-	// Backends are those of a scenario that lists any. Origin has their sum.
+	// Backends has the arrivals at each backend, if the scenario lists backends. Origin has their
+	// sum.
 	Backends []Backend `json:"backends,omitempty"`
 	// Earlier has [Run.MeanLatencies] of the scenario's variants that ran before this one.
 	Earlier map[Variant]map[string]time.Duration `json:"earlier_ns,omitempty"`
 	// Steps are the demand steps whose reaction was timed.
 	Steps []Step `json:"steps,omitempty"`
-	// Network counts what the emulated WAN did.
+	// Network has the packet counters of the emulated WAN.
 	Network map[string]int64 `json:"network,omitempty"`
 	// Machine is the capacity measured before the run, or zero if it was not measured.
 	Machine Machine `json:"machine,omitzero"`
 	// Busy lists any signs that the machine was too slow for reliable measurements.
 	Busy []string `json:"busy,omitempty"`
-	// Discarded lists the claims that broke in earlier tries, for which the machine was too busy.
+	// Discarded lists the expectations that failed in earlier attempts, which were discarded
+	// because the machine was too busy.
 	Discarded []string `json:"discarded,omitempty"`
-	// Logs is the directory with the log of every node; empty when removed.
+	// Logs is the directory with the log of every node, or "" if the logs were not kept.
 	Logs string `json:"logs,omitempty"`
 }
 
@@ -109,7 +113,7 @@ type Limit struct {
 	Limit int64         `json:"limit"`
 }
 
-// Phase is a part of the load.
+// Phase is a named time interval of the load.
 type Phase struct {
 	Name string        `json:"name"`
 	From time.Duration `json:"from_ns"`
@@ -126,7 +130,7 @@ type Band struct {
 	To     time.Duration `json:"to_ns"`
 }
 
-// Event is something done or seen at one instant.
+// Event is an action or observation at one point in time.
 type Event struct {
 	At   time.Duration `json:"at_ns"`
 	Node int           `json:"node"`
@@ -134,44 +138,45 @@ type Event struct {
 	Text string        `json:"text"`
 }
 
-// Origin is what the origin received.
+// Origin records the requests that the origin server received.
 type Origin struct {
 	// Arrivals counts [class][bin].
 	Arrivals [][]uint32 `json:"arrivals"`
-	// Bound checks the whole run against the limit in force, or the larger one during a change.
-	// Its instants count from time 0. Spread is the allowance for transit time.
+	// Bound is the result of checking the entire run against the limit in force, or the larger one
+	// during a change. Its timestamps count from time 0. Spread is the tolerance for variation in
+	// transit time.
 	Bound  bound.Report  `json:"bound"`
 	Spread time.Duration `json:"spread_ns"`
 	// Slower counts the arrivals excluded because their transit exceeded Spread.
 	Slower uint64 `json:"slower"`
 }
 
-// Series is one node over time. All slices have one value per bin; a bin in
-// which a node did not answer repeats the last value, and Up is 0.
+// Series is the time series of one node. All slices have one value per bin. A bin in which the node
+// did not respond repeats the last value, and has Up set to 0.
 type Series struct {
-	Up     []uint8   `json:"up"`    // 1: its process runs and answered
-	Ready  []uint8   `json:"ready"` // 1: /readyz says so
+	Up     []uint8   `json:"up"`    // 1 if the process is running and responded
+	Ready  []uint8   `json:"ready"` // 1 if the node reports that it is ready
 	Share  []float64 `json:"share"`
 	Target []float64 `json:"target"`
-	// Ceiling is what the node may use or lend without borrowing.
+	// Ceiling is the rate that the node may use or lend without borrowing.
 	Ceiling []float64   `json:"ceiling,omitempty"`
 	Demand  [][]float64 `json:"demand"` // [class][bin], the product's own estimate
-	// Offered, Admitted and Refused are the generator's counts, by scheduled send time. Errors
-	// counts requests with no response or a status of 500 or above. Requests meant for a node
-	// without a process count only as Away in Load.
+	// Offered, Admitted and Refused are the load generator's counts, by scheduled send time. Errors
+	// counts requests with no response or a status of 500 or above. Requests for a node that is not
+	// running count only as Away in Run.Load.
 	Offered  [][]uint32 `json:"offered"`  // [class][bin]
 	Admitted [][]uint32 `json:"admitted"` // [class][bin]
 	Refused  [][]uint32 `json:"refused"`  // [class][bin]
 	Errors   [][]uint32 `json:"errors"`   // [class][bin]
 	Live     []int      `json:"live"`     // live members that are not leaving, including this node
-	Digest   []string   `json:"digest"`   // of its view; "" while down
-	Epoch    []uint64   `json:"epoch"`    // version of the active epoch
+	Digest   []string   `json:"digest"`   // hash of the node's view of the cluster; "" while down
+	Epoch    []uint64   `json:"epoch"`    // version of the active configuration
 	// GossipSent and GossipReceived are bytes since the process started.
 	GossipSent     []int64 `json:"gossip_sent_bytes"`
 	GossipReceived []int64 `json:"gossip_received_bytes"`
 	RSS            []int64 `json:"rss_bytes"`
 	CPU            []int64 `json:"cpu_ns"` // used since the process started
-	// Counters has the final values of the Prometheus counters that claims name.
+	// Counters has the final values of the Prometheus counters that expectations refer to.
 	Counters map[string]float64 `json:"counters,omitempty"`
 }
 
@@ -182,21 +187,22 @@ type Step struct {
 	At     time.Duration `json:"at_ns"`
 	Before float64       `json:"before"` // share before the step
 	Target float64       `json:"target"`
-	Took   time.Duration `json:"took_ns"` // -1: never
+	Took   time.Duration `json:"took_ns"` // -1 if the share never got there
 }
 
-// StepExpectation begins each claim about the time that demand steps take.
+// StepExpectation is the prefix of the text of each expectation about reaction time to demand
+// steps.
 const StepExpectation = "a demand step reaches 99 % of its target, "
 
 // Outcome is a run with its verdicts.
 type Outcome struct {
 	Run      Run            `json:"run"`
 	Verdicts []report.Claim `json:"verdicts"`
-	// Simulated is what the simulator gives on the same trace, if the run offered one.
+	// Simulated is the simulator's result for the same demand trace, if the run used a trace.
 	Simulated *contention.Score `json:"simulated,omitempty"`
 }
 
-// Kept reports whether every claim was kept.
+// Kept reports whether every expectation was met.
 func (o *Outcome) Kept() bool {
 	return !slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return !v.Kept })
 }

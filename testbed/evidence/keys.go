@@ -1,6 +1,6 @@
 package evidence
 
-// Key is what the clients with one key were answered, at all nodes.
+// Key counts the responses to the requests with one client key, over all nodes.
 type Key struct {
 	Admitted int64 `json:"admitted,omitempty"`
 	Refused  int64 `json:"refused,omitempty"`

@@ -2,7 +2,8 @@ package evidence
 
 import "time"
 
-// The fixed splits that steering is compared with. Both share the budget as the product does.
+// The static routing policies that steering is compared with. Both share the budget as the product
+// does.
 const (
 	// ByCapacity weights the backends by their capacity.
 	ByCapacity Variant = "by-capacity"
@@ -10,13 +11,13 @@ const (
 	Nearest Variant = "nearest"
 )
 
-// FixedLimit runs a scenario with adapt without it.
+// FixedLimit runs a scenario that uses the adaptive limit with adaptation turned off.
 const FixedLimit Variant = "fixed-limit"
 
-// NeedsBaseline reports whether the variant runs the build for comparisons.
+// NeedsBaseline reports whether the variant needs the binary built with the baseline tag.
 func (v Variant) NeedsBaseline() bool { return v == Static || v == Naive }
 
-// Backend is what a backend of limited capacity received.
+// Backend records the requests that a backend of limited capacity received.
 type Backend struct {
 	Name     string   `json:"name"`
 	Capacity float64  `json:"capacity"`

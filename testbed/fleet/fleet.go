@@ -1,6 +1,8 @@
-// Package fleet is package rig for tests. A test runs a cluster on loopback with it, starts and
-// ends nodes at will, and measures what they admit. A failure of the rig fails the test, so
-// call it from the test's goroutine. Tests with a fleet each can run in parallel.
+// Package fleet runs clusters of real subak processes on loopback for tests. A test starts and
+// stops nodes, sends them load, and measures the requests that they admit.
+//
+// It wraps package rig and turns errors into test failures, so call it from the test's goroutine.
+// Tests that each have their own fleet can run in parallel.
 package fleet
 
 import (
@@ -16,13 +18,14 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// ListenerConfig is the listener that [Node.Check] and [Fleet.Offer] ask, for a budget named origin.
-// In a configuration, $DOOR stands for the node's own address.
+// ListenerConfig configures the listener that [Node.Check] and [Fleet.Offer] send requests to, for
+// a budget named origin. In a configuration, $LISTENER is replaced by the node's listener address.
 const ListenerConfig = `
 listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, default: {budget: origin}}]
 `
 
-// defaultBinary is $SUBAK_BINARY, such as an earlier release, or else the one that Main built.
+// defaultBinary returns $SUBAK_BINARY, such as an earlier release, or else the binary that Main
+// built.
 func defaultBinary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
 
 // Main is the TestMain of a package that uses fleets. It builds subak once, unless
@@ -36,12 +39,12 @@ func Main(m *testing.M) {
 
 // Fleet is one cluster. Its processes are killed when the test ends.
 type Fleet struct {
-	// Config is the file of the nodes that start from now on. It overrides a file with the
-	// cluster's name, a gossip key and the profile lan.
+	// Config is the configuration text for nodes that are started later. It overrides a base file
+	// that sets the cluster's name, a gossip key and the lan profile.
 	Config string
-	// Key is the gossip key of that file.
+	// Key is the gossip key in the base configuration file.
 	Key string
-	// Patience bounds each wait.
+	// Patience is the timeout for each wait.
 	Patience time.Duration
 
 	t       testing.TB
@@ -49,7 +52,7 @@ type Fleet struct {
 	common  string // the path of the file that Config overrides
 	nowhere string // an address on which nothing listens
 
-	mu    sync.Mutex // for the loads, which only read
+	mu    sync.Mutex // guards nodes, which load goroutines read
 	nodes []*Node
 }
 
@@ -63,7 +66,7 @@ func Rig(t testing.TB) *rig.Rig {
 	return r
 }
 
-// New returns a fleet without nodes. If the test fails, the end of each node's log is shown.
+// New returns a fleet without nodes. If the test fails, the tail of each node's log is printed.
 func New(t testing.TB, config string) *Fleet {
 	f := &Fleet{Config: config, Key: rig.NewKey(), Patience: time.Minute, t: t, rig: Rig(t)}
 	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", f.Key))
@@ -78,7 +81,8 @@ func New(t testing.TB, config string) *Fleet {
 	return f
 }
 
-// Node returns the node with this name. A new name gets addresses, and is not started.
+// Node returns the node with this name. For a new name, it allocates addresses but does not start
+// the node.
 func (f *Fleet) Node(name string) *Node {
 	f.t.Helper()
 	f.mu.Lock()
@@ -92,7 +96,7 @@ func (f *Fleet) Node(name string) *Node {
 	return f.nodes[len(f.nodes)-1]
 }
 
-// Start starts the named nodes, or starts them again, and waits until each answers.
+// Start starts or restarts the named nodes, and waits until each responds on its admin address.
 func (f *Fleet) Start(o Options, names ...string) []*Node {
 	f.t.Helper()
 	var nodes []*Node
@@ -123,7 +127,7 @@ func (f *Fleet) Stop(grace time.Duration, nodes ...*Node) []int {
 	return codes
 }
 
-// Running returns the nodes that have a process, oldest name first.
+// Running returns the nodes that have a process, in the order in which they were first named.
 func (f *Fleet) Running() []*Node {
 	return slices.DeleteFunc(f.all(), func(n *Node) bool { return !n.Running() })
 }
@@ -158,8 +162,9 @@ func (f *Fleet) AwaitReady(nodes ...*Node) {
 	}
 }
 
-// AwaitShared waits until the nodes are ready, and their ceilings add up to the limit of the
-// first budget. With nodes: auto, they must also be the whole roster.
+// AwaitShared waits until the nodes are ready, and their ceilings (the capacity that each may use
+// without borrowing) add up to the limit of the first budget. With nodes: auto, they must also be
+// the entire membership roster.
 func (f *Fleet) AwaitShared(nodes ...*Node) time.Duration {
 	f.t.Helper()
 	return f.Await(fmt.Sprintf("%d nodes share the whole limit", len(nodes)), func() bool {

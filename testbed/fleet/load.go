@@ -14,26 +14,30 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// clients is how many requests may be under way, so that a slow node delays no others.
+// clients is the maximum number of concurrent requests. It is large so that a slow node does not
+// delay requests to other nodes.
 const clients = 64
 
-// Traffic describes a load.
+// Traffic describes the requests that a [Load] sends.
 type Traffic struct {
 	// Rate is in requests per second, over all nodes.
 	Rate int
-	// Tenants take turns in the header X-Tenant. Each of them meets every node.
+	// Tenants are sent in rotation in the header X-Tenant. Each tenant reaches every node.
 	Tenants []string
-	// ToAll ignores readiness. Otherwise the ready nodes get the rate, as from a load balancer,
-	// and the others a tenth on top, so that the bound covers them too.
+	// ToAll spreads the rate over all nodes, ready or not. Otherwise the ready nodes get the rate,
+	// as from a load balancer, and unready nodes get an extra 10 %, so that the bound check covers
+	// them too.
 	ToAll bool
 }
 
-// Counts are the requests of a load. Offered and Refused leave out the tenth on top.
+// Counts are the request totals of a load. Offered and Refused exclude the extra 10 % sent to
+// unready nodes.
 type Counts struct{ Offered, Admitted, Refused int }
 
 var web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
 
-// Get sends a GET and returns the status code, or 0 without an answer. The header may be nil.
+// Get sends a GET request and returns the status code, or 0 if there is no response. The header may
+// be nil.
 func Get(c *http.Client, url string, header http.Header) int {
 	req, err := http.NewRequest(http.MethodGet, url, nil)
 	if err != nil {
@@ -45,19 +49,19 @@ func Get(c *http.Client, url string, header http.Header) int {
 		return 0
 	}
 	defer resp.Body.Close()
-	_, _ = io.Copy(io.Discard, resp.Body) // the code is the answer
+	_, _ = io.Copy(io.Discard, resp.Body) // only the status code matters
 	return resp.StatusCode
 }
 
 // Admissions records which requests were admitted, and when. The zero value is ready, and is
 // safe for concurrent use.
 type Admissions struct {
-	mu       sync.Mutex // guards all
+	mu       sync.Mutex // guards the fields below
 	admitted []bound.Exchange
 	refused  int
 }
 
-// Get is the function [Get], and records the answer.
+// Get calls the function [Get], and records the response.
 func (a *Admissions) Get(c *http.Client, url string, header http.Header) int {
 	sent := time.Now()
 	code := Get(c, url, header)
@@ -71,14 +75,14 @@ func (a *Admissions) Get(c *http.Client, url string, header http.Header) int {
 	return code
 }
 
-// Admitted counts the answers of 2xx so far.
+// Admitted returns the number of 2xx responses so far.
 func (a *Admissions) Admitted() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.admitted)
 }
 
-// Refused counts the other answers.
+// Refused returns the number of responses with a status other than 2xx.
 func (a *Admissions) Refused() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -92,9 +96,9 @@ func (a *Admissions) Rate(window time.Duration) float64 {
 	return float64(a.Admitted()-before) / time.Since(start).Seconds()
 }
 
-// CheckBound fails the test if nothing was admitted, or if any window so far has more than the
-// rate allows, plus burst. Each bucket has room for at least one request, so add the number of
-// buckets to the budget's burst.
+// CheckBound fails the test if no request was admitted, or if any time window so far contains more
+// admissions than rate times its length, plus burst. Each token bucket holds at least one request,
+// so callers should add the number of buckets to the budget's burst.
 func (a *Admissions) CheckBound(t testing.TB, rate, burst float64) {
 	t.Helper()
 	a.mu.Lock()
@@ -107,13 +111,14 @@ func (a *Admissions) CheckBound(t testing.TB, rate, burst float64) {
 	}
 }
 
-// Load sends requests to the [Listener] of the running nodes, until it or the test ends.
+// Load sends requests to the listeners of the running nodes, until [Load.End] is called or the test
+// ends.
 type Load struct {
 	fleet *Fleet
 	end   func()
 	seen  Admissions
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	counts   Counts
 	byTenant map[string]int
 }
@@ -185,7 +190,7 @@ func (l *Load) send(n *Node, tenant string, balanced bool) {
 	}
 }
 
-// End stops the load, and waits for the last answers.
+// End stops the load, and waits for the outstanding responses.
 func (l *Load) End() { l.end() }
 
 // Counts returns the totals so far.
@@ -202,11 +207,11 @@ func (l *Load) ByTenant() map[string]int {
 	return maps.Clone(l.byTenant)
 }
 
-// Rate is [Admissions.Rate].
+// Rate waits for the window to pass, and returns the requests admitted per second in it.
 func (l *Load) Rate(window time.Duration) float64 { return l.seen.Rate(window) }
 
-// AwaitRate waits for 3 s in which at least this rate is admitted. It returns how long it
-// took until they began.
+// AwaitRate waits for a 3 s window in which at least the given rate is admitted. It returns the
+// time until that window began.
 func (l *Load) AwaitRate(least float64) time.Duration {
 	const window = 3 * time.Second
 	l.fleet.t.Helper()
@@ -219,7 +224,7 @@ func (l *Load) AwaitRate(least float64) time.Duration {
 	}) - window
 }
 
-// CheckBound is [Admissions.CheckBound].
+// CheckBound calls [Admissions.CheckBound] on the requests of this load.
 func (l *Load) CheckBound(rate, burst float64) {
 	l.fleet.t.Helper()
 	l.seen.CheckBound(l.fleet.t, rate, burst)

@@ -14,35 +14,35 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// Options say how a node starts. They hold for one start only.
+// Options configure one start of a node.
 type Options struct {
-	// Disk gives the node its data directory, with whatever an earlier start left there.
+	// Disk gives the node its data directory, including any files from an earlier start.
 	Disk bool
-	// Seeds default to all other nodes that the fleet has named so far.
+	// Seeds are the node's gossip seeds. The default is all other nodes that the fleet has so far.
 	Seeds []*Node
 	// Flags and Env are added to those of the fleet, and override them.
 	Flags, Env []string
-	// Binary replaces the fleet's.
+	// Binary, if set, is run instead of the default subak binary.
 	Binary string
 }
 
-// Node is a node of the rig with addresses, which last over restarts.
+// Node is one node of a fleet. Its addresses stay the same across restarts.
 type Node struct {
 	*rig.Node
 	Gossip, Listener string
 
 	fleet  *Fleet
-	binary string      // of the latest start
+	binary string      // used for the latest start
 	ready  atomic.Bool // as last probed
 }
 
-// Start starts the node and waits until its admin address answers.
+// Start starts the node and waits until its admin address responds.
 func (n *Node) Start(o Options) *Node {
 	n.fleet.t.Helper()
 	return n.fleet.Start(o, n.Name)[0]
 }
 
-// Launch starts the node and does not wait, for a start that may fail.
+// Launch starts the node without waiting for it. Use it for a start that may fail.
 func (n *Node) Launch(o Options) {
 	f := n.fleet
 	f.t.Helper()
@@ -72,13 +72,13 @@ func (n *Node) seeds(chosen []*Node) string {
 	return cmp.Or(strings.Join(addresses, ","), n.fleet.nowhere)
 }
 
-// Configure rewrites the node's file. A running node reads it at SIGHUP.
+// Configure rewrites the node's configuration file. A running node reloads the file on SIGHUP.
 func (n *Node) Configure(text string) {
 	n.fleet.t.Helper()
 	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$DOOR", n.Listener)))
 }
 
-// probe follows the readiness of a process, as a load balancer does.
+// probe polls the readiness of a process until it exits, as a load balancer does.
 func (n *Node) probe(p *rig.Process) {
 	for {
 		n.ready.Store(n.Ready())
@@ -90,7 +90,7 @@ func (n *Node) probe(p *rig.Process) {
 	}
 }
 
-// Stop takes the node out of the load, and sends SIGTERM and after grace SIGKILL. It returns
+// Stop stops sending load to the node, sends it SIGTERM, and sends SIGKILL after grace. It returns
 // the exit code, or -1 if the node was killed.
 func (n *Node) Stop(grace time.Duration) int {
 	p := n.Process()
@@ -104,11 +104,11 @@ func (n *Node) Wait() int { return n.Process().Wait() }
 // LoseDisk deletes the data directory.
 func (n *Node) LoseDisk() { n.fleet.check(os.RemoveAll(n.DataDir)) }
 
-// Check sends one request to the [Listener], and returns the status code, or 0 without an answer.
-// The header may be nil.
+// Check sends one request to the node's listener, and returns the status code, or 0 if there is no
+// response. The header may be nil.
 func (n *Node) Check(header http.Header) int { return Get(web, "http://"+n.Listener+"/check", header) }
 
-// Status returns the node's status. The node must answer.
+// Status returns the node's status. It fails the test if the node does not respond.
 func (n *Node) Status() api.Status {
 	n.fleet.t.Helper()
 	s, err := n.Admin.Status(n.fleet.t.Context())
@@ -116,7 +116,7 @@ func (n *Node) Status() api.Status {
 	return s
 }
 
-// Metric is [rig.Metrics.Sum] of the node's metrics now.
+// Metric scrapes the node's metrics and sums the series that match selector; see [rig.Metrics.Sum].
 func (n *Node) Metric(selector string) (sum float64, found bool) { return n.Metrics().Sum(selector) }
 
 // Log returns all that the node has logged, over all its starts.
@@ -126,12 +126,12 @@ func (n *Node) Log() string {
 	return string(text)
 }
 
-// Run runs a subak command against the node, with the node's binary. It returns both outputs
-// and the exit code.
+// Run runs a subak command against the node, with the node's binary. It returns the combined stdout
+// and stderr, and the exit code.
 func (n *Node) Run(args ...string) (output string, code int) {
 	cmd := exec.CommandContext(n.fleet.t.Context(), n.binary, args...)
 	cmd.Env = append(rig.CleanEnv(), "SUBAK_ADMIN="+n.AdminAddress)
-	out, _ := cmd.CombinedOutput() // the code tells of an error
+	out, _ := cmd.CombinedOutput() // the exit code reports any error
 	return string(out), cmd.ProcessState.ExitCode()
 }
 

@@ -12,17 +12,19 @@ import (
 )
 
 const (
-	// pauseMin is half of the silence after which a node's peers count its keys without it.
+	// pauseMin is the shortest pause that is recorded. It is half of the timeout after which peers
+	// count a node's keys without that node.
 	pauseMin   = 75 * time.Millisecond
 	probeEvery = 20 * time.Millisecond
 )
 
-// Pause is a time in which a process did not run.
+// Pause is an interval in which a process did not run.
 type Pause struct{ From, To time.Time }
 
-// Pauses observes from outside when a busy machine keeps a process from running. The product promises
-// less during a pause, so a test may repeat what one has disturbed. It must not ask the nodes whether
-// there was one: a defect that makes them take each other for silent would then excuse itself.
+// Pauses detects, by external probes, when a busy machine keeps a process from running. The
+// product's guarantees are weaker during a pause, so a test may retry a step that a pause
+// disturbed. The nodes' own view must not be used for this, because a bug that makes them consider
+// each other unresponsive would then cause retries instead of failures.
 type Pauses struct {
 	t       testing.TB
 	probing sync.WaitGroup
@@ -31,7 +33,7 @@ type Pauses struct {
 	seen []Pause
 }
 
-// WatchPauses observes the test's own process, until the test ends.
+// WatchPauses detects pauses of the test's own process, until the test ends.
 func WatchPauses(t testing.TB) *Pauses {
 	p := &Pauses{t: t}
 	t.Cleanup(p.probing.Wait)
@@ -39,7 +41,8 @@ func WatchPauses(t testing.TB) *Pauses {
 	return p
 }
 
-// WatchPauses also observes each node that has been named so far. It ignores the pauses that the test causes.
+// WatchPauses detects pauses of the test process and of each node that the fleet has so far. It
+// ignores pauses that the test causes on purpose.
 func (f *Fleet) WatchPauses() *Pauses {
 	p := WatchPauses(f.t)
 	for _, n := range f.all() {
@@ -48,13 +51,15 @@ func (f *Fleet) WatchPauses() *Pauses {
 	return p
 }
 
-// Watch observes a node by the delay of its /healthz, which waits for no peer and no lock. If
-// expected is not nil, it says whether the node should have run at an instant.
+// Watch detects pauses of a node from the latency of its /healthz, which waits for no peer and no
+// lock. If expected is not nil, it reports whether the node was supposed to be running at a given
+// time.
 func (p *Pauses) Watch(admin string, expected func(time.Time) bool) {
 	p.probe(func() bool { return Get(web, "http://"+admin+"/healthz", nil) == http.StatusOK }, expected)
 }
 
-// probe records the long times between two answers. A start or a stop is no pause, so both must have come.
+// probe records long gaps between two consecutive successful probes. A failed probe resets the
+// measurement, so that a start or a stop does not count as a pause.
 func (p *Pauses) probe(answers func() bool, expected func(time.Time) bool) {
 	ctx := p.t.Context()
 	p.probing.Go(func() { p.probeUntil(ctx, answers, expected) })
@@ -84,7 +89,7 @@ func (p *Pauses) Seen() []Pause {
 	return slices.Clone(p.seen)
 }
 
-// Since reports whether a pause has ended after an instant.
+// Since reports whether any pause ended after t.
 func (p *Pauses) Since(t time.Time) bool {
 	return slices.ContainsFunc(p.Seen(), func(seen Pause) bool { return seen.To.After(t) })
 }

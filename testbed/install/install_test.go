@@ -1,7 +1,7 @@
 //go:build release
 
-// Package install gets Subak the ways that Go users do, from a local git repository made
-// of the working tree. Run it by make install-test.
+// Package install tests the ways in which Go users install Subak, using a local git repository
+// created from the working tree. Run it with make install-test.
 package install
 
 import (
@@ -23,7 +23,8 @@ import (
 
 const module = "github.com/subak-io/subak"
 
-// user has a private home with a git configuration, a module cache and a clone in subak.
+// user is a simulated Go user. Its private home directory has a git configuration, a module cache
+// and a clone in ./subak.
 type user struct {
 	t    *testing.T
 	home string
@@ -37,7 +38,8 @@ func (u *user) must(err error) {
 	}
 }
 
-// sh runs commands in a directory of the home, and returns their standard output.
+// sh runs shell commands in a subdirectory of the user's home directory, and returns their standard
+// output.
 func (u *user) sh(dir, commands string) string {
 	u.t.Helper()
 	var stderr strings.Builder
@@ -63,7 +65,8 @@ func newUser(t *testing.T) *user {
 		"GOMODCACHE="+u.home+"/modules", "GOBIN="+u.home+"/bin", "GOPRIVATE=github.com/subak-io", "GOSUMDB=off",
 		"GOFLAGS=-trimpath -modcacherw -buildvcs=auto -ldflags=-s", "CGO_ENABLED=0", "GOWORK=off",
 		"GIT_CONFIG_GLOBAL="+u.home+"/gitconfig", "GIT_CONFIG_NOSYSTEM=1", "GIT_ALLOW_PROTOCOL=file",
-		// The same tree gives the same version, so a second run finds it in the build cache.
+		// Fixed dates give the same tree the same module version, so a second run hits the build
+		// cache.
 		"GIT_AUTHOR_DATE=2026-01-01T00:00:00Z", "GIT_COMMITTER_DATE=2026-01-01T00:00:00Z")
 	u.sh("subak", `git config --global user.name test; git config --global user.email test@example.com
 		git config --global url."file://$PWD".insteadOf https://`+module+`
@@ -116,7 +119,8 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 	u.runCluster(append([]program{{"subak", fetched}, {"embedded", fetched}, {"compat", fetched}, {"checkout", `version="(devel)"`}}, released...))
 }
 
-// program is a file in bin, and the labels that its budget_build_info must have.
+// program is the name of a binary in bin, and the labels that its budget_build_info metric must
+// have.
 type program struct{ name, build string }
 
 // runCluster runs the programs as one cluster. Each in turn must borrow from the others,

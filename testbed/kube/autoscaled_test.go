@@ -12,7 +12,8 @@ import (
 
 const slower = "--set=config.gossip.term=2s,config.gossip.tick=200ms"
 
-// annotateFounder gives all pods of a Deployment without a witness the name of one as the founder.
+// annotateFounder bootstraps a Deployment that has no witness, by annotating all pods with the name
+// of the founding pod.
 func (r release) annotateFounder() {
 	r.Helper()
 	r.awaitNodes(3, "the pods ask for a founder", func(_ *pod, s api.Status) bool { return strings.Contains(s.Reason, "subak.io/bootstrap=NAME") })
@@ -22,7 +23,8 @@ func (r release) annotateFounder() {
 	r.awaitShared(3, 3, 30)
 }
 
-// There is no metrics server, so the autoscaler is moved by its bounds.
+// There is no metrics server, so the test scales the Deployment by changing the autoscaler's
+// minimum and maximum.
 func TestAnAutoscalerAddsAndRemovesNodes(t *testing.T) {
 	r := started(t, "autoscaled", "autoscaled", "--no-hooks", slower)
 	load := flood(30, r)

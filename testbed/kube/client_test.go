@@ -15,7 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/cluster/witness"
 )
 
-// openAs makes the test process a pod of the release, for as long as the test lasts.
+// openAs opens a witness client with the credentials of a pod of the release. They stay mounted
+// until the test ends.
 func (r release) openAs(pod, cluster string) *witness.Client {
 	check(syscall.Mount("tmpfs", "/var/run", "tmpfs", 0, "")) // in the tests' own mount namespace
 	r.Cleanup(func() { check(syscall.Unmount("/var/run", 0)) })
@@ -35,7 +36,7 @@ func (r release) openAs(pod, cluster string) *witness.Client {
 	return w
 }
 
-// idlePod makes a pod that no kubelet runs.
+// idlePod creates a pod object that no kubelet runs.
 func (r release) idlePod(name, instance, component, machine, phase string) {
 	r.call("POST", core(r.namespace, "pods"), fmt.Sprintf(`
 metadata: {name: %s, labels: {app.kubernetes.io/name: subak, app.kubernetes.io/instance: %s, app.kubernetes.io/component: %s}}
@@ -55,7 +56,7 @@ func TestTheWitnessListsEveryPodThatMayRunAndSwapsOnce(t *testing.T) {
 	r.idlePod("terminating", "subak", "node", "machine", "Running")
 	r.call("DELETE", core(r.namespace, "pods/terminating"), "")
 	r.idlePod("unknown", "subak", "node", "machine", "Unknown")
-	for i := range 260 { // more than a page
+	for i := range 260 { // more than one page of a list response
 		want = append(want, fmt.Sprint("starting-", i))
 		r.idlePod(want[len(want)-1], "subak", "node", "machine", "Pending")
 	}

@@ -24,11 +24,11 @@ import (
 )
 
 const (
-	// Fixed ports are free: the tests have their own network namespace.
+	// Fixed ports cannot collide, because the tests have their own network namespace.
 	apiAddress = "127.0.0.1:6443"
 	apiURL     = "https://" + apiAddress
 	etcdURL    = "http://127.0.0.1:2379"
-	// patience only keeps a broken build from hanging.
+	// patience is a generous timeout that only keeps a broken build from hanging.
 	patience = 3 * time.Minute
 )
 
@@ -112,7 +112,7 @@ users: [{name: test, user: {token: %q}}]`, apiURL, at("apiserver.crt"), apiToken
 	return nil
 }
 
-// object is a piece of an API object. Missing fields read as empty.
+// object is a Kubernetes API object or one of its fields. Missing fields read as empty.
 type object struct{ value any }
 
 func (o object) at(path string) object {
@@ -199,7 +199,7 @@ func watch(ctx context.Context, path string, changed func(o object, deleted bool
 	}
 }
 
-// get returns an empty object if there is none.
+// get fetches an API object. It returns an empty object if there is none at path.
 func get(path string) object {
 	o, _ := call("GET", path, "")
 	return o
@@ -207,7 +207,7 @@ func get(path string) object {
 
 func core(namespace, rest string) string { return "/api/v1/namespaces/" + namespace + "/" + rest }
 
-// check and must are for errors of the rig, which say nothing about the chart.
+// check and must panic on errors of the test infrastructure, as opposed to failures of the chart.
 func check(err error) {
 	if err != nil {
 		panic(err)

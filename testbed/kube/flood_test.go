@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// traffic offers each node, ready or not, more than the whole limit.
+// traffic offers each node, ready or not, more than the entire limit.
 type traffic struct {
 	release
 	limit float64
 	stop  func()
 
 	mu       sync.Mutex
-	admitted []request // in the order of their answers
+	admitted []request // in the order of their responses
 	refused  int
 }
 
@@ -58,7 +58,7 @@ func (f *traffic) send(p *pod) {
 	}
 }
 
-// use is the part of the limit that was admitted in a span of time.
+// use returns the fraction of the limit that was admitted in a time interval.
 func (f *traffic) use(from time.Time, span time.Duration) float64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -69,8 +69,8 @@ func (f *traffic) use(from time.Time, span time.Duration) float64 {
 	return float64(before(from.Add(span))-before(from)) / f.limit / span.Seconds()
 }
 
-// awaitFullUse checks that 95 % of the limit is in use within 30 s of a moment. It asks for
-// two spans in a row, since a burst can fill the first.
+// awaitFullUse checks that 95 % of the limit is in use within 30 s of since. It requires two
+// consecutive intervals at that rate, because a burst can fill the first.
 func (f *traffic) awaitFullUse(since time.Time) {
 	f.Helper()
 	const span, most = 4 * time.Second, 30 * time.Second
@@ -105,7 +105,7 @@ func (f *traffic) verify() {
 			if last.sent.Before(first.sent) {
 				continue
 			}
-			const burst, nodes = 1, 5 // each node's bucket has room for at least one request
+			const burst, nodes = 1, 5 // each node's bucket holds at least one request
 			window := last.answered.Sub(first.sent)
 			if count++; count > f.limit*(window.Seconds()+burst)+nodes {
 				f.Fatalf("%v requests were admitted in %v under a limit of %v/s", count, window, f.limit)

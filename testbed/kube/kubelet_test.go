@@ -28,7 +28,7 @@ const (
 	syncEvery  = 150 * time.Millisecond
 )
 
-// scratchDir is a tmpfs, so that one unmount removes the pods' mounts too.
+// scratchDir mounts a temporary tmpfs, so that one unmount removes the pods' mounts too.
 func scratchDir() (dir string, remove func()) {
 	dir = must(os.MkdirTemp("", "subak-kube"))
 	check(syscall.Mount("tmpfs", dir, "tmpfs", 0, ""))
@@ -38,13 +38,15 @@ func scratchDir() (dir string, remove func()) {
 	}
 }
 
-// kubelet runs the first container of every pod, which may be a sidecar. It restarts one only when a test says so.
+// kubelet is a fake kubelet that runs the first container of every pod, which may be a sidecar. It
+// restarts a container only when a test requests it.
 type kubelet struct {
 	dir     string
 	network *network
 	stop    func()
-	// prompt has the namespaces whose running pods get ConfigMap updates. The others
-	// get none, since a real kubelet takes about a minute, which is longer than a rollout.
+	// prompt is the set of namespaces whose running pods get ConfigMap updates. Pods in other
+	// namespaces get none, because a real kubelet takes about a minute to deliver them, which is
+	// longer than a rollout.
 	prompt sync.Map
 
 	mu   sync.Mutex
@@ -61,7 +63,7 @@ func startKubelet(dir string) *kubelet {
 		seen := map[string]*pod{}
 		watch(ctx, "/api/v1/pods", func(spec object, _ bool) {
 			if spec.text("spec.schedulerName") != "default-scheduler" {
-				return // a test plays this pod's part
+				return // a test acts as this pod itself
 			}
 			uid := spec.text("metadata.uid")
 			if p := seen[uid]; p != nil {
@@ -95,7 +97,8 @@ type pod struct {
 	host                       *wan.Host
 	client                     *http.Client
 	process                    atomic.Pointer[rig.Process]
-	// unreachable makes the kubelet report nothing and stop nothing, as if its machine were cut off.
+	// unreachable makes the kubelet neither report the pod's status nor stop it, as if its machine
+	// were partitioned.
 	unreachable atomic.Bool
 	projected   map[string]map[string]string // files by directory
 }
@@ -114,7 +117,7 @@ func (p *pod) path() string { return core(p.namespace, "pods/"+p.name) }
 
 func (p *pod) run(ctx context.Context) {
 	if _, err := call("POST", p.path()+"/binding", fmt.Sprintf("metadata: {name: %s, uid: %s}\ntarget: {name: machine}", p.name, p.uid)); err != nil {
-		return // it was deleted meanwhile
+		return // the pod was deleted meanwhile
 	}
 	p.makeRoot()
 	p.syncVolumes()
@@ -143,7 +146,7 @@ func (p *pod) run(ctx context.Context) {
 	call("DELETE", p.path(), fmt.Sprintf("gracePeriodSeconds: 0\npreconditions: {uid: %s}", p.uid))
 }
 
-// startContainer also restarts it, with the pod's address and volumes.
+// startContainer starts or restarts the pod's container, with the pod's address and volumes.
 func (p *pod) startContainer() {
 	var args []string
 	for _, arg := range p.container.list("args") {
@@ -211,7 +214,7 @@ func (p *pod) start(args ...string) *rig.Process {
 	}
 	return must(processes.Start(rig.Launch{Name: p.name, Path: path, Args: args, Env: env, Start: func(cmd *exec.Cmd) error {
 		cmd.Dir, cmd.SysProcAttr.Chroot, cmd.SysProcAttr.Credential = "/", p.root, user
-		cmd.WaitDelay = 0 // on a busy machine it would turn exit status 0 into an error
+		cmd.WaitDelay = 0 // a delay would turn exit status 0 into an error on a busy machine
 		return p.host.Start(cmd)
 	}}))
 }
@@ -225,7 +228,8 @@ func (p *pod) field(from object) string {
 	return map[string]string{"metadata.name": p.name, "metadata.namespace": p.namespace, "status.podIP": p.host.V4.String(), "status.hostIP": p.host.Public.String()}[path]
 }
 
-// makeRoot lays out the image. It belongs to root, so the container cannot write it.
+// makeRoot creates the container's root file system. It belongs to root, so the container cannot
+// write to it.
 func (p *pod) makeRoot() {
 	for _, dir := range []string{"/bin", "/usr/bin", "/etc", "/proc"} {
 		check(os.MkdirAll(p.root+dir, 0o755))
@@ -288,7 +292,7 @@ func (p *pod) syncVolume(v object, dir string) {
 		claim := get(core(p.namespace, "persistentvolumeclaims/"+v.text("persistentVolumeClaim.claimName")))
 		disk := filepath.Join(p.k.dir, "disk-"+cmp.Or(claim.text("metadata.uid"), p.uid))
 		check(os.MkdirAll(disk, 0o755))
-		// The class "nfs" stands for storage that ignores fsGroup.
+		// The storage class "nfs" simulates storage that ignores fsGroup.
 		if claim.text("spec.storageClassName") != "nfs" {
 			check(os.Chown(disk, 0, p.spec.number("securityContext.fsGroup")))
 			check(os.Chmod(disk, 0o775|os.ModeSetgid))
@@ -297,7 +301,8 @@ func (p *pod) syncVolume(v object, dir string) {
 	}
 }
 
-// tokenOf asks for a token that ends with the pod. It is empty if the pod is gone already.
+// tokenOf requests a service account token that is bound to the pod. It returns "" if the pod is
+// already deleted.
 func tokenOf(namespace, account, pod string) string {
 	answer, _ := call("POST", core(namespace, "serviceaccounts/"+account+"/token"), fmt.Sprintf("spec: {boundObjectRef: {apiVersion: v1, kind: Pod, name: %s}}", pod))
 	return answer.text("status.token")
@@ -314,7 +319,7 @@ func (p *pod) project(dir string, files map[string]string, mode int) {
 	for name, text := range files {
 		check(os.WriteFile(filepath.Join(version, name), []byte(text), os.FileMode(mode)))
 		check(os.Chown(filepath.Join(version, name), 0, p.spec.number("securityContext.fsGroup")))
-		os.Symlink("..data/"+name, filepath.Join(dir, name)) // it exists from the second time on
+		os.Symlink("..data/"+name, filepath.Join(dir, name)) // fails harmlessly if the link exists
 	}
 	check(os.Symlink(filepath.Base(version), dir+"/..data_tmp"))
 	check(os.Rename(dir+"/..data_tmp", dir+"/..data"))

@@ -19,8 +19,8 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-// pops are the namespaces that stand for other Kubernetes clusters. The node in each is
-// behind NAT, and can be reached only at NAME.example.com, on its public port.
+// pops are the namespaces that simulate other Kubernetes clusters (points of presence). The node in
+// each is behind NAT, and can be reached only at NAME.example.com, on its public port.
 var pops = []string{"ams", "fra", "sin"}
 
 func publicPort(pop string) int { return 30100 + slices.Index(pops, pop) }
@@ -28,7 +28,8 @@ func publicPort(pop string) int { return 30100 + slices.Index(pops, pop) }
 // apiService is a name in the API server's certificate. Real pods get a Service's IP address.
 const apiService = "kubernetes.default.svc"
 
-// network has the PoPs' hosts first, then one for DNS, origin and the API, then those of pods.
+// network is the emulated network. Its hosts are, in order: the PoPs, one host for DNS, the origin
+// and the API server, and the pods.
 type network struct {
 	wire     *wan.Net
 	hosts    []*wan.Host
@@ -56,7 +57,7 @@ func newNetwork() *network {
 	return n
 }
 
-// forward passes connections on as they are, as kube-proxy does.
+// forward proxies TCP connections to address, as kube-proxy does.
 func forward(l net.Listener, address string) {
 	for {
 		in := must(l.Accept())
@@ -72,8 +73,8 @@ func forward(l net.Listener, address string) {
 	}
 }
 
-// cut parts some pods from all other pods, present and future, or joins them again. They
-// still reach DNS, the origin and the API server.
+// cut partitions a group of pods from all other pods, present and future, or heals the partition.
+// The pods still reach DNS, the origin and the API server.
 func (n *network) cut(group []*pod, block bool) {
 	inside := make([]bool, len(n.hosts))
 	for _, p := range group {
@@ -86,7 +87,7 @@ func (n *network) cut(group []*pod, block bool) {
 	})
 }
 
-// hostFor gives each pod an address that no pod has had.
+// hostFor gives each pod an address that no earlier pod has used.
 func (n *network) hostFor(spec object) *wan.Host {
 	if i := slices.Index(pops, spec.text("metadata.namespace")); i >= 0 && spec.has("spec.hostname") {
 		return n.hosts[i]
@@ -116,7 +117,7 @@ func (n *network) serveDNS(conn net.PacketConn) {
 	}
 }
 
-// resolve answers for a Service with its endpoints, since there is no kube-proxy.
+// resolve resolves the name of a Service to its endpoints, since there is no kube-proxy.
 func (n *network) resolve(name string) []netip.Addr {
 	first, rest, _ := strings.Cut(name, ".")
 	namespace, local := strings.CutSuffix(rest, ".svc.cluster.local.")
@@ -131,7 +132,7 @@ func (n *network) resolve(name string) []netip.Addr {
 	return nil
 }
 
-// endpointSlices has them by UID, so that DNS does not wait for the API server.
+// endpointSlices caches EndpointSlice objects by UID, so that DNS does not wait for the API server.
 var endpointSlices sync.Map
 
 func noteSlice(slice object, deleted bool) {

@@ -15,7 +15,8 @@ func ratelimitManifest(name string) string {
 	return string(must(os.ReadFile(manifests + "ratelimit/" + name + ".yaml")))
 }
 
-// ratelimitService has a window that does not end during the test.
+// ratelimitService returns the manifest of the rate limit service, with a window that does not end
+// during the test.
 func ratelimitService() string {
 	return strings.Replace(ratelimitManifest("service"), "unit: minute", "unit: year", 1)
 }
@@ -38,7 +39,8 @@ func TestRateLimitReplicasFindEachOtherByTheAPI(t *testing.T) {
 	r.awaitOneCount()
 }
 
-// awaitOneCount spends a client's limit at one replica, and waits until all three refuse it.
+// awaitOneCount uses up a client's limit at one replica, and waits until all three replicas refuse
+// that client.
 func (r release) awaitOneCount() {
 	r.Helper()
 	all := func(ok func(*pod) bool) bool {
@@ -60,7 +62,8 @@ func (r release) awaitOneCount() {
 	})
 }
 
-// hit returns the status of a call to /json, or 0. With no hits it only checks.
+// hit calls /json and returns the status code, or 0 on error. With 0 hits, the call checks the
+// limit without consuming it.
 func (p *pod) hit(hits int) int {
 	resp, err := p.client.Post("http://127.0.0.1:8080/json", "application/json", strings.NewReader(fmt.Sprintf(
 		`{"domain": "shop", "descriptors": [{"entries": [{"key": "remote_address", "value": "192.0.2.1"}], "hitsAddend": %d}]}`, hits)))

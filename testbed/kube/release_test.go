@@ -31,13 +31,13 @@ func helm(args ...string) (string, error) {
 	return string(out), err
 }
 
-// release is a release named subak, in its own namespace.
+// release is a Helm release named subak, in its own namespace.
 type release struct {
 	*testing.T
 	namespace string
 }
 
-// newRelease makes the namespace, with a Pod Security level, and the Secret.
+// newRelease creates the namespace, with the given Pod Security level, and the Secret.
 func newRelease(t *testing.T, namespace, level string) release {
 	r := release{t, namespace}
 	r.call("POST", "/api/v1/namespaces", fmt.Sprintf(
@@ -53,7 +53,7 @@ func newRelease(t *testing.T, namespace, level string) release {
 				s, _ := p.nodeStatus()
 				t.Logf("%s/%s at %s, exit %v, %s:\n%s", namespace, p.name, p.host.V4, exit, s.Reason, p.process.Load().Last(20))
 			}
-			p.unreachable.Store(true) // or the kubelet would probe it until the last test ends
+			p.unreachable.Store(true) // otherwise the kubelet would probe the pod until the last test ends
 			p.process.Load().Kill()
 		}
 		machine.prompt.Delete(namespace)
@@ -77,7 +77,7 @@ func (r release) helm(verb string, args ...string) string {
 	return out
 }
 
-// install uses an example with a limit of 30/s and short timings.
+// install installs the chart with an example values file, a limit of 30/s and short timings.
 func (r release) install(name string, args ...string) {
 	r.Helper()
 	r.helm("install", append([]string{chart, example(name), "--disable-openapi-validation", // create validates strictly
@@ -98,7 +98,8 @@ func parse(text string) (o object) {
 	return o
 }
 
-// create sends each document of a manifest to the API server, which must know every field.
+// create sends each document of a manifest to the API server, with strict validation of field
+// names.
 func (r release) create(manifest, query string) {
 	r.Helper()
 	for text := range strings.SplitSeq(manifest, "\n---\n") {
@@ -124,7 +125,7 @@ func (r release) await(what string, ok func() bool) {
 	r.Logf("%s %s: %s", time.Now().Format("04:05.0"), r.namespace, what)
 }
 
-// nodes are the running pods of the StatefulSet or Deployment, by name.
+// nodes returns the running pods of the StatefulSet or Deployment, sorted by name.
 func (r release) nodes() []*pod {
 	nodes := slices.DeleteFunc(machine.podsIn(r.namespace), func(p *pod) bool {
 		ended, _ := p.process.Load().Ended()
@@ -151,7 +152,8 @@ func (p *pod) nodeStatus() (s api.Status, answers bool) {
 	return s, code == http.StatusOK && json.Unmarshal([]byte(body), &s) == nil
 }
 
-// awaitShared waits until the nodes of a roster see each other and have the whole limit.
+// awaitShared waits until the given number of pods are ready, have a membership roster of the given
+// size, and together hold the entire limit.
 func (r release) awaitShared(pods, roster int, limit float64) {
 	r.Helper()
 	r.awaitNodes(pods, fmt.Sprintf("%d nodes share %v/s", roster, limit), func(_ *pod, s api.Status) bool {
@@ -188,7 +190,7 @@ func (r release) annotate() {
 	}
 }
 
-// crash kills nodes at once. Their successors get other addresses.
+// crash kills the nodes simultaneously. Their replacement pods get different addresses.
 func (r release) crash(nodes ...*pod) {
 	r.Helper()
 	for _, p := range nodes {

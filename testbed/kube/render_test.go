@@ -35,7 +35,8 @@ func TestThePlainManifestsAreCurrent(t *testing.T) {
 func TestEveryOptionPassesLintAndStrictValidation(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t, "strict", "restricted")
-	// The Prometheus Operator's own schemas are not at hand; these accept any field.
+	// The Prometheus Operator's real CRDs are not available here, so define stubs that accept any
+	// field.
 	for _, kind := range []string{"ServiceMonitor", "PrometheusRule"} {
 		plural := strings.ToLower(kind) + "s"
 		r.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", fmt.Sprintf(`

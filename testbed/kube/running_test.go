@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// started installs three pods, which start by themselves.
+// started installs a release of three pods, which form a cluster without manual bootstrap.
 func started(t *testing.T, namespace, name string, args ...string) release {
 	t.Helper()
 	t.Parallel()
@@ -130,7 +130,8 @@ func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
 	for _, r := range all {
 		r.awaitUnstarted(1)
 	}
-	// The NAT is fixed, so compare what Kubernetes would forward with it.
+	// The emulated NAT's port mappings are fixed, so check that they match the ports that
+	// Kubernetes would forward.
 	for i, ports := range []struct {
 		list            []object
 		outside, inside string
@@ -150,7 +151,7 @@ func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
 	all[0].await("the load balancer forwards to a pod that is not ready", func() bool { return len(endpoints("ams", "subak-gossip")) == 1 })
 	all[0].annotate()
 	all[1].awaitNodes(1, "it joins before it is annotated", func(_ *pod, s api.Status) bool { return !s.Provisional })
-	all[1].annotate() // and the third joins these two without an annotation
+	all[1].annotate() // the third PoP then joins these two without an annotation
 	for _, r := range all {
 		r.awaitShared(1, 3, 30)
 	}
@@ -182,7 +183,7 @@ func TestAFailureInTheClusterEndsWithAdvice(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name, secret, values string
-		want                 string // in the last line of helm or, if one ran, of a pod
+		want                 string // expected in the last output line of helm or, if one ran, of a pod
 		installs             bool
 	}{
 		{name: "no-secret", values: "secretName=other", want: "run kubectl -n no-secret create secret generic other"},

@@ -32,7 +32,8 @@ func (r release) callModel(key string, calls int) (admitted int) {
 	return admitted
 }
 
-// expectBill checks the bill and the alarm at each pod. loss is a part of the alarm's words, or empty for no alarm.
+// expectBill checks the billed usage and the data loss alarm at each pod. loss is a substring of
+// the alarm's text, or "" to expect no alarm.
 func (r release) expectBill(calls int, loss string) {
 	r.Helper()
 	for _, p := range r.nodes() {
@@ -98,7 +99,7 @@ func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
 	// The first of the next two saves may have begun before the last call.
 	for range 2 {
 		before := get(secret).text("metadata.resourceVersion")
-		r.expectBill(calls, "") // makes each pod seal its part
+		r.expectBill(calls, "") // makes each pod seal its part of the bill
 		r.nodes()[0].start("key", "block", "api", "other"+before)
 		r.await("the snapshot is saved", func() bool { return get(secret).text("metadata.resourceVersion") != before })
 	}

@@ -25,7 +25,8 @@ func TestHelmTemplateAddsNoWitnessUnasked(t *testing.T) {
 	t.Parallel()
 	r, old := release{t, "default"}, releasedChart(t)
 	harmless := regexp.MustCompile(`(?m)^( *#.*|.*SUBAK_USAGE_HAND_OVER.*)\n`)
-	for _, name := range []string{"gateway", "pop", "autoscaled"} { // the sidecar has become a native one
+	// Not sidecar, which differs by using a native sidecar container.
+	for _, name := range []string{"gateway", "pop", "autoscaled"} {
 		if was, is := r.helm("template", old, example(name)), r.helm("template", chart, example(name)); harmless.ReplaceAllString(was, "") != harmless.ReplaceAllString(is, "") {
 			t.Errorf("%s was:\n%s\nand is:\n%s", name, was, is)
 		}
@@ -51,7 +52,7 @@ func TestAnOldReleaseGetsAWitnessOnlyWhenAsked(t *testing.T) {
 			if get(r.witnessPath()).has("kind") {
 				t.Fatal("an upgrade has added a witness")
 			}
-			if name == "autoscaled" { // its pods get a new variable
+			if name == "autoscaled" { // its pods differ by one new environment variable
 				r.awaitReplaced(first, 3)
 				r.awaitShared(3, 3, 30)
 				first = r.nodes()

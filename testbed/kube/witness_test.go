@@ -16,13 +16,15 @@ import (
 const (
 	witnessValues = "--values=testdata/witnessed.yaml"
 	deployment    = "--set=config.nodes=auto"
-	lowLimit      = 15  // per second, in those values
+	lowLimit      = 15  // requests/s, as set in the witnessed values file
 	allowance     = 300 // per month
-	// longEnough outlasts remove_after, two terms and the wait of a new lineage.
+	// longEnough exceeds remove_after, two lease terms and the initial wait of a newly bootstrapped
+	// cluster.
 	longEnough = 30 * time.Second
 )
 
-// witnessed installs as a user does who says nothing about membership.
+// witnessed installs the chart without membership settings, so that it uses a witness by default,
+// and starts a flood of requests.
 func witnessed(t *testing.T, namespace string, pods int, args ...string) (release, *traffic) {
 	t.Helper()
 	r := newRelease(t, namespace, "restricted")
@@ -35,7 +37,7 @@ func (r release) witnessPath() string {
 	return core(r.namespace, "configmaps/subak-"+r.namespace+"-witness")
 }
 
-// awaitRecovery checks what the limit's users see after pods were lost.
+// awaitRecovery waits until lost pods are replaced and clients can use the entire limit again.
 func (f *traffic) awaitRecovery(lost []*pod, pods int) {
 	f.Helper()
 	f.awaitReplaced(lost, pods)
@@ -44,7 +46,7 @@ func (f *traffic) awaitRecovery(lost []*pod, pods int) {
 	f.awaitShared(pods, pods, f.limit)
 }
 
-// holds checks a condition for a while.
+// holds fails the test unless ok stays true for the duration span.
 func (r release) holds(span time.Duration, what string, ok func() bool) {
 	r.Helper()
 	for began := time.Now(); time.Since(began) < span; time.Sleep(syncEvery) {
@@ -99,7 +101,8 @@ func TestAStatefulSetRecoversFromTheLossOfAllVolumesAndOfTwo(t *testing.T) {
 	load.verify()
 }
 
-// spend sends one request for the allowance to each node, unless that could pass most.
+// spend sends each node one request that is charged to the allowance, and counts admissions in
+// spent. It sends none once spent reaches most.
 func (r release) spend(spent *int, most int) bool {
 	for _, p := range r.nodes() {
 		if *spent < most {
@@ -117,7 +120,8 @@ func TestAChangeAndACountSurviveAnUpgradeAndAScaleToZero(t *testing.T) {
 	spent := 0
 	r.await("a third of the allowance is spent", func() bool { return r.spend(&spent, allowance/3) })
 
-	// The file keeps the old limit, so only the witness can know the new one.
+	// The configuration file keeps the old limit, so new pods can get the new limit only from the
+	// witness.
 	const lowered = 12
 	change := fmt.Sprintf("budgets: [{name: origin, limit: %d/s, burst: 1s}, {name: trial, limit: 1000/s, allowances: [%d/month]}]", lowered, allowance)
 	first := r.nodes()[0]
@@ -194,19 +198,19 @@ func TestReplacementsWaitForPodsThatAreStillTerminating(t *testing.T) {
 	load.verify()
 }
 
-// It is not parallel, since all tests share the API server.
+// This test is not parallel, because it pauses the API server that all tests share.
 func TestARunningClusterDoesNotNoticeThatTheAPIServerIsDown(t *testing.T) {
 	r, load := witnessed(t, "api-down", 3, deployment, "--no-hooks")
 	pods, record := r.nodes(), get(r.witnessPath()).text("binaryData.record")
 	check(apiServer.Pause())
 	defer apiServer.Resume()
-	const span = 20 * time.Second // longer than remove_after and two terms, and than a call may take
+	const span = 20 * time.Second // longer than remove_after plus two terms, and than an API call's timeout
 	began, spent := time.Now(), 0
 	r.holds(span, "all pods are ready", func() bool {
-		r.spend(&spent, allowance) // so that there is something to save
+		r.spend(&spent, allowance) // gives the nodes a count to save
 		return !slices.ContainsFunc(pods, func(p *pod) bool { return !p.probe("readinessProbe") })
 	})
-	const settled = 2 * time.Second // the first burst does not count
+	const settled = 2 * time.Second // excludes the initial burst
 	if use := load.use(began.Add(settled), span-settled); use < 0.95 || spent < allowance/2 {
 		t.Errorf("%.0f %% of the limit was in use, and %d of the allowance spent", 100*use, spent)
 	}
@@ -237,7 +241,7 @@ func TestTheRoleLacksNothingAndHasNothingSpare(t *testing.T) {
 				t.Errorf("%v is not for one object", rule)
 			}
 			if resource.String() == "secrets" {
-				continue // pods run without it; see the tests of the snapshot
+				continue // pods run without this permission; see the snapshot tests
 			}
 			for _, verb := range rule.list("verbs") {
 				rights = append(rights, right{verb.String(), resource.String(),
@@ -254,7 +258,8 @@ func TestTheRoleLacksNothingAndHasNothingSpare(t *testing.T) {
 		}
 		r.call("PATCH", roles+"/subak", `{"rules": [`+strings.Join(rules, ",")+`]}`)
 	}
-	// patch is withheld last. Otherwise a pod could look under one Role and swap under the next.
+	// The patch permission is withheld last. Otherwise a pod could read the witness under one Role
+	// and update it under the next.
 	slices.SortFunc(rights, func(a, b right) int { return strings.Compare(a.verb, b.verb) })
 	for i, x := range rights {
 		grant(slices.Delete(slices.Clone(rights), i, i+1))
@@ -279,7 +284,7 @@ func TestAnUpgradeBringsBackADeletedWitnessAndAnUninstallRemovesIt(t *testing.T)
 	r.upgrade("--no-hooks")
 	spent := 0
 	r.await("the record is saved again", func() bool {
-		r.spend(&spent, allowance) // so that there is something to save
+		r.spend(&spent, allowance) // gives the nodes a count to save
 		return get(r.witnessPath()).has("binaryData.record")
 	})
 	r.helm("uninstall")

@@ -1,8 +1,9 @@
-// Command bench-peers compares Subak with other Go limiters and with bare servers in one
-// run, and checks the claims about its speed. Package measure has the method.
+// Command bench-peers benchmarks Subak against other Go limiters and against bare servers in one
+// run, and checks the expectations about its speed. Package measure describes the method. The cases
+// are in packages library, counters, frontends and perkey.
 //
-// It is a separate module, so that those limiters are not dependencies of Subak. Exit
-// codes: 0 every claim holds, 1 one fails or was not measured, 2 usage error.
+// It is a separate module, so that those limiters are not dependencies of Subak. Exit codes: 0 if
+// every expectation is met, 1 if one fails or was not measured, 2 for a usage error.
 package main
 
 import (
@@ -51,7 +52,7 @@ func program(ctx context.Context, args []string, out, errs io.Writer) int {
 	return code
 }
 
-// pinCommand is how this program starts others on some cores.
+// pinCommand returns the hidden subcommand that runs another program pinned to the given cores.
 func pinCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "pin CORES PROGRAM [ARGS...]", Hidden: true, Args: cobra.MinimumNArgs(2), DisableFlagParsing: true,
@@ -59,7 +60,7 @@ func pinCommand() *cobra.Command {
 	}
 }
 
-// driveCommand is the load generator as a process of its own.
+// driveCommand returns the hidden subcommand that runs the load generator in a separate process.
 func driveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "drive", Hidden: true, Args: cobra.NoArgs,
@@ -67,7 +68,7 @@ func driveCommand() *cobra.Command {
 	}
 }
 
-// serveCommand is the floors as processes of their own.
+// serveCommand returns the hidden subcommand that runs a baseline server in a separate process.
 func serveCommand(out io.Writer) *cobra.Command {
 	collect := 0
 	c := &cobra.Command{

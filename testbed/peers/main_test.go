@@ -50,7 +50,7 @@ func TestTheListNamesTheMainExpectations(t *testing.T) {
 	}
 }
 
-// One case from the command line to the files of the report.
+// This runs one case end to end, from the command line to the report files.
 func TestASmokeRunWritesItsReport(t *testing.T) {
 	dir := t.TempDir()
 	code, out, errs := call(t, "--smoke", "--only", "library/(decision|allocs)", "--json", "--out", dir)
@@ -81,7 +81,7 @@ func TestASmokeRunWritesItsReport(t *testing.T) {
 	}
 }
 
-// What cannot be measured is not passed over.
+// A case that cannot be measured must fail the run instead of being skipped.
 func TestAServerThatIsNotThereFailsTheRun(t *testing.T) {
 	code, out, errs := call(t, "--smoke", "--only", "doors/check", "--node", filepath.Join(t.TempDir(), "none"))
 	if code != exitShort || !strings.Contains(out, "MISSING") || !strings.Contains(out, "bench-peers: FAILED") {
@@ -89,7 +89,8 @@ func TestAServerThatIsNotThereFailsTheRun(t *testing.T) {
 	}
 }
 
-// The program starts itself in other roles; in a test that is this one.
+// The program re-executes itself for its subcommands. Under go test, that executable is the test
+// binary.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
 		main()
@@ -98,8 +99,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A door's case with two floors in the place of a door and its floor: generator,
-// servers and pinning as they are in a run.
+// This runs frontend cases with baseline servers on both sides, using the real load generator,
+// server processes and CPU pinning.
 func TestFloorsAreServedAndDriven(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {

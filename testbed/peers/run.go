@@ -65,7 +65,7 @@ func rootCommand(out, errs io.Writer, code *int) *cobra.Command {
 	return c
 }
 
-// run measures and returns the exit code.
+// run runs the selected benchmarks and returns the exit code.
 func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 	only, err := regexp.Compile(o.only)
 	if err != nil {
@@ -110,7 +110,7 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 	return 0, nil
 }
 
-// cases are all cases at the scale that the flags ask for.
+// cases returns all benchmark cases, at the scale that the flags select.
 func (o *options) cases() ([]measure.Case, place.Place, error) {
 	lib := library.Scale{Batch: 4 * time.Millisecond, Batches: 10}
 	span := 10 * time.Second
@@ -137,7 +137,8 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 	}
 	all := append(lib.Cases(), counters.Scale(lib).Cases(o.repo)...)
 	all = append(all, library.Stress(span)...)
-	// The largest heap comes last, so that no other case pays for it.
+	// The cases with the largest heap come last, so that their garbage collection slows no other
+	// case.
 	return slices.Concat(all, b.Cases(), perKey.Cases()), b.Place, nil
 }
 
@@ -152,13 +153,13 @@ func list(w io.Writer, cases []measure.Case) {
 
 type run struct {
 	*options
-	screen   io.Writer // tables: shown and kept
-	progress io.Writer // what is shown while a case runs
+	screen   io.Writer // for tables, which are printed and saved
+	progress io.Writer // for progress output, which is not saved
 	report   show.Report
 	results  []measure.Result
 }
 
-// all plays the cases and judges.
+// all runs the cases, prints the summary, and reports whether every expectation was met.
 func (r *run) all(ctx context.Context, cases []measure.Case) bool {
 	began := time.Now()
 	m := r.report.Machine
@@ -182,7 +183,7 @@ func (r *run) all(ctx context.Context, cases []measure.Case) bool {
 	return r.report.OK
 }
 
-// one plays one case and shows it.
+// one runs one case and prints its results.
 func (r *run) one(ctx context.Context, c *measure.Case) []measure.Result {
 	fmt.Fprintf(r.screen, "\n%s: %s\n", c.ID, c.What)
 	fmt.Fprint(r.progress, "  ")

@@ -1,6 +1,6 @@
-// Package counters measures what counting costs on the decision path. The probe is
-// built with package enforce as it is and with one that counts nothing, and both
-// run side by side; see [strip].
+// Package counters measures the cost of the metrics counters on the decision path. It builds the
+// probe command twice, with package enforce unmodified and with its counters removed, and runs both
+// builds side by side; see [strip].
 package counters
 
 import (
@@ -18,21 +18,22 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// Scale is how much is measured.
+// Scale sets the length and number of measurement batches.
 type Scale struct {
-	Batch   time.Duration // of one side
-	Batches int           // of each in a round
+	Batch   time.Duration // duration of one batch of one side
+	Batches int           // batches per side in a round
 }
 
-// maxOverhead is what counting may add to a decision, ns.
+// maxOverhead is the maximum time that counters may add to a decision, in ns.
 const maxOverhead = 8
 
-// Cases are one goroutine and all cores. repo is the source of Subak.
+// Cases returns one case for a single goroutine and one for all cores. repo is the path of Subak's
+// source tree.
 func (s Scale) Cases(repo string) []measure.Case {
 	cores := runtime.GOMAXPROCS(0)
 	one := s.of(repo, "counters/one", "one decision, one goroutine, with and without its counters",
 		"what counting adds to a decision on one goroutine", 1)
-	s.Batch *= 5 // all cores are seldom undisturbed at once
+	s.Batch *= 5 // longer, because all cores are rarely undisturbed at once
 	return []measure.Case{one, s.of(repo, "counters/cores", "one decision on every core at once, time on its core, with and without its counters",
 		"what counting adds on its core while all cores count: a line that they shared would cost more", cores)}
 }
@@ -66,7 +67,7 @@ func (s Scale) of(repo, id, what, expectation string, goroutines int) measure.Ca
 type probe struct {
 	in  io.WriteCloser
 	out *bufio.Scanner
-	n   int // decisions in a batch; 0 before it was calibrated
+	n   int // decisions per batch; 0 until calibrated
 }
 
 // start builds and starts a probe.
@@ -90,8 +91,8 @@ func start(ctx context.Context, r *rig.Rig, repo string, counting bool) (*probe,
 	return &probe{in: in, out: bufio.NewScanner(out)}, nil
 }
 
-// batch decides for about span. It reports the operations of one goroutine, which gives
-// the time per decision on one core.
+// batch makes decisions for about span. It reports the operations of one goroutine, which gives the
+// time per decision on one core.
 func (p *probe) batch(span time.Duration, goroutines int) (measure.Reading, error) {
 	for n := 1000; p.n == 0; n *= 2 {
 		took, err := p.decide(n*goroutines, goroutines)

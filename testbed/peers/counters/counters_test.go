@@ -22,7 +22,7 @@ func (l *Limiter) count(c *tally, cost int64) {
 }
 `
 
-// source is a directory with a package enforce.
+// source creates a source tree whose package enforce has the given files.
 func source(t *testing.T, files map[string]string) string {
 	repo := t.TempDir()
 	for name, text := range files {
@@ -75,7 +75,7 @@ func TestAPackageWithoutCountersIsAnError(t *testing.T) {
 	}
 }
 
-// The package as it is: every build of the probe compiles.
+// Both builds of the probe must compile against the real package enforce.
 func TestTheProbeIsBuiltEitherWay(t *testing.T) {
 	for _, counting := range []bool{true, false} {
 		p, err := start(t.Context(), fleet.Rig(t), "../../..", counting)

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// writeOverlay writes the overlay of a build in which package enforce counts nothing,
-// and returns its path.
+// writeOverlay writes a go build overlay that removes the counters from package enforce, and
+// returns the overlay's path.
 func writeOverlay(repo, dir string) (string, error) {
 	files, err1 := filepath.Glob(filepath.Join(repo, "enforce", "*.go"))
 	inner, err2 := filepath.Glob(filepath.Join(repo, "enforce", "internal", "*", "*.go"))
@@ -50,9 +50,9 @@ func writeOverlay(repo, dir string) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(overlay, all, 0o600))
 }
 
-// One statement reads a counter: a core gets a lease only after enough admissions. Without
-// counters, it is replaced by one that always finds the core busy. The tab keeps a longer name
-// that ends in n from matching.
+// One statement reads a counter: a core gets a lease of tokens only after enough admissions.
+// Without counters, that statement is replaced by one that always finds the core busy. The leading
+// tab prevents a match on a longer variable name that ends in n.
 const (
 	counterRead = "\tn := c.admitted.Load()"
 	busy        = "\tn := c.mark.Load() + busyRun*cost"
@@ -61,8 +61,8 @@ const (
 // counts matches a statement that adds to a counter, as gofmt writes it.
 var counts = regexp.MustCompile(`(?m)^(\t+)([\w.]+\.(?:admitted|refused|borrowed))\.Add\((.*)\)( //.*)?$`)
 
-// strip replaces each statement c.admitted.Add(n) and the like by one that does
-// nothing, _, _ = &c.admitted, n, and says how many there were.
+// strip replaces each statement such as c.admitted.Add(n) by the no-op _, _ = &c.admitted, n. It
+// also returns the number of replacements.
 func strip(text []byte) (bare []byte, n int) {
 	bare = counts.ReplaceAll(text, []byte("${1}_, _ = &$2, $3$4"))
 	return bytes.ReplaceAll(bare, []byte(counterRead), []byte(busy)), len(counts.FindAll(text, -1))

@@ -1,23 +1,23 @@
-// Package drive is a closed-loop load generator for request doors.
+// Package drive is a closed-loop load generator for HTTP and gRPC servers.
 //
 // # Model
 //
-// A [Target] has a fixed number of open connections, each with a fixed number of requests
-// in flight, over HTTP/1.1 or cleartext gRPC. Requests are prepared bytes, and responses
-// are parsed only far enough to verify them. The generator thus needs much less CPU than a
-// Go server, and the server limits the rate when each has one core.
+// A [Target] has a fixed number of open connections, each with a fixed number of requests in
+// flight, over HTTP/1.1 or cleartext gRPC. Requests are prepared bytes, and responses are parsed
+// only far enough to verify them. The generator thus needs much less CPU than a Go server, and the
+// server limits the rate when each has one core.
 //
-// A closed loop at the limit measures throughput, CPU per request and the
-// latency at saturation. [Driver.At] measures the latency at a fixed rate instead.
+// A closed loop measures maximum throughput, CPU per request and the latency at saturation.
+// [Driver.At] measures the latency at a fixed rate instead.
 //
 // # Units
 //
-// Durations are wall time; latencies are kept in a histogram whose quantiles are
-// at most 1/32 too high.
+// Durations are wall time. Latencies are kept in a histogram whose quantiles are at most 1/32 too
+// high.
 //
 // # Concurrency
 //
-// A [Driver] runs one batch at a time; its connections have a goroutine each.
+// A [Driver] runs one batch at a time, with one goroutine per connection.
 package drive
 
 import (
@@ -40,7 +40,7 @@ import (
 // Kind is a protocol.
 type Kind string
 
-// The kinds.
+// The supported protocols.
 const (
 	HTTP Kind = "http" // HTTP/1.1
 	RPC  Kind = "grpc" // one unary method over HTTP/2 with prior knowledge
@@ -49,48 +49,49 @@ const (
 // Target is a server and the requests for it.
 type Target struct {
 	Kind Kind
-	Addr string // host:port, or several with commas between them, which the connections take in turn
-	// Conns is the number of connections; Streams, of gRPC, how many requests are
-	// in flight on each. 0 means 1.
+	Addr string // host:port, or a comma-separated list over which connections are spread
+	// Conns is the number of connections. Streams is the number of concurrent gRPC requests on
+	// each. 0 means 1.
 	Conns   int
 	Streams int
-	// Request is the whole request of HTTP, or the message of gRPC.
+	// Request is the entire HTTP request, or the gRPC request message.
 	Request []byte
-	// Method is the full name of the method of gRPC, /package.Service/Method.
+	// Method is the full gRPC method name, /package.Service/Method.
 	Method string
-	// Vary, if over 0, is where in Request a key of 8 hexadecimal digits goes;
-	// requests take Keys keys in turn. Keys 0 means that no key comes twice.
+	// Vary, if positive, is the offset in Request at which a key of 8 hexadecimal digits is
+	// written. Requests cycle through Keys distinct keys. If Keys is 0, no key repeats.
 	Vary int
 	Keys uint32
-	// VaryToo are further such places in a message of gRPC, each for the next key.
+	// VaryToo lists further key offsets in a gRPC message. Each gets the next key.
 	VaryToo []int
-	// Zipf, if over 1, draws the keys by Zipf's law with this exponent instead.
+	// Zipf, if above 1, draws the keys from a Zipf distribution with this exponent instead of
+	// cycling.
 	Zipf float64
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
 	Empty bool
-	// Answer is how every answer message of gRPC must begin.
+	// ResponsePrefix is the prefix that every gRPC response message must have.
 	Answer []byte
 }
 
-// timeout is how long an answer may take before the driver gives up.
+// timeout is how long the driver waits for the server before it gives up.
 const timeout = 10 * time.Second
 
 // Driver holds the connections to one target.
 type Driver struct {
 	target Target
 	raw    []net.Conn
-	conns  []conn // by raw
+	conns  []conn // parallel to raw
 	keys   atomic.Uint32
-	drawn  []uint32 // with Zipf, the keys in their order
+	drawn  []uint32 // the precomputed key sequence, if Zipf is set
 }
 
-// conn is one connection of either kind.
+// conn is one HTTP or gRPC connection.
 type conn interface {
-	// run sends requests until more says no, and returns when all are answered.
+	// run sends requests until more returns false, and returns when all responses have arrived.
 	run(more func() bool, h *load.Histogram) error
 }
 
-// Dial connects.
+// Dial opens the target's connections.
 func Dial(t Target) (*Driver, error) {
 	if t.Kind != HTTP && t.Kind != RPC {
 		return nil, fmt.Errorf("drive: no protocol %q", t.Kind)
@@ -122,7 +123,7 @@ func (d *Driver) Close() {
 	}
 }
 
-// For sends requests for a time.
+// For sends requests as fast as the server responds, for the duration span.
 func (d *Driver) For(span time.Duration) (measure.Reading, error) {
 	var over atomic.Bool
 	timer := time.AfterFunc(span, func() { over.Store(true) })
@@ -130,8 +131,9 @@ func (d *Driver) For(span time.Duration) (measure.Reading, error) {
 	return d.run(func() bool { return !over.Load() })
 }
 
-// At sends perSecond requests a second for a time, evenly, each on a connection that is free. Each
-// connection must have one request in flight at most: it reads no answer while it waits for its turn.
+// At sends perSecond evenly spaced requests per second for the duration span, each on an idle
+// connection. The target must have at most one request in flight per connection, because a
+// connection reads no response while it waits for its next send time.
 func (d *Driver) At(perSecond int64, span time.Duration) (measure.Reading, error) {
 	var sent atomic.Int64
 	start := time.Now()
@@ -145,7 +147,7 @@ func (d *Driver) At(perSecond int64, span time.Duration) (measure.Reading, error
 	})
 }
 
-// Count sends a number of requests.
+// Count sends n requests.
 func (d *Driver) Count(n int64) (measure.Reading, error) {
 	var sent atomic.Int64
 	return d.run(func() bool { return sent.Add(1) <= n })
@@ -157,7 +159,7 @@ func (d *Driver) run(more func() bool) (measure.Reading, error) {
 	var wg sync.WaitGroup
 	start := time.Now()
 	for i, c := range d.conns {
-		_ = d.raw[i].SetDeadline(start.Add(time.Hour)) // a read that fails says so itself
+		_ = d.raw[i].SetDeadline(start.Add(time.Hour)) // any error also shows in the next read
 		wg.Go(func() { errs[i] = c.run(more, &hists[i]) })
 	}
 	wg.Wait()
@@ -167,7 +169,7 @@ func (d *Driver) run(more func() bool) (measure.Reading, error) {
 	}
 	b.Ops = int64(hists[0].Count())
 	b.Mid, b.Tail = hists[0].Quantile(0.5), hists[0].Quantile(0.99)
-	return b, cmp.Or(errs...) // the others mostly say the same
+	return b, cmp.Or(errs...) // the first error; the others are usually the same
 }
 
 // vary writes the next key into a copy of the request.
@@ -184,10 +186,11 @@ func (d *Driver) vary(request []byte, at int) {
 	hex.Encode(request[at:], binary.BigEndian.AppendUint32(make([]byte, 0, 4), key))
 }
 
-// Draws is the length of an order of keys. Drawing them beforehand keeps that out of the time.
+// Draws is the length of a precomputed key sequence. Precomputing keeps random number generation
+// out of the measured time.
 const Draws = 1 << 20
 
-// Zipf returns an order of keys below n, the same in every run.
+// Zipf returns a Zipf-distributed sequence of keys below n. The sequence is the same in every run.
 func Zipf(exponent float64, n uint32) []uint32 {
 	zipf, order := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), exponent, 1, uint64(n-1)), make([]uint32, Draws)
 	for i := range order {

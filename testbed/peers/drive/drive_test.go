@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// dial connects to a target and sees to its end.
+// dial connects to a target, and closes the connections when the test ends.
 func dial(t *testing.T, target Target) *Driver {
 	t.Helper()
 	d, err := Dial(target)
@@ -32,7 +32,7 @@ func dial(t *testing.T, target Target) *Driver {
 	return d
 }
 
-// closedPort returns the address of a server that has ended.
+// closedPort returns the address of a server that has been shut down.
 func closedPort(t *testing.T) string {
 	t.Helper()
 	s := httptest.NewServer(http.NotFoundHandler())
@@ -40,7 +40,7 @@ func closedPort(t *testing.T) string {
 	return s.Listener.Addr().String()
 }
 
-// seen counts keys.
+// seen counts how often a server received each key.
 type seen struct {
 	mu  sync.Mutex
 	all map[string]int
@@ -83,7 +83,7 @@ func TestEveryRequestOfHTTPIsSentAndCountedOnce(t *testing.T) {
 				w.Header().Set("Content-Length", strconv.Itoa(len(tc.body)))
 				_, _ = io.WriteString(w, tc.body)
 			}))
-			for range 2 { // connections are used again
+			for range 2 { // the second batch reuses the connections
 				b, err := d.Count(50)
 				if err != nil || b.Ops != 50 || b.Mid <= 0 || b.Tail < b.Mid {
 					t.Fatalf("%+v, %v; want 50 answers", b, err)
@@ -137,7 +137,7 @@ func TestAnUnexpectedHTTPResponseIsAnError(t *testing.T) {
 	}
 }
 
-// service answers as it is told.
+// service is a rate limit service that returns a configured response.
 type service struct {
 	ratelimit.UnimplementedRateLimitServiceServer
 	got    seen
@@ -172,7 +172,7 @@ func rpcTarget(t *testing.T, s *service) Target {
 	}
 }
 
-// More calls than the server's window of flow control lets through at once.
+// The test sends more data than fits in the server's flow control window.
 func TestEveryCallOfGRPCIsSentAndCountedOnce(t *testing.T) {
 	s := &service{answer: ratelimit.RateLimitResponse_OK}
 	d := dial(t, rpcTarget(t, s))

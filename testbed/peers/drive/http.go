@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// httpConn has one request of HTTP/1.1 in flight.
+// httpConn is an HTTP/1.1 connection with one request in flight.
 type httpConn struct {
 	d       *Driver
 	raw     net.Conn

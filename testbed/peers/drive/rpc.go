@@ -20,29 +20,29 @@ type rpcConn struct {
 	d       *Driver
 	io      *bufio.ReadWriter
 	frames  *http2.Framer
-	head    []byte // header block of a request, all indexed
-	first   []byte // that of the first one, which fills the table; nil once sent
-	request []byte // the message with its prefix
+	head    []byte // HPACK header block for later requests, fully indexed
+	first   []byte // header block of the first request, which fills the HPACK table; nil once sent
+	request []byte // the gRPC message with its length prefix
 	dec     *hpack.Decoder
 
 	next    uint32 // the next stream's number
-	window  int64  // what the server lets us send on the connection
-	taken   uint32 // bytes of data received and not yet given back
+	window  int64  // remaining connection-level send window, in bytes
+	taken   uint32 // bytes received since the last WINDOW_UPDATE
 	calls   map[uint32]*call
 	idle    []*call
-	status  string // grpc-status of the block at hand, "" for none
+	status  string // grpc-status of the current header block, "" for none
 	message string
 }
 
 // call is one request in flight.
 type call struct {
 	sent     time.Time
-	response []byte // the bytes of data received, five of the prefix first
+	response []byte // response data so far, starting with the five-byte prefix
 }
 
 const (
 	frameMax  = 16 << 10
-	windowMax = 1 << 30 // what the server may send us
+	windowMax = 1 << 30 // receive window, in bytes
 	giveBack  = 1 << 20
 	prefixLen = 5 // of a gRPC message
 )
@@ -65,7 +65,8 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 	return c
 }
 
-// headerBlocks is a request's head for the first time and for every later one.
+// headerBlocks returns the HPACK-encoded headers for the first request of a connection, and for all
+// later requests.
 func headerBlocks(authority, method string) (first, later []byte) {
 	var b bytes.Buffer
 	e := hpack.NewEncoder(&b)
@@ -75,7 +76,7 @@ func headerBlocks(authority, method string) (first, later []byte) {
 			{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", authority},
 			{"content-type", "application/grpc"}, {"te", "trailers"}, {"user-agent", "bench-peers"},
 		} {
-			_ = e.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // into memory
+			_ = e.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // writes to a buffer, so it cannot fail
 		}
 		if i == 0 {
 			first = bytes.Clone(b.Bytes())
@@ -121,7 +122,7 @@ func (c *rpcConn) send() {
 	c.next += 2
 }
 
-// receive deals with one frame.
+// receive reads and handles one frame.
 func (c *rpcConn) receive(h *load.Histogram) error {
 	frame, err := c.frames.ReadFrame()
 	if err != nil {
@@ -163,7 +164,7 @@ func (c *rpcConn) data(f *http2.DataFrame) error {
 	return nil
 }
 
-// headers takes a response's head, or the trailers that end it.
+// headers handles a response's headers, or the trailers that end the response.
 func (c *rpcConn) headers(f *http2.HeadersFrame, h *load.Histogram) error {
 	l := c.calls[f.StreamID]
 	if l == nil || !f.HeadersEnded() {

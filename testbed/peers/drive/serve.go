@@ -9,21 +9,22 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// Order asks for a batch: of Count requests, or else of length Span.
+// Order describes a batch: Count requests or, if Count is 0, requests for the duration Span.
 type Order struct {
-	Index int // of the target, in the order of dialling
+	Index int // index of the target, in dialing order
 	Span  time.Duration
 	Count int64
-	Rate  int64 // requests a second during Span; 0 is as many as are answered
+	Rate  int64 // requests per second during Span; 0 means closed loop
 }
 
-// pipes is a connection between a parent and its child.
+// pipes is the connection between a parent process and its child.
 type pipes struct {
 	io.Reader
 	io.WriteCloser
 }
 
-// generator is what a child answers to, by net/rpc. Its parent makes one call at a time.
+// generator is the net/rpc service of the load generator process. Its parent makes one call at a
+// time.
 type generator struct{ drivers []*Driver }
 
 // Dial connects to one more target.
@@ -50,7 +51,7 @@ func (g *generator) Drive(o Order, b *measure.Reading) (err error) {
 	return err
 }
 
-// Serve runs the generator in a child process, until in ends.
+// Serve runs the load generator's RPC service in a child process, until in reaches EOF.
 func Serve(in io.Reader, out io.WriteCloser) error {
 	g, server := &generator{}, rpc.NewServer()
 	if err := server.RegisterName("Generator", g); err != nil {
@@ -77,7 +78,7 @@ func (r *Remote) Dial(t Target) (index int, err error) {
 	return index, err
 }
 
-// Drive has the generator run a batch.
+// Drive makes the generator process run a batch, and returns the measurements.
 func (r *Remote) Drive(o Order) (b measure.Reading, err error) {
 	err = r.client.Call("Generator.Drive", o, &b)
 	return b, err

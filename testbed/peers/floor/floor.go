@@ -1,11 +1,11 @@
-// Package floor has bare servers that answer without deciding anything. The cost of a door
-// is measured against its floor.
+// Package floor provides bare servers that respond without any rate limiting. Each is the baseline
+// ("floor") against which the cost of one Subak frontend is measured.
 //
-//   - [Allow]: net/http with a handler that answers 204
-//   - [AlwaysOK]: grpc-go with a RateLimitService that always says OK
-//   - [Proxy]: httputil.ReverseProxy, as it comes or tuned
-//   - [Backend]: what the proxies forward to; no floor, but cheap enough not to
-//     be what is measured
+//   - [Allow]: net/http with a handler that returns 204
+//   - [AlwaysOK]: grpc-go with a RateLimitService that always returns OK
+//   - [Proxy]: httputil.ReverseProxy, with default or tuned settings
+//   - [Backend]: the server behind the proxies; not a baseline, but cheap enough not to be the
+//     bottleneck
 package floor
 
 import (
@@ -24,15 +24,15 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Allow serves 204 to every request of HTTP.
+// Allow responds to every HTTP request with 204.
 func Allow(l net.Listener) error {
 	return http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
 }
 
-// AlwaysOK serves RateLimitService with an answer that is always OK. The request
-// is decoded, as any server must.
+// AlwaysOK serves a RateLimitService that always returns OK. It still decodes the request, as any
+// server must.
 func AlwaysOK(l net.Listener) error {
 	s := grpc.NewServer()
 	ratelimit.RegisterRateLimitServiceServer(s, alwaysOK{})
@@ -43,15 +43,14 @@ type alwaysOK struct {
 	ratelimit.UnimplementedRateLimitServiceServer
 }
 
-// ShouldRateLimit says OK.
+// ShouldRateLimit always returns OK.
 func (alwaysOK) ShouldRateLimit(context.Context, *ratelimit.RateLimitRequest) (*ratelimit.RateLimitResponse, error) {
 	return &ratelimit.RateLimitResponse{OverallCode: ratelimit.RateLimitResponse_OK}, nil
 }
 
-// Proxy forwards to backend, a URL. Tuned, it has a transport that keeps as many
-// idle connections as it may need, leaves compression alone, asks no environment
-// for proxies, and takes its copy buffers from a pool; otherwise it is what
-// httputil.NewSingleHostReverseProxy makes.
+// Proxy serves a reverse proxy for the backend URL. If tuned is set, the proxy keeps enough idle
+// connections, disables compression, ignores proxy environment variables, and pools its copy
+// buffers. Otherwise it is a plain httputil.NewSingleHostReverseProxy.
 func Proxy(l net.Listener, backend string, tuned bool) error {
 	u, err := url.Parse(backend)
 	if err != nil {
@@ -89,11 +88,11 @@ func (p *pool) Get() []byte {
 
 func (p *pool) Put(b []byte) { p.p.Put(&b) }
 
-// responseSize is the body of the backend's answers, bytes: a small API object.
+// responseSize is the size of the backend's response body in bytes, like a small API object.
 const responseSize = 512
 
-// Backend answers every request without a body with the same small 200, as
-// cheaply as a process can: it looks no further than for the head's end.
+// Backend responds to every request with the same small 200 response, as cheaply as possible. It
+// only scans for the end of the headers, so requests must have no body.
 func Backend(l net.Listener) error {
 	answer := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
 		responseSize, bytes.Repeat([]byte("x"), responseSize))
@@ -120,7 +119,7 @@ func respondToAll(c net.Conn, answer []byte) {
 		}
 		have += n
 		if !bytes.HasSuffix(buf[:have], []byte("\r\n\r\n")) {
-			continue // one request at a time: a proxy sends no second one before the answer
+			continue // requests are not pipelined, so the headers end the buffer
 		}
 		have = 0
 		if _, err := c.Write(answer); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// accessLog is the reverse proxy with a line in a file for every request, and without. The
-// requests have all that a line can show: a tenant and a trace context.
+// accessLog compares the reverse proxy with and without an access log of every request. The
+// requests carry every optional field of a log line: a tenant and a trace context.
 func (b *Bench) accessLog() measure.Case {
 	logging := func(name, requests string) contender {
 		return behind(name, func(ctx context.Context, r *harness, back string) (server, error) {

@@ -1,23 +1,22 @@
-// Package frontends compares the doors of a real node with the bare servers of package floor.
+// Package frontends benchmarks the frontends of a real node (HTTP listeners and Envoy's rate limit
+// service) against the bare servers of package floor.
 //
 // # Model
 //
-// Every server is a process of its own with the same half of the cores; the load
-// generator (package drive) and the proxies' backend have the other half. On two
-// cores that is one core for the server: Go then runs one goroutine at a time, on
-// both sides alike. The generator is so much cheaper than the servers that they
-// are what limits the rate; the table says how busy they were.
+// Every server is a separate process, pinned to the same half of the cores. The load generator
+// (package drive) and the proxies' backend have the other half. On two cores, each server thus has
+// one core and runs one goroutine at a time. The generator is so much cheaper than the servers that
+// the servers limit the rate; the results table shows how busy they were.
 //
-// Load is a closed loop over a fixed number of connections that stay open: for
-// HTTP [httpConns] of them with one request in flight, for gRPC [rpcConns] with
-// [rpcStreams] each. A node runs alone with limits that nothing reaches, and with
-// the door's settings as they are by default. Any answer but the expected one
-// fails the batch.
+// Load is a closed loop over a fixed number of persistent connections: [httpConns] HTTP connections
+// with one request in flight each, or [rpcConns] gRPC connections with [rpcStreams] each. A node
+// runs alone, with limits that the load never reaches and with default frontend settings. Any
+// unexpected response fails the batch.
 //
 // # Units
 //
-// Requests per second and latencies as the generator sees them; CPU is that of
-// the whole server process, its gossip and metrics included.
+// Requests per second and latencies are measured by the generator. CPU is that of the entire server
+// process, including its gossip and metrics.
 package frontends
 
 import (
@@ -36,45 +35,45 @@ const (
 	rpcStreams = 8
 )
 
-// Bench is what is common to all doors.
+// Bench holds the settings that all frontend benchmarks share.
 type Bench struct {
-	Self  string // path of this program, which is also generator and floors
+	Self  string // path of this program, which also runs the generator and baseline servers
 	Node  string // path of subak
 	Repo  string // the source of Subak, for the files in testbed/proxies
 	Place place.Place
 	Scale Scale
 }
 
-// Scale is how much is measured.
+// Scale sets the size of the benchmarks.
 type Scale struct {
-	Batch   time.Duration // of one server
-	Batches int           // of each in a round
+	Batch   time.Duration // duration of one batch against one server
+	Batches int           // batches per server in a round
 	Keys    int64         // how many distinct keys are sent
 	// Smoke lets a proxy pass requests without a quota, so that a stall fails nothing.
 	Smoke bool
 }
 
-// contender is one side of a door's case.
+// contender is one of the servers that a case compares.
 type contender struct {
 	name  string
 	start func(context.Context, *harness) (server, error)
 }
 
-// ofFloor is a rival that this program serves.
+// ofFloor returns a contender that is a baseline server run by this program.
 func ofFloor(name, kind string, more ...string) contender {
 	return contender{name, func(ctx context.Context, r *harness) (server, error) { return r.floor(ctx, kind, more...) }}
 }
 
-// nodeGCFlag makes a floor collect garbage as rarely as a busy node. Claims use Go's default;
-// the extra figure shows how much of a node's speed comes from this setting.
+// nodeGCFlag makes a baseline server collect garbage as rarely as a busy node. Expectations use
+// Go's default; the extra figure shows how much of a node's speed comes from this setting.
 const nodeGCFlag = "--gogc=400"
 
-// ofNode is a node with a door; see [stage.node].
+// ofNode returns a contender that is a Subak node with one frontend; see [harness.node].
 func ofNode(tenants, text string) contender {
 	return contender{"subak run", func(ctx context.Context, r *harness) (server, error) { return r.node(ctx, tenants, text) }}
 }
 
-// frontendCase is a case of rivals that get the same requests.
+// frontendCase returns a case in which all contenders get the same requests.
 func (b *Bench) frontendCase(id, what string, t drive.Target, expectations []measure.Expectation, contenders ...contender) measure.Case {
 	c := measure.Case{
 		ID: id, What: what, Batches: b.Scale.Batches, Expectations: expectations,
@@ -109,17 +108,17 @@ func (s server) cpu() (time.Duration, error) {
 	return own + more, err
 }
 
-// atLeast is a claim on the requests per second of side beside other's.
+// atLeast expects that the requests/s of side are at least bound times those of other.
 func atLeast(id, what string, side, other int, bound float64) measure.Expectation {
 	return measure.Expectation{ID: id, What: what, Metric: measure.Rate, Side: side, Other: other, Sense: measure.AtLeast, Bound: bound}
 }
 
-// atMost is a claim on another metric of the first side beside the second's.
+// atMost expects that metric m of the first side is at most bound times that of the second.
 func atMost(id, what string, m measure.Metric, bound float64) measure.Expectation {
 	return measure.Expectation{ID: id, What: what, Metric: m, Other: 1, Bound: bound}
 }
 
-// reportOnly is a figure without a bound.
+// reportOnly removes an expectation's bound, so that its value is only reported.
 func reportOnly(c measure.Expectation) measure.Expectation {
 	c.Sense = measure.NoBound
 	return c

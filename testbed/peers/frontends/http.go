@@ -20,7 +20,7 @@ func request(path string, more ...string) []byte {
 	return []byte(b.String())
 }
 
-// checkFields are what nginx's auth_request adds, by the snippet in the manual.
+// checkFields returns the headers that nginx's auth_request adds when configured as in the manual.
 func checkFields() []string {
 	return []string{"X-Original-Method: GET", "X-Original-URI: /api/items?id=7", "X-Forwarded-For: 203.0.113.7"}
 }
@@ -36,7 +36,7 @@ const checkListener = `listeners:
 
 const proxyPath = "/api/items?id=7"
 
-// proxyListener is a listener in front of a backend.
+// proxyListener returns the configuration of a listener that proxies to backend.
 func proxyListener(backend string) string {
 	return fmt.Sprintf(`listeners:
   - name: edge
@@ -55,7 +55,7 @@ func proxyTarget() drive.Target {
 	return drive.Target{Kind: drive.HTTP, Conns: httpConns, Request: request(proxyPath)}
 }
 
-// check is forward-auth.
+// check benchmarks the forward-auth endpoint.
 func (b *Bench) check() measure.Case {
 	return b.frontendCase("doors/check", fmt.Sprintf("forward-auth: one check, %d connections", httpConns), checkTarget(), []measure.Expectation{
 		atLeast("doors/check", "forward-auth: requests/s beside a bare handler's that answers 204", 0, 1, 0.95),
@@ -65,7 +65,7 @@ func (b *Bench) check() measure.Case {
 	}, append(checks(), ofFloor("net/http, roomy heap", "allow", nodeGCFlag))...)
 }
 
-// behind makes a rival that needs a backend of its own.
+// behind returns a contender that starts its own backend.
 func behind(name string, start func(ctx context.Context, r *harness, backend string) (server, error)) contender {
 	return contender{name, func(ctx context.Context, r *harness) (server, error) {
 		back, err := r.floor(ctx, "backend")
@@ -76,7 +76,7 @@ func behind(name string, start func(ctx context.Context, r *harness, backend str
 	}}
 }
 
-// proxy is the reverse proxy.
+// proxy benchmarks the reverse proxy.
 func (b *Bench) proxy() measure.Case {
 	return b.frontendCase("doors/proxy", fmt.Sprintf("reverse proxy: one small GET, %d connections", httpConns), proxyTarget(), []measure.Expectation{
 		atLeast("doors/proxy", "reverse proxy: requests/s beside a pooled, tuned ReverseProxy's", 0, 1, 0.95),
@@ -87,7 +87,7 @@ func (b *Bench) proxy() measure.Case {
 	}, append(proxies(), proxyFloor("ReverseProxy, untuned", "proxy"), proxyFloor("tuned, roomy heap", "proxy-tuned", nodeGCFlag))...)
 }
 
-// proxies are the node and its floor, each with a backend.
+// proxies returns a Subak node and the tuned baseline proxy, each with a backend.
 func proxies() []contender {
 	return []contender{
 		behind("subak run", func(ctx context.Context, r *harness, back string) (server, error) {
@@ -103,12 +103,13 @@ func proxyFloor(name, kind string, more ...string) contender {
 	})
 }
 
-// checks are the node with its check endpoint, and the floor.
+// checks returns a Subak node with its forward-auth endpoint, and the baseline HTTP server.
 func checks() []contender {
 	return []contender{ofNode("", checkListener), ofFloor("net/http, 204", "allow")}
 }
 
-// Floors compares each floor with itself. A ratio other than 1 is noise.
+// Floors compares each baseline server with itself. Any deviation of the ratio from 1 is
+// measurement noise.
 func (b *Bench) Floors() []measure.Case {
 	tuned := proxies()[1]
 	allow, ok := ofFloor("net/http, 204", "allow"), ofFloor("grpc-go, always OK", "always-ok")
@@ -122,7 +123,7 @@ func (b *Bench) Floors() []measure.Case {
 	}
 }
 
-// Cases are the cases of all doors.
+// Cases returns the benchmark cases of all frontends.
 func (b *Bench) Cases() []measure.Case {
 	all := []measure.Case{b.rls(), b.check(), b.proxy(), b.accessLog()}
 	all = append(all, b.quotaCases()...)

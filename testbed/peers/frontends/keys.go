@@ -12,12 +12,13 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// growthMax is how much a node's memory may grow by any number of distinct keys,
-// MB. Tables for the 100,000 tenants that a class tells apart by default take about
-// 6; the rest is the room that a node under load gives its collector.
+// growthMax is how many MB a node's memory may grow, whatever the number of distinct keys. The
+// tables for a class's default maximum of 100,000 tenants take about 6 MB. The rest is garbage
+// collector headroom under load.
 const growthMax = 32
 
-// keys sends a door a number of distinct keys, each the name of a tenant.
+// keys measures how a node's memory and metric series grow when a frontend receives many distinct
+// tenant names.
 func (b *Bench) keys(id, what string, t drive.Target, v contender) measure.Case {
 	r := &harness{bench: b}
 	c := measure.Experiment(id, fmt.Sprintf("%d distinct %s", b.Scale.Keys, what), func(context.Context) ([]float64, error) {
@@ -34,7 +35,8 @@ func (b *Bench) keys(id, what string, t drive.Target, v contender) measure.Case 
 	return c
 }
 
-// checkTenantsDistinguished checks that the node distinguishes tenants: a frequent key must be refused.
+// checkTenantsDistinguished checks that the node limits tenants separately: a frequent key must be
+// refused.
 func (r *harness) checkTenantsDistinguished(t drive.Target, s server) error {
 	t.Addr, t.Keys = s.addr, 1
 	i, err := r.gen.Dial(t)
@@ -47,7 +49,7 @@ func (r *harness) checkTenantsDistinguished(t drive.Target, s server) error {
 	return nil
 }
 
-// size is a node's resident memory, bytes, and how many metric series it has.
+// size returns a node's resident memory in bytes, and its number of metric series.
 func (s server) size() (memory int64, series int, err error) {
 	for line := range strings.Lines(string(s.node.Metrics())) {
 		if !strings.HasPrefix(line, "#") {
@@ -61,7 +63,8 @@ func (s server) size() (memory int64, series int, err error) {
 	return u.RSS, series, err
 }
 
-// keyTenants lets every key pass once, and bounds one that comes often.
+// keyTenants limits each tenant to 1/s, so a key's first request passes and a frequent key is
+// refused.
 const keyTenants = "{each: 1/s}"
 
 const tenantListener = checkListener + "    tenant: {header: X-Api-Key}\n"

@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	// fillKeys is the most descriptors that a call may have.
+	// fillKeys is the maximum number of descriptors in one call.
 	fillKeys = 32
-	// flatWithin is what noise and the caches may add to a time that is called flat.
+	// flatWithin is the ratio up to which a time counts as independent of the number of keys. It
+	// allows for noise and cache misses.
 	flatWithin = 1.25
 )
 
-// amongMany is a whole call to three real nodes that count many keys, beside three that count few.
-// Unlike perkey/size, it pays for all that a large table brings: sweeps, copies and collections.
-// No key comes often enough for spare tokens, so each decision reads the table. Only CPU time is
-// compared, because both clusters share the cores.
+// amongMany compares an end-to-end call to three real nodes that hold many keys with one to three
+// nodes that hold few. Unlike perkey/size, it includes all costs of a large table: sweeps,
+// replication and garbage collection. No key is frequent enough for nodes to hold spare tokens for
+// it, so each decision reads the table. Only CPU time is compared, because both clusters share the
+// cores.
 func (b *Bench) amongMany() measure.Case {
 	const id = "perkey/nodes"
 	few, many := uint32(b.Scale.Keys/10), uint32(b.Scale.Keys*10)
@@ -37,7 +39,8 @@ func (b *Bench) amongMany() measure.Case {
 	}, t, ofFilled("many keys", many), ofFilled("few keys", few))
 }
 
-// ofFilled is three nodes that have counted so many keys once, and are then asked for those.
+// ofFilled returns a contender of three nodes that are preloaded with the given number of keys. The
+// benchmark then requests the same keys.
 func ofFilled(name string, keys uint32) contender {
 	return contender{name, func(ctx context.Context, r *harness) (server, error) {
 		s, err := keyNodes(ctx, r, "hour", max(int(keys), 10_000))
@@ -45,7 +48,7 @@ func ofFilled(name string, keys uint32) contender {
 			return s, err
 		}
 		t := rpcTarget(keys)
-		one := t.Request // messages that are joined add their descriptors
+		one := t.Request // concatenated protobuf messages merge their descriptors
 		t.Addr, t.Conns, t.Request = s.addr, replicas, bytes.Repeat(one, fillKeys)
 		for i := 1; i < fillKeys; i++ {
 			t.VaryToo = append(t.VaryToo, t.Vary+i*len(one))
@@ -61,7 +64,7 @@ func ofFilled(name string, keys uint32) contender {
 	}}
 }
 
-// counts returns the size of the tables of keys at all nodes.
+// counts returns the total number of entries in the key tables of all nodes.
 func (s *server) counts() (sum float64) {
 	for ; s != nil; s = s.beside {
 		for line := range strings.Lines(string(s.node.Metrics())) {

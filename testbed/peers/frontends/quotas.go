@@ -14,9 +14,9 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// nginx and HAProxy run one worker each, and forward to a backend over connections that stay
-// open. Every limiter tells the same two classes apart by path. The node shares the proxy's
-// cores, so its work counts against the proxy.
+// nginx and HAProxy run one worker each, and forward to a backend over persistent connections.
+// Every limiter distinguishes the same two classes by path. The node shares the proxy's cores, so
+// its work counts against the proxy.
 
 const nginxMain = `load_module /usr/lib/nginx/modules/ndk_http_module.so;
 load_module /usr/lib/nginx/modules/ngx_http_lua_module.so;
@@ -68,9 +68,9 @@ backend site
 // otherProxy is nginx or HAProxy.
 type otherProxy struct {
 	name, limiter   string
-	main            string // the frame of each configuration
+	main            string // template of the top-level configuration
 	own             string // a site with the proxy's own limiter
-	site            string // a site with room for the lines that a snippet asks for
+	site            string // a site template with a placeholder for the lines that a snippet requires
 	forwardAuthFile string // the manual's file for forward-auth
 }
 
@@ -115,7 +115,7 @@ func (p otherProxy) withQuotas(ctx context.Context, r *harness) (server, error) 
 			added += rest
 		}
 	}
-	if p.name == "haproxy" { // the snippet's defaults section has the rules for a frontend
+	if p.name == "haproxy" { // the snippet's defaults section has the rules for an HAProxy frontend
 		added = "frontend web from subak"
 	}
 	return p.start(ctx, r, string(text)+fmt.Sprintf(p.site, added), &node)
@@ -134,8 +134,8 @@ func (p otherProxy) withChecks(ctx context.Context, r *harness) (server, error) 
 	).Replace(string(text)), &node)
 }
 
-// start runs the proxy before the stage's backend. That is an nginx, which is fast enough
-// to leave the proxy as the bottleneck.
+// start runs the proxy in front of the harness's backend. The backend is an nginx, which is fast
+// enough to leave the proxy as the bottleneck.
 func (p otherProxy) start(ctx context.Context, r *harness, text string, node *server) (s server, err error) {
 	if r.backend == "" {
 		if s, err = nginx.launch(ctx, r, "server { listen SITE; return 200 ok; }", true); err != nil {

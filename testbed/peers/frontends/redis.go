@@ -28,7 +28,8 @@ func zipfTarget() drive.Target {
 	return t
 }
 
-// versusRedis is three nodes with a key limit, beside three servers that count in one Redis.
+// versusRedis compares three nodes that enforce a key limit with three servers that count in one
+// Redis.
 func (b *Bench) versusRedis() measure.Case {
 	const id = "perkey/redis"
 	t := zipfTarget()
@@ -43,7 +44,8 @@ func (b *Bench) versusRedis() measure.Case {
 		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
 		Expectations: []measure.Expectation{
 			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
-			// At saturation the p99 is the wait for the shared core. perkey/same-rate has the bound.
+			// At saturation, the p99 mostly measures waiting for the shared core, so only
+			// perkey/same-rate sets a bound on it.
 			reportOnly(atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 0)),
 			reportOnly(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
 		},
@@ -56,8 +58,8 @@ func nodesAndRedis() []contender {
 	return []contender{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
 }
 
-// withoutCounting is versusRedis for servers that count nothing. It shows the p99 that three busy
-// processes on one core have without any limiter.
+// withoutCounting repeats versusRedis with servers that count nothing. It shows the p99 that three
+// busy processes on one core have without any limiter.
 func (b *Bench) withoutCounting() measure.Case {
 	const id = "perkey/floor"
 	t := zipfTarget()
@@ -69,7 +71,8 @@ func (b *Bench) withoutCounting() measure.Case {
 	return b.withBackgroundCPU(c, t, contender{"three servers alone", uncounted}, nodesAndRedis()[1])
 }
 
-// atOneRate gives both sides of versusRedis the same traffic: half of what the side of Redis can serve.
+// atOneRate offers both sides of versusRedis the same rate: half of the maximum throughput of the
+// Redis side.
 func (b *Bench) atOneRate() measure.Case {
 	const id = "perkey/same-rate"
 	t, r, contenders := zipfTarget(), &harness{bench: b}, nodesAndRedis()
@@ -99,8 +102,9 @@ func (b *Bench) atOneRate() measure.Case {
 	return c
 }
 
-// withBackgroundCPU gives a case its sides. Nodes send copies, return tokens and sweep after a batch is
-// over. So a batch pays for all the time since the one before it.
+// withBackgroundCPU adds the contenders to a case, and charges each batch all CPU time used since
+// the previous batch. Nodes replicate counts, return tokens and sweep their tables after a batch
+// ends, and that work must count too.
 func (b *Bench) withBackgroundCPU(c measure.Case, t drive.Target, contenders ...contender) measure.Case {
 	r := &harness{bench: b}
 	c.Open = r.opener(t, contenders...)
@@ -120,7 +124,8 @@ func (b *Bench) withBackgroundCPU(c measure.Case, t drive.Target, contenders ...
 	return c
 }
 
-// together makes one server of several, with all their addresses and all their CPU time.
+// together combines several servers into one that has all their addresses and the sum of their CPU
+// time.
 func together(all []server) server {
 	var addrs []string
 	for i := range all {
@@ -132,7 +137,7 @@ func together(all []server) server {
 	return all[0]
 }
 
-// keyNodeText is one of three nodes that have a key limit and nothing else.
+// keyNodeText is the configuration of one of three nodes that have only a key limit.
 const keyNodeText = `cluster: {name: peers}
 node: {name: %s, key_table: %d}
 gossip: {listen: %q, seeds: [%q, %q, %q], keys: [%q], profile: lan, term: 2s}
@@ -175,10 +180,10 @@ func keyNodes(ctx context.Context, r *harness, period string, table int) (server
 	return together(all), nil
 }
 
-// keyOwnerGCFlag makes a server collect garbage as rarely as a busy home of keys.
+// keyOwnerGCFlag makes a server collect garbage as rarely as a busy node that owns keys.
 const keyOwnerGCFlag = "--gogc=1600"
 
-// uncounted is the three servers of ofRedis without their Redis.
+// uncounted starts the three servers of ofRedis without Redis.
 func uncounted(ctx context.Context, r *harness) (_ server, err error) {
 	all := make([]server, replicas)
 	for i := 0; i < replicas && err == nil; i++ {
@@ -187,7 +192,7 @@ func uncounted(ctx context.Context, r *harness) (_ server, err error) {
 	return together(all), err
 }
 
-// ofRedis is three servers of a kind, and their Redis.
+// ofRedis returns a contender of three servers of the given kind that share one Redis.
 func ofRedis(name, kind string) contender {
 	return contender{name, func(ctx context.Context, r *harness) (_ server, err error) {
 		all := make([]server, replicas+1)
@@ -199,7 +204,7 @@ func ofRedis(name, kind string) contender {
 	}}
 }
 
-// redis starts one that has no replica and writes nothing to disk.
+// redis starts a Redis server without replication or persistence.
 func (r *harness) redis(ctx context.Context) (s server, err error) {
 	ports, err := rig.FreePorts(host, 1)
 	if err != nil {
@@ -223,14 +228,14 @@ func askRedis(addr string, a radix.Action) error {
 	return c.Do(a)
 }
 
-// fillScript counts ARGV[2] keys once. ARGV[1] is the format of their names.
+// fillScript increments ARGV[2] keys once each. ARGV[1] is the format of their names.
 const fillScript = `for i = 1, tonumber(ARGV[2]) do
 	local key = string.format(ARGV[1], i)
 	redis.call("INCRBY", key, 1)
 	redis.call("EXPIRE", key, 3600)
 end`
 
-// redisMemory is what a key takes in Redis, to be read beside perkey/memory.
+// redisMemory measures the memory per key in Redis, for comparison with Subak's memory per key.
 func (b *Bench) redisMemory() measure.Case {
 	const id = "perkey/memory-redis"
 	return measure.Experiment(id, fmt.Sprintf("%d keys in one Redis without a replica", b.Scale.Keys), func(ctx context.Context) (_ []float64, err error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// placeholder is where a key of the generator goes.
+// placeholder marks the position in a request that the load generator overwrites with a key.
 const placeholder = "00000000"
 
 // rpcRequest returns a request for one descriptor, and the offset of its API key.
@@ -24,12 +24,13 @@ func rpcRequest() (message []byte, vary int) {
 		}}},
 	})
 	if err != nil {
-		panic(err) // of a constant
+		panic(err) // unreachable: the message is constant
 	}
 	return m, bytes.Index(m, []byte(placeholder))
 }
 
-// rpcTarget asks with keys keys in turn; 0 means that no key comes twice.
+// rpcTarget returns a gRPC target that cycles through the given number of keys. With 0, no key
+// repeats.
 func rpcTarget(keys uint32) drive.Target {
 	message, vary := rpcRequest()
 	return drive.Target{
@@ -39,7 +40,8 @@ func rpcTarget(keys uint32) drive.Target {
 	}
 }
 
-// rpcFrontend is a door for Envoy; its one rule may tell tenants apart.
+// rpcFrontend returns the configuration of an Envoy rate limit service with one rule. tenant, if
+// not empty, is the descriptor key that identifies tenants.
 func rpcFrontend(tenant string) string {
 	if tenant != "" {
 		tenant = ", tenant: " + tenant
@@ -52,7 +54,7 @@ func rpcFrontend(tenant string) string {
 `, tenant)
 }
 
-// rls is Envoy's rate limit service.
+// rls benchmarks the Envoy rate limit service.
 func (b *Bench) rls() measure.Case {
 	const keys = 256
 	what := fmt.Sprintf("RLS: one call, %d connections with %d calls in flight on each", rpcConns, rpcStreams)

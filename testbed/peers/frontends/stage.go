@@ -14,31 +14,32 @@ import (
 
 const (
 	host    = "127.0.0.1"
-	grace   = 3 * time.Second  // for a server that is told to end
+	grace   = 3 * time.Second  // time for a server to exit after SIGTERM
 	timeout = 10 * time.Second // for a request that is not measured
 )
 
-// harness is the processes of one case.
+// harness owns the processes of one case.
 type harness struct {
 	bench   *Bench
 	rig     *rig.Rig
 	gen     *drive.Remote
-	order   io.Closer // the generator ends when it is closed
-	servers []server  // by rival
-	backend string    // address of the one behind nginx or HAProxy
+	order   io.Closer // closing it makes the generator exit
+	servers []server  // one per contender
+	backend string    // address of the backend behind nginx or HAProxy
 }
 
 // server is a process that is measured.
 type server struct {
 	process *rig.Process
 	addr    string
-	target  int       // its index in the generator
+	target  int       // index of its target in the load generator
 	node    *rig.Node // nil for other servers
-	keys    uint32    // if set, it is asked for so many keys in turn
-	beside  *server   // the node of a proxy; its CPU time counts too
+	keys    uint32    // if set, the number of keys that requests cycle through
+	beside  *server   // a companion process, such as a proxy's node; its CPU time counts too
 }
 
-// opener returns the Open of a case. It starts a generator and the rivals, and prepares each for t.
+// opener returns the Open function of a case. That function starts a load generator and the
+// contenders, and connects the generator to each as t describes.
 func (r *harness) opener(t drive.Target, contenders ...contender) func(context.Context) (func(), error) {
 	return func(ctx context.Context) (closed func(), err error) {
 		b := r.bench
@@ -62,7 +63,7 @@ func (r *harness) opener(t drive.Target, contenders ...contender) func(context.C
 	}
 }
 
-// startContender starts a rival, connects the generator to it and warms both.
+// startContender starts a contender, connects the load generator to it, and warms up both.
 func (r *harness) startContender(ctx context.Context, t drive.Target, v contender) error {
 	s, err := v.start(ctx, r)
 	if err != nil {
@@ -82,13 +83,13 @@ func (r *harness) close() {
 	r.rig.Close(grace)
 }
 
-// launch describes a process that is bound to some cores.
+// launch describes a process that is pinned to the given cores.
 func (b *Bench) launch(name string, cpus []int, path string, args ...string) rig.Launch {
 	argv := b.Place.Command(b.Self, cpus, path, args...)
 	return rig.Launch{Name: name, Path: argv[0], Args: argv[1:]}
 }
 
-// cores returns those of the servers that are measured, or those of a backend.
+// cores returns the cores for a backend, or else those for the servers under test.
 func (b *Bench) cores(backend bool) []int {
 	if backend {
 		return b.Place.Rest
@@ -96,15 +97,15 @@ func (b *Bench) cores(backend bool) []int {
 	return b.Place.Server
 }
 
-// floor starts one of this program's own servers and waits for its address.
+// floor starts one of this program's baseline servers and reads its listen address.
 func (r *harness) floor(ctx context.Context, kind string, args ...string) (s server, err error) {
 	b := r.bench
 	s.process, s.addr, err = r.rig.StartAndReadLine(ctx, b.launch(kind, b.cores(kind == "backend"), b.Self, append([]string{"serve", kind}, args...)...))
 	return s, err
 }
 
-// node starts a node and waits until it is ready. text configures its door, with LISTEN
-// for the address. tenants, unless empty, configures those of its first class.
+// node starts a node and waits until it is ready. text configures its frontend, with LISTEN as a
+// placeholder for the address. tenants, unless empty, configures the tenants of its first class.
 func (r *harness) node(ctx context.Context, tenants, text string) (server, error) {
 	ports, err := rig.FreePorts(host, 3)
 	if err != nil {
@@ -130,7 +131,7 @@ func nodeFile(gossip, admin, frontend, tenants, text string) string {
 	return fmt.Sprintf(nodeText, gossip, admin, tenants) + strings.ReplaceAll(text, "LISTEN", frontend)
 }
 
-// nodeText is a node that is alone and may spend more than anybody asks for.
+// nodeText configures a single node with a limit that no load reaches.
 const nodeText = `cluster: {name: peers, single: true}
 node: {name: here}
 gossip: {listen: %q, profile: local, tick: 200ms, term: 2s}

@@ -49,7 +49,7 @@ func (b *Bench) wrkBatch(ctx context.Context, program string, s server, path str
 	})
 }
 
-// parseWrk reads how many requests wrk made in what time.
+// parseWrk extracts the number of requests and the duration from wrk's output.
 func parseWrk(out string) (measure.Reading, error) {
 	m := regexp.MustCompile(`(\d+) requests in ([0-9.]+m?s),`).FindStringSubmatch(out)
 	if m == nil {

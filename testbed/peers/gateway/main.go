@@ -1,8 +1,10 @@
-// Command gateway compares what Subak and LiteLLM's proxy add to a call to a language model. Both
-// check a key, route by model, count tokens against a limit and price them, in front of one provider
-// on loopback. Batches of the two and of direct calls take turns, as package measure describes.
+// Command gateway compares the latency and CPU time that Subak and LiteLLM's proxy add to a
+// language model call. Both check a key, route by model, count tokens against a limit and price
+// them, in front of one simulated provider on loopback. Batches through the two gateways and of
+// direct calls alternate, as package measure describes.
 //
-// Usage: gateway SUBAK LITELLM. Exit codes: 0 every claim holds, 1 one fails, 2 nothing was measured.
+// Usage: gateway SUBAK LITELLM. Exit codes: 0 if every expectation is met, 1 if one fails, 2 if
+// nothing was measured.
 package main
 
 import (
@@ -18,11 +20,11 @@ import (
 
 const (
 	rounds, batches, calls = 5, 2, 20
-	// maxPercent is the claim: a tenth.
+	// maxPercent is the maximum overhead of Subak, in percent of LiteLLM's.
 	maxPercent = 10
 )
 
-// The sides.
+// Indexes of the compared sides: Subak, LiteLLM, and no gateway.
 const (
 	ours = iota
 	theirs

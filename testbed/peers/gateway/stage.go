@@ -24,11 +24,12 @@ const (
 	// A call's tokens, and their prices in microdollars.
 	prompt, output          = 500, 100
 	inputPrice, outputPrice = 2, 8
-	// startWait is for Python's imports on a busy machine.
+	// startWait allows for Python's slow imports on a busy machine.
 	startWait = 5 * time.Minute
 )
 
-// subakFile takes the addresses of admin, listener and provider, and the file of keys.
+// subakFile is a template that takes the admin, listener and provider addresses, and the path of
+// the API key file.
 const subakFile = `cluster: {name: bench, single: true}
 node: {name: a}
 nodes: [{name: a}]
@@ -49,8 +50,8 @@ listeners:
       - {match: {model: "gpt-4o*"}, budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}
 `
 
-// litellmFile takes the provider's address. Keys for teams would need a database, so it checks
-// its master key, which is less work.
+// litellmFile is a template that takes the provider's address. Per-team keys would need a database,
+// so LiteLLM checks its master key, which is less work.
 const litellmFile = `model_list:
   - model_name: gpt-4o
     litellm_params:
@@ -65,7 +66,7 @@ litellm_settings: {telemetry: false}
 general_settings: {master_key: ` + teamKey + `}
 `
 
-// harness is the provider, which runs in this process, and the two gateways.
+// harness holds the simulated provider, which runs in this process, and the two gateways.
 type harness struct {
 	rig      *rig.Rig
 	provider *httptest.Server
@@ -150,7 +151,7 @@ func (s *harness) close() {
 	}
 }
 
-// checkBill shows that Subak has priced every call that was timed.
+// checkBill verifies that Subak has billed every call that was timed.
 func (s *harness) checkBill(ctx context.Context) error {
 	want := pricing.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
 	bill, err := s.node.Admin.Usage(ctx, "")
@@ -160,7 +161,7 @@ func (s *harness) checkBill(ctx context.Context) error {
 	return err
 }
 
-// batch makes one call after the other.
+// batch makes a series of sequential calls and measures them.
 func (t *target) batch(ctx context.Context, stream bool) (r measure.Reading, err error) {
 	began, before := time.Now(), t.cpu()
 	var times []float64
@@ -174,7 +175,8 @@ func (t *target) batch(ctx context.Context, stream bool) (r measure.Reading, err
 	return measure.Reading{Ops: calls, Elapsed: time.Since(began), CPU: t.cpu() - before, Mid: time.Duration(measure.Median(times))}, nil
 }
 
-// cpu is 0 where it cannot be read, and no claim about it then holds.
+// cpu returns the CPU time of the target's process. It returns 0 if that cannot be read, which
+// fails the CPU expectations.
 func (t *target) cpu() (used time.Duration) {
 	if t.process != nil {
 		used, _ = place.CPUTime(t.process.PID())
@@ -182,7 +184,7 @@ func (t *target) cpu() (used time.Duration) {
 	return used
 }
 
-// call returns the time until the last byte of the answer.
+// call makes one call and returns the time until the last byte of the response.
 func (t *target) call(ctx context.Context, stream bool) (time.Duration, error) {
 	body := fmt.Sprintf(`{"model":"gpt-4o","stream":%t,"max_tokens":%d,"messages":[{"role":"user","content":%q}]}`, stream, output, strings.Repeat(provider.Word, prompt))
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.url+"/v1/chat/completions", strings.NewReader(body))

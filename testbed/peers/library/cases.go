@@ -12,18 +12,18 @@ import (
 
 const xtimeName = "x/time/rate"
 
-// Cases are the library's cases, as claims are made of them.
+// Cases returns the benchmark cases for the Go library.
 func (s Scale) Cases() []measure.Case {
 	all := []measure.Case{s.decision(), s.coarse(), s.cores(), s.refusals(), s.parallelRefusals(), s.allocations()}
 	return append(all, s.tenants()...)
 }
 
-// atMost is a claim that the first metric of side is at most bound of other's.
+// atMost expects that the time per decision of side is at most bound times that of other.
 func atMost(id, what string, side, other int, bound float64) measure.Expectation {
 	return measure.Expectation{ID: id, What: what, Metric: measure.Nanos, Side: side, Other: other, Bound: bound}
 }
 
-// reportOnly is the same without a bound.
+// reportOnly reports the ratio of the times per decision of two sides, without a bound.
 func reportOnly(id, what string, side, other int) measure.Expectation {
 	c := atMost(id, what, side, other, 0)
 	c.Sense = measure.NoBound
@@ -32,7 +32,7 @@ func reportOnly(id, what string, side, other int) measure.Expectation {
 
 var nanos = []measure.Metric{measure.Nanos}
 
-// decision is one decision on one goroutine.
+// decision measures one decision on one goroutine.
 func (s Scale) decision() measure.Case {
 	ours := newSubject(precise(), high, enforce.LimiterConfig{})
 	return measure.Case{
@@ -55,7 +55,7 @@ func (s Scale) decision() measure.Case {
 	}
 }
 
-// closeCallFactor multiplies the batches where two figures are almost equal.
+// closeCallFactor multiplies the number of batches in cases whose two figures are almost equal.
 const closeCallFactor = 4
 
 // tie bounds the ratio of two figures that should be equal, with a margin for noise.
@@ -79,7 +79,7 @@ func (s Scale) refusals() measure.Case {
 	}
 }
 
-// parallelRefusals is the same on all cores.
+// parallelRefusals compares refusals with admissions while all cores make decisions.
 func (s Scale) parallelRefusals() measure.Case {
 	open := newSubject(precise(), high, enforce.LimiterConfig{})
 	shut := newSubject(precise(), low, enforce.LimiterConfig{})
@@ -95,10 +95,10 @@ func (s Scale) parallelRefusals() measure.Case {
 	}
 }
 
-// coarseClock is how a node with coarse_clock on makes its limiters.
+// coarseClock returns the limiter configuration of a node that has coarse_clock enabled.
 func coarseClock() enforce.LimiterConfig { return enforce.LimiterConfig{CoarseClock: true} }
 
-// coarse is one decision by the coarse clock, which a node uses when told to.
+// coarse measures one decision with the optional coarse clock.
 func (s Scale) coarse() measure.Case {
 	ours := newSubject(precise(), high, coarseClock())
 	return measure.Case{
@@ -115,7 +115,7 @@ func (s Scale) coarse() measure.Case {
 	}
 }
 
-// cores is all cores on the same class of the same budget.
+// cores measures decisions while all cores contend for the same class of the same budget.
 func (s Scale) cores() measure.Case {
 	ours := newSubject(precise(), high, enforce.LimiterConfig{})
 	quick := newSubject(precise(), high, coarseClock())
@@ -162,10 +162,10 @@ func (s Scale) allocations() measure.Case {
 	return c
 }
 
-// precise is the clock that a node has by default.
+// precise returns the clock that a node uses by default.
 func precise() func() int64 { return clock.NewBoot().Relaxed }
 
-// Stress is the stress of all cores by each clock, each of length span.
+// Stress returns one all-core stress test of length span for each of the two clocks.
 func Stress(span time.Duration) []measure.Case {
 	return []measure.Case{
 		stress.Case("stress/precise", "by the precise clock", precise(), false, span),

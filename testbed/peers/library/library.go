@@ -1,15 +1,14 @@
-// Package library measures decisions inside of one process: ours as a Go program
-// makes them, beside those of the limiters that Go programs commonly use.
+// Package library benchmarks in-process decisions: Subak's Go library against the limiters that Go
+// programs commonly use.
 //
-// Everything is measured with limits so high that every decision admits, or so
-// low that every one refuses; a batch with another outcome fails. A batch is
-// a tight loop of a fixed number of decisions, calibrated to take [Scale.Batch].
-// Ours always charges a class and its budget and counts the demand; the others
-// charge one bucket and count nothing.
+// Limits are either so high that every decision admits, or so low that every decision refuses; a
+// batch with another outcome fails. A batch is a tight loop of a fixed number of decisions,
+// calibrated to take [Scale.Batch]. Subak always charges a class and its budget and records the
+// demand. The other limiters charge one bucket and record nothing.
 //
-// Peers: golang.org/x/time/rate, against which claims are made;
-// github.com/throttled/throttled (a keyed GCRA over an in-memory store) and
-// go.uber.org/ratelimit (which paces callers and never refuses) for comparison.
+// Expectations are relative to golang.org/x/time/rate. github.com/throttled/throttled (a keyed GCRA
+// over an in-memory store) and go.uber.org/ratelimit (which paces callers and never refuses) are
+// only reported.
 package library
 
 import (
@@ -29,17 +28,17 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// Scale is how much is measured.
+// Scale sets the length and number of measurement batches.
 type Scale struct {
-	// Batch is how long a batch of one side takes, about.
+	// Batch is the approximate duration of one batch of one side.
 	Batch time.Duration
-	// Batches is how many of them each side has in a round.
+	// Batches is the number of batches per side in a round.
 	Batches int
 }
 
 const (
-	high  = 1_000_000_000 // units per second: nothing that a loop does reaches it
-	low   = 1             // units per second: next to nothing passes
+	high  = 1_000_000_000 // units per second; no loop reaches this rate
+	low   = 1             // units per second; almost every request is refused
 	burst = time.Second
 )
 
@@ -50,16 +49,16 @@ type subject struct {
 	now     func() int64
 }
 
-// singleLimiter finds the subject's limiter by any name.
+// singleLimiter returns the same limiter for every budget and class name.
 type singleLimiter struct{ l *enforce.Limiter }
 
 func (o singleLimiter) Limiter(string, string) (*enforce.Limiter, int, bool) { return o.l, 0, true }
 
-// newSubject makes a subject whose rate, units per second, is in force for ever.
+// newSubject returns a subject with a fixed rate, in units per second.
 func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *subject {
 	cfg.Classes, cfg.Burst = 2, cmp.Or(cfg.Burst, burst)
 	start := now()
-	if cfg.Fair != nil { // it takes a longer path until its bucket is full; the peers start full too
+	if cfg.Fair != nil { // a fair class is slower until its bucket is full; the other limiters start full too
 		start -= int64(cfg.Burst)
 	}
 	l := enforce.NewLimiter(cfg, start)
@@ -67,7 +66,7 @@ func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *s
 	l.SetSchedule(start, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/4, r / 4}}})
 	c, err := limit.NewSet(limit.Config{Limits: singleLimiter{l}, Now: now}).Class("budget", "class")
 	if err != nil {
-		panic(err) // one finds everything
+		panic(err) // unreachable: singleLimiter resolves every name
 	}
 	return &subject{limiter: l, class: c, now: now}
 }
@@ -93,7 +92,7 @@ func (s *subject) decide(n int) (admitted int) {
 	return admitted
 }
 
-// request is decide in the form that doors use, which may have a tenant.
+// request is like decide, but calls DecideRequest as the frontends do, which supports a tenant.
 func (s *subject) request(n int) (admitted int) {
 	for range n {
 		if s.limiter.DecideRequest(s.now(), enforce.Request{Cost: 1}).OK {
@@ -103,7 +102,7 @@ func (s *subject) request(n int) (admitted int) {
 	return admitted
 }
 
-// outcome is what every decision of a loop must be.
+// outcome is the result that every decision of a loop must have.
 type outcome uint8
 
 const (
@@ -124,7 +123,7 @@ func (o outcome) check(n, admitted int) error {
 	return nil
 }
 
-// side runs a loop on one goroutine.
+// side returns a side that runs a loop on one goroutine.
 func (s Scale) side(name string, want outcome, l loop) measure.Side {
 	return s.timed(name, want, func(n int) (int, time.Duration) {
 		start := time.Now()
@@ -133,12 +132,13 @@ func (s Scale) side(name string, want outcome, l loop) measure.Side {
 	})
 }
 
-// parallelSide runs a loop on all cores at once.
+// parallelSide returns a side that runs a loop on all cores at once.
 func (s Scale) parallelSide(name string, want outcome, l loop) measure.Side {
 	return s.timed(name, want, func(n int) (int, time.Duration) { return together(l, n) })
 }
 
-// timed calibrates a run of n decisions on its first batch.
+// timed returns a side that calibrates the number of decisions per batch on its first batch, and
+// checks their outcome.
 func (s Scale) timed(name string, want outcome, run func(n int) (int, time.Duration)) measure.Side {
 	n := 0
 	return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) {
@@ -163,9 +163,8 @@ func calibrate(span time.Duration, run func(n int) (int, time.Duration)) int {
 	}
 }
 
-// together runs a loop on as many goroutines as there are cores, n decisions in
-// all, and returns what they admitted and how long they took from the moment at
-// which all were ready.
+// together runs a loop on one goroutine per core, with n decisions in total. It returns the number
+// of admissions, and the time since all goroutines were ready to start.
 func together(l loop, n int) (admitted int, took time.Duration) {
 	procs := runtime.GOMAXPROCS(0)
 	each := max(n/procs, 1)

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// Every side of every case decides, with the outcome that it is there for.
+// Every side of every case must run, and its decisions must have the expected outcome.
 func TestEveryCaseRuns(t *testing.T) {
 	seen := map[string]bool{}
 	for _, c := range (Scale{Batch: 200 * time.Microsecond, Batches: 1}).Cases() {
@@ -54,7 +54,7 @@ func TestABatchWithTheWrongOutcomeFails(t *testing.T) {
 }
 
 func TestABatchIsCalibratedToItsLength(t *testing.T) {
-	perOp, made := 250*time.Nanosecond, time.Second // made: at the first decision
+	perOp, made := 250*time.Nanosecond, time.Second // made is the setup time of the first decision
 	got := calibrate(time.Millisecond, func(n int) (int, time.Duration) {
 		took := made + time.Duration(n)*perOp
 		made = 0

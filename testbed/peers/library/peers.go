@@ -29,12 +29,13 @@ func gcra(perSecond, burst int) loop {
 	store, err1 := memstore.NewCtx(0)
 	l, err2 := throttled.NewGCRARateLimiterCtx(store, throttled.RateQuota{MaxRate: throttled.PerSec(perSecond), MaxBurst: burst})
 	if err := errors.Join(err1, err2); err != nil {
-		panic(err) // of constants
+		panic(err) // unreachable: the arguments are constants
 	}
 	ctx := context.Background()
 	return func(n int) (admitted int) {
 		for range n {
-			// An error is that of too many attempts to swap a word: not admitted.
+			// An error means that too many compare-and-swap attempts failed. It counts as a
+			// refusal.
 			if limited, _, err := l.RateLimitCtx(ctx, "key", 1); err == nil && !limited {
 				admitted++
 			}
@@ -54,16 +55,16 @@ func pacer(perSecond int) loop {
 	}
 }
 
-// limiters is what Go programs commonly have for tenants: a map of limiters
-// of golang.org/x/time/rate under a lock that readers share.
+// limiters is the usual per-tenant limiter in Go programs: a map of golang.org/x/time/rate limiters
+// under an RWMutex.
 type limiters struct {
 	perSecond, burst int
 
-	mu  sync.RWMutex // guards all
+	mu  sync.RWMutex // guards the map
 	all map[string]*rate.Limiter
 }
 
-// MapOfLimiters returns the decision of such a map.
+// MapOfLimiters returns the allow function of an RWMutex-guarded map of x/time/rate limiters.
 func MapOfLimiters(perSecond, burst int) (allow func(key string) bool) {
 	return (&limiters{perSecond: perSecond, burst: burst, all: map[string]*rate.Limiter{}}).allow
 }

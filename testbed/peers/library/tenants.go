@@ -17,20 +17,21 @@ import (
 
 const (
 	tenantCount = 10_000
-	// orderSize is the period of the tenants' order: a power of two too large to predict.
+	// orderSize is the length of the repeating tenant sequence: a power of two too large for the
+	// CPU to predict.
 	orderSize  = 1 << 16
 	tenantRate = 1_000_000 // units per second of each tenant
 )
 
-// tenants is a class with a bucket for each tenant beside a map of limiters, and
-// the order in which tenants come: uniform, the same for all.
+// tenants holds a Subak class with a bucket per tenant, a map of limiters to compare it with, and
+// the uniformly random tenant sequence that both get.
 type tenants struct {
 	*subject
 	names   []string
 	seed    maphash.Seed
 	handles []*limit.Tenant
 	order   []uint16
-	at      [4]int // where each loop is in the order
+	at      [4]int // position of each loop in order
 	others  limiters
 }
 
@@ -54,11 +55,11 @@ func tenantsOf(now func() int64, cfg enforce.LimiterConfig) *tenants {
 	for range orderSize {
 		t.order = append(t.order, uint16(rng.IntN(tenantCount)))
 	}
-	t.byName(10 * tenantCount) // all have come before: what is measured is the usual case
+	t.byName(10 * tenantCount) // warm up, so that the benchmark measures known tenants
 	return t
 }
 
-// next returns where loop l is, and moves it on by n.
+// next returns the position of loop l in the tenant sequence, and advances it by n.
 func (t *tenants) next(l, n int) int {
 	at := t.at[l]
 	t.at[l] += n
@@ -75,7 +76,7 @@ func (t *tenants) byName(n int) (admitted int) {
 	return admitted
 }
 
-// byKey is byName without the door for Go code.
+// byKey is like byName, but calls the limiter directly instead of through package limit.
 func (t *tenants) byKey(n int) (admitted int) {
 	at := t.next(3, n)
 	for i := range n {
@@ -107,9 +108,9 @@ func (t *tenants) byMap(n int) (admitted int) {
 	return admitted
 }
 
-// tenants is one decision for one of 10,000 tenants.
+// tenants measures one decision for one of 10,000 tenants.
 func (s Scale) tenants() []measure.Case {
-	// Made when first needed: it takes a while.
+	// Built lazily, because creating the tenants is slow.
 	t := sync.OnceValue(func() *tenants { return newTenants(precise()) })
 	fair := sync.OnceValue(func() *tenants {
 		return tenantsOf(precise(), enforce.LimiterConfig{Fair: []*enforce.FairConfig{{Weights: map[string]enforce.Weight{"customer-00001": 3000}}, nil}})

@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// Relation is how a claim makes one figure of two sides' figures.
+// Relation is how an expectation combines the figures of two sides into one value.
 type Relation uint8
 
 // The relations.
 const (
 	Ratio      Relation = iota // side / other
 	Difference                 // side - other
-	Alone                      // side; there is no other
+	Alone                      // the figure of side alone
 )
 
-// Sense says on which side of its bound a claim's value must be.
+// Sense says whether an expectation's bound is a maximum or a minimum.
 type Sense uint8
 
 // The senses.
@@ -26,11 +26,11 @@ const (
 	NoBound // only reported
 )
 
-// Expectation is a statement about the figures of a case.
+// Expectation is a bound on a value that is computed from the figures of a case.
 type Expectation struct {
-	// ID is unique: the case's, and what is claimed of it.
+	// ID is unique. It is the case's ID, with a suffix if the case has several expectations.
 	ID string
-	// What says it in words, without the bound.
+	// What describes the value, without the bound.
 	What     string
 	Metric   Metric
 	Relation Relation
@@ -38,11 +38,11 @@ type Expectation struct {
 	Side, Other int
 	Sense       Sense
 	Bound       float64
-	// Unit is that of the value, "" for a ratio.
+	// Unit is the unit of the value, or "" for a ratio.
 	Unit string
 }
 
-// State is a verdict on one claim.
+// State is the verdict on one expectation.
 type State uint8
 
 // The states.
@@ -53,21 +53,21 @@ const (
 	Missing       // not measured, which is a failure
 )
 
-// String is the state as reports have it.
+// String returns the state as reports print it.
 func (s State) String() string {
 	return [...]string{OK: "ok", Short: "SHORT", Noted: "-", Missing: "MISSING"}[s]
 }
 
-// Result is a claim beside what was measured.
+// Result is an expectation with its measured value and verdict.
 type Result struct {
 	Expectation Expectation
 	Rounds      []float64 // the value in each round
 	Value       float64   // their median
 	State       State
-	Why         string // of a Missing one
+	Why         string // the reason, if State is Missing
 }
 
-// Check computes a claim's value from the figures.
+// Check computes the expectation's value from the figures, and compares it with the bound.
 func (c Expectation) Check(f Figures) Result {
 	r := Result{Expectation: c, Rounds: make([]float64, len(f))}
 	for i := range f {
@@ -93,12 +93,12 @@ func (c Expectation) Check(f Figures) Result {
 	return r
 }
 
-// Fail is the result of a claim whose case could not be measured.
+// Fail returns the result for an expectation whose case could not be measured.
 func (c Expectation) Fail(why string) Result {
 	return Result{Expectation: c, Value: math.NaN(), State: Missing, Why: why}
 }
 
-// Spread is the least and the greatest value over the rounds.
+// Spread returns the minimum and maximum value over the rounds.
 func (r Result) Spread() (low, high float64) {
 	if len(r.Rounds) == 0 {
 		return math.NaN(), math.NaN()
@@ -106,7 +106,7 @@ func (r Result) Spread() (low, high float64) {
 	return slices.Min(r.Rounds), slices.Max(r.Rounds)
 }
 
-// BoundText is the claim's bound in words, "" without one.
+// BoundText formats the bound, such as "<= 1.5". It returns "" if there is no bound.
 func (c Expectation) BoundText() string {
 	switch c.Sense {
 	case AtMost:
@@ -138,7 +138,7 @@ func Figure(v float64, unit string) string {
 	return text
 }
 
-// Untimed is a result without a verdict where the claim is about speed.
+// Untimed drops the verdict if the expectation is about speed, so that the value is only reported.
 func (r Result) Untimed() Result {
 	if r.Expectation.IsTiming() && r.State != Missing {
 		r.State = Noted
@@ -146,8 +146,8 @@ func (r Result) Untimed() Result {
 	return r
 }
 
-// Verdict is one line over all results, and whether they are all good: no claim
-// may be short or missing.
+// Verdict returns a one-line summary of the results, and whether all expectations were measured and
+// met.
 func Verdict(all []Result) (line string, ok bool) {
 	var count [Missing + 1]int
 	for _, r := range all {
@@ -159,6 +159,6 @@ func Verdict(all []Result) (line string, ok bool) {
 	return fmt.Sprintf("ok, %d claims hold", count[OK]), true
 }
 
-// IsTiming says whether the claim is about speed, so that a few short batches say
-// little about it.
+// IsTiming reports whether the expectation is about speed, in which case a few short batches cannot
+// decide it.
 func (c Expectation) IsTiming() bool { return c.Metric != Value }

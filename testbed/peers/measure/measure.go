@@ -1,22 +1,19 @@
-// Package measure compares things that are measured side by side.
+// Package measure runs side-by-side benchmarks and checks expectations about their ratios.
 //
 // # Model
 //
-// A [Case] has sides, such as a limiter of ours and one of a peer. A round runs
-// batches of all sides in turn, forwards and then backwards (A B B A ...), so
-// that whatever else the machine does hits all of them. A round's figure of a
-// side is the median of its batches; a [Expectation] relates the figures of two sides
-// within each round, and its value is the median over the rounds. So a claim
-// never compares figures that were taken minutes apart, and neither one bad batch
-// nor one bad round moves it much.
+// A [Case] has sides, such as a Subak limiter and a third-party one. A round runs batches of all
+// sides in turn, forwards and then backwards (A B B A ...), so that background load affects all
+// sides alike. A side's figure for a round is the median of its batches. An [Expectation] relates
+// the figures of two sides within each round, and its value is the median over the rounds. It
+// therefore never compares figures that were taken minutes apart, and one bad batch or round barely
+// moves it.
 //
 // # Units
 //
-// Durations are [time.Duration]; figures are float64 in the unit of their
-// [Metric]. Nothing here decides anything but a verdict on a benchmark.
+// Durations are [time.Duration]. Figures are float64 in the unit of their [Metric].
 //
-// The package reads no clock: sides report what they took. It is not safe for
-// concurrent use.
+// The package reads no clock: sides report their own timings. It is not safe for concurrent use.
 package measure
 
 import (
@@ -27,17 +24,17 @@ import (
 	"time"
 )
 
-// Reading is what one batch of one side reports.
+// Reading holds the measurements of one batch of one side.
 type Reading struct {
 	Ops     int64         // operations that were completed
 	Elapsed time.Duration // wall time of the batch
-	CPU     time.Duration // CPU time of the server in it; 0 where none is measured
-	Mid     time.Duration // median latency; 0 where none is measured
-	Tail    time.Duration // 99th percentile of the latency; likewise
-	Value   float64       // of a side that reports a figure of its own; see [Value]
+	CPU     time.Duration // CPU time of the server during the batch; 0 if not measured
+	Mid     time.Duration // median latency; 0 if not measured
+	Tail    time.Duration // 99th percentile of the latency; 0 if not measured
+	Value   float64       // a custom figure; see [Value]
 }
 
-// Metric is a figure of a reading.
+// Metric selects a figure that is derived from a [Reading].
 type Metric uint8
 
 // The metrics.
@@ -45,14 +42,14 @@ const (
 	Nanos   Metric = iota // wall nanoseconds for each operation
 	Rate                  // operations per second
 	CPU                   // nanoseconds of CPU for each operation
-	Busy                  // CPU time by wall time: how many cores the server kept busy
+	Busy                  // CPU time divided by wall time: the number of busy cores
 	Mid                   // median latency, nanoseconds
 	Tail                  // 99th percentile of the latency, nanoseconds
-	Value                 // what the side says, in the claim's own unit
+	Value                 // Reading.Value, in the expectation's unit
 	Metrics = iota
 )
 
-// Of is the metric's figure of a reading, NaN where the reading has none.
+// Of returns the metric's value for a reading, or NaN if the reading lacks the data.
 func (m Metric) Of(r Reading) float64 {
 	ops := float64(r.Ops)
 	switch {
@@ -76,39 +73,40 @@ func (m Metric) Of(r Reading) float64 {
 	return math.NaN()
 }
 
-// Side is one of the things compared.
+// Side is one of the implementations that a case compares.
 type Side struct {
 	Name string
-	// Batch does some work and says what it took.
+	// Batch runs one batch of operations and returns its measurements.
 	Batch func(context.Context) (Reading, error)
 }
 
-// Case is what is measured side by side.
+// Case is one benchmark that compares several sides.
 type Case struct {
 	// ID names the case: group/what.
 	ID string
-	// What says in a line what one operation is.
+	// What describes one operation, in one line.
 	What string
-	// Show are the metrics that the case's table has, in this order.
+	// Show lists the metrics in the case's table, in column order.
 	Show []Metric
 	// Open, unless nil, sets up the sides and returns their cleanup.
 	Open func(context.Context) (closed func(), err error)
-	// Sides are run in turn; by custom the first is ours.
+	// Sides are run in turn. By convention, the first is Subak.
 	Sides []Side
-	// Batches of each side in a round, 1 at least.
+	// Batches is the number of batches per side in a round. 0 means 1.
 	Batches int
-	// Once marks a case whose one batch is a whole experiment: it has one round.
+	// Once marks a case whose single batch is a complete experiment, so that it runs only one
+	// round.
 	Once bool
-	// Expectations are about the figures of the sides.
+	// Expectations are checked against the figures of the sides.
 	Expectations []Expectation
 }
 
-// Figures are a case's results: by round, side and metric, the median of the
+// Figures holds a case's results, indexed by round, side and metric. Each is the median over the
 // batches.
 type Figures [][][Metrics]float64
 
-// Run plays rounds rounds of the case. After each it calls tell, if not nil. It
-// ends with the first error of a batch, which says which side's it was.
+// Run runs the given number of rounds, and calls onRound, if not nil, after each. It stops at the
+// first failed batch, and returns an error that names the side.
 func (c *Case) Run(ctx context.Context, rounds int, onRound func(round int)) (Figures, error) {
 	if c.Once {
 		rounds = 1
@@ -134,7 +132,7 @@ func (c *Case) Run(ctx context.Context, rounds int, onRound func(round int)) (Fi
 	return f, nil
 }
 
-// round runs the batches, every second pass backwards.
+// round runs the batches of all sides, reversing the order of the sides on every second pass.
 func (c *Case) round(ctx context.Context) ([][Metrics]float64, error) {
 	got := make([][]Reading, len(c.Sides))
 	for b := range max(c.Batches, 1) {
@@ -165,7 +163,7 @@ func (c *Case) round(ctx context.Context) ([][Metrics]float64, error) {
 	return out, nil
 }
 
-// Over is the metric of one side in every round.
+// Over returns one side's value of metric m in every round.
 func (f Figures) Over(side int, m Metric) []float64 {
 	out := make([]float64, len(f))
 	for r := range f {
@@ -188,13 +186,13 @@ func Median(values []float64) float64 {
 	return s[mid-1] + (s[mid]-s[mid-1])/2
 }
 
-// String is the metric's name in files.
+// String returns the metric's name in JSON reports.
 func (m Metric) String() string {
 	return [Metrics]string{"ns_per_op", "ops_per_second", "cpu_ns_per_op", "cores_busy", "p50_ns", "p99_ns", "value"}[m]
 }
 
-// Experiment is a case that is played once, and gives a value for each of its claims. names are
-// those of the values. Of a claim it fills in the metric, the relation and the side.
+// Experiment returns a case that calls run once, to get one value for each expectation. names
+// labels the values. Experiment sets the Metric, Relation and Side of each expectation.
 func Experiment(id, what string, run func(context.Context) ([]float64, error), names []string, expectations ...Expectation) Case {
 	c := Case{ID: id, What: what, Show: []Metric{Value}, Once: true, Expectations: expectations}
 	var values []float64

@@ -37,8 +37,7 @@ func TestMedianIsTheMiddle(t *testing.T) {
 	}
 }
 
-// Half of the values are not above a median and half are not below, whatever
-// their order.
+// At most half of the values lie above the median and at most half below, whatever their order.
 func TestHalfIsOnEitherSideOfAMedian(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		values := rapid.SliceOfN(rapid.Float64Range(-1e9, 1e9), 1, 40).Draw(t, "values")
@@ -73,7 +72,7 @@ func TestMetricsOfAReading(t *testing.T) {
 	}
 }
 
-// rows makes figures of one metric for two sides by round.
+// rows builds Figures with one metric for two sides, given their values per round.
 func rows(m Metric, ours, theirs []float64) Figures {
 	f := make(Figures, len(ours))
 	for r := range f {
@@ -83,8 +82,7 @@ func rows(m Metric, ours, theirs []float64) Figures {
 	return f
 }
 
-// A ratio is that of its own round: when the machine is slow in one round, both
-// sides are.
+// Ratios are computed within each round, because a slow machine slows both sides of that round.
 func TestARatioIsTheMedianOfTheRatiosOfEachRound(t *testing.T) {
 	f := rows(Nanos, []float64{10, 400, 30}, []float64{20, 1000, 50})
 	r := Expectation{Metric: Nanos, Relation: Ratio, Other: 1, Bound: 0.5}.Check(f)
@@ -104,7 +102,7 @@ func TestARatioDoesNotDependOnTheSpeedOfARound(t *testing.T) {
 		c := Expectation{Metric: Rate, Relation: Ratio, Other: 1, Bound: 1}
 		before := c.Check(rows(Rate, a, b))
 		for i := range n {
-			slow := math.Ldexp(1, rapid.IntRange(-8, 8).Draw(t, "slower")) // exact
+			slow := math.Ldexp(1, rapid.IntRange(-8, 8).Draw(t, "slower")) // a power of two, so that scaling is exact
 			a[i] *= slow
 			b[i] *= slow
 		}
@@ -187,7 +185,7 @@ func TestWithoutTimeOnlySpeedHasNoVerdict(t *testing.T) {
 	}
 }
 
-// turns is a case that writes down whose turn it was.
+// turns returns a case that records the order in which its sides run.
 func turns(order *strings.Builder, batches int) Case {
 	c := Case{ID: "turns", Batches: batches}
 	for _, name := range []string{"a", "b", "c"} {
@@ -210,7 +208,7 @@ func TestSidesTakeTurnsForwardsAndBackwards(t *testing.T) {
 	if want := "abccbaabc" + "abccbaabc"; order.String() != want {
 		t.Errorf("order %s, want %s", order.String(), want)
 	}
-	// Of the batches 1, 6, 7 of the first round the figure is the middle one.
+	// Side a runs batches 1, 6 and 7 of the first round, so its figure is their median, 6.
 	if got := f.Over(0, Nanos); told != 2 || !slices.Equal(got, []float64{6, 15}) {
 		t.Errorf("%d rounds told, figures %v; want 2, [6 15]", told, got)
 	}

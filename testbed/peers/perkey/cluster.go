@@ -15,23 +15,25 @@ import (
 )
 
 const (
-	// lan is the time of a packet's way in a data centre.
+	// lan is the one-way network latency within a data center.
 	lan = 250 * time.Microsecond
-	// readingTakes is how far each reading moves the clock, so that no two decisions have one time.
+	// readingTakes is how many ns each clock reading advances virtual time, so that no two
+	// decisions share a timestamp.
 	readingTakes = 20
 	// perHour is a limit that no loop reaches.
 	perHour = 1_000_000_000
 )
 
-// cluster is three real counters on one goroutine. Its time passes when it is told to.
+// cluster is three real key counters on one goroutine, in virtual time that the caller advances.
 type cluster struct {
 	now    int64
 	delay  time.Duration
 	nodes  []*keylimit.Limits
-	owners [table.Slots]uint8 // the node of each slot
+	owners [table.Slots]uint8 // the node that owns each slot
 	flight []packet           // in the order of arrival
 	claims []keylimit.Charge
-	// canceled makes a request that would wait be decided at once, as by a deadline.
+	// canceled is a canceled context. It makes a request that would wait be decided immediately, as
+	// at a deadline.
 	canceled context.Context
 }
 
@@ -41,7 +43,8 @@ type packet struct {
 	bytes    []byte
 }
 
-// newCluster returns nodes that serve, whose tables take that many lots.
+// newCluster returns a cluster that is ready to serve, with key tables that hold the given number
+// of counter shards.
 func newCluster(shards int, delay time.Duration) *cluster {
 	c, names := &cluster{now: 1, delay: delay}, []string{"a", "b", "c"}
 	var cancel func()
@@ -49,7 +52,7 @@ func newCluster(shards int, delay time.Duration) *cluster {
 	cancel()
 	system := clock.NewBoot()
 	now := func() int64 {
-		system.Relaxed() // a node pays for this
+		system.Relaxed() // include the cost of a real clock reading
 		c.now += readingTakes
 		return c.now
 	}
@@ -72,7 +75,8 @@ func newCluster(shards int, delay time.Duration) *cluster {
 	return c
 }
 
-// advance lets time pass, in which the nodes work and packets arrive.
+// advance moves virtual time forward by d, running the nodes' background work and delivering
+// packets.
 func (c *cluster) advance(d time.Duration) {
 	for end := c.now + int64(d); c.now < end; {
 		for len(c.flight) > 0 && c.flight[0].due <= c.now {
@@ -92,14 +96,15 @@ func (c *cluster) advance(d time.Duration) {
 	}
 }
 
-// decide takes a key's text to a verdict, as a door does.
+// decide hashes a key and decides one request for it, as a frontend does.
 func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 	e := at.Entries[0]
 	c.claims, _ = e.AppendCharges(c.claims[:0], e.Hash(text), "", 1)
 	return at.Decide(c.canceled, c.claims)
 }
 
-// decideAtOwner is decide for the key of that number, at the node that counts it.
+// decideAtOwner decides one request for the key with the given number, at the node that owns the
+// key.
 func (c *cluster) decideAtOwner(number uint32) bool {
 	e, text := c.nodes[0].Entries[0], textOf(number)
 	key := e.Hash(text[:])

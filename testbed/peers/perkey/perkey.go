@@ -1,8 +1,9 @@
-// Package perkey measures key limits inside one process: the time of a decision, and memory.
+// Package perkey benchmarks key limits inside one process: the time per decision, and memory.
 //
-// It runs three real counters in virtual time, with packets handed over in memory. A decision
-// goes from a key's text to its verdict, and reads the system's clock as a node does. What it leaves
-// for later, such as copies, is not in its time; perkey/redis in package doors pays for everything.
+// It runs three real counters in virtual time, and passes packets in memory. A decision is timed
+// from the key's text to the verdict, and reads the system clock as a node does. Deferred work,
+// such as replication, is not included; the case perkey/redis in package frontends includes
+// everything.
 package perkey
 
 import (
@@ -20,12 +21,12 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// Scale is how much is measured.
+// Scale sets the size of the benchmarks.
 type Scale struct {
-	Decisions, Batches int // in a batch; of a side in a round
+	Decisions, Batches int // decisions per batch; batches per side in a round
 	Few, Many          int // keys in a small table and in a large one
-	Flood              int // invented keys
-	// Smoke leaves out the bounds on memory, which do not hold for a few keys.
+	Flood              int // distinct keys in the flood
+	// Smoke skips the bounds on memory per key, which do not hold for small tables.
 	Smoke bool
 }
 
@@ -53,14 +54,15 @@ func uniform(n int) []uint32 {
 	return order
 }
 
-// decision is one node's decision for one of as many keys as library/tenants has. The node is the
-// home of a third of them, and holds tokens of the others.
+// decision measures one node's decision for one of 10,000 keys, the same number as in
+// library/tenants. The node owns a third of the keys, and holds tokens for the others.
 func (s Scale) decision() measure.Case {
 	const id, keyBytes = "perkey/decision", len("customer-00000")
 	var (
 		c     *cluster
 		texts [][]byte
-		// The keys of all requests, one after the other. Like a door, no side has to look for them.
+		// The keys of all requests, concatenated. As in a frontend, each side gets the key without
+		// a lookup.
 		stream []byte
 		names  string
 		allow  func(string) bool
@@ -108,10 +110,11 @@ func (s Scale) decision() measure.Case {
 	}
 }
 
-// borrow makes keys so busy at the first node that their homes grant it tokens for a batch.
+// borrow sends the first node so many requests for the keys that their owners grant it enough
+// tokens for a batch.
 func (c *cluster) borrow(texts [][]byte) {
 	const requests, cost = 6, 100
-	c.advance(2 * time.Second) // earlier tokens go back
+	c.advance(2 * time.Second) // lets earlier tokens return to their owners
 	at := c.nodes[0]
 	for range requests {
 		for i, text := range texts {
@@ -129,7 +132,8 @@ func (c *cluster) borrow(texts [][]byte) {
 	}
 }
 
-// liveHeap returns the bytes that are in use, and those that the heap keeps of the system's memory.
+// liveHeap returns the bytes of live heap, and the bytes that the Go runtime retains from the
+// operating system.
 func liveHeap() (live, kept float64) {
 	debug.FreeOSMemory()
 	var m runtime.MemStats

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// filled returns a cluster in which n keys were counted once, and copied.
+// filled returns a cluster in which n keys have each been counted once and replicated.
 func filled(n int) (*cluster, error) {
 	c := newCluster(n, lan)
 	for i := range n {
@@ -24,8 +24,9 @@ func filled(n int) (*cluster, error) {
 	return c, nil
 }
 
-// size is the memory of many keys, and the time of a decision among many and among few. The times
-// have no bound, because they differ by cache misses alone. perkey/nodes bounds the CPU of a whole call.
+// size measures the memory per key, and the time of a decision in a large and in a small table. The
+// times have no bound, because they differ only by cache misses. perkey/nodes bounds the CPU time
+// of an entire call.
 func (s Scale) size() measure.Case {
 	const id = "perkey/size"
 	var few, many *cluster
@@ -39,7 +40,7 @@ func (s Scale) size() measure.Case {
 			}
 			(*c).advance(200 * time.Millisecond)
 			next := func(int) bool { at++; return (*c).decideAtOwner(order[at%drive.Draws]) }
-			if r, err := s.timed(next); err != nil { // the other sides have had the caches
+			if r, err := s.timed(next); err != nil { // warm the CPU caches, which the other sides have evicted
 				return r, err
 			}
 			return s.timed(next)
@@ -80,12 +81,13 @@ func (s Scale) size() measure.Case {
 	}
 }
 
-// maxFloodHeap is the live heap of three flooded nodes, in MB. Their tables take 9 of it, and a node's
-// holders at most 36.
+// maxFloodHeap is the maximum live heap of three flooded nodes, in MB. Their tables take 9 MB, and
+// a node's records of token holders at most 36 MB.
 const maxFloodHeap = 64
 
-// flood sends invented keys to one node, much faster than its links can carry asks for them. No
-// request waits for an answer, so nothing slows the flood down.
+// flood sends requests with distinct keys to one node, much faster than its links can carry the
+// requests to the keys' owners. No client waits for an owner's response, so there is no
+// backpressure.
 func (s Scale) flood() measure.Case {
 	const id, perMillisecond, looks = "perkey/flood", 100, 10
 	peak := func(delay time.Duration) (most float64) {

@@ -1,5 +1,5 @@
-// Package place decides where the processes of a benchmark run, the same for both
-// sides of every comparison, and reads what CPU they use.
+// Package place pins the processes of a benchmark to CPU cores, identically for both sides of every
+// comparison, and reads their CPU time.
 package place
 
 import (
@@ -32,7 +32,7 @@ func (p Place) String() string {
 	return fmt.Sprintf("servers on core %s, load generator and backend on core %s", list(p.Server), list(p.Rest))
 }
 
-// list writes cores as 0,1,2.
+// list formats core numbers as 0,1,2.
 func list(cpus []int) string {
 	text := make([]string, len(cpus))
 	for i, c := range cpus {
@@ -41,7 +41,7 @@ func list(cpus []int) string {
 	return strings.Join(text, ",")
 }
 
-// parse reads what list wrote.
+// parse parses a comma-separated list of core numbers.
 func parse(text string) ([]int, error) {
 	var cpus []int
 	for _, t := range strings.Split(text, ",") {

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// Find looks at the cores that this process may use.
+// Find divides the cores in this process's affinity mask between servers and load generator.
 func Find() Place {
 	var set unix.CPUSet
 	if unix.SchedGetaffinity(0, &set) != nil {
@@ -28,8 +28,8 @@ func Find() Place {
 	return split(cpus)
 }
 
-// Pin binds this process to cores, listed as 0,1, and becomes another program. It
-// returns only if that fails.
+// Pin binds this process to cores, listed as 0,1, and then execs another program. It returns only
+// on failure.
 func Pin(cores, path string, args []string) error {
 	cpus, err := parse(cores)
 	if err != nil {
@@ -39,7 +39,7 @@ func Pin(cores, path string, args []string) error {
 	for _, c := range cpus {
 		set.Set(c)
 	}
-	runtime.LockOSThread() // the thread that is bound is the one that becomes the program
+	runtime.LockOSThread() // affinity is per thread, so exec must run on this thread
 	if err := unix.SchedSetaffinity(0, &set); err != nil {
 		return fmt.Errorf("bind to cores %s: %w", cores, err)
 	}
@@ -50,10 +50,10 @@ func Pin(cores, path string, args []string) error {
 	return fmt.Errorf("run %s: %w", path, syscall.Exec(path, append([]string{path}, args...), os.Environ()))
 }
 
-// CPUTime is the CPU time that a process has used with all its threads. It is
-// exact, where /proc/PID/stat counts in steps of 10 ms.
+// CPUTime returns the CPU time that a process has used in all its threads. It is exact, whereas
+// /proc/PID/stat counts in steps of 10 ms.
 func CPUTime(pid int) (time.Duration, error) {
-	const processClock = 2 // of all threads, as the scheduler counts it
+	const processClock = 2 // the scheduler's CPU clock, summed over all threads
 	var ts unix.Timespec
 	if err := unix.ClockGettime(int32(^pid<<3|processClock), &ts); err != nil {
 		return 0, fmt.Errorf("cpu time of process %d: %w", pid, err)

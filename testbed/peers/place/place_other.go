@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// Find binds nothing here.
+// Find returns a Place that pins no process, because pinning needs Linux.
 func Find() Place { return Place{} }
 
-// Pin fails here.
+// Pin always fails, because pinning needs Linux.
 func Pin(string, string, []string) error {
 	return errors.New("processes are bound to cores on Linux only")
 }
 
-// CPUTime is not known here, so claims on it are not measured.
+// CPUTime returns 0 on systems other than Linux, so CPU expectations are reported as not measured.
 func CPUTime(int) (time.Duration, error) { return 0, nil }

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	high = 1_000_000_000 // units per second: nothing that a loop does reaches it
-	each = 40            // nanoseconds that a decision takes, as the limiter is told
+	high = 1_000_000_000 // units per second; no loop reaches this rate
+	each = 40            // nanoseconds by which the fake clock advances per decision
 )
 
 func main() {
@@ -26,7 +26,7 @@ func main() {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now)
 	r := allocator.Rate(high) * allocator.Unit
 	l.SetSchedule(now, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r / 2, r / 2}}})
-	now += int64(time.Second) // full buckets, so that cores get their leases at once
+	now += int64(time.Second) // fills the buckets, so that cores lease tokens immediately
 	for s := bufio.NewScanner(os.Stdin); s.Scan(); {
 		var n, goroutines int
 		if _, err := fmt.Sscan(s.Text(), &n, &goroutines); err != nil || goroutines < 1 {
@@ -38,8 +38,8 @@ func main() {
 	}
 }
 
-// decide makes n decisions on each of some goroutines, all of the first class, from
-// the instant now on.
+// decide makes n decisions for the first class on each of the goroutines, with the fake clock
+// starting at now. It returns the elapsed wall time.
 func decide(l *enforce.Limiter, now int64, n, goroutines int) time.Duration {
 	gate := make(chan struct{})
 	var wg sync.WaitGroup

@@ -10,10 +10,10 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// Report is a whole run as programs read it.
+// Report is the JSON form of a benchmark run.
 type Report struct {
 	Started      time.Time           `json:"started"`
-	Seconds      float64             `json:"seconds"` // that it took
+	Seconds      float64             `json:"seconds"` // duration of the run
 	Machine      Machine             `json:"machine"`
 	Rounds       int                 `json:"rounds"`
 	Smoke        bool                `json:"smoke"` // too short for a verdict on speed
@@ -23,7 +23,7 @@ type Report struct {
 	Cases        []CaseResult        `json:"cases"`
 }
 
-// Machine is where a run took place.
+// Machine describes the machine on which the benchmarks ran.
 type Machine struct {
 	CPU   string `json:"cpu"`
 	Cores int    `json:"cores"`
@@ -32,7 +32,7 @@ type Machine struct {
 	Place string `json:"place"` // how the cores are divided
 }
 
-// ExpectationResult is a claim and its result.
+// ExpectationResult is the JSON form of an expectation and its result.
 type ExpectationResult struct {
 	ID     string   `json:"id"`
 	What   string   `json:"what"`
@@ -45,14 +45,14 @@ type ExpectationResult struct {
 	Rounds []number `json:"rounds,omitempty"`
 }
 
-// CaseResult is a case and its figures.
+// CaseResult is the JSON form of a case and its figures.
 type CaseResult struct {
 	ID    string   `json:"id"`
 	What  string   `json:"what"`
 	Sides []Figure `json:"sides"`
 }
 
-// Figure is what one side measured, by round.
+// Figure holds one side's measurements, by metric and round.
 type Figure struct {
 	Name   string              `json:"name"`
 	Rounds map[string][]number `json:"rounds"`
@@ -77,7 +77,7 @@ func numbers(v []float64) []number {
 	return out
 }
 
-// AddCase adds a case that was played.
+// AddCase adds the figures of a case to the report.
 func (r *Report) AddCase(c *measure.Case, f measure.Figures) {
 	p := CaseResult{ID: c.ID, What: c.What}
 	for i, s := range c.Sides {
@@ -90,7 +90,7 @@ func (r *Report) AddCase(c *measure.Case, f measure.Figures) {
 	r.Cases = append(r.Cases, p)
 }
 
-// AddResults adds results.
+// AddResults adds the results of expectations to the report.
 func (r *Report) AddResults(all []measure.Result) {
 	words := map[measure.State]string{measure.OK: "ok", measure.Short: "short", measure.Noted: "noted", measure.Missing: "missing"}
 	for _, res := range all {

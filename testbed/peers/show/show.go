@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// columns say how the metrics are shown: per is how many of a metric's units make one of the
-// column's. A value has its claim's unit.
+// columns gives the table heading and display unit of each metric. A figure is divided by per to
+// convert it to that unit. The Value metric uses its expectation's unit.
 var columns = [measure.Metrics]struct {
 	head, unit string
 	per        float64
@@ -26,7 +26,7 @@ var columns = [measure.Metrics]struct {
 	measure.Value: {"", "", 1},
 }
 
-// Case writes the medians of a case's sides and the results of its claims.
+// Case writes the medians of a case's sides and the results of its expectations.
 func Case(w io.Writer, c *measure.Case, f measure.Figures, results []measure.Result) {
 	var t report.Table
 	for i, s := range c.Sides {
@@ -57,19 +57,19 @@ func unitOf(c *measure.Case, side int, m measure.Metric) string {
 	return columns[m].unit
 }
 
-// Summary writes a table of the claims that have a bound.
+// Summary writes a table of the expectations that have a bound.
 func Summary(w io.Writer, results []measure.Result) {
 	var bounded []measure.Result
 	for _, r := range results {
 		if r.Expectation.Sense != measure.NoBound {
-			r.Why = "" // said where the case was shown
+			r.Why = "" // already printed with the case
 			bounded = append(bounded, r)
 		}
 	}
 	Expectations(w, bounded)
 }
 
-// Expectations writes a table of claims.
+// Expectations writes a table of expectations and their results.
 func Expectations(w io.Writer, results []measure.Result) {
 	var t report.Table
 	for _, r := range results {
@@ -82,8 +82,8 @@ func Expectations(w io.Writer, results []measure.Result) {
 	fmt.Fprint(w, t.Text("", 1, 3, 4, 5))
 }
 
-// Chart draws the claims that are ratios and have a bound: a bar for what was measured, a line
-// over all rounds, and a ring at the bound.
+// Chart draws the expectations that are ratios and have a bound: a bar for the measured value, a
+// line for the range over all rounds, and a ring at the bound.
 func Chart(w io.Writer, title string, results []measure.Result) error {
 	const width, rowHeight = 900, 26 // pixels
 	p := report.Plot{Title: title, Width: width, X: report.Axis{Max: 1}}

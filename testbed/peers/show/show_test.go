@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// sample is a case with its figures and the results of its claims.
+// sample returns a case with its figures and the results of its expectations.
 func sample() (*measure.Case, measure.Figures, []measure.Result) {
 	c := &measure.Case{
 		ID: "doors/x", What: "one <request>", Show: []measure.Metric{measure.Rate, measure.CPU, measure.Tail},

@@ -1,7 +1,7 @@
-// Package store is the usual way to give every key a limit: a rate limit service that counts in
-// Redis. It has a node's gRPC server, so that only the counting differs. It talks to Redis as
-// envoyproxy/ratelimit does, with the same client and a pipeline of INCRBY and EXPIRE for each
-// request. It has none of that service's rules, statistics and logs.
+// Package store is the conventional per-key limiter that Subak is benchmarked against: a rate limit
+// service that counts in Redis. It uses the same gRPC server as a node, so that only the counting
+// differs. It uses Redis as envoyproxy/ratelimit does, with the same client and a pipeline of
+// INCRBY and EXPIRE for each request. It has none of that service's rules, statistics and logs.
 package store
 
 import (
@@ -19,14 +19,17 @@ import (
 )
 
 const (
-	// PerMinute is every key's limit. No load reaches it, so no answer comes from a kept refusal.
+	// PerMinute is every key's limit. No load reaches it, so no response is served from a cached
+	// refusal.
 	PerMinute = 100_000_000
-	// poolSize is that service's default, and batchWindow what its manual suggests for batching.
+	// poolSize is envoyproxy/ratelimit's default, and batchWindow is the value that its manual
+	// suggests for batching.
 	poolSize    = 10
 	batchWindow = 150 * time.Microsecond
 )
 
-// Serve counts in the Redis at addr. If batched, the commands of concurrent requests share a write.
+// Serve serves a rate limit service that counts in the Redis at addr. If batched is set, the
+// commands of concurrent requests share a write.
 func Serve(l net.Listener, addr string, batched bool) error {
 	window := time.Duration(0)
 	if batched {
@@ -40,7 +43,7 @@ func Serve(l net.Listener, addr string, batched bool) error {
 	return envoy.NewServer(envoy.ServerConfig{}, &service{pool: pool, batched: batched}).Serve(l)
 }
 
-// ServeUncounted is Serve without Redis: every key has used nothing.
+// ServeUncounted is like Serve without Redis. It reports a count of 0 for every key.
 func ServeUncounted(l net.Listener) error {
 	return envoy.NewServer(envoy.ServerConfig{}, &service{}).Serve(l)
 }
@@ -54,12 +57,12 @@ type service struct {
 // Register implements [envoy.Part].
 func (s *service) Register(r grpc.ServiceRegistrar) { ratelimit.RegisterRateLimitServiceServer(r, s) }
 
-// Key returns the name of a key's count in the minute of now.
+// Key returns the Redis key that holds a client key's count for the minute that contains now.
 func Key(domain, key string, now time.Time) string {
 	return domain + "_api_key_" + key + "_" + strconv.FormatInt(now.Unix()/60*60, 10)
 }
 
-// ShouldRateLimit counts the entry api_key of every descriptor.
+// ShouldRateLimit increments the count for the api_key entry of every descriptor.
 func (s *service) ShouldRateLimit(_ context.Context, r *ratelimit.RateLimitRequest) (*ratelimit.RateLimitResponse, error) {
 	out, now := &ratelimit.RateLimitResponse{OverallCode: ratelimit.RateLimitResponse_OK}, time.Now()
 	for _, d := range r.GetDescriptors() {

@@ -23,12 +23,12 @@ import (
 )
 
 const (
-	times = 100  // of the rate is offered, at least
-	spare = 1.25 // for a trial that was disturbed
+	times = 100  // minimum offered load, as a multiple of the rate
+	spare = 1.25 // safety margin for the calibration run
 	burst = 100 * time.Millisecond
 )
 
-// outcome is what a stress counted.
+// outcome holds the counts of one stress run.
 type outcome struct {
 	offered, admitted int64
 	rate              int64 // units per second
@@ -60,7 +60,8 @@ func newLimiter(now int64, perSecond int64, coarse bool) *enforce.Limiter {
 	return l
 }
 
-// runStress stresses a limiter whose rate is a hundredth of what all cores can ask for.
+// runStress stresses a limiter whose rate is calibrated to a hundredth of the decisions that all
+// cores can make.
 func runStress(ctx context.Context, now func() int64, coarse bool, span time.Duration) (outcome, error) {
 	trial, _ := run(ctx, now, coarse, 1000, min(span/10, 300*time.Millisecond))
 	o, admissions := run(ctx, now, coarse, max(int64(float64(trial.offered)/trial.took.Seconds()/(times*spare)), 1000), span)
@@ -75,7 +76,7 @@ func runStress(ctx context.Context, now func() int64, coarse bool, span time.Dur
 	return o, ctx.Err()
 }
 
-// run offers all that all cores can.
+// run makes decisions as fast as possible on all cores, and records every admission.
 func run(ctx context.Context, now func() int64, coarse bool, perSecond int64, span time.Duration) (outcome, []bound.Admission) {
 	var stop atomic.Bool
 	defer context.AfterFunc(ctx, func() { stop.Store(true) })()

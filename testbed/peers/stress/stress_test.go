@@ -25,8 +25,8 @@ func TestAShortStressKeepsTheBound(t *testing.T) {
 	}
 }
 
-// A clock that runs at ten times the speed of time lets ten times the rate through:
-// the count must show it, or it would show nothing.
+// A clock that runs ten times too fast lets ten times the rate through. The stress test must detect
+// that, or it could detect no excess at all.
 func TestTooManyTokensAreSeen(t *testing.T) {
 	now := clock.NewBoot().Now
 	start := now()
