@@ -135,7 +135,7 @@ func (p *pod) service() (marks []string) {
 // of other workloads that seem to be the same service, such as the other half of a blue-green pair,
 // with the name of each one's workload.
 //
-// The account needs only list on pods. The answer may come from the server's cache.
+// The account needs only list on pods. The response may come from the server's cache.
 func (c *Client) Siblings(ctx context.Context) (addrs []netip.Addr, lookalikes map[netip.Addr]string, err error) {
 	own, all, err := c.neighbours(ctx, "status.phase=Running")
 	if err != nil {
