@@ -11,16 +11,17 @@ type Counter struct {
 	Name string
 	// Must makes a campaign fail if the event never happened in it.
 	Must bool
-	// Only lists the modes in which the event can happen; nil means all.
+	// Only lists the modes in which the event can happen; nil means all modes.
 	Only []Mode
 }
 
 // In reports whether the counter can rise in mode m.
 func (c Counter) In(m Mode) bool { return c.Only == nil || slices.Contains(c.Only, m) }
 
-// Counters describes the fields of structs that hold only int64 counts. A field has the tag
-// must or may, with the counter's name. The tag only lists the modes in which it can rise, and
-// the tag not those in which it cannot.
+// Counters returns one Counter for each field of the given structs, whose fields must all be int64.
+// The struct tag "must" or "may" gives the counter's name and says whether it is required. The tag
+// "only" lists the modes in which the event can happen, and the tag "not" lists those in which it
+// cannot.
 func Counters(structs ...any) (all []Counter) {
 	for _, s := range structs {
 		for field := range reflect.TypeOf(s).Fields() {
@@ -34,7 +35,7 @@ func Counters(structs ...any) (all []Counter) {
 	return all
 }
 
-// Counts returns the values of such structs, in the order of [Counters].
+// Counts returns the field values of the given counter structs, in the order of [Counters].
 func Counts(structs ...any) (all []int64) {
 	for _, s := range structs {
 		for _, count := range reflect.ValueOf(s).Fields() {

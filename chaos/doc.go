@@ -1,12 +1,22 @@
-// Package chaos has what the fault campaigns share: modes, runners, their results and
-// counters, and the shrinking and telling of failing schedules.
+// Package chaos holds the types that the fault-injection campaigns share: modes, runners, results,
+// counters, and the shrinking and printing of failing schedules.
 //
-// A [Runner] turns a seed and a [Mode] into a [Result], deterministically and in virtual
-// time. Package schedule has no model of timing: any message ever sent may arrive anywhere
-// at any step. Package timed has delays, loss and partitions.
+// A [Runner] turns a seed and a [Mode] into a [Result], deterministically and in virtual time. A
+// campaign runs many seeds. It fails on a violation, and also if a required [Counter] stayed at
+// zero, because then some fault was never tested.
 //
-// A campaign runs many seeds. It fails on a violation, and also if a required [Counter]
-// stayed at zero, because then some fault was never tested.
+// Times are in nanoseconds, and fractions of the budget are in parts per million (ppm).
 //
-// Times are in ns, and parts of the budget in ppm.
+// # Subpackages
+//
+//   - sim is the command that runs a campaign with one of the next three runners.
+//   - schedule tests the ledger without a timing model: any message ever sent may arrive at any
+//     node at any step.
+//   - timed injects delays, loss, partitions and crashes into complete simulated nodes.
+//   - mixed combines features such as automatic membership, regrouping and allowances.
+//   - mutants disables one protocol rule at a time, to verify that the checks detect it.
+//   - scenarios, churn, keylimits and deferredcost test budgets, automatic membership, key limits
+//     and costs that are reported after the call.
+//   - nodes tests complete nodes under faults.
+//   - adapt and figures are commands that print measurements.
 package chaos

@@ -15,18 +15,19 @@ type Mode uint8
 const (
 	// Plain is the product as it ships: some nodes with a disk, some without.
 	Plain Mode = iota
-	// NoRelease: releases never reach the lender. Rule "release" only saves time.
+	// NoRelease drops the messages by which a borrower returns a loan early. Safety must not depend
+	// on them: rule "release" only saves time.
 	NoRelease
 	// NoDurable: no node has a disk.
 	NoDurable
 	// FastQuarantine: all nodes have a disk and restart quickly (rule "short-quarantine").
 	FastQuarantine
-	// MajorityProof: every restart needs a strict majority of witnesses.
+	// MajorityProof requires a strict majority of peers to confirm every restart.
 	MajorityProof
 	// ForcedRemoval: operators force nodes out often (rule "force-waits").
 	ForcedRemoval
-	// MixedVersions: rows travel as packets, some of them with fields of a later
-	// version.
+	// MixedVersions encodes gossip rows as packets, and adds fields of a later protocol version to
+	// some of them.
 	MixedVersions
 
 	modeCount
@@ -71,7 +72,8 @@ func OfLaterVersion(packet []byte) []byte {
 	return slices.Concat([]byte{array16, byte(fields >> 8), byte(fields), rest[0] + 1}, rest[1:], []byte{0xa3, 'n', 'e', 'w', 7})
 }
 
-// WithoutReleases returns a copy of r for the mode NoRelease.
+// WithoutReleases returns a copy of the gossip row r without its loan releases, for the mode
+// NoRelease.
 func WithoutReleases(r *ledger.Row) *ledger.Row {
 	c := *r
 	c.Sections = slices.Clone(r.Sections)

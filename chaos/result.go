@@ -22,15 +22,15 @@ type Runner interface {
 type Result struct {
 	Seed    uint64
 	Mode    Mode
-	Profile string        // the kind of adversary that the seed chose
+	Profile string        // the adversary profile that the seed selected
 	Steps   int64         // decisions of the adversary
 	Actions int64         // single events: a row delivered, a clock advanced ...
-	Virtual time.Duration // true time that passed
+	Virtual time.Duration // simulated time that passed
 	// Hash of all actions and their outcomes.
 	Hash uint64
 	// PeakPPM is the highest sum of enforced rates, in ppm of the budget in force at the time.
 	PeakPPM int64
-	Seen    []int64 // by counter
+	Seen    []int64 // event counts, in the order of Runner.Counters
 	// Violation is nil if all checks passed.
 	Violation *sim.Violation
 }

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// maxLogLines is how much of a run is told. A run of whole nodes has millions of lines.
+// maxLogLines is the number of log lines that a LogTail keeps. A run of complete nodes logs
+// millions of lines.
 const maxLogLines = 400
 
-// LogTail is the end of what happened in a run. The zero value is empty.
+// LogTail keeps the last lines of a run's log. The zero value is empty.
 type LogTail struct {
 	lines   []string
 	dropped int

@@ -15,7 +15,7 @@ import (
 
 var seeds = flag.Uint64("seeds", 0, "play every scenario with so many seeds at 1, 5 and 50 nodes, and not only some once at 5")
 
-// quick names the scenarios that are played without -seeds.
+// quick names the scenarios that run if -seeds is not given.
 var quick = []string{
 	"throttles at 40 %", "throttles at 40 %, with headers", "loses two thirds of its workers", "three times slower",
 	"300 ms farther, no queue", "healthy", "throttles ten tenants alike", "refuses everything for a while", "a model with headers at 60 calls a minute",
@@ -25,10 +25,10 @@ var quick = []string{
 	"states one window to ten tenants", "throttles a heavy tenant and a light one alike",
 }
 
-// expectation bounds a result. A bound of 0 is not checked.
+// expectation holds the bounds that a Result must meet. A bound of 0 is not checked.
 type expectation struct {
 	used, refused, latency, back, lowered float64
-	fifty                                 *expectation // what holds instead at 50 nodes
+	fifty                                 *expectation // replaces these bounds at 50 nodes
 }
 
 func (c expectation) check(t *testing.T, s Scenario) {
@@ -60,7 +60,7 @@ func named(name string) Scenario {
 	return all[slices.IndexFunc(all, func(s Scenario) bool { return s.Name == name })]
 }
 
-// checkAll holds the scenarios to a claim, except those that have their own.
+// checkAll checks each scenario against its entry in own, or against usual if it has none.
 func checkAll(t *testing.T, scenarios []Scenario, usual expectation, own map[string]expectation) {
 	t.Parallel()
 	for _, s := range scenarios {
@@ -75,21 +75,22 @@ func checkAll(t *testing.T, scenarios []Scenario, usual expectation, own map[str
 	}
 }
 
-// Real processes must reach 95 % used with 3 % or 0.5 % refused, 90 % used at twice the latency,
-// and 15 s. These claims leave them a margin.
+// The targets for real processes are: 95 % of the capacity used with 3 % or 0.5 % refused, 90 %
+// used at twice the latency, and recovery in 15 s. The bounds here are tighter, to leave real
+// processes a margin.
 func TestTheComparedScenariosLeaveAMargin(t *testing.T) {
 	checkAll(t, Compared(), expectation{used: 0.94, latency: 1.8, back: 13}, map[string]expectation{
 		"throttles at 40 %":               {used: 0.98, refused: 0.015, back: 13},
 		"throttles at 40 %, with headers": {used: 0.98, refused: 0.002, back: 13},
 		"300 ms farther, no queue":        {lowered: 0.01},
-		"healthy":                         {lowered: 1e-9}, // nothing is probed, so no client fails for it
+		"healthy":                         {lowered: 1e-9}, // a healthy origin is never probed, so probing refuses no request
 	})
 }
 
 func TestThrottlingIsFollowed(t *testing.T) {
-	thin := expectation{used: 0.95, refused: 0.03, back: 15, fifty: &expectation{used: 0.95, refused: 0.04, back: 16}} // 2/s at each of fifty
+	thin := expectation{used: 0.95, refused: 0.03, back: 15, fifty: &expectation{used: 0.95, refused: 0.04, back: 16}} // each of 50 nodes sees only 2 requests/s
 	checkAll(t, Throttling(), expectation{used: 0.95, refused: 0.03, back: 15}, map[string]expectation{
-		// These fall short, as the reference says.
+		// These scenarios miss the usual bounds, as the reference manual documents.
 		"throttles at 80/s, traffic is uneven":         thin,
 		"throttles, a fifth of the limit is asked for": thin,
 		"a short queue, then 503":                      {used: 0.92, refused: 0.03, back: 15},
@@ -106,14 +107,15 @@ func TestRateLimitHeadersAvoidRefusals(t *testing.T) {
 
 func TestQueuesAreKeptShortAndTheBaselineDoesNotCreep(t *testing.T) {
 	checkAll(t, Queueing(), expectation{used: 0.9, latency: 2, back: 15}, map[string]expectation{
-		"four of twelve workers are left": {used: 0.9, latency: 2, back: 15, fifty: &expectation{used: 0.9, latency: 2.4, back: 15}}, // as the reference says
+		"four of twelve workers are left": {used: 0.9, latency: 2, back: 15, fifty: &expectation{used: 0.9, latency: 2.4, back: 15}}, // as the reference manual documents
 	})
 }
 
 func TestAHealthyOriginLosesUnderOnePercent(t *testing.T) {
 	checkAll(t, Healthy(), expectation{lowered: 0.01}, map[string]expectation{
-		"one tenant of five is refused":            {lowered: 0.001},
-		"one request in 20 is refused at any rate": {lowered: 0.03}, // until that is found out
+		"one tenant of five is refused": {lowered: 0.001},
+		// Until the nodes detect that the refusals do not depend on the rate.
+		"one request in 20 is refused at any rate": {lowered: 0.03},
 	})
 }
 
@@ -134,7 +136,7 @@ func TestFiftyNodesMatchOneNodeAndBeatIndependentRules(t *testing.T) {
 			t.Errorf("%s: one node %s; fifty %s, %.3f apart", name, one.describe(), fifty.describe(), fifty.FactorSpread)
 		}
 		for _, rule := range []Rule{Fixed, AIMD, Envoy, AWS} {
-			// Each of them is clearly worse in something.
+			// Each competing rule must be clearly worse in utilization, refusals or latency.
 			if r := Run(s, rule, 50, 1); r.Used > fifty.Used-0.03 && r.Refused < fifty.Refused+0.02 && r.Latency < 1.25*fifty.Latency {
 				t.Errorf("%s: %s has %s, and Subak %s", name, rule, r.describe(), fifty.describe())
 			}
@@ -142,7 +144,8 @@ func TestFiftyNodesMatchOneNodeAndBeatIndependentRules(t *testing.T) {
 	}
 }
 
-// One run has only a few probes, which move its median by more than the number of nodes does.
+// The test averages several runs. A single run has only a few probes, which affect its median
+// latency more than the number of nodes does.
 func TestFiftyNodesKeepTheLatencyOfOne(t *testing.T) {
 	t.Parallel()
 	runs := max(*seeds*3, 2)

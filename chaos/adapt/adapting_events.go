@@ -7,7 +7,7 @@ type event struct {
 	do func()
 }
 
-// events is a heap with the earliest first.
+// events is a min-heap ordered by time.
 type events []event
 
 func (e events) Len() int           { return len(e) }
@@ -21,7 +21,7 @@ func (e *events) Pop() any {
 	return last
 }
 
-// at avoids heap.Push, which would allocate.
+// at schedules do for time t. It avoids heap.Push, which would allocate.
 func (w *world) at(t float64, do func()) {
 	w.events = append(w.events, event{t, do})
 	heap.Fix(&w.events, len(w.events)-1)

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// follower is a node with the product's own Observer and Follower. Its reports reach the others
-// as bytes, late, out of order or never.
+// follower is a simulated node that runs the product's Observer and Follower. Its encoded reports
+// reach its peers late, out of order or not at all.
 type follower struct {
 	w        *world
 	id       int
@@ -16,7 +16,7 @@ type follower struct {
 	state    adapt.State
 	inbox    []row
 	encoded  []byte
-	began    adapt.Mark // of the request that was admitted last
+	began    adapt.Mark // start mark of the most recently admitted request
 }
 
 type row struct {
@@ -26,7 +26,8 @@ type row struct {
 }
 
 const (
-	// A row takes from rowFastest to rowSlowest seconds, and rowLoss of them are lost.
+	// A gossip message takes between rowFastest and rowSlowest seconds, and is lost with
+	// probability rowLoss.
 	rowFastest, rowSlowest, rowLoss = 0.005, 0.25, 0.1
 )
 

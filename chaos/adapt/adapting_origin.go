@@ -8,35 +8,41 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Origin is a queue before some workers, behind an optional limiter. Times are seconds.
+// Origin models the protected service: an optional rate limiter, then a queue, then a pool of
+// workers. Times are in seconds.
 type Origin struct {
-	Workers int // 0: as many as needed
-	// Service is the mean time of a request at a worker, and Network what the way there and back adds.
+	Workers int // 0 means unlimited
+	// Service is the mean processing time of a request, and Network is the round-trip time to the
+	// origin.
 	Service, Network float64
 	// Spread draws a request's time as a multiple of Service. It is exponential if nil.
 	Spread func(*rand.Rand) float64
-	// Backlog is how many may wait before the origin answers 503. 0 is no bound.
+	// Backlog is the maximum queue length, beyond which the origin responds with 503. 0 means
+	// unlimited.
 	Backlog int
 
-	// Accepts is the limiter's rate in units per second, or 0 for none. It is a bucket that holds
-	// Depth seconds' worth, or with Fixed a window of that length.
+	// Accepts is the rate of the origin's limiter in units per second, or 0 for no limiter. The
+	// limiter is a token bucket that holds Depth seconds of that rate or, if Fixed is set, a fixed
+	// window of Depth seconds.
 	Accepts, Depth float64
 	Fixed          bool
 	// PerTenant gives each tenant a limiter of its own.
 	PerTenant bool
-	// Others is the part of Accepts that somebody else uses.
+	// Others is the fraction of Accepts that clients outside the cluster consume.
 	Others float64
-	// Headers says that answers state what is left, and RetryAfter that refusals state a time.
+	// Headers adds rate limit headers to responses, and RetryAfter adds a Retry-After header to
+	// refusals.
 	Headers, RetryAfter bool
-	// Reports says that answers state how busy the workers are.
+	// Reports adds the workers' utilization to responses.
 	Reports bool
-	// Refuses picks requests that get a 429 at any rate.
+	// Refuses selects requests that get a 429 regardless of the request rate.
 	Refuses func(tenant int, r *rand.Rand) bool
-	// Feedback replaces what every answer states.
+	// Feedback, if set, replaces the rate limit and load information of every response.
 	Feedback *adapt.Said
 }
 
-// capacity is in units per second, for requests of the given mean cost.
+// capacity returns the origin's maximum throughput in units per second, for requests of the given
+// mean cost.
 func (o *Origin) capacity(cost float64) float64 {
 	c := math.Inf(1)
 	if o.Workers > 0 {
@@ -55,10 +61,11 @@ func (o *Origin) draw(r *rand.Rand) float64 {
 	return o.Service * o.Spread(r)
 }
 
-// limiter is the state of an origin's own limit.
+// limiter is the state of the origin's own rate limiter.
 type limiter struct{ left, at float64 }
 
-// take charges a request if there is room, and says what the answer states.
+// take charges a request if enough tokens are left, and returns the values for the response's rate
+// limit and Retry-After headers.
 func (l *limiter) take(o *Origin, now, cost float64) (ok bool, q adapt.Quota, retry time.Duration) {
 	if o.Accepts == 0 {
 		l.left, l.at = math.Inf(1), now
@@ -90,7 +97,8 @@ func (l *limiter) take(o *Origin, now, cost float64) (ok bool, q adapt.Quota, re
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// logNormal returns a spread with the mean 1 whose logarithm has the deviation sigma.
+// logNormal returns a log-normal distribution with mean 1, whose logarithm has the standard
+// deviation sigma.
 func logNormal(sigma float64) func(*rand.Rand) float64 {
 	return func(r *rand.Rand) float64 { return math.Exp(sigma*r.NormFloat64() - sigma*sigma/2) }
 }

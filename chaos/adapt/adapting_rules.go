@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Rule is a way to decide how much goes to the origin. All stay within the written limit.
+// Rule names an algorithm that controls the rate sent to the origin. No rule exceeds the configured
+// limit.
 type Rule string
 
 // The rules.
@@ -20,24 +21,26 @@ const (
 	Optimum Rule = "clairvoyant"
 )
 
-// rule is one node's part of a Rule. Times are seconds.
+// rule is one node's instance of a Rule. Times are in seconds.
 type rule interface {
-	// factor is on the node's share, until the next tick.
+	// factor returns the multiplier that applies to the node's share until the next tick.
 	factor(now float64) float64
-	// admit is asked for a request that the share has room for.
+	// admit is called for each request that fits in the node's share, and reports whether to send
+	// it.
 	admit(now float64) bool
 	onResponse(now float64, r *request)
 }
 
-// passive admits the whole share.
+// passive is the rule that never lowers the node's share.
 type passive struct{}
 
 func (passive) factor(float64) float64       { return 1 }
 func (passive) admit(float64) bool           { return true }
 func (passive) onResponse(float64, *request) {}
 
-// clairvoyant knows the origin's capacity. It stays a little below that of a queue, which would
-// otherwise grow without bound.
+// clairvoyant is the ideal rule, which is given the origin's true capacity. If the origin queues
+// requests, the rule stays slightly below that capacity, because the queue would otherwise grow
+// without bound.
 type clairvoyant struct {
 	passive
 	w *world
@@ -52,8 +55,9 @@ func (c clairvoyant) factor(now float64) float64 {
 	return min(1, capacity/c.w.Limit)
 }
 
-// aimd judges each second by itself. It backs off by a tenth after a refusal, or if the median
-// latency is twice the lowest so far. Otherwise it adds a fiftieth of its share.
+// aimd is additive increase, multiplicative decrease, evaluated once per second. It lowers the rate
+// by 10 % after a refusal, or if the median latency is twice the lowest median so far. Otherwise it
+// adds 2 % of the node's share.
 type aimd struct {
 	passive
 	cut, next, lowest float64
@@ -85,18 +89,19 @@ func (a *aimd) factor(now float64) float64 {
 	return 1 - a.cut
 }
 
-// gradient is the controller of Envoy's adaptive concurrency filter, with its defaults, and the
-// two intervals of the example in its manual. It bounds the requests in flight, by the median
-// latency against one that it measures with three in flight. It does not look at statuses.
+// gradient is the controller of Envoy's adaptive concurrency filter, with its default settings and
+// the two intervals of the example in its manual. It limits the requests in flight by comparing the
+// median latency with a baseline that it measures with three requests in flight. It ignores status
+// codes.
 type gradient struct {
 	passive
 	jitter          func() float64
 	limit, inFlight int
-	saved           int // the limit before the measurement; 0 outside of one
+	saved           int // the concurrency limit before the baseline measurement; 0 while not measuring
 	began           float64
 	unloaded        float64
-	update, measure float64 // when they are due
-	updatesAtMin    int     // consecutive updates that ended at the least limit
+	update, measure float64 // times of the next limit update and the next baseline measurement
+	updatesAtMin    int     // consecutive updates that ended at the minimum limit
 	latencies       []float64
 }
 
@@ -143,14 +148,15 @@ func (g *gradient) onResponse(now float64, r *request) {
 	}
 }
 
-// cubic is the rate limiter of the AWS SDKs' adaptive retry mode. From the first refusal on, each
-// one cuts the rate to 70 %, from where it returns along a cubic curve. It does not look at latency.
+// cubic is the rate limiter of the AWS SDKs' adaptive retry mode. The first refusal enables it.
+// Each refusal cuts the rate to 70 %, and the rate then recovers along a cubic curve. It ignores
+// latency.
 type cubic struct {
 	passive
 	on                  bool
 	rate, tokens, taken float64
 	peak, cutAt         float64
-	// measured is the smoothed rate of answers, which are counted in half seconds.
+	// measured is the smoothed rate of responses, which are counted in half-second intervals.
 	measured, half, responses float64
 }
 
@@ -181,7 +187,8 @@ func (c *cubic) onResponse(now float64, r *request) {
 		}
 		c.on, c.cutAt = true, now
 	}
-	// The curve starts at cubicKeeps of the peak, and is flat where it regains it.
+	// The curve starts at cubicKeeps times the peak rate, and is flat where it reaches the peak
+	// again.
 	regained := math.Cbrt(c.peak * (1 - cubicKeeps) / cubicScale)
 	past := now - c.cutAt - regained
 	c.rate = max(min(c.peak+cubicScale*(past*past*past), 2*c.measured), cubicMin)

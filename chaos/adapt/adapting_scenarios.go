@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// usual returns a limit of 1,000/s before an origin that takes 1,200/s, until change is applied
-// to it for 80 s. Clients ask for half as much again as the limit.
+// usual returns the standard scenario: a limit of 1,000/s in front of an origin that can serve
+// 1,200/s, except for 80 s during which change applies to the origin. Clients send 1.5 times the
+// limit.
 func usual(name string, change func(*Scenario, *Origin)) Scenario {
 	healthy := Origin{Workers: 120, Service: 0.1, Network: 0.02, Spread: logNormal(0.5)}
 	s := Scenario{Name: name, Before: healthy, During: healthy, Event: 10, Settle: 20, Recovery: 90, End: 115, Limit: 1000, Demand: 1.5}
@@ -15,14 +16,15 @@ func usual(name string, change func(*Scenario, *Origin)) Scenario {
 	return s
 }
 
-// steady returns an origin without limits that never changes, judged from the start.
+// steady returns a scenario whose origin never changes, measured from the start.
 func steady(name string, limit, length float64, o Origin) Scenario {
 	return Scenario{Name: name, Before: o, During: o, Recovery: length, End: length, Limit: limit, Demand: 1.5}
 }
 
 func throttle(o *Origin) { o.Accepts, o.Depth, o.RetryAfter = 400, 1, true }
 
-// model returns a provider of a language model whose limit on tokens is 70 % of the written one.
+// model returns a scenario with a language model provider whose token limit is 70 % of the
+// configured limit.
 func model(name string, calls float64, headers bool) Scenario {
 	const cost = 2000
 	o := Origin{Service: 8, Network: 0.1, Spread: logNormal(1), Accepts: 0.7 * calls * cost, Depth: 60, Headers: headers, RetryAfter: true}
@@ -41,7 +43,7 @@ func Compared() []Scenario {
 	}
 }
 
-// Throttling returns more origins that refuse what they cannot take.
+// Throttling returns more scenarios in which the origin refuses requests beyond its capacity.
 func Throttling() []Scenario {
 	return []Scenario{
 		usual("throttles at 10 %", func(_ *Scenario, o *Origin) { throttle(o); o.Accepts = 100 }),
@@ -66,7 +68,7 @@ func Throttling() []Scenario {
 	}
 }
 
-// Stating returns more origins that say what they have left.
+// Stating returns more scenarios in which the origin sends rate limit headers.
 func Stating() []Scenario {
 	stating := func(name string, change func(*Scenario, *Origin)) Scenario {
 		return usual(name, func(s *Scenario, o *Origin) { throttle(o); o.Headers = true; change(s, o) })
@@ -84,7 +86,7 @@ func Stating() []Scenario {
 	}
 }
 
-// Queueing returns more origins that queue what they cannot take.
+// Queueing returns more scenarios in which the origin queues requests beyond its capacity.
 func Queueing() []Scenario {
 	small := func(s *Scenario, workers int, service float64, spread func(*rand.Rand) float64) {
 		s.Before = Origin{Workers: workers, Service: service, Network: 0.001, Spread: spread}
@@ -108,9 +110,10 @@ func Queueing() []Scenario {
 	}
 }
 
-// Healthy returns origins that take all that the limit admits, however they look.
+// Healthy returns scenarios in which the origin can serve the entire limit, although its latencies
+// or errors may resemble overload.
 func Healthy() []Scenario {
-	wide := func(r *rand.Rand) float64 { return math.Pow(1200, r.Float64()) } // times 50 ms: up to 60 s
+	wide := func(r *rand.Rand) float64 { return math.Pow(1200, r.Float64()) } // a multiplier for 50 ms, which gives up to 60 s
 	pareto := func(r *rand.Rand) float64 { return math.Pow(1-r.Float64(), -1/1.1) }
 	stalling := steady("under a millisecond, the machine stalls", 500, 120, Origin{Workers: 8, Service: 0.0003, Spread: logNormal(1.5)})
 	stalling.StallEvery, stalling.Stall = 7, 2

@@ -9,74 +9,83 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// This part plays a fleet before an origin that changes, in virtual time. The nodes run
-// the product's [adapt.Follower], or a rule that others use. A seed decides everything.
+// This file simulates a cluster in front of an origin whose capacity changes, in virtual time. The
+// nodes run the product's [adapt.Follower], or a competing algorithm. The seed determines the
+// entire run.
 //
 // Each node has an equal share of the limit, in a token bucket. Requests arrive at random and are
-// not repeated. Times are seconds.
+// not retried. Times are in seconds.
 
-// Scenario is an origin that is Before, then During from Event on, and Before again from Recovery on.
+// Scenario describes one simulation. The origin behaves as Before until the time Event, as During
+// until the time Recovery, and then as Before again.
 type Scenario struct {
 	Name                 string
 	Before, During       Origin
 	Event, Recovery, End float64
-	// Settle is how long after Event the judging begins. It ends at Recovery.
+	// Settle is the delay after Event at which the measurement begins. The measurement ends at
+	// Recovery.
 	Settle float64
 
 	// Limit is in units per second, and Demand a multiple of it.
 	Limit, Demand float64
 	// Idle is the time before the first request.
 	Idle float64
-	// Cost is the mean of the requests' tokens. With 0, each costs 1.
+	// Cost is the mean number of tokens per request. If it is 0, each request costs 1.
 	Cost    float64
 	Tenants int
-	// Heavy is the part of all requests that the first tenant sends beyond its even part.
+	// Heavy is the fraction of all requests that go to the first tenant. The remaining requests are
+	// spread evenly over all tenants.
 	Heavy   float64
 	Min     int64
 	Latency time.Duration
 
-	// Every StallEvery, the whole machine stops for Stall.
+	// Every StallEvery seconds, the entire simulated system pauses for Stall seconds.
 	StallEvery, Stall float64
-	// Every RestartEvery, a node restarts.
+	// RestartEvery is the interval between restarts of a random node.
 	RestartEvery float64
-	// Split cuts the nodes in two halves during the event, from Settle on, until half of it is over.
+	// Split partitions the nodes into two halves, from the start of the measurement until midway
+	// between Event and Recovery.
 	Split   bool
 	RowLoss float64
-	// Blind nodes see no answers.
+	// Blind is the number of nodes that do not observe the origin's responses.
 	Blind int
 }
 
-// Result is about the judged time, unless it says otherwise.
+// Result holds the figures of one run. They cover the measurement period, unless a field says
+// otherwise.
 type Result struct {
-	// Served is in units per second, and Used is that over the most that origin, limit and demand allow.
+	// Served is the throughput in units per second. Used is Served as a fraction of the maximum
+	// that the origin, the limit and the demand allow.
 	Served, Used float64
 	// Refused is the fraction of admitted requests that the origin refused.
 	Refused float64
-	// Latency is the median, over the median without load.
+	// Latency is the median latency divided by the median latency without load.
 	Latency float64
-	// RecoveryTime is the time from Recovery to the end of the first second in which 95 % of what a fixed
-	// limit admits was served. It is infinite if there is none.
+	// RecoveryTime is the time from Scenario.Recovery to the end of the first second whose
+	// throughput is 95 % of that under a fixed limit. It is infinite if there is no such second.
 	RecoveryTime float64
-	// FactorSpread is the mean difference between the highest and the lowest node's factor.
+	// FactorSpread is the mean difference between the highest and the lowest rate factor among the
+	// nodes.
 	FactorSpread float64
-	// Lowered is the mean of what the first node's factor lacks of 1.
+	// Lowered is the mean amount by which the first node's rate factor is below 1.
 	Lowered float64
-	// Highest is the highest factor ever, and LongestUnder the longest time under the minimum.
+	// Highest is the highest rate factor of the entire run, and LongestUnder is the longest time
+	// that a factor stayed below the configured minimum.
 	Highest, LongestUnder float64
 	ReportBytes           int
-	// Seconds has the whole run.
+	// Seconds has one entry for each second of the entire run.
 	Seconds []Second
 }
 
-// Second is what happened to the requests that were sent in one second. Sent and Served are units.
+// Second summarizes the requests that were sent in one second. Sent and Served are in cost units.
 type Second struct {
 	Sent, Served float64
-	State        adapt.State // of the first node, at the end
+	State        adapt.State // state of the first node at the end of the second
 }
 
 const (
 	tick = 0.2
-	// A share's bucket holds burst seconds' worth, and at least burstRequests.
+	// A node's token bucket holds burst seconds of its rate, and at least burstRequests requests.
 	burst, burstRequests = 0.25, 8
 )
 
@@ -113,7 +122,7 @@ type world struct {
 	latencies              []float64
 }
 
-// Run plays a scenario.
+// Run simulates a scenario with the given rule and number of nodes.
 func Run(s Scenario, kind Rule, nodes int, seed uint64) Result {
 	source := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
 	w := &world{Scenario: s, kind: kind, arrivals: source(1), origin: source(2), gossip: source(3), limiter: limiter{left: math.Inf(1)}}
@@ -209,7 +218,7 @@ func (w *world) fill(n *node) {
 	n.tokens, n.at = min(n.tokens+(w.now-n.at)*rate, max(burst*rate, burstRequests*w.meanCost()*n.factor, 1)), w.now
 }
 
-// arrive handles the request that is due at t, and draws the next.
+// arrive handles the request that is due at t, and schedules the next one.
 func (w *world) arrive(t float64) {
 	next := t + w.arrivals.ExpFloat64()*w.meanCost()/(w.Demand*w.Limit)
 	w.at(next, func() { w.arrive(next) })
@@ -220,7 +229,7 @@ func (w *world) arrive(t float64) {
 	if w.Cost > 0 {
 		cost = math.Ceil(w.Cost * logNormal(1)(w.arrivals))
 	}
-	// A request may leave a debt, so that large ones are not starved.
+	// A request may overdraw the bucket, so that large requests are not starved.
 	if w.fill(n); n.tokens <= 0 || n.factor == 0 || !n.rule.admit(w.now) {
 		return
 	}
@@ -232,7 +241,7 @@ func (w *world) arrive(t float64) {
 	w.receive(r)
 }
 
-// receive is the origin's front door.
+// receive delivers a request to the origin, which refuses or queues it.
 func (w *world) receive(r *request) {
 	o := w.originAt(w.now)
 	ok, quota, retry := false, adapt.Quota{}, time.Duration(0)

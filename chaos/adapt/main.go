@@ -1,5 +1,8 @@
-// Command adapt prints how a limit that follows its origin fares in virtual time, beside the
-// rules that others use. docs/reference/adapt.md has the table.
+// Command adapt simulates Subak's adaptive limit and competing algorithms against a changing
+// origin, in virtual time, and prints a comparison. The table is in docs/reference/measurements.md.
+//
+// scenarios.go lists the scenarios, world.go runs one of them, origin.go models the origin,
+// follower.go wraps the product's algorithm, and rules.go has the competing ones.
 package main
 
 import (

@@ -7,10 +7,11 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// chaos/mutants runs these tests with their rule switched off. A checker must then object;
-// a missed expectation does not count.
+// chaos/mutants runs each of these tests with its protocol rule disabled. A safety checker must
+// then report a violation; an ordinary test failure does not count as catching the mutant.
 
-// expectRemoved waits until the first n hosts are removed, and the others have the whole budget.
+// expectRemoved waits until the first n hosts are removed, and the remaining hosts enforce the
+// entire budget.
 func (w *world) expectRemoved(t *testing.T, n int) {
 	t.Helper()
 	w.expect(t, "removed", 2*removeAfter, func() bool { return w.formCluster(w.Hosts[n:]) })
@@ -60,7 +61,8 @@ func TestRuleSilenceProved_ARemovalWaitsForTheLease(t *testing.T) {
 	w.expectRemoved(t, 1)
 }
 
-// checkLastSurvivesTwoCutLinks checks that the last node stays, although the first two do not hear it.
+// checkLastSurvivesTwoCutLinks checks that the last node stays a member, although its links to the
+// first two nodes are cut.
 func checkLastSurvivesTwoCutLinks(t *testing.T, nodes int) {
 	t.Helper()
 	w := started(t, nodes)
@@ -81,7 +83,8 @@ func TestRuleEveryRoster_TheOldRosterAloneCannotRemoveItsOnlyRemainingPeer(t *te
 	w.stop(w.Hosts[2:]...)
 	for len(w.Epochs) == 1 && w.Step(60e9) {
 	}
-	// n01 activates the roster of two, in which it needs no lease. Nobody else learns of that.
+	// n01 activates the two-node roster, in which it needs no membership lease. Its packets are
+	// dropped, so no other node sees the activation.
 	w.Net.Cut = func(a, _ int) bool { return a == 1 }
 	w.Run(time.Second)
 	w.isolate(w.Hosts[1])
@@ -90,7 +93,8 @@ func TestRuleEveryRoster_TheOldRosterAloneCannotRemoveItsOnlyRemainingPeer(t *te
 
 func TestRuleEveryRoster_TheNewRosterAloneRenewsNoLease(t *testing.T) {
 	w := started(t, 5)
-	// n00 makes the roster of two, in which it would need no lease. Nobody else learns of it.
+	// n00 creates the two-node roster, in which it would need no membership lease. No other node
+	// receives that roster.
 	w.Net.Cut = func(a, b int) bool { return min(a, b) == 0 && len(w.Hosts[0].Core.Epoch().Roster) == 2 }
 	w.stop(w.Hosts[2:]...)
 	w.expect(t, "removed", 3*removeAfter, func() bool { return w.formCluster(w.Hosts[1:2]) })

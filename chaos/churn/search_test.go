@@ -18,9 +18,10 @@ var (
 	from  = flag.Uint64("from", 1, "first seed")
 )
 
-// Whatever fails, the sum holds and no life with a lease is declared dead. Afterwards the
-// running nodes have the whole budget, unless a roster has lost its majority. If all members
-// restarted during a change, that takes an operator.
+// Under random faults, the shares never exceed the budget, and no incarnation with a valid lease is
+// declared dead. After the faults the running nodes enforce the entire budget, unless a roster has
+// lost its majority. If all members restarted during a configuration change, recovery requires an
+// operator.
 func TestSearch(t *testing.T) {
 	if testing.Short() {
 		*seeds = 2
@@ -59,7 +60,7 @@ func TestSearch(t *testing.T) {
 type search struct {
 	*world
 	r         sim.Rand
-	restarted map[*engine.Host]ledger.EpochID // the epoch that each last started with
+	restarted map[*engine.Host]ledger.EpochID // the config epoch with which each host last started
 }
 
 func newSearch(seed uint64) *search {
@@ -83,7 +84,8 @@ func newSearch(seed uint64) *search {
 	return &search{w, r, map[*engine.Host]ledger.EpochID{}}
 }
 
-// span is often about a lease, or so short that a change is still under way.
+// span returns a random fault duration. It is often close to the length of a membership lease, or
+// so short that a change is still in progress.
 func (s *search) span() time.Duration {
 	part := func(d time.Duration) time.Duration { return time.Duration(s.r.Int64N(int64(d))) }
 	return sim.Pick(&s.r, part(time.Second), part(time.Second), part(5*time.Second), part(5*time.Second), removeAfter-time.Second+part(8*time.Second))
@@ -96,7 +98,7 @@ func (s *search) some(percent int) []*engine.Host {
 }
 
 func (s *search) disturb() {
-	if s.r.IntN(3) == 0 { // aim at the moment at which an epoch is made
+	if s.r.IntN(3) == 0 { // time the fault for the moment at which an epoch is created
 		for n, end := len(s.Epochs), s.Now+4e9; len(s.Epochs) == n && s.Step(end); {
 		}
 		s.Run(time.Duration(s.r.Int64N(20e6)))
@@ -171,7 +173,7 @@ func (s *search) disturbNetwork(h *engine.Host) {
 		s.isolate(h)
 	case 1, 2:
 		s.isolate(s.some(40)...)
-	case 3: // single links, one way
+	case 3: // cut single links in one direction
 		links := s.r.Uint64()
 		s.Net.Cut = func(a, b int) bool { return links>>(a%8*8+b%8)&1 == 1 }
 	case 4:
@@ -188,8 +190,8 @@ func (s *search) heal() bool {
 	return s.runUntil(80*time.Second, s.settled)
 }
 
-// majorityLost reports whether half of a roster that may be in force has gone, or has lost
-// its memory.
+// majorityLost reports whether half of the members of a roster that may be in force have stopped or
+// lost their persisted state.
 func (s *search) majorityLost() bool {
 	var newest *engine.Host
 	for _, h := range s.running() {
@@ -215,13 +217,14 @@ func (s *search) members() []*engine.Host {
 	return slices.DeleteFunc(s.running(), func(h *engine.Host) bool { return h.Core.Position() < 0 })
 }
 
-// allRestartedInAChange reports whether no member knows all the rosters that it has adopted
-// since the active one. None of them may then declare a life dead.
+// allRestartedInAChange reports whether every member restarted with an epoch newer than its active
+// one. Such a member no longer has all the rosters in between, so it may not declare an incarnation
+// dead.
 func (s *search) allRestartedInAChange() bool {
 	return !slices.ContainsFunc(s.members(), func(h *engine.Host) bool { return !h.Core.Active().Less(s.restarted[h]) })
 }
 
-// healByForget does what the status tells the operator.
+// healByForget removes the nodes that the status asks the operator to remove with subak forget.
 func (s *search) healByForget() bool {
 	h, dead := s.members()[0], map[string]uint64{}
 	for _, id := range h.Ledger.Concerned() {

@@ -16,7 +16,7 @@ func started(t *testing.T, nodes int) *world {
 	t.Helper()
 	w := newWorld(setup(1, nodes))
 	t.Cleanup(func() {
-		if v := w.Violation; v != nil { // chaos/mutants reads this line
+		if v := w.Violation; v != nil { // chaos/mutants parses the message below
 			t.Errorf("checker %q objects at a peak of %d ppm: %s", v.Checker, w.Budgets[0].Peak, v.Detail)
 		}
 	})
@@ -31,7 +31,7 @@ func (w *world) mustEdit(t *testing.T, h *engine.Host, ch core.Change, change fu
 	}
 }
 
-// holdsFor checks a condition throughout a span.
+// holdsFor runs the cluster for span, and fails the test if ok is false at any time.
 func (w *world) holdsFor(t *testing.T, what string, span time.Duration, ok func() bool) {
 	t.Helper()
 	if w.runUntil(span, func() bool { return !ok() }) || w.Err() != nil {
@@ -67,7 +67,7 @@ func TestAFormerMemberDoesNotBlockTheNextRemoval(t *testing.T) {
 	w.Hosts[4].Start(false)
 	w.Run(time.Second)
 	w.Hosts[4].Kill()
-	w.Net.Cut = func(int, int) bool { return true } // both silences are counted from one instant
+	w.Net.Cut = func(int, int) bool { return true } // so that the timeouts for both nodes start at the same time
 	w.Run(2 * removeAfter)
 	w.Net.Cut = nil
 	w.expect(t, "removed", 3*removeAfter, w.settled)
@@ -75,7 +75,7 @@ func TestAFormerMemberDoesNotBlockTheNextRemoval(t *testing.T) {
 
 func TestAMinorityFencesItselfAndJoinsAgain(t *testing.T) {
 	w := started(t, 5)
-	minority := append(w.add(4), w.Hosts[:2]...) // new nodes do not make it a majority
+	minority := append(w.add(4), w.Hosts[:2]...) // new nodes do not turn the minority into a majority
 	w.isolate(minority...)
 	w.expect(t, "fenced", removeAfter, func() bool { return sum(minority...) == 0 })
 	w.expect(t, "removed", 8*time.Second, func() bool { return w.formCluster(w.Hosts[2:5]) })
@@ -152,7 +152,7 @@ func TestFromAListToAutoAndBack(t *testing.T) {
 }
 
 func TestAnOperatorWinsAgainstAConcurrentJoin(t *testing.T) {
-	for units := range int64(4) { // the hashes differ
+	for units := range int64(4) { // each value gives the epoch a different hash
 		w := started(t, 3)
 		w.add(1)
 		for len(w.Epochs) == 1 && w.Step(60e9) {
@@ -210,7 +210,7 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w := newWorld(s)
 	h := w.Hosts[0]
 	w.Run(4 * time.Second)
-	w.isolate(h) // older versions cannot read its rows either
+	w.isolate(h) // older versions could not decode this node's gossip either
 	w.mustEdit(t, h, core.Change{}, func(d *epoch.Document) { d.Auto = rules() })
 	w.holdsFor(t, "it serves", 2*removeAfter, func() bool { return sum(h) > 0 })
 	w.Net.Cut = nil
@@ -219,7 +219,7 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w.expect(t, "removed", 2*removeAfter, func() bool { return w.formCluster(w.Hosts[1:]) })
 }
 
-// A stopping node waits only for a while, and counts as crashed after that.
+// A stopping node waits only a limited time for its removal, and counts as crashed after that.
 func TestAQueueOfJoiningNodesDoesNotDelayStoppingOnes(t *testing.T) {
 	w := started(t, 7)
 	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) {

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// serving returns the hosts that a load balancer would use: those with a base.
+// serving returns the hosts that a load balancer would use: the members that have a base share and
+// are not stopping.
 func (w *world) serving() []*engine.Host {
 	return slices.DeleteFunc(w.running(), func(h *engine.Host) bool {
 		at := h.Core.Position()

@@ -19,11 +19,11 @@ const (
 	removeAfter = 10 * time.Second
 )
 
-// world is a cluster whose nodes are started and stopped as an orchestrator does it.
+// world is a simulated cluster whose nodes are started and stopped as by an orchestrator.
 type world struct {
 	*engine.World
 	stopping map[*engine.Host]bool
-	declared map[uint64]bool // lives declared dead; true if the process was running then
+	declared map[uint64]bool // incarnations declared dead; true if the process was still running then
 }
 
 func rules() *epoch.Auto {
@@ -46,7 +46,7 @@ func newWorld(s engine.Setup) *world {
 	return w
 }
 
-// checkDeclared checks that every life that h's epoch declares dead has really ended.
+// checkDeclared checks that every incarnation that h's epoch declares dead has really ended.
 func (w *world) checkDeclared(h *engine.Host) {
 	for id, inc := range h.Core.Epoch().Forced {
 		o := w.host(h.Core.NodeName(id))
@@ -77,7 +77,8 @@ func (w *world) add(n int, prepare ...func(*engine.Host)) (added []*engine.Host)
 	return added
 }
 
-// stop ends the processes as soon as the members release them.
+// stop begins a graceful stop of the hosts. Each process ends as soon as the remaining members no
+// longer need it.
 func (w *world) stop(hosts ...*engine.Host) {
 	for _, h := range hosts {
 		w.stopping[h] = true
@@ -134,7 +135,8 @@ func sum(hosts ...*engine.Host) (total allocator.Rate) {
 	return total
 }
 
-// formCluster reports whether exactly these hosts are the roster, and have the whole budget.
+// formCluster reports whether the roster consists of exactly these hosts, and they enforce at least
+// 99 % of the budget.
 func (w *world) formCluster(hosts []*engine.Host) bool {
 	return sum(hosts...) >= w.Budgets[0].Limit/100*99 && !slices.ContainsFunc(hosts, func(h *engine.Host) bool {
 		return h.Core.Position() < 0 || len(h.Core.Epoch().Roster) != len(hosts) || !h.Ledger.MayEdit()

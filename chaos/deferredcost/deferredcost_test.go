@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	perSecond = 1000          // of every limit here
-	burst     = 3 * perSecond // of a budget that is written for a minute
+	perSecond = 1000          // the rate of every limit in these tests
+	burst     = 3 * perSecond // the bucket size of a budget that is configured per minute
 )
 
 func budgetFile(tenants string, setting bool) string {
@@ -29,12 +29,13 @@ envoy: [{name: e, listen: 127.0.0.1:1, domains: [{name: ai, costs_afterwards: %v
 `, kind, setting)
 }
 
-// flood wants at least four times the limit.
+// flood returns a client that requests at least four times the limit.
 func flood(cost int64, nodes int) *client {
 	return &client{name: "a", cost: cost, nodes: nodes, gap: min(time.Duration(cost)*time.Second/(4*perSecond), time.Second)}
 }
 
-// lengthFor is whole windows, in which the limit allows a dozen calls or more.
+// lengthFor returns a test duration that is a whole number of windows, and in which the limit
+// allows at least a dozen calls of the given cost.
 func lengthFor(cost int64) time.Duration {
 	switch {
 	case cost > 10_000:
@@ -45,7 +46,8 @@ func lengthFor(cost int64) time.Duration {
 	return 30 * time.Second
 }
 
-// checkFlood plays a flood. saved is what the limit may have at the start, beyond its rate.
+// checkFlood runs the flooding client u and compares its usage with the limit. saved is the number
+// of tokens that the limiter may hold at the start.
 func checkFlood(t *testing.T, c *cluster, u *client, saved int64) {
 	t.Helper()
 	length := lengthFor(u.cost)

@@ -1,3 +1,4 @@
-// Package deferredcost tests gateways that check first and report a call's cost when it is done,
-// against the real door, limiters and key counters of one node and of three, in virtual time.
+// Package deferredcost tests limits behind gateways that check a call first and report its cost
+// when it has finished. The tests run the real Envoy frontend, limiters and key counters on one
+// node and on three nodes, in virtual time.
 package deferredcost

@@ -23,12 +23,13 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// cluster is the doors of some nodes, and their time.
+// cluster holds the Envoy frontends of the simulated nodes, and a function that advances their
+// virtual time.
 type cluster struct {
 	t         *testing.T
 	frontends []*envoy.Service
 	pass      func(time.Duration)
-	debt      func(node int) int64 // of the budget
+	debt      func(node int) int64 // returns the units by which the node has overdrawn the budget
 }
 
 func parse(t *testing.T, nodes int, text string) *config.Config {
@@ -53,7 +54,8 @@ func (c *cluster) open(cfg *config.Config, deps envoy.Deps) {
 	c.frontends = append(c.frontends, door)
 }
 
-// withBudget runs whole nodes in the simulator. The file has one budget of one class.
+// withBudget runs complete nodes in the simulator. The config text must have one budget with one
+// class.
 func withBudget(t *testing.T, nodes int, text string) *cluster {
 	cfg := parse(t, nodes, text)
 	s := engine.DefaultSetup(1, 1, engine.Matrix(nodes, func(int, int) int64 { return int64(time.Millisecond) }))
@@ -79,7 +81,8 @@ func withBudget(t *testing.T, nodes int, text string) *cluster {
 	return c
 }
 
-// withKeys runs key counters that hear each other at once. It needs a synctest bubble.
+// withKeys runs key counters that exchange packets without delay. It must be called in a synctest
+// bubble.
 func withKeys(t *testing.T, nodes int, text string) *cluster {
 	cfg, began := parse(t, nodes, text), time.Now().Add(-time.Hour)
 	now := func() int64 { return int64(time.Since(began)) }
@@ -99,7 +102,7 @@ func withKeys(t *testing.T, nodes int, text string) *cluster {
 		running.Go(func() { counter.Run(t.Context()) })
 	}
 	t.Cleanup(running.Wait)
-	time.Sleep(10 * time.Second) // they look for each other before they serve
+	time.Sleep(10 * time.Second) // the counters discover their peers before they serve
 	return c
 }
 
@@ -117,20 +120,21 @@ func (c *cluster) call(node int, user string, hits int64) bool {
 type client struct {
 	name             string
 	check, cost      int64
-	gap              time.Duration // between its calls, on average
-	nodes            int           // it uses the first so many
-	reportsToAnyNode bool          // a cost goes to any of them, and not to the one that checked
+	gap              time.Duration // mean time between two calls
+	nodes            int           // the client uses only this many nodes, starting with the first
+	reportsToAnyNode bool          // report each cost to a random node, rather than to the node that checked the call
 
 	used, refused int64
-	flying, peak  [3]int64 // units in flight, by the node that checked
+	flying, peak  [3]int64 // units in flight, for each node that checked the calls
 }
 
-// inFlight is the sum of the most that each node had in flight.
+// inFlight returns the sum over the nodes of the peak number of units in flight.
 func (u *client) inFlight() int64 { return u.peak[0] + u.peak[1] + u.peak[2] }
 
 const callTakes = 500 * time.Millisecond
 
-// run lets the clients call for a while. Like a gateway, it ignores the answer to a cost.
+// run lets the clients send calls for the given time. Like a real gateway, it ignores the response
+// to a cost report.
 func (c *cluster) run(length time.Duration, clients ...*client) {
 	type event struct {
 		at time.Duration

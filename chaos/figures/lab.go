@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// lab is a world for measurements, with no schedule of faults. It has 22 cities, one budget of
-// two classes, equal bases and the product's default settings.
+// lab is a simulated cluster for measurements, without random faults. It has nodes in 22 cities,
+// one budget with two classes, equal base shares and the product's default settings.
 type lab struct {
 	*engine.World
 	r    sim.Rand
@@ -22,7 +22,8 @@ const (
 	labBase  = 1_000_000 // units/s per node, high enough to make counting noise negligible
 )
 
-// newLab returns a cluster that has left its first quarantine, and whose load is total times the budget.
+// newLab returns a cluster whose start-up quarantine has ended, and whose demand is total times the
+// budget.
 func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
 	s.LossPPM, s.SingleRequest = lossPPM, true
@@ -61,7 +62,7 @@ func (l *lab) offer(i int, load float64) {
 	h.Load[0][0], h.Load[0][1] = all*6/10, all-all*6/10
 }
 
-// ideal returns each node's target if all nodes knew the mean demands.
+// ideal returns the share that each node would get if the allocator had the exact mean demands.
 func (l *lab) ideal() []allocator.Rate {
 	d := l.Setup.Document()
 	a, err := allocator.New(d.Budgets[0].Spec)

@@ -1,11 +1,11 @@
-// Command figures measures whole nodes in virtual time, and prints each figure beside what is
-// claimed for it. It exits with 1 if a claim is broken.
+// Command figures measures simulated clusters in virtual time, and prints each figure beside its
+// documented bound. It exits with status 1 if a figure misses its bound.
 //
-//	go run ./chaos/figures              reaction, use and healing over 22 cities: a minute
-//	go run ./chaos/figures contention   the eight scenarios, shared and static: a minute
-//	go run ./chaos/figures scale        bytes and reaction of 22, 100 and 330 nodes
+//	go run ./chaos/figures              reaction, utilization and recovery over 22 cities (a minute)
+//	go run ./chaos/figures contention   the eight scenarios, with shared and static limits (a minute)
+//	go run ./chaos/figures scale        bandwidth and reaction of 22, 100 and 330 nodes
 //
-// For the bytes of rows with many budgets, see BenchmarkScaleBytes.
+// For the size of gossip rows with many budgets, see BenchmarkScaleBytes.
 package main
 
 import (
@@ -47,7 +47,7 @@ func main() {
 	}
 }
 
-// compareContention plays the contention scenarios as the testbed does on real processes.
+// compareContention simulates the contention scenarios that the testbed runs on real processes.
 func compareContention(places topology.Topology, limit int64) (claims []report.Claim) {
 	c := contention.DefaultSimulation()
 	c.Topology, c.Limit = places, limit
@@ -64,7 +64,8 @@ func compareContention(places topology.Topology, limit int64) (claims []report.C
 	return claims
 }
 
-// must ends the command after an error, such as a violation, which makes the figures meaningless.
+// must exits if err is not nil. An error, such as a safety violation, makes the figures
+// meaningless.
 func must(err error) {
 	if err != nil {
 		log.Fatal("figures: ", err)

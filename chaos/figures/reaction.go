@@ -43,7 +43,8 @@ func reactions() []report.Claim {
 	return all
 }
 
-// steps returns the seconds from each step until the share stays at 99 % of its target.
+// steps raises the demand of each node in turn. It returns the seconds from each step until the
+// node's share stays at 99 % of its target, and the number of steps that never got there.
 func steps(load float64, loss int64) (took []float64, never int) {
 	l := newLab(1+uint64(loss), loss, load)
 	l.Run(8 * time.Second)
@@ -66,11 +67,11 @@ func steps(load float64, loss int64) (took []float64, never int) {
 
 func meanOf(xs []float64) float64 { return floats.Sum(xs) / float64(len(xs)) }
 
-// enforcedSums measures how much of the budget is enforced somewhere, on
-// average, while demand moves.
+// enforcedSums measures the mean sum of all shares, as a fraction of the budget, while demand moves
+// between nodes.
 func enforcedSums() []report.Claim {
 	var sums []float64
-	for seed := range uint64(5) { // runs differ by about a thousandth
+	for seed := range uint64(5) { // results differ by about 0.1 % between seeds
 		l := newLab(40+seed, 0, 1)
 		l.Run(6 * time.Second)
 		sums = append(sums, l.observe(60*time.Second, func() {
@@ -99,7 +100,7 @@ func enforcedSums() []report.Claim {
 	return all
 }
 
-// observe calls change and samples the sum every 10 ms.
+// observe calls change and samples the sum of all shares every 10 ms, for the duration d.
 func (l *lab) observe(d time.Duration, change func()) (sums []float64) {
 	for end := l.Now + int64(d); l.Now < end; {
 		change()
@@ -119,8 +120,8 @@ func (l *lab) normal() float64 {
 	return sum
 }
 
-// healing measures the time from the end of a partition, during which demand
-// moved, to 99 % of the ideal everywhere.
+// healing measures the time from the end of a partition, during which demand moved, until every
+// node has 99 % of its ideal share.
 func healing() report.Claim {
 	worst := 0.0
 	for seed := range uint64(2) {
@@ -159,7 +160,7 @@ func healOnce(seed uint64, side int, load float64) time.Duration {
 	ideal := l.ideal()
 	d, ok := l.reached(4*time.Second, func() bool {
 		for i, a := range ideal {
-			if l.enforced(i) < a/100*99-allocator.Rate(labBase)*1000 { // a thousandth of a base
+			if l.enforced(i) < a/100*99-allocator.Rate(labBase)*1000 { // the tolerance is 0.1 % of a node's base share
 				return false
 			}
 		}

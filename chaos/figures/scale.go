@@ -27,12 +27,12 @@ const (
 	overhead = 2 + clusterBytes + 29 + 5 + 1 + 13 + nameBytes
 	// udp is the size of the IPv4 and UDP headers, which are reported separately.
 	udp = 28
-	// floods is the number of reactions behind each figure.
+	// floods is the number of demand spikes over which each figure is measured.
 	floods = 6
 )
 
-// sender is a node's outbox that counts bytes. Like the gossip layer, it sends each peer a
-// separate row and sends large packets by stream.
+// sender is a node's outbox that counts bytes. Like the gossip layer, it sends each peer a separate
+// row, and sends large packets over a stream.
 type sender struct {
 	*engine.Host
 	all  []*engine.Host
@@ -79,9 +79,9 @@ func await(w *engine.World, done func() bool) bool {
 	return false
 }
 
-// scale measures whole cores with one budget: a node's bandwidth when quiet and while a
+// scale measures a cluster with one budget: a node's bandwidth under steady low load and while a
 // flood moves from node to node, and the time until the flooded node has 99 % of its new target.
-// Bandwidth is claimed only for a cluster without floods.
+// Only the bandwidth without floods has a documented bound.
 func scale(nodes int, lossPPM int64, floods int) report.Claim {
 	limit := int64(nodes) * 10_000
 	const idle = 1_000_000 // milli-units/s of each class

@@ -17,7 +17,7 @@ func TestRuleMeasureFirst_ANodeThatIsBusyAtItsStartDoesNotTakeItsPeersForFar(t *
 	late.Stop(false)
 	w.Run(second)
 	w.Delay = func(from, to *Node) time.Duration {
-		if to == late { // it reads its first packets late
+		if to == late { // this node is slow to read its first packets
 			return 30 * time.Millisecond
 		}
 		return near(from, to)

@@ -15,21 +15,24 @@ import (
 
 const (
 	faultsFor = 12 * time.Second
-	// healFor covers a dead peer's return, the catching up, and the longest wait of a request.
+	// healFor is long enough for a dead peer to return and catch up, and for the longest wait of a
+	// request.
 	healFor = 5 * time.Second
-	// lostTokensLast is how long tokens that were granted before a loss of memory may still be spent.
+	// lostTokensLast is how long tokens that were granted before a loss of state may still be
+	// spent.
 	lostTokensLast = 3 * time.Second
 )
 
-// Outcome is what one run of the campaign saw.
+// Outcome is the result of one run of the campaign.
 type Outcome struct {
 	Faults    []string
-	Admitted  int  // strict requests that were judged
-	LostState bool // a majority lost its memory, so that the judge began anew
+	Admitted  int  // admissions under strict limits that were checked
+	LostState bool // a majority lost its state, so the checker reset its counts
 	Err       error
 }
 
-// run is one seed: strict and plain keys under load, and random faults of every kind.
+// run is the state of one seed: strict and ordinary keys under load, with random faults of every
+// kind.
 type run struct {
 	*World
 	Outcome
@@ -40,7 +43,7 @@ type run struct {
 	oneWay         map[[2]int]bool
 	loss           float64
 	delay, jitter  time.Duration
-	lostState      []bool // it has been down, and not whole since
+	lostState      []bool // by node: it has been down, and has not caught up since
 	keys           []*key
 	healed         bool
 }
@@ -55,8 +58,8 @@ type admission struct {
 	cost      int64
 }
 
-// Run plays one seed. No strict limit may be exceeded, every request gets one answer, and when the
-// faults are over, a new key of every kind gets its limit.
+// Run simulates one seed. It checks that no strict limit is exceeded, that every request gets
+// exactly one response, and that after the faults a new key of each kind gets its limit.
 func Run(seed uint64) Outcome {
 	r := &run{World: NewWorld(seed, 2+int(seed%5)), oneWay: map[[2]int]bool{}}
 	r.side, r.lostState = make([]int, len(r.Nodes)), make([]bool, len(r.Nodes))
@@ -103,7 +106,8 @@ func (r *run) addKeys() {
 	}
 }
 
-// load sends a key's requests to several nodes at once, since that is when two homes can clash.
+// load sends requests for one key to several nodes at once, because that exposes two nodes that
+// both act as the key's owner.
 func (r *run) load() {
 	if r.healed {
 		return
@@ -115,7 +119,7 @@ func (r *run) load() {
 		n, req, asked := r.Nodes[r.Rand.IntN(len(r.Nodes))], k.Request, r.Now
 		req.Cost = 1 + r.Rand.Int64N(8)/7
 		incarnation, answers := n.Core, 0
-		r.After(4*healFor, func() { // pauses that overlap can last for most of the faults
+		r.After(4*healFor, func() { // overlapping pauses can delay a response for most of the fault phase
 			if answers > 1 || answers == 0 && incarnation != nil && n.Core == incarnation {
 				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d answers", asked, n.Name, answers))
 			}
@@ -123,7 +127,7 @@ func (r *run) load() {
 		n.Request(req, func(v replication.Verdict, _ bool) {
 			switch answers++; {
 			case !v.OK:
-			case r.Rand.IntN(8) == 0: // another limit has refused it
+			case r.Rand.IntN(8) == 0: // refund the request, as if another limit had refused it
 				req.Cost = -req.Cost
 				n.Correct(req, v.Tag)
 			case req.Rule.Strict:
@@ -133,10 +137,11 @@ func (r *run) load() {
 	}
 }
 
-// checkAdmission checks an admission. A fixed window that can end in a run counts until the reset that its
-// requests were told, less the time that the telling may have taken.
+// checkAdmission records an admission and checks the key's total against its limit. If a fixed
+// window can end during the run, an admission counts until the reset time in its response, minus
+// the time that the response may have taken.
 func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replication.Verdict) {
-	if r.LostState && asked <= r.lostStateAt { // its tokens may be among the counts that were lost
+	if r.LostState && asked <= r.lostStateAt { // the request's tokens may be among the counts that were lost
 		return
 	}
 	until := r.Now + k.Rule.Period
@@ -153,7 +158,8 @@ func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replicat
 	}
 }
 
-// trackStateLoss lets the judge forget when so many members have that some majority has no other.
+// trackStateLoss resets the checker's counts when more than half of a roster's members have lost
+// their state, because a majority without any counts then exists.
 func (r *run) trackStateLoss() {
 	for i, n := range r.Nodes {
 		r.lostState[i] = n.Core == nil || r.lostState[i] && !n.Core.Whole()
@@ -225,7 +231,8 @@ func (r *run) restart(n *Node) {
 	}
 }
 
-// changeRoster tells a majority of the roster at once, as the ledger does, and the others late.
+// changeRoster chooses a random new roster. A majority of the old roster receives it immediately,
+// as the ledger guarantees, and the other nodes receive it up to a second later.
 func (r *run) changeRoster() {
 	next := slices.DeleteFunc(slices.Clone(r.Nodes), func(*Node) bool { return r.Rand.IntN(4) == 0 })
 	stay := slices.DeleteFunc(slices.Clone(next), func(n *Node) bool { return !slices.Contains(r.roster, n) })
@@ -256,9 +263,10 @@ func (r *run) heal() {
 	r.World.Run(healFor)
 }
 
-// checkServes sends twice the limit of a new key, one request after the other.
+// checkServes sends twice the limit of a new key, one request at a time, and checks that the limit
+// is admitted.
 func (r *run) checkServes() {
-	if r.LostState { // members may wait for counts that no node has any more, until an operator accepts that
+	if r.LostState { // members may wait for counts that no node has any more, until an operator accepts the loss
 		for _, n := range r.roster {
 			n.With(func(core *replication.Core, now int64) { core.AcceptLoss(now) })
 		}
@@ -282,7 +290,8 @@ func (r *run) checkServes() {
 				return
 			}
 		}
-		// A node that is far from the home lets its first request pass on trust.
+		// A node that is far from the key's owner admits its first request without waiting for the
+		// owner.
 		if far := !strict && 2*r.delay > r.Tuning.Wait; passed < limit || passed > limit && !far {
 			r.Err = errors.Join(r.Err, fmt.Errorf("after the faults, %d passed under %+v, then %+v", passed, req.Rule, refusal))
 		}

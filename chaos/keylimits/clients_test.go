@@ -32,7 +32,7 @@ func (w *World) startAll() {
 	w.Run(4 * second)
 }
 
-// client is one key, and what became of its requests.
+// client sends the requests of one key and records their outcomes.
 type client struct {
 	w                       *World
 	req                     replication.Request
@@ -67,7 +67,7 @@ func (c *client) call(n *Node) {
 	})
 }
 
-// any returns a node that a balancer would use.
+// any returns a random node that a load balancer would use.
 func (w *World) any() *Node {
 	for {
 		if n := w.Nodes[w.Rand.IntN(len(w.Nodes))]; n.Core != nil && (n.Core.Ready() || n.Core.Left()) {
@@ -76,7 +76,7 @@ func (w *World) any() *Node {
 	}
 }
 
-// spread sends n requests to any nodes, evenly over a time that begins now.
+// spread schedules n requests to random nodes, evenly over the given duration from now.
 func (c *client) spread(n int, over time.Duration) {
 	for i := range n {
 		c.w.After(over*time.Duration(i)/time.Duration(n)+time.Duration(c.w.Rand.Int64N(int64(over)/int64(n)+1)), func() { c.call(c.w.any()) })
@@ -90,13 +90,14 @@ func (c *client) want(t *testing.T, passed, refused int) {
 	}
 }
 
-// failChecker fails a test in the words that the runner of mutants reads.
+// failChecker fails the test with a message in the format that chaos/mutants parses as a checker's
+// violation.
 func failChecker(t *testing.T, got, limit int, format string, args ...any) {
 	t.Helper()
 	t.Fatalf(`checker "limit" objects at a peak of %d ppm: %s`, 1e6*got/max(1, limit), fmt.Sprintf(format, args...))
 }
 
-// cut loses the packets between the nodes for which apart says so.
+// cut drops the packets between each pair of nodes for which apart returns true.
 func (w *World) cut(apart func(a, b int) bool) {
 	w.Delay = func(from, to *Node) time.Duration {
 		if apart(from.Index, to.Index) {

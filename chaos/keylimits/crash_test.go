@@ -7,10 +7,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-const lent = 600 // a limit with spare tokens
+const lent = 600 // a limit large enough that the owner lends spare tokens
 
-// busyKeys returns three nodes, and keys that will use their whole limit at any of them, each at its
-// own pace. Requests keep clear of the moment of a crash, where they would be lost with the node.
+// busyKeys returns three nodes, and keys that will use their entire limit at random nodes, each key
+// at its own pace. No request is sent close to the time of the crash, because it would be lost with
+// the node.
 func busyKeys(rule count.Rule, crash time.Duration) (*World, []*client) {
 	w := NewWorld(1, 3)
 	w.Slots = 64
@@ -45,7 +46,8 @@ func (c *client) within(from, to time.Duration) (n int) {
 	return n
 }
 
-// wantLimit checks that no key has been refused, and that none has more left than its gain.
+// wantLimit checks that no key was refused below its limit, and that no key can exceed its limit by
+// more than gain returns for it.
 func wantLimit(t *testing.T, w *World, keys []*client, gain func(*client) int) {
 	t.Helper()
 	for _, c := range keys {
@@ -78,10 +80,12 @@ func TestRuleWriteOff_ACrashCostsABusyKeyNothingAndGivesItOneTickAtMost(t *testi
 	}
 }
 
-// tick is the time between two copies or reports, with the lateness of a node's timer.
+// tick is the interval between two replication updates or usage reports, including the lateness of
+// a node's timer.
 const tick = 150 * time.Millisecond
 
-// borrowers returns keys of which node 1 has borrowed much from node 0, and has just used a part.
+// borrowers returns keys for which node 1 has borrowed many tokens from node 0, and has just spent
+// some of them.
 func borrowers() (*World, []*client) {
 	w := NewWorld(1, 3)
 	w.Slots = 64
@@ -103,7 +107,7 @@ func borrowers() (*World, []*client) {
 	return w, keys
 }
 
-// finish sends the rest of each key's limit to a node.
+// finish sends the remainder of each key's limit to one node.
 func finish(w *World, keys []*client, to *Node) {
 	for _, c := range keys {
 		for range lent - c.passed {
@@ -157,7 +161,7 @@ func TestRuleReturnAgain_TokensInFlightToAnOwnerThatCrashesAreNotLost(t *testing
 	t.Parallel()
 	for crash := 800 * time.Millisecond; crash < 1600*time.Millisecond; crash += 70 * time.Millisecond {
 		w, keys := borrowers()
-		w.Run(crash) // they go back in this time
+		w.Run(crash) // the borrowed tokens are returned during this time
 		w.Nodes[0].Kill()
 		w.Run(3 * second)
 		finish(w, keys, w.Nodes[2])

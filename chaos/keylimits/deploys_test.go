@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// restartUnderLoad stops and starts a node. Each key sends that many requests to the next home, and
-// as many afterwards.
+// restartUnderLoad stops and starts a node. Each key sends the given number of requests while the
+// node is down, and again after it has returned.
 func restartUnderLoad(w *World, n *Node, keys []*client, requests int) {
 	for _, step := range []func(){func() { n.Stop(false) }, n.Start} {
 		step()

@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// callAndSettle sends overlapping requests at their estimate, and then corrects the last one to its true cost.
+// callAndSettle sends overlapping requests at their estimated cost, and then corrects the last one
+// to its true cost.
 func (c *client) callAndSettle(n *Node, requests int, cost int64) {
 	before := c.passed
 	for range requests {
@@ -28,7 +29,8 @@ func TestRuleNoSpareForDebts_CallsFarAboveTheirEstimatesStopAtTheLimit(t *testin
 		{Limit: 5_000_000, Period: month, Estimated: true},
 		{Limit: 5_000_000_000_000, Period: month, Estimated: true},
 		{Limit: 5_000_000_000, Period: time.Hour, Estimated: true},
-		{Limit: 5_000_000, Period: time.Minute}, // only the ask that settles a debt would borrow here
+		// Under this limit, only the request to the owner that settles a debt could borrow tokens.
+		{Limit: 5_000_000, Period: time.Minute},
 	} {
 		w := smallWorld(3)
 		for _, c := range w.clients(16, rule) {
@@ -46,7 +48,7 @@ func TestRuleNoSpareForDebts_NoNodeAdmitsAnEstimateOnceAnotherHasSpentTheMonth(t
 	w := smallWorld(3)
 	c := w.clientOf(w.Nodes[0], count.Rule{Limit: 5_000_000, Period: month, Estimated: true})
 	c.req.Cost = 100
-	c.callAndSettle(w.Nodes[1], 8, c.req.Cost) // with fixed costs, so many at once would borrow
+	c.callAndSettle(w.Nodes[1], 8, c.req.Cost) // with fixed costs, this many concurrent requests would borrow tokens
 	c.callAndSettle(w.Nodes[2], 1, c.req.Rule.Limit)
 	c.expect(t, 5, 0, w.Nodes[1])
 }

@@ -30,7 +30,7 @@ func TestRuleCopyChanges_ACrashFreesNoSpentKeyAndRefusesNoOther(t *testing.T) {
 	}
 }
 
-// useUp checks that each key has just the rest of its limit left.
+// useUp checks that each key can spend exactly the remainder of its limit.
 func useUp(t *testing.T, w *World, keys []*client) {
 	t.Helper()
 	for _, c := range keys {
@@ -56,7 +56,8 @@ func TestRuleHandOver_ADeployUnderLoadLosesNoCount(t *testing.T) {
 			}
 			w.Run(4 * second)
 			keys := append(w.clients(100, perHour(100)), w.clients(20, strictly(perHour(100)))...)
-			// An hour's shards also travel with their rights. Those of shorter periods have only this rule.
+			// Counter shards with a period of an hour are also sent along with the right to
+			// increment them. Shorter periods depend on the handover rule alone, so test those too.
 			short := perHour(100)
 			short.Period /= 2
 			keys = append(keys, w.clients(100, short)...)

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// apart returns running nodes that are too far from each other to wait.
+// apart returns running nodes whose round-trip time is too long for a request to wait for the key's
+// owner.
 func apart(n int) *World {
 	w := NewWorld(1, n)
 	w.Slots, w.Delay = 64, func(_, _ *Node) time.Duration { return 40 * time.Millisecond }
@@ -15,7 +16,7 @@ func apart(n int) *World {
 	return w
 }
 
-// clientOf returns a key with that home.
+// clientOf returns a client whose key is owned by the given node.
 func (w *World) clientOf(owner *Node, r count.Rule) *client {
 	for {
 		if c := w.client(r); owner.Core.HomeOf(c.req.ID) == owner.Name {

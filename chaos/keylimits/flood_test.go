@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Nothing slows this flood down, since the node waits for no home. Its link carries a tenth of it.
+// Nothing slows this flood of new keys down, because the node does not wait for their distant
+// owners. Its link can carry only a tenth of the flood.
 func TestRuleFloodCountsHere_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t *testing.T) {
 	t.Parallel()
 	const invented, limit = 320_000, 100
@@ -27,7 +28,7 @@ func TestRuleFloodCountsHere_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t
 			refused += c.refused
 		}
 		for _, c := range spent {
-			if step >= 150 { // the node remembers no more keys by now
+			if step >= 150 { // by now the node has stopped tracking additional keys
 				c.call(flooded)
 			}
 		}

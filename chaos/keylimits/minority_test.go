@@ -11,7 +11,8 @@ const month = 30 * 24 * time.Hour
 
 func perMonth(n int64) count.Rule { return count.Rule{Limit: n, Period: month} }
 
-// monthlyRules allow 100 units in each way of counting. None renews a unit within a test.
+// monthlyRules returns a limit of 100 units for each counting algorithm. The periods are so long
+// that no unit is replenished during a test.
 func monthlyRules() map[string]count.Rule {
 	return map[string]count.Rule{
 		"window":   perMonth(100),
@@ -21,7 +22,8 @@ func monthlyRules() map[string]count.Rule {
 	}
 }
 
-// smallWorld returns running nodes with few slots, which makes changes of the view cheap.
+// smallWorld returns running nodes with few hash slots, which makes membership changes cheap to
+// simulate.
 func smallWorld(nodes int) *World {
 	w := NewWorld(1, nodes)
 	w.Slots = 32

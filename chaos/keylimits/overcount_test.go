@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// used returns what a node says that the key has used.
+// used returns the key's usage as node n reports it.
 func (c *client) used(n *Node) int {
 	look := client{w: c.w, req: c.req}
 	look.req.Cost = 0
@@ -50,8 +50,8 @@ func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
 		keys[i].callTwice(owner)
 	}
 	w.Run(second)
-	// The owner's answers arrive late. Its acknowledgements of the refunds do not arrive, but its copies
-	// reach the third node.
+	// The owner's responses arrive late. Its acknowledgements of the refunds are lost, but its
+	// replication updates reach the third node.
 	late := true
 	w.Delay = func(from, to *Node) time.Duration {
 		switch {

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Two nodes can disagree on whether they are far apart, and so on how long tokens are kept.
+// Two nodes can disagree on whether they are far apart, and therefore on how long borrowed tokens
+// may be kept.
 func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t *testing.T) {
 	t.Parallel()
 	w := apart(3)
@@ -21,7 +22,7 @@ func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t
 	w.Run(5 * second)
 	finish(w, []*client{c}, owner)
 	w.Run(2 * second)
-	for range 30 { // slowly, so that only one is advanced
+	for range 30 { // send slowly, so that only one request is admitted before the owner responds
 		c.call(holder)
 		w.Run(second / 5)
 	}
@@ -30,7 +31,8 @@ func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t
 	}
 }
 
-// A node that wakes answers asks that were given up, and asks nodes that take it for dead.
+// After a long pause, a node responds to requests that have already timed out, and sends requests
+// to peers that consider it dead.
 func TestALongPauseCountsNoRequestTwice(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int64{20, lent} {

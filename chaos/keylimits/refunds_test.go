@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// callAndRefund sends a request that another limit refuses, so that it gets back what it paid.
+// callAndRefund sends a request and refunds its cost, as if another limit had refused it.
 func (c *client) callAndRefund(n *Node) {
 	n.Request(c.req, func(v replication.Verdict, _ bool) {
 		if !v.OK {
@@ -19,7 +19,7 @@ func (c *client) callAndRefund(n *Node) {
 	})
 }
 
-// ownerAndOther returns the key's home, and another node.
+// ownerAndOther returns the key's owner and one other node.
 func (c *client) ownerAndOther() (owner, other *Node) {
 	for _, n := range c.w.Nodes {
 		if n.Name == n.Core.HomeOf(c.req.ID) {
@@ -31,7 +31,7 @@ func (c *client) ownerAndOther() (owner, other *Node) {
 	return owner, other
 }
 
-// left asks a key's home.
+// left returns the key's remaining units, as its owner reports them.
 func (c *client) left() (rest int64) {
 	owner, _ := c.ownerAndOther()
 	owner.Request(replication.Request{ID: c.req.ID, Rule: c.req.Rule}, func(v replication.Verdict, _ bool) { rest = v.Remaining })

@@ -31,7 +31,7 @@ func (w *World) shards(keys []*client) (mean float64, most int) {
 	return mean, most
 }
 
-// expectCounts checks that each key has used just what was admitted.
+// expectCounts checks that each key's count equals the number of its admitted requests.
 func expectCounts(t *testing.T, w *World, keys []*client) {
 	t.Helper()
 	w.Run(3 * second)
@@ -74,7 +74,9 @@ func TestRulePassRight_DeploysAddNoShardToAQuietKeyAndFewToABusyKey(t *testing.T
 	if _, most := w.shards(quiet); most != 1 {
 		failChecker(t, most, 1, "a quiet key has %d shards", most)
 	}
-	if _, most := w.shards(busy); most > 4 { // a request can still arrive at a node just after it has passed its last right
+	// A request can still arrive at a node just after that node has transferred its last write
+	// right.
+	if _, most := w.shards(busy); most > 4 {
 		failChecker(t, most, 4, "a busy key has %d shards", most)
 	}
 	expectCounts(t, w, slices.Concat(quiet, busy))
@@ -158,8 +160,8 @@ func TestANodeThatCrashesAgainAndAgainLeavesABoundedNumberOfShards(t *testing.T)
 	}
 }
 
-// The figures are in docs/reference/key-counts.md. A day is shortened to the deploy and 70 s, after which
-// nothing changes in an idle cluster.
+// The figures are in docs/reference/key-counts.md. Each simulated day consists of one deploy and 70
+// s, because nothing changes in an idle cluster after that time.
 func TestAMonthOfDeploysLeavesAKeyFewShards(t *testing.T) {
 	t.Parallel()
 	days := 30

@@ -63,7 +63,7 @@ func TestBucketsAndSlidingWindowsKeepTheirBounds(t *testing.T) {
 	for _, c := range []struct {
 		rule        count.Rule
 		span        time.Duration
-		most, least int // in any span; in all
+		most, least int // the maximum in any interval, and the minimum in total
 	}{
 		{count.Rule{Kind: count.Sliding, Limit: 100, Period: 5 * second}, 5 * second, 100, 570},
 		{count.Rule{Kind: count.Sliding, Limit: 5, Period: 5 * second}, 5 * second, 5, 30},
@@ -126,7 +126,7 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		}
 		w.Run(10 * time.Millisecond)
 	}
-	for _, c := range w.clients(4000, perHour(10)) { // as full as the spent ones
+	for _, c := range w.clients(4000, perHour(10)) { // these keys are as close to their limit as the exhausted ones
 		c.req.Cost = 10
 		c.spread(1, second)
 	}
@@ -191,7 +191,7 @@ func TestRuleTokensInTime_ALateResponseAddsNothingToALaterPeriod(t *testing.T) {
 	for _, c := range w.clients(20, rule) {
 		slow := w.Nodes[0]
 		c.call(slow)
-		slow.Pause(800 * time.Millisecond) // with its ask on the way
+		slow.Pause(800 * time.Millisecond) // while its request to the owner is in flight
 		w.Run(1100 * time.Millisecond)
 		c.call(w.Nodes[1])
 		if w.Run(3 * second); c.passed == 0 || c.passed == 2 && c.times[1]-c.times[0] < second {

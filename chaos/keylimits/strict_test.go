@@ -44,7 +44,7 @@ func TestRuleNumberOnce_TwoOwnersGrantOneLimit(t *testing.T) {
 		c.call(w.any())
 	}
 	w.Run(second)
-	w.cut(func(a, b int) bool { return a+b == 1 }) // both still reach the third
+	w.cut(func(a, b int) bool { return a+b == 1 }) // both nodes still reach the third node
 	w.Run(3 * second)
 	rush(w, append(known, fresh...), 0, 1)
 	atMost(t, append(known, fresh...), 5)
@@ -97,11 +97,11 @@ func TestOnePauseDoesNotSlowASlidingWindowForGood(t *testing.T) {
 	w := running(3)
 	c := w.client(count.Rule{Kind: count.Sliding, Strict: true, Limit: 20, Period: second})
 	_, other := c.ownerAndOther()
-	for i := range 450 { // 15 a second
+	for i := range 450 { // 15 requests per second
 		w.After(time.Duration(i)*second/15, func() { c.call(other) })
 	}
 	w.Run(second)
-	other.Pause(800 * time.Millisecond) // with an ask on the way
+	other.Pause(800 * time.Millisecond) // while a request to the owner is in flight
 	w.Run(6 * second)
 	c.refused = 0
 	if w.Run(24 * second); c.refused > 0 {

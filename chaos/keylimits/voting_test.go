@@ -52,7 +52,7 @@ func spendWithoutThird(t *testing.T, w *World, rule count.Rule) []*client {
 	return keys
 }
 
-// loseFirstTwo cuts node 0 off, and restarts node 1 without its memory.
+// loseFirstTwo isolates node 0, and restarts node 1 without its persisted state.
 func loseFirstTwo(w *World) {
 	w.isolate(0)
 	w.Nodes[1].Disk = nil
@@ -253,7 +253,7 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 		}
 		restore := func(core *replication.Core, now int64) { core.Restore(now, saved) }
 		c.call(owner)
-		w.Run(300 * time.Microsecond) // the votes are on their way back
+		w.Run(300 * time.Microsecond) // the voters' responses are now in flight
 		for _, n := range w.Nodes {
 			n.With(restore)
 		}

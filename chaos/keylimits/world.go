@@ -1,14 +1,15 @@
-// Package keylimits is the fault campaign against key limits, and their stories. Both run the real core
-// on package keynet.
+// Package keylimits tests per-key limits under faults. It has a randomized campaign (campaign.go)
+// and scripted scenarios (the test files). Both run the real replication core on the simulated
+// network of package keynet.
 package keylimits
 
 import "github.com/subak-io/subak/internal/sim/keynet"
 
-// World is a simulated cluster, to which the stories add their clients.
+// World is a simulated cluster, to which the tests add their clients.
 type World struct{ *keynet.World }
 
-// Node is one of its machines.
+// Node is one machine of a World.
 type Node = keynet.Node
 
-// NewWorld returns n machines that are down.
+// NewWorld returns a cluster of n machines that have not been started.
 func NewWorld(seed uint64, n int) *World { return &World{keynet.NewWorld(seed, n)} }

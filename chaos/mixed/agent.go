@@ -10,10 +10,12 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// agentHost is a process as its agent sees it. It implements [lineage.Process].
+// agentHost is the interface of a simulated process to its lineage agent. It implements
+// [lineage.Process].
 type agentHost struct{ p *process }
 
-// open gives a new process its core, if it has an epoch, and then its agent.
+// open creates the core of a new process, if the process has a config epoch, and then its lineage
+// agent.
 func (p *process) open() {
 	w, dir := p.w, ledger.NewDirectory()
 	switch {
@@ -33,7 +35,7 @@ func (p *process) open() {
 	}, agentHost{p})
 }
 
-// names returns those of the replicas.
+// names returns the names of the replicas.
 func (w *world) names() (names []string) {
 	for _, m := range w.replicas {
 		names = append(names, m.Name)
@@ -53,7 +55,7 @@ func (p *process) file() *epoch.Document {
 	return p.document
 }
 
-// turnAgent tells the agent the news.
+// turnAgent runs one step of the lineage agent, with the process's current view of its peers.
 func (p *process) turnAgent() {
 	w := p.w
 	env := lineage.Environment{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
@@ -112,7 +114,8 @@ func (s agentHost) Begin(_ int64, start lineage.Start) error {
 	return nil
 }
 
-// founded notes how a lineage came about, which decides what the checks allow it.
+// founded records how the lineage t was founded, which determines the exceptions that the checks
+// grant it.
 func (p *process) founded(t *lineageState) {
 	w := p.w
 	byGroup, since := p.agent.Status(p.Reading()).Pledged, p.born
@@ -137,7 +140,8 @@ func (p *process) founded(t *lineageState) {
 	w.logf("%s founds %v: by a group %v, must count %v as spent", p.Name, t, byGroup, t.spent)
 }
 
-// Send carries a greeting as the engine carries rows, but also to a process without a core.
+// Send delivers a lineage greeting with the same delay and loss as gossip rows. Unlike a row, a
+// greeting also reaches a process that has no core.
 func (s agentHost) Send(peer string, packet []byte) {
 	p, w := s.p, s.p.w
 	for q := range p.peers {

@@ -2,18 +2,20 @@ package mixed
 
 import "github.com/subak-io/subak/internal/sim/engine"
 
-// A lineage must never admit more than an allowance. The docs excuse counts that all their
-// holders have lost, so the check follows what each process, disk and record must know. When a
-// majority loses its memory, or a new lineage begins, it forgets only what no survivor knows.
+// A lineage must never admit more than an allowance. The documented exception is counts that all
+// their holders have lost, so the checker tracks the minimum count that each process, disk and
+// witness record must hold. When a majority loses its state, or a new lineage begins, the checker
+// discards only the counts that no survivor holds.
 
-// count is the allowances of a lineage.
+// count is the checker's record of a lineage's allowances.
 type count struct {
-	amount  [budgets]int64 // the greatest that was ever in force; 0 for none
+	amount  [budgets]int64 // the largest allowance that was ever in force; 0 for none
 	spent   [budgets]int64
-	history [][budgets]int64 // of spent, for each of the last beats
+	history [][budgets]int64 // the values of spent at the most recent beats
 }
 
-// knownSpend is what a holder of counts knows to be spent, at least.
+// knownSpend is a lower bound on the spent units that a process, disk or witness record must have
+// recorded.
 type knownSpend struct {
 	lineage *lineageState
 	spent   [budgets]int64
@@ -27,7 +29,8 @@ func lesser(a, b [budgets]int64) [budgets]int64 {
 	return [budgets]int64{min(a[api], b[api]), min(a[acme], b[acme])}
 }
 
-// charge counts admitted units, if the process has paid them from an allowance.
+// charge adds admitted units to the checker's count if budget b has an allowance, and reports a
+// violation if the allowance is exceeded.
 func (p *process) charge(b int, units int64) {
 	w, t := p.w, p.lineage
 	if t.amount[b] == 0 || units == 0 {
@@ -40,7 +43,8 @@ func (p *process) charge(b int, units int64) {
 	}
 }
 
-// lag is the time in which a claim reaches all nodes on a faultless network.
+// lag returns the time in which a node's claim on an allowance reaches all nodes on a healthy
+// network.
 func (w *world) lag() int64 { return int64(w.plan.term) }
 
 func (w *world) followCounts() {
@@ -71,7 +75,8 @@ func (w *world) followCounts() {
 	}
 }
 
-// currentKnownSpend returns the memory of the machine's process, or else of its disk.
+// currentKnownSpend returns the knownSpend of the machine's process or, if no process runs, of its
+// disk.
 func (m *machine) currentKnownSpend() *knownSpend {
 	if m.process != nil {
 		return &m.process.knownSpend
@@ -79,7 +84,8 @@ func (m *machine) currentKnownSpend() *knownSpend {
 	return &m.saved
 }
 
-// excuseLostCounts lowers a lineage's count while a majority of its roster has lost its memory.
+// excuseLostCounts lowers the checker's count for a lineage to the survivors' count, while a
+// majority of the roster has lost its state.
 func (w *world) excuseLostCounts(t *lineageState) {
 	roster, lost := t.inForce().Nodes, 0
 	var known [budgets]int64
@@ -88,7 +94,7 @@ func (w *world) excuseLostCounts(t *lineageState) {
 		case !engine.InRoster(t.inForce(), m.Name):
 		case knownSpend.lineage == t:
 			known = greater(known, knownSpend.spent)
-		case m.process == nil || m.hadCounts == t: // not a newcomer, which has lost nothing
+		case m.process == nil || m.hadCounts == t: // a new member does not count, because it had no state to lose
 			lost++
 		}
 	}
@@ -105,7 +111,8 @@ func (w *world) excuseLostCounts(t *lineageState) {
 	}
 }
 
-// groupKnownSpend returns what a lineage must know that p founds with its group.
+// groupKnownSpend returns the minimum spent units that a new lineage must inherit if p founds it
+// with its group.
 func (p *process) groupKnownSpend() [budgets]int64 {
 	known := greater(p.knownSpend.spent, p.w.store.knownSpend.spent)
 	for q := range p.peers {
@@ -116,8 +123,8 @@ func (p *process) groupKnownSpend() [budgets]int64 {
 	return known
 }
 
-// countExcess notes whether the run spent an allowance, and whether a proxy exceeded it. Package
-// nodes checks the sum over several lineages.
+// countExcess records whether the run exhausted an allowance, and whether a proxy exceeded it.
+// Package nodes checks the total over several lineages.
 func (w *world) countExcess() {
 	for b := range budgets {
 		var amount int64

@@ -1,16 +1,18 @@
-// Package mixed is the campaign in which features meet (docs/internals/campaign.md). A seed draws a
-// cluster's features and some faults. Real cores and real lineage agents then run on
-// package engine, and three things are checked: the sum, the allowances, and that service
-// returns.
+// Package mixed is the fault campaign that tests features in combination
+// (docs/internals/campaign.md). A seed selects a cluster's features and some faults. Real cores and
+// real lineage agents then run on package engine. The checks verify that the shares stay within the
+// limit, that allowances are not overspent, and that service returns after the faults.
 //
-//	runner.go, plan.go, feature.go            a run, what it draws, and which pairs met
-//	faults.go, orchestrator.go, operator.go   what happens to the cluster
+//	runner.go, plan.go, feature.go            a run, its random setup, and coverage of feature pairs
+//	faults.go, orchestrator.go, operator.go   the faults and operations that affect the cluster
 //	process.go, agent.go, gossip.go           models of packages node and gossip
 //	witness.go, traffic.go                    models of the API server, clients and proxies
 //	sum.go, allowance.go, service.go          the checks
 //
-// The released version's code cannot run here. A released process is today's core without an
-// agent, so it neither greets, yields nor regroups.
+// The code of the released version cannot run here. A released process is modeled as the current
+// core without a lineage agent, so it sends no greetings, never yields to another lineage and never
+// regroups.
 //
-// Times are ns of true time. A world belongs to one goroutine, and a seed always gives the same run.
+// Times are in nanoseconds of simulated time. A world is used by one goroutine, and a seed always
+// produces the same run.
 package mixed

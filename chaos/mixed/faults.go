@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// disturb begins one fault or one act of the operator. Most end by themselves, a span later.
+// disturb starts one random fault or operator action. Most of them end by themselves after a random
+// time.
 func (w *world) disturb() {
 	for _, p := range w.running {
 		p.traffic.light = w.rand.Chance(35)
@@ -48,14 +49,15 @@ func (w *world) disturb() {
 	}
 }
 
-// span is a moment, or about a term, or about remove_after, or long enough to regroup.
+// span returns a random fault duration: very short, about one loan term, about remove_after, or
+// long enough for the nodes to regroup.
 func (w *world) span() time.Duration {
 	t := w.plan.timing
 	part := time.Duration(w.rand.Int64N(int64(2 * t.term)))
 	return sim.Pick(&w.rand, part/4, part, part, t.removeAfter-t.term+part, t.removeAfter+t.term+part)
 }
 
-// later runs do after a span, unless the faults are over by then.
+// later runs do after a random span, unless the fault phase has ended by then.
 func (w *world) later(do func()) {
 	w.after(w.span(), func() {
 		if !w.healing {
@@ -77,7 +79,7 @@ func (w *world) crashAndRevive(victims []*process) {
 	w.later(w.reviveAll)
 }
 
-// split cuts some machines off from the others. It lasts for two spans.
+// split partitions the given processes from the others, for two random spans.
 func (w *world) split(side []*process) {
 	w.faults.side, w.faults.hidesStore = 0, w.rand.Chance(50)
 	var names []string
@@ -139,7 +141,8 @@ func (w *world) fillDisk(m *machine) {
 	})
 }
 
-// disturbFounding is the faults of the plan's way to found a lineage.
+// disturbFounding injects a fault that is specific to the way in which this run founds a new
+// lineage.
 func (w *world) disturbFounding() {
 	switch founder := w.founder.process; {
 	case w.plan.policy == witness:
@@ -162,8 +165,8 @@ func (w *world) disturbFounding() {
 	}
 }
 
-// loseMachines has the operator start a new cluster in the belief that all machines but the
-// founder's are gone. Those with a disk then boot again.
+// loseMachines simulates an operator who starts a new cluster, assuming that all machines except
+// the founder's are gone. The machines that have a disk then boot again.
 func (w *world) loseMachines() {
 	if len(w.replicas) > w.plan.nodes {
 		return
@@ -199,8 +202,8 @@ func (w *world) endFaults() {
 	}
 }
 
-// makeRivals cuts the founder off until it has a lineage of its own, if the plan allows that. The
-// faults that follow then meet a merge, which they rarely would by chance.
+// makeRivals isolates the founder until it has founded a second lineage, if the plan allows that.
+// The subsequent faults then overlap with a merge of lineages, which would rarely happen by chance.
 func (w *world) makeRivals() {
 	if !w.plan.keepsFlags {
 		return

@@ -5,30 +5,30 @@ import (
 	"slices"
 )
 
-// feature is something that can be in effect at an instant of a run.
+// feature is a setting, fault or state that can be in effect at some time during a run.
 type feature uint8
 
 // Each comment says when the feature counts as in effect.
 const (
-	list       feature = iota // a process of a listed roster runs
-	auto                      // likewise with nodes: auto
-	refuse                    // under refuse, half of a roster is out of a process's reach
-	regroup                   // a lineage runs that a group founded by itself
+	list       feature = iota // a process runs with a fixed list of nodes
+	auto                      // a process runs with nodes: auto
+	refuse                    // the policy is refuse, and a process cannot reach half of its roster
+	regroup                   // a lineage runs that a group of nodes founded without a witness
 	witness                   // a lineage runs that a group founded through the witness
 	allDisks                  // a process runs, and all machines have disks
-	noDisks                   // likewise
-	someDisks                 // likewise
+	noDisks                   // a process runs, and no machine has a disk
+	someDisks                 // a process runs, and some machines have disks
 	lostDisk                  // a process whose disk was lost does not serve yet
 	keptFlags                 // a restarted founder looks for a cluster, or a lineage runs that it founded
-	refounded                 // a lineage runs whose first start was repeated
+	refounded                 // a lineage runs that the operator created by repeating the first start
 	merge                     // a process has given up its lineage, and does not serve yet
-	takeover                  // a node uses part of an absent node's base
+	takeover                  // a node uses part of an absent node's base share
 	allowances                // a request is paid from an allowance
 	namedLimit                // a request is admitted under a tenant's limit
-	canary                    // a canary works under the epoch on trial
+	canary                    // a canary node runs the configuration that is on trial
 	quota                     // a proxy has a quota
 	fullDisk                  // a save fails
-	versions                  // released and new processes run
+	versions                  // processes of both the released and the current version run
 	crash                     // within remove_after of a crash
 	stop                      // a process is stopping as planned
 	rolling                   // a rolling deploy is under way
@@ -67,13 +67,14 @@ func canMeet(a, b feature) bool {
 		{allDisks, noDisks, someDisks},
 		{noDisks, lostDisk},
 		{noDisks, fullDisk},
-		// Only nodes: auto has a founder, and a witness takes the founder's place.
+		// Only nodes: auto has a founder, and a witness replaces the founder.
 		{list, keptFlags},
 		{witness, keptFlags},
-		// Neither a list nor a witness lets two lineages run.
+		// Two lineages cannot run at once with a fixed node list or with a witness.
 		{list, merge},
 		{witness, merge},
-		// A first start is repeated only where no group can found a lineage.
+		// The operator repeats a first start only if the nodes cannot found a lineage by
+		// themselves.
 		{refounded, regroup, witness},
 		// The released version refuses a file with without_majority.
 		{versions, regroup, witness},
@@ -85,7 +86,7 @@ func canMeet(a, b feature) bool {
 	return true
 }
 
-// pairCoverage records, for each feature, all that were in effect together with it.
+// pairCoverage records, for each feature, the features that were in effect at the same time.
 type pairCoverage [features]set
 
 func (m *pairCoverage) note(now set) {

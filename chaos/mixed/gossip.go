@@ -8,30 +8,30 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// This file stands in for package gossip. A process sends only to peers that it has met. It
-// meets them by calling its seeds and the members that it has lost, at gossip's pace, and
-// loses them soon after they fall silent.
+// This file models package gossip. A process sends only to peers that it has discovered. It
+// discovers peers by contacting its seeds and its lost members, at the same intervals as the real
+// gossip layer, and drops a peer soon after that peer becomes unreachable.
 
 const (
 	callEvery  = int64(7500 * time.Millisecond)
-	eagerEvery = int64(1500 * time.Millisecond) // at first, while a process is alone, and while a seed is missing
+	eagerEvery = int64(1500 * time.Millisecond) // applies at start-up, while a process has no peers, and while a seed is missing
 	eagerCalls = 5
 	pullCalls  = 4 // memberlist exchanges its list with some member every 30 s
 	deadAfter  = int64(4 * time.Second)
 )
 
-// link is the state of two processes' acquaintance. Both share it.
+// link is the gossip connection state of two processes, which both share.
 type link struct {
-	met, lost   bool  // they are members to each other; they once were
-	reachableAt int64 // when they last could reach each other
-	clearFrom   int64 // since when both have run, on a faultless network
+	met, lost   bool  // met: each is in the other's member list; lost: each was in it earlier
+	reachableAt int64 // the last time at which they could reach each other
+	clearFrom   int64 // the time since which both have been running on a healthy network
 }
 
 // faults is the state of the network.
 type faults struct {
 	losesGreeting func(to *machine, packet []byte) bool // may be nil
 	side          set64                                 // the machines on one side of a partition
-	hidesStore    bool                                  // and they cannot reach the witness
+	hidesStore    bool                                  // the machines in side also cannot reach the witness
 	deaf          *machine
 }
 
@@ -46,7 +46,7 @@ func (w *world) reaches(p, q *process) bool {
 	return p.Paused == 0 && q.Paused == 0 && !w.faults.cut(p.ID, q.ID) && !w.faults.cut(q.ID, p.ID)
 }
 
-// watchLinks ends the acquaintance of processes that have not reached each other for a while.
+// watchLinks disconnects processes that have not reached each other for deadAfter.
 func (w *world) watchLinks() {
 	for i, p := range w.running {
 		for _, q := range w.running[:i] {
@@ -72,7 +72,7 @@ func (p *process) link(q *process) *link {
 	return &p.links[q.serial]
 }
 
-// peers yields the running processes that p has met.
+// peers yields the running processes in p's gossip member list.
 func (p *process) peers(yield func(*process) bool) {
 	for _, q := range p.w.running {
 		if q != p && p.link(q).met && !yield(q) {
@@ -81,7 +81,7 @@ func (p *process) peers(yield func(*process) bool) {
 	}
 }
 
-// call contacts the seeds and the lost members, if that is due.
+// call contacts the seeds and the lost members, if the next attempt is due.
 func (p *process) call() {
 	w := p.w
 	if w.Now < p.callAt || p.stopping != nil {
@@ -112,7 +112,7 @@ func (p *process) call() {
 
 func (w *world) isSeed(m *machine) bool { return !w.plan.oneSeed || m == w.founder }
 
-// meet introduces the members of p and those of q to each other.
+// meet merges the gossip member lists of p and q.
 func (p *process) meet(q *process) {
 	all := slices.AppendSeq(slices.AppendSeq([]*process{p, q}, p.peers), q.peers)
 	for i, a := range all {

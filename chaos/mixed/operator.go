@@ -22,7 +22,8 @@ func (w *world) open() {
 	}
 }
 
-// firstStart starts a new cluster as the docs say for the plan's modes.
+// firstStart starts a new cluster with the flags that the manual prescribes for the plan's
+// settings.
 func (w *world) firstStart(repeats bool) {
 	for _, m := range w.replicas {
 		m.start(flags{bootstrap: w.plan.policy == refuse && (!w.plan.auto || m == w.founder) || w.keepsFlags(m), repeats: repeats})
@@ -45,7 +46,7 @@ func (w *world) repeatFirstStart() {
 		m.emptyDisk()
 		m.released = false
 	}
-	if !w.plan.auto { // the new lineage may have the root of an old one
+	if !w.plan.auto { // the new lineage may have the same root hash as an old one
 		for _, t := range w.lineages {
 			t.root = 0
 		}
@@ -75,7 +76,7 @@ func (p *process) apply(s settings, canary string) bool {
 	return err == nil
 }
 
-// edited returns the file with another limit.
+// edited returns the current settings with a new random limit.
 func (w *world) edited() settings {
 	s := w.file
 	s.limit = limit / 4 * (2 + w.rand.Int64N(3))
@@ -88,8 +89,8 @@ func (w *world) change() {
 	}
 }
 
-// try begins a trial that raises the allowances, or gives the tenant its first limit. The operator
-// may never come back to it.
+// try starts a canary trial that raises the allowances, or gives the tenant its first limit. In
+// some runs the operator never ends the trial.
 func (w *world) try() {
 	p, canary, s := w.anyReady(), w.anyReady(), w.edited()
 	s.named = s.named || w.rand.Chance(30)
@@ -123,7 +124,7 @@ func (p *process) endTrial(promote bool) bool {
 	return err == nil
 }
 
-// forget does what the status asks for, if it asks for subak forget.
+// forget runs subak forget if the status of any node asks for it, and reports whether one did.
 func (w *world) forget() (asked bool) {
 	for _, p := range w.running {
 		if !p.Up {
@@ -143,7 +144,8 @@ func (w *world) forget() (asked bool) {
 	return false
 }
 
-// upgradeRivals upgrades the released processes, if one of them meets another lineage.
+// upgradeRivals upgrades all processes of the released version, if one of them runs beside another
+// lineage.
 func (w *world) upgradeRivals() bool {
 	if !slices.ContainsFunc(w.running, func(p *process) bool {
 		return p.released && p.Up && slices.ContainsFunc(w.running, func(q *process) bool { return q.Up && q.lineage != p.lineage })

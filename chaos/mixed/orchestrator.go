@@ -18,12 +18,14 @@ func (w *world) revive(i int) {
 
 func (w *world) restart(m *machine) *process { return m.start(flags{bootstrap: w.keepsFlags(m)}) }
 
-// getsNewName reports whether the machine's successor gets a new name, as in a Deployment.
+// getsNewName reports whether the machine's replacement gets a new name, as in a Kubernetes
+// Deployment.
 func (w *world) getsNewName(m *machine) bool {
 	return w.plan.auto && !m.Durable && m != w.founder && len(w.machines) < machinesMax
 }
 
-// machinesMax is what a set64 holds, less the machines that a fault may add regardless.
+// machinesMax is the capacity of a set64, minus a reserve for the machines that a fault may add
+// without checking this limit.
 const machinesMax = 48
 
 func (w *world) replace(i int) *machine {
@@ -35,9 +37,9 @@ func (w *world) replace(i int) *machine {
 // deploy is a rolling deploy. It replaces one replica at a time, and halts at one that does not get ready.
 type deploy struct {
 	next     int
-	released bool     // the version that it installs
-	old      *process // which is to end
-	fresh    *process // which is to get ready
+	released bool     // whether the deploy installs the released version
+	old      *process // the process that is being stopped
+	fresh    *process // the process that must become ready
 }
 
 func (w *world) roll(released bool) {
@@ -59,14 +61,14 @@ func (w *world) advance(d *deploy) {
 		w.deploy = nil
 	default:
 		m := w.replicas[d.next]
-		if d.old, d.fresh = m.process, nil; d.old != nil && w.getsNewName(m) { // the new one comes first
+		if d.old, d.fresh = m.process, nil; d.old != nil && w.getsNewName(m) { // start the replacement before stopping the old process
 			d.fresh = w.install(w.replace(d.next), d.released)
 		}
 		d.next++
 	}
 }
 
-// install starts a version on a machine.
+// install starts the released or the current version on a machine.
 func (w *world) install(m *machine, released bool) *process {
 	m.released = released
 	return w.restart(m)
@@ -93,8 +95,8 @@ func (w *world) reviveAll() {
 	}
 }
 
-// reconcile is the orchestrator and the operator once the faults are over: each replica gets a process,
-// others are stopped, and trials are abandoned.
+// reconcile acts as the orchestrator and the operator after the faults have ended: it starts a
+// process for each replica, stops all other processes, and abandons canary trials.
 func (w *world) reconcile() {
 	w.reviveAll()
 	for _, p := range w.running {
@@ -102,7 +104,7 @@ func (w *world) reconcile() {
 			p.stop(nil)
 		}
 	}
-	for _, p := range w.running { // the admin port answers whether or not the node is ready
+	for _, p := range w.running { // the admin port responds even if the node is not ready
 		if p.Up && p.Ledger.Usable() && p.endTrial(false) {
 			return
 		}

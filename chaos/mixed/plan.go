@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// plan is what a run's operator has set up before any fault.
+// plan is the cluster setup of a run, before any fault.
 type plan struct {
 	timing
 	nodes  int
@@ -27,32 +27,33 @@ type plan struct {
 
 	takeoverPPM int64          // 0 for none
 	amounts     [budgets]int64 // of the allowances; 0 for none
-	named       bool           // the tenant has a limit from the start
+	named       bool           // the named tenant has a limit from the start
 	quotas      bool
 	drift       bool // clocks are off by as much as the protocol allows
 }
 
-// timing is the settings that set the pace of a cluster.
+// timing holds a cluster's time settings.
 type timing struct{ tick, term, removeAfter time.Duration }
 
-// coarse has the fewest ticks in a term and in remove_after that a file may have, because
-// a run costs by its ticks.
+// coarse returns the timing with the fewest ticks per term and per remove_after that a valid
+// configuration allows, because the cost of a run is proportional to its ticks.
 func coarse() timing { return timing{time.Second, 4 * time.Second, 12 * time.Second} }
 
-// usual is the product's defaults.
+// usual returns the product's default timing.
 func usual() timing { return timing{200 * time.Millisecond, 3 * time.Second, 10 * time.Second} }
 
 // The budgets of a run, as indexes of the checks' arrays.
 const (
-	api  = iota // what all requests are charged to
+	api  = iota // the budget to which all requests are charged
 	acme        // the limit of the named tenant
 	budgets
 )
 
 const (
-	limit = 600 // of api, units/s
-	cost  = 20  // of a request
-	// ample is an allowance that no run can spend, not even by crashes.
+	limit = 600 // the limit of the budget api, in units/s
+	cost  = 20  // units per request
+	// ample is an allowance so large that no run can exhaust it, even with the units lost in
+	// crashes.
 	ample = 1_000_000_000_000
 )
 
@@ -72,7 +73,7 @@ func draw(r *sim.Rand) plan {
 	if p.policy == refuse && r.Chance(40) {
 		p.released, p.fresh = true, false
 	}
-	// A tight allowance is spent during the run, so that a forgotten count shows as an excess.
+	// A tight allowance is exhausted during the run, so that a lost count shows up as overspending.
 	tight := func(rate int64) int64 { return rate * (5 + r.Int64N(40)) }
 	p.amounts[api] = sim.Pick(r, 0, 0, ample, tight(limit))
 	if p.named {

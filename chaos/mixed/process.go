@@ -15,53 +15,54 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// machine is what outlasts a process: its name, its clock, its disk and its proxy.
+// machine holds the state that outlives a process: the name, the clock, the disk and the proxy.
 type machine struct {
 	*engine.Host
 	w       *world
 	process *process // nil while none runs
 
-	counts    *allowance.Stored // on the disk, beside Host.Disk
-	saved     knownSpend        // what counts must cover
-	hadCounts *lineageState     // the last lineage in which a process was ready here
-	diskLost  bool              // and no process has served since
+	counts    *allowance.Stored // the allowance counts on the disk, stored beside Host.Disk
+	saved     knownSpend        // the minimum that counts must contain
+	hadCounts *lineageState     // the last lineage in which a process on this machine was ready
+	diskLost  bool              // the disk was lost, and no process has served since
 	released  bool              // the released version is installed
 	proxy     proxy
-	cores     uint64 // begun so far
+	cores     uint64 // number of cores started so far
 }
 
-// process stands in for package node. Host.Up says that it has a core, and so an epoch.
+// process models package node. Host.Up is true while the process has a core, and therefore a config
+// epoch.
 type process struct {
 	*machine
-	swapped       bool // its last swap at the witness took effect
-	frontendsOpen bool // the agent has seen the core from the disk, so requests can come
+	swapped       bool // its last compare-and-swap at the witness took effect
+	frontendsOpen bool // the agent has inspected the core loaded from disk, so requests may arrive
 	serial        int
 	born          int64
 	flags
 	agent    *lineage.Agent // nil in the released version
 	logged   lineage.Status
-	document *epoch.Document // its file
+	document *epoch.Document // the content of its configuration file
 
 	links  []link // to the processes that were started before, by serial
 	callAt int64
 	calls  int
-	knew   set64 // the machines on which it has met a process
+	knew   set64 // the machines on which it has discovered a process
 
 	lineage  *lineageState // nil while it has no epoch
-	foundAt  int64         // since when it knows a peer with an epoch; 0 for not now
-	yielded  bool          // it gave up a lineage, and has not served since
+	foundAt  int64         // when it found a peer that has an epoch; 0 while it has none
+	yielded  bool          // it left its lineage for another one, and has not served since
 	stopping *departure
 
-	shares     [budgets]allocator.Rate // after the last turn
+	shares     [budgets]allocator.Rate // the shares after the last iteration of the control loop
 	knownSpend knownSpend
 	traffic    traffic
 }
 
-// flags is how a process was started.
+// flags describes how a process was started.
 type flags struct {
 	bootstrap bool
-	existing  bool // in a cluster that was there before the run
-	repeats   bool // as part of a repeated first start
+	existing  bool // it belongs to a cluster that existed before the run
+	repeats   bool // it is part of a repeated first start
 }
 
 // start begins a process, under the epoch on the disk if there is one.
@@ -84,14 +85,14 @@ func (m *machine) start(f flags) *process {
 	return p
 }
 
-// begin gives the process a core.
+// begin creates the process's core.
 func (p *process) begin(s lineage.Start) {
 	w := p.w
 	p.lineage, p.proxy.profile = w.lineageOf(s.Record), nil
 	p.cores++
 	p.Configure = func(c *core.Config) {
 		c.Stored, c.File.Sizes, c.Usage.Inherited = s.Stored, epoch.Sizes{"api": {Largest: cost}}, s.Inherited
-		if !p.released { // so that it adds its sizes to an epoch that has none
+		if !p.released { // this makes the core add its bucket sizes to an epoch that has none
 			c.File.Content = must(epoch.ContentOf(p.file()))
 		}
 		c.Inc = must(c.NewIncarnation(max(s.Above, c.Inc)))
@@ -117,7 +118,8 @@ func (p *process) saveCounts(s allowance.Stored) error {
 	return nil
 }
 
-// step is one round of the shell.
+// step runs one iteration of the simulated process: gossip discovery, the lineage agent, and
+// requests.
 func (p *process) step() {
 	p.call()
 	if p.lineage == nil {
@@ -133,8 +135,8 @@ func (p *process) step() {
 	}
 }
 
-// join asks a peer for the epoch in force. A released process waits while its peers are of
-// several lineages.
+// join requests the active config epoch from a peer. A process of the released version waits while
+// its peers belong to different lineages.
 func (p *process) join() {
 	var asked []*process
 	for q := range p.peers {
@@ -146,7 +148,7 @@ func (p *process) join() {
 		p.foundAt = 0
 		return
 	}
-	if p.foundAt == 0 { // the answer takes a beat
+	if p.foundAt == 0 { // the response takes one beat
 		p.foundAt = p.w.Now
 		return
 	}
@@ -166,7 +168,7 @@ func (p *process) join() {
 	}
 }
 
-// must is for errors that only a fault of the campaign itself can cause.
+// must panics on an error. It is for errors that only a bug in the campaign itself can cause.
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
@@ -179,7 +181,7 @@ func (p *process) isCanary() bool {
 	return p.Up && p.Core.Active() != p.Core.Epoch().ID && p.Core.Progress(p.Reading()).Canary == p.Name
 }
 
-// command runs f on the core, as the loop does for an operator.
+// command runs f on the core, as the control loop does for an operator's command.
 func (p *process) command(f func(now int64)) {
 	f(p.Reading())
 	p.Turn(p.Reading(), true)
@@ -192,7 +194,8 @@ type departure struct {
 	then   func() // may be nil
 }
 
-// countsMax is how long a process that has left the roster waits for the handover of its counts.
+// countsMax is the maximum time that a process waits, after it has left the roster, for the
+// handover of its allowance counts.
 const countsMax = 5 // ticks
 
 // stop ends the process as SIGTERM does, and then calls then.
@@ -204,7 +207,8 @@ func (p *process) stop(then func()) {
 	p.stopping, p.traffic.readyFrom = &departure{from: p.w.Now, then: then}, 0
 }
 
-// depart ends the process once its peers no longer need it, or when its patience is over.
+// depart ends a stopping process once its peers no longer need it, or when its shutdown timeouts
+// have expired.
 func (p *process) depart() {
 	if p.Up {
 		if p.needed() {
@@ -220,7 +224,7 @@ func (p *process) depart() {
 	p.end()
 }
 
-// needed takes the steps of a planned stop that are due, and reports whether any is left.
+// needed performs the steps of a graceful stop that are due, and reports whether any steps remain.
 func (p *process) needed() bool {
 	w, d, now := p.w, p.stopping, p.Reading()
 	t, waited := w.plan.timing, time.Duration(w.Now-d.from)
@@ -276,7 +280,7 @@ func (m *machine) loseDisk() {
 
 func (m *machine) emptyDisk() { m.Disk, m.counts, m.saved = nil, nil, knownSpend{} }
 
-// ready is what /readyz says.
+// ready returns the result of /readyz.
 func (p *process) ready() bool {
 	return p.Up && p.Core.Obstacle(p.Reading()) == core.NoObstacle
 }

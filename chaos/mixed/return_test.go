@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/core/membership"
 )
 
-// Accidents after which service must return without an operator.
+// These tests cover failures after which service must return without an operator.
 
 func withDisks(p *plan) { p.disks = allDisks }
 
@@ -31,7 +31,7 @@ func TestOfTwoLineagesWithoutAMajorityOnlyOneServes(t *testing.T) {
 }
 
 func TestTheLastMemberPersistsThatTheOtherHasLeft(t *testing.T) {
-	unsaved := 0 // runs in which no row, and so no save, came with the activation
+	unsaved := 0 // counts runs in which no gossip row, and therefore no save, accompanied the activation
 	for run := range 20 {
 		s := startScenario(t, 2, refuse, func(p *plan) { p.disks, p.amounts[api] = allDisks, 10*limit })
 		last, other := s.running[run%2], s.running[1-run%2]

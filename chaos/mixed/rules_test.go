@@ -7,15 +7,16 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// chaos/mutants runs these tests with their rule switched off. A checker must then object;
-// a missed expectation does not count.
+// chaos/mutants runs each of these tests with its protocol rule disabled. A safety checker must
+// then report a violation; an ordinary test failure does not count as catching the mutant.
 
 type scenario struct {
 	*world
 	t *testing.T
 }
 
-// startScenario starts a cluster, by default one of nodes: auto without disks, and waits until it serves.
+// startScenario starts a cluster, by default with nodes: auto and without disks, and waits until it
+// serves.
 func startScenario(t *testing.T, nodes int, policy feature, amend func(*plan)) scenario {
 	t.Helper()
 	p := plan{timing: coarse(), nodes: nodes, auto: true, policy: policy, disks: noDisks, fresh: policy == witness}
@@ -43,7 +44,8 @@ func (s scenario) expect(what string, done func() bool) {
 	}
 }
 
-// endsWith runs for a minute and heals. That many lineages must have been founded.
+// endsWith runs for a minute, ends all faults, and checks that the given number of lineages were
+// founded.
 func (s scenario) endsWith(lineages int) {
 	s.t.Helper()
 	if s.Run(time.Minute); s.Violation == nil {
@@ -62,7 +64,8 @@ func (s scenario) cutOff(machines ...*machine) {
 
 func (s scenario) secondLineage() bool { return len(s.lineages) == 2 }
 
-// replaceSecond crashes the second node. Its successor leads the group if its name is "0".
+// replaceSecond crashes the second node and starts a replacement with the given name. The name "0"
+// makes the replacement the group's leader.
 func (s scenario) replaceSecond(name string) {
 	s.replicas[1].process.crash()
 	s.replace(1).Name = name
@@ -107,7 +110,7 @@ func TestRuleStopFirst_TheSurvivorOfAPairStopsForTheNewLineage(t *testing.T) {
 
 func TestRuleStopFirst_TheLeaderWaitsForANodeThatMissesItsCall(t *testing.T) {
 	s := startScenario(t, 2, regroup, func(p *plan) { p.service = true })
-	const question = 40 // bytes, at most; answers are longer
+	const question = 40 // maximum size of a request in bytes; responses are longer
 	s.faults.losesGreeting = func(to *machine, packet []byte) bool { return to == s.founder && len(packet) > question }
 	s.replaceSecond("0")
 	s.Run(time.Minute)
@@ -128,7 +131,7 @@ func TestRuleCountsFollow_ASpentAllowanceStaysSpentAfterARegroup(t *testing.T) {
 		s := startScenario(t, 2, regroup, func(p *plan) { p.amounts[api] = 5 * limit })
 		s.Run(30 * time.Second)
 		s.replaceSecond(successor)
-		s.replicas[1].Intercept = func(p engine.Packet) bool { return p.From != nil } // so it learns no counts from rows
+		s.replicas[1].Intercept = func(p engine.Packet) bool { return p.From != nil } // so that the node receives no counts through gossip rows
 		s.expect("the regroup", s.secondLineage)
 		s.cutOff(s.founder) // so that only the leader's counts matter
 		s.Run(2 * s.plan.term)

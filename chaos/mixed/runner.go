@@ -15,7 +15,7 @@ const Faults = 4
 // Runner is the mixed campaign as a [chaos.Runner]. It has no modes.
 type Runner struct{}
 
-// seen is the outcomes of a run, each 0 or 1. See [chaos.Counters].
+// seen holds the outcomes of a run, each 0 or 1. See [chaos.Counters].
 type seen struct {
 	Served           int64 `must:"service returned"`
 	AllowanceSpent   int64 `must:"an allowance was spent, and not exceeded"`
@@ -54,7 +54,7 @@ func simulate(seed uint64, faults int, log func(string)) *world {
 	w := newWorld(seed, draw(&r), log)
 	w.logf("%v", &w.plan)
 	w.open()
-	if w.rand.Chance(80) { // otherwise the faults hit the start
+	if w.rand.Chance(80) { // in the other runs, the faults hit the cluster while it starts
 		w.await(w.returnsWithin(), w.serves)
 	}
 	if seed%4 == 3 {
@@ -73,7 +73,7 @@ func simulate(seed uint64, faults int, log func(string)) *world {
 	return w
 }
 
-// Explain runs a seed again and tells its story.
+// Explain runs a seed again and returns its log.
 func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
 	var b strings.Builder
 	w := simulate(seed, faults, func(line string) { b.WriteString(line + "\n") })
@@ -83,8 +83,8 @@ func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
 	return b.String()
 }
 
-// Summary prints the totals of the counters: the outcomes, and for each feature the runs in
-// which it met its rarest partner.
+// Summary formats the totals of the counters: the outcomes and, for each feature, the number of
+// runs that covered its least frequent pairing.
 func (Runner) Summary(totals []int64) string {
 	var b strings.Builder
 	outcomes := chaos.Counters(seen{})

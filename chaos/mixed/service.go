@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// checkReadiness checks that a process does not count as serving for long while it admits nothing.
+// checkReadiness checks that a process does not report ready for long while it admits no request.
 func (p *process) checkReadiness() {
 	w, t := p.w, &p.traffic
 	if !p.ready() {
@@ -60,11 +60,12 @@ func (w *world) serves() bool {
 	return true
 }
 
-// returnsWithin is how long service may take to return. The longest way is a removal that fails,
-// then a regroup, and then the joins.
+// returnsWithin returns the time allowed for service to return. The slowest recovery is a failed
+// removal, then a regroup, and then the joins.
 func (w *world) returnsWithin() time.Duration { return 3*w.plan.removeAfter + 12*w.plan.term }
 
-// heal ends all faults, and checks that service returns wherever it is promised.
+// heal ends all faults, and checks that service returns in all cases in which the manual guarantees
+// it.
 func (w *world) heal() {
 	w.endFaults()
 	from, lostFrom := w.Now, int64(0)
@@ -73,7 +74,8 @@ func (w *world) heal() {
 		if w.plan.policy != refuse || !w.majorityLost() {
 			lostFrom = w.Now
 		}
-		// Readiness is judged for as long as it may take to go wrong.
+		// Even without a majority, keep running long enough for the readiness check to be able to
+		// fail.
 		return w.serves() || time.Duration(w.Now-max(lostFrom, from)) > w.plan.removeAfter+2*w.plan.term
 	}
 	w.await(w.returnsWithin(), done)
@@ -91,7 +93,7 @@ func (w *world) heal() {
 	}
 }
 
-// rescue does what the docs ask of an operator, and reports false if they ask nothing.
+// rescue performs the operator's documented recovery procedure, and returns false if none applies.
 func (w *world) rescue() bool {
 	switch {
 	case w.plan.policy == refuse && w.majorityLost():
@@ -110,8 +112,8 @@ func (w *world) rescue() bool {
 	return true
 }
 
-// majorityLost reports whether each lineage has a roster that may be in force, half of which has
-// ended or has no memory.
+// majorityLost reports whether every running lineage has a roster that may be in force, and of
+// which half the members have stopped or lost their state.
 func (w *world) majorityLost() bool {
 	for _, t := range w.lineages {
 		if slices.ContainsFunc(w.running, func(p *process) bool { return p.lineage == t }) && !w.halfLost(t) {
@@ -121,8 +123,9 @@ func (w *world) majorityLost() bool {
 	return true
 }
 
-// halfLost goes by the newest epoch that a survivor has activated. To them, an activation that
-// only the dead know of has not happened.
+// halfLost reports whether half of a roster of t has stopped or lost its state. It considers the
+// rosters from the newest epoch that a survivor has activated, because the survivors cannot see an
+// activation by nodes that have since died.
 func (w *world) halfLost(t *lineageState) bool {
 	var from ledger.EpochID
 	for _, p := range w.running {
@@ -145,8 +148,8 @@ func (w *world) halfLost(t *lineageState) bool {
 	return false
 }
 
-// trialProvesNobody is a known gap: a canary and the others cannot prove each other, so if all are
-// unproved, nobody can end the trial.
+// trialProvesNobody detects a known limitation. A canary and the other nodes cannot confirm each
+// other's restarts, so if no node is confirmed, no node can end the trial.
 func (w *world) trialProvesNobody() bool {
 	return slices.ContainsFunc(w.running, (*process).isCanary) &&
 		!slices.ContainsFunc(w.running, func(p *process) bool { return p.Up && p.Ledger.Standing().Proved })

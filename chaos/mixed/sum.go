@@ -10,18 +10,18 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// lineageState is what the checks know of one lineage.
+// lineageState is the checkers' record of one lineage (a cluster's history since its bootstrap).
 type lineageState struct {
 	number int
 	root   uint64
-	origin set // how it was founded, if that is a feature
-	// rival says that it may run beside an earlier one: a group founded it by itself, or
-	// a founder that was wrongly told that there is no cluster.
+	origin set // the feature by which the lineage was founded, if any
+	// rival is true if the lineage may run beside an earlier one: either a group founded it without
+	// a witness, or a founder did so after wrongly concluding that no cluster exists.
 	rival  bool
-	served bool // some process was ready in it
+	served bool // some process has been ready in this lineage
 
-	epochs   map[ledger.EpochID]*epoch.Document // all that some process has adopted
-	greatest ledger.EpochID                     // ever activated
+	epochs   map[ledger.EpochID]*epoch.Document // every epoch that some process has adopted
+	greatest ledger.EpochID                     // the greatest epoch that was ever activated
 	count
 }
 
@@ -58,7 +58,8 @@ func (t *lineageState) activate(id ledger.EpochID) {
 
 func (t *lineageState) inForce() *epoch.Document { return t.epochs[t.greatest] }
 
-// checkAfterTurn runs after each turn of a core. Between turns a share can only fall.
+// checkAfterTurn checks the sum of shares after each iteration of a core's control loop. Between
+// iterations a share can only decrease.
 func (w *world) checkAfterTurn(h *engine.Host) {
 	p := w.machines[h.ID].process
 	if p == nil || !p.Up {
@@ -81,7 +82,7 @@ func (w *world) checkAfterTurn(h *engine.Host) {
 	w.checkSum()
 }
 
-// share returns the rate of a budget that the process enforces itself.
+// share returns the rate of budget b that the process enforces itself, excluding its proxy's quota.
 func (p *process) share(b int) allocator.Rate {
 	if !p.Up || !p.frontendsOpen || b >= len(p.Core.Budgets()) {
 		return 0
@@ -104,8 +105,8 @@ func (w *world) enforced(t *lineageState, b int) (sum allocator.Rate) {
 	return sum
 }
 
-// checkSum checks each lineage against its limits, and all together against the greatest of
-// those limits. Only a rival may add a limit of its own.
+// checkSum checks the shares of each lineage against its limits, and the shares of all lineages
+// together against the greatest of those limits. A rival lineage is exempt from the second check.
 func (w *world) checkSum() {
 	for b := range budgets {
 		var total, greatest allocator.Rate
@@ -133,12 +134,14 @@ func (w *world) checkSum() {
 	}
 }
 
-// meetWithin is how long two processes of different lineages may both enforce on a faultless
-// network. Gossip takes up to 10 s to call a seed, and the lineages then compare their ranks.
+// meetWithin returns how long two processes of different lineages may both admit requests on a
+// healthy network. Gossip takes up to 10 s to contact a seed, and the lineages then compare their
+// ranks.
 func (w *world) meetWithin() int64 { return int64(10*time.Second + 2*w.plan.term) }
 
-// checkLineages checks that rivals run only while they are cut off from each other. A released
-// process cannot yield, and a stopping one has closed its doors.
+// checkLineages checks that two lineages both serve only while they are partitioned from each
+// other. It skips processes of the released version, which cannot yield, and stopping processes,
+// which have closed their frontends.
 func (w *world) checkLineages() {
 	for i, p := range w.running {
 		for _, q := range w.running[:i] {
@@ -152,7 +155,7 @@ func (w *world) checkLineages() {
 	}
 }
 
-// inTouchFrom returns since when gossip could have brought two processes together.
+// inTouchFrom returns the time since which gossip could have connected the two processes.
 func (w *world) inTouchFrom(p, q *process) int64 {
 	from, seed := p.link(q).clearFrom, w.founder.process
 	switch {

@@ -9,11 +9,11 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// traffic is the requests at one process. They come whether or not it is ready.
+// traffic is the request load at one process. Requests arrive whether or not the process is ready.
 type traffic struct {
-	light      bool           // one request of each tenant a beat; otherwise more than the whole limit
-	admittedAt [budgets]int64 // of the last request of an unnamed tenant, and of the named one
-	readyFrom  int64          // since when the process is ready and its loop runs; 0 for not now
+	light      bool           // if true, one request per tenant and beat; otherwise more than the entire limit
+	admittedAt [budgets]int64 // time of the last admission for an unnamed tenant, and for the named tenant
+	readyFrom  int64          // since when the process has been ready with a running loop; 0 while it is not
 }
 
 //nolint:gochecknoglobals // read only
@@ -22,7 +22,7 @@ var requests = [budgets]enforce.Request{
 	acme: {Cost: cost, Tenant: uint64(epoch.IDOf("acme")), Name: "acme"},
 }
 
-// serve decides the requests of one beat.
+// serve offers the requests of one beat to the process's limiter.
 func (p *process) serve() {
 	if p.Up {
 		n := 1
@@ -49,11 +49,11 @@ func (p *process) serve() {
 	p.checkReadiness()
 }
 
-// proxy is a data plane that decides by itself within its quotas. It outlives the process
-// that assigned them, and never hears of a change.
+// proxy models a data plane that admits requests by itself within its quotas. It outlives the
+// process that assigned the quotas, and never receives a revocation.
 type proxy struct {
-	profile []enforce.Hold // as the present core knows it
-	quotas  []held         // of all cores
+	profile []enforce.Hold // the quotas that the current core has recorded
+	quotas  []held         // the quotas assigned by all cores, including earlier ones
 }
 
 // held is a quota, and the core and lineage that it came from.
@@ -63,10 +63,11 @@ type held struct {
 	lineage     *lineageState
 }
 
-// quotaLasts is the time to live of a quota, with the time to reach the proxy.
+// quotaLasts returns the time to live of a quota, including the time that it takes to reach the
+// proxy.
 func (w *world) quotaLasts() time.Duration { return w.plan.term * 3 / 4 }
 
-// assignQuota gives the proxy half of what it may have.
+// assignQuota delegates half of the maximum possible rate to the proxy.
 func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
 	h := enforce.Hold{Until: now + int64(p.w.quotaLasts())}
 	if h.Rate = limiter.Carvable(now, 0, "proxy", h.Until) / 2; h.Rate == 0 {
@@ -80,8 +81,8 @@ func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
 	}
 }
 
-// quota returns the most that the proxy may spend of a lineage's budget. A quota replaces the
-// earlier ones of the same core, but the proxy may still be using any of them.
+// quota returns the maximum rate that the proxy may spend from a lineage's budget. A quota replaces
+// the earlier ones from the same core, but the proxy may still be using any of them.
 func (m *machine) quota(of *lineageState) (sum allocator.Rate) {
 	if len(m.proxy.quotas) == 0 {
 		return 0
@@ -100,7 +101,8 @@ func (m *machine) quota(of *lineageState) (sum allocator.Rate) {
 	return sum + most
 }
 
-// spendQuota has the proxy use its newest quota for a beat, and report that if it can.
+// spendQuota makes the proxy spend its newest quota for one beat, and report the usage if the
+// process can receive it.
 func (m *machine) spendQuota() {
 	if len(m.proxy.quotas) == 0 {
 		return
@@ -114,7 +116,7 @@ func (m *machine) spendQuota() {
 	if p != nil && p.Runs() && p.stopping == nil && h.incarnation == m.cores {
 		now, limiter := p.Reading(), p.Core.Budgets()[api].Limiter
 		limiter.Report(0, units, 0)
-		if limiter.Carvable(now, 0, "proxy", now+1) > 0 { // so the purse had them
+		if limiter.Carvable(now, 0, "proxy", now+1) > 0 { // the node's local allowance balance covered the units
 			p.traffic.admittedAt[api] = m.w.Now
 			p.charge(api, units)
 			return

@@ -9,20 +9,21 @@ import (
 	"github.com/subak-io/subak/internal/cluster/lineage"
 )
 
-// store stands in for the API server of Kubernetes.
+// store models the Kubernetes API server, which holds the witness record.
 type store struct {
 	record     []byte
 	version    int
-	knownSpend knownSpend // what the record must cover
+	knownSpend knownSpend // the minimum counts that the record must contain
 
 	down      bool
-	contended bool          // every swap loses against another writer
+	contended bool          // every compare-and-swap loses against another writer
 	slow      time.Duration // a request takes up to this much longer, each way
 }
 
 var errUnreachable = errors.New("the API server does not answer")
 
-// pods returns the machines on which a process may run. A crash is noticed late.
+// pods returns the names of the machines on which a process may be running, as the API server lists
+// them. A crashed process stays listed for a while.
 func (w *world) pods() (names []string) {
 	for _, p := range slices.Concat(w.running, w.undetectedCrashes) {
 		if !slices.Contains(names, p.Name) {
@@ -32,18 +33,20 @@ func (w *world) pods() (names []string) {
 	return names
 }
 
-// reachesStore reports whether the API server answers. It is on the unmarked side of a partition.
+// reachesStore reports whether the process can reach the API server. In a partition, the API server
+// is on the side that is not in faults.side.
 func (p *process) reachesStore() bool {
 	w := p.w
 	return !w.store.down && (w.faults.side>>p.ID&1 == 0 || !w.faults.hidesStore)
 }
 
-// afterLatency runs do after the time that a request or its answer takes.
+// afterLatency runs do after the one-way latency to the API server.
 func (p *process) afterLatency(do func()) {
 	p.w.after(time.Duration(delay+p.Rand.Int64N(int64(p.w.store.slow)+1)), do)
 }
 
-// respond gives the agent an answer as soon as the process can take it.
+// respond delivers a response of the API server to the agent, waiting first if the process is
+// paused.
 func (p *process) respond(give func(now int64)) {
 	p.afterLatency(func() {
 		switch {
@@ -72,10 +75,11 @@ func (s agentHost) ReadWitness(pods bool) {
 	})
 }
 
-// SwapWitness may take effect although its process has ended, or its answer is an error.
+// SwapWitness performs a compare-and-swap of the witness record. The swap may take effect even if
+// the process has ended, or receives an error.
 func (s agentHost) SwapWitness(version string, record []byte) {
 	p, w := s.p, s.p.w
-	covers := w.store.knownSpend // a founding record keeps the counts that it replaces
+	covers := w.store.knownSpend // the record of a new lineage keeps the counts of the record that it replaces
 	if p.Up {
 		covers = p.sentKnownSpend()
 	}
@@ -94,7 +98,8 @@ func (s agentHost) SwapWitness(version string, record []byte) {
 	})
 }
 
-// sentKnownSpend is what a record covers that the agent made before its last look.
+// sentKnownSpend returns the minimum counts in a witness record that the agent built before its
+// latest read. It is zero if the API server is slow or the network had a recent fault.
 func (p *process) sentKnownSpend() knownSpend {
 	if p.w.store.slow > 0 || p.w.Now-p.w.disturbedAt < 2*p.w.lag() {
 		return knownSpend{}
@@ -113,14 +118,14 @@ func (s *store) swap(version string, record []byte, covers knownSpend) error {
 	return nil
 }
 
-// saveLast saves the record after the last request.
+// saveLast writes the witness record when a process stops, after its last request.
 func (p *process) saveLast() {
 	w := p.w
 	if record := p.agent.Record(p.Reading()); record != nil && p.reachesStore() {
 		covers := p.knownSpend
 		if p.knownSpend.lineage == p.lineage && p.stopping.from-w.disturbedAt > w.lag() && len(w.running) == 1 {
-			covers.spent = p.lineage.spent // a clean scale to zero loses nothing
+			covers.spent = p.lineage.spent // a clean scale to zero must lose no counts
 		}
-		_ = w.store.swap(strconv.Itoa(w.store.version), record, covers) // the version is the present one
+		_ = w.store.swap(strconv.Itoa(w.store.version), record, covers) // the swap uses the current version
 	}
 }

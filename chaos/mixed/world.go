@@ -18,35 +18,36 @@ type world struct {
 	file settings // the operator's configuration file
 
 	machines          []*machine
-	replicas          []*machine // those on which the orchestrator wants a process
+	replicas          []*machine // the machines on which the orchestrator keeps a process running
 	founder           *machine
 	running           []*process
-	undetectedCrashes []*process // they have crashed, and nobody has noticed yet
+	undetectedCrashes []*process // crashed processes whose crash has not been detected yet
 	deploy            *deploy
 	healing           bool  // the faults are over
-	disturbedAt       int64 // when two processes last could not hear each other well
-	started           int   // processes so far
+	disturbedAt       int64 // the last time at which a link was cut or lossy
+	started           int   // number of processes started so far
 	faults            faults
 	store             store
 
 	lineages     []*lineageState
 	admitted     [budgets]int64 // units that an allowance must cover, over all lineages
-	spentByProxy int64          // units of api that proxies spent beyond the purses, or could not report
+	spentByProxy int64          // units of api that proxies spent beyond their nodes' allowance balances, or could not report
 
 	crashedAt int64
 	lasting   set // features that are in effect until a fault ends them
-	effect    set // those seen since the last beat
+	effect    set // features that were in effect since the last beat
 	met       pairCoverage
 	seen      seen
-	peak      int64 // of a lineage's sum, in ppm of its limit
+	peak      int64 // the highest sum of a lineage's shares, in ppm of its limit
 }
 
 const (
-	// beat is the time between two rounds of requests, and two steps of each process's shell.
+	// beat is the interval between two rounds of requests, and between two steps of each simulated
+	// process.
 	beat  = int64(500 * time.Millisecond)
-	delay = int64(2 * time.Millisecond) // of a packet
+	delay = int64(2 * time.Millisecond) // one-way packet delay
 	guard = 25 * time.Millisecond
-	eps   = 10_000 // ppm
+	eps   = 10_000 // clock drift tolerance, in ppm
 )
 
 func newWorld(seed uint64, p plan, log func(string)) *world {
@@ -71,7 +72,7 @@ func newWorld(seed uint64, p plan, log func(string)) *world {
 }
 
 func (w *world) newMachine() *machine {
-	// The names are not in the order of their birth, as with pods.
+	// As with pods, the order of the names is unrelated to the order of creation.
 	h := w.AddHost(fmt.Sprintf("%c%d", 'a'+w.rand.IntN(26), len(w.machines)), delay)
 	h.Durable = w.plan.disks == allDisks || w.plan.disks == someDisks && len(w.machines)%2 == int(w.Setup.Seed%2)
 	h.Clock = sim.NewClock(w.Now, w.rand.Int64N(int64(time.Hour)))
@@ -127,7 +128,8 @@ func (w *world) noteEffects() {
 
 func (w *world) after(d time.Duration, do func()) { w.At(w.Now+int64(d), engine.Custom, do) }
 
-// await runs the world until done is true, and reports whether that took at most the given time.
+// await runs the world until done returns true, and reports whether that happened within the given
+// time.
 func (w *world) await(most time.Duration, done func() bool) bool {
 	for end := w.Now + int64(most); w.Violation == nil && w.Now < end; w.Run(time.Duration(beat)) {
 		if done() {
@@ -137,7 +139,7 @@ func (w *world) await(most time.Duration, done func() bool) bool {
 	return false
 }
 
-// logf adds a line to the story of the run, if it is told.
+// logf adds a line to the run's log, if logging is enabled.
 func (w *world) logf(format string, args ...any) {
 	if w.Log != nil {
 		w.Log(fmt.Sprintf("%v * %s", time.Duration(w.Now), fmt.Sprintf(format, args...)))

@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// builder builds the adversaries, with all mutants in them.
+// builder compiles the simulator and the test binaries, with all mutants patched in.
 type builder struct {
-	root string // of the module
+	root string // the module's root directory
 	dir  string // for the patched sources and the binaries
 }
 
@@ -46,7 +46,8 @@ func (b *builder) build(ctx context.Context, list []Mutant) error {
 	return nil
 }
 
-// output runs a program in the module's root with one more variable. The error quotes what it wrote.
+// output runs a program in the module's root with one additional environment variable. An error
+// includes the program's output.
 func (b *builder) output(ctx context.Context, variable, program string, args ...string) ([]byte, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)

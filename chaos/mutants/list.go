@@ -8,7 +8,7 @@ type Mutant struct {
 	Name string
 	// Change says in one line what the mutant does differently.
 	Change string
-	// Adversary has to catch it.
+	// Adversary is the simulation or test suite that must catch the mutant.
 	Adversary Adversary
 }
 
@@ -17,18 +17,21 @@ func (m *Mutant) rule() string {
 	return rule
 }
 
-// Adversary is how a mutant is caught: by the simulator, or by its rule's tests in a package.
+// Adversary describes how a mutant is caught: by the simulator, or by the tests of its rule in a
+// package.
 type Adversary struct {
-	// Args are the simulator's, which runs in the module's root.
+	// Args are the arguments of the simulator, which runs in the module's root.
 	Args  string
-	Seeds int // at most so many
-	// MinSeeds is the fewest seeds that the product then runs, where a seed costs little.
+	Seeds int // maximum number of seeds
+	// MinSeeds is the minimum number of seeds for the control run without a mutant. It is set for
+	// adversaries whose seeds are cheap.
 	MinSeeds int
-	// Twice runs every seed twice. The traces must agree: same seed, same run.
+	// Twice runs every seed twice and requires identical traces, to check determinism.
 	Twice bool
 
-	// Tests is the package. The simulator has listed rosters only, so the rules of automatic
-	// membership, lineages and allowances meet their checkers in tests.
+	// Tests is the package whose tests catch the mutant, if the simulator is not used. The
+	// simulator supports only fixed node lists, so the rules of automatic membership, lineages and
+	// allowances are checked by tests.
 	Tests string
 }
 

@@ -22,7 +22,7 @@ type patcher struct {
 
 type insert struct {
 	at   token.Pos
-	rank token.Pos // orders inserts at one position, so that they nest
+	rank token.Pos // orders insertions at the same position, so that they nest correctly
 	text string
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/subak-io/subak/chaos/mutants/mutation"
 )
 
-// runResult is what an adversary found. The tags are those of the simulator's JSON.
+// runResult is the result of running an adversary. The JSON tags match the simulator's output.
 type runResult struct {
-	Seeds      int         `json:"seeds"` // to the first objection, or all that were run
+	Seeds      int         `json:"seeds"` // seeds up to the first violation, or all seeds that were run
 	Peak       float64     `json:"peak"`  // greatest sum of enforced rates / budget
 	Trace      string      `json:"trace"`
 	Violations []violation `json:"violations"`
@@ -27,14 +27,15 @@ type violation struct {
 	Detail  string `json:"detail"`
 }
 
-// outcome is what became of one mutant.
+// outcome is the result of testing one mutant.
 type outcome struct {
 	*Mutant
-	mutated, product runResult // by the same adversary
-	err              error     // why there is no verdict
+	mutated, product runResult // results of the same adversary with and without the mutant
+	err              error     // the error that prevented a verdict
 }
 
-// evaluate runs the adversary against m, and then against the product over as many seeds.
+// evaluate runs the adversary against the mutant m, and then against the unmodified product for at
+// least as many seeds.
 func (b *builder) evaluate(ctx context.Context, m *Mutant, seeds int) outcome {
 	o := outcome{Mutant: m}
 	if o.mutated, o.err = b.runAdversary(ctx, m, m.Name, seeds); o.err == nil {
@@ -43,8 +44,8 @@ func (b *builder) evaluate(ctx context.Context, m *Mutant, seeds int) outcome {
 	return o
 }
 
-// runAdversary runs m's adversary, with the named mutant switched on, to its first objection or to
-// the end of the seeds. An adversary that runs all twice objects to traces that differ.
+// runAdversary runs m's adversary, with the named mutant enabled, until the first violation or the
+// last seed. If the adversary runs every seed twice, differing traces count as a violation.
 func (b *builder) runAdversary(ctx context.Context, m *Mutant, on string, seeds int) (runResult, error) {
 	a := m.Adversary
 	run := func(args ...string) ([]byte, error) {
@@ -65,7 +66,8 @@ func (b *builder) runAdversary(ctx context.Context, m *Mutant, on string, seeds 
 	return first, err
 }
 
-// readSimulator reads the simulator's JSON, which it also prints when it exits with an objection.
+// readSimulator parses the simulator's JSON output, which the simulator also prints when it exits
+// with a violation.
 func readSimulator(out []byte, exit error) (a runResult, _ error) {
 	if err := json.Unmarshal(out, &a); err != nil {
 		return a, cmp.Or(exit, fmt.Errorf("read the simulator's result: %w", err))
@@ -73,7 +75,7 @@ func readSimulator(out []byte, exit error) (a runResult, _ error) {
 	return a, nil
 }
 
-// testPrefix is how the names of a rule's tests begin.
+// testPrefix returns the prefix of the names of a rule's tests.
 func testPrefix(rule string) string {
 	name := "TestRule"
 	for word := range strings.SplitSeq(rule, "-") {
@@ -84,8 +86,8 @@ func testPrefix(rule string) string {
 
 var testViolation = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
 
-// readTests reads the output of a rule's tests, and counts each as a seed. A failure without a
-// checker's objection gives no verdict.
+// readTests parses the output of a rule's tests, and counts each test as a seed. A test failure
+// without a checker's violation is returned as an error, and does not catch the mutant.
 func readTests(out []byte, err error) (runResult, error) {
 	a := runResult{Seeds: bytes.Count(out, []byte("=== RUN"))}
 	if m := testViolation.FindStringSubmatch(string(out)); m != nil {
@@ -97,7 +99,7 @@ func readTests(out []byte, err error) (runResult, error) {
 
 const rowFormat = "%-30s %-52.52s %-10s %6v %8v  %s\n"
 
-// row returns the outcome as a row of the table, and the exit status that it calls for.
+// row returns the outcome as a row of the table, and the corresponding exit status.
 func (o outcome) row() (string, int) {
 	by, kept, code := "NOBODY", "0 objections", exitSurvivor
 	if v := o.mutated.Violations; len(v) > 0 {
@@ -112,7 +114,7 @@ func (o outcome) row() (string, int) {
 	return fmt.Sprintf(rowFormat, o.Name, o.Adversary, by, o.mutated.Seeds, fmt.Sprintf("%.2f", o.mutated.Peak), kept), code
 }
 
-// verdict is the last line and the exit status.
+// verdict returns the summary line and the exit status.
 func verdict(all []outcome, took time.Duration) (line string, code int) {
 	caught, slowest := 0, 0
 	var bad []string

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// runFakeAdversary runs an adversary that does as the shell script says.
+// runFakeAdversary runs the given shell script in place of an adversary's binary.
 func runFakeAdversary(t *testing.T, a Adversary, script string) (runResult, error) {
 	t.Helper()
 	b := &builder{dir: t.TempDir()}

@@ -50,7 +50,7 @@ func TestClassesLoseTheirReservationsFromTheLowestUp(t *testing.T) {
 	for _, revocable := range []bool{true, false} {
 		w := idleAdaptWorld(t, func(d *epoch.Document) { d.Budgets[0].Revocable = revocable }, adaptSize)
 		w.offered = [2]float64{1000, 1000}
-		for _, c := range []struct{ capacity, first float64 }{{800, 600}, {400, 400}} { // 600 are reserved
+		for _, c := range []struct{ capacity, first float64 }{{800, 600}, {400, 400}} { // the first class has a reserve of 600/s
 			w.capacity = c.capacity
 			w.run(settling)
 			if got := w.count(2 * time.Second).admitted; got[0]/2 < 0.95*c.first || got[1]/2 > 1.1*c.capacity-c.first || got[1]/2 < 0.9*c.capacity-c.first {
@@ -136,7 +136,7 @@ func TestADeployWithoutDisksKeepsTheRate(t *testing.T) {
 	w := newAdaptWorld(t, func(d *epoch.Document) {
 		d.Auto = &epoch.Auto{MaxNodes: 10, JoinsPerSecond: 8, RemoveAfter: 10 * time.Second}
 	})
-	w.alter = nil // the new nodes learn even of adapt from the cluster
+	w.alter = nil // the new nodes get the adapt setting from the cluster, not from a file
 	defer w.staysUnder(600)()
 	for i, old := range w.hosts[:3] {
 		h := w.addHost(fmt.Sprint("pod", i))
@@ -169,7 +169,7 @@ func TestTheOthersUseTheOriginWhileANodeIsAway(t *testing.T) {
 func TestTheSidesOfAPartitionShareTheOrigin(t *testing.T) {
 	t.Parallel()
 	w := newAdaptWorld(t, nil)
-	w.offered[0] = 100 // a side's part of the origin is not known
+	w.offered[0] = 100 // it is unknown how much of the origin's capacity each side gets
 	w.hosts[0].cut = true
 	w.run(8 * time.Second)
 	w.follows("in the partition")
@@ -191,7 +191,7 @@ func TestProbesStandInForRequestsThatNobodySees(t *testing.T) {
 	w := idleAdaptWorld(t, nil, adaptSize)
 	w.unseen = func(*host) bool { return true }
 	var probe func()
-	probe = func() { // it fares as the requests have lately
+	probe = func() { // a probe has the same outcome as recent requests
 		out := adapt.Outcome{Verdict: adapt.Served, Latency: time.Millisecond}
 		if w.rng.Float64()*(w.seen.served+w.seen.throttled) < w.seen.throttled {
 			out.Verdict = adapt.Throttled
@@ -231,7 +231,7 @@ func TestQuotasFallWithTheFactor(t *testing.T) {
 	w := idleAdaptWorld(t, nil, adaptSize)
 	w.offered[0] = 0
 	proxy, h := &envoys{h: w.hosts[0], rng: w.rng, promised: map[promise][]enforce.Hold{}, greedy: true}, w.hosts[0]
-	w.during, w.lenient = proxy.assign, true // the engine knows no quotas
+	w.during, w.lenient = proxy.assign, true // the engine's checker does not account for quotas
 	w.capacity = 2 * adaptLimit
 	w.run(3 * time.Second)
 	before := proxy.spending("origin")
@@ -261,7 +261,7 @@ func TestAScarceBudgetTakesTurnsAtTheLowerRate(t *testing.T) {
 	h := w.hosts[0]
 	h.apply(core.Change{Document: h.edit(sized(epoch.Size{Period: time.Minute, Adapt: epoch.Adapt{MinPPM: adapt.One / 2}}))})
 	var throttle func()
-	throttle = func() { // enough to hold the factor at min
+	throttle = func() { // throttle often enough to hold the rate factor at its minimum
 		for range 30 {
 			h.Budget("origin").Limiter.Origin().Begin().End(adapt.Outcome{Verdict: adapt.Throttled})
 		}

@@ -14,20 +14,22 @@ import (
 
 const adaptLimit = 1000
 
-// settling is the time after a change of the origin from which the manual states its figures.
+// settling is the time after a change of the origin's capacity from which the manual's figures
+// apply.
 const settling = 20 * time.Second
 
 var adaptSize = epoch.Size{Adapt: epoch.Adapt{MinPPM: adapt.DefaultMin}}
 
-// adaptWorld has a budget with adapt, and an origin that throttles what is above its capacity.
+// adaptWorld is a cluster with an adaptive budget, and an origin that throttles requests beyond its
+// capacity.
 type adaptWorld struct {
 	*world
-	capacity   float64    // requests a second
-	offered    [2]float64 // by class, spread over the nodes that run
+	capacity   float64    // requests per second
+	offered    [2]float64 // requests per second by class, spread over the running nodes
 	retryAfter time.Duration
-	unseen     func(*host) bool // its doors see no answers; may be nil
+	unseen     func(*host) bool // selects hosts whose frontends do not observe responses; may be nil
 
-	level           float64 // of the origin's bucket, which holds a quarter of a second
+	level           float64 // level of the origin's token bucket, which holds 250 ms of its capacity
 	pendingArrivals [2]float64
 	seen            adaptCounts
 }
@@ -37,8 +39,8 @@ type adaptCounts struct {
 	served, throttled float64
 }
 
-// newAdaptWorld starts three nodes whose files have adapt, and runs until they have found that the
-// origin takes 40 % of the limit. amend may be nil.
+// newAdaptWorld starts three nodes with an adaptive budget, and runs until they have adapted to an
+// origin that accepts 40 % of the limit. amend may be nil.
 func newAdaptWorld(t *testing.T, amend func(*epoch.Document)) *adaptWorld {
 	w := idleAdaptWorld(t, amend, adaptSize)
 	w.run(settling)
@@ -100,15 +102,16 @@ func (w *adaptWorld) answer() adapt.Outcome {
 	return adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond}
 }
 
-// count runs the world, and returns what happened meanwhile.
+// count runs the world for d, and returns the request counts of that time.
 func (w *adaptWorld) count(d time.Duration) adaptCounts {
 	w.seen = adaptCounts{}
 	w.run(d)
 	return w.seen
 }
 
-// follows checks that the origin is used and not overrun, and that the first class is served. How
-// closely is for the tests of package adapt: a fixed limit has 60 % throttled.
+// follows checks that the origin is well utilized but not overloaded, and that the first class is
+// served. The bounds are loose, because package adapt tests the precision; for comparison, a fixed
+// limit would have 60 % of its requests throttled.
 func (w *adaptWorld) follows(when string) {
 	w.t.Helper()
 	const span = 5 * time.Second
@@ -119,8 +122,8 @@ func (w *adaptWorld) follows(when string) {
 	}
 }
 
-// staysUnder fails the test if the nodes ever enforce more than a rate together. Call the result
-// to end that.
+// staysUnder fails the test if the sum of the nodes' shares ever exceeds rate. The returned
+// function ends the check.
 func (w *adaptWorld) staysUnder(rate allocator.Rate) (end func()) {
 	w.during = func() {
 		if sum := w.sums["origin"]; sum > rate*allocator.Unit {
@@ -135,7 +138,8 @@ func (h *host) adapted() adapt.State {
 	return state
 }
 
-// refusal spends what the second class has, and returns what the next request is told.
+// refusal drains the second class's bucket, and returns the cause and the Retry-After of the next
+// refusal.
 func (h *host) refusal() (enforce.Cause, time.Duration) {
 	l := h.Budget("origin").Limiter
 	for l.Decide(h.Reading(), 1, 1).OK {

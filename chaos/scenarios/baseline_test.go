@@ -45,7 +45,7 @@ func TestBaselineStaticKeepsToItsBaseWhateverIsAsked(t *testing.T) {
 func TestBaselineNaiveServesAStepAtOnceAndKeepsTheBudgetWhileViewsAgree(t *testing.T) {
 	t.Parallel()
 	w := baselineWorld(t, core.BaselineNaive, 2)
-	w.lenient = true // before they have met, each takes itself for the only one
+	w.lenient = true // until the nodes have exchanged gossip, each assumes that it is the only node
 	w.start()
 	busy := w.hosts[2]
 	busy.load[1] = 20_000

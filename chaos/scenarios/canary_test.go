@@ -36,7 +36,7 @@ func TestACanaryTriesAChangeAloneUntilItIsPromoted(t *testing.T) {
 		if _, err := w.hosts[1].Core.Apply(w.Now, 1, core.Change{Document: w.hosts[1].edit(limited(9000, 60, 40))}); !errors.As(err, &busy) {
 			t.Errorf("an edit during the trial: %v", err)
 		}
-		for _, h := range []*host{w.hosts[1], w.hosts[3]} { // their files, read again
+		for _, h := range []*host{w.hosts[1], w.hosts[3]} { // these nodes reload their configuration files
 			if _, err := h.Core.Apply(w.Now, 1, core.Change{Document: h.edit(func(*epoch.Document) {})}); !errors.Is(err, change.ErrNothingToChange) {
 				t.Errorf("the content that %s works under: %v", h.Name, err)
 			}
@@ -69,7 +69,7 @@ func TestACanaryThatMissedItsEpochIsSentItAgain(t *testing.T) {
 	p := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(5000, 60, 40)), Canary: "n3"})
 	w.run(500 * time.Millisecond)
 	deaf = false
-	// Nobody's rows name the epoch, so it cannot ask.
+	// No gossip row mentions the epoch, so the canary cannot request it.
 	w.until(2*time.Second, "the canary works under it", func() bool { return w.hosts[3].Core.Epoch().ID == p.Epoch })
 }
 
@@ -83,7 +83,7 @@ func TestACanaryThatFailsIsUndone(t *testing.T) {
 	w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(5000, 60, 40)), Canary: "n3"})
 	w.run(2 * time.Second)
 	base := w.hosts[3].share()
-	w.hosts[0].Kill() // the editor is lost in the middle; any other node ends it
+	w.hosts[0].Kill() // the node that made the change dies during the trial; any other node can end the trial
 	p, err := w.hosts[1].Core.Abandon(w.Now, uint64(w.Now/1e6)+1)
 	if err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestACanaryThatFailsIsUndone(t *testing.T) {
 		t.Error("the content is not the one before")
 	}
 	w.until(3*time.Second, "the canary has its share again", func() bool { return w.hosts[3].share() > base })
-	// The failed content was never in force: it can be tried again.
+	// The failed configuration was never in force, so it can be applied again.
 	w.hosts[2].apply(core.Change{Document: w.hosts[2].edit(limited(5000, 60, 40))})
 }
 

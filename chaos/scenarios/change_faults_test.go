@@ -42,7 +42,7 @@ func TestConcurrentEditsEndInOneWinnerAndTheLoserIsTold(t *testing.T) {
 		w.run(2 * time.Second)
 		w.loss = 0.2
 		cut := seed%2 == 0
-		w.hosts[4].cut = cut // the editors do not hear of one another for a while
+		w.hosts[4].cut = cut // the two editing nodes cannot reach each other for a while
 		a := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(6000, 60, 40))})
 		if cut {
 			w.run(3 * time.Second)
@@ -71,7 +71,8 @@ func TestAnAsleepNodeGoesOnWithTheNewestEpoch(t *testing.T) {
 	w.start()
 	w.even(2000)
 	w.run(time.Second)
-	// Three epochs that n4 is not needed for: it was declared dead in the first.
+	// Create three epochs that need no acknowledgement from n4, because the first one declares it
+	// dead.
 	sleeper := w.hosts[4]
 	sleeper.cut = true
 	w.run(5 * time.Second)
@@ -89,14 +90,14 @@ func TestAnAsleepNodeGoesOnWithTheNewestEpoch(t *testing.T) {
 			return true
 		}
 	}
-	sleeper.Kill() // the statement is true
+	sleeper.Kill() // n4 must really be dead, as the operator has declared
 	w.until(6*time.Second, "forgotten", awake(p.Epoch))
 	for _, limit := range []int64{9000, 8000} {
 		p = w.hosts[1].apply(core.Change{Document: w.hosts[1].edit(limited(limit, 60, 40))})
 		w.until(5*time.Second, "changed", awake(p.Epoch))
 	}
 	sleeper.cut = false
-	sleeper.Start(false) // from its disk: three epochs ago
+	sleeper.Start(false) // its persisted state is three epochs old
 	if sleeper.Core.Epoch().ID.Version != 1 {
 		t.Fatal("its disk is not old: the test does not test")
 	}
@@ -160,7 +161,7 @@ func TestAnEditorThatCrashesAfterRespondingHasNotLostTheChange(t *testing.T) {
 	w := newWorld(t, 70, fiveNodes)
 	w.start()
 	w.run(time.Second)
-	w.loss = 1 // nobody hears of it
+	w.loss = 1 // no peer receives the change
 	p := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(8000, 60, 40))})
 	w.hosts[0].Kill()
 	w.run(time.Second)
@@ -183,7 +184,8 @@ func TestAChangeThatCannotBeSavedChangesNothing(t *testing.T) {
 	if h.Core.Epoch().ID != before {
 		t.Error("it took it up")
 	}
-	// Another node's change waits for this one, and goes on once there is room.
+	// Another node's change waits for n0's acknowledgement, and completes once n0's disk has free
+	// space.
 	p := w.hosts[1].apply(core.Change{Document: w.hosts[1].edit(limited(5000, 60, 40))})
 	w.run(3 * time.Second)
 	if w.hosts[1].Core.Progress(w.Now).Everywhere {

@@ -23,15 +23,15 @@ func (h *host) apply(ch core.Change) core.Plan {
 	return p
 }
 
-// edit is the present content at h after a change by f.
+// edit returns a copy of h's current configuration, modified by f.
 func (h *host) edit(f func(*epoch.Document)) *epoch.Document {
 	d := h.Core.Document().Clone()
 	f(d)
 	return d
 }
 
-// limited sets the first budget's limit in units, split over its classes in the
-// given parts.
+// limited returns an edit that sets the first budget's limit in units/s, and divides it among the
+// classes in proportion to parts.
 func limited(limit int64, parts ...int64) func(*epoch.Document) {
 	return func(d *epoch.Document) {
 		s := &d.Budgets[0].Spec
@@ -50,7 +50,7 @@ func limited(limit int64, parts ...int64) func(*epoch.Document) {
 	}
 }
 
-// everywhere reports whether every live member has epoch id active.
+// everywhere returns a condition that is true when epoch id is active at every running member.
 func (w *world) everywhere(id ledger.EpochID) func() bool {
 	return func() bool {
 		for _, h := range w.hosts {
@@ -62,8 +62,8 @@ func (w *world) everywhere(id ledger.EpochID) func() bool {
 	}
 }
 
-// watch measures from now on, in windows of 200 ms, the least part of what was
-// asked for that was admitted.
+// watch starts to measure the admitted fraction of the offered load in windows of 200 ms. The
+// returned function gives the lowest fraction so far.
 func (w *world) watch() (worst func() float64) {
 	low, begun, last := 1.0, w.Now, w.served
 	w.during = func() {
@@ -78,8 +78,8 @@ func (w *world) watch() (worst func() float64) {
 	return func() float64 { return low }
 }
 
-// even gives every node the same load of both classes, in units per second of
-// the whole cluster.
+// even spreads a total load, in units per second, evenly over the nodes: 60 % in the first class
+// and 40 % in the second.
 func (w *world) even(total float64) {
 	for _, h := range w.hosts {
 		h.load[0], h.load[1] = total*0.6/float64(len(w.hosts)), total*0.4/float64(len(w.hosts))
@@ -94,7 +94,7 @@ func TestABudgetIsCutByHalfUnderLoadAndRestored(t *testing.T) {
 		w.start()
 		w.loss = loss
 		w.even(3000)
-		w.hosts[0].load[1] += 6500 // more than its base: the others lend
+		w.hosts[0].load[1] += 6500 // more than the node's base share, so its peers lend to it
 		w.run(5 * time.Second)
 		if w.hosts[0].share() < w.hosts[0].base()*3/2 {
 			t.Fatal("nothing is lent: the test does not test")
@@ -153,7 +153,7 @@ func TestServiceGoesOnThroughEveryKindOfChange(t *testing.T) {
 		w.even(2500)
 		w.hosts[0].load[1] += 1500
 		if name == "node removed" {
-			w.hosts[4].load[0], w.hosts[4].load[1] = 0, 0 // drained before it leaves
+			w.hosts[4].load[0], w.hosts[4].load[1] = 0, 0 // drain the node before it leaves
 		}
 		w.run(5 * time.Second)
 		worst := w.watch()
@@ -267,7 +267,7 @@ func TestANodeObservesUntilAnEpochAddsIt(t *testing.T) {
 		if !h.Core.Progress(w.Now).InForce {
 			t.Errorf("progress at the new node: %+v", h.Core.Progress(w.Now))
 		}
-		// It is a member like others: it restarts and edits.
+		// The added node is an ordinary member: it can restart and change the configuration.
 		h.Kill()
 		h.Start(false)
 		w.until(8*time.Second, "it is back", func() bool { return h.Core.Progress(w.Now).InForce })

@@ -11,11 +11,11 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// BenchmarkChangeWAN is how long a change takes over a wide area, in virtual
-// time: 22 cores with 2 to 141 ms one way (282 ms for the farthest round trip),
-// one flooded. The figures are milliseconds of virtual time: until the enforced
-// shares add up to at most the halved budget, and until the restored one is in
-// force everywhere. ns/op means nothing here.
+// BenchmarkChangeWAN measures how long a configuration change takes over a wide area network. It
+// simulates 22 nodes with one-way delays of 2 to 141 ms (a longest round trip of 282 ms), one of
+// them flooded. The figures are milliseconds of virtual time: until the enforced shares add up to
+// at most the halved budget, and until the restored budget is in force everywhere. The ns/op figure
+// is meaningless.
 func BenchmarkChangeWAN(b *testing.B) {
 	for _, loss := range []float64{0, 0.2} {
 		b.Run(fmt.Sprintf("loss%.0f%%", loss*100), func(b *testing.B) {

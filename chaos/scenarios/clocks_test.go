@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/core/drift"
 )
 
-// verdict of h on the clock of another.
+// verdict returns h's assessment of another host's clock drift.
 func (h *host) verdict(on *host) drift.Verdict {
 	id := h.id(on.Name)
 	return h.Core.Clock(h.Reading(), id).Verdict
@@ -53,7 +53,7 @@ func TestClocksWithinEpsRaiseNoAlarm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 71, fiveNodes)
 	w.delay, w.jitter, w.loss = 5*time.Millisecond, 300*time.Millisecond, 0.2
-	for i, h := range w.hosts { // the fastest and the slowest are 0.9 % apart
+	for i, h := range w.hosts { // the fastest and the slowest clock differ by 0.9 %
 		h.Clock.SetRate(w.Now, int64(i)*2200-4400)
 	}
 	w.start()
@@ -87,7 +87,8 @@ func TestStepsOfTheWallClockMoveNoShare(t *testing.T) {
 	if low < 99 {
 		t.Errorf("the busy node fell to %.1f %%", low)
 	}
-	// Restarts with a clock far back: lives are told apart all the same.
+	// Restart a node with its wall clock set far back. Its incarnations must still be
+	// distinguishable.
 	w.during = nil
 	w.hosts[3].Wall = (-10 * time.Hour).Milliseconds()
 	w.hosts[3].Kill()
@@ -95,8 +96,8 @@ func TestStepsOfTheWallClockMoveNoShare(t *testing.T) {
 	w.until(5*time.Second, "the restarted node lends again", func() bool { return w.hosts[0].percent() >= 99 })
 }
 
-// A suspended machine decides nothing and turns no loop; when it wakes, the first
-// request may come before anything else runs.
+// A suspended machine handles no requests and runs no control loop. When it resumes, a request may
+// arrive before any other code runs.
 func TestAfterASuspendLoansAreGoneAtTheFirstDecision(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 73, fiveNodes)

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A small share must be able to pay the most expensive request that a rule names one
-// day, whenever the rule came.
+// A node with a small share must be able to admit the most expensive request that any rule defines,
+// even if the rule was added later.
 func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, fiveNodes)
@@ -41,7 +41,7 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 		t.Error("the expensive request can never be paid")
 	}
 	share := h.share()
-	w.run(2 * time.Second) // the sum is checked at every event
+	w.run(2 * time.Second) // the sum of shares is checked at every event
 	if h.share() < share {
 		t.Errorf("the share fell from %v to %v", share, h.share())
 	}

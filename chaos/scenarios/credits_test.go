@@ -20,7 +20,7 @@ func tenantCredits(span time.Duration) func(*epoch.Document) {
 	return func(d *epoch.Document) { d.Budgets[0].Tenants[0].Fair.Credits = span }
 }
 
-// The lender pauses for 10 s in 50, and comes back at another node.
+// The tenant "lender" pauses for 10 s out of every 50 s, and resumes at a different node.
 func TestATenantIsPaidBackAtAnyNode(t *testing.T) {
 	for _, nodes := range []int{1, 4} {
 		for span, want := range map[time.Duration]float64{0: 80, 5 * time.Minute: 100} {
@@ -75,7 +75,8 @@ func classWorld(t *testing.T, classes int, protect allocator.PPM, span time.Dura
 	})
 }
 
-// sendClass sends 800/s to some nodes, in the seconds for which on is true.
+// sendClass sends 800 requests/s of class k to the given nodes, during the seconds for which on
+// returns true.
 func (w *tenantWorld) sendClass(k int, on func(second int64) bool, nodes ...int) {
 	name := fmt.Sprint("c", k)
 	w.every(800, func() {
@@ -88,7 +89,7 @@ func (w *tenantWorld) sendClass(k int, on func(second int64) bool, nodes ...int)
 
 func everySecond(int64) bool { return true }
 
-// Class c1 pauses for 10 s in 40.
+// Class c1 pauses for 10 s out of every 40 s.
 func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
 	for span, want := range map[time.Duration]float64{0: 225, 5 * time.Minute: 295} {
 		w := classWorld(t, 2, allocator.Whole/2, span)
@@ -100,8 +101,8 @@ func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
 	}
 }
 
-// Class c2 is idle, and c1 pauses for 10 s in 40. Without credits, c0 has all spare capacity
-// by priority, which includes the base of c1 at nodes 0 and 1.
+// Class c2 is idle, and c1 pauses for 10 s out of every 40 s. Without credits, c0 gets all spare
+// capacity because of its priority, including the base share of c1 at nodes 0 and 1.
 func TestSpareCapacityGoesToTheClassWithMoreCredits(t *testing.T) {
 	for span, want := range map[time.Duration]float64{0: 75, 5 * time.Minute: 295} {
 		w := classWorld(t, 3, allocator.Whole, span)

@@ -19,8 +19,8 @@ type client struct {
 	onServed     func() // may be nil
 }
 
-// send starts a client. With r.Client set it sends one request over and over, whatever
-// it is told; without, every request is a new one.
+// send starts a client. If r.Client is set, the client repeats the same request and ignores
+// Retry-After. Otherwise every request counts as a new one.
 func (h *host) send(perSecond float64, r enforce.Request) *client {
 	c, w := &client{}, h.w
 	r.Cost = 1
@@ -51,7 +51,7 @@ func (h *host) hammer(class int) *client {
 	return h.send(5000, enforce.Request{Class: class, Client: 7})
 }
 
-// measure runs for some seconds and leaves in the clients what they did per second.
+// measure runs for the given seconds, and sets the clients' counters to their rates per second.
 func (w *world) measure(seconds int, clients ...*client) {
 	for _, c := range clients {
 		c.sent, c.served = 0, 0
@@ -148,7 +148,7 @@ func TestAnImpatientClientGainsNothingBesideAPoliteOne(t *testing.T) {
 		name              string
 		at                int
 		asks              float64
-		percent, together int // at least: of the polite one's requests; per second
+		percent, together int // minimums: the percentage of the polite client's requests served, and the total served per second
 	}{
 		{"a few at another node", 1, 10, 99, 480},
 		{"at another node", 1, 300, 99, 465},
@@ -248,7 +248,8 @@ func TestExplainAccountsForRepeats(t *testing.T) {
 	})
 }
 
-// Repeats that get nothing have taken no headroom, so there is nothing to claim back from them.
+// Refused early retries use no capacity, so a refusal of new requests elsewhere has nothing to
+// reclaim from them.
 func TestARefusalClaimsNothingFromNewRequestsElsewhere(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 5, func() *epoch.Document { return oneClass(testDocument(900, 1, 1, 1)) })
@@ -264,7 +265,7 @@ func TestARefusalClaimsNothingFromNewRequestsElsewhere(t *testing.T) {
 			t.Fatalf("the busy node's share fell from %d to %d", before, busy.share())
 		}
 	}
-	// Only the refusal is news: the demand that it adds is small.
+	// Cause one refusal. It adds little demand, so only the refusal itself can trigger a reaction.
 	l := quiet.Core.Budgets()[0].Limiter
 	for l.Decide(quiet.Reading(), 0, 1).OK {
 		continue

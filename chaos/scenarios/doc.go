@@ -1,4 +1,5 @@
-// Package scenarios tests whole clusters on package engine. Each test is one story, such
-// as a restart during a change, and says what the nodes must serve along the way.
-// Package timed searches the same ground at random.
+// Package scenarios tests complete simulated clusters on package engine. Each test is one scripted
+// scenario, such as a restart during a configuration change, and checks the rates that the nodes
+// serve along the way. world_test.go has the shared harness. Package timed covers the same faults
+// with random schedules.
 package scenarios

@@ -19,7 +19,7 @@ import (
 type caller struct {
 	cost     []int64
 	nodes    []int
-	estimate []int64 // if the cost is known only afterwards
+	estimate []int64 // set if the true cost is known only after the call
 }
 
 func (w *tenantWorld) call(name string, perSecond float64, c caller) {
@@ -71,7 +71,7 @@ func TestTenantsShareByDominantResourceOverAllNodes(t *testing.T) {
 					b.Name, b.Spec.Budget = fmt.Sprint("b", i), allocator.Rate(c.scale*float64(limits[i])*float64(allocator.Unit))
 					b.Spec.Classes[0].Reservation = b.Spec.Budget
 					if c.scale == 1 {
-						b.Burst = 3 * time.Second // a bucket of one call overflows between random arrivals
+						b.Burst = 3 * time.Second // a bucket that holds only one call would overflow between random arrivals
 					}
 				}
 			}, func(cfg *core.Config) {

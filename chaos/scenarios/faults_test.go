@@ -73,7 +73,7 @@ func TestABootstrapFlagForgottenOnARestartBreaksNothing(t *testing.T) {
 		t.Fatalf("the lender still enforces %d of its base %d: nothing was lent", lender.share(), lender.base())
 	}
 	lender.Kill()
-	lender.Start(true) // no disk, and the flag is still in the unit file
+	lender.Start(true) // the node has no disk, and --bootstrap is still in its unit file
 	w.run(2900 * time.Millisecond)
 	if lender.share() != 0 {
 		t.Errorf("it enforces %d while loans of its former life may run, want 0", lender.share())
@@ -115,7 +115,7 @@ func TestNodesWithOtherBudgetsAreRefusedInBothDirections(t *testing.T) {
 	for i, h := range w.hosts {
 		before[i] = h.share()
 	}
-	// A node that was given another limit, under the same cluster name and key.
+	// Start a node with a different limit, but with the same cluster name and key.
 	stranger := newWorld(t, 8, func() *epoch.Document { return testDocument(99_999, 55, 40, 45, 80, 30) })
 	stranger.start()
 	stranger.hosts[0].load[0] = 99_999
@@ -145,8 +145,8 @@ func TestANodeSupersedesARowWithItsNameAndAFutureIncarnation(t *testing.T) {
 	w.start()
 	w.hosts[0].load[0] = 20_000
 	w.run(3 * time.Second)
-	// A row of n0 that n0 never sent, with an incarnation and a sequence number
-	// far ahead of it, as a bug or a restored snapshot might make it.
+	// Forge a gossip row of n0 with an incarnation and a sequence number far ahead of the real
+	// ones, as a bug or a restored snapshot might produce.
 	forger := newWorld(t, 16, fiveNodes)
 	forger.Now = w.Now + int64(30*365*24*time.Hour)
 	forger.start()
@@ -154,7 +154,7 @@ func TestANodeSupersedesARowWithItsNameAndAFutureIncarnation(t *testing.T) {
 	forger.run(testTick)
 	var rows [][]byte
 	forger.hosts[1].seen = func(p []byte) { rows = append(rows, p) }
-	forger.run(4 * time.Second) // long enough for one that carries its vector
+	forger.run(4 * time.Second) // long enough for a row that includes its acknowledgement vector
 	for _, row := range rows {
 		w.hosts[2].Core.Receive(w.Now, "n3", row)
 	}
@@ -262,7 +262,7 @@ func TestARollingRestartNeverLeavesTheBusyNodeBelowTheOthersBases(t *testing.T) 
 		h.Start(false)
 		w.until(5*time.Second, h.Name+" is back and lends again", func() bool { return w.hosts[0].percent() >= 99 })
 	}
-	// One base at a time is missing, the largest is 32 % of the budget.
+	// One node's base share is missing at a time, and the largest is 32 % of the budget.
 	if low < 67 {
 		t.Errorf("the busy node fell to %.1f %% of the budget", low)
 	}
@@ -303,7 +303,7 @@ func TestAfterAnyFaultsTheWholeBudgetIsServedWithinSeconds(t *testing.T) {
 	t.Logf("at worst after %s", worst)
 }
 
-// randomFault changes one thing at random.
+// randomFault applies one random fault or load change.
 func (w *world) randomFault() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	switch w.rng.IntN(6) {

@@ -45,7 +45,7 @@ func TestADeadNodeIsForgottenAndItsBaseComesBackAfterATerm(t *testing.T) {
 		t.Errorf("its base came back after %s, before its loans can have run out", time.Duration(wait))
 	}
 	w.until(3*time.Second, "the busy node has what the dead one had", func() bool { return w.hosts[0].percent() >= 70 })
-	// It was not dead after all: it comes back as an observer, and can be added again.
+	// The forgotten node returns after all. It becomes an observer, and can be added again.
 	dead.load[0] = 100
 	dead.Start(false)
 	w.run(8 * time.Second)
@@ -125,7 +125,8 @@ func TestAJoinerOfALostEditThatNeverCameIsForgotten(t *testing.T) {
 	w.run(time.Second)
 	w.hosts[4].cut = false
 	w.run(3 * time.Second)
-	// Whichever won, n9 may hold a base by the other for all that is known.
+	// Whichever edit won, the nodes cannot rule out that n9 holds a base share under the losing
+	// edit.
 	h := w.hosts[1]
 	waits := func() bool {
 		for _, n := range h.Core.Progress(w.Now).Nodes {
@@ -162,7 +163,7 @@ func TestHalfOfTheRosterCannotBeForgotten(t *testing.T) {
 	}
 }
 
-// forget declares nodes dead in all their known lives.
+// forget returns a change that declares all known incarnations of the named nodes dead.
 func forget(names ...string) core.Change {
 	ch := core.Change{Forget: map[string]uint64{}}
 	for _, name := range names {

@@ -11,20 +11,22 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// smallProvider takes fewer tokens than are written, and sends no rate limit headers.
+// smallProvider is a provider that accepts fewer tokens than the configured limit, and sends no
+// rate limit headers.
 type smallProvider struct {
-	accepts, missing       float64 // tokens a minute, and from its bucket
+	accepts, missing       float64 // its limit in tokens per minute, and the tokens missing from its bucket
 	at                     int64
-	sendsRetryAfter        bool // by Retry-After
+	sendsRetryAfter        bool // whether refusals carry a Retry-After header
 	calls, refused, tokens float64
 }
 
-// answer tells the budget what the proxy would: a refused call is refunded, and forfeits the usual cost.
+// answer reports the provider's response to the budget as the proxy would: a refused call is
+// refunded, and forfeits the usual cost.
 func (p *smallProvider) answer(w *jointWorld, h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
 	p.missing, p.at = max(p.missing-time.Duration(w.Now-p.at).Minutes()*p.accepts, 0), w.Now
 	charge := bill.Charges[1]
 	origin := charge.Limiter.Origin()
-	origin.Follow(first) // any other admitted tokens would count as calls whose answers nobody saw
+	origin.Follow(first) // any other admitted tokens would count as calls whose responses were not observed
 	out := adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond, Cost: tokens, Who: adapt.Who(charge.Request.Name, "")}
 	p.calls++
 	if over := p.missing + float64(tokens) - p.accepts; over <= 0 {
@@ -49,7 +51,8 @@ func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 		size          int64
 		used, refused float64
 	}
-	// A call of a quarter of the provider's bucket falls short, as the reference says.
+	// Calls that take a quarter of the provider's bucket miss the usual bounds, as the reference
+	// manual documents.
 	for _, c := range cases(expectation{2000, 0.97, 0.06}, expectation{20_000, 0.75, 1}) {
 		for _, sendsRetryAfter := range cases(false, true) {
 			t.Run(fmt.Sprint(c.size, sendsRetryAfter), func(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// stop ends a node's life as a signal does. Each later life is given what it has stowed.
+// stop shuts a node down gracefully, as on a signal. Every later incarnation starts with the tokens
+// that the node saved at this stop.
 func (w *jointWorld) stop(h *engine.Host) {
 	stowed, configure := h.Core.Stow(h.Reading()), h.Configure
 	h.Core.Leave(h.Reading(), h.WallMillis())
@@ -35,7 +36,7 @@ func TestJointSavedTokensOutlastAStopOfAllNodesOnce(t *testing.T) {
 		}
 		w.Run(3 * time.Second)
 		w.requireServed("search")
-		for node, h := range w.Hosts { // the provider objects if these lives get the same tokens
+		for node, h := range w.Hosts { // the provider reports an overdraft if these incarnations restore the same tokens again
 			h.Kill()
 			h.Start(false)
 			w.flood(node, "batch", 2000)

@@ -9,7 +9,8 @@ import (
 
 var jointSeed = flag.Uint64("joint-seed", 0, "play every case of the stories of joint buckets, with this seed")
 
-// cases returns only the first, which is the hardest, unless there is a seed.
+// cases returns all cases if -joint-seed is set, and otherwise only the first, which is the
+// hardest.
 func cases[T any](all ...T) []T {
 	if *jointSeed == 0 {
 		return all[:1]
@@ -27,7 +28,7 @@ func TestJointFiftyParallelCallsToAnIdleAccountPass(t *testing.T) {
 	for _, nodes := range cases(1, 3) {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			eachSharing(t, func(_ *testing.T, w *jointWorld) {
-				for range 2 { // in a new cluster, and once the first have been paid for
+				for range 2 { // once in a new cluster, and again after the buckets have refilled
 					for i := range 50 {
 						w.call(i%nodes, "search", 3000, 2*time.Second, nil)
 					}
@@ -41,7 +42,7 @@ func TestJointFiftyParallelCallsToAnIdleAccountPass(t *testing.T) {
 
 func TestJointLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 	for _, at := range cases([]int{0, 1, 2, 1}, []int{0, 0, 0, 0}) {
-		for _, small := range cases("search", "docs") { // another team, or the same
+		for _, small := range cases("search", "docs") { // the small calls come from another team, or from the same team
 			t.Run(fmt.Sprint(at, small), func(t *testing.T) {
 				eachSharing(t, func(t *testing.T, w *jointWorld) {
 					for node := range 3 {
@@ -82,7 +83,7 @@ func TestJointLightTrafficElsewhereWastesNothing(t *testing.T) {
 				w.trickle(1, "search", 100, time.Second)
 				w.trickle(2, "docs", 100, time.Second)
 				w.Run(20 * time.Second)
-				// The measurement is long enough for one call to be under 1 % of it.
+				// The measurement is long enough that one call is less than 1 % of the tokens.
 				if used := w.measure(max(2, int(size/1500))); used < 98 {
 					t.Errorf("%.1f %% of the limit is used, want 98", used)
 				}
@@ -161,7 +162,7 @@ func TestRuleFullOnce_ARestartedNodeHasSavedNothing(t *testing.T) {
 	for _, h := range w.Hosts {
 		w.Run(5 * time.Second)
 		h.Kill()
-		h.Start(true) // the flag was left on, and the disk knows better
+		h.Start(true) // --bootstrap was left on, but the persisted state shows that this is a restart
 	}
 	if used := w.measure(1); used < 90 {
 		t.Errorf("%.1f %% of the limit is used after the restarts", used)

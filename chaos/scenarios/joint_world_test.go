@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	jointCalls, jointTokens = 500, 200_000 // a minute
+	jointCalls, jointTokens = 500, 200_000 // the limits per minute
 
 	jointFile = `cluster: {name: gateway}
 node: {name: n00}
@@ -32,21 +32,22 @@ budgets:
 	plainTokens = "  - {name: tokens, limit: 200000 tokens/min}\n"
 )
 
-// jointWorld is three regions, 120 ms apart, in front of a provider with buckets of a minute.
+// jointWorld simulates three regions, 120 ms apart, that share a provider account whose buckets
+// hold one minute of its limits.
 type jointWorld struct {
 	*engine.World
 	t    *testing.T
 	rand *rand.Rand
 
 	providerAt    int64
-	calls, tokens float64 // missing from the provider's buckets
-	overdrawn     int     // calls that it would have refused
-	peak          float64 // the most buckets that were missing then
+	calls, tokens float64 // the amounts missing from the provider's buckets
+	overdrawn     int     // calls that the provider would have refused
+	peak          float64 // the largest deficit at such a call, as a multiple of the bucket size
 	teams         map[string]*team
-	answers       func(h *engine.Host, bill *cost.Bill, first, tokens int64) (served bool) // in the place of that provider, or nil
+	answers       func(h *engine.Host, bill *cost.Bill, first, tokens int64) (served bool) // replaces the default provider; may be nil
 }
 
-// team is what the calls of one name have met.
+// team holds the class and the call statistics of one team.
 type team struct {
 	class          int
 	served, failed int
@@ -89,7 +90,7 @@ func (w *jointWorld) team(name string) *team {
 	return w.teams[name]
 }
 
-// admit decides as the proxy does, and shows an admitted call to the provider.
+// admit decides on a call as the proxy does, and charges an admitted call to the provider.
 func (w *jointWorld) admit(node int, name string, tokens int64) bool {
 	h := w.Hosts[node]
 	if !h.Runs() {
@@ -116,7 +117,7 @@ func (w *jointWorld) admit(node int, name string, tokens int64) bool {
 	return true
 }
 
-// call tries for at most patience, and then calls done, if there is one.
+// call retries a call for at most patience, and then calls done unless it is nil.
 func (w *jointWorld) call(node int, name string, tokens int64, patience time.Duration, done func()) {
 	began := w.Now
 	var try func()
@@ -137,7 +138,7 @@ func (w *jointWorld) call(node int, name string, tokens int64, patience time.Dur
 	try()
 }
 
-// trickle sends calls at random, about one in each gap.
+// trickle sends calls at random times, with a mean interval of gap.
 func (w *jointWorld) trickle(node int, name string, tokens int64, gap time.Duration) {
 	w.after(time.Duration(w.rand.ExpFloat64()*float64(gap)), func() {
 		w.call(node, name, tokens/2+w.rand.Int64N(tokens), 2*time.Second, nil)
@@ -150,7 +151,8 @@ func (w *jointWorld) flood(node int, name string, tokens int64) {
 	w.call(node, name, tokens, time.Hour, func() { w.after(time.Millisecond, func() { w.flood(node, name, tokens) }) })
 }
 
-// measure forgets what the teams have met, plays some minutes, and returns the used part of the limit in percent.
+// measure resets the teams' statistics, runs for the given minutes, and returns the percentage of
+// the limit that was used.
 func (w *jointWorld) measure(minutes int) float64 {
 	for _, t := range w.teams {
 		*t = team{class: t.class}

@@ -17,7 +17,8 @@ func (h *host) restartWithoutState() {
 	h.Start(false)
 }
 
-// forgetAfterStateLoss kills n1, restarts n2 without memory and forgets n1 at n0.
+// forgetAfterStateLoss kills n1, restarts n2 without its persisted state, and declares n1 dead at
+// n0.
 func forgetAfterStateLoss(t *testing.T, w *world) core.Plan {
 	t.Helper()
 	w.start()

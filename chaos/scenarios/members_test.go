@@ -9,9 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// randomMembershipChange makes a random change of who is a member, at a random node, as
-// far as it is allowed there: nodes are added, removed, and forgotten if they do
-// not run. It reports which.
+// randomMembershipChange attempts a random membership change at a random node: it adds a node,
+// removes one, or declares a stopped node dead. It returns the kind of change.
 func (w *world) randomMembershipChange() string {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	if !h.Up {
@@ -30,7 +29,7 @@ func (w *world) randomMembershipChange() string {
 			}
 		}
 		if len(ch.Forget) == 0 {
-			return "" // all run: the statement would be false
+			return "" // all nodes are running, so none may be declared dead
 		}
 	case listed:
 		what = "removed"

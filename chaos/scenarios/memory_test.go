@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// lent is what h lends to the named node, by its newest row.
+// lent returns the rate that h lends to the named node, according to h's newest gossip row.
 func (h *host) lent(to string) allocator.Rate {
 	id := h.id(to)
 	var s ledger.Status
@@ -82,8 +82,8 @@ func TestWithAFullDiskANewIncarnationOfAPeerIsIgnoredAndServiceContinues(t *test
 	w.until(2*time.Second, "everything is shared again", func() bool { return w.hosts[0].percent() >= 99 })
 }
 
-// A backup of the data directory is put back after a crash: what the node lent
-// since is not in it.
+// A backup of the data directory is restored after a crash. It lacks the loans that the node
+// granted after the backup.
 func TestAnOldCopyOfTheStateLeadsToAStartWithoutState(t *testing.T) {
 	t.Parallel()
 	recognised := 0
@@ -94,15 +94,16 @@ func TestAnOldCopyOfTheStateLeadsToAStartWithoutState(t *testing.T) {
 		w.run(2 * time.Second)
 		victim := w.hosts[seed%5]
 		old := *victim.Disk
-		victim.Kill() // a life more, which the copy does not know
+		victim.Kill() // adds an incarnation that is not in the backup
 		victim.Start(false)
 		w.run(5 * time.Second)
-		w.hosts[(seed+1)%5].load[1] = 20_000 // gets loans that the copy does not know
+		w.hosts[(seed+1)%5].load[1] = 20_000 // this node gets loans that are not in the backup
 		w.run(3 * time.Second)
 		victim.Kill()
 		victim.Disk = &old
 		victim.Start(false)
-		// The node meets its peers by push/pull, before a row of it can leave.
+		// The node exchanges state with a peer by push/pull before it can send its first gossip
+		// row.
 		if peer := w.hosts[(seed+2)%5]; seed%2 == 0 {
 			victim.Core.ReceiveState(victim.Reading(), peer.Name, peer.Core.State())
 			if victim.drops["memory-outdated"] == 0 {

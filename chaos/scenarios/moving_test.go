@@ -12,12 +12,12 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Tenant x shares 500/s with four tenants that stay at nodes 0 to 3, so its part is 100/s.
+// Tenant x shares 500/s with four tenants that stay at nodes 0 to 3, so its fair share is 100/s.
 func TestATenantThatMovesKeepsMostOfItsPart(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range sample([]struct {
 		nodes       int
-		stay, sends time.Duration // at each node in turn
+		stay, sends time.Duration // how long x stays at each node, and how long it sends there
 		rate, least float64
 	}{
 		{10, 1000 * ms, 1000 * ms, 1000, 0.65},

@@ -15,8 +15,8 @@ import (
 
 var periods = flag.Int("periods", 3, "how many minutes or hours the tests of slow budgets run")
 
-// slowWorld is 20 nodes that share 600 requests a period, idle for long enough to
-// have full buckets. Ticks are long, so that an hour is cheap to simulate.
+// slowWorld returns 20 nodes that share 600 requests per period, and have been idle long enough to
+// fill their buckets. Ticks are long, so that an hour is cheap to simulate.
 func slowWorld(t *testing.T, period time.Duration, classes int) *world {
 	w := newWorld(t, 3, func() *epoch.Document {
 		d := testDocument(600, slices.Repeat([]int64{1}, 20)...)
@@ -34,10 +34,11 @@ func slowWorld(t *testing.T, period time.Duration, classes int) *world {
 		c.File.Sizes = epoch.Sizes{"origin": {Period: period}}.Raised(c.File.Sizes)
 	}
 	w.Setup.Tick, w.Setup.Term = tick, 15*tick
-	w.Setup.TurnLag = int64(tick) // packets wait for the next turn
+	w.Setup.TurnLag = int64(tick) // packets wait for the next iteration of the control loop
 	for _, h := range w.hosts {
 		h.Start(true)
-		h.Intercept = func(p engine.Packet) bool { return p.From == nil } // five turns per tick replace its timer
+		// Drop timer events; the test runs the control loop five times per tick instead.
+		h.Intercept = func(p engine.Packet) bool { return p.From == nil }
 		var turn func()
 		turn = func() {
 			h.Turn(h.Reading(), true)
@@ -49,7 +50,8 @@ func slowWorld(t *testing.T, period time.Duration, classes int) *world {
 	return w
 }
 
-// servedIn runs for a time and returns what the clients were served in it.
+// servedIn runs for d and returns the number of the clients' requests that were served in that
+// time.
 func (w *world) servedIn(d time.Duration, clients []*client) (sum int) {
 	w.sync()
 	w.Run(d)
@@ -60,7 +62,8 @@ func (w *world) servedIn(d time.Duration, clients []*client) (sum int) {
 	return sum
 }
 
-// ask starts clients at the first nodes: for each class so many requests a period in all.
+// ask starts clients at the given number of nodes. perClass is the total number of requests per
+// period for each class.
 func (w *world) ask(nodes int, period time.Duration, perClass ...float64) (clients []*client) {
 	for _, h := range w.hosts[:nodes] {
 		for k, n := range perClass {

@@ -12,15 +12,15 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// envoys are data planes that enforce by themselves what they were promised, at
-// one host: they outlive its process and never hear of a change. What they may
-// spend is kept apart from what the limiters believe.
+// envoys models the Envoy proxies of one host, which enforce their assigned quotas by themselves.
+// They outlive the host's process and never receive a revocation. The test tracks their quotas
+// independently of the limiters' records.
 type envoys struct {
 	h        *host
 	rng      *rand.Rand
 	promised map[promise][]enforce.Hold
 	next     int64
-	granted  int // promises that grew
+	granted  int // number of quota increases
 	greedy   bool
 }
 
@@ -32,7 +32,7 @@ type promise struct {
 
 const envoyHold = int64(2270 * time.Millisecond)
 
-// assign renews and changes promises at random, as much as the limiters allow.
+// assign renews and changes quotas at random, within the rates that the limiters allow.
 func (e *envoys) assign() {
 	if !e.h.Up || e.h.Stalled > 0 || e.h.w.Now < e.next {
 		return
@@ -42,7 +42,7 @@ func (e *envoys) assign() {
 	for _, b := range e.h.Core.Budgets() {
 		for k := range b.Classes() {
 			p := promise{b.Name, k, e.h.life}
-			// A multiple of a grain, so that profiles stay short.
+			// Round the expiry to a multiple of 50 ms, so that quota profiles stay short.
 			until := (now + envoyHold/(1+e.rng.Int64N(2))) / 50e6 * 50e6
 			want := b.Limiter.Carvable(now, k, "test", until)
 			if !e.greedy && e.rng.IntN(3) == 0 {
@@ -77,7 +77,7 @@ func added(had []enforce.Hold, h enforce.Hold) (out []enforce.Hold) {
 	return append(out, h)
 }
 
-// spending is the most that the promises let through of a budget.
+// spending returns the maximum rate of a budget that the current quotas allow.
 func (e *envoys) spending(budget string) (sum allocator.Rate) {
 	now := e.h.Reading()
 	for p, holds := range e.promised {
@@ -94,12 +94,12 @@ func (e *envoys) spending(budget string) (sum allocator.Rate) {
 	return sum
 }
 
-// population puts Envoys at every host and checks, after every event, that they
-// and the nodes' own buckets keep every budget.
+// population adds Envoys to every host. After every event it checks that their quotas and the
+// nodes' own shares together stay within every budget.
 type population struct {
 	w    *world
 	all  []*envoys
-	peak float64 // of what Envoys spend, in the first budget's limit
+	peak float64 // the highest sum of quotas, relative to the first budget's limit
 }
 
 func populate(w *world, seed uint64) *population {
@@ -107,7 +107,7 @@ func populate(w *world, seed uint64) *population {
 	for i, h := range w.hosts {
 		p.all = append(p.all, &envoys{h: h, rng: rand.New(rand.NewPCG(seed, uint64(i))), promised: map[promise][]enforce.Hold{}})
 	}
-	w.lenient = true // checked here, Envoys included
+	w.lenient = true // population checks the sum itself, including the Envoys
 	w.alter = func(c *core.Config) { c.DelegatedBefore = time.Duration(envoyHold) }
 	w.during = func() {
 		for _, e := range p.all {
@@ -235,7 +235,7 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetUnderFaults(t *testing.T) {
 	}
 }
 
-// Nothing else happens to such a node that would put its shares in force again.
+// On an idle node, no other event would reinstall the shares after the quotas expire.
 func TestAnIdleNodeUsesItsBaseWhenTheQuotasOfItsPreviousIncarnationExpire(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 430, func() *epoch.Document { return testDocument(10_000, 1) })

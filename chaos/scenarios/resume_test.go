@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 )
 
-// The population checks the sum after every event.
+// The population helper checks the sum of shares and quotas after every event.
 func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 	t.Parallel()
 	for _, alone := range []bool{false, true} {

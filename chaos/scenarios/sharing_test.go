@@ -12,14 +12,14 @@ import (
 
 func fiveNodes() *epoch.Document { return testDocument(10_000, 55, 40, 45, 80, 30) }
 
-// percent of the budget that h enforces now.
+// percent returns h's current share as a percentage of the budget.
 func (h *host) percent() float64 { return 100 * float64(h.share()) / float64(h.w.limit) }
 
 func (h *host) base() allocator.Rate {
 	return h.Core.Epoch().Budgets[0].Base[h.Core.Position()]
 }
 
-// until runs until ok, and returns how long that took; it fails after limit.
+// until runs until ok returns true, and returns how long that took. It fails the test after limit.
 func (w *world) until(limit time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	start := w.Now
@@ -58,8 +58,8 @@ func TestADemandStepIsServedWithinTwoTicks(t *testing.T) {
 		w.run(10 * time.Second)
 		busy := w.hosts[seed%5]
 		busy.load[1] = 30_000
-		// The high class keeps what it demands everywhere, so the target of the
-		// busy node is the rest: all but the others' 4 x 500/s.
+		// The demand of the high class is served at every node, so the busy node's target is the
+		// budget minus 500/s for each of the four other nodes.
 		took := w.until(time.Second, "99 % of the new target", func() bool { return busy.share() >= (w.limit-4*500*allocator.Unit)*99/100 })
 		t.Logf("99 %% of the new target after %s", took)
 		if took > 2*testTick {
@@ -181,7 +181,7 @@ func TestViewsAgreeUnderNoiseAndDelayAndDisagreeWhenRowsAreMissing(t *testing.T)
 	if got := agreeing(); got != 20 {
 		t.Errorf("%d of 20 pairs agree under noisy demand, want all", got)
 	}
-	// n1 gets nothing of n0 any more: not even by way of others.
+	// n1 stops receiving n0's rows, even through relays.
 	w.lost = func(from, to *host) bool { return to == w.hosts[1] && from.Name == "n0" }
 	w.run(7 * time.Second)
 	id := w.hosts[2].id("n1")
@@ -220,9 +220,9 @@ func TestSmallSharesTriggerNoRowsBetweenTicks(t *testing.T) {
 	w.delay, w.jitter = 50*time.Millisecond, 10*time.Millisecond
 	w.start()
 	for _, h := range w.hosts {
-		h.load[0], h.load[1] = 15, 15 // three in a tick
+		h.load[0], h.load[1] = 15, 15 // three requests per tick
 	}
-	w.hosts[0].load[1] = 2000 // so that all others lend
+	w.hosts[0].load[1] = 2000 // so that all other nodes lend
 	w.run(10 * time.Second)
 	for _, h := range w.hosts {
 		h.published = 0
@@ -261,7 +261,7 @@ func TestDemandThatMovesAroundForAMinuteIsServedAsFastAsAtFirst(t *testing.T) {
 	}
 }
 
-// manyBudgets is n copies of the usual budget.
+// manyBudgets returns a configuration with n copies of the usual budget.
 func manyBudgets(n int) func() *epoch.Document {
 	return func() *epoch.Document {
 		d := fiveNodes()
@@ -279,7 +279,7 @@ func TestMoreBudgetsThanFitOneDatagramAreShared(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 30, manyBudgets(200))
 	w.start()
-	w.run(time.Second) // all bases have come into force, in all budgets at once
+	w.run(time.Second) // by now all base shares of all budgets are in force
 	busy := w.hosts[2]
 	largest, deltas := 0, 0
 	w.hosts[0].seen = func(packet []byte) {

@@ -18,8 +18,8 @@ func sized(s epoch.Size) func(*epoch.Document) {
 	return func(d *epoch.Document) { d.Sizes = epoch.Sizes{"origin": s} }
 }
 
-// filesWorld has five nodes. Those that are named have the cluster's file with some size, and all
-// others have no file.
+// filesWorld returns five nodes. The nodes named in files have the cluster's configuration file
+// with the given bucket size, and the other nodes have no file.
 func filesWorld(t *testing.T, seed uint64, files map[string]epoch.Size) *world {
 	w := newWorld(t, seed, fiveNodes)
 	w.alter = func(c *core.Config) {
@@ -34,13 +34,14 @@ func filesWorld(t *testing.T, seed uint64, files map[string]epoch.Size) *world {
 	return w
 }
 
-// size is what the node's buckets are made for.
+// size returns the period and the largest request cost for which the node's buckets are sized.
 func (h *host) size() epoch.Size {
 	b := h.Core.Budgets()[0]
 	return epoch.Size{Period: b.Pace().Period, Largest: b.LargestCost()}
 }
 
-// settlesAt waits until one epoch is active everywhere, and gives all nodes a size. It must then stay.
+// settlesAt waits until one epoch is active everywhere and all nodes have the wanted bucket size.
+// It then checks that this state is stable.
 func (w *world) settlesAt(want epoch.Size) (version uint64) {
 	w.t.Helper()
 	settled := func() bool {
@@ -127,7 +128,7 @@ func TestANodeKeepsTheCostOfItsOwnRuleWithoutUndoingAChange(t *testing.T) {
 	}
 }
 
-// A released node makes epochs without sizes, as here.
+// The test creates an epoch without bucket sizes, as a node of the released version does.
 func TestSizesComeBackAfterAnEpochWithoutThem(t *testing.T) {
 	t.Parallel()
 	w := filesWorld(t, 5, map[string]epoch.Size{"n0": perMinute})

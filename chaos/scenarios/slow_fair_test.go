@@ -46,7 +46,7 @@ func TestASmallTenantPassesAtAnyNodeOfASlowBudget(t *testing.T) {
 			w.count(time.Duration(10 + 80/rate))
 			used := w.count(time.Duration(600/rate)) / 600
 			apart, spread := w.got["apart"]/w.asked["apart"], w.got["spread"]/w.asked["spread"]
-			least := 0.94 - 2*0.001/rate // two nodes with full buckets ask for the least that a row can say
+			least := 0.94 - 2*0.001/rate // the two nodes with full buckets report the smallest demand that a gossip row can encode
 			if t.Logf("small tenants: %.3f and %.3f admitted; %.3f of the limit used", apart, spread, used); min(apart, spread) < 0.95 || used < least {
 				t.Errorf("want 0.95 admitted and %.2f used", least)
 			}

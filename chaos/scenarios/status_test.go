@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// seenSum is the first budget's sum in the host's status.
+// seenSum returns the first budget's sum of shares, as the host's status reports it.
 func (h *host) seenSum(board *status.Reporter) api.Sum {
 	return board.Sums(loop.Turn{Now: h.Reading(), Core: h.Core})[0]
 }
@@ -50,7 +50,8 @@ func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
 	}
 }
 
-// moveLoadAndDisturb moves the load to other nodes, while one node has an accident or makes a change.
+// moveLoadAndDisturb moves the load to other nodes, while one node suffers a fault or changes the
+// configuration.
 func (w *world) moveLoadAndDisturb() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	undo := func() {}

@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// wideSites has three nodes, a limit of 450/s, and two backends of 300/s: 30 workers that need
-// 100 ms each. The files give that capacity times written, or none if written is 0.
+// wideSites returns three nodes with a limit of 450/s, and two backends of 300/s, each with 30
+// workers that need 100 ms per request. The configured capacity is the true capacity times written,
+// or unset if written is 0.
 func wideSites(t *testing.T, written float64) *steeredWorld {
 	w := newSteeredWorld(t, 3, 450, []float64{300, 300}, func(_ int, l *steering.Listener) {
 		for j := range l.Backends {
@@ -22,7 +23,8 @@ func wideSites(t *testing.T, written float64) *steeredWorld {
 	return w
 }
 
-// settled checks that the backends are used and do not queue, in each third of a minute.
+// settled checks, in three intervals of 20 s, that the backends are well utilized and build no
+// queue.
 func (w *steeredWorld) settled(capacity, medianMillis float64) {
 	w.t.Helper()
 	for range 3 {
@@ -41,7 +43,7 @@ func TestBackendsThatBecomeThreeTimesSlowerDoNotQueue(t *testing.T) {
 			w.run(10)
 			w.sites[0].capacity, w.sites[1].capacity = 100, 100
 			w.run(20)
-			w.settled(200, 500) // twice the median without load
+			w.settled(200, 500) // twice the median latency without load
 			w.sites[0].capacity, w.sites[1].capacity = 300, 300
 			w.run(25)
 			w.within("admitted after the repair", w.run(5).admitted[0], 420, 460)
@@ -55,7 +57,7 @@ func TestACapacityThatIsFiveTimesTooHighIsCorrected(t *testing.T) {
 	w.sites[0].free, w.sites[1].free = make([]int64, 6), make([]int64, 6)
 	w.offer(160, 160, 160)
 	w.run(25)
-	w.settled(120, 330) // three times: six workers queue well below their capacity
+	w.settled(120, 330) // three times the median without load, because six workers queue well below their capacity
 	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
 }
 

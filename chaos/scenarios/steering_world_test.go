@@ -16,9 +16,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// steeredWorld sends single requests through whole nodes to backends that queue. Nodes and
-// backends stand on a line, and backend j is next to the nodes whose number modulo the count
-// of backends is j.
+// steeredWorld sends single requests through simulated nodes to backends with queues. Nodes and
+// backends are placed on a line. Node i is next to backend i modulo the number of backends.
 type steeredWorld struct {
 	*engine.World
 	t         testing.TB
@@ -34,23 +33,23 @@ type steeredWorld struct {
 // site is a backend: one queue in front of workers with exponential service times.
 type site struct {
 	capacity float64
-	free     []int64 // when each worker is
+	free     []int64 // the time at which each worker becomes free
 	down     bool
 	status   int
 	reports  bool
-	arrivals []int64 // of the last second
+	arrivals []int64 // arrival times in the last second
 }
 
 type traffic struct {
 	admitted   [2]float64 // per second, by class
 	load       []float64  // per second, by site
-	noCapacity float64    // per second
+	noCapacity float64    // requests per second for which no backend had capacity
 	latency    float64    // mean, ms
 	answers    float64
 	each       []float64 // latencies, ms
 }
 
-const siteGap = 0.080 // round trip between neighboring sites
+const siteGap = 0.080 // round-trip time between neighboring sites, in seconds
 
 func newSteeredWorld(t testing.TB, nodes int, limit int64, capacities []float64, edit func(i int, l *steering.Listener)) *steeredWorld {
 	w := &steeredWorld{t: t, rand: rand.New(rand.NewPCG(1, 2)), offered: make([][2]float64, nodes)}
@@ -96,7 +95,7 @@ func (w *steeredWorld) after(seconds float64, do func()) {
 	w.At(w.Now+int64(seconds*1e9), engine.Custom, do)
 }
 
-// offer sets the rates of the first class.
+// offer sets each node's request rate for the first class.
 func (w *steeredWorld) offer(rates ...float64) {
 	for i, r := range rates {
 		w.offered[i][0] = r
@@ -164,7 +163,7 @@ func (s *site) report(now int64) orca.Report {
 	return orca.Auto.Take(http.Header{"Endpoint-Load-Metrics": {fmt.Sprint("TEXT cpu_utilization=", min(1, float64(len(s.arrivals))/s.capacity))}})
 }
 
-// run runs for so many seconds and returns the traffic of that time.
+// run simulates the given number of seconds and returns the traffic of that time.
 func (w *steeredWorld) run(seconds float64) traffic {
 	w.t.Helper()
 	w.seen = traffic{load: make([]float64, len(w.sites))}

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// threeReplicas has three sticky nodes. Each finds another backend a little nearer.
+// threeReplicas returns three nodes with sticky routing. For each node, a different backend is
+// slightly nearer.
 func threeReplicas(t *testing.T) *steeredWorld {
 	w := newSteeredWorld(t, 3, 1200, []float64{500, 500, 400}, func(_ int, l *steering.Listener) { l.Sticky = true })
 	w.detour = func(i, j int) float64 { return -0.98 * siteGap * float64(max(i-j, j-i)) }
@@ -25,7 +26,8 @@ func threeReplicas(t *testing.T) *steeredWorld {
 	return w
 }
 
-// backendsByKey returns the backend of some keys at each node. It lets time pass, so as to overload none.
+// backendsByKey returns the backends that each node chooses for 300 keys. It lets time pass between
+// requests, so that no backend is overloaded.
 func (w *steeredWorld) backendsByKey() (byNode [3]string) {
 	for key := range 300 {
 		for i, l := range w.listeners {

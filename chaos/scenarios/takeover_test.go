@@ -30,7 +30,7 @@ func takeoverOf(percent int64) func(*epoch.Document) {
 	}
 }
 
-// takeoverWorld is n equal nodes that are 80 ms of round trip apart.
+// takeoverWorld returns n equal nodes with round-trip times of 80 ms.
 func takeoverWorld(t *testing.T, n int, percent int64) *world {
 	w := newWorld(t, 700, func() *epoch.Document {
 		d := oneClass(testDocument(2000, slices.Repeat([]int64{1}, n)...))
@@ -41,7 +41,7 @@ func takeoverWorld(t *testing.T, n int, percent int64) *world {
 	return w
 }
 
-// overloaded starts the nodes, under three times their bases.
+// overloaded starts the nodes, each with a load of three times its base share.
 func (w *world) overloaded() *world {
 	for _, h := range w.hosts {
 		h.load[0] = 6000 / float64(len(w.hosts))
@@ -211,7 +211,7 @@ func TestTakeoverCanBeTurnedOnByACanaryAndOffAgainWithoutADip(t *testing.T) {
 	w.until(3500*time.Millisecond, "an older version could read the state", func() bool { return h.Disk.Votes == nil })
 }
 
-// idleSkippingOutbox lets an idle node send fewer rows, as the real transport does.
+// idleSkippingOutbox lets an idle node send fewer gossip rows, as the real transport does.
 type idleSkippingOutbox struct {
 	*host
 	lossy bool
@@ -228,8 +228,8 @@ func (s idleSkippingOutbox) PublishEach(_ bool, packet func(string, bool) []byte
 	}
 }
 
-// idleFor runs an idle cluster. It returns the rows and bytes of the first node, and how
-// often a node lost its tenure.
+// idleFor runs an idle cluster. It returns the rows and bytes that the first node sent, and how
+// often a node lost its tenure (the majority vote that lets it use its entire base).
 func (w *world) idleFor(d time.Duration, loss float64) (rows, rowBytes, lapses int) {
 	for _, h := range w.hosts {
 		h.Outbox = idleSkippingOutbox{h, loss >= 0.05}
@@ -268,7 +268,7 @@ func TestNoNodeLosesItsTenureUnderLoss(t *testing.T) {
 
 func TestEnvoysAndNodesTogetherKeepTheBudgetWithTakeover(t *testing.T) {
 	t.Parallel()
-	list := []uint64{1, 5, 21} // these reach a handover, a change and a loan that must wait for quotas
+	list := []uint64{1, 5, 21} // in these seeds a handover, a change and a loan must wait for quotas to expire
 	for i := range *quotaSearch {
 		list = append(list, 100+i)
 	}
@@ -280,7 +280,7 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetWithTakeover(t *testing.T) {
 				takeoverOf(percents[seed%3])(d)
 				return d
 			})
-			w.Setup.Term = time.Duration(2+seed%2) * time.Second // some quotas outlast the shorter one
+			w.Setup.Term = time.Duration(2+seed%2) * time.Second // some quotas outlast the shorter term
 			p := populate(w, seed)
 			w.delay, w.jitter = 10*time.Millisecond, 20*time.Millisecond
 			w.start()
@@ -301,7 +301,7 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetWithTakeover(t *testing.T) {
 					h.Start(false)
 				case 4:
 					h.Core.Freeze(h.Reading(), h.WallMillis(), !h.Core.Frozen())
-				case 5: // refused while another change is under way
+				case 5: // this change is refused while another one is in progress
 					_, _ = h.Core.Apply(h.Reading(), h.WallMillis(), core.Change{Document: h.edit(takeoverOf(percents[w.rng.IntN(4)])), Revert: true})
 				}
 				if w.run(2 * time.Second); p.shorts() > 0 {
@@ -323,7 +323,7 @@ func TestEnvoysGetAPortionAndLoseTheSoftPartInTime(t *testing.T) {
 	w.until(4*time.Second, "the majority's Envoys have the budget", func() bool {
 		return p.all[0].spending("origin")+p.all[1].spending("origin") > w.limit*99/100
 	})
-	w.hosts[0].Kill() // its Envoys go on spending the portion, so the next life must not
+	w.hosts[0].Kill() // its Envoys keep spending the taken-over capacity, so its next incarnation must not
 	w.hosts[0].Start(false)
 	w.run(3 * time.Second)
 }

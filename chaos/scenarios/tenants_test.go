@@ -9,8 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A part of a class's share must never be less than that part of its base: the
-// share follows the demand, and the demand of few tenants is their part.
+// A tenant cap that is a fraction of a class's share must never be less than that fraction of the
+// class's base. Otherwise it would shrink indefinitely: the share follows the demand, and the
+// demand of a few tenants is limited by their caps.
 func TestTenantsThatGetAPartOfAClassGetItOfItsBaseToo(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 17, func() *epoch.Document {
@@ -30,7 +31,7 @@ func TestTenantsThatGetAPartOfAClassGetItOfItsBaseToo(t *testing.T) {
 	h := w.hosts[0]
 	b := h.Core.Budgets()[0]
 	base := b.Alloc.Base(1, h.Core.Position())
-	// One tenant alone, while all others want everything.
+	// Only one tenant sends at this node, while all other nodes are saturated.
 	admitted := 0
 	w.during = nil
 	for range 2000 {
@@ -41,7 +42,7 @@ func TestTenantsThatGetAPartOfAClassGetItOfItsBaseToo(t *testing.T) {
 			}
 		}
 	}
-	if want := int(base / allocator.Unit); admitted < want*9/10 || admitted > want*12/10 { // a tenth of it for 10 s
+	if want := int(base / allocator.Unit); admitted < want*9/10 || admitted > want*12/10 { // a tenth of the base for 10 s
 		t.Errorf("%d admitted in 10 s, want a tenth of the base of %d/s", admitted, want)
 	}
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// scarceWorld has a limit of a few requests a period. Its ticks are 1/300 of the time for one
-// request, as the default is at 1/min.
+// scarceWorld is a cluster with a limit of a few requests per period. A tick is 1/300 of the
+// interval between two requests, which matches the default tick at a limit of 1/min.
 type scarceWorld struct {
 	*world
 	each   time.Duration
-	passed []time.Duration // since the first request
-	at     []int           // passed, by node
+	passed []time.Duration // admission times, relative to the first request
+	at     []int           // number of admissions, by node
 	began  int64
 }
 
@@ -39,7 +39,8 @@ func newScarceWorld(t *testing.T, limit int64, period time.Duration, weights ...
 	return &scarceWorld{world: w, each: each, at: make([]int, len(weights)), began: w.Now}
 }
 
-// sendInTurn sends requests to the nodes in turn, for the time of some requests of the limit.
+// sendInTurn sends one request per gap to the nodes in turn, for as long as the limit takes to
+// allow the given number of requests.
 func (w *scarceWorld) sendInTurn(requests float64, gap time.Duration, nodes ...int) {
 	for i := range int(requests * float64(w.each) / float64(gap)) {
 		n := nodes[i%len(nodes)]
@@ -71,8 +72,8 @@ func TestAScarceLimitPassesOneRequestAtOnceAndThenOneAtATime(t *testing.T) {
 			t.Parallel()
 			w := newScarceWorld(t, c.limit, c.period, slices.Repeat([]int64{1}, c.nodes)...)
 			w.sendInTurn(4.5, w.each/60, c.asked...)
-			// The next request may need a round to reach its node, and each bucket has earned a
-			// little since the start.
+			// Allow some slack: the turn to admit may need a gossip round to reach the next node,
+			// and each bucket has refilled slightly since the start.
 			slack := w.each*time.Duration(len(c.asked)+3)/60 + w.Setup.Term/3
 			ok := len(w.passed) == 5
 			for i, at := range w.passed {
@@ -105,7 +106,7 @@ func TestRuleOneFirstRequest_RestartsAndLossAddNoOther(t *testing.T) {
 		w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
 		w.loss, w.jitter = loss, 300*time.Millisecond
 		w.sendInTurn(0.02, 20*time.Millisecond, 1, 2)
-		for i := range 6 { // first the node that got the request, while rows still say so
+		for i := range 6 { // first restart the node that holds the initial request, while the gossip rows still show that
 			h := w.hosts[(i+1)%3]
 			h.Kill()
 			h.Start(false)
@@ -133,7 +134,8 @@ func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) 
 	}
 }
 
-// Buckets begin empty, so all that ever passes is the first request and what the limit has earned.
+// Buckets start empty, so the total admitted is at most the initial request plus the limit times
+// the elapsed time.
 func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(12) {
@@ -160,7 +162,7 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 		for _, h := range w.hosts {
 			h.cut, w.loss = false, 0
 		}
-		w.sendInTurn(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited earns one to keep
+		w.sendInTurn(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited accumulates one request and keeps it
 		w.passed = nil
 		if w.sendInTurn(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
 			t.Errorf("seed %d: after the faults, requests passed at %v, want one each %v", seed, w.passed, w.each)
@@ -170,10 +172,10 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 
 func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []int64{12, 30} { // the shortest turns, and too short ones
+	for _, limit := range []int64{12, 30} { // limits with the shortest usable turns, and with turns that are too short
 		w := newScarceWorld(t, limit, time.Minute, 1, 1, 1, 1, 1)
 		w.jitter = 150 * time.Millisecond
-		w.sendInTurn(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // until the buckets hold what they always do
+		w.sendInTurn(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // warm up until the buckets reach their steady state
 		w.passed = nil
 		if w.sendInTurn(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
 			t.Errorf("%d/min: %d passed, want 95 %% of 60", limit, len(w.passed))

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// duplicateOf starts another process of h's name, with a copy of its data directory or
-// with an empty one and the flag of a first start.
+// duplicateOf starts a second process with h's name, either with a copy of h's data directory or
+// with an empty directory and --bootstrap.
 func (w *world) duplicateOf(h *host, copied bool) *host {
 	duplicate := w.addHost(h.Name)
 	if copied {
@@ -19,7 +19,7 @@ func (w *world) duplicateOf(h *host, copied bool) *host {
 	return duplicate
 }
 
-// ownPart is what h enforces of its own base.
+// ownPart returns the rate that h enforces from its own base share, excluding loans.
 func (h *host) ownPart() allocator.Rate {
 	steps := h.Core.Ledger().Steps(h.Reading(), 0, nil)
 	return steps[len(steps)-1].Rate
@@ -74,7 +74,8 @@ func TestOfTwoProcessesOfOneNameOneYieldsAndTheOtherGetsTheBase(t *testing.T) {
 	}
 }
 
-// What remains: while the network keeps the two apart, neither can know.
+// This is a known limitation: while two processes with the same name are partitioned, neither can
+// detect the other.
 func TestTwinsThatTheNetworkKeepsApartExceedTheBudgetByNoMoreThanTheirBase(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 95, fiveNodes)

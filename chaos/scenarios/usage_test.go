@@ -22,7 +22,7 @@ type tenantWorld struct {
 	t          *testing.T
 	random     *rand.Rand
 	asked, got map[string]float64
-	repeats    bool // every request of a tenant looks the same
+	repeats    bool // a tenant's requests are identical, so they count as retries
 }
 
 // newTenantWorld starts nodes that are 30 ms apart and lose 1 % of their packets. amend may
@@ -61,14 +61,14 @@ func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Docu
 	return w
 }
 
-// send has a tenant send at a rate to each of some nodes.
+// send makes a tenant send requests at the given rate to each of the given nodes.
 func (w *tenantWorld) send(name string, perSecond float64, nodes ...int) {
 	for _, i := range nodes {
 		w.sendTo(name, perSecond, func() int { return i })
 	}
 }
 
-// pulse floods all nodes for the first on of every period.
+// pulse makes a tenant flood all nodes for the duration on at the start of every period.
 func (w *tenantWorld) pulse(name string, on, period time.Duration) {
 	w.sendTo(name, 4000, func() int {
 		if time.Duration(w.Now)%period >= on {
@@ -78,7 +78,8 @@ func (w *tenantWorld) pulse(name string, on, period time.Duration) {
 	})
 }
 
-// sendTo leaves a request out if node returns -1.
+// sendTo sends a tenant's requests to the host that node returns. It skips a request if node
+// returns -1.
 func (w *tenantWorld) sendTo(name string, perSecond float64, node func() int) {
 	r := enforce.Request{Cost: 1, Tenant: uint64(epoch.IDOf(name)), Name: name}
 	if w.repeats {
@@ -104,7 +105,8 @@ func (w *tenantWorld) every(perSecond float64, do func()) {
 	next()
 }
 
-// count runs for some seconds and leaves their requests in asked and got.
+// count runs for the given seconds, and records each tenant's sent and admitted requests in asked
+// and got.
 func (w *tenantWorld) count(seconds time.Duration) (sum float64) {
 	w.t.Helper()
 	clear(w.asked)
@@ -118,7 +120,7 @@ func (w *tenantWorld) count(seconds time.Duration) (sum float64) {
 	return sum
 }
 
-// expect checks the tenants' rates over some seconds.
+// expect checks the tenants' admitted rates over the given seconds.
 func (w *tenantWorld) expect(seconds time.Duration, tolerance float64, want map[string]float64) {
 	w.t.Helper()
 	w.count(seconds)
@@ -130,7 +132,8 @@ func (w *tenantWorld) expect(seconds time.Duration, tolerance float64, want map[
 	}
 }
 
-// sendUnevenly places five tenants so that neither nodes nor demand reflect their parts.
+// sendUnevenly starts five tenants whose demands and placements on nodes are unrelated to their
+// fair shares.
 func (w *tenantWorld) sendUnevenly(unit float64) {
 	w.send("a", 4*unit, 0, 1, 2, 3, 4)
 	w.send("b", 3*unit, 0)
@@ -180,7 +183,7 @@ func TestTenPlacesGainNothing(t *testing.T) {
 	}
 }
 
-// At each node the spread tenant is lighter than sixty others, so it is not in every row.
+// At each node, tenant x sends less than sixty other tenants, so not every gossip row reports it.
 func TestATenantCannotHideBelowTheHeaviest(t *testing.T) {
 	w := newTenantWorld(t, 5, 1505, nil)
 	for i := range 300 {
@@ -251,7 +254,7 @@ func TestATenantsLimitMovesWithItAndHoldsWhateverFails(t *testing.T) {
 	w.expect(20, 0.03, map[string]float64{"acme": 100, "other": 900})
 }
 
-// The worlds begin two minutes before the end of a month.
+// The simulated clock starts two minutes before the end of a month.
 func TestAnAllowanceHoldsWhateverFailsAndIsRenewed(t *testing.T) {
 	w := newTenantWorld(t, 5, 1000, func(d *epoch.Document) {
 		d.Budgets[0].Tenants = nil
@@ -274,7 +277,7 @@ func TestAnAllowanceHoldsWhateverFailsAndIsRenewed(t *testing.T) {
 	if sum = w.count(40); sum != w.asked["a"] {
 		t.Errorf("March began with %v of %v admitted", sum, w.asked["a"])
 	}
-	if sum += early + w.count(30); sum > 20_000 || sum < 17_000 { // node 0 has forgotten claims of March too
+	if sum += early + w.count(30); sum > 20_000 || sum < 17_000 { // node 0 has also lost allowance claims for March
 		t.Errorf("March admitted %v", sum)
 	}
 }

@@ -10,11 +10,10 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// BenchmarkDemandStepWAN is the reaction over a wide area, in virtual time: 22
-// cores with 20 to 120 ms one way (so 240 ms for the farthest round trip), noisy
-// demand everywhere, and a flood that moves from node to node. The figures are
-// milliseconds of virtual time from the step to 99 % of the new target; ns/op
-// means nothing here.
+// BenchmarkDemandStepWAN measures the reaction to a demand step over a wide area network. It
+// simulates 22 nodes with one-way delays of 20 to 120 ms (a longest round trip of 240 ms), noisy
+// demand everywhere, and a flood that moves from node to node. The figures are milliseconds of
+// virtual time from the step to 99 % of the new target. The ns/op figure is meaningless.
 func BenchmarkDemandStepWAN(b *testing.B) {
 	for _, loss := range []float64{0, 0.05, 0.2} {
 		b.Run(fmt.Sprintf("loss%.0f%%", loss*100), func(b *testing.B) {
@@ -35,7 +34,7 @@ func BenchmarkDemandStepWAN(b *testing.B) {
 	}
 }
 
-// repeats is how often a benchmark takes its figure. With -short it only shows that it runs.
+// repeats returns the number of measurements that a benchmark takes: n, or only 2 with -short.
 func repeats(n int) int {
 	if testing.Short() {
 		return 2

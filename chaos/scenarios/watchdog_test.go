@@ -26,7 +26,8 @@ func TestAStalledOwnerGetsItsBaseBackWhenItsLoansHaveRunOut(t *testing.T) {
 	if lender.share() != lender.base() {
 		t.Errorf("stalled, it enforces %d, want its base %d", lender.share(), lender.base())
 	}
-	// It wakes and lends again at once; the sum is checked at every event.
+	// The stalled node resumes and lends again immediately. The sum of shares is checked at every
+	// event.
 	lender.Stalled = 0
 	w.until(3*time.Second, "the busy node has its loans back", func() bool { return w.hosts[0].percent() > 99 })
 	if lender.share() > lender.base()/10 {

@@ -17,8 +17,8 @@ import (
 
 const testTick = 200 * time.Millisecond
 
-// world is an engine with the settings that stories change. They take effect at the
-// next run. Clocks show true time unless a story changes them.
+// world wraps a simulation engine with the settings that tests change. Changes take effect at the
+// next call of run. Clocks are exact unless a test changes them.
 type world struct {
 	*engine.World
 	t     testing.TB
@@ -29,15 +29,15 @@ type world struct {
 	loss          float64
 	lost          func(from, to *host) bool // may be nil
 	poisson       bool                      // arrivals are random, not evenly spread
-	lenient       bool                      // the story breaks the engine's assumptions, and checks the sum itself
+	lenient       bool                      // the test breaks the engine's assumptions, and checks the sum of shares itself
 	baseline      bool                      // the nodes do not run the protocol, so only the sum is checked
 	during        func()                    // called after every event; may be nil
-	alter         func(*core.Config)        // changes the configuration of later lives; may be nil
+	alter         func(*core.Config)        // changes the configuration of later incarnations; may be nil
 
 	docs         map[ledger.EpochID]*epoch.Document
 	inForce      ledger.EpochID            // the greatest epoch activated anywhere
-	limits, sums map[string]allocator.Rate // its budgets, and how much of them is enforced
-	limit        allocator.Rate            // of its first budget
+	limits, sums map[string]allocator.Rate // by budget of that epoch: the limit, and the sum of enforced shares
+	limit        allocator.Rate            // the limit of that epoch's first budget
 	peak         allocator.Rate            // the highest sum
 	served       service
 }
@@ -45,7 +45,7 @@ type world struct {
 type host struct {
 	*engine.Host
 	w                     *world
-	cut                   bool                 // packets to and from it are lost
+	cut                   bool                 // all packets to and from this host are dropped
 	load, pendingArrivals [2]float64           // by class: units per second, and arrivals not yet offered
 	seen                  func(packet []byte)  // may be nil
 	installed             func([]*core.Budget) // may be nil
@@ -54,7 +54,7 @@ type host struct {
 	drops           map[string]int
 }
 
-// testDocument is one budget of limit units/s, with two classes.
+// testDocument returns a configuration with one budget of limit units/s and two classes.
 func testDocument(limit int64, weights ...int64) *epoch.Document {
 	s := engine.DefaultSetup(0, limit, make([][]int64, len(weights)))
 	s.Weights = weights
@@ -67,7 +67,7 @@ func testDocument(limit int64, weights ...int64) *epoch.Document {
 	return d
 }
 
-// seeds returns how many of n seeds a search tries.
+// seeds returns the number of seeds for a random search: n, or a third of n with -short.
 func seeds(n uint64) uint64 {
 	if testing.Short() {
 		return (n + 2) / 3
@@ -75,7 +75,7 @@ func seeds(n uint64) uint64 {
 	return n
 }
 
-// sample yields a story's cases, and under -short only every third.
+// sample yields all test cases, or every third one with -short.
 func sample[T any](cases []T) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		for i, c := range cases {
@@ -96,7 +96,7 @@ func newWorld(t testing.TB, seed uint64, doc func() *epoch.Document) *world {
 		World: engine.New(s), t: t, rng: rand.New(rand.NewPCG(seed, 1)), delay: 100 * time.Microsecond, limit: d.Budgets[0].Spec.Budget,
 		docs: map[ledger.EpochID]*epoch.Document{}, sums: map[string]allocator.Rate{},
 	}
-	w.Budgets = w.Budgets[:1] // check covers the others
+	w.Budgets = w.Budgets[:1] // world.check covers the other budgets
 	w.Net.Cut = func(i, j int) bool {
 		from, to := w.hosts[i], w.hosts[j]
 		return from.cut || to.cut || w.lost != nil && w.lost(from, to)
@@ -151,7 +151,8 @@ func (w *world) start() {
 	w.run(3100 * time.Millisecond)
 }
 
-// Publish counts rows. It sends none twice, so a story's loss is what the cores see.
+// Publish counts gossip rows. It never sends a row twice, so the cores see exactly the loss rate
+// that the test sets.
 func (h *host) Publish(packet []byte, _ bool) {
 	h.published++
 	h.Host.Publish(packet, false)
@@ -192,7 +193,7 @@ func (w *world) run(d time.Duration) {
 	}
 }
 
-// sync tells the engine what the story has changed since the last run.
+// sync applies the settings that the test has changed since the last run to the engine.
 func (w *world) sync() {
 	w.Net.Loss, w.Net.Jitter = int64(w.loss*1e6), int64(w.jitter)
 	for i, h := range w.hosts {
@@ -221,8 +222,8 @@ func (w *world) follow() {
 	}
 }
 
-// check fails on a violation. It adds up all budgets itself, because the engine does
-// not follow those that an epoch adds.
+// check fails the test on a violation. It adds up the shares of all budgets itself, because the
+// engine does not track budgets that a later epoch adds.
 func (w *world) check() {
 	if w.lenient || w.baseline {
 		w.Violation = nil
@@ -247,10 +248,10 @@ func (w *world) check() {
 	}
 }
 
-// service counts what was asked for and what was admitted.
+// service counts the offered and the admitted units.
 type service struct{ offered, admitted float64 }
 
-// arrive decides the requests of a stretch of time, evenly spread.
+// arrive offers the requests of one time interval to the host, evenly spread.
 func (h *host) arrive(span time.Duration) {
 	if !h.Up {
 		return
@@ -272,7 +273,7 @@ func (h *host) arrive(span time.Duration) {
 
 func (h *host) t() testing.TB { return h.w.t }
 
-// share is what the host enforces of the first budget.
+// share returns the host's current share of the first budget.
 func (h *host) share() allocator.Rate { return h.shareOf(0) }
 
 func (h *host) shareOf(b int) allocator.Rate {

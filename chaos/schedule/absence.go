@@ -5,8 +5,8 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// absence is a scene that the other habits rarely produce: nodes talk steadily for terms on
-// end, while some of them are cut off or stop and come back.
+// absence scripts a situation that random moves rarely produce: the nodes gossip steadily for
+// several loan terms, while some of them are partitioned, or stop and return.
 func absence(ad *adversary) {
 	p := ad.anyone()
 	if p == nil {
@@ -40,7 +40,7 @@ func absence(ad *adversary) {
 	}
 }
 
-// resumeAll resumes all processes and lets quarantines and old votes run out.
+// resumeAll starts or resumes all processes, and lets quarantines and old votes expire.
 func resumeAll(ad *adversary) {
 	for i, p := range ad.w.procs[:ad.w.nodes] {
 		if p == nil {
@@ -55,7 +55,7 @@ func resumeAll(ad *adversary) {
 	}
 }
 
-// gossipFor runs rounds that are up to gap ms apart.
+// gossipFor runs gossip rounds that are up to gap ms apart.
 func (ad *adversary) gossipFor(rounds int, gap int64) {
 	for range rounds {
 		ad.w.step += int64(ad.w.nodes)
@@ -67,7 +67,7 @@ func (ad *adversary) gossipFor(rounds int, gap int64) {
 	}
 }
 
-// disturb restarts a voter or changes the configuration, while votes are in use.
+// disturb restarts node n or changes the configuration, while takeover votes are in effect.
 func disturb(ad *adversary, n uint8) {
 	switch ad.rng.IntN(6) {
 	case 0, 1:
@@ -93,7 +93,8 @@ func (ad *adversary) restartNow(n uint8) {
 	}
 }
 
-// plannedStop lets n leave, at times just after a restart or beyond a cut, and start again.
+// plannedStop stops node n gracefully and usually starts it again. Sometimes the stop directly
+// follows a restart, or happens during a partition.
 func plannedStop(ad *adversary, n uint8) {
 	if ad.crashLosesQuorum(n) {
 		return
@@ -119,7 +120,7 @@ func plannedStop(ad *adversary, n uint8) {
 	}
 }
 
-// isolateBorrowerOf keeps a node that uses a loan of n from hearing anything.
+// isolateBorrowerOf cuts all inbound links of a node that uses a loan from n.
 func isolateBorrowerOf(ad *adversary, n uint8) {
 	for i, q := range ad.w.procs[:ad.w.nodes] {
 		if q != nil && q.l.HeldFrom(ledger.NodeID(n)) > 0 {
@@ -132,8 +133,8 @@ func isolateBorrowerOf(ad *adversary, n uint8) {
 	ad.cut()
 }
 
-// repeatHandover waits until n is back. Then the others restart, and hear the last row of
-// its former life but nothing of the present one.
+// repeatHandover waits until node n has returned. Other nodes then restart, and receive the last
+// row of n's previous incarnation but none from its current one.
 func repeatHandover(ad *adversary, n uint8) {
 	var last int32
 	for _, m := range ad.w.pool {

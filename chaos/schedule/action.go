@@ -6,59 +6,60 @@ import (
 	"strings"
 )
 
-// Kind is what an action does.
+// Kind is the type of an [Action].
 type Kind uint8
 
-// The kinds of action. Node is whom it happens to.
+// The kinds of action. Action.Node is the affected node.
 const (
-	// Publish: the process makes its cycle and sends a row. Arg is a sum of the
-	// flags below. The row is known by the action's ID.
+	// Publish makes the process run one control cycle and send a gossip row. Arg is a sum of the
+	// flags below. The action's ID identifies the row.
 	Publish Kind = iota
-	// Deliver: the row of action Ref arrives at Node, with the body of an epoch:
-	// Arg is the ID of the action that made it, or one of the marks below.
+	// Deliver delivers the row that action Ref published to Node, together with the body of a
+	// config epoch. Arg is the ID of the action that created that epoch, or NoBody or OwnBody.
 	Deliver
-	// Pass: Arg ns of true time pass.
+	// Pass advances simulated time by Arg ns.
 	Pass
-	// Wake: time passes until the process's ledger has something to do, at most
-	// Arg ns, and it does that.
+	// Wake advances time to the next deadline of the process's ledger, if that is at most Arg ns
+	// away, and runs the ledger's control step.
 	Wake
-	// Control: the process does what time allows; its data plane follows.
+	// Control runs the ledger's control step, and installs the resulting rates in the data plane.
 	Control
-	// Demand of the process for budget Ref becomes Arg micro-units/s.
+	// Demand sets the process's demand for budget Ref to Arg micro-units/s.
 	Demand
-	// Skew: the process's clock runs at 1 + Arg/1,000,000 from now on.
+	// Skew sets the rate of the process's clock to 1 + Arg/1,000,000.
 	Skew
-	// Pause stops the process's control; its data plane goes on. Resume ends it.
+	// Pause stops the process's control loop, while its data plane keeps running. Resume ends the
+	// pause.
 	Pause
 	Resume
-	// Watchdog: the process's control stands still, and its watchdog enforces the
-	// share that needs no peer, if that is safe by its clock.
+	// Watchdog stalls the process's control loop. Its watchdog then enforces the fallback share,
+	// which needs no peer, if that is already safe by the process's clock.
 	Watchdog
 	// Crash ends the process.
 	Crash
-	// Hang makes the process a ghost: its control never comes back, its data plane
-	// goes on, and its name may be started again.
+	// Hang turns the process into a ghost: its control loop never resumes, its data plane keeps
+	// running, and another process may start under its name.
 	Hang
-	// Lose deletes the disk of the name, whose process does not run.
+	// Lose deletes the disk of a stopped node.
 	Lose
-	// Fill makes the disk of the name refuse all writes; Empty ends that.
+	// Fill makes the node's disk reject all writes, until Empty.
 	Fill
 	Empty
-	// Start starts the name with the config of the epoch made by action Ref. Arg
-	// seeds the details; odd: the wall clock was set back.
+	// Start starts the node with the configuration of the epoch that action Ref created. Arg seeds
+	// the random details; an odd Arg sets the wall clock back.
 	Start
-	// Amnesia starts the name as if for the first time, which is not true: the
-	// operator forgot the flag.
+	// Amnesia restarts the node as if for the first time, as when the operator has left the
+	// bootstrap flag on.
 	Amnesia
-	// Edit: the operator changes the config at the process. Arg seeds the
-	// details, Ref is a sum of the flags below.
+	// Edit changes the configuration at the process. Arg seeds the random details, and Ref is a sum
+	// of the flags below.
 	Edit
 	// Freeze and Thaw are the operator's kill switch.
 	Freeze
 	Thaw
-	// Heal: all faults end and everybody talks. It is the last action.
+	// Heal ends all faults and lets all nodes gossip. It is always the last action.
 	Heal
-	// Leave begins a planned stop of the process. It runs on until a Crash.
+	// Leave begins a graceful stop of the process, which keeps running until a Crash.
 	Leave
 
 	kindCount
@@ -79,35 +80,35 @@ func (k Kind) String() string {
 
 // Flags of Publish.
 const (
-	LowerFirst   = 1 << iota // the data plane also follows the settlement before the row is made
+	LowerFirst   = 1 << iota // also install the settled rates in the data plane before the row is built
 	DieUnwritten             // crash after Publish, before state is written
-	DieUnsent                // crash after state is written, before the row leaves
+	DieUnsent                // crash after state is written, before the row is sent
 )
 
 // Values of Arg in Deliver, in place of an epoch.
 const (
-	NoBody  = -1 // the row comes without any epoch's body
-	OwnBody = -2 // with the body of the epoch it was published at
+	NoBody  = -1 // the row arrives without the body of any epoch
+	OwnBody = -2 // the row arrives with the body of the epoch under which it was published
 )
 
 // Flags of Edit.
 const (
 	ForceOut   = 1 << iota // force out nodes that are really dead
 	Roster                 // members join and leave
-	Budgets                // budgets come and go
-	OnTop                  // the version is above the adopted epoch's, not only the parent's
+	Budgets                // budgets are added and removed
+	OnTop                  // the new version exceeds that of the adopted epoch, not only that of the parent
 	DropForced             // forced members leave the roster
-	Heavy                  // one member gets nearly everything
+	Heavy                  // one member gets nearly the entire budget
 )
 
-// leaves, added to a name in Action.Then, makes an edit leave it out.
+// leaves, added to a node's number in Action.Then, makes an edit remove that node.
 const leaves = 128
 
 // Action is one event of a schedule.
 type Action struct {
-	// ID is unique in a schedule and stays when others are taken out. Rows and
-	// epochs are known by the ID of the action that made them. IDs start at 1;
-	// epoch 0 is the first one.
+	// ID is unique within a schedule, and does not change when other actions are removed. Rows and
+	// epochs are identified by the ID of the action that created them. IDs start at 1; the initial
+	// epoch has the ID 0.
 	ID   int32
 	Ref  int32
 	Arg  int64
@@ -118,12 +119,12 @@ type Action struct {
 	Then uint8
 }
 
-// How a row is delivered.
+// Flags of Deliver, in Action.Then.
 const (
-	thenControl = 1 << iota // then the process does what the news allows
-	thenInstall             // then its data plane follows
-	learnOnly               // the epoch is remembered and not adopted, as one on trial elsewhere
-	copyForOne              // as a copy that carries only what the publisher heard of Node
+	thenControl = 1 << iota // run the ledger's control step after the delivery
+	thenInstall             // install the ledger's rates in the data plane after the delivery
+	learnOnly               // store the epoch without adopting it, like an epoch on trial at a canary
+	copyForOne              // deliver a per-peer copy, which carries only the publisher's acknowledgement of Node
 )
 
 // String returns the action as one line: ID, kind, node, ref, arg, then.

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// act makes a happen. One whose object does not exist does nothing.
+// act records and executes the action a. An action whose target does not exist does nothing.
 func (w *world) act(a Action) {
 	w.nextID = a.ID
 	if w.failed != nil {
@@ -54,7 +54,7 @@ func (w *world) apply(a Action) {
 	}
 }
 
-// applyRunning does what needs a process.
+// applyRunning executes the actions that require a running process.
 func (w *world) applyRunning(a Action, p *process) {
 	switch a.Kind {
 	case Demand:
@@ -93,7 +93,7 @@ func (w *world) applyRunning(a Action, p *process) {
 	}
 }
 
-// applyAwake does what a process does only while its control runs.
+// applyAwake executes the actions that require a process whose control loop is not paused.
 func (w *world) applyAwake(a Action, p *process) {
 	switch a.Kind {
 	case Publish:

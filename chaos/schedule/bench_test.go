@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/chaos"
 )
 
-// BenchmarkSeed is one seed of 1,000 steps, all modes and profiles in turn.
+// BenchmarkSeed measures one seed of 1,000 steps, rotating through all modes and profiles.
 func BenchmarkSeed(b *testing.B) {
 	r := New(Options{})
 	seed := uint64(0)

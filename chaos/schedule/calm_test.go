@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// calmWorld is a world of the plain mode in which every name has a disk.
+// calmWorld returns a world of the plain mode in which every node has a disk.
 func calmWorld(seed uint64) (*world, *sim.Rand) {
 	p, _ := ByName("mixed")
 	p.Disks, p.Budget, p.Exact = []int{100}, []int{0}, []int{0}
@@ -26,7 +26,7 @@ func mustBeSound(t *testing.T, w *world) {
 	}
 }
 
-// Nodes that remember confirm one another, though all are new.
+// Nodes with persisted state can confirm each other's restarts, even if all of them have restarted.
 func TestAMassRestartWithPersistedStateRecoversByItself(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
 		w, rng := calmWorld(seed)
@@ -48,8 +48,8 @@ func TestAMassRestartWithPersistedStateRecoversByItself(t *testing.T) {
 	}
 }
 
-// Without faults and with steady demand every node comes to enforce its target,
-// and then no loan moves any more.
+// Without faults and with steady demand, every node reaches its target share, and the loans then
+// stop changing.
 func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 	for seed := uint64(1); seed <= 12; seed++ {
 		w, rng := calmWorld(seed)
@@ -74,7 +74,7 @@ func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 	}
 }
 
-// A start that wrongly claims to be the first is safe while there was no edit.
+// A restart with the bootstrap flag is safe as long as the configuration was never edited.
 func TestAFalseFirstStartWaitsForItsFormerLoans(t *testing.T) {
 	r := New(Options{Profile: "amnesia"})
 	for seed := uint64(1); seed <= 10; seed++ {

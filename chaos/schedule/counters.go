@@ -1,6 +1,6 @@
 package schedule
 
-// seen counts what a run met. See [chaos.Counters].
+// seen counts the events of a run. See [chaos.Counters].
 type seen struct {
 	Published         int64 `must:"row published"`
 	Lent              int64 `must:"row with a loan published"`
@@ -52,7 +52,7 @@ type seen struct {
 	AckedHidden       int64 `must:"runs: former life acknowledged, next life unknown to all, acknowledged without memory" only:"forced-removal"`
 }
 
-// seenTakeover is what a run with takeover counts in addition. Each counts a run once.
+// seenTakeover holds the additional counters of a run with takeover. Each is 0 or 1.
 type seenTakeover struct {
 	Portion         int64 `must:"runs: a portion in use"`
 	PortionLent     int64 `must:"runs: a portion lent on"`

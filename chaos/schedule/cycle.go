@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// cycle is what a node's loop does before it publishes: control, then view,
-// allocation and settlement of every budget.
+// cycle runs the steps of a node's loop that precede publishing: the control step, and then the
+// view, allocation and settlement of every budget.
 func (w *world) cycle(p *process) {
 	now := p.clock.At(w.t)
 	w.control(p)
@@ -18,7 +18,7 @@ func (w *world) cycle(p *process) {
 		u := budgetOf(e, b)
 		parts := w.parts[:e.Budgets[b].Classes]
 		left := p.demand[u]
-		for k := range parts { // a third of what is left, the rest in the last class
+		for k := range parts { // each class gets a third of the remaining demand, and the last class gets the rest
 			parts[k] = left / 3
 			if k == len(parts)-1 {
 				parts[k] = left
@@ -40,7 +40,7 @@ func (w *world) cycle(p *process) {
 	p.l.SetDigest(digest)
 }
 
-// target computes the targets of budget b, node totals, from a view.
+// target computes each node's target share of budget b from the view v.
 func (w *world) target(e *ledger.Epoch, b int, v *ledger.View) {
 	if w.exactly {
 		w.allocate(e, b, v)
@@ -61,7 +61,7 @@ func (w *world) target(e *ledger.Epoch, b int, v *ledger.View) {
 			live++
 		}
 	}
-	if total <= ceilings { // all demand, and the rest in equal parts
+	if total <= ceilings { // serve all demand, and divide the spare capacity equally
 		spare := (ceilings - total) / max(1, live)
 		for i := range w.targets {
 			if v.Live[i] {
@@ -70,7 +70,7 @@ func (w *world) target(e *ledger.Epoch, b int, v *ledger.View) {
 		}
 		return
 	}
-	// Each its demand within its own base; the rest in roster order.
+	// Each node gets its demand up to its own base. The remainder is assigned in roster order.
 	left := ceilings
 	for i := range w.targets {
 		left -= min(w.targets[i], v.Ceilings[i])
@@ -88,7 +88,7 @@ type exactKey struct {
 	budget int
 }
 
-// allocate is target by the product's allocator.
+// allocate computes the target shares with the product's allocator.
 func (w *world) allocate(e *ledger.Epoch, b int, v *ledger.View) {
 	key := exactKey{e, b}
 	a := w.exact[key]
@@ -116,7 +116,8 @@ func (w *world) allocate(e *ledger.Epoch, b int, v *ledger.View) {
 	}
 }
 
-// spec describes budget b of e to the allocator; classes differ in their rules.
+// spec returns the allocator's specification for budget b of epoch e. The classes alternate between
+// allocation rules.
 func spec(e *ledger.Epoch, b int) allocator.Spec {
 	x := &e.Budgets[b]
 	s := allocator.Spec{Budget: sumOf(x.Base), Weights: slices.Repeat([]int64{1}, len(e.Roster)), Classes: make([]allocator.ClassSpec, x.Classes)}

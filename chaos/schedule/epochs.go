@@ -10,21 +10,22 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// epochSpec is what an epoch is to contain.
+// epochSpec describes the content of an epoch to create.
 type epochSpec struct {
 	members uint64
 	limits  [maxBudgets]allocator.Rate // 0: the epoch lacks the budget
 	classes [maxBudgets]int
 	forced  map[ledger.NodeID]uint64
 	version uint64
-	heavy   bool // one member gets nearly everything, a joiner if there is one
+	heavy   bool // one member gets nearly the entire budget, preferably a new member
 }
 
 func someRate(rng *sim.Rand) allocator.Rate { return allocator.Rate(12+rng.IntN(50)) * 1000 }
 
 func budgetName(u int) string { return "b0b1b2b3b4"[2*u : 2*u+2] }
 
-// makeEpoch makes a child of parent, or the first epoch, by action id.
+// makeEpoch creates a child of parent, or the first epoch if parent is nil. id is the action that
+// creates it.
 func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r epochSpec) *ledger.Epoch {
 	e := &ledger.Epoch{Root: 1, ID: ledger.EpochID{Version: 1, Hash: 1}, Forced: r.forced}
 	if parent != nil {
@@ -76,7 +77,7 @@ func bases(rng *sim.Rand, limit allocator.Rate, n, favourite int) []allocator.Ra
 		base[(bits&63)%uint64(n)] += limit / parts
 		bits >>= 5
 	}
-	if rng.IntN(2) == 0 { // somebody gives all away
+	if rng.IntN(2) == 0 { // one member's entire base moves to another member
 		x, y := rng.IntN(n), rng.IntN(n)
 		if x != y {
 			base[y] += base[x]
@@ -86,16 +87,16 @@ func bases(rng *sim.Rand, limit allocator.Rate, n, favourite int) []allocator.Ra
 	return base
 }
 
-// madeEpochs are all epochs that were made, in that order.
+// madeEpochs lists all epochs of a run, in the order of their creation.
 type madeEpochs []madeEpoch
 
-// madeEpoch is an epoch and the action that made it.
+// madeEpoch is an epoch and the ID of the action that created it.
 type madeEpoch struct {
 	id    int32
 	epoch *ledger.Epoch
 }
 
-// last returns the newest edition that fits, or the zero value.
+// last returns the newest entry for which fits returns true, or the zero value.
 func (list *madeEpochs) last(fits func(madeEpoch) bool) madeEpoch {
 	for _, x := range slices.Backward(*list) {
 		if fits(x) {
@@ -105,23 +106,23 @@ func (list *madeEpochs) last(fits func(madeEpoch) bool) madeEpoch {
 	return madeEpoch{}
 }
 
-// epochBy returns the epoch made by action id, the first one if there is none.
+// epochBy returns the epoch that action id created, or the first epoch if there is none.
 func (list *madeEpochs) epochBy(id int32) *ledger.Epoch {
 	return cmp.Or(list.last(func(x madeEpoch) bool { return x.id == id }).epoch, (*list)[0].epoch)
 }
 
-// epochOf returns the epoch of an ID, nil if nobody made it.
+// epochOf returns the epoch with the given ID, or nil if it does not exist.
 func (list *madeEpochs) epochOf(id ledger.EpochID) *ledger.Epoch {
 	return list.last(func(x madeEpoch) bool { return x.epoch.ID == id }).epoch
 }
 
-// idOf returns the action that made e.
+// idOf returns the ID of the action that created e.
 func (list *madeEpochs) idOf(e *ledger.Epoch) int32 {
 	return list.last(func(x madeEpoch) bool { return x.epoch == e }).id
 }
 
-// edit is an operator's change at p. Its parent is p's active epoch
-// (rule "active-parent"), even if a newer one is pending.
+// edit applies an operator's configuration change at p. The new epoch's parent is p's active epoch
+// (rule "active-parent"), even if a newer epoch is pending.
 func (w *world) edit(a Action, p *process) {
 	parent := w.list.epochOf(p.l.Active())
 	if p.l.MayEdit() {
@@ -135,7 +136,7 @@ func (w *world) edit(a Action, p *process) {
 		return
 	}
 	if w.hasDisk[p.name] && !w.save(p) {
-		return // the operator is told that it cannot be remembered
+		return // the operator gets an error, because the change cannot be persisted
 	}
 	rng := sim.NewRand(uint64(a.Arg))
 	r := w.change(&rng, a.Ref, p, parent)
@@ -159,7 +160,7 @@ func (w *world) edit(a Action, p *process) {
 	w.install(p)
 }
 
-// change chooses what an edit changes.
+// change returns the content of a random edit of parent, according to the Edit flags.
 func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Epoch) epochSpec {
 	r := epochSpec{version: parent.ID.Version + 1, heavy: flags&Heavy != 0}
 	if flags&OnTop != 0 {
@@ -202,8 +203,8 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 	return r
 }
 
-// force returns the lives that an operator at p can truthfully declare dead, for fewer
-// than half of the roster.
+// force returns incarnations that are really dead, and that an operator at p can therefore force
+// out. They are fewer than half of the roster.
 func (w *world) force(p *process, parent *ledger.Epoch) map[ledger.NodeID]uint64 {
 	var forced map[ledger.NodeID]uint64
 	for _, m := range parent.Roster {

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// shrinkTries bounds the replays of a shrink; one takes about a millisecond.
+// shrinkTries is the maximum number of replays while shrinking. One replay takes about a
+// millisecond.
 const shrinkTries = 6000
 
 // Explain runs a seed again and describes it.
@@ -25,7 +26,7 @@ func (r *Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
 		res.Violation, len(full), len(short), r.Describe(seed, mode, short), chaos.Format(short), mode, seed, steps, r.Takeover, r.Profile)
 }
 
-// Describe replays a schedule and says what happens.
+// Describe replays a schedule and returns its log.
 func (r *Runner) Describe(seed uint64, mode chaos.Mode, schedule []Action) string {
 	w := r.adversary(seed, mode, &chaos.LogTail{}).w.applyAll(schedule)
 	var b strings.Builder
@@ -36,7 +37,8 @@ func (r *Runner) Describe(seed uint64, mode chaos.Mode, schedule []Action) strin
 	return b.String()
 }
 
-// Shrink takes actions out of a failing schedule while the same checker objects.
+// Shrink removes actions from a failing schedule as long as the same checker still reports a
+// violation.
 func (r *Runner) Shrink(seed uint64, mode chaos.Mode, schedule []Action, checker string) []Action {
 	return chaos.Shrink(schedule, shrinkTries, func(s []Action) bool {
 		v := r.Replay(seed, mode, s).Violation
@@ -44,14 +46,14 @@ func (r *Runner) Shrink(seed uint64, mode chaos.Mode, schedule []Action, checker
 	})
 }
 
-// logAction notes an action and where it led.
+// logAction logs an action, if logging is enabled.
 func (w *world) logAction(a Action) {
 	if w.log == nil {
 		return
 	}
 	switch a.Kind {
-	case Pass: // the clock of the next line shows it
-	case Publish, Edit, Start, Crash: // tells itself
+	case Pass: // the timestamp of the next line shows the elapsed time
+	case Publish, Edit, Start, Crash: // these actions write their own log lines
 	case Deliver:
 		w.logf("n%d hears #%d", a.Node, a.Ref)
 	case Demand:
@@ -63,7 +65,7 @@ func (w *world) logAction(a Action) {
 	}
 }
 
-// logRow notes a row as it leaves.
+// logRow logs a gossip row as it is sent.
 func (w *world) logRow(r *ledger.Row) {
 	if w.log == nil {
 		return

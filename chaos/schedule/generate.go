@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// adversary chooses the actions that happen to a world, whose true state it sees.
+// adversary chooses the actions for a world. It can read the world's entire state.
 type adversary struct {
 	w      *world
 	rng    sim.Rand
@@ -23,7 +23,7 @@ func (o Options) newAdversary(seed uint64, mode chaos.Mode, p *Profile, log *cha
 	return ad
 }
 
-// begin makes the first epoch and the first lives.
+// begin creates the first epoch and starts all nodes.
 func (ad *adversary) begin() {
 	var base epochSpec
 	base.members = ad.w.members
@@ -40,15 +40,15 @@ func (ad *adversary) begin() {
 	ad.rewire(100)
 }
 
-// do makes an action happen now and records it.
+// do assigns the next ID to an action and executes it.
 func (ad *adversary) do(a Action) {
 	a.ID = ad.w.nextID + 1
 	ad.w.act(a)
 }
 
-// params are a profile's choices for one seed.
+// params holds the values that one seed drew from a Profile.
 type params struct {
-	table          [1024]Move // what ten random bits make the adversary do
+	table          [1024]Move // maps ten random bits to a move, in proportion to the weights
 	old            int
 	links          []int
 	passMax        int64
@@ -76,7 +76,7 @@ func chooseParams(rng *sim.Rand, p *Profile, mode chaos.Mode) params {
 	}
 	weights := p.Weights
 	switch {
-	case weights[replaces] > 0: // no lender may restart beside a ghost
+	case weights[replaces] > 0: // no lender may restart while a ghost (a hung, replaced process) exists
 	case mode == chaos.ForcedRemoval:
 		h.force = max(h.force, 70)
 		weights[crashes] = max(weights[crashes], 10)
@@ -99,7 +99,7 @@ func chooseParams(rng *sim.Rand, p *Profile, mode chaos.Mode) params {
 	return h
 }
 
-// run lets the adversary take its steps, or stops at the first objection.
+// run executes the given number of steps, or stops at the first violation.
 func (ad *adversary) run(steps int) {
 	if ad.params.opening != nil {
 		ad.params.opening(ad)
@@ -116,7 +116,7 @@ func (ad *adversary) run(steps int) {
 	}
 }
 
-// turn is one step.
+// turn executes one move at a random running process.
 func (ad *adversary) turn(h Move) {
 	p := ad.anyone()
 	if p == nil {
@@ -203,7 +203,7 @@ func (ad *adversary) turn(h Move) {
 	}
 }
 
-// find returns the first name that fits, going round from a random one.
+// find returns the first node for which fits returns true, searching cyclically from a random node.
 func (ad *adversary) find(fits func(n uint8) bool) (n uint8, ok bool) {
 	from := ad.rng.IntN(ad.w.nodes)
 	for i := range ad.w.nodes {
@@ -214,7 +214,7 @@ func (ad *adversary) find(fits func(n uint8) bool) (n uint8, ok bool) {
 	return n, false
 }
 
-// anyone picks a running process, nil if there is none.
+// anyone returns a random running process, or nil if there is none.
 func (ad *adversary) anyone() *process {
 	n, _ := ad.find(func(n uint8) bool { return ad.w.procs[n] != nil })
 	return ad.w.procs[n]
@@ -232,7 +232,7 @@ func (ad *adversary) publishes(n uint8) {
 	ad.do(a)
 }
 
-// names are all names, or some of them where there are many.
+// names returns the set of all nodes or, in a cluster of more than 8, a random subset.
 func (ad *adversary) names() uint64 {
 	if ad.w.nodes <= 8 {
 		return ad.everybody()
@@ -302,8 +302,8 @@ func (ad *adversary) deliverSomething() {
 	ad.deliverTo(m.id, ad.body(), uint8(to))
 }
 
-// body chooses the epoch that comes with a row: usually its own, sometimes none or a
-// relay's.
+// body chooses the epoch body that accompanies a delivered row: usually the row's own epoch, and
+// sometimes none or that of a relaying node.
 func (ad *adversary) body() int64 {
 	switch ad.rng.IntN(12) {
 	case 0, 1, 2:
@@ -316,8 +316,8 @@ func (ad *adversary) body() int64 {
 	return OwnBody
 }
 
-// demand changes one demand, or all of a budget so that n wants everything and
-// the others nothing: then they lend.
+// demand changes one demand of node n. In a third of the calls it instead gives n demand for an
+// entire budget and the other nodes none, so that they lend to n.
 func (ad *adversary) demand(n uint8) {
 	u := ad.rng.IntN(ad.w.budgets)
 	limit := int64(ad.w.limits[u])
@@ -336,7 +336,8 @@ func (ad *adversary) demand(n uint8) {
 	ad.do(Action{Kind: Demand, Node: n, Ref: int32(u), Arg: d})
 }
 
-// rewire chooses which links are up. It is a habit of the adversary and no event.
+// rewire brings each link up with the given probability in percent. Links only guide the
+// adversary's choice of deliveries, so this is not a recorded action.
 func (ad *adversary) rewire(percent int) {
 	for i := range ad.w.nodes {
 		ad.up[i] = 1 << i
@@ -348,7 +349,8 @@ func (ad *adversary) rewire(percent int) {
 	}
 }
 
-// cut splits the names in two sides; sometimes one of them still hears the other.
+// cut partitions the nodes into two random sides, and returns one side. A quarter of the partitions
+// are one-way.
 func (ad *adversary) cut() (side uint64) {
 	side = ad.some()
 	other := ad.everybody() &^ side

@@ -6,13 +6,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// A ghost is a process whose control loop has stopped while its data plane runs on, and
-// which a second process of the same name has replaced. In general that is unsafe,
-// because both use the base. But the ghost's borrowed capacity stays covered
-// (rule "count-each-life"). So only a process without a base becomes a ghost, and only in
-// runs where no lender restarts: rule "short-quarantine" tracks names, not lives.
+// A ghost is a process whose control loop has stopped while its data plane keeps running, and which
+// a second process of the same name has replaced. In general that is unsafe, because both use the
+// node's base share. But the lenders must still account for the ghost's borrowed capacity (rule
+// "count-each-life"). So only a process without a base becomes a ghost, and only in runs in which
+// no lender restarts, because rule "short-quarantine" tracks node names, not incarnations.
 
-// hang makes p a ghost, if it may be one.
+// hang turns p into a ghost, if the protocol's assumptions allow that.
 func (w *world) hang(p *process) {
 	if !w.mayHang(p) || !w.mayLoseState(p.name, false) {
 		return
@@ -23,7 +23,7 @@ func (w *world) hang(p *process) {
 	w.ghosts = append(w.ghosts, p)
 }
 
-// mayHang reports that all p enforces is borrowed and that it lends nothing.
+// mayHang reports whether p enforces only borrowed capacity and lends nothing.
 func (w *world) mayHang(p *process) bool {
 	now := p.clock.At(w.t)
 	borrows := false
@@ -42,8 +42,8 @@ func (w *world) mayHang(p *process) bool {
 	return borrows
 }
 
-// advanceGhosts lets the planes of the ghosts step down by their clocks. A ghost that has
-// nothing left is gone.
+// advanceGhosts expires the ghosts' loans by their own clocks, and removes the ghosts whose loans
+// have all expired.
 func (w *world) advanceGhosts() {
 	w.ghosts = slices.DeleteFunc(w.ghosts, func(g *process) bool {
 		w.advance(g)

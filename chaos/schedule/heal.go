@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// Within so many rounds after the end of all faults everybody is active on
-	// one epoch: as long as the longest quarantine or force wait, 4 s and its
-	// allowance, and some rounds for the news.
+	// healRounds is the number of gossip rounds after the last fault within which all nodes must be
+	// active on one epoch. It covers the longest quarantine or forced-removal wait (4 s plus the
+	// drift margin), and some rounds for propagation.
 	healRounds = 60
-	// And within so many more the only demand has the whole budget: as long as
-	// any loan lasts.
+	// serveRounds is the number of further rounds within which the only node with demand must have
+	// the entire budget. It covers the longest loan.
 	serveRounds = 60
 )
 
@@ -43,7 +43,8 @@ func (w *world) heal() {
 	}
 	sure := w.mustHeal()
 	if !w.gossipUntil(healRounds, w.allActive) {
-		// A node that heard of a later-dated life of its own has lost its memory meanwhile.
+		// Evaluate mustHeal again: a node that saw a higher incarnation of its own name has
+		// discarded its state in the meantime.
 		if sure && w.mustHeal() {
 			w.fail("heal", "not proved and active on one epoch after %d rounds: %s", healRounds, w.describeProcesses())
 		}
@@ -62,8 +63,8 @@ func (w *world) heal() {
 	}
 }
 
-// mustHeal reports whether recovery is promised: not where half or more of a
-// roster lost their memory at once.
+// mustHeal reports whether the protocol guarantees recovery. It does not if half or more of a
+// roster lost their state at the same time.
 func (w *world) mustHeal() bool {
 	for i := range w.nodes {
 		p := w.procs[i]
@@ -77,8 +78,8 @@ func (w *world) mustHeal() bool {
 	return true
 }
 
-// majorityHasState reports whether members of both e and its parent that remember
-// are more than half of each.
+// majorityHasState reports whether the nodes that belong to both e and its parent, and that have
+// their state, are a majority of each roster.
 func (w *world) majorityHasState(e *ledger.Epoch) bool {
 	n := 0
 	for _, m := range e.Roster {
@@ -89,10 +90,11 @@ func (w *world) majorityHasState(e *ledger.Epoch) bool {
 	return 2*n > len(e.Roster) && 2*n > len(e.ParentRoster)
 }
 
-// gossipUntil lets everybody talk to everybody, 100 ms a round, until done.
+// gossipUntil runs rounds of 100 ms in which every node's row reaches every node, until done
+// returns true.
 func (w *world) gossipUntil(rounds int, done func() bool) bool {
 	if w.Takeover {
-		rounds *= 2 // a vote may have to expire as well
+		rounds *= 2 // a takeover vote may also have to expire
 	}
 	for range rounds {
 		if w.failed != nil {
@@ -132,7 +134,7 @@ func (w *world) newest() *ledger.Epoch {
 	return newest
 }
 
-// allActive reports that all members of the newest epoch are active on it.
+// allActive reports whether all members of the newest epoch have activated it.
 func (w *world) allActive() bool {
 	newest := w.newest()
 	for _, m := range newest.Roster {
@@ -143,10 +145,11 @@ func (w *world) allActive() bool {
 	return true
 }
 
-// served reports that who enforces every budget in full and all members agree.
+// served reports whether the process who enforces every budget in full, and all members compute the
+// same allocation.
 func (w *world) served(who *process) bool {
 	for u := range w.budgets {
-		// Targets round down; what is left over stays with its owners.
+		// Targets are rounded down, and the remainder stays with the lenders.
 		if w.sum[u] != w.limits[u] || who.planes[u].rate*100 < w.limits[u]*99 {
 			return false
 		}
@@ -155,7 +158,7 @@ func (w *world) served(who *process) bool {
 	return !slices.ContainsFunc(roster, func(m ledger.Member) bool { return w.procs[m.ID].digest != w.procs[roster[0].ID].digest })
 }
 
-// describeProcesses describes where every process stands.
+// describeProcesses returns the state of every running process as text.
 func (w *world) describeProcesses() string {
 	var b strings.Builder
 	for p := range w.running {

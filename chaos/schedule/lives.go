@@ -11,16 +11,16 @@ import (
 
 const liveWindow = 2 * time.Second
 
-// incarnation returns an unused incarnation above the given one, and above any that an
-// operator declared dead. With back (the wall clock was set back) it is below the last
-// life's if possible.
+// incarnation returns an unused incarnation number that is greater than above, and greater than any
+// that an operator declared dead. If back is true (the wall clock was set back), the number is
+// lower than the node's previous one if possible.
 func (w *world) incarnation(name ledger.NodeID, above uint64, back bool) uint64 {
-	const stride = 1 << 20 // more than lives in a run
+	const stride = 1 << 20 // more than the number of incarnations in a run
 	above = max(above, w.gone[name])
 	w.incs++
 	last := w.lastIn[name]
 	if back && last >= 2*stride {
-		// Between the last life's and the one before; incs makes it unique.
+		// Choose a number between the last two incarnations. Adding incs makes it unique.
 		if inc := last - stride + w.incs; inc > above {
 			w.seen.Regress++
 			return inc
@@ -31,8 +31,8 @@ func (w *world) incarnation(name ledger.NodeID, above uint64, back bool) uint64 
 	return w.incs * stride
 }
 
-// start begins a life of a stopped node, under its stored epoch or else under e. detail
-// seeds the random choices; an odd one sets the wall clock back.
+// start starts a new incarnation of a stopped node, under its stored epoch or else under e. detail
+// seeds the random choices; an odd value sets the wall clock back.
 func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootstrap, doubt bool) {
 	rng := sim.NewRand(detail)
 	cfg := w.config(name, &rng, detail&1 == 1)
@@ -61,12 +61,13 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 	}
 	w.logf("n%d starts as %d under %v, stored %v, bootstrap %v", name, cfg.Inc, e.ID, cfg.Stored != nil, bootstrap)
 	if bootstrap {
-		w.persist(p) // a first life that left no trace would have to be bootstrapped again
+		w.persist(p) // without persisted state, the node would have to be bootstrapped again
 	}
 	w.install(p)
 }
 
-// config is the ledger's, from disk and config file.
+// config returns the ledger configuration of a starting node, from its disk and its configuration
+// file.
 func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Config {
 	w.longest[name] = max(w.longest[name], w.terms[name])
 	cfg := ledger.Config{Self: name, Live: liveWindow, EpsPPM: w.eps, Guard: time.Millisecond, Durable: w.hasDisk[name], Directory: w.dir}
@@ -81,11 +82,13 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 			w.disks[name] = s
 		}
 		cfg.Stored = s
-		if rng.IntN(4) == 0 { // another term in the config file; without memory it may only grow
+		// Change the configured loan term; this is allowed only with persisted state, and otherwise
+		// the term may only grow.
+		if rng.IntN(4) == 0 {
 			w.terms[name] = sim.Pick(rng, time.Second, 2*time.Second, 3*time.Second)
 		}
 	} else {
-		w.terms[name] = w.longest[name] // loans of any life before may still run
+		w.terms[name] = w.longest[name] // loans of any earlier incarnation may still be running
 		if rng.IntN(8) == 0 {
 			w.terms[name] = min(4*time.Second, w.terms[name]+time.Second)
 		}
@@ -96,7 +99,7 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 	return cfg
 }
 
-// kill ends a life.
+// kill ends a process.
 func (w *world) kill(p *process) {
 	w.logf("n%d (%d) dies", p.name, p.l.Incarnation())
 	if w.lending(p) {
@@ -106,8 +109,8 @@ func (w *world) kill(p *process) {
 	w.procs[p.name] = nil
 }
 
-// amnesia is a start that wrongly claims to be the first. The quarantine (Config.Doubt)
-// makes that safe as long as the epoch has never changed.
+// amnesia restarts a node with the bootstrap flag, although it has run before. The quarantine
+// (Config.Doubt) makes that safe as long as the epoch has never changed.
 func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 	if w.procs[name] != nil || w.disks[name] != nil || len(w.list) > 1 || w.members>>name&1 == 0 {
 		return
@@ -116,7 +119,7 @@ func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 	w.start(name, w.list[0].epoch, detail, true, true)
 }
 
-// lose deletes a disk.
+// lose deletes the disk of a stopped node, if the protocol's assumptions allow that.
 func (w *world) lose(name ledger.NodeID) {
 	if w.procs[name] == nil && w.disks[name] != nil && w.mayLoseState(name, true) {
 		w.logf("n%d loses its disk", name)
@@ -125,9 +128,10 @@ func (w *world) lose(name ledger.NodeID) {
 	}
 }
 
-// mayLoseState keeps the assumption that every roster in force retains a member that is
-// proved or has its state on disk. That covers each node's adopted and active epoch, in
-// memory or on disk. With disk, the node's own disk does not count, as it is being lost.
+// mayLoseState reports whether the node may crash without breaking the assumption that every roster
+// in force retains a member that is confirmed by its peers or has its state on disk. It checks each
+// node's adopted and active epoch, in memory or on disk. If disk is true, the node's own disk does
+// not count, because it is being lost.
 func (w *world) mayLoseState(name ledger.NodeID, disk bool) bool {
 	if !w.knownWithout(w.greatest, name, disk) {
 		return false
@@ -146,8 +150,8 @@ func (w *world) mayLoseState(name ledger.NodeID, disk bool) bool {
 	return true
 }
 
-// knownWithout reports whether a member of e would remember e without name, or
-// whether name does not matter to e.
+// knownWithout reports whether some member would still hold epoch e after the named node has lost
+// its state, or whether that node is irrelevant to e.
 func (w *world) knownWithout(e *ledger.Epoch, name ledger.NodeID, disk bool) bool {
 	if e == nil || e != w.greatest && e.Position(name) < 0 {
 		return true

@@ -6,12 +6,13 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// Openings are scripted first scenes. Some counterexamples need six events in one order
-// at the right nodes, which random search does not find. An opening plays those events
-// with random roles, configuration and timing, and the profile continues from there. It
-// uses only actions that the adversary could take by chance.
+// An opening is a scripted sequence at the start of a run. Some counterexamples need six events in
+// a specific order at specific nodes, which random search does not find. An opening executes those
+// events with random roles, configuration and timing, and the profile continues from there. It uses
+// only actions that the adversary could also choose at random.
 
-// openings are the profiles that begin with one.
+// openings returns the profiles that target one specific counterexample, most of them with a
+// scripted opening.
 func openings(b Profile) []Profile {
 	return []Profile{
 		// A borrower hangs and is replaced by another process of its name.
@@ -20,7 +21,7 @@ func openings(b Profile) []Profile {
 			p.Nodes, p.Members, p.Unsent, p.Force = []int{3, 3, 4, 4, 5}, []int{100}, []int{0}, []int{0}
 			p.Budget, p.Heal = []int{0}, []int{0}
 		}),
-		// A node acknowledges an epoch and forgets it (rule "stale-ack").
+		// A node acknowledges an epoch and then loses its state (rule "stale-ack").
 		b.with("stale-ack", 2, func(p *Profile) {
 			p.Opening = staleAck
 			p.Nodes, p.Members, p.Disks = []int{5, 5, 6, 7}, []int{100}, []int{0}
@@ -32,12 +33,13 @@ func openings(b Profile) []Profile {
 			p.Nodes, p.Members = []int{3, 4, 5}, []int{100}
 			p.Weights[edits] = 10
 		}),
-		// The only witness joined in an epoch that has been replaced (rule "no-carry-over").
+		// The only peer that can confirm a restart joined in an epoch that has been superseded
+		// (rule "no-carry-over").
 		b.with("outside-word", 2, func(p *Profile) {
 			p.Opening = outsideWord
 			p.Nodes, p.Members, p.Disks = []int{4, 5, 5, 6}, []int{66}, []int{100}
 		}),
-		// The only witness of a new life dies (rule "witness-quorum").
+		// The only peer that has confirmed a restart dies (rule "witness-quorum").
 		b.with("lone-witness", 2, func(p *Profile) {
 			p.Opening = loneWitness
 			p.Nodes, p.Members, p.Disks = []int{5, 5, 6}, []int{100}, []int{100}
@@ -60,8 +62,8 @@ func openings(b Profile) []Profile {
 	}
 }
 
-// trial: two operators edit at once, and m hears of the other edit as one that
-// is on trial: it reads rows under it and does not adopt it.
+// trial makes two operators edit concurrently. Node m receives the other edit like an epoch on
+// canary trial: it reads rows under that epoch, but does not adopt it.
 func trial(ad *adversary) {
 	s := ad.shuffledNodes()
 	m, k := s[0], s[1]
@@ -77,9 +79,9 @@ func trial(ad *adversary) {
 	}
 }
 
-// outsideWord: a takes y in, tells x and y, and forgets it; x dies. The others,
-// who never heard of that edit, force x out by another and share its base. Then x
-// comes back with its memory, and y alone is at x's epoch.
+// outsideWord scripts this sequence. Node a adds y to the roster, sends the edit to x and y, and
+// loses its state; x crashes. The other nodes, which never received that edit, force x out and
+// divide its base. Then x restarts with its persisted state, and only y is at x's epoch.
 func outsideWord(ad *adversary) {
 	s := ad.shuffledNodes()
 	joiner := ad.outsider(0)
@@ -110,8 +112,8 @@ func outsideWord(ad *adversary) {
 	ad.meetForATerm(1<<x | 1<<y)
 }
 
-// movedOut: j borrows all it can, and an edit that it does not hear of removes it
-// from the roster. Then a lender restarts, and everybody else has heard of that.
+// movedOut scripts this sequence. Node j borrows all it can, and an edit that j does not receive
+// removes it from the roster. Then a lender restarts, and all nodes except j see the restart.
 func movedOut(ad *adversary) {
 	s := ad.shuffledNodes()
 	lender, j := s[0], s[1]
@@ -126,7 +128,7 @@ func movedOut(ad *adversary) {
 	ad.meet(others, 4)
 }
 
-// shuffledNodes returns all names, in the order of their roles.
+// shuffledNodes returns all nodes in random order, for assigning roles.
 func (ad *adversary) shuffledNodes() []uint8 {
 	names := slices.Collect(each(ad.everybody()))
 	for i := len(names) - 1; i > 0; i-- {
@@ -136,7 +138,7 @@ func (ad *adversary) shuffledNodes() []uint8 {
 	return names
 }
 
-// meet lets the given names, and nobody else, publish and hear one another.
+// meet runs gossip rounds among the given nodes only.
 func (ad *adversary) meet(who uint64, times int) {
 	links := ad.up
 	for i := range ad.w.nodes {
@@ -155,7 +157,7 @@ func (ad *adversary) meet(who uint64, times int) {
 	ad.up = links
 }
 
-// sendRow publishes a row at from and delivers it, with its epoch, at to.
+// sendRow publishes a row at the node from, and delivers it with its epoch to the node to.
 func (ad *adversary) sendRow(from, to uint8) int32 {
 	ad.do(Action{Kind: Publish, Node: from})
 	row := ad.w.nextID
@@ -163,7 +165,7 @@ func (ad *adversary) sendRow(from, to uint8) int32 {
 	return row
 }
 
-// meetForATerm lets a term pass while the given names hear one another.
+// meetForATerm lets a loan term pass while the given nodes gossip among themselves.
 func (ad *adversary) meetForATerm(who uint64) {
 	for range 12 {
 		ad.do(Action{Kind: Pass, Arg: 300_000_000 + ad.rng.Int64N(200_000_000)})
@@ -171,10 +173,10 @@ func (ad *adversary) meetForATerm(who uint64) {
 	}
 }
 
-// staleAck: x acknowledges m's edit, dies without memory and comes back under the
-// epoch before. A majority that has not heard of the edit proves it, and old rows
-// activate the old epoch for it. Then the news of the edit spreads, and m holds
-// x's acknowledgement in hand.
+// staleAck scripts this sequence. Node x acknowledges m's edit, loses its state, and restarts under
+// the previous epoch. A majority that has not received the edit confirms the restart, and old rows
+// let x activate the old epoch. Then the edit spreads, while m still holds x's stale
+// acknowledgement.
 func staleAck(ad *adversary) {
 	s := ad.shuffledNodes()
 	m, x, rest := s[0], s[1], ad.everybody()&^(1<<s[0]|1<<s[1])
@@ -199,8 +201,8 @@ func staleAck(ad *adversary) {
 	}
 }
 
-// hideRestart restarts node a with b as its only witness, and then kills b. It returns the
-// remaining nodes, none of which has heard of a's new life.
+// hideRestart restarts a node a with b as the only peer that sees the restart, and then kills b. It
+// returns one of the remaining nodes, and the set of them all.
 func hideRestart(ad *adversary) (c uint8, rest uint64) {
 	s := ad.shuffledNodes()
 	a, b := s[0], s[1]
@@ -213,8 +215,9 @@ func hideRestart(ad *adversary) (c uint8, rest uint64) {
 	return s[2], rest
 }
 
-// chainedEdits: the operator has a forgotten node's former life and its witness
-// removed, one after the other, though fewer than half may be forced out at once.
+// chainedEdits hides a restart, and then forces out the restarted node's previous incarnation and
+// its only witness in two consecutive edits. This tries to bypass the rule that fewer than half of
+// the nodes may be forced out at once.
 func chainedEdits(ad *adversary) {
 	c, rest := hideRestart(ad)
 	for range 2 {
@@ -232,8 +235,9 @@ func loneWitness(ad *adversary) {
 	ad.meetForATerm(rest)
 }
 
-// soleMember: an edit makes a the only member. It activates the edit and dies before the
-// others hear of that. A second edit forces it out. Then it returns and needs no witness.
+// soleMember scripts this sequence. An edit makes node a the only member. Node a activates the
+// edit, and crashes before its peers see the activation. A second edit forces a out. Then a
+// restarts, and as the sole member it needs no confirmation from a peer.
 func soleMember(ad *adversary) {
 	s := ad.shuffledNodes()
 	a, b, c := s[0], s[1], s[2]

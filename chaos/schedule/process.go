@@ -15,36 +15,38 @@ const (
 	maxClasses = 3
 )
 
-// process is one running life of a name: its ledger and its shell.
+// process is one running incarnation of a node: its ledger and its simulated I/O layer.
 type process struct {
 	l     *ledger.Ledger
 	name  ledger.NodeID
 	clock sim.Clock
-	// paused: control stands still; the data plane goes on.
+	// paused stops the control loop, while the data plane keeps running.
 	paused  bool
 	leaving bool
-	digest  uint32 // of the last cycle while healing
+	digest  uint32 // allocation digest of the last cycle; set only during recovery
 	written uint64 // version of the state on disk
-	// witnesses are the names that had vouched for this life when it was proved.
+	// witnesses is the set of peers that had confirmed this incarnation when its restart proof
+	// completed.
 	witnesses uint64
 
 	demand    [maxBudgets]allocator.Rate
 	planes    [maxBudgets]plane
-	committed [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
+	committed [maxBudgets]allocator.Rate // the rate used or lent from the node's own bases; see Ledger.Claim
 
-	// A cache of the epochs that the ledger refuses under refusedBy. Asking again would be
-	// the most expensive part of a delivery.
+	// refused caches the epochs that the ledger rejects while refusedBy is adopted. Offering them
+	// again would be the most expensive part of a delivery.
 	refusedBy *ledger.Epoch
 	refused   [4]*ledger.Epoch
 	refusals  uint8
 }
 
-// plane is the data plane of one budget. What it enforces depends on the
-// process's clock alone.
+// plane is the data plane of one budget. Between installations, its rate depends only on the
+// process's clock.
 type plane struct {
-	steps []ledger.Step // the first is in force
+	steps []ledger.Step // the schedule of rates; the first step is in force
 	rate  allocator.Rate
-	// What a watchdog may enforce, and from when (own clock).
+	// static is the fallback rate that the watchdog may enforce from the time staticFrom, by the
+	// process's clock.
 	static     allocator.Rate
 	staticFrom int64
 }
@@ -55,7 +57,7 @@ func (p *process) place(u int) int {
 	return placeOf(p.l.Epoch(), budgetName(u))
 }
 
-// refuses reports that e was refused under the present epoch.
+// refuses reports whether the ledger has already rejected e under its current epoch.
 func (p *process) refuses(e *ledger.Epoch) bool {
 	return p.refusedBy == p.l.Epoch() && slices.Contains(p.refused[:], e)
 }
@@ -68,8 +70,8 @@ func (p *process) noteRefusal(e *ledger.Epoch) {
 	p.refusals++
 }
 
-// budgetOf returns which of the world's budgets is the b-th of e. Their names
-// are b0 to b4.
+// budgetOf returns the world's index of the budget at index b in epoch e. The world's budgets are
+// named b0 to b4.
 func budgetOf(e *ledger.Epoch, b int) int { return int(e.Budgets[b].Name[1] - '0') }
 
 // follow installs the ledger's schedules and commitments, and updates the sums.
@@ -92,7 +94,7 @@ func (w *world) follow(p *process) {
 	}
 }
 
-// advance lets the planes step down by the process's clock.
+// advance expires the steps of p's data planes that have ended by p's clock.
 func (w *world) advance(p *process) {
 	now := p.clock.At(w.t)
 	for u := range w.budgets {
@@ -107,7 +109,7 @@ func (w *world) advance(p *process) {
 	}
 }
 
-// takeOver is the watchdog: it enforces the static shares that are safe by now.
+// takeOver simulates the watchdog: it enforces each fallback share whose waiting time has passed.
 func (w *world) takeOver(p *process) {
 	now := p.clock.At(w.t)
 	for u := range w.budgets {
@@ -124,7 +126,7 @@ func (w *world) takeOver(p *process) {
 	}
 }
 
-// stop ends what the process enforces.
+// stop removes the process's rates from the world's sums.
 func (w *world) stop(p *process) {
 	for u := range w.budgets {
 		w.sum[u] -= p.planes[u].rate
@@ -134,7 +136,7 @@ func (w *world) stop(p *process) {
 	}
 }
 
-// lending reports whether p has loans out.
+// lending reports whether p has outstanding loans.
 func (w *world) lending(p *process) bool {
 	for b := range p.l.Budgets() {
 		if _, until := p.l.Fallback(b); until > p.clock.At(w.t) {

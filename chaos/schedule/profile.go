@@ -2,98 +2,97 @@ package schedule
 
 import "slices"
 
-// Move is one thing the adversary does as a step, or as a short scene of
-// several.
+// Move is one kind of step of the adversary: a single action, or a short scripted sequence.
 type Move uint8
 
-// The habits.
+// The moves.
 const (
-	publishes    Move = iota // one process makes its cycle
-	rounds                   // all do, and those that are connected hear it
+	publishes    Move = iota // one process runs a cycle and publishes a row
+	rounds                   // all processes publish, and connected peers receive the rows
 	delivers                 // one row arrives somewhere
 	waits                    // a short time passes
-	waitsLong                // a term or so passes
-	wakes                    // a process acts at the very instant it waits for
+	waitsLong                // about one loan term passes
+	wakes                    // a process acts exactly at its next deadline
 	demands                  // a demand changes
-	rewires                  // other links are up
+	rewires                  // the set of working links changes
 	skews                    // a clock changes its rate
-	pauses                   // a process pauses or goes on
-	fills                    // a disk is full, or no more
+	pauses                   // a process pauses or resumes
+	fills                    // a disk becomes full, or writable again
 	freezes                  // an operator freezes or thaws
-	crashes                  // a process dies, or a dead name starts
-	bounces                  // a process dies and is back at once
+	crashes                  // a process crashes, or a stopped node starts
+	bounces                  // a process crashes and restarts immediately
 	edits                    // operators change the config
-	echoes                   // a name hears rows of its own name
-	replays                  // old rows arrive, of lives that are over if possible
-	amnesias                 // a first start is claimed that is none
+	echoes                   // a node receives a row with its own name
+	replays                  // old rows arrive, preferably from ended incarnations
+	amnesias                 // a node restarts with the bootstrap flag
 	loses                    // a disk is lost
-	scenes                   // news, a cut, restarts and edits within it, healing
+	scenes                   // a partition with restarts and edits in it, which then heals
 	shuffles                 // all restart within a short time
-	races                    // two edits, each heard in full by few
+	races                    // two edits, whose acknowledgements reach few nodes
 	lenderDeaths             // a lender dies with its loans in use, and an operator acts
 	earlyEdits               // a restart and an edit while a former loan is in use
-	namesakes                // a dead life is forced out while the next one runs
+	namesakes                // a dead incarnation is forced out while its successor runs
 	leavers                  // a borrower leaves, and its lender restarts
-	lapses                   // an acknowledged edit is forgotten
-	oblivions                // nearly all forget the epoch in force
-	comebacks                // a forced-out name is taken in again
+	lapses                   // a node acknowledges an edit and then loses its state
+	oblivions                // nearly all nodes lose the active epoch
+	comebacks                // a forced-out node is added again
 	replaces                 // a process that hangs is replaced by another of its name
-	pairs                    // two nodes hear each other
-	recovers                 // a node loses its memory and talks to some of the others
-	hides                    // a restart whose witnesses are lost, and an edit
+	pairs                    // two nodes exchange rows
+	recovers                 // a node loses its state and exchanges rows with some peers
+	hides                    // a restart whose confirming peers are lost, followed by an edit
 
 	moveCount
 )
 
-// Profile is how an adversary behaves. Weights are relative to one another.
-// Lists are choices of which a seed takes one; a choice listed twice is twice as
-// likely.
+// Profile holds the probabilities that control the adversary. Each list is a set of choices, from
+// which a seed picks one; a value that is listed twice is twice as likely.
 type Profile struct {
 	Name string
-	// Share of the seeds, relative to other profiles; 0 means never by itself.
+	// Share is the relative weight with which seeds select this profile. With 0, the weighted
+	// choice never selects it.
 	Share int
-	// Weights of the habits.
+	// Weights are the relative frequencies of the moves.
 	Weights [moveCount]int
-	// Nodes is the number of names, Members the chance (%) that a name beyond
-	// the second is in the first roster.
+	// Nodes is the number of nodes. Members is the chance (%) that each node after the first two is
+	// in the first roster.
 	Nodes   []int
 	Members []int
 	// Budgets is the number of budgets.
 	Budgets []int
-	// Disks is the chance (%) that a name has a disk.
+	// Disks is the chance (%) that a node has a disk.
 	Disks []int
-	// Old is the chance (%) that a single delivery is of any row ever sent.
+	// Old is the chance (%) that a single delivery picks from all rows ever sent, rather than from
+	// the recent ones.
 	Old []int
 	// Links is the chance (%) that a link is up after rewiring.
 	Links []int
-	// PassMax bounds short waits, in ms.
+	// PassMax is the maximum duration of a short wait, in ms.
 	PassMax []int
-	// Idle demand: the chance (%) that a demand is 0.
+	// Idle is the chance (%) that a new demand is 0.
 	Idle []int
-	// Edits: chances (%) that an edit changes the roster, changes the list of
-	// budgets, forces, and has a second one beside it at another node.
+	// These are the chances (%) that an edit changes the roster, changes the list of budgets,
+	// forces nodes out, and coincides with a second edit at another node.
 	Roster, Budget, Force, ConcurrentEdit []int
-	// Heavy is the chance (%) that an edit gives one member nearly everything,
-	// a joiner if there is one: then no fault hides in small shares.
+	// Heavy is the chance (%) that an edit gives one member, preferably a new one, nearly the
+	// entire budget. Violations are then too large to hide in small shares.
 	Heavy []int
-	// Rush is how many rounds follow an edit or a restart at most.
+	// Rush is the maximum number of gossip rounds that follow an edit or a restart.
 	Rush []int
-	// Back is the chance (%) that a crashed name starts again at once.
+	// Back is the chance (%) that a crashed node restarts immediately.
 	Back []int
-	// Regress is the chance (%) that a start has a clock that was set back.
+	// Regress is the chance (%) that a node starts with its wall clock set back.
 	Regress []int
-	// Unsent is the chance (per mille) that a publishing process dies before its
-	// row leaves.
+	// Unsent is the chance (per mille) that a publishing process crashes before its row is sent.
 	Unsent []int
 	// Exact is the chance (%) that the product's allocator computes targets.
 	Exact []int
-	// Heal is the chance (%) that the run ends with healing.
+	// Heal is the chance (%) that the run ends with a recovery check.
 	Heal []int
-	// Opening, if any, is a scripted scene that comes first.
+	// Opening is a scripted sequence that starts the run. It may be nil.
 	Opening func(*adversary)
 }
 
-// base is what most profiles share.
+// base returns the default values on which the profiles build.
 func base() Profile {
 	return Profile{
 		Share: 10,
@@ -124,17 +123,17 @@ func (p Profile) with(name string, share int, change func(*Profile)) Profile {
 	return p
 }
 
-// Profiles returns the adversaries that seeds choose from. Each is there because
-// some mutant of the protocol was hard to catch without it.
+// Profiles returns the profiles from which seeds choose. Each exists because some mutant of the
+// protocol was hard to catch without it.
 func Profiles() []Profile {
 	b := base()
 	return slices.Concat([]Profile{
-		// Everything now and then.
+		// Most kinds of fault, each at a low frequency.
 		b.with("mixed", 20, func(p *Profile) {
 			w := &p.Weights
 			w[crashes], w[bounces], w[edits], w[scenes], w[amnesias], w[loses], w[shuffles], w[fills] = 8, 4, 12, 2, 1, 1, 1, 6
 		}),
-		// Loans come and go, rows arrive late and out of order, nobody crashes.
+		// Loans start and end, and rows arrive late and out of order. No node crashes.
 		b.with("loans", 15, func(p *Profile) {
 			w := &p.Weights
 			w[demands], w[edits], w[replays], w[waitsLong] = 60, 2, 30, 8
@@ -150,7 +149,7 @@ func Profiles() []Profile {
 			p.Roster, p.Budget, p.ConcurrentEdit = []int{50, 90}, []int{0, 20}, []int{50, 90}
 			p.Links = []int{40, 70, 100}
 		}),
-		// Restarts within an instant, while the former life's loans are in use.
+		// Immediate restarts, while the previous incarnation's loans are in use.
 		b.with("bounces", 15, func(p *Profile) {
 			w := &p.Weights
 			w[bounces], w[edits], w[waits], w[waitsLong], w[loses], w[fills] = 40, 12, 60, 3, 1, 6
@@ -159,7 +158,7 @@ func Profiles() []Profile {
 			p.Disks = []int{50, 100, 100}
 			p.Links = []int{60, 100}
 		}),
-		// No disks: proof by others is all there is.
+		// Few or no disks, so restarted nodes depend on confirmation by their peers.
 		b.with("memoryless", 10, func(p *Profile) {
 			w := &p.Weights
 			w[bounces], w[crashes], w[edits], w[scenes] = 14, 8, 20, 3
@@ -167,7 +166,7 @@ func Profiles() []Profile {
 			p.Roster, p.ConcurrentEdit = []int{50, 80}, []int{0, 50}
 			p.Nodes = []int{3, 4, 5, 5, 6, 7}
 		}),
-		// Operators force out the dead; the dead come back.
+		// Operators force out dead nodes, which later restart.
 		b.with("forces", 15, func(p *Profile) {
 			w := &p.Weights
 			w[crashes], w[edits], w[scenes], w[waitsLong] = 16, 16, 4, 16
@@ -177,15 +176,14 @@ func Profiles() []Profile {
 			p.Back = []int{20, 60}
 			p.Roster = []int{0, 50}
 		}),
-		// Scenes: news spreads, a cut, somebody restarts and somebody edits within
-		// the cut, and it heals.
+		// Partitions during which nodes restart and operators edit, and which then heal.
 		b.with("scenes", 15, func(p *Profile) {
 			w := &p.Weights
 			w[scenes], w[edits], w[crashes], w[bounces] = 30, 6, 4, 4
 			p.Nodes = []int{3, 4, 4, 5, 5, 6}
 			p.Force = []int{0, 40}
 		}),
-		// Edits that race, restarts around them, and deaths of lenders.
+		// Racing edits, restarts around those edits, and crashes of lenders.
 		b.with("plots", 40, func(p *Profile) {
 			w := &p.Weights
 			w[races], w[lenderDeaths], w[earlyEdits], w[lapses], w[comebacks], w[namesakes], w[leavers], w[rounds] = 12, 8, 8, 8, 6, 6, 6, 20
@@ -195,7 +193,8 @@ func Profiles() []Profile {
 			p.Disks = []int{50, 100, 100}
 			p.Regress = []int{0}
 		}),
-		// Forgotten epochs and acknowledgements; without memory it takes five.
+		// Lost epochs and lost acknowledgements. Without persisted state, these cases need at least
+		// five nodes.
 		b.with("oblivion", 8, func(p *Profile) {
 			w := &p.Weights
 			w[lapses], w[oblivions], w[races] = 12, 4, 4
@@ -206,14 +205,14 @@ func Profiles() []Profile {
 			p.Roster = []int{20}
 			p.Regress = []int{0}
 		}),
-		// A start that claims to be the first. Valid while there was no edit yet.
+		// Restarts with the bootstrap flag, which are valid only before the first edit.
 		b.with("amnesia", 3, func(p *Profile) {
 			w := &p.Weights
 			w[amnesias], w[demands], w[crashes] = 20, 40, 4
 			p.Disks = []int{0}
 			p.Force = []int{0}
 		}),
-		// Many names, little of everything.
+		// Many nodes, with faults at a low frequency.
 		b.with("wide", 1, func(p *Profile) {
 			w := &p.Weights
 			w[crashes], w[bounces], w[edits], w[rounds], w[scenes] = 8, 8, 10, 30, 0

@@ -11,19 +11,19 @@ import (
 type Options struct {
 	// Profile is the name of the only profile to use. If it is empty, each seed chooses one.
 	Profile string
-	// Takeover lets each epoch draw a takeover for each budget, and nodes also stop as planned.
-	// Without it, nothing is drawn for takeover.
+	// Takeover gives each budget of each epoch a random takeover setting, and adds graceful stops.
+	// Without it, no random numbers are consumed for takeover.
 	Takeover bool
 
-	broken injectedBug // a rule of the shell that a test breaks on purpose
+	broken injectedBug // a bug in the simulated I/O layer that a test injects on purpose
 }
 
 // Runner is the schedule adversary as a [chaos.Runner].
 type Runner struct {
 	Options
 	profiles []Profile
-	shares   []int     // of the profiles
-	forcing  []Profile // get half of the seeds of the mode forced-removal
+	shares   []int     // the selection weights of the profiles
+	forcing  []Profile // these profiles get half of the seeds of the mode forced-removal
 }
 
 // New returns a runner.
@@ -39,7 +39,7 @@ func New(o Options) *Runner {
 	return r
 }
 
-// Counters returns what a run counts.
+// Counters lists the counters of a run.
 func (r *Runner) Counters() []chaos.Counter {
 	return chaos.Counters((&world{Options: r.Options}).counted()...)
 }
@@ -81,7 +81,7 @@ func (r *Runner) adversary(seed uint64, mode chaos.Mode, log *chaos.LogTail) *ad
 	return r.newAdversary(seed, mode, p, log)
 }
 
-// applyAll makes the actions of a schedule happen, and returns w.
+// applyAll executes the actions of a schedule, and returns w.
 func (w *world) applyAll(schedule []Action) *world {
 	for _, a := range schedule {
 		w.act(a)

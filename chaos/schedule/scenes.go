@@ -9,17 +9,17 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// Scenes are sequences of steps that single random steps would rarely produce. Roles and
-// omissions within a scene are still random.
+// A scene is a scripted sequence of steps that single random steps would rarely produce. The nodes'
+// roles, and the steps that are skipped, are still random.
 
-// everybody is the set of all names.
+// everybody returns the set of all nodes.
 func (ad *adversary) everybody() uint64 { return 1<<ad.w.nodes - 1 }
 
-// some is a random set of names.
+// some returns a random set of nodes.
 func (ad *adversary) some() uint64 { return ad.rng.Uint64() & ad.everybody() }
 
-// gossipRounds is some steps in which the nodes in who publish to those in hearers. One row in ten
-// misses one of them.
+// gossipRounds runs rounds in which the nodes in who publish to the nodes in receivers. One row in
+// ten misses a random node.
 func (ad *adversary) gossipRounds(steps int, who, receivers uint64) {
 	old := ad.up
 	for ; steps > 0 && ad.w.failed == nil; steps-- {
@@ -35,7 +35,7 @@ func (ad *adversary) gossipRounds(steps int, who, receivers uint64) {
 	ad.up = old
 }
 
-// hot lets one name want everything of every budget, and the others nothing.
+// hot gives node n demand for the entire limit of every budget, and the other nodes no demand.
 func (ad *adversary) hot(n uint8) {
 	for u := range ad.w.budgets {
 		for p := range ad.w.running {
@@ -51,14 +51,16 @@ func (ad *adversary) hotDemand(p *process, hot uint8, u int) int64 {
 	return int64(ad.w.limits[u])
 }
 
-// lendTo calms everybody down, and lets n borrow all it can in some steps.
+// lendTo synchronizes the cluster, and then lets node n borrow as much as it can in the given
+// number of rounds.
 func (ad *adversary) lendTo(n uint8, steps int) {
 	ad.calmDown()
 	ad.hot(n)
 	ad.gossipRounds(steps, ad.everybody(), ad.everybody())
 }
 
-// calmDown lets everybody know everything, and often somebody borrow.
+// calmDown resumes paused processes and lets all nodes exchange rows. In half of the calls, one
+// node also borrows.
 func (ad *adversary) calmDown() {
 	all := ad.everybody()
 	for p := range ad.w.running {
@@ -72,14 +74,15 @@ func (ad *adversary) calmDown() {
 	ad.gossipRounds(1+ad.rng.IntN(3), all, all)
 }
 
-// passTerm lets a quarantine and every loan run out.
+// passTerm advances time by 2 to 4.5 s, which is about as long as a quarantine or a loan lasts.
 func (ad *adversary) passTerm() {
 	ad.do(Action{Kind: Pass, Arg: 2_000_000_000 + ad.rng.Int64N(2_500_000_000)})
 }
 
-// scene: news has spread; then a cut, and within it restarts, edits and changed
-// demand; then time, and in the end it heals. Most mutants about epochs and
-// proof need several of these at once.
+// scene lets the nodes gossip, and then partitions them. During the partition it restarts nodes,
+// edits the configuration, changes demand and lets time pass. The partition then usually heals.
+// Catching most mutants of the rules for epochs and restarts requires several of these events
+// together.
 func scene(ad *adversary) {
 	ad.rewire(100)
 	ad.spreadUpdates()
@@ -122,7 +125,8 @@ func scene(ad *adversary) {
 	}
 }
 
-// outsider returns a name that is not a member, plus one; 0 if there is none.
+// outsider returns 1 + the number of a node that is not a member, or 0 if there is none. It never
+// returns the value not, unless that is 0.
 func (ad *adversary) outsider(not uint8) uint8 {
 	if n, ok := ad.find(func(n uint8) bool { return ad.w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != not }); ok {
 		return n + 1
@@ -170,8 +174,8 @@ func race(ad *adversary) {
 	ad.gossipRounds(1, all, all)
 }
 
-// comeback adds a forced-out node again and restarts it with its memory, while the node
-// that received its base has not heard of that.
+// comeback adds a forced-out node again and restarts it with its persisted state, while the node
+// that received its base has not seen that change.
 func comeback(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	if ad.crashLosesQuorum(n) {
@@ -204,9 +208,8 @@ func comeback(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// lenderDeath: a lender dies while its loans are in use; it comes back or not; an
-// operator who knows of the death, and not of the return, forces it out or edits
-// otherwise.
+// lenderDeath crashes a lender while its loans are in use, and may restart it. An operator who has
+// seen the crash but not the restart then forces the lender out, or makes another edit.
 func lenderDeath(ad *adversary, n uint8) {
 	all, dead := ad.everybody(), uint64(1)<<n
 	q := ad.anyone()
@@ -221,7 +224,7 @@ func lenderDeath(ad *adversary, n uint8) {
 		return
 	}
 	unaware := uint64(1) << editor.name
-	hidden := sim.Pick(&ad.rng, 0, uint64(1)<<borrower, unaware) // does not hear the new life
+	hidden := sim.Pick(&ad.rng, 0, uint64(1)<<borrower, unaware) // this node receives no row of the new incarnation
 	if ad.rng.IntN(3) > 0 {
 		ad.startAgain(n)
 		for range ad.rng.IntN(4) {
@@ -234,10 +237,10 @@ func lenderDeath(ad *adversary, n uint8) {
 		}
 	}
 	ad.editWith(uint8(editor.name), Heavy|sim.Pick[int32](&ad.rng, ForceOut, ForceOut, 0), 0)
-	deaf := sim.Pick(&ad.rng, dead, 0) // does not hear of the edit
+	deaf := sim.Pick(&ad.rng, dead, 0) // this node does not receive the edit
 	apart := hidden != 0 && ad.rng.IntN(2) == 0
 	for range 2 + ad.rng.IntN(2) {
-		if apart { // the new life hears all, and the hidden one hears all but it
+		if apart { // the new incarnation receives all rows, and the hidden node receives all but the new incarnation's
 			ad.gossipRounds(1, all&^dead, all)
 			ad.gossipRounds(1, dead, all&^hidden)
 		} else {
@@ -251,8 +254,8 @@ func lenderDeath(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// earlyEdit restarts a lender and edits the epoch while a borrower, unaware of the restart,
-// still uses the former life's loan.
+// earlyEdit restarts a lender and edits the configuration while a borrower, which has not seen the
+// restart, still uses a loan from the previous incarnation.
 func earlyEdit(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	q := ad.anyone()
@@ -272,8 +275,8 @@ func earlyEdit(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// namesake restarts a node with its memory. An operator forces the former life out at a
-// node that hears of the new life only indirectly.
+// namesake restarts a node with its persisted state. An operator then forces the previous
+// incarnation out, at a node that sees the new incarnation only through other nodes' rows.
 func namesake(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	p := ad.anyone()
@@ -295,8 +298,8 @@ func namesake(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// leaver: a borrower leaves the roster, and its lender restarts before the loan
-// has run out and without the borrower's having heard of that.
+// leaver removes a borrower from the roster, and restarts its lender before the loan has expired.
+// The borrower does not see the restart.
 func leaver(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	q := ad.anyone()
@@ -316,8 +319,8 @@ func leaver(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// lapse lets a node acknowledge an edit to the editor alone, forget it, and restart among
-// nodes that never heard of it.
+// lapse lets a node acknowledge an edit to the editing node only. The node then crashes, may lose
+// its state, and restarts among nodes that never received the edit.
 func lapse(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	p := ad.anyone()
@@ -337,7 +340,7 @@ func lapse(ad *adversary, n uint8) {
 	if ad.rng.IntN(4) > 0 {
 		ad.startUnder(n, ad.w.list.idOf(before))
 	}
-	ad.startAgain(n) // if it does not run yet
+	ad.startAgain(n) // has no effect if the node is already running
 	rest := all &^ editor
 	ad.passTerm()
 	for range 3 {
@@ -353,7 +356,7 @@ func lapse(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// lastOf returns the newest row of a name, 0 if none is left.
+// lastOf returns the ID of node n's newest row, or 0 if none of the recent rows is from n.
 func (ad *adversary) lastOf(n uint8) int32 {
 	for _, m := range slices.Backward(ad.w.pool[max(0, len(ad.w.pool)-99):]) {
 		if uint8(m.row.Node) == n {
@@ -363,9 +366,9 @@ func (ad *adversary) lastOf(n uint8) int32 {
 	return 0
 }
 
-// oblivion: an epoch is in force everywhere; then nearly all forget it at once
-// and come back among themselves with an older file, and hear old rows of the
-// one who remembers.
+// oblivion activates an epoch everywhere. Then nearly all nodes except n lose their state at once,
+// restart with an older configuration file, and gossip among themselves. From n they receive only
+// an old row.
 func oblivion(ad *adversary, n uint8) {
 	all, survivor := ad.everybody(), uint64(1)<<n
 	before := ad.w.greatest
@@ -396,7 +399,7 @@ func oblivion(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// each yields the names in a set.
+// each yields the nodes in a set.
 func each(set uint64) iter.Seq[uint8] {
 	return func(yield func(uint8) bool) {
 		for m := set; m != 0 && yield(uint8(bits.TrailingZeros64(m))); m &= m - 1 {

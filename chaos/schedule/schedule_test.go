@@ -12,8 +12,8 @@ import (
 
 const steps = 800
 
-// The law. A failure prints its seed, its shrunk schedule and the command that
-// replays it; chaos/sim runs as many seeds as one likes.
+// This test checks the main safety property. A failure prints its seed, its shrunk schedule and the
+// command that replays it. Use chaos/sim to run more seeds.
 func TestNoSeedBreaksTheBudgetAndEveryFaultOccurs(t *testing.T) {
 	counters := New(Options{}).Counters()
 	seen := make([]int64, len(counters))
@@ -31,7 +31,7 @@ func TestNoSeedBreaksTheBudgetAndEveryFaultOccurs(t *testing.T) {
 	}
 	sweep("", 100)
 	sweep("lost-witnesses", 200)
-	for _, p := range Profiles() { // the rare ones too
+	for _, p := range Profiles() { // also cover the profiles that seeds rarely select
 		if p.Name != "wide" {
 			sweep(p.Name, 5)
 		}
@@ -83,8 +83,8 @@ func TestARecordedScheduleReplaysToTheSameTrace(t *testing.T) {
 	}
 }
 
-// What shrinking needs: actions whose objects are gone do nothing, and no
-// assumption is broken by leaving actions out.
+// Shrinking requires that actions whose targets are missing do nothing, and that removing actions
+// breaks no assumption of the protocol.
 func TestAnySublistOfAScheduleRunsWithoutViolation(t *testing.T) {
 	r := New(Options{})
 	rapid.Check(t, func(t *rapid.T) {

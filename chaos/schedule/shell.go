@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/chaos"
 )
 
-// publish is one cycle of a process and the row it sends.
+// publish runs one control cycle of a process and sends the resulting gossip row.
 func (w *world) publish(a Action, p *process) {
 	w.cycle(p)
 	if a.Arg&LowerFirst != 0 {
@@ -44,7 +44,7 @@ func (w *world) publish(a Action, p *process) {
 	w.post(a.ID, r, p)
 }
 
-// post puts a row on its way.
+// post adds a row to the pool of deliverable messages.
 func (w *world) post(id int32, r *ledger.Row, p *process) {
 	w.seen.Published++
 	w.logRow(r)
@@ -66,7 +66,7 @@ func (w *world) post(id int32, r *ledger.Row, p *process) {
 
 func isParent(e *ledger.Epoch, x ledger.NodeID) bool { return slices.Contains(e.ParentRoster, x) }
 
-// deliver lets a row arrive at p.
+// deliver delivers a gossip row to p.
 func (w *world) deliver(m *message, a Action, p *process) {
 	if a.Arg != NoBody {
 		e := m.epoch
@@ -123,7 +123,8 @@ func (w *world) merge(m *message, a Action, p *process) {
 	}
 }
 
-// copyFor is a copy of r for one peer.
+// copyFor returns the per-peer copy of the row r, which has only the acknowledgement for the peer
+// id.
 func copyFor(r *ledger.Row, id ledger.NodeID) *ledger.Row {
 	c := *r
 	c.Heard, c.Only = nil, &ledger.Entry{Of: id}
@@ -133,7 +134,7 @@ func copyFor(r *ledger.Row, id ledger.NodeID) *ledger.Row {
 	return &c
 }
 
-// applied looks at what the newest row of a peer did.
+// applied runs the loan checks and updates the counters after p has applied a peer's row.
 func (w *world) applied(r *ledger.Row, p *process) {
 	other := w.procs[r.Node]
 	w.cover(other, p)
@@ -156,7 +157,7 @@ func (w *world) applied(r *ledger.Row, p *process) {
 	}
 }
 
-// adopt tells p of an epoch.
+// adopt offers the epoch e to p's ledger.
 func (w *world) adopt(p *process, e *ledger.Epoch) {
 	before := p.l.Epoch()
 	if e == before || p.refuses(e) {
@@ -193,7 +194,7 @@ func placeOf(e *ledger.Epoch, name string) int {
 	return slices.IndexFunc(e.Budgets, func(b ledger.BudgetBase) bool { return b.Name == name })
 }
 
-// control lets p do what time and news allow.
+// control runs the control step of p's ledger, and counts the resulting state changes.
 func (w *world) control(p *process) {
 	s, act, now := p.l.Standing(), p.l.Active(), p.clock.At(w.t)
 	p.l.Control(now)
@@ -230,8 +231,8 @@ func (w *world) control(p *process) {
 	}
 }
 
-// install lets the data plane follow the ledger. An epoch counts as activated
-// once its activator's data plane follows it: before that nobody uses its bases.
+// install installs the ledger's rates in the data plane. The checkers treat an epoch as activated
+// only from this point, because no node uses the epoch's bases earlier.
 func (w *world) install(p *process) {
 	w.follow(p)
 	if w.greatest.ID.Less(p.l.Active()) {
@@ -242,13 +243,14 @@ func (w *world) install(p *process) {
 	w.check()
 }
 
-// persist writes what must be on disk before the next row leaves, if it changed.
-// It reports whether the row may leave.
+// persist saves the ledger's state if it has changed. It reports whether the state is saved, which
+// is required before the next row is sent.
 func (w *world) persist(p *process) bool {
 	return !w.hasDisk[p.name] || p.written == p.l.StoredVersion() || w.save(p)
 }
 
-// save writes the state. A disk that refuses puts the ledger on hold.
+// save writes the ledger's state. If the disk is full, it puts the ledger on hold and returns
+// false.
 func (w *world) save(p *process) bool {
 	ok := w.full>>p.name&1 == 0
 	if ok {
@@ -264,7 +266,7 @@ func (w *world) save(p *process) bool {
 	return ok
 }
 
-// empty makes room on a disk; the process finds out by trying.
+// empty makes a full disk writable again, and lets the process retry its save.
 func (w *world) empty(n uint8) {
 	w.full &^= 1 << n
 	if p := w.procs[n]; p != nil && w.hasDisk[n] && !p.paused {
@@ -272,7 +274,8 @@ func (w *world) empty(n uint8) {
 	}
 }
 
-// wake lets p act at the very instant its ledger waits for.
+// wake advances time exactly to the next deadline of p's ledger, if that is within limit, and runs
+// the control step.
 func (w *world) wake(p *process, limit int64) {
 	now := p.clock.At(w.t)
 	next := p.l.NextEvent(now)

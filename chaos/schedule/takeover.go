@@ -5,9 +5,10 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// drawTakeover gives a new epoch its weights and takeover. Half of the edits keep the latter.
+// drawTakeover gives a new epoch random weights and takeover settings. Half of the edits keep the
+// parent's takeover settings.
 func (w *world) drawTakeover(rng *sim.Rand, e, parent *ledger.Epoch) {
-	e.Roster[rng.IntN(len(e.Roster))].Weight++ // it breaks ties
+	e.Roster[rng.IntN(len(e.Roster))].Weight++ // the weight breaks ties between equal halves
 	keep := parent != nil && rng.Chance(50)
 	for i := range e.Budgets {
 		b := &e.Budgets[i]
@@ -22,7 +23,7 @@ func (w *world) drawTakeover(rng *sim.Rand, e, parent *ledger.Epoch) {
 	}
 }
 
-// countTakeover notes what p is doing as it publishes.
+// countTakeover updates the takeover counters from p's state when p publishes.
 func (w *world) countTakeover(p *process) {
 	saw := func(counter *int64, is bool) {
 		if is {
@@ -51,8 +52,8 @@ func (w *world) countTakeover(p *process) {
 	}
 }
 
-// expireCommitments drops what is committed of budget u and has ended by time alone since each
-// process last installed its schedule.
+// expireCommitments lowers each process's recorded commitment of budget u by the amounts that have
+// expired since the process last installed its schedule.
 func (w *world) expireCommitments(u int) {
 	for p := range w.running {
 		committed := p.planes[u].rate

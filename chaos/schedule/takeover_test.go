@@ -25,8 +25,8 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 	}
 }
 
-// In this seed, one of four members has no memory. During the recovery another one learns
-// that its clock was set back, and starts over without memory too.
+// In this seed, one of four members has lost its state. During the recovery a second member detects
+// that its clock was set back, and also discards its state.
 func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirState(t *testing.T) {
 	const seed = 921130
 	ad := New(Options{Takeover: true}).adversary(seed, chaos.ModeOf(seed), nil)

@@ -6,23 +6,24 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// startAgain starts a name with any config file that ever was.
+// startAgain starts node n with the configuration file of a random epoch.
 func (ad *adversary) startAgain(n uint8) {
 	ad.startWith(n, ad.w.list[ad.rng.IntN(len(ad.w.list))].id, ad.params.regress)
 }
 
-// restart crashes a name and starts it again at once.
+// restart crashes node n and starts it again immediately.
 func (ad *adversary) restart(n uint8) {
 	ad.do(Action{Kind: Crash, Node: n})
 	ad.startAgain(n)
 }
 
-// startUnder starts a name with the config file that action file made, and a sound wall clock.
+// startUnder starts node n with a correct wall clock, and with the configuration that the action
+// with the ID file created.
 func (ad *adversary) startUnder(n uint8, file int32) {
 	ad.do(Action{Kind: Start, Node: n, Ref: file, Arg: int64(ad.rng.Uint64() &^ 1)})
 }
 
-// startWith is startUnder with a chance of regress (%) that the wall clock was set back.
+// startWith is like startUnder, but sets the wall clock back with a chance of regress percent.
 func (ad *adversary) startWith(n uint8, file int32, regress int) {
 	a := Action{Kind: Start, Node: n, Ref: file, Arg: int64(ad.rng.Uint64() &^ 1)}
 	if ad.rng.Chance(regress) {
@@ -31,7 +32,7 @@ func (ad *adversary) startWith(n uint8, file int32, regress int) {
 	ad.do(a)
 }
 
-// revive starts a name that does not run, if there is one.
+// revive starts a random stopped node, and reports whether there was one.
 func (ad *adversary) revive() bool {
 	n, ok := ad.find(func(n uint8) bool { return ad.w.procs[n] == nil })
 	if ok {
@@ -55,8 +56,9 @@ func (ad *adversary) crashOrRevive(n uint8) {
 	ad.aftermath()
 }
 
-// crashLosesQuorum reports whether to avoid a crash of n because it would leave half of the members
-// without memory, after which little can happen. One such crash in 32 is allowed.
+// crashLosesQuorum reports whether the adversary should skip a crash of n because it would leave
+// half of the members without state, after which the run can test little. One such crash in 32 is
+// allowed anyway.
 func (ad *adversary) crashLosesQuorum(n uint8) bool {
 	if ad.w.disks[n] != nil || ad.rng.IntN(32) == 0 {
 		return false
@@ -68,8 +70,8 @@ func (ad *adversary) diskLossLosesQuorum(n uint8) bool {
 	return ad.rng.IntN(32) > 0 && ad.halfWouldLackState(n)
 }
 
-// halfWouldLackState reports that without the memory of n at most half of the members of the
-// greatest epoch remember.
+// halfWouldLackState reports whether, if n lost its state, at most half of the members of the
+// greatest epoch would still have theirs.
 func (ad *adversary) halfWouldLackState(n uint8) bool {
 	left := 0
 	for _, m := range ad.w.greatest.Roster {
@@ -81,7 +83,7 @@ func (ad *adversary) halfWouldLackState(n uint8) bool {
 	return 2*left <= len(ad.w.greatest.Roster)
 }
 
-// bounce is a restart that takes no time, twice at times.
+// bounce restarts node n once or twice, without any time passing.
 func (ad *adversary) bounce(n uint8) {
 	if ad.crashLosesQuorum(n) {
 		return
@@ -95,8 +97,9 @@ func (ad *adversary) bounce(n uint8) {
 	ad.aftermath()
 }
 
-// deliverFormerLoans lets rows that lend to a former life of n arrive after its new life has
-// published some rows itself, numbered as the former life's were.
+// deliverFormerLoans delivers old rows with loans to a previous incarnation of n. The new
+// incarnation first publishes some rows, so that its sequence numbers overlap with those of the
+// previous one.
 func (ad *adversary) deliverFormerLoans(n uint8) {
 	for range 1 + ad.rng.IntN(6) {
 		ad.do(Action{Kind: Publish, Node: n})
@@ -116,8 +119,8 @@ func lends(r *ledger.Row, to ledger.NodeID) bool {
 	})
 }
 
-// aftermath is what follows a crash: an operator acts on it at times, and the
-// news spreads while loans of before are still in use.
+// aftermath follows up on a crash: sometimes an operator edits the configuration, and sometimes the
+// nodes gossip while earlier loans are still in use.
 func (ad *adversary) aftermath() {
 	if ad.rng.IntN(3) == 0 {
 		if q := ad.anyone(); q != nil {
@@ -131,8 +134,8 @@ func (ad *adversary) aftermath() {
 
 func (ad *adversary) editBy(n uint8) { ad.editWith(n, 0, 0) }
 
-// editWith lets the operator edit at n, at least in the given ways; joiner-1
-// joins, 0 is nobody in particular.
+// editWith edits the configuration at node n, with the given flags plus random ones. joiner is the
+// value for Action.Then; 0 adds or removes no particular node.
 func (ad *adversary) editWith(n uint8, flags int32, joiner uint8) {
 	flag := func(percent int, f int32) {
 		if ad.rng.Chance(percent) {
@@ -148,7 +151,7 @@ func (ad *adversary) editWith(n uint8, flags int32, joiner uint8) {
 	ad.do(Action{Kind: Edit, Node: n, Ref: flags, Arg: int64(ad.rng.Uint64() >> 1), Then: joiner})
 }
 
-// operators edit at one node, or at two at once.
+// operators edits the configuration at one node, or at two nodes concurrently.
 func (ad *adversary) operators(n uint8) {
 	ad.editBy(n)
 	if ad.rng.Chance(ad.params.concurrentEdit) {
@@ -163,7 +166,7 @@ func (ad *adversary) operators(n uint8) {
 	ad.spreadUpdates()
 }
 
-// spreadUpdates lets news spread for some rounds, each of which is a step.
+// spreadUpdates runs a random number of gossip rounds, each of which counts as a step.
 func (ad *adversary) spreadUpdates() {
 	for range ad.rng.IntN(ad.params.spreadUpdates + 1) {
 		if ad.w.failed != nil {
@@ -174,7 +177,7 @@ func (ad *adversary) spreadUpdates() {
 	}
 }
 
-// echo lets a name hear a row of its own name.
+// echo delivers one of node n's own rows back to it.
 func (ad *adversary) echo(n uint8) {
 	for range 8 {
 		if len(ad.w.pool) == 0 {
@@ -187,8 +190,7 @@ func (ad *adversary) echo(n uint8) {
 	}
 }
 
-// replay lets a few old rows arrive at one process: if possible of lives that
-// are over.
+// replay delivers a few old rows to one process, preferably rows of incarnations that have ended.
 func (ad *adversary) replay() {
 	to := ad.anyone()
 	for range 4 {
@@ -203,7 +205,7 @@ func (ad *adversary) replay() {
 	}
 }
 
-// shuffle restarts everybody within a short time.
+// shuffle restarts all running nodes within a short time.
 func (ad *adversary) shuffle() {
 	for p := range ad.w.running {
 		ad.restart(uint8(p.name))
@@ -211,7 +213,7 @@ func (ad *adversary) shuffle() {
 	ad.spreadUpdates()
 }
 
-// replaces makes one process a ghost, starts its successor and spreads the news.
+// replaces hangs one process, starts a replacement with the same name, and runs some gossip rounds.
 func (ad *adversary) replaces() {
 	for p := range ad.w.running {
 		if !p.paused && ad.w.mayHang(p) {

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// travel encodes and decodes a row in the mode MixedVersions. Every second name runs a later
-// version, whose rows have fields that ours does not know. The result is the same for every reader.
+// travel encodes and decodes a row in the mode MixedVersions. Every second node simulates a later
+// version, whose rows have unknown fields. All receivers get the same decoded row.
 func (w *world) travel(r *ledger.Row, e *ledger.Epoch) *ledger.Row {
 	if w.enc == nil {
 		return r

@@ -5,21 +5,21 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// The other profiles spread news in rounds, so that a restart is soon known to all,
-// and they avoid losses of memory that leave half of a roster without. These two
-// keep a restart known to a few witnesses, and then take the memory of just those.
+// The other profiles gossip in rounds, so all nodes soon see a restart, and they avoid losses of
+// state that affect half of a roster. The two profiles in this file reveal a restart to only a few
+// peers, and then erase the state of exactly those peers.
 
-// witnessProfiles get half of the seeds of the mode forced-removal.
+// witnessProfiles returns the profiles that get half of the seeds of the mode forced-removal.
 func witnessProfiles(b Profile) []Profile {
 	b.Nodes, b.Members, b.Budgets = []int{3, 3, 4, 5, 5, 5, 5, 6, 7}, []int{100, 100, 66}, []int{1}
 	b.Disks, b.Force, b.Roster = []int{0, 50, 100}, []int{70}, []int{0, 0, 50}
 	return []Profile{
-		// One story, with every part of it left to chance.
+		// The scripted hiddenRestart scene, with all its details chosen at random.
 		b.with("lost-witnesses", 0, func(p *Profile) {
 			p.Opening = hiddenRestart
 			p.Weights[hides], p.Weights[rounds] = 4, 10
 		}),
-		// The same events without a story: news travels between two nodes at a time.
+		// The same events without a script: rows travel between only two nodes at a time.
 		b.with("pairs", 0, func(p *Profile) {
 			p.Weights = [moveCount]int{pairs: 300, recovers: 25, bounces: 20, crashes: 10, edits: 15, waitsLong: 60,
 				publishes: 100, delivers: 150, replays: 20, wakes: 60, demands: 20, rewires: 10}
@@ -28,15 +28,16 @@ func witnessProfiles(b Profile) []Profile {
 	}
 }
 
-// exchange lets b hear a, and a hear the answer.
+// exchange delivers a new row from a to b, and then one from b to a.
 func (ad *adversary) exchange(a, b uint8) {
 	ad.w.step++
 	ad.sendRow(a, b)
 	ad.sendRow(b, a)
 }
 
-// restartUnder restarts n with the config file that action file made. Its wall clock is
-// set back only behind a life that the others have heard: the ledger assumes that.
+// restartUnder restarts n with the configuration that the action with the ID file created. It sets
+// the wall clock back only if all running nodes have seen n's latest incarnation, because the
+// ledger assumes that.
 func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
 	ad.do(Action{Kind: Crash, Node: n})
 	if loseDisk {
@@ -51,7 +52,7 @@ func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
 	ad.startWith(n, file, regress)
 }
 
-// mayRestart sometimes gives n a life that nobody has heard of, past its quarantine.
+// mayRestart sometimes restarts n without any peer seeing it, and lets its quarantine pass.
 func mayRestart(ad *adversary, n uint8, file int32) {
 	if ad.rng.Chance(15) {
 		ad.restartUnder(n, file, false)
@@ -59,7 +60,8 @@ func mayRestart(ad *adversary, n uint8, file int32) {
 	}
 }
 
-// recoverAmong restarts n without memory and lets it talk to the given names.
+// recoverAmong restarts n without its persisted state, and lets it exchange rows with the given
+// peers.
 func (ad *adversary) recoverAmong(n uint8, peers uint64) {
 	ad.restartUnder(n, ad.w.list.idOf(ad.w.greatest), true)
 	for peer := range each(peers &^ (1 << n)) {
@@ -67,7 +69,7 @@ func (ad *adversary) recoverAmong(n uint8, peers uint64) {
 	}
 }
 
-// changeRosterFor makes a change of the roster that all acknowledge and x alone activates.
+// changeRosterFor makes a roster change that all nodes acknowledge, but that only x activates.
 func changeRosterFor(ad *adversary, editor, x uint8) {
 	ad.do(Action{Kind: Edit, Node: editor, Ref: Roster, Arg: int64(ad.rng.Uint64() >> 1), Then: ad.outsider(0)})
 	for k := range uint8(ad.w.nodes) {
@@ -76,10 +78,10 @@ func changeRosterFor(ad *adversary, editor, x uint8) {
 	}
 }
 
-// hiddenRestart: x restarts and is proved by as few witnesses as will do. They die
-// or lose their memory, during the proof or after it. An editor that has not heard
-// of the restart then gives x's base away: by forcing x out, or on the strength of
-// what x acknowledged before it restarted.
+// hiddenRestart restarts a node x, and lets the minimum number of peers confirm the restart. Those
+// peers crash or lose their state, during the confirmation or after it. A node that has not seen
+// the restart then reassigns x's base, either by forcing x out or by relying on an acknowledgement
+// from before the restart.
 func hiddenRestart(ad *adversary) {
 	for ad.w.failed == nil && ad.revive() {
 		ad.w.step++
@@ -91,7 +93,7 @@ func hiddenRestart(ad *adversary) {
 		changeRosterFor(ad, editor, x)
 	}
 	file := ad.w.list.idOf(ad.w.greatest)
-	var before []int32 // rows by which x can activate that epoch again
+	var before []int32 // rows with which x can activate the current epoch again
 	for _, k := range names {
 		before = append(before, ad.sendRow(k, x))
 	}
@@ -123,7 +125,7 @@ func hiddenRestart(ad *adversary) {
 	}
 	for _, k := range witnesses {
 		switch ad.rng.IntN(8) {
-		case 0: // it remembers
+		case 0: // this witness keeps its state
 		case 1, 2:
 			ad.do(Action{Kind: Crash, Node: k})
 		default:

@@ -2,10 +2,11 @@ package schedule
 
 import "github.com/subak-io/subak/allocator/ledger"
 
-// Restarts, lost memories and forced removals are each common. These counters say in
-// how many runs they met, judged by the true state. Each counts a run once.
+// Restarts, losses of state and forced removals are each common. The counters in this file count
+// the runs in which they coincided, according to the world's true state. Each counts a run at most
+// once.
 
-// noteWitnesses remembers who had vouched for p when it was proved.
+// noteWitnesses records which peers had confirmed p's incarnation when its restart proof completed.
 func (w *world) noteWitnesses(p *process) {
 	p.witnesses = 0
 	for k := range w.nodes {
@@ -19,7 +20,7 @@ func vouchesFor(r *ledger.Row, p *process) bool {
 	return r != nil && !r.Recovering && int(p.name) < len(r.Heard) && r.Heard[p.name].Inc == p.l.Incarnation()
 }
 
-// countLostWitness is called when name starts without memory.
+// countLostWitness updates the counters when the named node starts without persisted state.
 func (w *world) countLostWitness(name ledger.NodeID) {
 	for p := range w.running {
 		switch {
@@ -31,7 +32,7 @@ func (w *world) countLostWitness(name ledger.NodeID) {
 	}
 }
 
-// countHiddenIncarnation is called when p has merged r.
+// countHiddenIncarnation updates the counters after p has merged the row r.
 func (w *world) countHiddenIncarnation(r *ledger.Row, p *process) {
 	e := p.l.Epoch()
 	if !r.Acked || r.Epoch != e.ID || p.l.Active() == e.ID {
@@ -56,7 +57,7 @@ func (w *world) countHiddenIncarnation(r *ledger.Row, p *process) {
 	}
 }
 
-// unknown reports that no other running process knows of x's life.
+// unknown reports whether no other running process has seen x's current incarnation.
 func (w *world) unknown(x *process) bool {
 	for p := range w.running {
 		if p != x && p.l.HighestOf(x.name) >= x.l.Incarnation() {

@@ -38,7 +38,8 @@ func TestSchedulesThatOnceBrokeTheBudgetKeepIt(t *testing.T) {
 	}
 }
 
-// The docs give this schedule as the reason for an assumption.
+// The manual cites this schedule as the reason for the protocol's assumption about clocks that are
+// set back.
 func TestTheAssumptionAboutClocksSetBackIsNeeded(t *testing.T) {
 	if w := replayFile(t, "clock-set-back.txt", "lost-witnesses", 1283); w.failed == nil {
 		t.Error("the schedule keeps the budget: remove the assumption from the docs and from restartUnder")

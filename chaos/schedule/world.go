@@ -11,14 +11,14 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// message is a row on its way for ever: it may arrive anywhere at any time.
+// message is a sent gossip row. It stays deliverable forever, to any node and any number of times.
 type message struct {
-	id    int32 // of the action that published it
+	id    int32 // the ID of the action that published the row
 	row   *ledger.Row
 	epoch *ledger.Epoch
 }
 
-// world is the true state of everything. It makes no choices: only actions change it.
+// world is the global state of a simulation. It makes no random choices: only actions change it.
 type world struct {
 	Options
 	setup
@@ -28,14 +28,14 @@ type world struct {
 
 	nextID int32
 	record bool
-	done   []Action // what happened, if recorded
+	done   []Action // the executed actions, if record is set
 	step   int64
 	acted  int64
 	hash   sim.Hash
 
 	t      int64              // true time, ns
-	dir    *ledger.Directory  // shared by all processes, which never learn other names
-	procs  [maxNodes]*process // by name; nil is not running
+	dir    *ledger.Directory  // shared by all processes, because the set of node names is fixed
+	procs  [maxNodes]*process // by node; nil if the node is stopped
 	ghosts []*process
 	disks  [maxNodes]*ledger.Stored
 	full   uint64 // disks that refuse writes
@@ -45,21 +45,21 @@ type world struct {
 	incs   uint64
 
 	list     madeEpochs
-	longest  [maxNodes]time.Duration // term that each name ever had
-	greatest *ledger.Epoch           // the greatest that was activated
+	longest  [maxNodes]time.Duration // the longest loan term that each node ever had
+	greatest *ledger.Epoch           // the greatest epoch that was ever activated
 	limits   [maxBudgets]allocator.Rate
 
 	pool []message
 
-	sum          [maxBudgets]allocator.Rate // enforced
-	committed    [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
+	sum          [maxBudgets]allocator.Rate // the sum of enforced rates, by budget
+	committed    [maxBudgets]allocator.Rate // the rate used or lent from the nodes' own bases; see Ledger.Claim
 	peak         int64
 	failed       *sim.Violation
 	seen         seen
 	seenTakeover seenTakeover
 
-	// enc and dec are nil unless rows travel as packets. One of each serves all names: they
-	// translate, and keep nothing that decides.
+	// enc and dec are nil unless rows are encoded as packets. All nodes share them, because their
+	// state does not affect the protocol's decisions.
 	enc *wire.Encoder
 	dec *wire.Decoder
 
@@ -68,20 +68,20 @@ type world struct {
 	targets []allocator.Rate
 	cells   []allocator.Rate
 	parts   [maxClasses]allocator.Rate
-	log     *chaos.LogTail // what happened to lives and epochs; nil unless the run is told
+	log     *chaos.LogTail // the log of the run; nil unless logging is enabled
 }
 
-// injectedBug is a fault of the shell that tests put in.
+// injectedBug is a bug in the simulated I/O layer, which tests inject to verify the checkers.
 type injectedBug uint8
 
 const (
 	noBug      injectedBug = iota
-	lowersLate             // the data plane is lowered after the row left
+	lowersLate             // the data plane's rate is lowered only after the row was sent
 	skipsSave              // state is not written
 	jumpsClock             // a pause stops the lease clock
 )
 
-// setup is what a seed fixes before anything happens.
+// setup holds the parameters that a seed selects before the first action.
 type setup struct {
 	nodes   int
 	budgets int
@@ -94,7 +94,7 @@ type setup struct {
 	exactly bool // the product's allocator computes the targets
 }
 
-// newWorld returns a world without an epoch or a process. story may be nil.
+// newWorld returns a world without an epoch or a process. log may be nil.
 func (o Options) newWorld(seed uint64, mode chaos.Mode, profile string, s setup, log *chaos.LogTail) *world {
 	w := &world{
 		Options: o, setup: s, seed: seed, mode: mode, profile: profile,
@@ -110,7 +110,7 @@ func (o Options) newWorld(seed uint64, mode chaos.Mode, profile string, s setup,
 	return w
 }
 
-// running yields the processes that run, by name.
+// running yields the running processes, in node order.
 func (w *world) running(yield func(*process) bool) {
 	for i := range w.nodes {
 		if p := w.procs[i]; p != nil && !yield(p) {
@@ -148,7 +148,7 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
 	return s
 }
 
-// limit takes over the budgets of the greatest epoch.
+// limit sets the world's limits to the budgets of the greatest activated epoch.
 func (w *world) limit() {
 	w.limits = [maxBudgets]allocator.Rate{}
 	for b := range w.greatest.Budgets {
@@ -165,22 +165,22 @@ func (w *world) pass(d int64) {
 	w.advanceGhosts()
 }
 
-// fail notes the first objection of a checker.
+// fail records a checker's violation, unless the run already has one.
 func (w *world) fail(checker, format string, args ...any) {
 	if w.failed == nil {
 		w.failed = &sim.Violation{Checker: checker, At: time.Duration(w.t), Step: w.step, Detail: fmt.Sprintf(format, args...)}
 	}
 }
 
-// logf notes something for the reader of a failure.
+// logf adds a line to the run's log, if logging is enabled.
 func (w *world) logf(format string, args ...any) {
 	if w.log != nil {
 		w.log.Add(fmt.Sprintf("%9.3fs #%d ", float64(w.t)/1e9, w.nextID) + fmt.Sprintf(format, args...))
 	}
 }
 
-// check compares the sums with the budgets. Sums rise and limits fall only where
-// it is called.
+// check compares the sums of rates with the budgets. It must be called wherever a sum can rise or a
+// limit can fall.
 func (w *world) check() {
 	for u := range w.budgets {
 		sum := w.sum[u]
@@ -207,7 +207,7 @@ func (w *world) cover(lender, borrower *process) {
 		return
 	}
 	if s := lender.l.Standing(); s.Quarantine || s.Superseded {
-		return // loans of a former life: the quarantine waits for them
+		return // the loans belong to a previous incarnation, and the quarantine waits for them to expire
 	}
 	there, here := lender.clock.At(w.t), borrower.clock.At(w.t)
 	for u := range w.budgets {

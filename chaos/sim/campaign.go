@@ -18,22 +18,23 @@ import (
 )
 
 const (
-	// minSeedsForCoverage is the number of seeds after which every required counter must be above 0.
+	// minSeedsForCoverage is the number of seeds after which every required counter must be above
+	// 0.
 	minSeedsForCoverage = 2000
 	// progressEvery is the time between two lines of progress.
 	progressEvery = 10 * time.Second
 )
 
-// campaign runs seeds on several goroutines and adds up what they gave.
+// campaign runs seeds on several goroutines and aggregates their results.
 type campaign struct {
 	adversary                string // the name of the runner
 	runner                   chaos.Runner
-	modes                    []chaos.Mode // they take turns
+	modes                    []chaos.Mode // the seeds rotate through these modes
 	first                    uint64
 	seeds, steps, jobs       int
 	limit                    time.Duration
 	json, keepGoing, verbose bool
-	explainSeed              bool // the story of the only seed is wanted
+	explainSeed              bool // print the log of the single seed
 
 	mu    sync.Mutex // guards total
 	total totals
@@ -47,7 +48,7 @@ type totals struct {
 	Steps      int64            `json:"steps"`
 	Actions    int64            `json:"actions"`
 	Peak       float64          `json:"peak"`
-	Trace      uint64           `json:"trace,string"` // the sum of the seeds' hashes: their order does not matter
+	Trace      uint64           `json:"trace,string"` // the sum of the seeds' hashes, which does not depend on their order
 	Violations []failure        `json:"violations"`
 	Missing    []string         `json:"never_happened"`
 	Seen       map[string]int64 `json:"seen"`
@@ -56,7 +57,7 @@ type totals struct {
 	virtual time.Duration
 }
 
-// failure is a seed to which a checker objected.
+// failure is a seed for which a checker reported a violation.
 type failure struct {
 	Seed    uint64 `json:"seed"`
 	Profile string `json:"profile"`
@@ -66,7 +67,7 @@ type failure struct {
 
 func (c *campaign) modeOf(seed uint64) chaos.Mode { return c.modes[seed%uint64(len(c.modes))] }
 
-// run is the whole campaign. It returns the exit status.
+// run runs the campaign, prints its result, and returns the exit status.
 func (c *campaign) run(ctx context.Context, out, errs io.Writer) int {
 	limited, stop := context.WithTimeout(ctx, cmp.Or(c.limit, math.MaxInt64))
 	defer stop()
@@ -78,7 +79,7 @@ func (c *campaign) run(ctx context.Context, out, errs io.Writer) int {
 			fmt.Fprintf(errs, "sim: %d of %d seeds in %v\n", done, all, lastProgress.Sub(start).Round(time.Second))
 		}
 	}
-	// The only error is that the context has ended, and the verdict says why.
+	// The only possible error is the end of the context, which the verdict reports.
 	_ = sim.Parallel(limited, c.jobs, c.seeds, progress, func(n int) error {
 		seed := c.first + uint64(n)
 		res := c.runner.Run(seed, c.modeOf(seed), c.steps)
@@ -114,8 +115,8 @@ func (c *campaign) add(res chaos.Result) {
 	}
 }
 
-// finish completes the totals and returns the exit status. A counter is missing if it had to rise
-// and did not, and the campaign is large enough to tell.
+// finish completes the totals and returns the exit status. It reports a required counter that
+// stayed at zero as missing, if the campaign ran at least minSeedsForCoverage seeds.
 func (c *campaign) finish(interrupted bool, took time.Duration) int {
 	t := &c.total
 	t.Seen = map[string]int64{}

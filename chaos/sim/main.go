@@ -1,6 +1,6 @@
-// Command sim runs the fault campaign: many seeds of the simulators in virtual time. It
-// prints one verdict line and exits with 0 if no checker objected, 1 if one did, 3 if a
-// required situation never occurred, and 130 if it was interrupted.
+// Command sim runs a fault campaign: many seeds of a simulator, in virtual time. It prints one
+// verdict line. The exit status is 0 if all checks passed, 1 after a violation, 3 if a required
+// situation never occurred, and 130 if the command was interrupted.
 //
 //	go run ./chaos/sim --seeds 1000000            the long campaign
 //	go run ./chaos/sim --mode plain --seed 42 -v  one seed, step by step
@@ -37,7 +37,7 @@ const (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	debug.SetGCPercent(400) // some MB live: collections would be most of the cost
+	debug.SetGCPercent(400) // the live heap is only a few MB, so garbage collection would dominate the run time
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -108,7 +108,7 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 	return c, err
 }
 
-// replay is a runner that follows a written schedule, and makes no choices of its own.
+// replay is a runner that executes a schedule from a file, and makes no random choices.
 type replay struct {
 	*schedule.Runner
 	actions []schedule.Action

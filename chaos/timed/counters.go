@@ -1,6 +1,6 @@
 package timed
 
-// seen counts what a run met, beside the counts of the engine. See [chaos.Counters].
+// seen counts the events of a run, in addition to the engine's counters. See [chaos.Counters].
 type seen struct {
 	Lapsed            int64 `must:"leases that ran out in use"`
 	LapsedWhilePaused int64 `must:"leases that ran out in use during a pause"`
@@ -31,7 +31,7 @@ type seen struct {
 	Healed            int64 `must:"heals judged"`
 }
 
-// seenTakeover is what a run with takeover counts in addition. Each counts a run once.
+// seenTakeover holds the additional counters of a run with takeover. Each is 0 or 1.
 type seenTakeover struct {
 	PortionUsed   int64 `must:"runs: a portion in use"`
 	PortionLent   int64 `must:"runs: a portion lent on"`

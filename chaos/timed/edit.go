@@ -72,14 +72,14 @@ func (w *world) change(h *host, r *sim.Rand) core.Change {
 	return ch
 }
 
-// allHaveState reports whether no live node has lost its memory. A change of roster could leave
-// such a node with too few witnesses (rule "former-roster"). It would then wait for another
-// change, which is safe but fails the heal check.
+// allHaveState reports whether no running node has lost its state. A roster change could leave such
+// a node with too few peers to confirm its restart (rule "former-roster"). It would then wait for
+// another change, which is safe but fails the heal check.
 func (w *world) allHaveState() bool {
 	return !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && !h.hasState() })
 }
 
-// gone picks stopped nodes to declare dead. They return only as new lives (rule
+// gone picks stopped nodes to declare dead. They can return only as new incarnations (rule
 // "force-one-life").
 func (w *world) gone(h *host, r *sim.Rand) map[string]uint64 {
 	dead := map[string]uint64{}
@@ -167,7 +167,7 @@ func (w *world) oneEpochInForce() bool {
 	return true
 }
 
-// endTrials has an operator end the trials that are under way.
+// endTrials promotes any canary trial that is in progress, as an operator would.
 func (w *world) endTrials() {
 	for _, h := range w.hosts {
 		if h.Runs() && h.Core.Progress(h.Reading()).Canary != "" {

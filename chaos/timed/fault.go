@@ -28,12 +28,12 @@ const (
 	Flap
 	Deaf
 	Mute
-	// Slow makes Who act on packets and timers up to Arg ns late.
+	// Slow makes Who handle packets and timers up to Arg ns late.
 	Slow
 	// Crash ends the process of Who, and a new one starts after For. Arg is a sum
 	// of the flags below.
 	Crash
-	// DieInPublish is a Crash inside Who's next publication: With is the stage.
+	// DieInPublish crashes Who while it publishes its next gossip row. With selects the stage.
 	DieInPublish
 	// Pause stops Who's whole process, including its requests, like SIGSTOP or a suspended
 	// machine. Arg is a sum of the flags below.
@@ -41,16 +41,14 @@ const (
 	// Stall stops Who's decision loop while its data plane keeps running. If Arg is above 0, the
 	// watchdog first runs Arg ns into the stall.
 	Stall
-	// Drift: Who's clocks run at 1 + Arg ppm from now on. Wall: its wall clock
-	// jumps by Arg ms.
+	// Drift sets the rate of Who's clocks to 1 + Arg ppm. Wall makes its wall clock jump by Arg ms.
 	Drift
 	Wall
-	// DiskFull: nothing can be saved at Who.
+	// DiskFull makes every save at Who fail.
 	DiskFull
-	// Demand: from now on Arg milli-units/s of class With%8 of budget With/8
-	// arrive at Who.
+	// Demand sets the load at Who to Arg milli-units/s, for class With%8 of budget With/8.
 	Demand
-	// Burst: Arg requests at once, of all classes and budgets, at Who.
+	// Burst sends Who Arg simultaneous requests for each class of each budget.
 	Burst
 	// Freeze is the operator's kill switch at Who.
 	Freeze
@@ -61,7 +59,8 @@ const (
 	Poison
 	// Edit has an operator change the config at Who. Arg is the seed of the change.
 	Edit
-	// Heal ends all faults and starts a quiet time of length For, in which recovery is checked.
+	// Heal ends all faults and starts a recovery period of length For, at whose end recovery is
+	// checked.
 	Heal
 
 	faultKinds
@@ -77,7 +76,7 @@ func (k FaultKind) String() string { return faultNames[k] }
 
 // Flags of Crash.
 const (
-	LoseDisk = 1 << iota // the saved state is lost, if enough other nodes remember
+	LoseDisk = 1 << iota // the saved state is lost, if enough other nodes have theirs
 	Reboot               // the machine's lease clock restarts
 	SetBack              // the wall clock is set back by an hour
 )
@@ -92,8 +91,8 @@ const (
 
 // Flags of Pause.
 const (
-	// CutDelivery delays the pause until the node has read the clock for a packet but not yet
-	// used the reading. CutTurn does the same for a turn of the loop.
+	// CutDelivery delays the pause until the node has read the clock for a packet, but has not yet
+	// used the reading. CutTurn does the same for an iteration of the control loop.
 	CutDelivery = 1 << iota
 	CutTurn
 	// InboxLost drops the packets that arrive during the pause instead of queuing them.
@@ -110,7 +109,7 @@ type Fault struct {
 	With int16
 }
 
-// String returns the fault as one line: instant, kind, who, with, duration, size.
+// String returns the fault as one line: time, kind, who, with, duration, size.
 func (f Fault) String() string {
 	return fmt.Sprintf("%s %s n%d %d %s %d", time.Duration(f.At), f.Kind, f.Who, f.With, time.Duration(f.For), f.Arg)
 }

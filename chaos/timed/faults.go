@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// maxBurst bounds a burst, in units.
+// maxBurst is the maximum size of a burst, in units.
 const maxBurst = 1_000_000
 
 // ofNetwork reports whether a fault affects the network rather than a node.
@@ -18,7 +18,7 @@ func (w *world) begin(i int) {
 	f := w.schedule[i]
 	w.noteFault("begins", f)
 	w.state[i] = inForce
-	h := w.hosts[max(f.Who, 0)] // not used by a fault of no particular node
+	h := w.hosts[max(f.Who, 0)] // unused if the fault affects no particular node
 	lasts := true
 	switch f.Kind {
 	case Loss, Duplicates, Late, Jitter, Split, OneWay, Link, Flap, Deaf, Mute:
@@ -104,7 +104,8 @@ func (w *world) finish(i int) {
 	}
 	f := w.schedule[i]
 	h, was := w.hosts[max(f.Who, 0)], w.state[i]
-	// A crash may have replaced the life that was leaving, and the new one may be needed.
+	// A crash may have replaced the incarnation that was leaving, and the cluster may need the new
+	// one to stay up.
 	if f.Kind == Leave && was == armed && h.Up && (h.leaving || w.mayDie(h, false)) {
 		w.dropFaults(h)
 		h.kill()
@@ -171,7 +172,7 @@ func (w *world) stall(h *host, i int) {
 	}
 }
 
-// leave announces the leave; the process ends a second later.
+// leave starts a graceful stop; the process ends a second later.
 func (w *world) leave(h *host, i int) bool {
 	if !h.Runs() || h.leaving || !w.mayDie(h, false) {
 		return false
@@ -223,13 +224,13 @@ func (w *world) dropFaults(h *host) {
 	})
 }
 
-// mayDie reports whether h may die without breaking rule "witness-remembers". In every roster,
-// a node that has lost its memory must still find a majority of witnesses.
+// mayDie reports whether h may crash without breaking rule "witness-remembers". In every roster, a
+// node that has lost its state must still find a majority of peers to confirm its restart.
 func (w *world) mayDie(h *host, losesDisk bool) bool {
 	if !losesDisk && h.Disk != nil && !h.Disk.Recovering || !h.hasState() {
 		return true
 	}
-	quorum := 0 // the largest of any roster, because the parent epoch's also counts until activation
+	quorum := 0 // the largest quorum of any roster, because the parent epoch's roster also counts until activation
 	for _, c := range w.Epochs {
 		quorum = max(quorum, len(c.Nodes)/2+1)
 	}

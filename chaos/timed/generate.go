@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	warmUp         = int64(4 * time.Second) // the first start and its quarantine
-	recoveryPeriod = int64(8 * time.Second) // after a Heal
+	warmUp         = int64(4 * time.Second) // time for the first start and its quarantine
+	recoveryPeriod = int64(8 * time.Second) // time without faults after a Heal
 	roundSize      = 12                     // faults between two Heals
 	maxLateness    = int64(180 * time.Second)
 )
 
-// generate draws count faults, in rounds that each end with a Heal and a quiet time.
+// generate draws count faults, in rounds that each end with a Heal and a recovery period.
 func generate(s *Setup, p *profile, r *sim.Rand, count int) []Fault {
 	var list []Fault
 	t, rest := warmUp, recoveryPeriod
@@ -94,7 +94,7 @@ func drawFault(s *Setup, p *profile, r *sim.Rand, k FaultKind) Fault {
 	case Demand:
 		b := r.IntN(s.Budgets)
 		f.With = int16(8*b + r.IntN(s.Classes))
-		// From nothing to more than the whole budget.
+		// The demand ranges from zero to twice the entire budget.
 		f.Arg = s.Limits[b] * 1000 / 10 * sim.Pick[int64](r, 0, 0, 1, 3, 10, 20) / sim.Pick(r, 1, 1, int64(s.Nodes))
 	case Burst:
 		f.Arg = 10 + r.Int64N(s.Limits[0])

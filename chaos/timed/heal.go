@@ -11,16 +11,16 @@ import (
 
 const (
 	probeEvery = int64(20 * time.Millisecond)
-	// calmLimit is the time allowed for recovery if the cluster is calm.
+	// calmLimit is the time allowed for recovery if only the network had failed; see world.calm.
 	calmLimit = int64(time.Second)
-	// restartLimit plus one quarantine is the time allowed if the cluster is not calm.
+	// restartLimit plus one quarantine is the time allowed for recovery if world.calm is false.
 	restartLimit = int64(2500 * time.Millisecond)
-	// grain is the noise that counting single requests causes in a share.
+	// grain is the tolerance for the noise in a share that comes from counting discrete requests.
 	grain       = 30 * allocator.Unit
-	checkWindow = int64(2 * time.Second) // reservations are checked over this final part of a quiet time
+	checkWindow = int64(2 * time.Second) // reservations are checked over this final part of a recovery period
 )
 
-// heal ends all faults and starts a quiet time.
+// heal ends all faults and starts a recovery period.
 func (w *world) heal(f Fault) {
 	w.healLimit = calmLimit
 	if !w.calm() {
@@ -35,11 +35,11 @@ func (w *world) heal(f Fault) {
 	for _, h := range w.hosts {
 		h.Slow, h.DiskFull, h.stage, h.armed = 0, false, -1, -1
 		clear(h.targets)
-		if h.Up && h.Core.Duplicate().Yielded { // an operator would restart it
+		if h.Up && h.Core.Duplicate().Yielded { // an operator would restart a process that has yielded to a duplicate
 			h.kill()
 		}
 		w.restart(h)
-		if h.Core.Frozen() { // it could not be unfrozen while it was paused
+		if h.Core.Frozen() { // the node could not be unfrozen while it was paused
 			w.freeze(h, false)
 		}
 	}
@@ -51,11 +51,12 @@ func (w *world) heal(f Fault) {
 	w.At(w.Now+probeEvery, probes, w.probe)
 }
 
-// calm reports whether the nodes only need to hear each other in order to recover.
+// calm reports whether a working network is all that the nodes need to recover: none is down,
+// restarting or changing its epoch, and round trips are short.
 func (w *world) calm() bool {
 	for _, h := range w.hosts {
 		if !h.Runs() || h.leaving || w.Now-h.StartedAt < w.Setup.LeaseWait() {
-			return false // loans to an earlier life must first expire
+			return false // loans to an earlier incarnation must first expire
 		}
 		if s := h.Ledger.Standing(); s.Quarantine || !s.Proved || s.Superseded {
 			return false
@@ -84,7 +85,7 @@ func (w *world) probe() {
 	w.checkRecovery()
 }
 
-// checkRecovery checks recovery and reservations at the end of a quiet time.
+// checkRecovery checks the shares and the reservations at the end of a recovery period.
 func (w *world) checkRecovery() {
 	w.recoveryEnd = 0
 	w.rewire()
@@ -160,13 +161,13 @@ func (w *world) logShares(i int) {
 // reaction is the time allowed for a share to reach a new target: one second, counted in probes.
 const reaction = int(int64(time.Second) / probeEvery)
 
-// recentRates keeps the values of the last second's probes.
+// recentRates holds the rates that the probes of the last second measured.
 type recentRates []allocator.Rate
 
 func (p *recentRates) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
-// problem describes what has not recovered yet, or returns "". Metered demand makes targets
-// wander, so a share may lag its target by one reaction time.
+// problem describes what has not recovered yet, or returns "". Noise in the measured demand makes
+// targets fluctuate, so a share may lag its target by one reaction time.
 func (w *world) problem() (wrong string) {
 	if !w.oneEpochInForce() {
 		wrong = "no one epoch is in force everywhere"

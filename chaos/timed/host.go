@@ -12,21 +12,21 @@ const (
 	hourMillis = int64(3_600_000)
 )
 
-// host is a host of the engine with the faults that act on it.
+// host is a simulated host together with the state of the faults that affect it.
 type host struct {
 	*engine.Host
 	w *world
 
-	inbox   []engine.Packet // arrived while the loop was stopped
+	inbox   []engine.Packet // packets that arrived while the control loop was stopped
 	pending *interrupted
 	old     []oldRequest
 
-	armed   int // the Pause that begins at the next suitable moment, -1 for none
-	stage   int // of DieInPublish; -1 for none
-	killer  int // the index of that fault
+	armed   int // index of the Pause fault that begins at the next suitable moment; -1 for none
+	stage   int // the stage of a pending DieInPublish; -1 for none
+	killer  int // index of the pending DieInPublish fault
 	dying   bool
 	leaving bool
-	targets []recentRates // by budget
+	targets []recentRates // recent target shares, by budget
 }
 
 // interrupted is a packet, or a timer, for which the clock was read just before a pause.
@@ -94,8 +94,8 @@ func (h *host) countDrop(reason string) {
 	h.Logf("drops: %s", reason)
 }
 
-// hasState reports whether the node knows the epoch in force, from a process that will keep
-// running or from its disk.
+// hasState reports whether the node holds the epoch in force, either in a process that will keep
+// running or on its disk.
 func (h *host) hasState() bool {
 	if h.Up && h.stage < 0 && !h.leaving {
 		return !h.Ledger.Standing().Recovering
@@ -110,7 +110,8 @@ func (h *host) turned() {
 	h.edges()
 }
 
-// edges sometimes schedules requests and a turn for the instants around a loan's end.
+// edges sometimes schedules requests and a control loop iteration for 1 ns before, exactly at, and
+// 1 ns after the expiry of a loan.
 func (h *host) edges() {
 	w := h.w
 	if w.drawn.EdgePPM == 0 || h.Rand.Int64N(1_000_000) >= w.drawn.EdgePPM/8 {
@@ -129,12 +130,13 @@ func (h *host) edges() {
 	}
 }
 
-// cuts reports whether an armed pause is to begin at this kind of moment.
+// cuts reports whether a pending Pause fault has the given flag, and must therefore begin now.
 func (h *host) cuts(flag int64) bool {
 	return h.armed >= 0 && h.w.schedule[h.armed].Arg&flag != 0
 }
 
-// interrupt begins the armed pause. p is handled afterwards, with its old clock reading.
+// interrupt begins the pending pause. p is handled after the pause, with the clock reading from
+// before it.
 func (h *host) interrupt(p interrupted) {
 	w, i := h.w, h.armed
 	h.armed = -1

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Publish and the other methods of core.Outbox apply DieInPublish and the mode.
+// Publish and the other methods of core.Outbox inject the DieInPublish fault, and rewrite packets
+// as the mode requires.
 func (h *host) Publish(packet []byte, changed bool) {
 	if h.dying {
 		return

@@ -6,7 +6,7 @@ import "github.com/subak-io/subak/internal/sim/engine"
 func (w *world) rewire() {
 	n := engine.Network{Jitter: w.Setup.Jitter, Cut: w.blocked}
 	w.cuts = w.cuts[:0]
-	if w.Now >= w.recoveryEnd { // quiet times have no faults at all
+	if w.Now >= w.recoveryEnd { // recovery periods have no background loss or duplication
 		n.Loss, n.Duplicates = w.Setup.LossPPM, w.Setup.DuplicatePPM
 	}
 	for _, i := range w.active {

@@ -12,8 +12,9 @@ import (
 
 const samplesMax = 64
 
-// guard decodes what the nodes send. Poison that it can decode is never delivered: that would
-// be a forged message, which the protocol assumes the cluster key prevents.
+// guard decodes the packets that the nodes send. A corrupted packet that still decodes is never
+// delivered, because it would be a forged message, and the protocol assumes that the cluster key
+// prevents those.
 type guard struct {
 	dir    *ledger.Directory
 	epochs map[ledger.EpochID]*ledger.Epoch
@@ -41,7 +42,7 @@ func (g *guard) know(e *ledger.Epoch) {
 	}
 }
 
-// learn reads a packet that later rows may depend on.
+// learn decodes a packet, because decoding later rows may depend on it.
 func (g *guard) learn(packet []byte) { _, _ = g.dec.Decode(packet) }
 
 // rewriteForMode rewrites an outgoing row as the mode requires.
@@ -95,7 +96,7 @@ func sameRow(a, b *ledger.Row) bool {
 		slices.Equal(a.Heard, b.Heard) && len(a.Extra) == len(b.Extra) && len(a.Sections) == len(b.Sections)
 }
 
-// sample keeps some sent packets to make poison from.
+// sample keeps a random sample of sent packets, as input for corrupt.
 func (w *world) sample(packet []byte) {
 	if len(w.samples) < samplesMax {
 		w.samples = append(w.samples, packet)
@@ -121,11 +122,11 @@ func (w *world) poison(i int) {
 	h.Deliver(engine.Packet{From: w.Hosts[w.rng.IntN(len(w.hosts))], Data: p})
 }
 
-// corrupt makes a poisoned packet for h. It returns nil if a node could accept the result.
+// corrupt returns a corrupted packet for h, or nil if a node could accept the result.
 func (w *world) corrupt(h *host) []byte {
 	p := append([]byte(nil), w.samples[w.rng.IntN(len(w.samples))]...)
 	switch w.rng.IntN(6) {
-	case 0: // noise
+	case 0: // random bytes
 		p = make([]byte, w.rng.IntN(1400))
 		for i := range p {
 			p[i] = byte(w.rng.Uint64())
@@ -162,8 +163,8 @@ func readable(err error) bool {
 	return false
 }
 
-// hugeDemand makes a row whose demands add up to more than is allowed. The row never has h's
-// name, because h would conclude that a second process is using it.
+// hugeDemand returns a row whose demands add up to more than the protocol allows. The row never has
+// h's name, because h would conclude that a second process is using that name.
 func (w *world) hugeDemand(h *host, p []byte) []byte {
 	m, err := w.guard.dec.Decode(p)
 	if err != nil || m.Row == nil || len(m.Row.Sections) == 0 || w.guard.dir.Name(m.Row.Node) == h.Name {

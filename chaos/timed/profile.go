@@ -2,14 +2,14 @@ package timed
 
 import "github.com/subak-io/subak/internal/sim"
 
-// distance is how far apart the nodes are.
+// distance selects the range of network delays between the nodes.
 type distance uint8
 
 const (
 	sameRack    distance = iota // microseconds
 	sameCountry                 // up to 10 ms
 	apart                       // up to 140 ms, drawn independently for each link
-	worldwide                   // cities of the world
+	worldwide                   // the delays between cities around the world
 )
 
 // profile describes how an adversary behaves. A seed picks one value from each list.
@@ -18,7 +18,7 @@ type profile struct {
 	share          int // relative weight with which seeds choose this profile
 	nodes          []int
 	places         []distance
-	extremePercent int // chance (%) of extreme clock rates, no guard, and events at the instants of expiry
+	extremePercent int // chance (%) of extreme clock rates, no guard interval, and events exactly at loan expiry
 	// gap is the mean time between two faults and span the mean length of one, in ms.
 	gap, span int64
 	faults    faultWeights

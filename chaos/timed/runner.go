@@ -10,12 +10,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// Faults is the usual number of faults in a run.
+// Faults is the default number of faults in a run.
 const Faults = 40
 
 // Runner is the timed adversary as a [chaos.Runner].
 type Runner struct {
-	// Takeover gives the budgets a takeover, drawn at random and changed by edits.
+	// Takeover gives the budgets random takeover settings, which edits also change.
 	Takeover bool
 }
 
@@ -59,14 +59,14 @@ func (r Runner) schedule(seed uint64, mode chaos.Mode, steps int) (Setup, []Faul
 	return s, schedule
 }
 
-// simulate runs a schedule, such as one that was shrunk, in the world of a seed.
+// simulate runs a schedule of faults in a new world with the setup s.
 func simulate(s Setup, schedule []Fault) *world {
 	w := newWorld(s, schedule)
 	w.run()
 	return w
 }
 
-// shrinkTries bounds the runs that shrinking takes.
+// shrinkTries is the maximum number of runs while shrinking.
 const shrinkTries = 300
 
 // Explain runs a seed again and describes it. After a violation, it shrinks the schedule as long

@@ -8,12 +8,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// Setup is the world before the first fault. It is drawn from a seed.
+// Setup describes the cluster before the first fault. It is derived from a seed.
 type Setup struct {
 	engine.Setup
 	Profile string
 	Mode    chaos.Mode
-	EdgePPM int64 // how often events are aimed at the instant at which a loan ends
+	EdgePPM int64 // how often extra events are scheduled exactly at a loan's expiry
 }
 
 // draw derives a profile and a matching setup from a seed.

@@ -12,8 +12,9 @@ import (
 
 const takeoverProfile = "takeover"
 
-// drawForTakeover keeps clusters small, because majorities are narrowest there and a run
-// is cheap. Faults last longer than a term, or no vote would change.
+// drawForTakeover derives the setup of a run with takeover. Clusters are small, because their
+// majorities are the narrowest and their runs are cheap. Faults last longer than a loan term,
+// because otherwise no takeover vote would change.
 func drawForTakeover(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 	r := sim.NewRand(seed * 2)
 	p := &profile{
@@ -43,24 +44,25 @@ func drawTakeover(r *sim.Rand) *int64 {
 
 func (w *world) hasTakeover() bool { return w.drawn.Profile == takeoverProfile }
 
-// stoppedWithoutState extends allHaveState to stopped nodes in runs with takeover, which
-// keep nodes down for longer.
+// stoppedWithoutState reports whether a run with takeover has a node without state, even a stopped
+// one. It complements allHaveState, because these runs keep nodes down for longer.
 func (w *world) stoppedWithoutState() bool {
 	return w.hasTakeover() && slices.ContainsFunc(w.hosts, func(h *host) bool { return !h.hasState() })
 }
 
-// trialStuck reports whether a canary's trial outlasted a quiet time, because no node could
-// end it when that began. Many restarts in a small cluster lead there, with or without
-// takeover. Recovery then needs an operator, and is not judged.
+// trialStuck reports whether a canary trial outlasted a recovery period, because no node could end
+// the trial when the period began. Many restarts in a small cluster can cause that, with or without
+// takeover. Recovery then needs an operator, and is not checked.
 func (w *world) trialStuck() bool {
 	return slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && h.Core.Progress(h.Reading()).Canary != "" })
 }
 
-// takeoverHealLimit allows for a quarantine or a term of silence, then for a vote that
-// was cast just before its end, and for the news.
+// takeoverHealLimit returns the time allowed for recovery with takeover. It covers a quarantine or
+// a term without gossip, then the expiry of a vote cast at the end of that time, and one second for
+// propagation.
 func takeoverHealLimit(s *Setup) int64 { return 2*s.LeaseWait() + int64(time.Second) }
 
-// countTakeover notes what h does with the first budget.
+// countTakeover updates the takeover counters from h's state for the first budget.
 func (h *host) countTakeover() {
 	now, seen := h.Reading(), &h.w.seenTakeover
 	parts := h.Ledger.Parts(now, 0)

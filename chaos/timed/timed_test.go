@@ -10,10 +10,11 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// few are the faults of a seed in tests: less than a round.
+// few is the number of faults per seed in these tests, which is less than one round.
 const few = 8
 
-// small returns the first seed from the given one on whose world is small.
+// small returns the first seed, starting at the given one, whose cluster has at most 5 nodes and 2
+// budgets.
 func small(seed uint64, mode chaos.Mode) uint64 {
 	for {
 		if s, _, _ := draw(seed, mode); s.Nodes <= 5 && s.Budgets <= 2 {
@@ -67,7 +68,7 @@ func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 	}
 }
 
-// fast draws a small world whose nodes all have work.
+// fast returns the setup of a three-node cluster with short delays and no packet loss.
 func fast(seed uint64) Setup {
 	s, _, _ := draw(seed, chaos.Plain)
 	s.Nodes, s.Budgets, s.Classes, s.Limits = 3, 1, 2, []int64{9000}
@@ -78,8 +79,8 @@ func fast(seed uint64) Setup {
 	return s
 }
 
-// busy is a schedule in which the first node borrows all there is, is cut off from
-// 6 s on, and the others want it back.
+// busy returns a schedule in which the first node borrows the entire budget and is partitioned at 6
+// s, just as the lenders need their capacity back.
 func busy() []Fault {
 	return []Fault{
 		{At: 3e9, Kind: Demand, Who: 0, With: 1, Arg: 20_000_000},
@@ -89,13 +90,12 @@ func busy() []Fault {
 	}
 }
 
-// TestClockDriftBeyondTheToleranceIsDetected shows that the adversary is sharp:
-// with a lease of 2 s and clocks that differ by less than the allowance of 1 %
-// nothing happens; with a little more the borrower still uses what its lender
-// has taken back.
+// TestClockDriftBeyondTheToleranceIsDetected shows that the checks are sensitive. With a lease of 2
+// s, clocks that differ by less than the tolerated 1 % cause no violation. With slightly more
+// drift, the borrower still uses capacity that its lender has reclaimed.
 func TestClockDriftBeyondTheToleranceIsDetected(t *testing.T) {
 	for _, c := range []struct {
-		ppm    int64 // of the slow borrower and, the other way, of the fast lenders
+		ppm    int64 // the borrower's clock is slow by this much, and the lenders' clocks are fast by as much
 		broken bool
 	}{{4950, false}, {5200, true}} {
 		schedule := append(busy(), Fault{At: 1, Kind: Drift, Who: 0, Arg: -c.ppm}, Fault{At: 1, Kind: Drift, Who: 1, Arg: c.ppm}, Fault{At: 1, Kind: Drift, Who: 2, Arg: c.ppm})
@@ -127,7 +127,8 @@ func TestAFailingScheduleIsShrunkToWhatMatters(t *testing.T) {
 	}
 }
 
-// TestEachCheckerDetectsItsViolation breaks the world behind the product's back.
+// TestEachCheckerDetectsItsViolation corrupts the simulation directly, and expects the matching
+// checker to fail.
 func TestEachCheckerDetectsItsViolation(t *testing.T) {
 	for checker, sabotage := range map[string]func(w *world){
 		"heal":        func(w *world) { w.cuts = []Fault{{Kind: Split, Arg: 1}} },

@@ -8,24 +8,25 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// oldMax bounds the requests that keep a clock reading through a pause: one per worker.
+// oldMax is the maximum number of requests that keep a clock reading from before a pause: one per
+// worker.
 const oldMax = 8
 
 // The states of a fault.
 const (
 	waiting = uint8(iota)
-	armed   // begun; it takes effect at the next suitable moment
+	armed   // the fault has begun, and takes effect at the next suitable moment
 	inForce
 	over
 )
 
 // The events that the adversary adds.
 const (
-	edge    = engine.Custom + iota // an instant next to the end of a loan
+	edge    = engine.Custom + iota // a time within 1 ns of a loan's expiry
 	watches                        // a watchdog checks a stalled loop
 	begins                         // a fault begins
 	ends                           // a fault ends
-	poisons                        // a poisoned packet arrives
+	poisons                        // a corrupted packet arrives
 	probes                         // the recovery after a Heal is checked
 )
 
@@ -35,19 +36,19 @@ type world struct {
 	drawn    Setup
 	hosts    []*host
 	schedule []Fault
-	state    []uint8 // of each fault
+	state    []uint8 // the state of each fault in schedule
 	active   []int   // faults that have begun and are not over
 	cuts     []Fault // the active faults that cut links
 
 	healedAt    int64
 	unhealed    int64  // when a probe last found a problem
-	wrong       string // that problem
+	wrong       string // the description of the last problem found
 	healLimit   int64
 	recoveryEnd int64
 	sums        []recentRates // recent sums of shares, by budget
 
-	rng          sim.Rand // for poison
-	samples      [][]byte // rows to make poison from
+	rng          sim.Rand // used for corrupting packets
+	samples      [][]byte // sent rows, as input for corrupted packets
 	guard        *guard
 	seen         seen
 	seenTakeover seenTakeover
@@ -83,7 +84,7 @@ func (w *world) launch() (end int64) {
 	return end
 }
 
-// run plays the schedule to its end, or to the first violation.
+// run executes the schedule to its end, or to the first violation.
 func (w *world) run() {
 	w.RunUntil(w.launch())
 	w.CheckAdmissions()
@@ -92,15 +93,15 @@ func (w *world) run() {
 // finishAfter ends fault i after d ns.
 func (w *world) finishAfter(d int64, i int) { w.At(w.Now+d, ends, func() { w.finish(i) }) }
 
-// edge offers requests and may run a turn of the loop. side is the offset from the end of a
-// loan, in ns.
+// edge offers requests and may run an iteration of the control loop. side is the offset from a
+// loan's expiry, in ns.
 func (w *world) edge(h *host, side int64) {
 	if !h.Up || h.Paused > 0 {
 		return
 	}
 	w.seen.EdgeUsed++
 	h.CheckExpiry()
-	if w.Now >= w.recoveryEnd { // a quiet time gets no extra requests
+	if w.Now >= w.recoveryEnd { // a recovery period gets no extra requests
 		for b := range h.Load {
 			h.Offer(b, h.Rand.IntN(len(h.Load[b])), 1+h.Rand.Int64N(8))
 		}

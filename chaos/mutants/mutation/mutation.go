@@ -1,4 +1,5 @@
-// Package mutation is what patched sources call at run time. The product never imports it.
+// Package mutation provides the functions that patched sources call at run time. The product never
+// imports it.
 package mutation
 
 import (
@@ -29,7 +30,8 @@ func Pick[T any](on bool, original, mutated T) T {
 // Sometimes returns false on every fourth call.
 func Sometimes() bool { return calls.Add(1)%4 != 0 }
 
-// Shuffle ranges over s; if on, it starts at a random place, as a map does.
+// Shuffle iterates over s. If on is true, it starts at a random index, as iteration over a map
+// does.
 func Shuffle[T any](on bool, s []T) func(func(int, T) bool) {
 	return func(yield func(int, T) bool) {
 		start := 0
