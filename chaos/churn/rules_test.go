@@ -14,7 +14,7 @@ import (
 // entire budget.
 func (w *world) expectRemoved(t *testing.T, n int) {
 	t.Helper()
-	w.expect(t, "removed", 2*removeAfter, func() bool { return w.formCluster(w.Hosts[n:]) })
+	w.expect(t, "removed", 2*removeAfter, func() bool { return w.isFullCluster(w.Hosts[n:]) })
 }
 
 func TestRuleLifeLease_AMinorityCannotRenewItsOwnLeases(t *testing.T) {
@@ -97,5 +97,5 @@ func TestRuleEveryRoster_TheNewRosterAloneRenewsNoLease(t *testing.T) {
 	// receives that roster.
 	w.Net.Cut = func(a, b int) bool { return min(a, b) == 0 && len(w.Hosts[0].Core.Epoch().Roster) == 2 }
 	w.stop(w.Hosts[2:]...)
-	w.expect(t, "removed", 3*removeAfter, func() bool { return w.formCluster(w.Hosts[1:2]) })
+	w.expect(t, "removed", 3*removeAfter, func() bool { return w.isFullCluster(w.Hosts[1:2]) })
 }

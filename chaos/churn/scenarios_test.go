@@ -78,7 +78,7 @@ func TestAMinorityFencesItselfAndJoinsAgain(t *testing.T) {
 	minority := append(w.add(4), w.Hosts[:2]...) // new nodes do not turn the minority into a majority
 	w.isolate(minority...)
 	w.expect(t, "fenced", removeAfter, func() bool { return sum(minority...) == 0 })
-	w.expect(t, "removed", 8*time.Second, func() bool { return w.formCluster(w.Hosts[2:5]) })
+	w.expect(t, "removed", 8*time.Second, func() bool { return w.isFullCluster(w.Hosts[2:5]) })
 	w.Net.Cut = nil
 	w.expect(t, "back", 15*time.Second, w.settled)
 }
@@ -183,8 +183,8 @@ func TestReplacedNodesLeaveNoTrace(t *testing.T) {
 		w.Run(1500 * time.Millisecond)
 	}
 	w.expect(t, "replaced", 5*time.Second, w.settled)
-	if rows, lives := len(h.Core.State()), len(h.Disk.Floors); rows > 1000 || lives > 30 {
-		t.Errorf("the rows take %d bytes, and the state file names %d lives", rows, lives)
+	if rows, incarnations := len(h.Core.State()), len(h.Disk.Floors); rows > 1000 || incarnations > 30 {
+		t.Errorf("the rows take %d bytes, and the state file names %d lives", rows, incarnations)
 	}
 	if err := w.edit(h, core.Change{}, func(d *epoch.Document) { *d = *w.Setup.Document() }); !errors.Is(err, change.ErrOlder) {
 		t.Errorf("the first file after %d epochs: %v", len(w.Epochs), err)
@@ -216,7 +216,7 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w.Net.Cut = nil
 	w.expect(t, "in force", 3*time.Second, w.settled)
 	w.isolate(h)
-	w.expect(t, "removed", 2*removeAfter, func() bool { return w.formCluster(w.Hosts[1:]) })
+	w.expect(t, "removed", 2*removeAfter, func() bool { return w.isFullCluster(w.Hosts[1:]) })
 }
 
 // A stopping node waits only a limited time for its removal, and counts as crashed after that.
@@ -236,7 +236,7 @@ func TestANodeThatSendsButReceivesNothingIsRemoved(t *testing.T) {
 	w := started(t, 3)
 	w.Net.Cut = func(_, to int) bool { return to == 0 }
 	w.add(1)
-	w.expect(t, "replaced", 3*removeAfter, func() bool { return w.formCluster(w.Hosts[1:]) })
+	w.expect(t, "replaced", 3*removeAfter, func() bool { return w.isFullCluster(w.Hosts[1:]) })
 	w.Net.Cut = nil
 	w.expect(t, "back", 10*time.Second, w.settled)
 }

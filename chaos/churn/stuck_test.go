@@ -23,18 +23,18 @@ func TestARemovedNameReturnsWithItsClockSetBack(t *testing.T) {
 	w.expect(t, "it is a member again", 20*time.Second, w.settled)
 }
 
-func TestATrialLastsAsLongAsItsJudge(t *testing.T) {
+func TestATrialLastsAsLongAsTheProcessThatStartedIt(t *testing.T) {
 	w := newWorld(setup(1, 3))
 	w.expect(t, "all have their bases", time.Minute, w.settled)
-	judge, other := w.Hosts[0], w.Hosts[2]
-	if err := w.edit(judge, core.Change{Canary: w.Hosts[1].Name}, setLimit(limit/2)); err != nil {
+	editor, other := w.Hosts[0], w.Hosts[2]
+	if err := w.edit(editor, core.Change{Canary: w.Hosts[1].Name}, setLimit(limit/2)); err != nil {
 		t.Fatal(err)
 	}
 	onTrial := func() bool { return other.Core.Progress(other.Reading()).Canary != "" }
 	if w.Run(time.Minute); !onTrial() {
 		t.Fatal("the members ended a trial that has its judge")
 	}
-	judge.Kill()
-	judge.Start(false)
+	editor.Kill()
+	editor.Start(false)
 	w.expect(t, "the trial is abandoned", 20*time.Second, func() bool { return !onTrial() && w.settled() })
 }

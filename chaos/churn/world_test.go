@@ -135,15 +135,15 @@ func sum(hosts ...*engine.Host) (total allocator.Rate) {
 	return total
 }
 
-// formCluster reports whether the roster consists of exactly these hosts, and they enforce at least
+// isFullCluster reports whether the roster consists of exactly these hosts, and they enforce at least
 // 99 % of the budget.
-func (w *world) formCluster(hosts []*engine.Host) bool {
+func (w *world) isFullCluster(hosts []*engine.Host) bool {
 	return sum(hosts...) >= w.Budgets[0].Limit/100*99 && !slices.ContainsFunc(hosts, func(h *engine.Host) bool {
 		return h.Core.Position() < 0 || len(h.Core.Epoch().Roster) != len(hosts) || !h.Ledger.MayEdit()
 	})
 }
 
-func (w *world) settled() bool { return len(w.stopping) == 0 && w.formCluster(w.running()) }
+func (w *world) settled() bool { return len(w.stopping) == 0 && w.isFullCluster(w.running()) }
 
 func (w *world) runUntil(timeout time.Duration, done func() bool) bool {
 	for end := w.Now + int64(timeout); w.Now < end && w.Err() == nil && !done(); {

@@ -22,7 +22,7 @@ type smallProvider struct {
 
 // answer reports the provider's response to the budget as the proxy would: a refused call is
 // refunded, and forfeits the usual cost.
-func (p *smallProvider) answer(w *jointWorld, h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
+func (p *smallProvider) answer(w *sharedBucketWorld, h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
 	p.missing, p.at = max(p.missing-time.Duration(w.Now-p.at).Minutes()*p.accepts, 0), w.Now
 	charge := bill.Charges[1]
 	origin := charge.Limiter.Origin()
@@ -56,8 +56,8 @@ func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 	for _, c := range cases(expectation{2000, 0.97, 0.06}, expectation{20_000, 0.75, 1}) {
 		for _, sendsRetryAfter := range cases(false, true) {
 			t.Run(fmt.Sprint(c.size, sendsRetryAfter), func(t *testing.T) {
-				w := newJointWorld(t, 7, "  - {name: tokens, limit: 200000 tokens/min, adapt: true, tenants: {fair: true}}\n")
-				p := &smallProvider{accepts: 0.4 * jointTokens, sendsRetryAfter: sendsRetryAfter}
+				w := newSharedBucketWorld(t, 7, "  - {name: tokens, limit: 200000 tokens/min, adapt: true, tenants: {fair: true}}\n")
+				p := &smallProvider{accepts: 0.4 * providerTokens, sendsRetryAfter: sendsRetryAfter}
 				w.answers = func(h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
 					return p.answer(w, h, bill, first, tokens)
 				}

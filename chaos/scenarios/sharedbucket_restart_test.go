@@ -10,7 +10,7 @@ import (
 
 // stop shuts a node down gracefully, as on a signal. Every later incarnation starts with the tokens
 // that the node saved at this stop.
-func (w *jointWorld) stop(h *engine.Host) {
+func (w *sharedBucketWorld) stop(h *engine.Host) {
 	stowed, configure := h.Core.Stow(h.Reading()), h.Configure
 	h.Core.Leave(h.Reading(), h.WallMillis())
 	w.Run(time.Second)
@@ -23,7 +23,7 @@ func (w *jointWorld) stop(h *engine.Host) {
 
 func TestJointSavedTokensOutlastAStopOfAllNodesOnce(t *testing.T) {
 	for _, tokens := range cases(fairTokens, fairTokens[:len(fairTokens)-2]+", takeover: 100%}\n") {
-		w := newJointWorld(t, 6, tokens)
+		w := newSharedBucketWorld(t, 6, tokens)
 		for _, h := range w.Hosts {
 			w.stop(h)
 		}

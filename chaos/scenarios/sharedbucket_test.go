@@ -18,16 +18,16 @@ func cases[T any](all ...T) []T {
 	return all
 }
 
-func eachSharing(t *testing.T, test func(t *testing.T, w *jointWorld)) {
+func eachSharing(t *testing.T, test func(t *testing.T, w *sharedBucketWorld)) {
 	for _, sharing := range cases([2]string{"fair", fairTokens}, [2]string{"plain", plainTokens}) {
-		t.Run(sharing[0], func(t *testing.T) { test(t, newJointWorld(t, 1, sharing[1])) })
+		t.Run(sharing[0], func(t *testing.T) { test(t, newSharedBucketWorld(t, 1, sharing[1])) })
 	}
 }
 
 func TestJointFiftyParallelCallsToAnIdleAccountPass(t *testing.T) {
 	for _, nodes := range cases(1, 3) {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			eachSharing(t, func(_ *testing.T, w *jointWorld) {
+			eachSharing(t, func(_ *testing.T, w *sharedBucketWorld) {
 				for range 2 { // once in a new cluster, and again after the buckets have refilled
 					for i := range 50 {
 						w.call(i%nodes, "search", 3000, 2*time.Second, nil)
@@ -44,7 +44,7 @@ func TestJointLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 	for _, at := range cases([]int{0, 1, 2, 1}, []int{0, 0, 0, 0}) {
 		for _, small := range cases("search", "docs") { // the small calls come from another team, or from the same team
 			t.Run(fmt.Sprint(at, small), func(t *testing.T) {
-				eachSharing(t, func(t *testing.T, w *jointWorld) {
+				eachSharing(t, func(t *testing.T, w *sharedBucketWorld) {
 					for node := range 3 {
 						w.trickle(node, small, 555, time.Second)
 					}
@@ -78,7 +78,7 @@ func TestJointLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 func TestJointLightTrafficElsewhereWastesNothing(t *testing.T) {
 	for _, size := range cases[int64](2000, 20_000) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			eachSharing(t, func(t *testing.T, w *jointWorld) {
+			eachSharing(t, func(t *testing.T, w *sharedBucketWorld) {
 				w.flood(0, "batch", size)
 				w.trickle(1, "search", 100, time.Second)
 				w.trickle(2, "docs", 100, time.Second)
@@ -97,14 +97,14 @@ func TestJointLightTrafficElsewhereWastesNothing(t *testing.T) {
 func TestJointSmallTeamIsServedBesideAFloodOfLargeCalls(t *testing.T) {
 	for _, size := range cases[int64](100_000, 30_000, 3000) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			w := newJointWorld(t, 2, fairTokens)
+			w := newSharedBucketWorld(t, 2, fairTokens)
 			for node := range 3 {
 				w.flood(node, "batch", size)
 			}
 			w.trickle(0, "search", 800, 3*time.Second)
 			w.Run(20 * time.Second)
 			w.measure(3)
-			if w.requireServed("search"); w.team("batch").tokens < 2*jointTokens {
+			if w.requireServed("search"); w.team("batch").tokens < 2*providerTokens {
 				t.Errorf("the flood got %d tokens in three minutes", w.team("batch").tokens)
 			}
 		})
@@ -112,7 +112,7 @@ func TestJointSmallTeamIsServedBesideAFloodOfLargeCalls(t *testing.T) {
 }
 
 func TestJointLargeCallIsServedBesideAFloodOfSmallOnes(t *testing.T) {
-	eachSharing(t, func(t *testing.T, w *jointWorld) {
+	eachSharing(t, func(t *testing.T, w *sharedBucketWorld) {
 		for node := range 3 {
 			w.flood(node, "batch", 1000)
 		}
@@ -128,21 +128,21 @@ func TestJointLargeCallIsServedBesideAFloodOfSmallOnes(t *testing.T) {
 }
 
 func TestJointFairTeamsShareOverAllNodes(t *testing.T) {
-	w := newJointWorld(t, 3, fairTokens)
+	w := newSharedBucketWorld(t, 3, fairTokens)
 	w.flood(0, "a", 2000)
 	w.flood(1, "b", 2000)
 	w.flood(1, "c", 2000)
 	w.Run(time.Minute)
 	used := w.measure(2)
 	for name, team := range w.teams {
-		if part := float64(team.tokens) / (2 * jointTokens); part < 0.29 || used < 98 {
+		if part := float64(team.tokens) / (2 * providerTokens); part < 0.29 || used < 98 {
 			t.Errorf("team %s got %.2f of the limit, and all %.1f %%; want a third each", name, part, used)
 		}
 	}
 }
 
 func TestJointClassKeepsItsReserveBesideAFloodElsewhere(t *testing.T) {
-	w := newJointWorld(t, 4, "  - {name: tokens, limit: 200000 tokens/min, classes: [{name: default, reserve: 70%}, {name: batch, reserve: 30%}]}\n")
+	w := newSharedBucketWorld(t, 4, "  - {name: tokens, limit: 200000 tokens/min, classes: [{name: default, reserve: 70%}, {name: batch, reserve: 30%}]}\n")
 	w.team("batch").class = 1
 	w.flood(0, "batch", 5000)
 	w.flood(1, "batch", 5000)
@@ -155,7 +155,7 @@ func TestJointClassKeepsItsReserveBesideAFloodElsewhere(t *testing.T) {
 }
 
 func TestRuleFullOnce_ARestartedNodeHasSavedNothing(t *testing.T) {
-	w := newJointWorld(t, 5, plainTokens)
+	w := newSharedBucketWorld(t, 5, plainTokens)
 	for node := range 3 {
 		w.flood(node, "batch", 2000)
 	}

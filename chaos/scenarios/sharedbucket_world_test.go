@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	jointCalls, jointTokens = 500, 200_000 // the limits per minute
+	providerCalls, providerTokens = 500, 200_000 // the limits per minute
 
 	jointFile = `cluster: {name: gateway}
 node: {name: n00}
@@ -32,9 +32,9 @@ budgets:
 	plainTokens = "  - {name: tokens, limit: 200000 tokens/min}\n"
 )
 
-// jointWorld simulates three regions, 120 ms apart, that share a provider account whose buckets
+// sharedBucketWorld simulates three regions, 120 ms apart, that share a provider account whose buckets
 // hold one minute of its limits.
-type jointWorld struct {
+type sharedBucketWorld struct {
 	*engine.World
 	t    *testing.T
 	rand *rand.Rand
@@ -55,7 +55,7 @@ type team struct {
 	longest        time.Duration
 }
 
-func newJointWorld(t *testing.T, seed uint64, tokens string) *jointWorld {
+func newSharedBucketWorld(t *testing.T, seed uint64, tokens string) *sharedBucketWorld {
 	seed += *jointSeed
 	cfg, err := config.Parse("subak.yaml", []byte(jointFile+tokens))
 	if err != nil {
@@ -64,7 +64,7 @@ func newJointWorld(t *testing.T, seed uint64, tokens string) *jointWorld {
 	setup := engine.DefaultSetup(seed, 1, engine.Matrix(3, func(int, int) int64 { return int64(60 * time.Millisecond) }))
 	setup.Budgets, setup.Classes, setup.Limits, setup.RequestInterval = 2, 1, []int64{1, 1}, time.Minute
 	setup.Amend = func(d *epoch.Document) { d.Budgets = cfg.Document().Budgets }
-	w := &jointWorld{World: engine.New(setup), t: t, rand: rand.New(rand.NewPCG(seed, 1)), teams: map[string]*team{}}
+	w := &sharedBucketWorld{World: engine.New(setup), t: t, rand: rand.New(rand.NewPCG(seed, 1)), teams: map[string]*team{}}
 	for _, h := range w.Hosts {
 		h.Configure = func(c *core.Config) { c.File.Sizes = cfg.Sizes() }
 	}
@@ -81,9 +81,11 @@ func newJointWorld(t *testing.T, seed uint64, tokens string) *jointWorld {
 	return w
 }
 
-func (w *jointWorld) after(d time.Duration, do func()) { w.At(w.Now+int64(d), engine.Custom, do) }
+func (w *sharedBucketWorld) after(d time.Duration, do func()) {
+	w.At(w.Now+int64(d), engine.Custom, do)
+}
 
-func (w *jointWorld) team(name string) *team {
+func (w *sharedBucketWorld) team(name string) *team {
 	if w.teams[name] == nil {
 		w.teams[name] = &team{}
 	}
@@ -91,7 +93,7 @@ func (w *jointWorld) team(name string) *team {
 }
 
 // admit decides on a call as the proxy does, and charges an admitted call to the provider.
-func (w *jointWorld) admit(node int, name string, tokens int64) bool {
+func (w *sharedBucketWorld) admit(node int, name string, tokens int64) bool {
 	h := w.Hosts[node]
 	if !h.Runs() {
 		return false
@@ -110,15 +112,15 @@ func (w *jointWorld) admit(node int, name string, tokens int64) bool {
 		return w.answers(h, &bill, typical, tokens)
 	}
 	minutes := time.Duration(w.Now - w.providerAt).Minutes()
-	w.providerAt, w.calls, w.tokens = w.Now, max(w.calls-minutes*jointCalls, 0)+1, max(w.tokens-minutes*jointTokens, 0)+float64(tokens)
-	if drawn := max(w.calls/jointCalls, w.tokens/jointTokens); drawn > 1 {
+	w.providerAt, w.calls, w.tokens = w.Now, max(w.calls-minutes*providerCalls, 0)+1, max(w.tokens-minutes*providerTokens, 0)+float64(tokens)
+	if drawn := max(w.calls/providerCalls, w.tokens/providerTokens); drawn > 1 {
 		w.overdrawn, w.peak = w.overdrawn+1, max(w.peak, drawn)
 	}
 	return true
 }
 
 // call retries a call for at most patience, and then calls done unless it is nil.
-func (w *jointWorld) call(node int, name string, tokens int64, patience time.Duration, done func()) {
+func (w *sharedBucketWorld) call(node int, name string, tokens int64, patience time.Duration, done func()) {
 	began := w.Now
 	var try func()
 	try = func() {
@@ -139,7 +141,7 @@ func (w *jointWorld) call(node int, name string, tokens int64, patience time.Dur
 }
 
 // trickle sends calls at random times, with a mean interval of gap.
-func (w *jointWorld) trickle(node int, name string, tokens int64, gap time.Duration) {
+func (w *sharedBucketWorld) trickle(node int, name string, tokens int64, gap time.Duration) {
 	w.after(time.Duration(w.rand.ExpFloat64()*float64(gap)), func() {
 		w.call(node, name, tokens/2+w.rand.Int64N(tokens), 2*time.Second, nil)
 		w.trickle(node, name, tokens, gap)
@@ -147,13 +149,13 @@ func (w *jointWorld) trickle(node int, name string, tokens int64, gap time.Durat
 }
 
 // flood sends one call after the other.
-func (w *jointWorld) flood(node int, name string, tokens int64) {
+func (w *sharedBucketWorld) flood(node int, name string, tokens int64) {
 	w.call(node, name, tokens, time.Hour, func() { w.after(time.Millisecond, func() { w.flood(node, name, tokens) }) })
 }
 
 // measure resets the teams' statistics, runs for the given minutes, and returns the percentage of
 // the limit that was used.
-func (w *jointWorld) measure(minutes int) float64 {
+func (w *sharedBucketWorld) measure(minutes int) float64 {
 	for _, t := range w.teams {
 		*t = team{class: t.class}
 	}
@@ -163,12 +165,12 @@ func (w *jointWorld) measure(minutes int) float64 {
 		sum += t.tokens
 		w.t.Logf("%s: %+v", name, *t)
 	}
-	used := 100 * float64(sum) / float64(minutes*jointTokens)
+	used := 100 * float64(sum) / float64(minutes*providerTokens)
 	w.t.Logf("%.1f %% of the limit", used)
 	return used
 }
 
-func (w *jointWorld) requireServed(name string) {
+func (w *sharedBucketWorld) requireServed(name string) {
 	w.t.Helper()
 	if t := w.team(name); t.served == 0 || t.failed > 0 || t.longest > time.Second {
 		w.t.Errorf("team %s: %+v, want every call served within a second", name, *t)

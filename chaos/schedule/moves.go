@@ -159,7 +159,7 @@ func (ad *adversary) operators(n uint8) {
 			before := len(ad.w.list)
 			ad.editBy(uint8(q.name))
 			if uint8(q.name) != n && len(ad.w.list) > before {
-				ad.w.seen.TwinEdit++
+				ad.w.seen.ConcurrentEdits++
 			}
 		}
 	}

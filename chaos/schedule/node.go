@@ -109,7 +109,7 @@ func (w *world) merge(m *message, a Action, p *process) {
 	case ledger.UnknownEpoch:
 		w.seen.UnknownEpoch++
 	case ledger.Unsaved:
-		w.seen.UnknownLife++
+		w.seen.UnknownIncarnation++
 	case ledger.Malformed:
 		w.seen.Malformed++
 		w.fail("well-formed", "n%d refuses row %d/%d of n%d, published by action %d", p.name, r.Inc, r.Seq, r.Node, m.id)

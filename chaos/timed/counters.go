@@ -2,33 +2,33 @@ package timed
 
 // seen counts the events of a run, in addition to the engine's counters. See [chaos.Counters].
 type seen struct {
-	Lapsed            int64 `must:"leases that ran out in use"`
-	LapsedWhilePaused int64 `must:"leases that ran out in use during a pause"`
-	Crashed           int64 `must:"crashes"`
-	CrashedWithLoans  int64 `must:"crashes with loans out"`
-	DiedInSave        int64 `must:"crashes before the state was written" not:"no-durable"`
-	DiedUnsent        int64 `must:"crashes before the row left"`
-	DiedHalfSent      int64 `must:"crashes with the row half sent"`
-	Forgot            int64 `must:"restarts without memory" not:"fast-quarantine"`
-	Restored          int64 `must:"restarts with memory" not:"no-durable"`
-	Quarantined       int64 `must:"quarantines after a restart"`
-	Superseded        int64 `may:"own name seen higher"`
-	Paused            int64 `must:"pauses"`
-	CutInTwo          int64 `must:"pauses between a reading of the clock and its use"`
-	Stalled           int64 `must:"stalls of the loop"`
-	TookOver          int64 `must:"watchdogs that gave the base back"`
-	OldReading        int64 `must:"requests with a reading from before a pause"`
-	OldAdmitted       int64 `must:"of them admitted"`
-	NotSaved          int64 `must:"rows held back by a full disk" not:"no-durable"`
-	Froze             int64 `must:"kill switches"`
-	Left              int64 `must:"leaves"`
-	Poisoned          int64 `must:"poisoned packets"`
-	Refused           int64 `must:"packets refused"`
-	EdgeUsed          int64 `must:"instants around the end of a lease"`
-	Edited            int64 `may:"edits"`
-	EditRefused       int64 `may:"edits refused"`
-	Forced            int64 `may:"nodes forced out"`
-	Healed            int64 `must:"heals judged"`
+	Lapsed               int64 `must:"leases that ran out in use"`
+	LapsedWhilePaused    int64 `must:"leases that ran out in use during a pause"`
+	Crashed              int64 `must:"crashes"`
+	CrashedWithLoans     int64 `must:"crashes with loans out"`
+	DiedInSave           int64 `must:"crashes before the state was written" not:"no-durable"`
+	DiedUnsent           int64 `must:"crashes before the row left"`
+	DiedHalfSent         int64 `must:"crashes with the row half sent"`
+	LostState            int64 `must:"restarts without memory" not:"fast-quarantine"`
+	Restored             int64 `must:"restarts with memory" not:"no-durable"`
+	Quarantined          int64 `must:"quarantines after a restart"`
+	Superseded           int64 `may:"own name seen higher"`
+	Paused               int64 `must:"pauses"`
+	PausedAfterClockRead int64 `must:"pauses between a reading of the clock and its use"`
+	Stalled              int64 `must:"stalls of the loop"`
+	TookOver             int64 `must:"watchdogs that gave the base back"`
+	OldReading           int64 `must:"requests with a reading from before a pause"`
+	OldAdmitted          int64 `must:"of them admitted"`
+	NotSaved             int64 `must:"rows held back by a full disk" not:"no-durable"`
+	Froze                int64 `must:"kill switches"`
+	Left                 int64 `must:"leaves"`
+	Poisoned             int64 `must:"poisoned packets"`
+	Refused              int64 `must:"packets refused"`
+	EdgeUsed             int64 `must:"instants around the end of a lease"`
+	Edited               int64 `may:"edits"`
+	EditRefused          int64 `may:"edits refused"`
+	Forced               int64 `may:"nodes forced out"`
+	Healed               int64 `must:"heals judged"`
 }
 
 // seenTakeover holds the additional counters of a run with takeover. Each is 0 or 1.

@@ -263,7 +263,7 @@ func (w *world) restart(h *host) {
 	if h.hasState() {
 		w.seen.Restored++
 	} else {
-		w.seen.Forgot++
+		w.seen.LostState++
 	}
 	h.Start(false)
 }

@@ -141,7 +141,7 @@ func (h *host) interrupt(p interrupted) {
 	w, i := h.w, h.armed
 	h.armed = -1
 	h.pending = &p
-	w.seen.CutInTwo++
+	w.seen.PausedAfterClockRead++
 	w.finishAfter(w.schedule[i].For, i)
 	h.pause(i)
 }
