@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-var seeds = flag.Uint64("seeds", 0, "play every scenario with so many seeds at 1, 5 and 50 nodes, and not only some once at 5")
+var seeds = flag.Uint64("seeds", 0, "run every scenario with this many seeds at 1, 5 and 50 nodes; by default a subset runs once at 5 nodes")
 
 // quick names the scenarios that run if -seeds is not given.
 var quick = []string{

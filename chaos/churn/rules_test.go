@@ -50,7 +50,7 @@ func TestRuleLeaseIsFinal_TheProcessContinuesAsANewIncarnation(t *testing.T) {
 	w.isolate(h)
 	w.expectRemoved(t, 1)
 	if h.Ledger.Incarnation() <= inc {
-		t.Error("the life continues")
+		t.Error("the old incarnation continues")
 	}
 }
 

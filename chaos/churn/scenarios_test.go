@@ -184,7 +184,7 @@ func TestReplacedNodesLeaveNoTrace(t *testing.T) {
 	}
 	w.expect(t, "replaced", 5*time.Second, w.settled)
 	if rows, incarnations := len(h.Core.State()), len(h.Disk.Floors); rows > 1000 || incarnations > 30 {
-		t.Errorf("the rows take %d bytes, and the state file names %d lives", rows, incarnations)
+		t.Errorf("the rows take %d bytes, and the state file names %d incarnations", rows, incarnations)
 	}
 	if err := w.edit(h, core.Change{}, func(d *epoch.Document) { *d = *w.Setup.Document() }); !errors.Is(err, change.ErrOlder) {
 		t.Errorf("the first file after %d epochs: %v", len(w.Epochs), err)

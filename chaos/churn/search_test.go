@@ -54,7 +54,7 @@ func TestSearch(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d runs, %d healed; %d epochs; %d lives removed, %d of them while their process ran", *seeds, healed, epochs, removed, alive)
+	t.Logf("%d runs, %d healed; %d epochs; %d incarnations removed, %d of them while their process ran", *seeds, healed, epochs, removed, alive)
 }
 
 type search struct {

@@ -32,7 +32,7 @@ func TestATrialLastsAsLongAsTheProcessThatStartedIt(t *testing.T) {
 	}
 	onTrial := func() bool { return other.Core.Progress(other.Reading()).Canary != "" }
 	if w.Run(time.Minute); !onTrial() {
-		t.Fatal("the members ended a trial that has its judge")
+		t.Fatal("the members ended a trial although the process that started it still runs")
 	}
 	editor.Kill()
 	editor.Start(false)

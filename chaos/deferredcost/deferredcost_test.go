@@ -100,7 +100,7 @@ func TestWithoutTheSettingTheLimitIsOverspentAndTheFrontendReportsIt(t *testing.
 		u := flood(20_000, 1)
 		c.run(time.Minute, u)
 		if t.Logf("used %d", u.used); u.used < 10*60*perSecond || c.frontends[0].Unbooked() != "ai" {
-			t.Errorf("used %d, and the door names %q", u.used, c.frontends[0].Unbooked())
+			t.Errorf("used %d, and the frontend reports %q", u.used, c.frontends[0].Unbooked())
 		}
 	}
 	overspends(t, withBudget(t, 1, budgetFile("", false)))

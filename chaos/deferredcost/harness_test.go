@@ -47,11 +47,11 @@ func parse(t *testing.T, nodes int, text string) *config.Config {
 
 func (c *cluster) open(cfg *config.Config, deps envoy.Deps) {
 	deps.Hash = func(name string) uint64 { return uint64(epoch.IDOf(name)) }
-	door, err := envoy.New(cfg.Envoy[0].Service(), deps)
+	frontend, err := envoy.New(cfg.Envoy[0].Service(), deps)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.frontends = append(c.frontends, door)
+	c.frontends = append(c.frontends, frontend)
 }
 
 // withBudget runs complete nodes in the simulator. The config text must have one budget with one

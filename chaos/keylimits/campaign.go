@@ -121,7 +121,7 @@ func (r *run) load() {
 		incarnation, answers := n.Core, 0
 		r.After(4*healFor, func() { // overlapping pauses can delay a response for most of the fault phase
 			if answers > 1 || answers == 0 && incarnation != nil && n.Core == incarnation {
-				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d answers", asked, n.Name, answers))
+				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d responses", asked, n.Name, answers))
 			}
 		})
 		n.Request(req, func(v replication.Verdict, _ bool) {

@@ -20,7 +20,7 @@ func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 			t.Error(o.Err)
 		}
 	}
-	t.Logf("%d admissions were judged; in %d of %d runs a majority lost its memory", admitted, forgot, *seeds)
+	t.Logf("%d admissions were checked; in %d of %d runs a majority lost its state", admitted, forgot, *seeds)
 	if admitted < 20*int(*seeds) {
 		t.Error("too few")
 	}

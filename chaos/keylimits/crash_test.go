@@ -142,7 +142,7 @@ func TestRuleWriteOff_ANodeThatWasOnlyPausedGivesNothingBackTwice(t *testing.T) 
 		finish(w, keys, w.Nodes[0])
 		w.Run(pause + 2*second)
 		if lapses := w.Nodes[0].Core.Stats().Lapses; lapses != 1 {
-			t.Errorf("the home has counted %d lapses, want 1", lapses)
+			t.Errorf("the owner has counted %d lapses, want 1", lapses)
 		}
 		wantLimit(t, w, keys, noGain)
 	}

@@ -73,7 +73,7 @@ func TestRuleMinorityPart_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testing.T
 			w.start(survivor)
 			c.expect(t, 30, 15, survivor)
 			if c.last.Retry > count.MinorityRetry {
-				t.Errorf("a key with 40 left is told to wait for %v", c.last.Retry)
+				t.Errorf("a key with 40 left gets a Retry-After of %v", c.last.Retry)
 			}
 			w.Run(2 * time.Minute)
 			w.kill(survivor)
@@ -88,7 +88,7 @@ func TestRuleMinorityPart_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testing.T
 			c.expect(t, 30, 20, w.Nodes...)
 			w.kill(others...)
 			if c.expect(t, 1, 0, survivor); c.last.Retry < time.Hour {
-				t.Errorf("a key with nothing left is told to wait for %v", c.last.Retry)
+				t.Errorf("a key with nothing left gets a Retry-After of %v", c.last.Retry)
 			}
 		})
 	}
@@ -108,7 +108,7 @@ func TestTheNodesOfAMinorityShareOnePartThroughARestartWithoutADisk(t *testing.T
 			w.start(owner)
 			c.expect(t, 30, 12, owner, other)
 			if c.expect(t, 1, 0, other); c.last.Retry > count.MinorityRetry {
-				t.Errorf("the node that is not the owner tells a wait of %v", c.last.Retry)
+				t.Errorf("the node that is not the owner returns a Retry-After of %v", c.last.Retry)
 			}
 		})
 	}

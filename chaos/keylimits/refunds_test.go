@@ -51,7 +51,7 @@ func TestRequestsThatAnotherLimitRefusesLeaveASlidingWindowSmallAndWhole(t *test
 			w.Run(second / 4)
 		}
 		if s := owner.Core.Stats(); s.Lots+s.StrictLots > 80 || c.refused > 0 {
-			t.Errorf("%+v: one key has %d lots, and was refused %d times", rule, s.Lots+s.StrictLots, c.refused)
+			t.Errorf("%+v: one key has %d counter shards, and was refused %d times", rule, s.Lots+s.StrictLots, c.refused)
 			continue
 		}
 		useUp(t, w, []*client{c})

@@ -40,7 +40,7 @@ func TestAKeyBorrowsWhileItsRequestsOverlapAndIsExactAgainAfterwards(t *testing.
 	for i := range 300 {
 		c.call(w.Nodes[i%3])
 		if w.Run(35 * time.Millisecond); i >= 150 && c.last.Remaining != int64(100_000-c.passed) {
-			t.Fatalf("after %d requests, the key is told that %d are left", c.passed, c.last.Remaining)
+			t.Fatalf("after %d requests, the response says that %d are left", c.passed, c.last.Remaining)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestAGreedyKeyGetsExactlyItsLimit(t *testing.T) {
 			w.Run(everywhere.times[0] + everywhere.last.Retry + 2*second - w.Now)
 			everywhere.call(w.any())
 			if w.Run(second); !everywhere.last.OK || everywhere.last.Remaining != rule.Limit-1 {
-				t.Errorf("after the wait that it was told, the key gets %+v", everywhere.last)
+				t.Errorf("after its Retry-After, the key gets %+v", everywhere.last)
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 	}
 	w.Run(2 * second)
 	if s := w.Nodes[0].Core.Stats(); s.Lots > 2000 || s.Evicted == 0 {
-		t.Errorf("the table has %d lots, and gave up %d", s.Lots, s.Evicted)
+		t.Errorf("the table has %d counter shards, and evicted %d", s.Lots, s.Evicted)
 	}
 	useUp(t, w, spent)
 }

@@ -99,7 +99,7 @@ func (w *world) excuseLostCounts(t *lineageState) {
 		}
 	}
 	if known = lesser(known, t.spent); 2*lost > len(roster) && known != t.spent && t.served {
-		w.logf("most of %v has lost its memory: of %v spent, it must know %v", t, t.spent, known)
+		w.logf("most of %v has lost its state: of %v spent, it must still count %v", t, t.spent, known)
 		t.spent, t.history = known, append(t.history[:0], known)
 		for _, m := range w.machines {
 			for _, knownSpend := range []*knownSpend{m.currentKnownSpend(), &m.saved, &w.store.knownSpend} {

@@ -135,7 +135,7 @@ func (w *world) fillDisk(m *machine) {
 	m.DiskFull = true
 	w.later(func() {
 		w.later(func() {
-			w.logf("the disk of %s has room", m.Name)
+			w.logf("the disk of %s has free space", m.Name)
 			m.DiskFull = false
 		})
 	})

@@ -78,7 +78,7 @@ func (m *machine) start(f flags) *process {
 	w.started++
 	m.process, w.running = p, append(w.running, p)
 	m.Outbox = p
-	w.logf("%s starts: disk %v, memory %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
+	w.logf("%s starts: disk %v, persisted state %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
 	p.open()
 	p.frontendsOpen = true
 	w.checkAfterTurn(m.Host)
@@ -203,7 +203,7 @@ func (p *process) stop(then func()) {
 	if p.stopping != nil {
 		return
 	}
-	p.w.logf("%s is told to stop", p.Name)
+	p.w.logf("%s receives SIGTERM", p.Name)
 	p.stopping, p.traffic.readyFrom = &departure{from: p.w.Now, then: then}, 0
 }
 

@@ -101,12 +101,12 @@ const rowFormat = "%-30s %-52.52s %-10s %6v %8v  %s\n"
 
 // row returns the outcome as a row of the table, and the corresponding exit status.
 func (o outcome) row() (string, int) {
-	by, kept, code := "NOBODY", "0 objections", exitSurvivor
+	by, kept, code := "NOBODY", "0 violations", exitSurvivor
 	if v := o.mutated.Violations; len(v) > 0 {
 		by, code = v[0].Checker, exitOK
 	}
 	if v := o.product.Violations; len(v) > 0 {
-		kept, code = "OBJECTED TO\n    "+v[0].Checker+": "+v[0].Detail, exitSurvivor
+		kept, code = "VIOLATED\n    "+v[0].Checker+": "+v[0].Detail, exitSurvivor
 	}
 	if o.err != nil {
 		by, kept, code = "ERROR", "\n    "+o.err.Error(), exitError

@@ -40,7 +40,7 @@ func TestRunningTwiceDetectsTracesThatDiffer(t *testing.T) {
 	for script, want := range map[string]int{same: 0, other: 1} {
 		got, err := runFakeAdversary(t, Adversary{Twice: true}, script)
 		if err != nil || len(got.Violations) != want {
-			t.Errorf("got %+v, %v; want %d objections", got, err, want)
+			t.Errorf("got %+v, %v; want %d violations", got, err, want)
 		}
 	}
 }

@@ -183,7 +183,7 @@ func TestANodeThatSeesNoResponsesFollowsItsPeers(t *testing.T) {
 	w := idleAdaptWorld(t, nil, adaptSize)
 	w.unseen = func(h *host) bool { return h != w.hosts[0] }
 	w.run(10 * time.Second)
-	w.follows("with one node of three that sees answers")
+	w.follows("with one node of three that observes responses")
 }
 
 func TestProbesStandInForRequestsThatNobodySees(t *testing.T) {

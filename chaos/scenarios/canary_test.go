@@ -51,7 +51,7 @@ func TestACanaryTriesAChangeAloneUntilItIsPromoted(t *testing.T) {
 			t.Errorf("limit %d", w.limit)
 		}
 		if lost, ok := w.hosts[0].Core.SupersededBy(p.Epoch); !ok || lost.Winner != id || len(lost.Differs) != 0 {
-			t.Errorf("who waits for the trial is told %+v %v", lost, ok)
+			t.Errorf("a caller that waits for the trial gets %+v %v", lost, ok)
 		}
 		if _, err := by.Core.Promote(w.Now, 1); !errors.Is(err, change.ErrNoCanary) {
 			t.Errorf("promoted again: %v", err)

@@ -28,7 +28,7 @@ func TestANodeThatIsNotSureOfWhatIsInForceMakesNoChange(t *testing.T) {
 	h.Start(false)
 	w.run(time.Second)
 	if _, err := h.Core.Apply(w.Now, 1, core.Change{Document: h.edit(limited(7000, 60, 40))}); !errors.Is(err, change.ErrNotReady) {
-		t.Errorf("restarted without memory: %v", err)
+		t.Errorf("restarted without persisted state: %v", err)
 	}
 }
 
@@ -50,16 +50,16 @@ func TestConcurrentEditsEndInOneWinnerAndTheLoserIsTold(t *testing.T) {
 		b := w.hosts[4].apply(core.Change{Document: w.hosts[4].edit(limited(7000, 30, 70))})
 		w.run(time.Second)
 		w.hosts[4].cut = false
-		winner, loser, told := a.Epoch, b.Epoch, w.hosts[4]
+		winner, loser, losingNode := a.Epoch, b.Epoch, w.hosts[4]
 		if winner.Less(loser) {
-			winner, loser, told = loser, winner, w.hosts[0]
+			winner, loser, losingNode = loser, winner, w.hosts[0]
 		}
-		w.until(5*time.Second, "the loser's editor is told", func() bool {
-			lost, ok := told.Core.SupersededBy(loser)
+		w.until(5*time.Second, "the losing node reports that its edit was superseded", func() bool {
+			lost, ok := losingNode.Core.SupersededBy(loser)
 			return ok && lost.Winner == winner && len(lost.Differs) > 0
 		})
 		w.until(10*time.Second, "one epoch everywhere", w.everywhere(winner))
-		if _, ok := told.Core.SupersededBy(winner); ok {
+		if _, ok := losingNode.Core.SupersededBy(winner); ok {
 			t.Error("the winner counts as superseded")
 		}
 	}
@@ -120,7 +120,7 @@ func TestANodeBehindALossyLinkIsReminded(t *testing.T) {
 	p := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(8000, 60, 40))})
 	w.run(1200 * time.Millisecond)
 	if w.hosts[3].Core.Epoch().ID == p.Epoch {
-		t.Fatal("it heard of the epoch: the test does not test")
+		t.Fatal("the node received the epoch, so the test's precondition does not hold")
 	}
 	deaf = false
 	t.Logf("after %s", w.until(2*time.Second, "active everywhere", w.everywhere(p.Epoch)))
@@ -189,7 +189,7 @@ func TestAChangeThatCannotBeSavedChangesNothing(t *testing.T) {
 	p := w.hosts[1].apply(core.Change{Document: w.hosts[1].edit(limited(5000, 60, 40))})
 	w.run(3 * time.Second)
 	if w.hosts[1].Core.Progress(w.Now).Everywhere {
-		t.Error("in force everywhere without n0's word")
+		t.Error("in force everywhere without n0's acknowledgement")
 	}
 	h.DiskFull = false
 	w.until(6*time.Second, "active everywhere", w.everywhere(p.Epoch))

@@ -174,8 +174,8 @@ func TestABudgetThatIsGoneAdmitsNothingAndANewOneBegins(t *testing.T) {
 	w.hosts[0].load[0] = 100
 	w.run(2 * time.Second)
 	gone, kept := w.hosts[1].Core.Budgets()[0], w.hosts[1].Core.Budgets()[1].Limiter
-	var told [][]*core.Budget
-	w.hosts[1].installed = func(b []*core.Budget) { told = append(told, b) }
+	var installed [][]*core.Budget
+	w.hosts[1].installed = func(b []*core.Budget) { installed = append(installed, b) }
 	p := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(func(d *epoch.Document) {
 		d.Budgets[0].Name = "zulu"
 		slices.Reverse(d.Budgets)
@@ -199,8 +199,8 @@ func TestABudgetThatIsGoneAdmitsNothingAndANewOneBegins(t *testing.T) {
 	if got := c.Budgets()[1].Limiter.Share(w.Now, nil); got < w.limit/10 {
 		t.Errorf("the new budget has a share of %d", got)
 	}
-	if len(told) != 1 || &told[0][0] != &c.Budgets()[0] {
-		t.Errorf("told of %d sets of budgets", len(told))
+	if len(installed) != 1 || &installed[0][0] != &c.Budgets()[0] {
+		t.Errorf("the Installed callback got %d sets of budgets", len(installed))
 	}
 }
 

@@ -35,7 +35,7 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 		t.Error("a cost of one, or for no budget here, changed a limiter")
 	}
 	if set(epoch.Sizes{name: {Largest: cost}}); h.Core.Budgets()[0].Limiter == before || installed != 1 {
-		t.Error("no other limiter is in force, or nobody was told")
+		t.Error("no new limiter is in force, or the Installed callback did not run")
 	}
 	if !pays() {
 		t.Error("the expensive request can never be paid")

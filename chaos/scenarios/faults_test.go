@@ -76,7 +76,7 @@ func TestABootstrapFlagForgottenOnARestartBreaksNothing(t *testing.T) {
 	lender.Start(true) // the node has no disk, and --bootstrap is still in its unit file
 	w.run(2900 * time.Millisecond)
 	if lender.share() != 0 {
-		t.Errorf("it enforces %d while loans of its former life may run, want 0", lender.share())
+		t.Errorf("it enforces %d while loans of its previous incarnation may run, want 0", lender.share())
 	}
 	took := w.until(2*time.Second, "it lends its base again", func() bool { return w.hosts[0].percent() >= 99 })
 	t.Logf("%s after the quarantine", took)

@@ -82,7 +82,7 @@ func TestAChangeThatWaitsForADeadNodeGoesOnWhenItIsForgotten(t *testing.T) {
 		t.Errorf("the change that was under way is lost: limit %d", w.limit)
 	}
 	if lost, ok := w.hosts[0].Core.SupersededBy(p.Epoch); !ok || lost.Winner != q.Epoch || len(lost.Differs) != 1 {
-		t.Errorf("the first editor is told %+v, %v", lost, ok)
+		t.Errorf("the first editing node reports %+v, %v", lost, ok)
 	}
 }
 

@@ -25,9 +25,9 @@ type envoys struct {
 }
 
 type promise struct {
-	budget string
-	class  int
-	life   int
+	budget      string
+	class       int
+	incarnation int
 }
 
 const envoyHold = int64(2270 * time.Millisecond)
@@ -41,7 +41,7 @@ func (e *envoys) assign() {
 	e.next = e.h.w.Now + int64(50*time.Millisecond) + e.rng.Int64N(int64(300*time.Millisecond))
 	for _, b := range e.h.Core.Budgets() {
 		for k := range b.Classes() {
-			p := promise{b.Name, k, e.h.life}
+			p := promise{b.Name, k, e.h.incarnation}
 			// Round the expiry to a multiple of 50 ms, so that quota profiles stay short.
 			until := (now + envoyHold/(1+e.rng.Int64N(2))) / 50e6 * 50e6
 			want := b.Limiter.Carvable(now, k, "test", until)

@@ -23,7 +23,7 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 			h, e := w.hosts[3], p.all[3]
 			w.hosts[0].load[0], h.load[0] = 20_000, 1000
 			w.run(8 * time.Second)
-			old, l := promise{"origin", 0, h.life}, h.Core.Budgets()[0].Limiter
+			old, l := promise{"origin", 0, h.incarnation}, h.Core.Budgets()[0].Limiter
 			holds := e.promised[old]
 			rate := min(holds[len(holds)-1].Rate, l.Lasting())
 			former := map[string]core.FormerQuotas{"origin": {Delegated: l.Carved(h.Reading(), nil), Own: rate}, "second": {Delegated: e.spending("second")}}
@@ -42,7 +42,7 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 			if alone {
 				return
 			}
-			e.promised[promise{"origin", 0, h.life}], e.promised[old] = holds[len(holds)-1:], nil
+			e.promised[promise{"origin", 0, h.incarnation}], e.promised[old] = holds[len(holds)-1:], nil
 			for range 50 {
 				w.run(100 * time.Millisecond)
 				if got := e.spending("origin"); got < rate*9/10 {

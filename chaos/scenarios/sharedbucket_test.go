@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-var jointSeed = flag.Uint64("joint-seed", 0, "play every case of the stories of joint buckets, with this seed")
+var jointSeed = flag.Uint64("joint-seed", 0, "run every case of the shared bucket scenarios, with this seed")
 
 // cases returns all cases if -joint-seed is set, and otherwise only the first, which is the
 // hardest.

@@ -233,7 +233,7 @@ func TestSmallSharesTriggerNoRowsBetweenTicks(t *testing.T) {
 		rows += h.published
 	}
 	if ticks := 50 * len(w.hosts); rows > ticks*3/2 {
-		t.Errorf("%d rows in %d ticks of %d nodes: each answers what the others have to say", rows, ticks, len(w.hosts))
+		t.Errorf("%d rows in %d ticks of %d nodes: the rows trigger further rows", rows, ticks, len(w.hosts))
 	}
 	if got := w.hosts[0].percent(); got < 30 {
 		t.Errorf("the busy node enforces %.1f %%, want all that is left", got)

@@ -174,7 +174,7 @@ func TestACanaryTriesSizesAlone(t *testing.T) {
 	}
 	w.settlesAt(plain)
 	if lost, _ := editor.Core.SupersededBy(p.Epoch); !lost.Undone || len(lost.Differs) == 0 {
-		t.Errorf("who waits for the trial is told %+v", lost)
+		t.Errorf("a caller that waits for the trial gets %+v", lost)
 	}
 	try()
 	if _, err := w.hosts[4].Core.Promote(w.Now, 1); err != nil {

@@ -69,7 +69,7 @@ func TestWithAFullDiskANewIncarnationOfAPeerIsIgnoredAndServiceContinues(t *test
 	peer.Start(false)
 	w.until(5*time.Second, "the restarted node lends its base again", func() bool { return peer.lent("n0") > peer.base()*9/10 })
 	if full.drops["unsaved"] == 0 || full.lent("n0") < full.base()*9/10 {
-		t.Errorf("drops %v, lends %d: want the new life unheard and the loan in force", full.drops, full.lent("n0"))
+		t.Errorf("drops %v, lends %d: want the new incarnation ignored and the loan in force", full.drops, full.lent("n0"))
 	}
 	if _, silent := full.Core.Unsaved(); silent {
 		t.Error("the node with the full disk fell silent")

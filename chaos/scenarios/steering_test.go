@@ -41,7 +41,7 @@ func TestSteeringBeatsFixedSplitsInAFlashCrowd(t *testing.T) {
 			got := crowd(w, nil)
 			w.within("latency", got.latency, 0, min(0.7*static.latency, 0.2*nearest.latency))
 			w.within("highest load", slices.Max(got.load), 350, 450)
-			w.within("requests without room", got.noCapacity, 0, 0)
+			w.within("requests without backend capacity", got.noCapacity, 0, 0)
 			w.wantAlarms(0)
 		})
 	}
@@ -54,7 +54,7 @@ func TestSteeringAtFullLoadRefusesNothingAndRaisesNoAlarm(t *testing.T) {
 		w.offer(c.capacity, c.capacity/2, c.capacity/2, c.capacity/4, c.capacity/4, c.capacity/10)
 		for range 4 {
 			got := w.run(c.seconds / 4)
-			w.within("requests without room", got.noCapacity, 0, 0)
+			w.within("requests without backend capacity", got.noCapacity, 0, 0)
 			w.within("highest load", slices.Max(got.load), 0, 0.96*c.capacity)
 			w.wantAlarms(0)
 		}
@@ -70,7 +70,7 @@ func TestALostBackendShedsTheLowerClassOnAllNodes(t *testing.T) {
 	got := w.run(8)
 	w.within("first class", got.admitted[0], 430, 470)
 	w.within("both classes", got.admitted[0]+got.admitted[1], 800, 920)
-	w.within("requests without room", got.noCapacity, 0, 0)
+	w.within("requests without backend capacity", got.noCapacity, 0, 0)
 	w.within("requests to the lost backend", got.load[2], 0, 0)
 	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
 
@@ -91,7 +91,7 @@ func TestIdleNodesDoNotVouchForALostBackend(t *testing.T) {
 	w.run(5)
 	got := w.run(5)
 	w.within("admitted", got.admitted[0], 170, 185)
-	w.within("requests without room", got.noCapacity, 0, 0)
+	w.within("requests without backend capacity", got.noCapacity, 0, 0)
 }
 
 func TestDistantNodesDoNotMoveToABackendThatHasJustDied(t *testing.T) {
@@ -194,7 +194,7 @@ func TestBothSidesOfAPartitionTogetherOverloadNoBackend(t *testing.T) {
 	for range 5 {
 		got := w.run(2)
 		w.within("highest load", slices.Max(got.load), 0, 500)
-		w.within("requests without room", got.noCapacity, 0, 0)
+		w.within("requests without backend capacity", got.noCapacity, 0, 0)
 	}
 	w.within("reachable part", w.status(0).Reachable, 0.5, 0.5)
 }

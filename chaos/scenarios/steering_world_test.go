@@ -176,7 +176,7 @@ func (w *steeredWorld) run(seconds float64) traffic {
 		s.load[j] /= seconds
 	}
 	if _, test := w.t.(*testing.T); test && s.answers > 0 {
-		w.t.Logf("until %4.1f s: admitted %.0f, load %.0f, no room %.1f, %.1f ms", float64(w.Now)/1e9, s.admitted, s.load, s.noCapacity, s.latency)
+		w.t.Logf("until %4.1f s: admitted %.0f, load %.0f, no capacity %.1f, %.1f ms", float64(w.Now)/1e9, s.admitted, s.load, s.noCapacity, s.latency)
 	}
 	return s
 }

@@ -50,8 +50,8 @@ type host struct {
 	seen                  func(packet []byte)  // may be nil
 	installed             func([]*core.Budget) // may be nil
 
-	life, published int
-	drops           map[string]int
+	incarnation, published int
+	drops                  map[string]int
 }
 
 // testDocument returns a configuration with one budget of limit units/s and two classes.
@@ -127,7 +127,7 @@ func (w *world) wrap(e *engine.Host) *host {
 		}
 	}
 	h.Configure = func(c *core.Config) {
-		h.life++
+		h.incarnation++
 		c.CountDrop = func(reason string) { h.drops[reason]++ }
 		installed := c.Installed
 		c.Installed = func(budgets []*core.Budget) {

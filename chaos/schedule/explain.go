@@ -55,7 +55,7 @@ func (w *world) logAction(a Action) {
 	case Pass: // the timestamp of the next line shows the elapsed time
 	case Publish, Edit, Start, Crash: // these actions write their own log lines
 	case Deliver:
-		w.logf("n%d hears #%d", a.Node, a.Ref)
+		w.logf("n%d receives #%d", a.Node, a.Ref)
 	case Demand:
 		w.logf("n%d demands %d of b%d", a.Node, a.Arg, a.Ref)
 	case Skew:

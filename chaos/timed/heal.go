@@ -149,7 +149,7 @@ func (w *world) logShares(i int) {
 	}
 	s := w.Budgets[i]
 	for _, h := range w.hosts {
-		h.Logf("at epoch %v, active %v, position %d, %+v, twin %+v", h.Core.Epoch().ID, h.Ledger.Active(), h.Core.Position(), h.Ledger.Standing(), h.Core.Duplicate())
+		h.Logf("at epoch %v, active %v, position %d, %+v, duplicate %+v", h.Core.Epoch().ID, h.Ledger.Active(), h.Core.Position(), h.Ledger.Standing(), h.Core.Duplicate())
 		if b := h.Budget(s.Name); b != nil && h.Core.Position() >= 0 {
 			classes := make([]allocator.Rate, b.Classes())
 			share := b.Limiter.Share(h.Reading(), classes)

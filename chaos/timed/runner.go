@@ -93,7 +93,7 @@ func describe(s Setup, schedule []Fault) string {
 	fmt.Fprintf(&b, "# seed %d, mode %s, profile %s: %d nodes, %d budgets of %v, %d classes\n", s.Seed, s.Mode, s.Profile, s.Nodes, s.Budgets, s.Limits, s.Classes)
 	fmt.Fprintf(&b, "# tick %s, term %s, eps %d ppm, guard %s, clocks within %d ppm, burst %s, longest round trip %s, disks %v\n",
 		s.Tick, s.Term, s.EpsPPM, s.Guard, s.RhoPPM, s.Burst, engine.LongestRoundTrip(s.Delay), s.Disk)
-	fmt.Fprintf(&b, "# schedule: instant, kind, who, with, duration, size\n%s", chaos.Format(schedule))
+	fmt.Fprintf(&b, "# schedule: time, kind, who, with, duration, size\n%s", chaos.Format(schedule))
 	if w.Violation != nil {
 		fmt.Fprintf(&b, "# the last moments\n%s", &tail)
 	}
