@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const root = "../../.."
@@ -38,7 +39,7 @@ func TestWhatLacksADescriptionIsNamed(t *testing.T) {
 	cmd := &cobra.Command{Use: "bare"}
 	cmd.Flags().Bool("quiet", false, "")
 	p := configuration(t.TempDir())
-	p.command(cmd)
+	p.command(cmd, new(pflag.FlagSet))
 	named := map[string]bool{}
 	for _, err := range p.errs {
 		named[strings.TrimSuffix(err.Error(), " has no description")] = true
