@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // Install programs the limiter of each stale budget with its new schedule, and clears the stale
