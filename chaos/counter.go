@@ -15,7 +15,7 @@ type Counter struct {
 	Only []Mode
 }
 
-// In reports whether the counter can rise in mode m.
+// In reports whether the event can happen in mode m.
 func (c Counter) In(m Mode) bool { return c.Only == nil || slices.Contains(c.Only, m) }
 
 // Counters returns one Counter for each field of the given structs, whose fields must all be int64.

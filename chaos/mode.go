@@ -18,13 +18,13 @@ const (
 	// NoRelease drops the messages by which a borrower returns a loan early. Safety must not depend
 	// on them: rule "release" only saves time.
 	NoRelease
-	// NoDurable: no node has a disk.
+	// NoDurable runs all nodes without a disk.
 	NoDurable
-	// FastQuarantine: all nodes have a disk and restart quickly (rule "short-quarantine").
+	// FastQuarantine gives all nodes a disk and restarts them quickly (rule "short-quarantine").
 	FastQuarantine
 	// MajorityProof requires a strict majority of peers to confirm every restart.
 	MajorityProof
-	// ForcedRemoval: operators force nodes out often (rule "force-waits").
+	// ForcedRemoval makes operators force dead nodes out of the roster often (rule "force-waits").
 	ForcedRemoval
 	// MixedVersions encodes gossip rows as packets, and adds fields of a later protocol version to
 	// some of them.

@@ -23,8 +23,8 @@ type Result struct {
 	Seed    uint64
 	Mode    Mode
 	Profile string        // the adversary profile that the seed selected
-	Steps   int64         // decisions of the adversary
-	Actions int64         // single events: a row delivered, a clock advanced ...
+	Steps   int64         // number of the adversary's decisions
+	Actions int64         // number of primitive events, such as a delivered row or a clock advance
 	Virtual time.Duration // simulated time that passed
 	// Hash of all actions and their outcomes.
 	Hash uint64

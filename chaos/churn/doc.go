@@ -1,4 +1,5 @@
-// Package churn tests automatic membership on whole nodes in virtual time. It has only tests.
+// Package churn tests automatic membership on complete simulated nodes in virtual time. It has only
+// tests.
 //
 //	go test ./chaos/churn -run Search -v -seeds 10000       # a longer search
 //	go test ./chaos/churn -run Search -v -from 42 -seeds 1  # one run, with its log

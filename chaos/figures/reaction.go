@@ -75,7 +75,7 @@ func enforcedSums() []report.Claim {
 		l := newLab(40+seed, 0, 1)
 		l.Run(6 * time.Second)
 		sums = append(sums, l.observe(60*time.Second, func() {
-			if l.r.IntN(100) == 0 { // each second, on average
+			if l.r.IntN(100) == 0 { // once per second on average
 				l.set(l.r.IntN(labNodes), 0.9*[]float64{0.1, 0.5, 1, 2, 4}[l.r.IntN(5)])
 			}
 		})...)

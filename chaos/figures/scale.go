@@ -42,7 +42,7 @@ type sender struct {
 // traffic counts what the nodes sent.
 type traffic struct {
 	datagrams int
-	bytes     int // with overhead, without UDP and IP
+	bytes     int // including the packet overhead, excluding UDP and IP headers
 	largest   int // bytes in the largest datagram
 }
 
@@ -84,7 +84,7 @@ func await(w *engine.World, done func() bool) bool {
 // Only the bandwidth without floods has a documented bound.
 func scale(nodes int, lossPPM int64, floods int) report.Claim {
 	limit := int64(nodes) * 10_000
-	const idle = 1_000_000 // milli-units/s of each class
+	const idle = 1_000_000 // load of each class, in milli-units/s
 	w, r := engine.New(setup(nodes, limit)), sim.NewRand(5)
 	budget := w.Budgets[0]
 	var t traffic

@@ -11,7 +11,8 @@ import (
 
 func strictMonth(n int64) count.Rule { return count.Rule{Strict: true, Limit: n, Period: month} }
 
-// threeVoters returns a running cluster with few slots, in which minutes pass quickly.
+// threeVoters returns a three-node cluster with few hash slots, which makes minutes cheap to
+// simulate.
 func threeVoters() *World {
 	w := NewWorld(1, 3)
 	w.Slots = 16

@@ -8,7 +8,7 @@ import (
 // feature is a setting, fault or state that can be in effect at some time during a run.
 type feature uint8
 
-// Each comment says when the feature counts as in effect.
+// The comment on each feature gives the condition under which it counts as in effect.
 const (
 	list       feature = iota // a process runs with a fixed list of nodes
 	auto                      // a process runs with nodes: auto
@@ -76,7 +76,7 @@ func canMeet(a, b feature) bool {
 		// The operator repeats a first start only if the nodes cannot found a lineage by
 		// themselves.
 		{refounded, regroup, witness},
-		// The released version refuses a file with without_majority.
+		// The released version rejects a configuration file that sets without_majority.
 		{versions, regroup, witness},
 	} {
 		if slices.Contains(exclusive, a) && slices.Contains(exclusive, b) {

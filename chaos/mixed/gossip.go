@@ -124,7 +124,7 @@ func (p *process) meet(q *process) {
 	}
 }
 
-// The next four methods are the outbox of a process's core.
+// The next four methods implement the outbox through which the process's core sends and saves.
 
 // Publish sends a row to the peers of the same lineage.
 func (p *process) Publish(packet []byte, _ bool) { p.Spread(slices.Clone(packet)) }

@@ -25,8 +25,8 @@ type plan struct {
 	service    bool // the seeds resolve to the processes that are alive
 	released   bool // some processes run the released version
 
-	takeoverPPM int64          // 0 for none
-	amounts     [budgets]int64 // of the allowances; 0 for none
+	takeoverPPM int64          // the budget's takeover fraction; 0 disables takeover
+	amounts     [budgets]int64 // the allowance of each budget; 0 for none
 	named       bool           // the named tenant has a limit from the start
 	quotas      bool
 	drift       bool // clocks are off by as much as the protocol allows

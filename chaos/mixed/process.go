@@ -19,7 +19,7 @@ import (
 type machine struct {
 	*engine.Host
 	w       *world
-	process *process // nil while none runs
+	process *process // nil while no process runs
 
 	counts    *allowance.Stored // the allowance counts on the disk, stored beside Host.Disk
 	saved     knownSpend        // the minimum that counts must contain
@@ -43,12 +43,12 @@ type process struct {
 	logged   lineage.Status
 	document *epoch.Document // the content of its configuration file
 
-	links  []link // to the processes that were started before, by serial
+	links  []link // links to the processes that started earlier, indexed by their serial
 	callAt int64
 	calls  int
 	knew   set64 // the machines on which it has discovered a process
 
-	lineage  *lineageState // nil while it has no epoch
+	lineage  *lineageState // nil while the process has no config epoch
 	foundAt  int64         // when it found a peer that has an epoch; 0 while it has none
 	yielded  bool          // it left its lineage for another one, and has not served since
 	stopping *departure
@@ -196,7 +196,7 @@ type departure struct {
 
 // countsMax is the maximum time that a process waits, after it has left the roster, for the
 // handover of its allowance counts.
-const countsMax = 5 // ticks
+const countsMax = 5 // in ticks
 
 // stop ends the process as SIGTERM does, and then calls then.
 func (p *process) stop(then func()) {

@@ -17,7 +17,7 @@ type store struct {
 
 	down      bool
 	contended bool          // every compare-and-swap loses against another writer
-	slow      time.Duration // a request takes up to this much longer, each way
+	slow      time.Duration // maximum additional latency in each direction
 }
 
 var errUnreachable = errors.New("the API server does not answer")

@@ -13,7 +13,7 @@ import (
 
 func TestACanaryTriesAChangeAloneUntilItIsPromoted(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(3) { // promoted by the editor, by the canary, by a third node
+	for seed := range uint64(3) { // the seed selects who promotes the trial: the editing node, the canary or a third node
 		w := newWorld(t, 71+seed, fiveNodes)
 		w.start()
 		w.loss = float64(seed) / 10

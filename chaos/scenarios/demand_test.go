@@ -162,7 +162,7 @@ func TestAnImpatientClientGainsNothingBesideAPoliteOne(t *testing.T) {
 				w.run(2 * time.Second)
 				polite := w.hosts[c.at].send(c.asks, enforce.Request{Class: class})
 				w.run(3 * time.Second)
-				w.measure(max(5, int(300/c.asks)), polite, impatient) // at least 300 polite requests
+				w.measure(max(5, int(300/c.asks)), polite, impatient) // long enough for at least 300 requests of the polite client
 				if polite.served < polite.sent*c.percent/100 || polite.served+impatient.served < c.together {
 					t.Errorf("want %d %% for the polite one and %d/s together", c.percent, c.together)
 				}

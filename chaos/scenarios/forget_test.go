@@ -98,7 +98,7 @@ func TestASecondDeathDuringAForgettingIsForgottenToo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.hosts[4].Kill() // before it can acknowledge
+	w.hosts[4].Kill() // n4 dies before it can acknowledge the change
 	w.run(4 * time.Second)
 	q, err := w.hosts[2].Core.Apply(w.Now, uint64(w.Now/1e6)+1, forget("n4"))
 	if err != nil || q.Replaces != p.Epoch || !slices.Equal(q.Forgotten, []string{"n3", "n4"}) {

@@ -1,4 +1,4 @@
-// These tests decide on one goroutine, so the race detector would only slow them down.
+// These tests run on one goroutine, so the race detector would only slow them down.
 //go:build !race
 
 package scenarios

@@ -51,7 +51,7 @@ func (w *world) overloaded() *world {
 	return w
 }
 
-// inUse is the percentage of the budget that the hosts enforce.
+// inUse returns the percentage of the budget that the running hosts enforce.
 func inUse(hosts []*host) (percent float64) {
 	for _, h := range hosts {
 		if h.Up {
@@ -67,7 +67,7 @@ func (w *world) uses(percent float64) func() bool {
 
 func (h *host) hasTenure() bool { return h.Ledger.Tenure(h.Reading()).Held }
 
-// stopAsPlanned does what a node does on SIGTERM.
+// stopAsPlanned shuts the node down gracefully, as on SIGTERM.
 func (h *host) stopAsPlanned() {
 	h.Core.Leave(h.Reading(), h.WallMillis())
 	h.Turn(h.Reading(), true)

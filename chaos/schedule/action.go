@@ -54,7 +54,7 @@ const (
 	// Edit changes the configuration at the process. Arg seeds the random details, and Ref is a sum
 	// of the flags below.
 	Edit
-	// Freeze and Thaw are the operator's kill switch.
+	// Freeze and Thaw turn the operator's kill switch for lending on and off.
 	Freeze
 	Thaw
 	// Heal ends all faults and lets all nodes gossip. It is always the last action.
@@ -65,7 +65,7 @@ const (
 	kindCount
 )
 
-// String returns the word for k in a schedule.
+// String returns the name of k in a printed schedule.
 func (k Kind) String() string {
 	if k >= kindCount {
 		return "unknown"
@@ -97,7 +97,7 @@ const (
 	Roster                 // members join and leave
 	Budgets                // budgets are added and removed
 	OnTop                  // the new version exceeds that of the adopted epoch, not only that of the parent
-	DropForced             // forced members leave the roster
+	DropForced             // forced-out members are also removed from the roster
 	Heavy                  // one member gets nearly the entire budget
 )
 

@@ -13,7 +13,7 @@ import (
 // epochSpec describes the content of an epoch to create.
 type epochSpec struct {
 	members uint64
-	limits  [maxBudgets]allocator.Rate // 0: the epoch lacks the budget
+	limits  [maxBudgets]allocator.Rate // a limit of 0 means that the epoch lacks the budget
 	classes [maxBudgets]int
 	forced  map[ledger.NodeID]uint64
 	version uint64

@@ -18,7 +18,7 @@ const (
 	skews                    // a clock changes its rate
 	pauses                   // a process pauses or resumes
 	fills                    // a disk becomes full, or writable again
-	freezes                  // an operator freezes or thaws
+	freezes                  // an operator turns the kill switch for lending on or off
 	crashes                  // a process crashes, or a stopped node starts
 	bounces                  // a process crashes and restarts immediately
 	edits                    // operators change the config
@@ -30,7 +30,7 @@ const (
 	shuffles                 // all restart within a short time
 	races                    // two edits, whose acknowledgements reach few nodes
 	lenderDeaths             // a lender dies with its loans in use, and an operator acts
-	earlyEdits               // a restart and an edit while a former loan is in use
+	earlyEdits               // a restart and an edit while a loan of the previous incarnation is in use
 	namesakes                // a dead incarnation is forced out while its successor runs
 	leavers                  // a borrower leaves, and its lender restarts
 	lapses                   // a node acknowledges an edit and then loses its state

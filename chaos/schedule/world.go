@@ -33,7 +33,7 @@ type world struct {
 	acted  int64
 	hash   sim.Hash
 
-	t      int64              // true time, ns
+	t      int64              // simulated real time in ns, as opposed to the nodes' drifting clocks
 	dir    *ledger.Directory  // shared by all processes, because the set of node names is fixed
 	procs  [maxNodes]*process // by node; nil if the node is stopped
 	ghosts []*process
@@ -156,7 +156,7 @@ func (w *world) limit() {
 	}
 }
 
-// pass lets d ns of true time pass.
+// pass advances simulated time by d ns.
 func (w *world) pass(d int64) {
 	w.t += d
 	for p := range w.running {

@@ -50,7 +50,7 @@ const (
 	Demand
 	// Burst sends Who Arg simultaneous requests for each class of each budget.
 	Burst
-	// Freeze is the operator's kill switch at Who.
+	// Freeze turns on the operator's kill switch for lending at Who.
 	Freeze
 	// Leave makes Who announce that it is leaving. Its process ends a second later, and a new
 	// one starts after For.

@@ -45,7 +45,7 @@ func (g *guard) know(e *ledger.Epoch) {
 // learn decodes a packet, because decoding later rows may depend on it.
 func (g *guard) learn(packet []byte) { _, _ = g.dec.Decode(packet) }
 
-// rewriteForMode rewrites an outgoing row as the mode requires.
+// rewriteForMode rewrites an outgoing gossip row as the mode requires.
 func (w *world) rewriteForMode(h *host, packet []byte) []byte {
 	switch w.drawn.Mode {
 	case chaos.NoRelease:
@@ -58,7 +58,7 @@ func (w *world) rewriteForMode(h *host, packet []byte) []byte {
 	return packet
 }
 
-// withoutReleases removes the releases from a row.
+// withoutReleases removes the loan releases from an encoded gossip row.
 func (w *world) withoutReleases(h *host, packet []byte) []byte {
 	m, err := w.guard.dec.Decode(packet)
 	if err != nil || m.Row == nil {

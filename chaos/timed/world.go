@@ -53,7 +53,7 @@ type world struct {
 	seen         seen
 	seenTakeover seenTakeover
 	reader       *guard        // decodes rows for the log, so that logging does not change the run; nil without a log
-	steps        []ledger.Step // scratch
+	steps        []ledger.Step // reusable buffer
 }
 
 func newWorld(s Setup, schedule []Fault) *world {
@@ -74,7 +74,7 @@ func newWorld(s Setup, schedule []Fault) *world {
 	return w
 }
 
-// launch starts the nodes, queues the faults and returns when the last one ends.
+// launch starts the nodes, schedules the faults, and returns the time at which the last fault ends.
 func (w *world) launch() (end int64) {
 	w.Start()
 	for i, f := range w.schedule {
