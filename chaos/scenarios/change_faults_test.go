@@ -99,7 +99,7 @@ func TestAnAsleepNodeGoesOnWithTheNewestEpoch(t *testing.T) {
 	sleeper.cut = false
 	sleeper.Start(false) // its persisted state is three epochs old
 	if sleeper.Core.Epoch().ID.Version != 1 {
-		t.Fatal("its disk is not old: the test does not test")
+		t.Fatal("its disk is not old, so the test's precondition does not hold")
 	}
 	w.until(3*time.Second, "it takes up the newest", func() bool { return sleeper.Core.Epoch().ID == p.Epoch })
 	w.run(5 * time.Second)
@@ -252,7 +252,7 @@ func TestRandomChangesUnderFaultsNeverBreakTheBudget(t *testing.T) {
 		})
 		t.Logf("%d changes made, %d came in force", made, len(activated))
 		if made < 10 || len(activated) < 4 {
-			t.Errorf("seed %d: the test does not test", 900+seed)
+			t.Errorf("seed %d, so the test's precondition does not hold", 900+seed)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestABudgetIsCutByHalfUnderLoadAndRestored(t *testing.T) {
 		w.hosts[0].load[1] += 6500 // more than the node's base share, so its peers lend to it
 		w.run(5 * time.Second)
 		if w.hosts[0].share() < w.hosts[0].base()*3/2 {
-			t.Fatal("nothing is lent: the test does not test")
+			t.Fatal("nothing is lent, so the test's precondition does not hold")
 		}
 		var sum allocator.Rate
 		lowered := func() bool {
@@ -225,7 +225,7 @@ func TestAChangeOfClassesGrantsNoFreshBurst(t *testing.T) {
 		slices.Reverse(d.Budgets[0].Spec.Classes)
 	})})
 	if h.Core.Budgets()[0].Limiter == old {
-		t.Fatal("the limiter is the same: the test does not test")
+		t.Fatal("the limiter is the same, so the test's precondition does not hold")
 	}
 	if n := drain(); n != 0 {
 		t.Errorf("%d requests admitted on a fresh burst", n)

@@ -83,7 +83,7 @@ func TestAnEpochOfManyPartsComesThroughLoss(t *testing.T) {
 	})
 	p := h.apply(core.Change{Document: d})
 	if n := len(h.Core.Epoch().Body); n < 2000 {
-		t.Fatalf("a body of %d bytes has not many parts: the test does not test", n)
+		t.Fatalf("a body of %d bytes has not many parts, so the test's precondition does not hold", n)
 	}
 	took := w.until(10*time.Second, "active everywhere", w.everywhere(p.Epoch))
 	t.Logf("a body of %d bytes at 20 %% loss: active everywhere after %s", len(h.Core.Epoch().Body), took)

@@ -106,7 +106,7 @@ func TestAfterASuspendLoansAreGoneAtTheFirstDecision(t *testing.T) {
 	sleeper.load[1] = 20_000
 	w.run(3 * time.Second)
 	if sleeper.percent() < 99 {
-		t.Fatal("nothing was borrowed: the test does not test")
+		t.Fatal("nothing was borrowed, so the test's precondition does not hold")
 	}
 	sleeper.Stalled, sleeper.load[1] = 1, 0
 	w.run(time.Minute)

@@ -21,7 +21,7 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 	before := h.Core.Budgets()[0].Limiter
 	pays := func() bool { return h.Core.Budgets()[0].Limiter.RetryAfter(w.Now, 1, cost) != enforce.NoToken }
 	if pays() {
-		t.Fatal("the bucket holds the cost already: the test does not test")
+		t.Fatal("the bucket holds the cost already, so the test's precondition does not hold")
 	}
 	installed := 0
 	h.installed = func([]*core.Budget) { installed++ }

@@ -225,7 +225,7 @@ func TestFaultsOfAllKindsNeverBreakTheBudget(t *testing.T) {
 		}
 		for _, want := range []string{"cut", "killed", "restarted", "borrowed"} {
 			if !bit[want] {
-				t.Errorf("seed %d: nothing was ever %s: the test does not test", 100+seed, want)
+				t.Errorf("seed %d: nothing was ever %s, so the test's precondition does not hold", 100+seed, want)
 			}
 		}
 	}

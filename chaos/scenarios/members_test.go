@@ -73,7 +73,7 @@ func TestChangesOfMembersUnderFaultsNeverBreakTheBudget(t *testing.T) {
 	}
 	for _, what := range []string{"added", "removed", "forgotten", "in force true"} {
 		if seen[what] < 3 {
-			t.Errorf("%s %d times: the test does not test", what, seen[what])
+			t.Errorf("%s %d times, so the test's precondition does not hold", what, seen[what])
 		}
 	}
 	t.Log(seen)

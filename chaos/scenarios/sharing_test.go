@@ -315,7 +315,7 @@ func TestMoreBudgetsThanFitOneDatagramAreShared(t *testing.T) {
 		t.Errorf("a packet has %d bytes, although few budgets change", largest)
 	}
 	if deltas == 0 {
-		t.Error("no row went as a delta: the test does not test")
+		t.Error("no row went as a delta, so the test's precondition does not hold")
 	}
 	busy.Kill()
 	busy.Start(false)

@@ -1,10 +1,11 @@
-// Command testnames lists the tests that need a run of their own, so that CI runs no other
-// test twice. It reads the names of test files, and prints arguments for go test.
+// Command testnames lists the tests that need a second run in CI, so that no other test runs
+// twice. It reads the paths of test files from standard input, and prints arguments for go test.
 //
 //	testnames long     the tests that do more without -short
 //	testnames norace   those that are missing, or do less, under the race detector
 //
-// A test counts if it, or anything in its package's test files that it uses, does so.
+// A test is listed if its own code has the property, or if it uses a declaration in its package's
+// test files that has it, directly or indirectly.
 package main
 
 import (
@@ -25,7 +26,7 @@ import (
 // uses maps each top-level name of a directory to the names in its declaration.
 type uses map[string][]string
 
-// The names that stand for the two reasons.
+// Pseudo-names in uses that mark a declaration as depending on -short or on the race detector.
 const long, norace = "-long", "-norace"
 
 func main() {
