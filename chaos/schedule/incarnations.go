@@ -75,7 +75,7 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 	if s := w.disks[name]; s != nil {
 		floor = s.Incarnation
 		if w.mode == chaos.MajorityProof {
-			// Only a node that is marked as recovering needs a strict majority.
+			// Mark the node as recovering, because only then does its restart need a strict majority.
 			c := *s
 			c.Recovering = true
 			s = &c

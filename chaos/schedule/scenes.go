@@ -125,10 +125,10 @@ func scene(ad *adversary) {
 	}
 }
 
-// outsider returns 1 + the number of a node that is not a member, or 0 if there is none. It never
-// returns the value not, unless that is 0.
-func (ad *adversary) outsider(not uint8) uint8 {
-	if n, ok := ad.find(func(n uint8) bool { return ad.w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != not }); ok {
+// outsider returns 1 + the number of a random node that is not a member, or 0 if there is none.
+// exclude is an earlier result that must not be returned again, or 0.
+func (ad *adversary) outsider(exclude uint8) uint8 {
+	if n, ok := ad.find(func(n uint8) bool { return ad.w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != exclude }); ok {
 		return n + 1
 	}
 	return 0

@@ -111,7 +111,7 @@ func TestAFailingScheduleIsShrunkToWhatMatters(t *testing.T) {
 		Fault{At: 5e9, Kind: Wall, Who: 2, Arg: 5000}, Fault{At: 8e9, Kind: Wall, Who: 2, Arg: 5000})
 	fails := func(part []Fault) bool { return simulate(fast(7), part).Violation != nil }
 	if !fails(schedule) {
-		t.Fatal("the schedule does not fail: the test does not test")
+		t.Fatal("the schedule does not fail, so the test's precondition does not hold")
 	}
 	short := chaos.Shrink(schedule, shrinkTries, fails)
 	for _, f := range short {
