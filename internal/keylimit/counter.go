@@ -1,8 +1,37 @@
-// Package keylimit gives every key a limit of its own, over all nodes.
+// Package keylimit enforces a separate rate limit for every key, such as an API key or a client
+// address, across all nodes of a cluster.
 //
-// A [Service] turns a request's key into claims, by the limits in force. Its [Counter] decides
-// claims. That is a thin shell around the pure core in package homes: a lock, a clock, and one
-// goroutine that sends. Everything here is safe for concurrent use.
+// A frontend gets the current [Limits] from the [Service], hashes the request's key, and builds one
+// [Charge] for each amount that applies (10/s and 1000/hour are two amounts). The [Counter] then
+// admits all charges of the request or none. It is the I/O layer around the pure core in package
+// replication: it adds a lock, a clock, and one goroutine that sends packets. Everything here is
+// safe for concurrent use.
+//
+// # Where a key's count is stored
+//
+// A key hashes to one of 4,096 slots. Each slot has an owner node, which counts its keys, and one
+// replica node, which takes over if the owner fails. replication/view.go chooses the two nodes, and
+// replication/replicator.go copies changed counts to the replica ten times a second. The counts of
+// a strict limit are instead recorded by a majority of all members before a request is admitted
+// (replication/proposer.go and replication/voter.go). Package internal/node/keylimits also saves
+// the counts of long periods to disk.
+//
+// # Files
+//
+//   - service.go, plans.go, periods.go: from configured limits and a key to charges
+//   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
+//   - outgoing.go: two versions of a limit while a configuration change is pending
+//   - former.go, former_counts.go: state under former secrets of the key hash
+//   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
+//   - report.go: request counts for metrics
+//
+// # Related packages
+//
+//   - policy: the limits as configuration data
+//   - replication: the protocol between nodes, with its messages in wire
+//   - count: the arithmetic of windows and token buckets, stored in a table
+//   - overrides: limits, blocks and resets that operators set for single keys
+//   - enforce/internal/keycheck: reads keys from requests
 package keylimit
 
 import (
@@ -16,35 +45,36 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Config describes a node's counter.
+// Config configures a node's Counter.
 type Config struct {
 	Name    string
 	Members []string
 	replication.Tuning
-	Now func() int64 // ns of a clock; a reading may be a microsecond behind one on another core
-	// Send hands a packet to the network. Only Turn calls it. It must not keep the bytes.
+	Now func() int64 // in ns; a reading may be a microsecond behind an earlier one on another CPU core
+	// Send passes a packet to the network. Only Turn calls it. It must not retain the bytes.
 	Send func(peer string, packet []byte)
 }
 
-// Counter decides claims, and exchanges counts with the other nodes.
+// Counter admits or refuses the charges of requests, and exchanges key counts with the other nodes.
 type Counter struct {
 	now   func() int64
 	send  func(string, []byte)
 	wake  chan struct{}
 	waits sync.Pool
 
-	mu   sync.Mutex // guards the rest
+	mu   sync.Mutex // guards the fields below
 	core *replication.Core
-	last int64 // the latest time that the core was told
+	last int64 // the latest time passed to the core
 	out  outbox
-	// For Activity: the longest that a count can last which was opened since, and the decisions until then.
+	// State for Activity: the longest lifetime of any count created since its last call, and the
+	// core's number of decisions at that call.
 	longestLifetime time.Duration
 	decided         int64
 
-	sending outbox // belongs to Turn
+	sending outbox // used only by Turn
 }
 
-// outbox keeps a turn's packets, so that they are sent without the lock.
+// outbox buffers the packets of one Turn, so that they can be sent after the lock is released.
 type outbox struct {
 	bytes   []byte
 	packets []outgoing
@@ -55,14 +85,14 @@ type outgoing struct {
 	end  int
 }
 
-// NewCounter returns a counter without counts. It decides nothing for others until Run.
+// NewCounter returns an empty Counter. It serves no requests from other nodes until Run is called.
 func NewCounter(cfg Config) *Counter {
 	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1), waits: sync.Pool{New: newWait}}
 	c.core = replication.New(replication.Config{Name: cfg.Name, Life: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
 	return c
 }
 
-// nowLocked never steps back.
+// nowLocked returns the current time, clamped so that it never decreases.
 func (c *Counter) nowLocked() int64 {
 	c.last = max(c.last, c.now())
 	return c.last
@@ -73,8 +103,8 @@ func (c *Counter) queue(peer string, packet []byte) {
 	c.out.packets = append(c.out.packets, outgoing{peer, len(c.out.bytes)})
 }
 
-// Run turns the core until ctx ends. What gathers while it sends goes into the next packets, so
-// they grow with the load.
+// Run calls Turn until ctx is cancelled. Messages that are queued while it sends are batched into
+// the next packets, so packets get larger as the load rises.
 func (c *Counter) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -83,7 +113,7 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-c.wake:
-			runtime.Gosched() // requests that are about to ask then share the packet
+			runtime.Gosched() // lets other goroutines add their token requests to the same packet
 		case <-timer.C:
 			due = 0
 		}
@@ -94,8 +124,8 @@ func (c *Counter) Run(ctx context.Context) {
 	}
 }
 
-// Turn is one step of Run, for a caller that keeps its own time instead. It returns its own time,
-// and the latest for the next step. Calls must not overlap.
+// Turn runs one iteration of Run, for callers that do their own scheduling. It returns the current
+// time and the deadline for the next call. Calls must not overlap.
 func (c *Counter) Turn() (now, next int64) {
 	c.mu.Lock()
 	now = c.nowLocked()
@@ -117,7 +147,8 @@ func (c *Counter) signalWake() {
 	}
 }
 
-// With calls f with the core and the time, under the lock. f must be brief.
+// With calls f with the replication core and the current time, while holding the lock. f must
+// return quickly.
 func (c *Counter) With(f func(core *replication.Core, now int64)) {
 	c.mu.Lock()
 	f(c.core, c.nowLocked())
@@ -125,8 +156,8 @@ func (c *Counter) With(f func(core *replication.Core, now int64)) {
 	c.signalWake()
 }
 
-// Activity reports whether this node has decided requests since the last call, and for how long from now
-// the counts that they have opened can last.
+// Activity reports whether this node has decided any request since the last call. lasts is an upper
+// bound on the remaining lifetime of the counts that those requests created.
 func (c *Counter) Activity() (active bool, lasts time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,12 +166,13 @@ func (c *Counter) Activity() (active bool, lasts time.Duration) {
 	return active || lasts > 0, lasts
 }
 
-// Receive takes in a packet, and does not keep it.
+// Receive processes a packet from a peer. It does not retain the bytes.
 func (c *Counter) Receive(from string, packet []byte) {
 	c.With(func(core *replication.Core, now int64) { core.Receive(now, from, packet) })
 }
 
-// Leave hands this node's counts over, and returns when others have them or ctx ends.
+// Leave hands this node's counts over to their next owners. It returns when the handover is
+// complete or ctx is cancelled.
 func (c *Counter) Leave(ctx context.Context) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

@@ -10,28 +10,32 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Charge is what a request asks of one amount of one limit, and then the answer.
+// Charge is the cost of one request against one amount of a key limit (such as 100/min), together
+// with the verdict once it has been decided.
 type Charge struct {
 	replication.Request
 	replication.Verdict
 	Entry  *Entry
-	Amount policy.Amount // as it was written
-	Key    uint64        // the hash of the key, the same for all amounts of the entry
+	Amount policy.Amount // as configured
+	Key    uint64        // the key's hash, which is the same for all amounts of the limit
 
-	former  *formerCounts // nil unless the key may have counts under former secrets
+	former  *formerCounts // nil unless the key may have counts under former hash secrets
 	paid    bool
 	pending bool
 }
 
-// Refuses reports whether the claim turns its request away.
+// Refuses reports whether this charge causes its request to be refused. A limit in shadow mode
+// never does.
 func (ch *Charge) Refuses() bool { return !ch.OK && !ch.Entry.Shadow }
 
-// responseTimeDivisor is the part of a caller's deadline that is left for the answer's way back.
+// responseTimeDivisor reserves a third of the time until a caller's deadline for sending the
+// response back to the client.
 const responseTimeDivisor = 3
 
-// Decide pays all claims or none, and reports which. It may wait for other nodes, but not beyond
-// ctx. After a refusal the other claims are probed, so that each one that would refuse says so. Those
-// of which nothing is known are OK, with a Remaining of -1.
+// Decide pays either all charges or none, and reports whether it paid them. It may wait for other
+// nodes until ctx is done. If one charge is refused, Decide probes the others, so that the caller
+// sees every limit that would refuse the request. A charge whose state is unknown gets the verdict
+// OK with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 	for i := range charges {
 		if charges[i].former != nil {
@@ -39,7 +43,7 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 		}
 		c.core.Expect(charges[i].ID)
 	}
-	now := c.now() // before the lock, so that it overlaps that fetch
+	now := c.now() // read before locking, so that it overlaps with the memory prefetch above
 	c.mu.Lock()
 	now = max(now, c.last)
 	c.last = now
@@ -52,11 +56,11 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 		}
 		ch.paid, ch.pending = true, false
 	}
-	c.mu.Unlock() // spending leaves nothing to send at once
+	c.mu.Unlock() // the fast path queues no packets, so the sender need not be woken
 	return true
 }
 
-// takeLocked is the long way of Decide. The claims before from are paid.
+// takeLocked is the slow path of Decide. The charges before the index from are already paid.
 func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, from int) bool {
 	ok, waits := true, false
 	for i := from; i < len(charges); i++ {
@@ -81,11 +85,12 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, f
 	return ok
 }
 
-// probeWait bounds how long a refusal is held back to learn of a longer wait. It covers the failover
-// from a silent owner.
+// probeWait is the maximum time for which a refusal is delayed to find out whether another limit
+// requires a longer Retry-After. It covers the failover from an unresponsive owner to the replica.
 const probeWait = 300 * time.Millisecond
 
-// Probe is Decide without taking anything. The claims must not be paid.
+// Probe reports whether Decide would admit the charges, without consuming any tokens. The charges
+// must not have been paid.
 func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
 	if hasFormerCounts(charges) {
 		return c.decideWithFormer(ctx, charges, false)
@@ -99,7 +104,7 @@ func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
 }
 
-// probeLocked probes the claims of which nothing is known.
+// probeLocked probes the charges that have no verdict yet.
 func (c *Counter) probeLocked(ctx context.Context, now int64, charges []Charge) {
 	waits := false
 	for i := range charges {
@@ -122,15 +127,16 @@ func (c *Counter) unlock() {
 	}
 }
 
-// maxSleep is above the longest wait that the core allows.
+// maxSleep is a fallback timeout, longer than any wait that the replication core allows.
 const maxSleep = 5 * time.Second
 
-// wait is the claims of one request that wait together. It is guarded by the counter's lock.
+// wait tracks the charges of one request that are waiting for their owners' responses. It is
+// guarded by the counter's lock.
 type wait struct {
 	slots []*waitSlot
 	open  int
 	done  chan struct{}
-	timer *time.Timer // belongs to the request
+	timer *time.Timer // used only by the request's goroutine
 }
 
 type waitSlot struct {
@@ -154,7 +160,8 @@ func (w *wait) slot(i int) *waitSlot {
 	return w.slots[i]
 }
 
-// awaitLocked asks for the pending claims, or only probes them, and gives up the lock while it waits.
+// awaitLocked requests tokens for the pending charges, or only probes them. It releases the lock
+// while it waits for the responses.
 func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, probe bool) (ok bool) {
 	w := c.waits.Get().(*wait)
 	defer c.waits.Put(w)
@@ -192,8 +199,9 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 	return ok
 }
 
-// sleep reports whether all answers came in time. The core ends every wait while Run runs; the
-// timer is for a caller's deadline, and for a node that stops.
+// sleep waits for all responses, and reports whether they arrived in time. While Run is active, the
+// core times out every wait by itself. The timer here covers the caller's deadline, and a node that
+// is shutting down.
 func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
@@ -210,7 +218,8 @@ func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
 	return false
 }
 
-// Refund gives back what claims have paid, as when a budget refuses their request.
+// Refund returns the tokens that the charges consumed, for example because a budget then refused
+// the request.
 func (c *Counter) Refund(charges []Charge) {
 	c.mu.Lock()
 	c.refundLocked(charges)
@@ -230,10 +239,11 @@ func (c *Counter) refundLocked(charges []Charge) {
 	}
 }
 
-// Correct sets the true cost of a claim that was paid. A higher one becomes a debt if need be.
+// Correct replaces the cost of a paid charge by the actual cost. Any excess over the key's
+// remaining units becomes a debt.
 func (c *Counter) Correct(ch *Charge, cost int64) {
 	if ch.paid {
-		if ch.Amount.Calendar != "" { // the request may have taken long
+		if ch.Amount.Calendar != "" { // the calendar window may have advanced during a long request
 			ch.Entry.byCalendar(&ch.Rule, ch.Amount.Calendar)
 		}
 		c.mu.Lock()
@@ -242,8 +252,8 @@ func (c *Counter) Correct(ch *Charge, cost int64) {
 	}
 }
 
-// ChargeCompleted counts units of work that is done, whatever its claim's verdict was. What the key lacks
-// becomes a debt.
+// ChargeCompleted counts units of work that has already been done, regardless of the charge's
+// verdict. Any excess over the key's remaining units becomes a debt.
 func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
 	by := ch.Request
 	by.Rule, by.Cost = ch.debtRule(), min(units, count.MaxLimit)

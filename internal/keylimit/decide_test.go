@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// daily returns a node that allows 100 a day, at midnight.
+// daily returns a node with a limit of 100 per calendar day. Its clock starts at midnight.
 func daily(t *testing.T) *keylimittest.Node {
 	l := keylimittest.Limit(1)
 	l.Default.Amounts = []policy.Amount{{Units: 100, Calendar: calendar.Day}}
@@ -87,7 +87,7 @@ func TestPrecomputedChargeEqualsComputedCharge(t *testing.T) {
 			now = now.Add(time.Hour)
 			for _, plan := range []string{"", "gold"} {
 				for _, key := range []keylimit.Key{{ID: 1}, {ID: uint64(resets)}, {ID: math.MaxUint64}} {
-					want, _ := e.AppendCharges(nil, key, plan, 7) // without room, nothing prepared is used
+					want, _ := e.AppendCharges(nil, key, plan, 7) // a slice without capacity bypasses the precomputed charge
 					if got, _ := e.AppendCharges(make([]keylimit.Charge, 1, 4), key, plan, 7); !slices.Equal(got[1:], want) {
 						t.Errorf("%+v, plan %q, key %d:\ngot  %+v\nwant %+v", l, plan, key.ID, got[1:], want)
 					}
@@ -97,7 +97,7 @@ func TestPrecomputedChargeEqualsComputedCharge(t *testing.T) {
 	}
 }
 
-// resetOf is overrides in which the count of one key was reset.
+// resetOf implements keylimit.Overrides with a reset for a single key.
 type resetOf uint64
 
 func (r resetOf) Find(key uint64) (keylimit.Override, bool) {

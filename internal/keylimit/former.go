@@ -7,54 +7,58 @@ import (
 	"github.com/dchest/siphash"
 )
 
-// A cluster usually has one secret. It has more after it has met state that was made under another
-// one: on an old disk, in a cluster that it merged with, or in a snapshot. Nobody can hash the keys of
-// that state again, because no node stores a key. Only a request brings the key, so it is the request
-// that connects the key's hashes:
+// Keys are hashed with a secret, and a cluster usually has only one. It has more after it has
+// loaded state that was created under another secret: from an old disk, from a cluster that it
+// merged with, or from a snapshot. That state cannot be rehashed, because no node stores plaintext
+// keys. Only a request carries the key, so a key's hashes are linked when a request arrives:
 //
-//   - It is charged under the current secret only. So it is counted exactly once, and the counts under
-//     a former secret run out. Its limit is lowered by what the key has used under the former secrets
-//     (former_counts.go), so the counts add up.
-//   - Of the key's overrides and removals under all secrets, the latest applies. That one is then moved
-//     to the key's current hash, which is the one that the access log and subak top show.
+//   - The request is charged under the current secret only. It is therefore counted exactly once,
+//     and the counts under former secrets expire. Its limit is lowered by the key's usage under the
+//     former secrets (former_counts.go), so that the counts add up.
+//   - Among the key's overrides and removals under all secrets, the latest one applies. That record
+//     is then moved to the key's current hash, which is the hash that the access log and subak top
+//     show.
 
-// MaxSecrets is how many secrets a cluster keeps, the current one included. Each costs a request one hash.
+// MaxSecrets is the maximum number of hash secrets that a cluster keeps, including the current one.
+// Each secret adds one hash computation to every request.
 const MaxSecrets = 8
 
-// FormerSecret is a secret under which nothing new is counted, but state remains.
+// FormerSecret is a hash secret that is not used for new counts, but under which counts or
+// overrides still exist.
 type FormerSecret struct {
 	Secret Secret
 	// HasCounts is false if only overrides remain.
 	HasCounts bool
-	// UsedAt is when a request was last charged under it, in ms since 1970.
+	// UsedAt is when a request was last charged under this secret, in Unix milliseconds.
 	UsedAt int64
 }
 
-// OverrideHistory is what requests need of the overrides while there are former secrets. Both methods are
-// called on the path of requests.
+// OverrideHistory lets requests find a key's latest override while the cluster has former secrets.
+// Both methods are called on the request path.
 type OverrideHistory interface {
-	// Stamps returns when the limits of a hash were last set or removed, and when its counts were reset.
-	// Both are in ms since 1970, or 0.
+	// Stamps returns when an override for the key hash was last set or removed, and when its counts
+	// were last reset. Both are Unix milliseconds, or 0 for never.
 	Stamps(hash uint64) (limits, reset int64)
-	// Move asks for a key's override to be moved to its current hash. It does not wait.
+	// Move schedules moving a key's override to the key's current hash. It does not block.
 	Move(e *Entry, key Key)
 }
 
-// Former is the former secrets of a cluster. A nil *Former has none.
+// Former holds the former hash secrets of a cluster. A nil *Former means that there are none.
 type Former struct {
 	secrets   []FormerSecret
 	history   OverrideHistory // may be nil
 	hasCounts bool
 
-	// recent has the hashes of keys that requests had lately, by the current hash.
+	// recent caches all hashes of recently requested keys, indexed by the current hash.
 	recent [recentKeys]atomic.Pointer[hashes]
 	usage  usageCache
-	reader Entry // of the claims that read former counts; in shadow mode, so that they refuse nothing
+	reader Entry // for the charges that read former counts; in shadow mode, so that a read never refuses a request
 }
 
 const recentKeys = 1 << 14
 
-// NewFormer returns nil if there are no secrets. There must be fewer than MaxSecrets.
+// NewFormer returns a Former for the secrets, or nil if there are none. There must be fewer than
+// MaxSecrets.
 func NewFormer(secrets []FormerSecret, history OverrideHistory) *Former {
 	if len(secrets) == 0 {
 		return nil
@@ -67,20 +71,22 @@ func NewFormer(secrets []FormerSecret, history OverrideHistory) *Former {
 // HasCounts reports whether any former secret may still have counts.
 func (f *Former) HasCounts() bool { return f != nil && f.hasCounts }
 
-// hashes are those of one key: under the current secret, and then under each former one.
+// hashes holds the hashes of one key: first under the current secret, then under each former
+// secret.
 type hashes [MaxSecrets]uint64
 
-// Key is a hashed key. It belongs to the Entry that made it.
+// Key is a hashed key. It is valid only with the Entry that hashed it.
 type Key struct {
-	// ID is the hash under the current secret, or the hash that an operator has given.
+	// ID is the hash under the current secret, or a hash that an operator supplied in place of the
+	// key.
 	ID  uint64
 	all *hashes // nil if there is one secret, or if only ID is known
 }
 
-// hasher has what one limit derives from one secret.
+// hasher holds the SipHash keys that are derived from one secret for one limit.
 type hasher struct {
 	k0, k1 uint64
-	unit   uint64 // keeps the counts of different units apart
+	unit   uint64 // mixed into count IDs, so that counts in different units do not mix
 }
 
 func (s Secret) hasher(name, unit string) (h hasher) {
@@ -107,7 +113,8 @@ func (s Secret) Scope(name string) uint32 {
 	return h.scope()
 }
 
-// HasFormerScope reports whether a scope is that of the limit under a former secret.
+// HasFormerScope reports whether scope is this limit's [Entry.Scope] under one of the former
+// secrets.
 func (e *Entry) HasFormerScope(scope uint32) bool {
 	return slices.ContainsFunc(e.former, func(h hasher) bool { return h.scope() == scope })
 }
@@ -127,8 +134,8 @@ func (e *Entry) hashUnderAll(text []byte) Key {
 	return Key{all[0], all}
 }
 
-// ByID returns the key with a hash. Its hashes under former secrets are known only if a request at this
-// node has had the key lately.
+// ByID returns the Key whose current hash is id. The key's hashes under former secrets are included
+// only if this node recently served a request with that key.
 func (e *Entry) ByID(id uint64) Key {
 	if f := e.env.Former; f != nil {
 		if all := f.recent[id%recentKeys].Load(); all != nil && all[0] == id {
@@ -147,8 +154,9 @@ func (e *Entry) FormerHashes(key Key) []uint64 {
 	return key.all[1 : 1+len(e.former)]
 }
 
-// overrideUnderAll returns the latest of a key's overrides under all secrets. Its Reset is that under
-// the current secret, because a reset renames the counts under its own secret only.
+// overrideUnderAll returns the latest of a key's overrides under all secrets. The Reset field
+// always comes from the current secret, because a reset changes only the count IDs under the secret
+// that it was made with.
 func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 	overrides, history := e.env.Overrides, e.env.Former.history
 	o, found := overrides.Find(key.ID)
@@ -163,7 +171,8 @@ func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 			continue
 		}
 		other, _ := overrides.Find(hash)
-		// As under one secret, a removal loses against an override with the same stamp.
+		// If the timestamps are equal, an override wins over a removal, as it does with a single
+		// secret.
 		//mutant:later-across-secrets set false
 		later := stamp > latest || stamp == latest && o.Allowed == nil && other.Allowed != nil
 		if later {

@@ -13,18 +13,19 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// A request is decided in two steps while former secrets have counts. First the key's counts under them
-// are read, with requests that cost nothing. Then it is charged under the current secret, against its
-// limit less those counts. A rule travels with each ask, so owners need not know of any secret, and a
-// strict limit is confirmed by a majority as always.
+// While counts exist under former hash secrets, a request is decided in two steps. First, the key's
+// counts under those secrets are read with zero-cost requests. Then the request is charged under
+// the current secret, against its limit minus those counts. Every token request carries its own
+// limit, so owners need no knowledge of secrets, and a strict limit is confirmed by a majority as
+// usual.
 //
-// Reading first is exact because no node adds to a count under a former secret.
+// The two steps need not be atomic, because no node increments a count under a former secret.
 
-// formerCounts is the counts of one claim under the former secrets.
+// formerCounts identifies the counts under former secrets that correspond to one charge.
 type formerCounts struct {
 	of       *Former
 	ids      []uint64
-	idBuffer [MaxSecrets - 1]uint64 // for ids
+	idBuffer [MaxSecrets - 1]uint64 // backing array of ids
 	usage                           // as last read
 }
 
@@ -36,14 +37,15 @@ func (ch *Charge) addFormerID(f *Former, id uint64) {
 	ch.former.ids = append(ch.former.ids, id)
 }
 
-// usage is what a key has used under the former secrets.
+// usage is the number of units that a key has used under the former secrets.
 type usage struct {
 	used   int64
-	renews time.Duration // until the first of it stops counting
-	known  bool          // false if an owner has not answered
+	renews time.Duration // time until the first of these units expires
+	known  bool          // false if an owner did not respond
 }
 
-// addFormerCounts gives the claims on a key's amounts the IDs of their counts under the former secrets.
+// addFormerCounts attaches to each of a key's charges the IDs of the corresponding counts under the
+// former secrets.
 func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allowed) {
 	f := e.env.Former
 	var lastReset int64
@@ -58,7 +60,8 @@ func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allow
 			own, _ = e.env.Overrides.Find(hash)
 			_, ownReset = f.history.Stamps(hash)
 		}
-		// A reset under any secret ends the counts of a secret that has not been used since.
+		// A reset under any secret also discards the counts under a secret that was last used
+		// before that reset.
 		if !f.secrets[i].HasCounts || lastReset > max(ownReset, f.secrets[i].UsedAt) {
 			continue
 		}
@@ -73,7 +76,8 @@ func hasFormerCounts(charges []Charge) bool {
 	return slices.ContainsFunc(charges, func(ch Charge) bool { return ch.former != nil })
 }
 
-// decideWithFormer is Decide for claims with former counts, or Probe if nothing is to be taken.
+// decideWithFormer implements Decide, or Probe if take is false, for charges that have counts under
+// former secrets.
 func (c *Counter) decideWithFormer(ctx context.Context, charges []Charge, take bool) bool {
 	c.readFormerCounts(ctx, charges, false)
 	withLoweredRules(charges, func(lowered []Charge, refused bool) {
@@ -86,7 +90,7 @@ func (c *Counter) decideWithFormer(ctx context.Context, charges []Charge, take b
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
 }
 
-// inspectWithFormer is Look for claims with former counts.
+// inspectWithFormer implements Inspect for charges that have counts under former secrets.
 func (c *Counter) inspectWithFormer(ctx context.Context, charges []Charge) (all bool) {
 	for i := range charges {
 		charges[i].Cost = 0
@@ -101,8 +105,9 @@ func (c *Counter) inspectWithFormer(ctx context.Context, charges []Charge) (all 
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Remaining < 0 })
 }
 
-// withLoweredRules gives each claim its verdict. decide gets copies of those that the former counts leave
-// room for, with lowered rules, and is told whether one of the others refuses the request.
+// withLoweredRules sets the verdict of every charge. A charge that the former counts alone exhaust
+// is refused directly. The other charges are copied, with their limits lowered by the former
+// counts, and passed to decide. refused is true if a directly refused charge refuses the request.
 func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bool)) {
 	lowered, originals := make([]Charge, 0, len(charges)), make([]*Charge, 0, len(charges))
 	refused := false
@@ -124,7 +129,8 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 	}
 }
 
-// refusedByFormerCounts returns the verdict of a claim that fails whatever the current count is.
+// refusedByFormerCounts reports whether the charge fails regardless of the count under the current
+// secret, and returns the verdict in that case.
 func (ch *Charge) refusedByFormerCounts() (v replication.Verdict, refused bool) {
 	switch f := ch.former; {
 	case f == nil || ch.Rule.Sum || ch.Cost > ch.Rule.Most():
@@ -136,7 +142,8 @@ func (ch *Charge) refusedByFormerCounts() (v replication.Verdict, refused bool) 
 	return v, false
 }
 
-// loweredRule returns the claim's rule less the former counts. A bucket keeps its rate.
+// loweredRule returns the charge's rule with the usage under former secrets subtracted from its
+// limit. For a token bucket it lowers the burst and keeps the rate.
 func (ch *Charge) loweredRule() count.Rule {
 	r := ch.Rule
 	switch {
@@ -150,7 +157,8 @@ func (ch *Charge) loweredRule() count.Rule {
 	return r
 }
 
-// formerRetry returns the earliest time at which the former counts can make room for the claim.
+// formerRetry returns the minimum wait until enough usage under former secrets can have expired for
+// the charge to fit.
 func (ch *Charge) formerRetry() time.Duration {
 	wait := ch.former.renews
 	if r := &ch.Rule; r.Kind == count.Bucket {
@@ -159,9 +167,10 @@ func (ch *Charge) formerRetry() time.Duration {
 	return max(wait, time.Millisecond)
 }
 
-// debtRule returns the rule under which a cost is corrected. An owner spreads the debt of a window over
-// the following windows by the rule's limit, and those have their whole limit. Under a calendar, the
-// limit only decides what belongs to the present window.
+// debtRule returns the rule to use when the charge's cost is corrected. An owner spreads a debt
+// over the following windows according to the rule's limit. Those windows have no usage under
+// former secrets, so the limit must not be lowered. For a calendar window, the limit only decides
+// how much counts in the current window, so the lowered limit is right.
 func (ch *Charge) debtRule() count.Rule {
 	if ch.Rule.Kind == count.Window && ch.Rule.Left == 0 {
 		return ch.Rule
@@ -169,13 +178,14 @@ func (ch *Charge) debtRule() count.Rule {
 	return ch.loweredRule()
 }
 
-// addFormerToVerdict completes a verdict that the current count alone has given.
+// addFormerToVerdict adjusts a verdict from the current secret's count for the usage under former
+// secrets.
 func (ch *Charge) addFormerToVerdict() {
 	f := ch.former
 	if f == nil || f.used == 0 || ch.Remaining < 0 {
 		return
 	}
-	if ch.Rule.Sum { // its limit does not show in what remains
+	if ch.Rule.Sum { // a sum's Remaining does not depend on its limit, so lowering the limit had no effect
 		ch.Remaining = max(0, ch.Remaining-f.used)
 	}
 	if ch.Rule.Kind == count.Window {
@@ -188,12 +198,13 @@ func (ch *Charge) addFormerToVerdict() {
 	}
 }
 
-// appendReads appends a claim of cost 0 for each of a claim's former counts.
+// appendReads appends a zero-cost charge for each of the charge's counts under former secrets.
 func (ch *Charge) appendReads(to []Charge) []Charge {
 	r := ch.Rule
 	if !r.Strict && !r.Sum && r.Kind != count.Bucket {
-		// A sum gives the exact amount, also at an owner that is in a minority. With the limit of 1, a node
-		// far from the owner remembers the answer.
+		// Reading the count as a sum returns the exact amount, even if the owner is in a minority
+		// partition. The limit of 1 makes the key look exhausted, so a node far from the owner
+		// caches the response.
 		r = count.Rule{Sum: true, Limit: 1, Period: r.Period, Left: r.Left}
 	}
 	for _, id := range ch.former.ids {
@@ -202,7 +213,8 @@ func (ch *Charge) appendReads(to []Charge) []Charge {
 	return to
 }
 
-// applyReads sets a claim's usage from its answered reads, and returns the reads that follow them.
+// applyReads sets the charge's former usage from the completed reads at the start of the slice, and
+// returns the remaining reads.
 func (ch *Charge) applyReads(reads []Charge) (rest []Charge) {
 	f := ch.former
 	f.usage = usage{known: true}
@@ -213,7 +225,9 @@ func (ch *Charge) applyReads(reads []Charge) (rest []Charge) {
 			continue
 		}
 		used, renews := read.Rule.Most()-read.Remaining, read.Reset
-		if r := &read.Rule; r.Kind == count.Bucket { // in a minority, only the time until it is full is exact
+		// In a minority partition, Remaining is reduced, but the time until the bucket is full is
+		// exact.
+		if r := &read.Rule; r.Kind == count.Bucket {
 			used = min(used, wide.MulDiv(int64(read.Reset), r.Limit, int64(r.Period), r.Burst)+min(1, int64(read.Reset)))
 		} else if !read.OK {
 			renews = read.Retry
@@ -226,8 +240,8 @@ func (ch *Charge) applyReads(reads []Charge) (rest []Charge) {
 	return reads[len(f.ids):]
 }
 
-// readFormerCounts sets the usage of the claims. Unless it is to be exact, it waits no longer than a
-// request for the current count would, and uses recent answers.
+// readFormerCounts reads each charge's usage under former secrets. Unless exact is set, it uses
+// recently cached results, and waits no longer than an ordinary request would.
 func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact bool) {
 	var reads []Charge
 	var readers []*Charge
@@ -253,8 +267,8 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 	}
 }
 
-// checkStrictReads compares strict counts with this node's own copies. An owner answers a read without
-// a vote, so it may answer before it has caught up after a restart.
+// checkStrictReads corrects reads of strict counts with this node's own copies. An owner responds
+// to a read without a vote, so its response may be stale if it has not caught up since a restart.
 func (c *Counter) checkStrictReads(reads []Charge) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -267,11 +281,12 @@ func (c *Counter) checkStrictReads(reads []Charge) {
 	}
 }
 
-// usageTTL is how long a usage is used again, so that a busy key does not wait for a read in each
-// request. It is how late a restored count can take effect.
+// usageTTL is how long the usage under former secrets is cached, so that a busy key does not wait
+// for a read on every request. It is also the maximum delay before a restored count takes effect.
 const usageTTL = int64(100 * time.Millisecond)
 
-// usageCache has the usage of the claims that were read last. It is safe for concurrent use.
+// usageCache caches recently read usage under former secrets, by count ID. It is safe for
+// concurrent use.
 type usageCache [1 << 12]struct {
 	mu     sync.Mutex
 	id     uint64

@@ -36,7 +36,7 @@ func (c cluster) wait(node int, texts ...string) (longest time.Duration) {
 	began := time.Now()
 	limits.Decide(c.t.Context(), charges)
 	if time.Since(began) > 0 {
-		time.Sleep(5 * time.Millisecond) // until what a refusal gives back has arrived
+		time.Sleep(5 * time.Millisecond) // lets the refunds of an earlier refusal reach their owners
 	}
 	for _, ch := range charges {
 		if !ch.OK {
@@ -65,7 +65,7 @@ func TestEveryNodeReportsTheLongestWaitOfAKeysAmounts(t *testing.T) {
 				l := limitOf("per-key", amounts...)
 				l.Strict = row.strict
 				c := newCluster(t, row.delay, l)
-				for i := range 60 { // the later refusals are remembered ones
+				for i := range 60 { // later iterations are refused from the cache
 					if wait := c.wait(i, "a"); wait != 0 && wait < 11*time.Hour || wait == 0 && i > 15 {
 						t.Fatalf("%s, %v: request %d is told to wait %v", row.name, amounts, i+1, wait)
 					}

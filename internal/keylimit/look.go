@@ -11,12 +11,13 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// inspectTimeout is how long a look waits for the homes. It is shorter than the core's own patience,
-// whose end would pass a guess for an answer.
+// inspectTimeout is how long Inspect waits for the owners. It is shorter than the core's own
+// timeout, after which the core would return a local estimate that looks like the owner's response.
 const inspectTimeout = 1500 * time.Millisecond
 
-// Inspect gives each claim the standing of its key at the home, and takes nothing. It reports
-// whether all homes answered. A claim without an answer has a Remaining of -1.
+// Inspect sets each charge's verdict to the key's current state at its owner, without consuming
+// tokens. It reports whether all owners responded. A charge without a response gets a Remaining of
+// -1.
 func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
 	if hasFormerCounts(charges) {
 		return c.inspectWithFormer(ctx, charges)
@@ -24,7 +25,7 @@ func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	waiters, done := make([]replication.Waiter, len(charges)), make(chan struct{}, len(charges))
-	expired := false // guarded by the counter's lock, as the claims are
+	expired := false // guarded by the counter's lock, like the charges
 	c.With(func(core *replication.Core, now int64) {
 		for i := range charges {
 			ch := &charges[i]
@@ -57,10 +58,10 @@ func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Remaining < 0 })
 }
 
-// Source says where a key's limits come from.
+// Source identifies the setting that determines a key's amounts.
 type Source string
 
-// The sources, in the order in which they are tried.
+// The sources, in order of precedence.
 const (
 	FromOverride Source = "override"
 	FromKeys     Source = "keys"
@@ -68,7 +69,7 @@ const (
 	FromDefault  Source = "default"
 )
 
-// Source returns what decides AllowedFor.
+// Source returns the origin of the amounts that AllowedFor returns.
 func (e *Entry) Source(key Key, plan string) Source {
 	switch allowed, _ := e.AllowedFor(key, plan); allowed {
 	case &e.Default:
@@ -81,8 +82,8 @@ func (e *Entry) Source(key Key, plan string) Source {
 	return FromOverride
 }
 
-// PossibleCharges returns a claim for each count that a key may have under a number of a reset,
-// whichever plan its requests name.
+// PossibleCharges returns a zero-cost charge for every count that the key may have under any plan.
+// reset is the key's [Override.Reset] value, or 0.
 func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 	present, _ := e.AllowedFor(key, "")
 	seen := map[uint64]bool{}
@@ -99,6 +100,6 @@ func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 	return charges
 }
 
-// Scope identifies the limit's name together with the current secret. Hashes of keys mean nothing in
-// another scope.
+// Scope is a digest of the limit's name and the current hash secret. A key hash is meaningful only
+// within the scope in which it was computed.
 func (e *Entry) Scope() uint32 { return e.scope() }

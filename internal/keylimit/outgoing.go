@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// AddOutgoing gives entries the versions that [policy.WhilePending] has returned for them, and returns l.
-// Call it before l is put in force.
+// AddOutgoing sets [Entry.Outgoing] from the old limit versions that [policy.WhilePending]
+// returned, and returns l. Call it before l is published.
 func (l *Limits) AddOutgoing(outgoing []policy.Limit) *Limits {
 	for _, e := range l.Entries {
 		if i := slices.IndexFunc(outgoing, func(o policy.Limit) bool { return o.Name == e.Name }); i >= 0 {
@@ -17,8 +17,8 @@ func (l *Limits) AddOutgoing(outgoing []policy.Limit) *Limits {
 	return l
 }
 
-// Stricter returns the version of the limit to show for a key: the outgoing one if the change raises
-// what the key may use.
+// Stricter returns the version of the limit to display for a key: the outgoing version if the
+// pending change raises the key's amounts, and otherwise e.
 func (e *Entry) Stricter(key Key, plan string) *Entry {
 	if o := e.Outgoing; o != nil && e.Configured(key, plan).Raises(*o.Configured(key, plan)) {
 		return o
@@ -26,8 +26,9 @@ func (e *Entry) Stricter(key Key, plan string) *Entry {
 	return e
 }
 
-// MergeCharges removes the claims from an index on whose count an earlier claim has too, so that a request
-// pays each count once. The earlier claim gets the lower amounts of the two.
+// MergeCharges removes each charge in charges[from:] that refers to the same count as a charge in
+// charges[:from], so that a request pays each count once. The remaining charge gets the lower limit
+// and the lower burst of the two.
 func MergeCharges(charges []Charge, from int) []Charge {
 	kept := charges[:from]
 	for _, c := range charges[from:] {

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// LongestPeriod returns the longest time for which a request counts under these amounts. For a
-// strict limit with a burst, that can be longer than any period that is written.
+// LongestPeriod returns the longest time for which a request counts against these amounts. For a
+// strict limit with a burst, this can exceed every configured period.
 func (e *Entry) LongestPeriod(allowed *policy.Allowed) (longest time.Duration) {
 	for i := range allowed.Amounts {
 		var r count.Rule

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// PlanNamed returns the name of the plan that a request asks for, as the file spells it, or "" if there
-// is none. Letter case matters only between plans that differ in nothing else.
+// PlanNamed returns the configured spelling of the plan that a request names, or "" if there is no
+// such plan. The match is case-insensitive unless two plans differ only in case.
 func (e *Entry) PlanNamed(requested string) (name string) {
 	if e.plans[requested] != nil {
 		return requested
@@ -23,14 +23,15 @@ func (e *Entry) PlanNamed(requested string) (name string) {
 	return name
 }
 
-// RecordPlan counts a decided request if it has asked for a plan that the limit does not have.
+// RecordPlan counts a decided request if it names a plan that the limit does not define.
 func (e *Entry) RecordPlan(requested string) {
 	if requested != "" && e.PlanNamed(requested) == "" {
 		e.unknownPlans.add(requested)
 	}
 }
 
-// Clients may choose the names of unknown plans, so only a few short ones are kept.
+// Clients may control the names of unknown plans, so only a few names are stored, and they are
+// truncated.
 const (
 	unknownPlansKept = 5
 	unknownPlanBytes = 32
@@ -40,14 +41,14 @@ const (
 // for concurrent use.
 type UnknownPlans struct {
 	requests atomic.Int64
-	names    atomic.Pointer[[]string] // never changed in place
+	names    atomic.Pointer[[]string] // copy-on-write
 }
 
 func (u *UnknownPlans) add(name string) {
 	u.requests.Add(1)
 	name = name[:min(len(name), unknownPlanBytes)]
 	if _, names := u.Read(); !slices.Contains(names, name) {
-		// A name that loses a race is added by its next request.
+		// If a concurrent update overwrites this one, the next request with the name adds it again.
 		u.names.Store(new(append([]string{strings.Clone(name)}, names[:min(len(names), unknownPlansKept-1)]...)))
 	}
 }
@@ -60,7 +61,8 @@ func (u *UnknownPlans) Read() (requests int64, names []string) {
 	return u.requests.Load(), names
 }
 
-// UnknownPlans returns those of a limit. A nil Tally returns new ones.
+// UnknownPlans returns the unknown-plan counter of a limit. A nil Registry returns a new counter on
+// each call.
 func (t *Registry) UnknownPlans(limit string) *UnknownPlans {
 	if t == nil {
 		return &UnknownPlans{}

@@ -5,18 +5,18 @@ import (
 	"sync/atomic"
 )
 
-// Result is what one limit made of one request.
+// Result is the outcome of checking one request against one limit.
 type Result uint8
 
 // The results.
 const (
 	Admitted   Result = iota
-	Refused           // the key has spent its limit, or the cost is above it
-	Blocked           // the key may use nothing
+	Refused           // the key has exhausted its limit, or the cost exceeds the limit
+	Blocked           // the key is blocked
 	NoMajority        // the limit is strict, and no majority confirmed the count
-	TableFull         // the limit is strict, and there was no room for a new key
-	Shadowed          // one of the four above, had the limit not been in shadow mode
-	Results           // their number
+	TableFull         // the limit is strict, and the table had no space for a new key
+	Shadowed          // refused for one of the four reasons above, but admitted because of shadow mode
+	Results           // the number of results
 )
 
 // String returns the result's name in metrics.
@@ -24,14 +24,15 @@ func (r Result) String() string {
 	return [Results]string{"admitted", "refused", "blocked", "no-majority", "table-full", "shadowed"}[r]
 }
 
-// Counts are the requests of one limit, by result. A request that something else refused is not
-// among them.
+// Counts holds the number of requests of one limit, by result. It excludes requests that this limit
+// admitted but that another limit or a budget refused.
 type Counts [Results]atomic.Int64
 
-// Registry keeps the counts of limits through changes of the configuration. The zero value is ready.
+// Registry holds the request counters of each limit by name, so that they survive configuration
+// changes. The zero value is ready to use.
 type Registry struct{ byName, unknownPlans sync.Map }
 
-// Of returns the counts of a limit. A nil Tally returns new ones.
+// Of returns the request counters of a limit. A nil Registry returns new counters on each call.
 func (t *Registry) Of(limit string) *Counts {
 	if t == nil {
 		return &Counts{}
@@ -40,11 +41,11 @@ func (t *Registry) Of(limit string) *Counts {
 	return counts.(*Counts)
 }
 
-// Refusals hears of the keys that were refused, also in shadow mode.
+// Refusals is notified of every refused key, including refusals in shadow mode.
 type Refusals interface {
-	// Refused is called on the path of requests, so it must be fast. text is the key as a person
-	// writes it. It may be of any length, and must not be kept. It may be a secret, unless
-	// public is set, as for the name of a team.
+	// Refused is called on the request path, so it must be fast. text is the plaintext key. It may
+	// have any length, and must not be retained. It must be treated as a secret unless public is
+	// set, as it is for the name of a team.
 	Refused(e *Entry, key uint64, text []byte, public bool)
 }
 

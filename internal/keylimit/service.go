@@ -14,14 +14,15 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// Service is what a door needs for key limits. It lives as long as the node, and its zero value
-// has no limits.
+// Service gives frontends access to the current key limits. It exists for the lifetime of the node.
+// The zero value has no limits.
 type Service struct {
 	limits atomic.Pointer[Limits]
 	sums   atomic.Pointer[Sums]
 }
 
-// Limits returns the limits in force, or nil if there are none. A request keeps to one result.
+// Limits returns the current limits, or nil if there are none. A request must call it once and use
+// that result throughout.
 func (s *Service) Limits() *Limits {
 	if s == nil {
 		return nil
@@ -29,44 +30,47 @@ func (s *Service) Limits() *Limits {
 	return s.limits.Load()
 }
 
-// Set puts limits in force; nil is none.
+// Set publishes new limits. nil removes all limits.
 func (s *Service) Set(l *Limits) { s.limits.Store(l) }
 
-// Secret keys the hash, so that neither a packet nor a disk shows a key. All nodes need the same.
+// Secret is the secret of the keyed hash that keeps plaintext keys out of packets and files. All
+// nodes must use the same secret.
 type Secret [16]byte
 
-// hashKeys returns the keys of SipHash for the limit with a name.
+// hashKeys derives the SipHash keys for the named limit.
 func (s Secret) hashKeys(name string) (k0, k1 uint64) {
 	return siphash.Hash128(binary.LittleEndian.Uint64(s[:]), binary.LittleEndian.Uint64(s[8:]), []byte(name))
 }
 
-// Overrides are what support staff have set for single keys.
+// Overrides provides the limits, blocks and resets that operators have set for individual keys.
 type Overrides interface {
-	// Find returns the override of a key's hash, if it has one. Its Allowed is nil if only the count
-	// was reset. A new Reset makes the key begin anew. Find must be fast, and allocate nothing.
+	// Find returns the override for a key hash, if there is one. Its Allowed is nil if the key was
+	// only reset. A new Reset value gives the key fresh counts. Find must be fast, and must not
+	// allocate.
 	Find(key uint64) (Override, bool)
 }
 
-// Override is one of them.
+// Override is an operator's setting for one key.
 type Override struct {
 	Allowed *policy.Allowed
-	Unit    string // of Allowed
+	Unit    string // the unit of Allowed
 	Reset   uint64
 }
 
-// Fits reports whether the override has limits that mean something in a unit. Two million tokens
-// are not two million microdollars, but a block is a block.
+// Fits reports whether the override has limits that apply to a key limit in the given unit. Amounts
+// apply only in their own unit, since tokens are not microdollars. An override without amounts,
+// such as a block, applies in any unit.
 func (o Override) Fits(unit string) bool {
 	return o.Allowed != nil && (o.Unit == unit || len(o.Allowed.Amounts) == 0)
 }
 
-// Limits are the key limits of one configuration. They do not change.
+// Limits holds the key limits of one configuration. It is immutable.
 type Limits struct {
 	*Counter
 	Entries []*Entry
 }
 
-// Environment is what limits need beside their policy.
+// Environment holds the runtime dependencies of a set of limits.
 type Environment struct {
 	Counter   *Counter
 	Secret    Secret
@@ -78,17 +82,18 @@ type Environment struct {
 	Wall      func() time.Time
 }
 
-// Entry is one limit.
+// Entry is one configured key limit, prepared for serving requests.
 type Entry struct {
 	policy.Limit
 	Counts *Counts
-	// Outgoing is the version in force while a change of the limit is pending, or nil. Requests must pass both.
+	// Outgoing is the previous version of the limit while a change is pending, or nil. Requests
+	// must pass both versions.
 	Outgoing *Entry
 
 	env           Environment
-	hasher                 // of the current secret
-	former        []hasher // of the former ones
-	defaultCharge *Charge  // prepared, if the default is one amount of a fixed period
+	hasher                 // for the current secret
+	former        []hasher // for the former secrets
+	defaultCharge *Charge  // precomputed if the default is a single amount with a fixed period
 	keys          map[uint64]*policy.Allowed
 	plans         map[string]*policy.Allowed
 	day, month    atomic.Pointer[window]
@@ -96,14 +101,15 @@ type Entry struct {
 	unknownPlans *UnknownPlans
 }
 
-// window is the present day or month, and the length of the next.
+// window is the current calendar day or month, and the length of the next one.
 type window struct {
 	start, end time.Time
 	next       time.Duration
 }
 
-// NewLimits prepares checked limits. A key keeps its counts while the secret, its limit's name
-// and unit, and an amount's period and kind stay the same.
+// NewLimits prepares validated limits for serving. A key keeps its counts across configuration
+// changes as long as the secret, the limit's name and unit, and the amount's period and kind are
+// unchanged.
 func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	l := &Limits{Counter: s.Counter}
 	for _, limit := range limits {
@@ -125,7 +131,7 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	return l
 }
 
-// Hash returns the hash of a key's whole text.
+// Hash hashes the complete text of a key.
 func (e *Entry) Hash(text []byte) Key {
 	if e.former != nil {
 		return e.hashUnderAll(text)
@@ -133,8 +139,8 @@ func (e *Entry) Hash(text []byte) Key {
 	return Key{ID: siphash.Hash(e.k0, e.k1, text)}
 }
 
-// AllowedFor returns what a key may use: by its override, its own entry, its plan or the default,
-// whichever comes first. An unknown plan has the default.
+// AllowedFor returns the amounts that apply to a key. In order of precedence, they come from its
+// override, its entry under keys, its plan, or the default. An unknown plan gets the default.
 func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset uint64) {
 	var o Override
 	var found bool
@@ -170,7 +176,8 @@ func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
 	return allowed
 }
 
-// AppendCharges appends a request's claims on this limit, unless the key is blocked.
+// AppendCharges appends one charge for each amount that applies to the key. For a blocked key it
+// appends nothing, and reports blocked.
 func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (charges []Charge, blocked bool) {
 	allowed, reset := e.AllowedFor(key, plan)
 	if n := len(to); allowed == &e.Default && reset == 0 && e.defaultCharge != nil && n < cap(to) && key.all == nil {
@@ -195,22 +202,24 @@ func (e *Entry) appendCharges(to []Charge, key Key, allowed *policy.Allowed, res
 	return to
 }
 
-// prepare sets the part of an empty claim that is the same for all keys.
+// prepare initializes the fields of a zero charge that do not depend on the key.
 func (e *Entry) prepare(ch *Charge, allowed *policy.Allowed, a *policy.Amount, reset uint64) {
 	ch.ID, ch.Entry, ch.Amount = scramble(e.rule(&ch.Rule, allowed, a)+reset+e.unit), e, *a
 }
 
-// fillIn completes a prepared claim.
+// fillIn adds the key and the cost to a prepared charge.
 func (ch *Charge) fillIn(key uint64, cost int64) {
 	ch.ID, ch.Cost, ch.Key = countID(key, ch.ID), min(cost, count.MaxLimit+1), key
 }
 
-// countID returns the ID of one of a key's counts. The key alone chooses the slot, so that all its amounts have one home.
+// countID returns the ID of the count for one amount of a key. The slot depends only on the key, so
+// all amounts of a key have the same owner.
 func countID(key, amount uint64) uint64 {
 	return table.First(table.SlotOf(key)) | scramble(key+amount)/table.Slots | 1
 }
 
-// rule sets an empty r to how an amount is counted. It returns a number that differs where counts must not mix.
+// rule fills the zero rule r with the counting rule for an amount. The returned value is mixed into
+// the count's ID, so that incompatible rules never share a count.
 func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (kind uint64) {
 	r.Strict, r.Limit, r.Period = e.Strict, a.Units, a.Period
 	switch kind = uint64(a.Period); {
@@ -228,7 +237,7 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	return kind
 }
 
-// byCalendar sets a rule's times to those of the present day or month.
+// byCalendar sets the rule's durations from the current calendar day or month.
 func (e *Entry) byCalendar(r *count.Rule, p calendar.Period) {
 	now := e.env.Wall()
 	w := e.window(p, now)
@@ -255,7 +264,8 @@ func (e *Entry) burstOf(a policy.Amount) int64 {
 	return max(1, wide.MulDiv(scaled, int64(base.Period), int64(a.Period), count.MaxLimit))
 }
 
-// Length returns the period of an amount, or the length of the present day or month.
+// Length returns the period of an amount. For a calendar amount, it is the length of the current
+// day or month.
 func (e *Entry) Length(a policy.Amount) time.Duration {
 	if a.Calendar == "" {
 		return a.Period
@@ -280,7 +290,7 @@ func (e *Entry) window(p calendar.Period, now time.Time) *window {
 	return w
 }
 
-// scramble is one round of multiplying and folding. Its input is a hash already.
+// scramble is a cheap bit mixer. One round is enough, because the input is already a hash.
 func scramble(x uint64) uint64 {
 	x *= 0x9e3779b97f4a7c15
 	return x ^ x>>32

@@ -12,11 +12,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Sums is the counter for a door that brings its own limits and judges them itself. A sum takes
-// whatever is added, and tells its total. The total is exact while additions come one at a time
-// and the sum's home answers within Wait.
+// Sums provides plain cluster-wide counters for a frontend that applies its own limits, namely the
+// replacement for envoyproxy/ratelimit. A sum accepts every addition and returns its total. The
+// total is exact if additions arrive one at a time and the sum's owner responds within Wait.
 type Sums struct {
-	// Wait is a little above the longest round trip to a near home.
+	// Wait is slightly longer than the maximum round-trip time to an owner that counts as near.
 	Wait time.Duration
 	// Added counts the calls of Add.
 	Added atomic.Int64
@@ -26,22 +26,22 @@ type Sums struct {
 	admin   SumsAdmin // may be nil
 	former  *Former   // may be nil
 	k0, k1  uint64
-	counted []hasher // of the former secrets that have counts
-	entry   Entry    // in shadow mode, so that no claim turns the others away
+	counted []hasher // for the former secrets that still have counts
+	entry   Entry    // in shadow mode, so that a refused charge does not cancel the other charges
 }
 
-// MaxAdd is the most that one claim adds. It is far above every limit.
+// MaxAdd is the maximum cost of one charge on a sum. It is far above every limit.
 const MaxAdd = count.MaxLimit >> 6
 
-// NewSums returns the sums of a counter with that Tuning.Wait.
+// NewSums returns the sums that are stored in c. wait must be the counter's Tuning.Wait.
 func NewSums(c *Counter, s Secret, wait time.Duration) *Sums {
 	sums := &Sums{Wait: wait + wait/5, counter: c, secret: s, entry: Entry{Limit: policy.Limit{Shadow: true}}}
-	// No key limit has the empty name.
+	// The empty name cannot collide with the name of a key limit.
 	sums.k0, sums.k1 = s.hashKeys("")
 	return sums
 }
 
-// SumsAdmin has the overrides and the refusals of the callers that sums count.
+// SumsAdmin provides overrides for the keys of sums, and records their refusals.
 type SumsAdmin interface {
 	Overrides
 	Refusals
@@ -49,10 +49,11 @@ type SumsAdmin interface {
 	HasOverrides() bool
 }
 
-// Attach adds the overrides and refusals. Call it before the sums are put in force.
+// Attach sets the source of overrides and the recorder of refusals. Call it before the sums are
+// published.
 func (s *Sums) Attach(admin SumsAdmin) { s.admin = admin }
 
-// SetFormer adds the former secrets. Call it before the sums are put in force.
+// SetFormer sets the former hash secrets. Call it before the sums are published.
 func (s *Sums) SetFormer(f *Former) {
 	s.former = f
 	for i, h := range f.hashers("", "") {
@@ -65,8 +66,8 @@ func (s *Sums) SetFormer(f *Former) {
 // HasOverrides reports whether any key has an override. s may be nil.
 func (s *Sums) HasOverrides() bool { return s != nil && s.admin != nil && s.admin.HasOverrides() }
 
-// Describe returns an entry for a limit that its listener judges itself. The entry hashes keys, finds
-// their overrides and reports their refusals. It is not for claims.
+// Describe returns an Entry for a limit that the listener enforces itself. The entry can hash keys,
+// look up their overrides and report refusals. It must not be used to create charges.
 func (s *Sums) Describe(l policy.Limit) *Entry {
 	setting := Environment{Secret: s.secret, Former: s.former}
 	if s.admin != nil {
@@ -78,12 +79,14 @@ func (s *Sums) Describe(l policy.Limit) *Entry {
 // Scope returns the scope that Describe gives to a limit with this name.
 func (s *Sums) Scope(name string) uint32 { return s.secret.Scope(name) }
 
-// Inspect gives each claim its total, and adds nothing. It reports whether all totals have come.
+// Inspect reads the total of each charge's sum without adding to it. It reports whether all owners
+// responded.
 func (s *Sums) Inspect(ctx context.Context, charges []Charge) bool {
 	return s.counter.Inspect(ctx, charges)
 }
 
-// Sums returns nil unless a door needs them and the node can count. A request keeps to one result.
+// Sums returns the current sums, or nil if no frontend needs them or the node cannot count yet. A
+// request must call it once and use that result throughout.
 func (s *Service) Sums() *Sums {
 	if s == nil {
 		return nil
@@ -91,16 +94,17 @@ func (s *Service) Sums() *Sums {
 	return s.sums.Load()
 }
 
-// SetSums puts sums in force; nil is none.
+// SetSums publishes the sums. nil removes them.
 func (s *Service) SetSums(sums *Sums) { s.sums.Store(sums) }
 
-// NewCharge returns a claim of cost 0 on the sum of a name, which is kept for the time left. The name
-// must always come with the same period. The limit only says when the sum is worth keeping in a full
-// table, and when a flood need not wait for its total.
+// NewCharge returns a zero-cost charge on the named sum, which expires after the duration left. A
+// name must always be used with the same period. The limit is not enforced. It only determines when
+// the sum is protected from eviction, and when a flood of requests need not wait for the exact
+// total.
 func (s *Sums) NewCharge(name []byte, limit int64, period, left time.Duration) (ch Charge) {
 	ch.ID, ch.Entry = siphash.Hash(s.k0, s.k1, name)|1, &s.entry
-	// Lots are joined if their ends differ by a small part of the period, and clocks differ by more
-	// than that part of a second.
+	// Shards belong to the same window if their expiry times differ by a small fraction of the
+	// period. For a period of a second, clock skew exceeds that fraction, so use at least a minute.
 	ch.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), Left: left}
 	for i := range s.counted {
 		ch.addFormerID(s.former, s.counted[i].hash(name)|1)
@@ -108,8 +112,8 @@ func (s *Sums) NewCharge(name []byte, limit int64, period, left time.Duration) (
 	return ch
 }
 
-// Add adds each claim's cost. Their sums must differ. A total that has not come by the time `by`
-// is estimated, and the cost is counted all the same.
+// Add adds each charge's cost to its sum. The charges must refer to distinct sums. If an owner has
+// not responded by the deadline `by`, the total is estimated, and the cost is still counted.
 func (s *Sums) Add(ctx context.Context, by time.Time, charges []Charge) {
 	s.Added.Add(1)
 	s.decide(ctx, by, charges)
@@ -117,14 +121,15 @@ func (s *Sums) Add(ctx context.Context, by time.Time, charges []Charge) {
 
 func (s *Sums) decide(ctx context.Context, by time.Time, charges []Charge) {
 	left := max(0, time.Until(by))
-	by = by.Add(left / (responseTimeDivisor - 1)) // the part that Decide leaves for the way back
+	by = by.Add(left / (responseTimeDivisor - 1)) // compensates for the time that Decide reserves for the response
 	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {
 		ctx = deadlineContext{ctx, by}
 	}
 	s.counter.Decide(ctx, charges)
 }
 
-// deadlineContext tells a deadline, without the timer that context.WithDeadline would start for every call.
+// deadlineContext reports a deadline, but avoids the timer that context.WithDeadline would start on
+// every call.
 type deadlineContext struct {
 	context.Context
 	at time.Time
@@ -132,13 +137,15 @@ type deadlineContext struct {
 
 func (d deadlineContext) Deadline() (time.Time, bool) { return d.at, true }
 
-// Subtract takes units from a claim's sum, down to 0. An Add must follow, and sees that.
+// Subtract lowers the charge's sum by units, but not below 0. The caller must then call Add, whose
+// total includes the subtraction.
 func (s *Sums) Subtract(ctx context.Context, ch *Charge, units int64) {
 	if ch.former == nil {
 		s.subtract(ch.Request, units)
 		return
 	}
-	// The sum has a part under each secret. None goes below 0, so the parts have to be read first.
+	// The sum is split across the secrets. No part can go below 0, so read the parts before
+	// subtracting from them.
 	parts := ch.appendReads(nil)
 	s.decide(ctx, time.Now().Add(s.Wait), parts)
 	for i := range parts {
@@ -154,7 +161,7 @@ func (s *Sums) subtract(by replication.Request, units int64) {
 	by.Cost = -units
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
-	c.mu.Unlock() // it wakes nobody, so that both travel in one packet
+	c.mu.Unlock() // does not wake the sender, so that this refund and the following Add share a packet
 }
 
 // Total returns the sum after an Add.

@@ -1,5 +1,7 @@
-// Package keyapi is what middleware knows of key limits. It lets a program that has none do
-// without the counter and its libraries. Package keydoor does the work.
+// Package keyapi defines the interface between the Go middleware and key limits.
+//
+// It lets a program without key limits avoid linking the counter and its dependencies. Package
+// keycheck has the implementation.
 package keyapi
 
 import (
@@ -12,22 +14,24 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// Keys are the key limits of a node. *keylimit.Limits is the one implementation.
+// Keys gives access to the key limits of a node. The only implementation is *Limits in package
+// enforce/limit/keylimit.
 type Keys interface {
-	// Open returns nil while there are no key limits.
+	// Open starts the checks of one request. It returns nil if there are no key limits.
 	Open() Hold
 }
 
-// Hold is what one request owes to its keys.
+// Hold tracks the charges of one request to its key limits, so that they can be refunded.
 type Hold interface {
-	// PayFor makes all keys of a request pay, or none.
+	// PayFor charges either all keys of the request or none.
 	PayFor(ctx context.Context, r Request) (result Result, ok bool)
-	// Finish follows a payment, and takes it back if a budget has refused the request.
+	// Finish completes a successful PayFor. If admitted is false because a budget refused the
+	// request, it refunds the keys.
 	Finish(admitted bool)
 	Close()
 }
 
-// Request is a request that a program serves.
+// Request is an HTTP request that a Go program serves.
 type Request struct {
 	HTTP           *http.Request
 	TrustedHops    int
@@ -35,31 +39,33 @@ type Request struct {
 	Cost           int64
 }
 
-// Result is the limit that binds a request, and who answers for it.
+// Result describes the most restrictive limit of a request, and how to report that limit to the
+// client.
 type Result struct {
-	Answers *answer.Class // nil if there is nothing to tell
+	Answers *answer.Class // writes the response; nil if there is no limit to report
 	Limit   binding.Limit
 	Cost    int64
 
-	// The rest is set only for a key limit.
+	// The remaining fields are set only for a key limit.
 	Name    string
 	Key     uint64
-	Problem string // with cause.BadKey
-	// Lasts says that a refusal holds whichever rule a request of the same keys meets.
+	Problem string // the explanation for cause.BadKey
+	// Lasts is set if a refusal applies to every request with the same keys, regardless of which
+	// listener rule it matches.
 	Lasts bool
 }
 
-// Refuses reports whether the limit has turned the request away.
+// Refuses reports whether the limit refused the request.
 func (t *Result) Refuses() bool { return t.Limit.Cause != cause.None }
 
-// OutlastedBy reports whether a budget's limit would refuse a request for longer than the key limit t
-// does. It compares whole seconds, as the client sees them, so that a tie names the key.
+// OutlastedBy reports whether a budget's limit would refuse the request for longer than the key
+// limit t does. It compares whole seconds, as the client sees them, and the key limit wins a tie.
 func (t *Result) OutlastedBy(budget *binding.Limit) bool {
 	return budget.Cause != cause.None && !t.Limit.Cause.Final() &&
 		(budget.Cause.Final() || answer.Seconds(budget.Reset) > answer.Seconds(t.Limit.Reset))
 }
 
-// Or replaces t by another limit of the same request, if the client should rather hear of that.
+// Or replaces t by another limit of the same request if that limit is more restrictive.
 func (t *Result) Or(other Result) {
 	if other.Answers != nil && (t.Answers == nil || admit.Binds(&other.Limit, other.Cost, &t.Limit, t.Cost)) {
 		*t = other

@@ -1,11 +1,17 @@
-// Package keycheck applies key limits to a request, in the same way for every door.
+// Package keycheck extracts the keys from a request and charges them to the key limits, in the same
+// way for every frontend.
 //
-// A door opens a [Hold], adds what it knows of the request, and has the tab paid before the
-// budgets. So a request that its key refuses is no demand on them. If a budget then refuses, the
-// door refunds the tab. docs/reference/keys-at-frontends.md says how keys are read, and why.
+// A frontend opens a [Hold] from its [Checker], adds the request's keys, and calls Pay before it
+// checks the budgets. A request that a key limit refuses therefore creates no demand on the
+// budgets. If a budget then refuses the request, Finish refunds the hold. Package internal/keylimit
+// does the counting.
 //
-// A [Checker] is safe for concurrent use, and a Tab belongs to one request. With tokens at hand,
-// nothing here allocates for a request in its usual spelling.
+// Keys are read in http.go, envoy.go and library.go, and value.go rejects ambiguous values;
+// docs/reference/keys-at-frontends.md explains the rules. hold.go pays and refunds, result.go
+// selects the limit to report to the client, and supply.go serves the wait queue.
+//
+// A Checker is safe for concurrent use, and a Hold belongs to one request. While the node has
+// tokens for the key, nothing here allocates for a request whose key needs no decoding.
 package keycheck
 
 import (
@@ -21,19 +27,19 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Checker follows the key limits of a node.
+// Checker opens holds against the node's current key limits.
 type Checker struct {
 	service *keylimit.Service
 	style   answer.Style
 	last    atomic.Pointer[compiled]
 }
 
-// New returns a door. service may be nil.
+// New returns a Checker. service may be nil.
 func New(service *keylimit.Service, style answer.Style) *Checker {
 	return &Checker{service: service, style: style}
 }
 
-// Open returns an empty tab, or nil if there are no key limits. The caller must close it.
+// Open returns an empty hold, or nil if there are no key limits. The caller must close it.
 func (d *Checker) Open() *Hold {
 	if limits := d.service.Limits(); limits != nil {
 		return d.open(limits)
@@ -52,7 +58,7 @@ func (d *Checker) open(limits *keylimit.Limits) *Hold {
 	return t
 }
 
-// compiled is the limits of one configuration, ready for requests.
+// compiled holds the limits of one configuration, with their match conditions compiled.
 type compiled struct {
 	*keylimit.Limits
 	limits []limit
@@ -64,15 +70,15 @@ type limit struct {
 	per       []source
 	planBy    source
 
-	rule               match.Rule // with the headers
-	ruleWithoutHeaders match.Rule // without: a descriptor has them among its entries
+	rule               match.Rule // includes the header conditions
+	ruleWithoutHeaders match.Rule // for Envoy descriptors, whose headers are matched through entries
 	entries            []entryGlob
-	readsRule          bool // its cost or its key depends on the request's rule
-	onlyEnvoy          bool // it reads a descriptor
-	readsPath          bool // or the host, so that these must be well formed
+	readsRule          bool // the cost or the key depends on which listener rule the request matches
+	onlyEnvoy          bool // the limit reads an Envoy descriptor
+	readsPath          bool // the limit reads the path or the host, which must then be well formed
 
-	readsClient bool // for its key
-	outgoing    bool // it is the keylimit.Entry.Outgoing of the limit before it
+	readsClient bool // the key includes the client's address
+	outgoing    bool // this is the keylimit.Entry.Outgoing version of the preceding limit
 }
 
 // source is a policy.Source with a header's name in canonical form.
@@ -117,7 +123,7 @@ func compileLimit(e *keylimit.Entry, style answer.Style) limit {
 func (l *limit) compileMatch(m *policy.Match) {
 	p := match.Pattern{Methods: m.Methods, Path: m.Path, Host: m.Host}
 	for _, text := range m.Networks {
-		network, _ := netip.ParsePrefix(text) // the limits were checked
+		network, _ := netip.ParsePrefix(text) // the limits have been validated
 		p.Network = append(p.Network, network)
 	}
 	l.ruleWithoutHeaders = match.Compile(p)

@@ -11,19 +11,20 @@ import (
 // Entry is one entry of a descriptor.
 type Entry struct{ Key, Value string }
 
-// Descriptor is one descriptor of an Envoy's call.
+// Descriptor is one descriptor of an Envoy rate limit request.
 type Descriptor struct {
-	Number  int // its place in the call
+	Number  int // its index in the request
 	Entries []Entry
-	Hits    int64  // 0 only asks
-	Done    int64  // hits of work that has happened already
-	Tenant  string // the entry that names its tenant
+	Hits    int64  // 0 checks the limit without charging it
+	Done    int64  // hits for work that is already complete
+	Tenant  string // the name of the entry that holds the tenant
 
 	request match.Request
 }
 
-// AddDescriptors adds the keys of a call. Each descriptor that a limit matches gives a key, if it
-// has all parts of one. If none has, the call has one key whose missing parts are empty.
+// AddDescriptors adds the keys of an Envoy request. For each limit, every matching descriptor that
+// has all parts of the key contributes one key. If no descriptor has all parts, the matching
+// descriptor with the most parts is used, and the missing parts are empty.
 func (t *Hold) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
@@ -86,7 +87,8 @@ func (d *Descriptor) first(names ...string) string {
 	return ""
 }
 
-// matches holds for a malformed path too, which the limit then refuses.
+// matches reports whether the limit applies to the descriptor. A malformed path also matches, so
+// that the limit refuses the request.
 func (d *Descriptor) matches(l *limit) bool {
 	for i := range l.entries {
 		g := &l.entries[i]
@@ -111,8 +113,8 @@ func (d *Descriptor) parts(l *limit) (n int) {
 	return n
 }
 
-// read finds a part of a key. A parameter or cookie without an entry of its own is read from the
-// entry path or cookie. The client's address is left to appendPart.
+// read extracts one part of a key. A query parameter or cookie that has no entry of its own is
+// parsed from the "path" or "cookie" entry. appendPart handles the client's address.
 func (d *Descriptor) read(s *source) (v value) {
 	name := s.Source
 	switch s.From {

@@ -11,11 +11,12 @@ import (
 
 // Tenant says where a request's tenant is found.
 type Tenant struct {
-	Header string // canonical
-	Name   string // if there is no such header
+	Header string // in canonical form
+	Name   string // used if Header is empty
 }
 
-// AddRequest adds the keys of an HTTP request that has no problem.
+// AddRequest adds the keys of an HTTP request. The request must be well formed (f.Problem is
+// empty).
 func (t *Hold) AddRequest(f *match.Request, tenant Tenant) {
 	for i := range t.limits {
 		l := &t.limits[i]
@@ -36,7 +37,7 @@ func (t *Hold) AddRequest(f *match.Request, tenant Tenant) {
 	}
 }
 
-// ReadsClient reports whether a key of the tab has the client's address in it.
+// ReadsClient reports whether any key of the hold includes the client's address.
 func (t *Hold) ReadsClient() bool {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if t.items[i].readsClient {
@@ -46,7 +47,7 @@ func (t *Hold) ReadsClient() bool {
 	return false
 }
 
-// appendPart appends the part of a key that its k-th source has read.
+// appendPart normalizes the k-th part of a key, and appends it to the hold's text.
 func (t *Hold) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
 	s := &it.per[k]
 	it.recordAmbiguity(s, ambiguity)
@@ -71,7 +72,8 @@ func (it *item) recordAmbiguity(s *source, ambiguity ambiguity) {
 	}
 }
 
-// ofRequest reads a part of a key. The client's address is left to appendPart.
+// ofRequest extracts one part of a key from an HTTP request. appendPart handles the client's
+// address.
 func (s *source) ofRequest(f *match.Request, tenant Tenant) (string, ambiguity) {
 	switch s.From {
 	case policy.Header:
@@ -100,7 +102,8 @@ func (s *source) ofRequest(f *match.Request, tenant Tenant) (string, ambiguity) 
 	return "", unambiguous
 }
 
-// fromHeader reads a header. CGI and WSGI servers take _ in a name for -.
+// fromHeader reads a header. It rejects lookalike names, because CGI and WSGI servers treat _ and -
+// in a name as equal.
 func fromHeader(h http.Header, name string) (string, ambiguity) {
 	var v value
 	for _, text := range h[name] {

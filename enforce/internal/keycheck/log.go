@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 )
 
-// logAmount adds the amount that a line of the access log speaks of, and where that comes from. A plan
-// is named only if it has decided, so the line has no text that the client chose.
+// logAmount adds the reported amount and its source to an access log entry. It logs the plan only
+// if that plan supplied the amount, so the entry contains no client-controlled text.
 func (t *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 	for i := range t.items {
 		it := &t.items[i]

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Each visits every limit of a decided tab that is not in shadow mode.
+// Each calls visit for every amount of a decided hold, skipping limits in shadow mode.
 func (t *Hold) Each(visit func(keyapi.Result)) {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if it := &t.items[i]; !it.Shadow {
@@ -17,9 +17,9 @@ func (t *Hold) Each(visit func(keyapi.Result)) {
 	}
 }
 
-// Inspect visits the limits whose key is the tenant alone, whatever requests they match, as they
-// stand over all nodes. The tab must be empty, and pays nothing. Look reports false, and visits
-// nothing, if a count cannot be had.
+// Inspect calls visit with the tenant's cluster-wide usage of every limit that is keyed by the
+// tenant alone, regardless of the limit's match conditions. The hold must be empty, and nothing is
+// charged. If any count is unavailable, Inspect visits nothing and returns false.
 func (t *Hold) Inspect(ctx context.Context, tenant string, visit func(keyapi.Result)) bool {
 	if t == nil {
 		return true
@@ -36,7 +36,7 @@ func (t *Hold) Inspect(ctx context.Context, tenant string, visit func(keyapi.Res
 		return false
 	}
 	t.Each(func(result keyapi.Result) {
-		if result.Limit.Cause == cause.KeyLimit { // it is spent, but nothing was refused
+		if result.Limit.Cause == cause.KeyLimit { // the limit is exhausted, but no request was refused
 			result.Limit.Cause = cause.None
 		}
 		visit(result)

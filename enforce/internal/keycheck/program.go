@@ -11,13 +11,13 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// PayFor adds the keys of a request that a Go program serves, and pays them.
+// PayFor adds the keys of an HTTP request that a Go program serves, and calls Pay.
 func (t *Hold) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Result, ok bool) {
 	var f match.Request
 	if f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops}); f.Problem != "" {
 		return keyapi.Result{Problem: f.Problem}, false
 	}
-	f.Header = r.HTTP.Header // the handler also sees the fields that Connection names
+	f.Header = r.HTTP.Header // include the hop-by-hop headers, since the program's handler sees them too
 	if r.Budget != "" {
 		t.AddCost(Cost{Budget: r.Budget, Units: max(r.Cost, 1)})
 	}
@@ -26,8 +26,8 @@ func (t *Hold) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Resu
 	return t.Result(), ok
 }
 
-// AddKey adds a key that a program has read by itself, and returns the budget for Settle. found
-// says whether there is such a limit.
+// AddKey adds a key that the Go program extracted itself, and returns the budget name to pass to
+// Settle. found reports whether the named limit exists.
 func (t *Hold) AddKey(name, plan string, cost Cost, parts []string) (budget string, found bool, err error) {
 	at := slices.IndexFunc(t.limits, func(l limit) bool { return l.Name == name })
 	if at < 0 {
@@ -38,7 +38,7 @@ func (t *Hold) AddKey(name, plan string, cost Cost, parts []string) (budget stri
 		return "", true, err
 	}
 	if l.Outgoing != nil {
-		_ = t.addParts(&t.limits[at+1], plan, cost, parts) // the program may already send the parts of the new version
+		_ = t.addParts(&t.limits[at+1], plan, cost, parts) // may fail if the program already passes the key parts of the new version
 	}
 	return l.CostOf, true, nil
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// chargeID identifies a claim's count together with its amount, which differs between plans.
+// chargeID identifies a charge's count together with its limit, which differs between plans.
 func chargeID(c *keylimit.Charge) uint64 { return c.ID + uint64(c.Rule.Limit) }
 
-// fixedCharges returns copies of the claims that can refuse and whose cost is fixed. One that varies may turn
-// out to be nothing.
+// fixedCharges returns copies of the charges that have a fixed cost and are not in shadow mode.
+// Variable costs are excluded because they may turn out to be zero.
 func (t *Hold) fixedCharges() (charges []keylimit.Charge) {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if it := &t.items[i]; !it.Shadow && !it.cost.Varies {
 			for _, c := range t.charges[it.chargeSpan.from:it.chargeSpan.to] {
-				c.Cost = it.cost.Units // a refund has cleared it
+				c.Cost = it.cost.Units // a refund has set Cost to 0
 				charges = append(charges, c)
 			}
 		}
@@ -31,7 +31,8 @@ func (t *Hold) fixedCharges() (charges []keylimit.Charge) {
 	return charges
 }
 
-// AppendNeeds appends what a request that was refused is certain to pay when it passes.
+// AppendNeeds appends the units that a refused request will certainly be charged when it is
+// admitted later.
 func (t *Hold) AppendNeeds(to []queue.Need) []queue.Need {
 	for _, c := range t.fixedCharges() {
 		to = append(to, queue.Need{Limit: chargeID(&c), Units: c.Cost})
@@ -39,8 +40,8 @@ func (t *Hold) AppendNeeds(to []queue.Need) []queue.Need {
 	return to
 }
 
-// AppendSupplies appends upper bounds on what the limits of those needs admit from now on. It may wait
-// for other nodes, but not beyond ctx.
+// AppendSupplies appends, for each limit that AppendNeeds reports, an upper bound on the units that
+// become available over time. It may wait for other nodes until ctx is done.
 func (t *Hold) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
 	charges := t.fixedCharges()
 	if len(charges) > 0 {
@@ -58,11 +59,11 @@ func supplyOf(c *keylimit.Charge) queue.Supply {
 	r := &c.Rule
 	s := queue.Supply{Limit: chargeID(c), Step: r.Limit, Every: r.Period}
 	switch {
-	case r.Kind == count.Bucket: // it is full after Reset
+	case r.Kind == count.Bucket: // the bucket is full after Reset
 		s.Even, s.First = true, c.Reset-time.Duration(wide.MulDiv(r.Burst-1, int64(r.Period), r.Limit, math.MaxInt64/2)+1)
 	case !c.OK:
 		s.Units, s.First = max(c.Cost-1, c.Remaining), c.Retry
-	case r.Kind == count.Sliding: // what it has used may come back at any time
+	case r.Kind == count.Sliding: // used units may expire at any time
 		s.Units, s.First = r.Limit, r.Period
 	default:
 		s.Units, s.First = c.Remaining, c.Reset
@@ -70,7 +71,7 @@ func supplyOf(c *keylimit.Charge) queue.Supply {
 	return s
 }
 
-// ShortestWait returns the wait of the amount that has room soonest, among those that have refused.
+// ShortestWait returns the minimum retry delay among the amounts that refused the request.
 func (t *Hold) ShortestWait() time.Duration {
 	shortest := time.Duration(math.MaxInt64)
 	for i := range t.charges {
@@ -81,8 +82,8 @@ func (t *Hold) ShortestWait() time.Duration {
 	return shortest
 }
 
-// RefuseFor refuses and counts a request that cannot pay in time, if the shortfall is of one of its
-// needs, and reports whether it is.
+// RefuseFor records a refusal for a queued request that cannot get its units before its deadline.
+// It does nothing and returns false if the shortfall concerns none of this hold's limits.
 func (t *Hold) RefuseFor(short queue.Shortfall) bool {
 	if t == nil {
 		return false
@@ -92,7 +93,7 @@ func (t *Hold) RefuseFor(short queue.Shortfall) bool {
 		return false
 	}
 	for i := range t.charges {
-		t.charges[i].Verdict = replication.Unknown() // it is from before the wait
+		t.charges[i].Verdict = replication.Unknown() // the old verdict predates the wait
 	}
 	t.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
 	t.report(false)

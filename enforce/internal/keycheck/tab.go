@@ -11,21 +11,23 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// Hold is what one request owes to its keys. Its methods do nothing on a nil Tab.
+// Hold collects the keys of one request, and tracks the charges to their limits so that these can
+// be refunded or corrected. Its methods do nothing on a nil Hold.
 type Hold struct {
 	*compiled
-	// Shadow says that the door lets the request pass in any case.
+	// Shadow is set if the frontend admits the request regardless of the result.
 	Shadow bool
-	// WillRetry says that the request will try again, so that a refusal does not count.
+	// WillRetry is set if a refused request will be retried, so that a refusal is not recorded.
 	WillRetry bool
-	// ProbeOnly says that the request will not pass now in any case, so that Pay only finds out whether a
-	// key refuses it. What it took for a moment would be missed by the requests ahead of it.
+	// ProbeOnly is set if the request cannot be admitted yet in any case. Pay then only checks
+	// whether a key would refuse it. Taking tokens even briefly could cause requests ahead of it in
+	// the queue to be refused.
 	ProbeOnly bool
 
 	costs   []Cost
 	items   []item
 	charges []keylimit.Charge
-	text    []byte // of all keys
+	text    []byte // the concatenated text of all keys
 	ok      bool
 }
 
@@ -33,12 +35,13 @@ type Hold struct {
 type Cost struct {
 	Budget string
 	Units  int64
-	// Varies says that Units are only the typical cost.
+	// Varies is set if Units is only an estimate.
 	Varies bool
-	// OutputMargin is paid with Units that vary, for what the answer may add. A key pays at most a
-	// marginDivisor-th of its amount for it, or one high guess would lock out a key with a small limit.
+	// OutputMargin is charged on top of estimated Units, to cover the cost of the response. It is
+	// capped at 1/marginDivisor of the key's amount, or one high estimate would lock out a key with
+	// a small limit.
 	OutputMargin int64
-	// Done is the cost of work that has happened already, for [Hold.ChargeCompleted].
+	// Done is the cost of work that is already complete. See [Hold.ChargeCompleted].
 	Done int64
 }
 
@@ -48,29 +51,29 @@ const marginDivisor = 10
 type item struct {
 	*limit
 	key              keylimit.Key
-	text, chargeSpan span // of the tab's text, and of its claims
-	descriptor       int  // that the key was read from
+	text, chargeSpan span // index ranges in Hold.text and Hold.charges
+	descriptor       int  // the index of the Envoy descriptor that the key came from
 	plan             string
 	cost             Cost
-	team             bool        // the key is the name of a team, and so no secret
-	free             bool        // the request is not charged in the budget of the limit
-	refusal          cause.Cause // of a refusal that needs no count
-	problem          string      // with cause.BadKey
+	team             bool        // the key is a team name, and therefore not a secret
+	free             bool        // the request has no cost in the budget that the limit's cost_of names
+	refusal          cause.Cause // set if the request is refused without consulting a count
+	problem          string      // the explanation for cause.BadKey
 }
 
 type span struct{ from, to int }
 
 var holdPool = sync.Pool{New: func() any { return new(Hold) }} //nolint:gochecknoglobals // keeps no state
 
-// maxPooledText is the largest buffer that a pooled tab keeps.
+// maxPooledText is the largest text buffer that a pooled hold retains.
 const maxPooledText = 4 << 10
 
-// Close ends the use of the tab. What it has paid stays paid.
+// Close releases the hold. It does not refund anything.
 func (t *Hold) Close() {
 	if t == nil || cap(t.text) > maxPooledText {
 		return
 	}
-	clear(t.items) // they have parts of the request
+	clear(t.items) // the items reference the request's memory
 	*t = Hold{costs: t.costs[:0], items: t.items[:0], charges: t.charges[:0], text: t.text[:0]}
 	holdPool.Put(t)
 }
@@ -78,7 +81,8 @@ func (t *Hold) Close() {
 // Empty reports whether no limit applies.
 func (t *Hold) Empty() bool { return t == nil || len(t.items) == 0 }
 
-// Identity is the same for tabs with the same keys, and 0 without any.
+// Identity returns a value that is equal for holds with the same keys, and 0 for a hold without
+// keys.
 func (t *Hold) Identity() (sum uint64) {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		sum += t.items[i].key.ID
@@ -86,16 +90,18 @@ func (t *Hold) Identity() (sum uint64) {
 	return sum
 }
 
-// Enforces reports whether a limit applies that takes its costs from a budget, and may refuse.
+// Enforces reports whether the hold has a limit that takes its costs from the named budget and is
+// not in shadow mode.
 func (t *Hold) Enforces(budget string) bool {
 	return slices.ContainsFunc(t.items, func(it item) bool { return it.CostOf == budget && !it.Shadow })
 }
 
-// AddCost notes a charge of the request, for the limits that count in its budget's unit. It must
-// come before the keys.
+// AddCost records the request's cost in a budget, for the limits whose cost_of names that budget.
+// Call it before adding keys.
 func (t *Hold) AddCost(c Cost) { t.costs = append(t.costs, c) }
 
-// add takes in a key, whose text is the end of the tab's. A key that is there already pays once.
+// add adds an item whose key is t.text[from:]. A duplicate key is charged only once, at the higher
+// cost.
 func (t *Hold) add(it item, from int) {
 	it.text, it.key = span{from, len(t.text)}, it.Hash(t.text[from:])
 	if it.problem != "" {
@@ -111,7 +117,8 @@ func (t *Hold) add(it item, from int) {
 	t.items = append(t.items, it)
 }
 
-// itemOf returns an item without a key, for a request that counts as so many.
+// itemOf returns an item with its cost set but without a key. hits is the cost for a limit that
+// counts requests.
 func (t *Hold) itemOf(l *limit, hits int64) item {
 	if l.CostOf == "" {
 		return item{limit: l, cost: Cost{Units: hits}}
@@ -125,7 +132,8 @@ func (t *Hold) itemOf(l *limit, hits int64) item {
 	return it
 }
 
-// Pay makes all keys pay or none, and reports which. It may wait for other nodes, but not beyond ctx.
+// Pay charges either all keys or none, and reports whether the request is admitted. It may wait for
+// other nodes until ctx is done.
 func (t *Hold) Pay(ctx context.Context) bool {
 	if t.Empty() {
 		return true
@@ -138,7 +146,7 @@ func (t *Hold) Pay(ctx context.Context) bool {
 	}
 	if !t.ok {
 		for i := range t.charges {
-			t.charges[i].OK, t.charges[i].Remaining = true, -1 // as those that Decide has not looked at
+			t.charges[i].OK, t.charges[i].Remaining = true, -1 // the "unknown" verdict, which Decide also gives to charges that it skips
 		}
 	} else if t.ProbeOnly {
 		t.ok = t.Probe(ctx, t.charges)
@@ -163,7 +171,8 @@ func (t *Hold) addCharges(it *item) {
 		t.charges = t.charges[:from]
 	}
 	for i := from; i < len(t.charges) && it.cost.Varies; i++ {
-		// A guess must not be too large for ever: the true cost may fit.
+		// Cap the estimate at the limit. A larger estimate would never be admitted, although the
+		// actual cost may fit.
 		c := &t.charges[i]
 		c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Most()/marginDivisor), c.Rule.Most())
 		c.Rule.Estimated = true
@@ -174,8 +183,8 @@ func (t *Hold) addCharges(it *item) {
 	it.chargeSpan = span{from, len(t.charges)}
 }
 
-// Finish follows a Pay that succeeded, when the budgets have decided. If they have refused, the
-// keys get back what they paid.
+// Finish completes a successful Pay after the budgets have decided. If they refused the request, it
+// refunds the keys.
 func (t *Hold) Finish(admitted bool) {
 	switch {
 	case t.Empty():
@@ -186,8 +195,8 @@ func (t *Hold) Finish(admitted bool) {
 	}
 }
 
-// Exhausted reports whether a key that has paid has nothing left of a day or month. Shorter
-// windows renew while a request lasts, which its claims do not show.
+// Exhausted reports whether a charged key has used up a daily or monthly amount. Shorter windows
+// are ignored, because they may renew during the request without the charges showing it.
 func (t *Hold) Exhausted() bool {
 	for i := 0; t != nil && !t.Shadow && i < len(t.items); i++ {
 		it := &t.items[i]
@@ -200,14 +209,15 @@ func (t *Hold) Exhausted() bool {
 	return false
 }
 
-// Waive gives the keys of an admitted request back all that they have paid.
+// Waive refunds all charges of an admitted request.
 func (t *Hold) Waive() {
 	if t != nil && len(t.charges) > 0 {
 		t.Refund(t.charges)
 	}
 }
 
-// report counts the limits that refuse, and the others only if the request is admitted.
+// report updates the metrics of the limits that refused the request. It updates those of the other
+// limits only if the request was admitted.
 func (t *Hold) report(admitted bool) {
 	for i := range t.items {
 		it, result := &t.items[i], keylimit.Refused
@@ -230,15 +240,16 @@ func (t *Hold) report(admitted bool) {
 	}
 }
 
-// reported says whether the new version of a limit has reported the request already, for the item at an
-// index that is of its outgoing version.
+// reported reports whether the request was already counted under the new version of a limit. at is
+// the index of the item for the limit's outgoing version.
 func (t *Hold) reported(at int, why cause.Cause) bool {
 	return slices.ContainsFunc(t.items[:at], func(it item) bool {
 		return it.Outgoing == t.items[at].Entry && (why == cause.None || t.refusalOf(&it) != cause.None)
 	})
 }
 
-// refusalOf returns why an item refuses or would.
+// refusalOf returns the cause for which an item refuses the request, even in shadow mode, or
+// cause.None.
 func (t *Hold) refusalOf(it *item) cause.Cause {
 	for i := it.chargeSpan.from; i < it.chargeSpan.to; i++ {
 		if c := &t.charges[i]; !c.OK {
@@ -262,8 +273,8 @@ func causeOf(c *keylimit.Charge) cause.Cause {
 	return cause.KeyLimit
 }
 
-// ChargeCompleted follows Pay, and counts the work that is done. In shadow mode a key in debt takes no more,
-// or nothing would bound its debt.
+// ChargeCompleted counts the work that is already complete (Cost.Done). Call it after Pay. In
+// shadow mode it skips a key that is over its limit, whose debt would otherwise grow without bound.
 func (t *Hold) ChargeCompleted() {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		it := &t.items[i]
@@ -278,13 +289,15 @@ func (t *Hold) ChargeCompleted() {
 	}
 }
 
-// Estimate raises what an admitted request pays in a budget's unit, but not beyond what the key has
-// left. A debt is spread over later windows, and could not be taken back if the guess was too high.
+// Estimate updates the estimated cost of an admitted request in a budget's unit, capped at the
+// key's remaining units. Any excess would be carried into later windows as a debt, and could not be
+// refunded if the estimate was too high.
 func (t *Hold) Estimate(budget string, units int64) {
 	t.correct(budget, func(c *keylimit.Charge) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
 }
 
-// Settle sets the true cost in a budget's unit. What the key does not have becomes a debt.
+// Settle sets the actual cost in a budget's unit. Any excess over the key's remaining units becomes
+// a debt.
 func (t *Hold) Settle(budget string, units int64) {
 	t.correct(budget, func(*keylimit.Charge) int64 { return min(units, count.MaxLimit) })
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// Result returns what the client of a decided tab hears: the limit that refused it, or else the one
-// that it will run into first. A limit in shadow mode does not show.
+// Result returns the limit to report to the client after Pay: the limit that refused the request,
+// or else the limit that the client will reach first. Limits in shadow mode are skipped.
 func (t *Hold) Result() keyapi.Result { return t.resultOf(func(it *item) bool { return !it.Shadow }) }
 
-// ResultFor is Told for the keys that were read from one descriptor.
+// ResultFor is like Result, but considers only the keys from one Envoy descriptor.
 func (t *Hold) ResultFor(descriptor int) keyapi.Result {
 	return t.resultOf(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
 }
@@ -56,18 +56,20 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 	switch {
 	case !c.OK:
 		b.Remaining, b.Reset = 0, c.Retry
-		// A minority of the nodes refuses for a short time what the day or month still has.
+		// A minority partition may briefly refuse a request although the day or month is not used
+		// up.
 		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit && (c.Retry > count.MinorityRetry || c.Retry >= c.Reset)
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
-	default: // the ends of counts are rounded up, which would make a new minute 61 s
+	default: // expiry times are rounded up, so a new one-minute window would otherwise show as 61 s
 		b.Reset = min(b.Reset, b.Window)
 	}
 	return b
 }
 
-// Log adds the key that binds a request to its line of the access log, and reports whether that
-// refused it or would have. It prefers one that did.
+// Log adds the most restrictive key limit to an access log entry, and reports whether that limit
+// refused the request, or would have in shadow mode. An actual refusal takes precedence over one in
+// shadow mode.
 func (t *Hold) Log(e *accesslog.Entry) (refuses bool) {
 	if t.Empty() {
 		return false

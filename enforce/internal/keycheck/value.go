@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ambiguity is why backends may disagree on a value. Whichever reading a limit chose, a client could
-// show it one key and the backend another. So such a request is refused.
+// ambiguity is a reason why backends may parse a value differently. A client could then present one
+// key to the limit and another key to the backend, so such a request is refused.
 type ambiguity string
 
 const (
@@ -16,7 +16,7 @@ const (
 	malformed   ambiguity = "has a malformed value"
 )
 
-// value gathers what a request says of one name.
+// value accumulates all occurrences of one header, parameter or cookie in a request.
 type value struct {
 	text      string
 	seen      bool
@@ -30,7 +30,8 @@ func (v *value) add(text string) {
 	v.text, v.seen = text, true
 }
 
-// alike reports whether two names differ only in case and in the marks that servers turn into _.
+// alike reports whether two names differ only in case and in punctuation that some servers convert
+// to _.
 func alike(a, b string) bool {
 	if len(a) != len(b) {
 		return false
@@ -53,8 +54,8 @@ func foldByte(c byte) byte {
 	return c
 }
 
-// resembles is alike for the names of parameters and cookies. PHP, Rails and Express also take
-// key[], key[0] and [key] for key.
+// resembles extends alike for query parameters and cookies: PHP, Rails and Express also treat
+// key[], key[0] and [key] as key.
 func resembles(sent, name string) bool {
 	sent, _, _ = strings.Cut(strings.TrimSpace(sent), "\x00")
 	if alike(sent, name) {
@@ -67,7 +68,7 @@ func resembles(sent, name string) bool {
 	return alike(sent, name)
 }
 
-// nameOf returns the decoded name of a pair.
+// nameOf returns the decoded name of a name=value pair.
 func nameOf(pair string) string {
 	name, _, _ := strings.Cut(pair, "=")
 	if decoded, err := url.QueryUnescape(name); err == nil {
@@ -76,7 +77,8 @@ func nameOf(pair string) string {
 	return name
 }
 
-// hides reports whether a pair has the name after one of some marks, at which older servers split.
+// hides reports whether a pair contains the name after one of the characters in marks, which older
+// servers treat as separators.
 func hides(pair, marks, name string) bool {
 	for {
 		at := strings.IndexAny(pair, marks)
@@ -94,7 +96,8 @@ func hides(pair, marks, name string) bool {
 	}
 }
 
-// maxPairs is how many parameters PHP and Express read. They would not see a later key.
+// maxPairs is the number of query parameters that PHP and Express parse. They would ignore a key
+// that comes later.
 const maxPairs = 1000
 
 // fromQuery reads a parameter of a request's target.
@@ -134,13 +137,13 @@ func (v *value) readCookies(line, name string) {
 	}
 }
 
-// addCookie drops quotes and escapes, as most servers do.
+// addCookie records a cookie value after removing quotes and percent escapes, as most servers do.
 func (v *value) addCookie(text string) {
 	if len(text) >= 2 && text[0] == '"' && text[len(text)-1] == '"' {
 		text = text[1 : len(text)-1]
 	}
 	decoded, err := url.PathUnescape(text)
-	if err != nil || strings.ContainsAny(text, " \t,\\\"") { // RFC 6265 allows none of them
+	if err != nil || strings.ContainsAny(text, " \t,\\\"") { // RFC 6265 forbids these characters
 		v.ambiguity = malformed
 	}
 	v.add(decoded)

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Member is one of several counters that talk to each other.
+// Member is one node of a test cluster of counters.
 type Member struct {
-	keylimit.Service // has sums
+	keylimit.Service // provides Sums
 	Counter          *keylimit.Counter
 	dead             atomic.Bool
 	inbox            chan packet
@@ -26,7 +26,7 @@ type packet struct {
 	due   time.Time
 }
 
-// receive keeps the order of packets, as a quiet network does.
+// receive delivers packets in order, like an uncongested network.
 func (m *Member) receive(ctx context.Context) {
 	for {
 		select {
@@ -39,16 +39,17 @@ func (m *Member) receive(ctx context.Context) {
 	}
 }
 
-// Kill cuts the member off, without a word to the others.
+// Kill disconnects the member without notifying its peers.
 func (m *Member) Kill() { m.dead.Store(true) }
 
-// Stats returns the figures of its counter.
+// Stats returns the statistics of the member's counter.
 func (m *Member) Stats() (s replication.Stats) {
 	m.Counter.With(func(core *replication.Core, _ int64) { s = core.Stats() })
 	return s
 }
 
-// Three returns three members that serve, a delay apart. Call it in a synctest bubble.
+// Three returns a running cluster of three members with the given one-way network delay. Call it in
+// a synctest bubble.
 func Three(t testing.TB, delay time.Duration) []*Member {
 	const wait = 10 * time.Millisecond
 	names, members, began := []string{"a", "b", "c"}, []*Member{{}, {}, {}}, time.Now()
@@ -72,6 +73,6 @@ func Three(t testing.TB, delay time.Duration) []*Member {
 		running.Go(func() { m.receive(ctx) })
 	}
 	t.Cleanup(func() { stop(); running.Wait() })
-	time.Sleep(5 * time.Second) // until they know their distances
+	time.Sleep(5 * time.Second) // until the round-trip times have been measured
 	return members
 }

@@ -1,4 +1,5 @@
-// Package keylimittest gives the tests of doors real counters: of one member, or of three.
+// Package keylimittest provides real key limit counters for the tests of frontends, as a single
+// [Node] or as a cluster of [Three].
 package keylimittest
 
 import (
@@ -12,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Node has key limits in force, and a clock that stands still unless a test moves it.
+// Node is a single node with key limits and a manual clock.
 type Node struct {
 	keylimit.Service
 	now atomic.Int64
@@ -21,10 +22,11 @@ type Node struct {
 	refused []string
 }
 
-// Start is the date at which a Node begins: ten days before the end of a month of 28.
+// Start is the wall time at which a Node starts: ten days before the end of a 28-day month.
 func Start() time.Time { return time.Date(2027, time.February, 19, 0, 0, 0, 0, time.UTC) }
 
-// New returns a node that is the only member, or one of three that never hears the others.
+// New returns a node with the given limits. If alone is set, it is the only member. Otherwise it is
+// one of three members, and the other two are unreachable.
 func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 	n, members := &Node{}, []string{"a", "b", "c"}
 	if alone {
@@ -38,7 +40,7 @@ func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 	var running sync.WaitGroup
 	running.Go(func() { counter.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	for range 100 { // it looks for others before it serves
+	for range 100 { // a starting node waits for its peers before it serves
 		n.Advance(100 * time.Millisecond)
 		counter.With(func(core *replication.Core, now int64) { core.Turn(now) })
 	}
@@ -48,7 +50,7 @@ func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 	return n
 }
 
-// Advance moves the clock.
+// Advance moves the clock forward.
 func (n *Node) Advance(d time.Duration) { n.now.Add(int64(d)) }
 
 // Refused implements keylimit.Refusals.
@@ -68,12 +70,13 @@ func (n *Node) LastRefused() string {
 // Count returns how many requests of the first limit had a result.
 func (n *Node) Count(r keylimit.Result) int64 { return n.Limits().Entries[0].Counts[r].Load() }
 
-// PerMinute allows so many units in a minute.
+// PerMinute returns an allowance of the given number of units per minute.
 func PerMinute(units int64) policy.Allowed {
 	return policy.Allowed{Amounts: []policy.Amount{{Units: units, Period: time.Minute}}}
 }
 
-// Limit is named per-key, and allows so many in a minute. Without sources, its key is X-Api-Key.
+// Limit returns a limit named per-key that allows the given units per minute. If no sources are
+// given, the key is the X-Api-Key header.
 func Limit(units int64, per ...policy.Source) policy.Limit {
 	if len(per) == 0 {
 		per = []policy.Source{{From: policy.Header, Name: "X-Api-Key"}}

@@ -5,46 +5,53 @@ import (
 	"slices"
 )
 
-// Times of a node, in ms of a clock that never steps back.
+// Intervals and timeouts, in milliseconds of a monotonic clock.
 const (
-	// Tick is how often Turn is to be called. A record is sent again so often.
+	// Tick is the interval at which Turn must be called. Unconfirmed records are resent at this
+	// interval.
 	Tick = 50
-	// pushTimeout is how long a record is sent to a peer that does not confirm it. Then summaries find it.
+	// pushTimeout is how long a record is resent to a peer that does not confirm it. After that,
+	// the periodic comparison of summaries delivers the record.
 	pushTimeout = 2000
-	// summaryInterval is the time between two summaries that a node asks for, each from the next peer.
+	// summaryInterval is the time between two summary requests. The requests go to the peers in
+	// rotation.
 	summaryInterval = 250
-	// pullTimeout is above the longest round trip. A pull is given up after pullTries of them.
+	// pullTimeout exceeds the longest round trip. A pull is abandoned after pullTries timeouts.
 	pullTimeout = 400
 	pullTries   = 3
-	// A node has fetched all that it can once nothing new has come for this long.
+	// catchUpIdleTime is the time without any new record after which a starting node considers
+	// itself caught up.
 	catchUpIdleTime = 2000
 )
 
 const (
-	// pullRecords is about how many records are asked for at once. Their packets fit a socket's buffer.
+	// pullRecords is the approximate number of records requested at once. Their packets fit in a
+	// socket buffer.
 	pullRecords = 3000
-	// maxPushes bounds the records that wait for a confirmation.
+	// maxPushes bounds the number of records that are waiting for confirmation.
 	maxPushes = 1024
 )
 
-// Time is an instant on two clocks, in ms.
+// Time is a reading of both the wall clock and a monotonic clock, in milliseconds.
 type Time struct {
-	Wall      int64 // since 1970
-	Monotonic int64 // never steps back
+	Wall      int64 // Unix time
+	Monotonic int64
 }
 
-// Config describes one life of a node.
+// Config configures one incarnation of a Node.
 type Config struct {
-	// Send hands a packet to the network, which may lose it. It must not call the Node.
+	// Send passes a packet to the network, which may drop it. It must not call the Node.
 	Send func(peer string, packet []byte)
-	// Changed is told of every record that changes the set. It must not call the Node.
+	// Changed is called with every record that changes the set. It must not call the Node.
 	Changed func(*Record)
-	// FirstPushNumber numbers the first push. It must differ from life to life.
+	// FirstPushNumber is the starting point for the sequence numbers of pushes. It must differ
+	// between incarnations.
 	FirstPushNumber uint64
 }
 
-// Node keeps a set the same as those of its peers. It pushes its own records to all of them. To
-// mend what that misses, it asks them in turn for a summary, and pulls the buckets that differ.
+// Node synchronizes a Set with the sets of its peers. It pushes its own records to all peers. To
+// repair lost pushes (anti-entropy), it requests a summary from each peer in rotation, and pulls
+// the buckets that differ.
 type Node struct {
 	cfg   Config
 	set   *Set
@@ -54,29 +61,29 @@ type Node struct {
 	number          uint64
 	pushes          []*Push
 	pull            pull
-	summaryRequests int // summaries so far
+	summaryRequests int // the number sent so far
 	nextSummaryAt   int64
 
-	caughtUp, gotSummary bool            // the latter: of any peer's summary
-	agree                map[string]bool // peers that had the same set, until this node is whole
+	caughtUp, gotSummary bool            // gotSummary is set once any peer's summary has arrived
+	agree                map[string]bool // the peers that had an identical set; tracked only until this node has caught up
 	lastNewRecordAt      int64
-	// shared is the last summary in which a peer had the same set as this node.
+	// shared is the most recent summary that was identical at this node and at a peer.
 	shared [fanout]uint64
 }
 
-// Push is a record on its way to the peers.
+// Push is a record that is being sent to the peers.
 type Push struct {
-	// Missing are the peers that have not confirmed it.
+	// Missing lists the peers that have not confirmed the record.
 	Missing []string
 	number  uint64
 	packet  []byte
 	until   int64
 }
 
-// pull is a walk through the groups of one peer.
+// pull is the progress of fetching records from one peer, one group of buckets after another.
 type pull struct {
-	peer  string // "" if there is none
-	next  uint64 // the group to go on with
+	peer  string // "" if no pull is in progress
+	next  uint64 // the next group to compare
 	at    int64
 	tries int
 }
@@ -86,16 +93,17 @@ func NewNode(cfg Config, set *Set, now Time) *Node {
 	return &Node{cfg: cfg, set: set, now: now, number: cfg.FirstPushNumber, agree: map[string]bool{}, lastNewRecordAt: now.Monotonic}
 }
 
-// CaughtUp reports whether the node has caught up with its peers since its start, or has given up.
+// CaughtUp reports whether the node has fetched its peers' records since it started, or has stopped
+// waiting for them.
 func (n *Node) CaughtUp() bool { return n.caughtUp }
 
-// StopWaiting makes the node go on without the records that it has not fetched yet.
+// StopWaiting marks the node as caught up, even if it has not fetched all records.
 func (n *Node) StopWaiting() { n.caughtUp = true }
 
 // Shared reports whether some peer is known to have had exactly this node's present records.
 func (n *Node) Shared() bool { return n.shared == n.set.groupSums() }
 
-// Write puts a record in force, here and at the peers.
+// Write timestamps a record, applies it locally, and pushes it to the peers.
 func (n *Node) Write(now Time, r Record) (*Push, error) {
 	n.now = now
 	r, err := n.set.Write(now.Wall, r)
@@ -110,8 +118,8 @@ func (n *Node) Retire(now Time, r *Record) {
 	n.Merge(now, new(RemovalOf(now.Wall, r)))
 }
 
-// Merge takes in a record that has its stamp, and sends it to the peers. It returns nil if the set has a
-// later one.
+// Merge applies a record that already has a timestamp, and pushes it to the peers. It returns nil
+// if the set has a later record.
 func (n *Node) Merge(now Time, r *Record) *Push {
 	if n.now = now; !r.Valid() || !n.set.Merge(now.Wall, r) {
 		return nil
@@ -137,8 +145,8 @@ func (n *Node) resend(p *Push) {
 	}
 }
 
-// Turn does what is due. peers are the other nodes that may be reached, and are kept. alone says
-// that there are no others at all.
+// Turn runs the timers. peers lists the other nodes that may be reachable, and is retained. alone
+// means that the cluster has no other nodes.
 func (n *Node) Turn(now Time, peers []string, alone bool) {
 	n.now, n.peers = now, peers
 	n.set.Expire(now.Wall)
@@ -164,7 +172,7 @@ func (n *Node) Turn(now Time, peers []string, alone bool) {
 
 func (n *Node) send(peer string, p *packet) { n.cfg.Send(peer, p.bytes().Bytes()) }
 
-// Receive takes in a packet, and does not keep it. It reports whether the packet was well formed.
+// Receive processes a packet, and reports whether it was well formed. It does not retain the bytes.
 func (n *Node) Receive(now Time, from string, b []byte) bool {
 	p, ok := parse(b)
 	if n.now = now; !ok {
@@ -199,10 +207,10 @@ func (n *Node) merge(records []Record) {
 	}
 }
 
-// compare asks for the next groups that differ, and then for another summary. That comes after
-// their records, and so paces the pull.
+// compare handles a peer's summary. It requests the next groups that differ, and then another
+// summary. That summary arrives after the records, which provides flow control for the pull.
 func (n *Node) compare(from string, theirs *packet) {
-	if !n.gotSummary { // a node that gave up before it met its peers has not seen what it lacks
+	if !n.gotSummary { // the node may have stopped waiting before it reached any peer, so restart the catch-up
 		n.gotSummary, n.caughtUp, n.lastNewRecordAt = true, false, n.now.Monotonic
 	}
 	ours := n.set.groupSums()
@@ -230,7 +238,8 @@ func (n *Node) compare(from string, theirs *packet) {
 	}
 }
 
-// sendRecords sends the records of the buckets that differ.
+// sendRecords responds to a records request with the contents of the buckets whose checksums
+// differ.
 func (n *Node) sendRecords(to string, want *packet) {
 	if want.number >= fanout {
 		return

@@ -15,10 +15,12 @@ import (
 
 const day = 24 * 3600 * 1000
 
-// objection is in the words that the runner of mutants reads. No amount is involved.
+// objection is the prefix by which the mutation test runner recognizes a failed check. The peak is
+// 0 because this check measures no amount.
 const objection = `checker "same" objects at a peak of 0 ppm: `
 
-// world is nodes on a network that loses, repeats and reorders packets. Its time is in ms.
+// world simulates nodes on a network that drops, duplicates and reorders packets. Its time is in
+// milliseconds.
 type world struct {
 	t       *testing.T
 	rng     *rand.Rand
@@ -26,7 +28,7 @@ type world struct {
 	nodes   []*machine
 	flying  map[int64][]flight
 	loss    float64
-	delay   int64 // the least, one way
+	delay   int64 // minimum one-way delay
 	jitter  int64
 	packets int
 }
@@ -55,7 +57,7 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world {
 
 func (w *world) time(m *machine) Time { return Time{Wall: w.now + m.skew, Monotonic: w.now} }
 
-// start begins a life from the machine's disk.
+// start boots a new incarnation from the machine's disk.
 func (w *world) start(m *machine) {
 	set := &Set{}
 	for _, r := range m.disk {
@@ -100,7 +102,7 @@ func (w *world) run(ms int64) {
 	}
 }
 
-// until returns how long it took for a condition to hold.
+// until runs the simulation until the condition holds, and returns the elapsed milliseconds.
 func (w *world) until(limit int64, what string, holds func() bool) (ms int64) {
 	w.t.Helper()
 	for ; !holds(); ms += 10 {
@@ -165,7 +167,7 @@ func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
 			switch m := w.nodes[w.rng.IntN(len(w.nodes))]; w.rng.IntN(12) {
 			case 0, 1:
 				m.side = w.rng.Int64N(2)
-			case 2: // an old disk, or none
+			case 2: // restart with an old disk, or without one
 				m.disk = m.disk[:w.rng.IntN(2)*w.rng.IntN(len(m.disk)+1)]
 				w.start(m)
 			case 3:
@@ -175,7 +177,7 @@ func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
 			}
 			w.run(w.rng.Int64N(3) * w.rng.Int64N(60))
 		}
-		clear(w.flying) // they may have records of a life that lost its disk
+		clear(w.flying) // packets in flight may carry records of an incarnation that lost its disk
 		latest := map[[2]uint64]int64{}
 		for _, m := range w.nodes {
 			for r := range m.set.From(0) {
@@ -188,7 +190,7 @@ func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
 			differed++
 		}
 		w.until(30_000, fmt.Sprint("seed ", seed, ": all have the same"), w.same)
-		w.run(5000) // whatever has an end has reached it
+		w.run(5000) // until all expiring records have expired
 		first := w.nodes[0].set
 		for _, m := range w.nodes {
 			got := map[[2]uint64]int64{}

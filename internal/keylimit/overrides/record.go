@@ -10,51 +10,53 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Kind is what a record says of its key. A key has one record of each kind, so that a reset at
-// one node and a new limit at another both hold.
+// Kind is the type of a record. A key has one record of each kind, so that a reset at one node and
+// a concurrent new limit at another both take effect.
 type Kind uint8
 
 // The kinds.
 const (
-	Limits Kind = iota // the key has limits of its own
-	Reset              // the key's counts began anew
+	Limits Kind = iota // the key has its own limits
+	Reset              // the key's counts were reset
 	kinds
 )
 
-// The bounds of a record. With them it fits a packet.
+// Size limits, which guarantee that a record fits in one packet.
 const (
-	MaxNoteBytes    = 120 // bytes
+	MaxNoteBytes    = 120
 	maxNameBytes    = 256
 	maxAddressBytes = 96
 	maxTime         = 1 << 53
 )
 
-// Record is one decision about one key. Times are ms since 1970. The JSON is that of the file.
+// Record is one override or reset of one key. Times are Unix milliseconds. The JSON form is the
+// format of the overrides file.
 type Record struct {
 	Key  uint64 `json:"key,string"`
 	Kind Kind   `json:"kind,omitempty"`
-	// Stamp orders the records of a key and kind.
+	// Stamp is the timestamp that orders records with the same key and kind.
 	Stamp int64 `json:"stamp"`
-	// Ends is when the record stops to apply, or 0. It is remembered for Remembered after that.
+	// Ends is when the record expires, or 0 for never. An expired record is kept as a tombstone for
+	// the Retention period.
 	Ends int64 `json:"ends,omitempty"`
-	// Removed says that it applies no longer, whatever a node's clock shows. Ends is then set.
+	// Removed marks the record as a tombstone regardless of the local clock. Ends must then be set.
 	Removed bool           `json:"removed,omitempty"`
 	Allowed policy.Allowed `json:"allowed,omitzero"`
-	// Unit is that of the key limit when the record was made.
+	// Unit is the unit that the key limit had when the record was created.
 	Unit string `json:"unit,omitempty"`
 
-	// The rest is for people.
+	// The remaining fields describe the record to operators.
 	Limit   string `json:"limit,omitempty"`
-	Scope   uint32 `json:"scope,omitempty"`   // see keys.Entry.Scope
-	Address string `json:"address,omitempty"` // the key, if it is no secret
+	Scope   uint32 `json:"scope,omitempty"`   // see keylimit.Entry.Scope
+	Address string `json:"address,omitempty"` // the plaintext key, if it is not a secret
 	Note    string `json:"note,omitempty"`
 }
 
 // Applies reports whether the record is in force.
 func (r *Record) Applies(now int64) bool { return !r.Removed && (r.Ends == 0 || now < r.Ends) }
 
-// Number returns what a reset adds to the IDs of its key's counts. Stamps that are close must give
-// numbers that are not, or one amount could get the ID that another had before.
+// Number returns the value that a reset mixes into the IDs of its key's counts. Similar timestamps
+// must give very different values, or one amount could get an ID that another amount had before.
 func (r *Record) Number() uint64 { return uint64(r.Stamp) * 0x9e3779b97f4a7c15 }
 
 func (r *Record) pastRetention(now int64) bool {
@@ -68,10 +70,10 @@ func (r *Record) Valid() bool {
 		fits(r.Limit, maxNameBytes) && fits(r.Unit, maxNameBytes) && fits(r.Address, maxAddressBytes) && fits(r.Note, MaxNoteBytes) && r.Allowed.Validate() == nil
 }
 
-// storedRecord is a record in a set.
+// storedRecord is a record in a Set.
 type storedRecord struct {
 	Record
-	sum     uint64 // of all fields
+	sum     uint64 // checksum of all fields
 	applied bool
 }
 
@@ -82,8 +84,9 @@ func newStoredRecord(r *Record) *storedRecord {
 	return &storedRecord{Record: *r, sum: siphash.Hash(0, 0, b.Bytes())}
 }
 
-// supersedes orders any two records of a key and kind in the same way at all nodes. Of two with one
-// stamp, a removal loses: it was meant for an earlier record than the other.
+// supersedes reports whether h replaces another record with the same key and kind. The order is
+// total and the same on all nodes. If the timestamps are equal, a removal loses, because it was
+// aimed at an earlier record.
 func (h *storedRecord) supersedes(other *storedRecord) bool {
 	rank := func(x *storedRecord) int {
 		if x.Removed {

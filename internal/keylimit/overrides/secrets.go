@@ -8,14 +8,17 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// A key has one hash under each secret of the cluster, and may have a record under each. The latest of
-// them applies. Once a request has shown that the hashes belong together, that record is moved to the
-// current hash in two steps: Copied gives the copy, and Superseded then removes the others.
+// A key has one hash under each hash secret of the cluster, and may have a record under each hash.
+// The latest record applies. Once a request has shown that the hashes belong to the same key, that
+// record is moved to the current hash in two steps: CopyToCurrent creates the copy, and Superseded
+// then removes the other records.
 //
-// The copy has a later stamp than all the others, and their removals do not. So the record survives in
-// whichever order the steps arrive, even if two nodes move it in opposite directions at once.
+// The copy has a later timestamp than all the other records, but their removals do not. So the
+// record survives in whichever order the steps arrive, even if two nodes move it in opposite
+// directions at once.
 
-// stamps are those of one key: of its Limits record, whether in force or not, and of its reset in force.
+// stamps holds the timestamps of one key's Limits record, even if that has expired, and of its
+// active reset.
 type stamps struct {
 	key           uint64
 	limits, reset int64
@@ -41,7 +44,8 @@ func stampsOf(bucket []*storedRecord) *[]stamps {
 	return &list
 }
 
-// Stamps implements keys.Records. A record that was moved away has no stamp, since nobody has decided anything by that.
+// Stamps implements keylimit.OverrideHistory. It ignores the tombstone of a moved record, because a
+// move is not an operator's decision.
 func (s *Set) Stamps(key uint64) (limits, reset int64) {
 	if list := s.stamps[bucketOf(key)].Load(); list != nil {
 		if i, ok := slices.BinarySearchFunc(*list, key, func(x stamps, key uint64) int { return cmp.Compare(x.key, key) }); ok {
@@ -59,7 +63,8 @@ func (s *Set) limitsOf(key uint64) *storedRecord {
 	return nil
 }
 
-// movedTo reads the new hash from the note of a removal, which is otherwise empty.
+// movedTo reports whether the record is the tombstone of a move, and returns the new hash. The hash
+// is stored in Note, which is empty in other removals.
 func (r *Record) movedTo() (key uint64, moved bool) {
 	if !r.Removed || r.Note == "" {
 		return 0, false
@@ -77,8 +82,9 @@ func (s *Set) MovedTo(key uint64) uint64 {
 	return key
 }
 
-// CopyToCurrent returns the latest record of a key under its current hash, which has that scope. It returns nil
-// if the latest is there already.
+// CopyToCurrent returns a copy of the key's latest record under any of its hashes, rewritten for
+// the current hash and scope. It returns nil if the latest record is already under the current
+// hash.
 func (s *Set) CopyToCurrent(current uint64, scope uint32, former []uint64) *Record {
 	var latest *storedRecord
 	var newest int64
@@ -109,8 +115,8 @@ func (s *Set) CopyToCurrent(current uint64, scope uint32, former []uint64) *Reco
 	return &r
 }
 
-// Superseded returns the removals of a key's records under its former hashes that are older than the one
-// under its current hash.
+// Superseded returns removals for the key's records under former hashes that are older than its
+// record under the current hash.
 func (s *Set) Superseded(now int64, current uint64, former []uint64) (removals []Record) {
 	stamp, _ := s.Stamps(current)
 	for _, key := range former {
@@ -149,8 +155,9 @@ func (s *scopes) add(r *Record, n int) {
 	}
 }
 
-// HasScope reports whether any record has the scope that a secret gives to its limit. Those that have ended
-// or were unset count too, because they beat an earlier override under another secret.
+// HasScope reports whether any record was created under a hash secret. scopeOf returns a limit's
+// scope under that secret. Expired and removed records count too, because they supersede earlier
+// overrides under other secrets.
 func (s *Set) HasScope(scopeOf func(limit string) uint32) bool {
 	s.scopes.mu.Lock()
 	defer s.scopes.mu.Unlock()

@@ -1,11 +1,14 @@
-// Package overrides keeps what support staff have decided about single keys, the same at all nodes.
+// Package overrides replicates to all nodes the limits, blocks and resets that operators set for
+// individual keys.
 //
-// A [Set] has one record for each key and kind, and the later of two wins, so records may arrive
-// in any order and any number of times. A removal is a record too, and is remembered for a while.
-// A [Node] brings its set and those of its peers together over a network that loses packets.
+// A [Set] is a last-writer-wins map with one [Record] for each key and kind, so records may arrive
+// in any order and any number of times. A removal is a tombstone record, which is kept for
+// [Retention]. A [Node] synchronizes its set with the sets of its peers over a network that drops
+// packets (node.go, wire.go). secrets.go moves records when the secret of the key hash has changed.
 //
-// The package is pure: it is told the wall time, in ms since 1970. Only Set.Find, Set.HasAny,
-// Set.Stamps and Set.HasScope are safe for concurrent use.
+// The package does no I/O: callers pass in the wall time, in Unix milliseconds. Package
+// internal/node/keyadmin runs it and saves the records. Only Set.Find, Set.HasAny, Set.Stamps and
+// Set.HasScope are safe for concurrent use.
 package overrides
 
 import (
@@ -21,18 +24,20 @@ import (
 )
 
 const (
-	// MaxActive is how many records may be in force.
+	// MaxActive is the maximum number of records in force.
 	MaxActive = 100_000
-	// MaxRetained is how many records a set takes from its own node, those that ended included.
+	// MaxRetained is the number of records, including tombstones, at which a set rejects local
+	// writes for new keys.
 	MaxRetained = 3 * MaxActive
-	// Retention is how long a record is kept after its end. An older copy that returns later, as
-	// from a disk, comes into force again.
+	// Retention is how long a tombstone is kept. If an older copy of the record reappears after
+	// that, for example from an old disk, it takes effect again.
 	Retention = 30 * 24 * time.Hour
-	// maxMerged bounds the memory. The sides of a partition may each have filled their set, and
-	// must still become the same.
+	// maxMerged bounds the memory of a set, including records from peers. It is above MaxRetained
+	// because both sides of a partition may have filled their sets, and must still converge.
 	maxMerged = 1_000_000
 
-	// Keys are spread over buckets by their first bits. At Most, a bucket is about one packet.
+	// Keys are assigned to buckets by the top bits of their hashes. With MaxActive records, a
+	// bucket fills about one packet.
 	fanout  = 64
 	buckets = fanout * fanout
 )
@@ -44,23 +49,24 @@ var (
 	ErrInvalid         = errors.New("the override is out of bounds")
 )
 
-// Set is the records that a node knows. The zero value is empty.
+// Set holds a node's override records. The zero value is an empty set.
 type Set struct {
-	// active is what requests read. A bucket is sorted, and is replaced as a whole.
+	// active is the lock-free index that requests read. Each bucket is sorted and copy-on-write.
 	active [buckets]atomic.Pointer[[]activeOverride]
 
-	// stamps is what requests read beside, while the cluster has former secrets. It is kept in the same way.
+	// stamps is a second such index, which requests read only while the cluster has former hash
+	// secrets.
 	stamps [buckets]atomic.Pointer[[]stamps]
 	scopes scopes
 
-	// hasAny says that active may have a record.
+	// hasAny is false if active is certainly empty.
 	hasAny atomic.Bool
 
 	records  [buckets][]*storedRecord // sorted by key and kind
 	sums     [buckets]uint64
 	retained int
 	applied  int
-	due      int64 // no record ends or is forgotten before this
+	due      int64 // no record expires or reaches the end of its retention before this time
 }
 
 type activeOverride struct {
@@ -86,7 +92,7 @@ func (s *Set) HasAny() bool { return s.hasAny.Load() }
 // Len returns how many records are in force.
 func (s *Set) Len() int { return s.applied }
 
-// Retained returns how many records there are.
+// Retained returns the number of records, including tombstones.
 func (s *Set) Retained() int { return s.retained }
 
 func (s *Set) search(key uint64, kind Kind) (at int, ok bool) {
@@ -95,7 +101,8 @@ func (s *Set) search(key uint64, kind Kind) (at int, ok bool) {
 	})
 }
 
-// Get returns a key's record of a kind if it is in force, or else nil. Records never change.
+// Get returns the key's record of the given kind if it is in force, or else nil. Records are
+// immutable.
 func (s *Set) Get(key uint64, kind Kind) *Record {
 	if i, ok := s.search(key, kind); ok && s.records[bucketOf(key)][i].applied {
 		return &s.records[bucketOf(key)][i].Record
@@ -103,7 +110,7 @@ func (s *Set) Get(key uint64, kind Kind) *Record {
 	return nil
 }
 
-// From returns all records from a key on, in the order of the keys.
+// From iterates over all records whose key is at least key, in key order.
 func (s *Set) From(key uint64) iter.Seq[*Record] {
 	return func(yield func(*Record) bool) {
 		for _, bucket := range s.records[bucketOf(key):] {
@@ -116,7 +123,7 @@ func (s *Set) From(key uint64) iter.Seq[*Record] {
 	}
 }
 
-// Write stamps a record, so that it beats the one that this node knows, and takes it in.
+// Write gives a record a timestamp later than that of the key's existing record, and merges it.
 func (s *Set) Write(now int64, r Record) (Record, error) {
 	r.Stamp = now
 	i, exists := s.search(r.Key, r.Kind)
@@ -138,12 +145,12 @@ func (s *Set) Write(now int64, r Record) (Record, error) {
 	return r, nil
 }
 
-// RemovalOf returns the removal of just this record: any later one beats it.
+// RemovalOf returns a tombstone that supersedes r, but not any later record of the key.
 func RemovalOf(now int64, r *Record) Record {
 	return Record{Key: r.Key, Kind: r.Kind, Stamp: r.Stamp + 1, Ends: now, Removed: true}
 }
 
-// Merge takes in a valid record, and reports whether that changed the set.
+// Merge adds a valid record unless the set has a later one, and reports whether the set changed.
 func (s *Set) Merge(now int64, r *Record) bool {
 	b, h := bucketOf(r.Key), newStoredRecord(r)
 	i, exists := s.search(r.Key, r.Kind)
@@ -164,7 +171,7 @@ func (s *Set) Merge(now int64, r *Record) bool {
 	return true
 }
 
-// Expire ends and forgets the records whose time has come.
+// Expire deactivates expired records, and deletes tombstones that are past their retention.
 func (s *Set) Expire(now int64) {
 	if now < s.due {
 		return
@@ -177,7 +184,8 @@ func (s *Set) Expire(now int64) {
 	}
 }
 
-// scheduleExpiry returns the time of a record's next change, and sees to it that Expire looks then.
+// scheduleExpiry returns when a record next expires or is deleted, and makes sure that Expire scans
+// the set at that time.
 func (s *Set) scheduleExpiry(h *storedRecord) (at int64) {
 	switch {
 	case h.Ends == 0:
@@ -191,7 +199,7 @@ func (s *Set) scheduleExpiry(h *storedRecord) (at int64) {
 	return at
 }
 
-// refreshBucket brings a bucket up to the time, and puts it in force.
+// refreshBucket expires the records of a bucket, and publishes the bucket to the lock-free indexes.
 func (s *Set) refreshBucket(now int64, b int) {
 	var list []activeOverride
 	s.records[b] = slices.DeleteFunc(s.records[b], func(h *storedRecord) bool {
@@ -219,7 +227,8 @@ func (s *Set) refreshBucket(now int64, b int) {
 	s.stamps[b].Store(stampsOf(s.records[b]))
 }
 
-// appendActive adds a record to the sorted list, which will have up to most keys.
+// appendActive adds a record to the sorted list. limit is the maximum number of keys that the list
+// will have.
 func appendActive(list []activeOverride, h *storedRecord, limit int) []activeOverride {
 	if list == nil {
 		list = make([]activeOverride, 0, limit)
@@ -235,7 +244,7 @@ func appendActive(list []activeOverride, h *storedRecord, limit int) []activeOve
 	return list
 }
 
-// groupSums returns a sum for each fan buckets.
+// groupSums returns one checksum for each group of fanout buckets.
 func (s *Set) groupSums() (sums [fanout]uint64) {
 	for b, sum := range s.sums[:] {
 		sums[b/fanout] += sum

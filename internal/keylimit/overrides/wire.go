@@ -9,32 +9,35 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// MaxPacketBytes is the size of the largest packet.
+// MaxPacketBytes is the maximum size of a packet.
 const MaxPacketBytes = 1090
 
-// kind is the first byte of a packet; msgpack follows. Packets of other kinds are skipped.
+// kind is the first byte of a packet, which is followed by msgpack. Packets of unknown kinds are
+// ignored.
 type kind = byte
 
 const (
 	kindRecords        kind = iota // records, which the receiver confirms if the number is not 0
-	kindConfirm                    // the number
-	kindSummaryRequest             // for a summary; the number is echoed
-	kindSummary                    // the sums of all groups
-	kindRecordsRequest             // the sums of one group's buckets, for the records of those that differ
-	// Kinds is their number. A first byte from here on is free for others on the same channel.
+	kindConfirm                    // confirms the records packet with that number
+	kindSummaryRequest             // the summary echoes the number
+	kindSummary                    // the checksums of all groups
+	kindRecordsRequest             // the checksums of one group's buckets; the receiver sends the buckets that differ
+	// Kinds is the number of packet kinds. Other protocols on the same channel may use first bytes
+	// from this value up.
 	Kinds
 )
 
-// CarriesState reports whether a packet brings records or leads to a request for some. The other packets
-// only ask or confirm, so they may be taken from a node whose records are not to be believed.
+// CarriesState reports whether a packet contains records, or a summary that would cause records to
+// be fetched. Other packets only request or confirm, so they are safe to accept from a node whose
+// records are not trusted.
 func CarriesState(b []byte) bool { return len(b) > 0 && (b[0] == kindRecords || b[0] == kindSummary) }
 
 // packet has the fields of all kinds.
 type packet struct {
 	kind     kind
 	number   uint64
-	caughtUp bool   // of a summary: its sender has caught up
-	retained uint64 // of a summary: the sender's records
+	caughtUp bool   // in a summary: the sender has caught up
+	retained uint64 // in a summary: the sender's number of records
 	sums     [fanout]uint64
 	records  []Record
 }
@@ -98,8 +101,8 @@ func (r *Record) code(c *coder) {
 	c.text(&r.Note)
 }
 
-// coder either reads or writes fields, so that one function states both. After an error it
-// reads zeros.
+// coder either encodes or decodes fields, so that one function defines both directions. After an
+// error it decodes zeros.
 type coder struct {
 	enc *msgpack.Encoder
 	dec *msgpack.Decoder
@@ -110,7 +113,7 @@ func writer(to *bytes.Buffer) *coder { return &coder{enc: msgpack.NewEncoder(to)
 
 func number[T ~uint8 | ~uint32 | ~uint64 | ~int | ~int64](c *coder, v *T, limit uint64) {
 	if c.enc != nil {
-		_ = c.enc.EncodeUint(uint64(*v)) // a bytes.Buffer takes everything
+		_ = c.enc.EncodeUint(uint64(*v)) // writes to a bytes.Buffer cannot fail
 		return
 	}
 	n, err := c.dec.DecodeUint64()
@@ -134,7 +137,7 @@ func (c *coder) text(v *string) {
 		_ = c.enc.EncodeString(*v)
 		return
 	}
-	// DecodeString would allocate the length that the packet claims.
+	// DecodeString would allocate a buffer of whatever length the untrusted packet declares.
 	n, err := c.dec.DecodeBytesLen()
 	if c.bad = c.bad || err != nil || n < 0 || n > maxNameBytes; !c.bad {
 		b := make([]byte, n)

@@ -9,30 +9,33 @@ import (
 	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
-// This part says what a proxy that decides by itself must know of key limits: which requests to
-// ask its node about, and what a refusal depends on. subak snippet writes that down, and the node
-// notices by its digest when a snippet is out of date.
+// This file derives what a proxy that makes its own admission decisions must know about key limits:
+// which requests it must send to its node for a check, and which request fields a refusal depends
+// on. subak snippet writes this plan into the proxy's configuration. The node compares digests to
+// detect an outdated snippet.
 
-// DigestField is the header in which a proxy sends the digest of its plan.
+// DigestField is the header in which a proxy sends the digest of its ProxyPlan.
 const DigestField = "X-Subak-Keys"
 
-// ProxyPlan does not change with amounts, plans or single keys.
+// ProxyPlan describes which requests key limits may apply to, and which fields their keys are read
+// from. It does not depend on amounts, customer plans or individual keys.
 type ProxyPlan struct {
-	When []ProxyCondition // any of them; the strict ones come last
+	When []ProxyCondition // a request needs a check if it meets any of these; strict conditions come last
 
-	// Requests that agree in method, host and these have the same keys.
+	// Two requests have the same keys if they agree in method, host and the following fields.
 	Headers             []string // in lower case
 	Path, Query, Client bool
 }
 
-// ProxyCondition describes at least the requests that a limit matches. The node knows which it really does.
+// ProxyCondition matches a superset of the requests that a limit applies to. The node does the
+// exact matching.
 type ProxyCondition struct {
-	Methods []string // or any request with a method override
-	Word    string   // every spelling of the path without escapes has it, in some case
+	Methods []string // a request with a method override always matches
+	Word    string   // a substring of every unescaped spelling of a matching path, ignoring case
 	Strict  bool
 }
 
-// PlanForProxy returns the plan of some limits.
+// PlanForProxy returns the ProxyPlan for the limits.
 func PlanForProxy(limits []Limit) (p ProxyPlan) {
 	var strict []ProxyCondition
 	for i := range limits {
@@ -89,7 +92,7 @@ func longestWord(pattern string) (longest string) {
 	return longest
 }
 
-// Digest is short, and empty if no request needs to be asked about.
+// Digest returns a short hash of the plan, or "" if no request needs a check.
 func (p ProxyPlan) Digest() string {
 	if len(p.When) == 0 {
 		return ""

@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// A key's hash has two spellings. The fingerprint is for people. The ID is hexadecimal, as the
-// access log has always written it.
+// A key's hash has two text forms: the fingerprint, which operators type, and the hexadecimal ID in
+// the access log.
 
 // FingerprintPrefix begins every fingerprint.
 const FingerprintPrefix = "fp:"
 
 func fingerprintDigits() *base32.Encoding {
-	return base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz") // without letters that look like others
+	return base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz") // omits easily confused letters
 }
 
-// Fingerprint writes the hash of a key for people. Its last digits are a check, so that a mistyped
-// one, or one of another limit, is refused and does not name some other key.
+// Fingerprint formats the hash of a key for operators. It ends in a checksum, so that a mistyped
+// fingerprint, or one from another limit, is rejected instead of selecting some other key.
 func Fingerprint(limit string, hash uint64) string {
 	b := binary.BigEndian.AppendUint64(nil, hash)
 	b = binary.BigEndian.AppendUint16(b, uint16(crc32.ChecksumIEEE(append([]byte(limit), b...))))

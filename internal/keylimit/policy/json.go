@@ -7,16 +7,18 @@ import (
 	"strings"
 )
 
-// ipv6PrefixKey, followed by the number of bits, is the entry of Keys that carries IPv6Prefix in JSON.
+// ipv6PrefixKey, followed by the number of bits, is a reserved entry of Keys that encodes
+// IPv6Prefix in JSON.
 //
-// Version 0.3.0 refuses an epoch with an unknown field, and drops unknown parts of the annex when it
-// makes the next epoch. It keeps an entry of Keys, and never uses this one: no key begins with a blank.
+// Version 0.3.0 rejects a config epoch with an unknown field, and drops unknown extension fields
+// when it creates the next epoch. It does preserve entries of Keys, and this entry never matches a
+// request, because no key begins with a space.
 const ipv6PrefixKey = " ipv6_prefix="
 
 // storedLimit is Limit without its JSON methods.
 type storedLimit Limit
 
-// MarshalJSON writes the form that an epoch carries.
+// MarshalJSON encodes the limit as it is stored in a config epoch.
 func (l Limit) MarshalJSON() ([]byte, error) {
 	if l.IPv6Prefix != 0 {
 		keys := map[string]Allowed{ipv6PrefixKey + strconv.Itoa(l.IPv6Prefix): {Blocked: true}}
@@ -26,8 +28,8 @@ func (l Limit) MarshalJSON() ([]byte, error) {
 	return json.Marshal(storedLimit(l))
 }
 
-// UnmarshalJSON reads that form. The epoch refuses unknown fields, because it requires that what it has
-// read encodes to the same bytes.
+// UnmarshalJSON is the inverse of MarshalJSON. It need not reject unknown fields: the epoch decoder
+// does that, by requiring the decoded value to encode to the same bytes.
 func (l *Limit) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, (*storedLimit)(l)); err != nil {
 		return err
@@ -48,7 +50,7 @@ func (l *Limit) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// StoredKeys returns how many of MaxKeys the limit uses.
+// StoredKeys returns how many entries of this limit count towards MaxKeys.
 func (l *Limit) StoredKeys() int {
 	if l.IPv6Prefix != 0 {
 		return len(l.Keys) + 1

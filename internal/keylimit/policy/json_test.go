@@ -14,7 +14,8 @@ func TestAnIPv6PrefixSurvivesAVersionThatDoesNotKnowIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Version 0.3.0 refuses unknown fields, validates, and requires the same bytes again.
+		// Decode as v0.3.0 does: it rejects unknown fields, validates, and requires the value to
+		// encode to the same bytes.
 		var released storedLimit
 		dec := json.NewDecoder(bytes.NewReader(text))
 		dec.DisallowUnknownFields()

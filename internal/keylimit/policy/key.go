@@ -24,7 +24,8 @@ func (l *Limit) AppendClient(to []byte, a netip.Addr) []byte {
 	return netip.PrefixFrom(a, l.ClientBits()).Masked().AppendTo(to)
 }
 
-// Canonical returns a key that a person wrote as the doors spell it. The error does not repeat the key.
+// Canonical converts a key that an operator wrote to the form that frontends extract from requests.
+// The error never contains the key.
 func (l *Limit) Canonical(key string) (string, error) {
 	parts := strings.SplitN(key, Separator, len(l.Per))
 	if len(parts) < len(l.Per) {
@@ -56,7 +57,8 @@ func (l *Limit) Canonical(key string) (string, error) {
 	return string(text), nil
 }
 
-// decode reads a written part as a door reads it in a request, from where people copy it.
+// decode unescapes one part of a key as a frontend would, since operators copy keys from raw
+// requests.
 func (s Source) decode(part string, last bool) string {
 	switch {
 	case s.From == Cookie && len(part) >= 2 && part[0] == '"' && part[len(part)-1] == '"':
@@ -68,13 +70,13 @@ func (s Source) decode(part string, last bool) string {
 	case s.From == Header && strings.EqualFold(s.Name, "Host") && strings.Count(part, ":") <= 1:
 		name, _, _ := strings.Cut(part, ":")
 		return strings.ToLower(name)
-	case !last: // the escapes of AppendPart
+	case !last: // undo the escaping of AppendPart
 		return strings.NewReplacer("%2C", Separator, "%2c", Separator, "%25", "%").Replace(part)
 	}
 	return part
 }
 
-// unescape takes a text with a broken escape for one that is decoded already.
+// unescape decodes percent escapes. Text with a malformed escape is assumed to be decoded already.
 func unescape(text string) string {
 	if decoded, err := url.PathUnescape(text); err == nil {
 		return decoded
@@ -82,16 +84,17 @@ func unescape(text string) string {
 	return text
 }
 
-// KeyIsSecret reports whether a key may be a credential. Only addresses and paths are known not to be.
+// KeyIsSecret reports whether the limit's keys may be credentials. Only addresses and paths are
+// known not to be.
 func (l *Limit) KeyIsSecret() bool {
 	return slices.ContainsFunc(l.Per, func(s Source) bool { return s.From != Client && s.From != Path })
 }
 
-// Hidden stands for what Show leaves out.
+// Hidden replaces the characters that Redact omits.
 const Hidden = "…"
 
-// Redact returns a key as plans and logs may show it. Of a secret that is a few characters from both
-// ends: enough for its owner to recognize it, and too few to use it.
+// Redact returns a key in a form that is safe for change plans and logs. Of a secret key it keeps a
+// few characters at each end: enough to recognize the key, and too few to use it.
 func (l *Limit) Redact(key string) string {
 	const maxChars, oneIn = 4, 8
 	if !l.KeyIsSecret() {

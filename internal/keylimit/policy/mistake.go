@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/base/glob"
 )
 
-// Parts returns the parts of a key as they were written, or nil if some are missing.
+// Parts splits a key that an operator wrote into its parts. It returns nil if there are too few.
 func (l *Limit) Parts(key string) []string {
 	parts := strings.SplitN(key, Separator, len(l.Per))
 	if len(parts) < len(l.Per) {
@@ -23,8 +23,8 @@ func (l *Limit) Parts(key string) []string {
 	return parts
 }
 
-// LikelyMistake says why no request is likely to have a written key that Spell accepts, with the fix. It
-// is empty for a key that looks right, and never repeats the key.
+// LikelyMistake explains why a key that Canonical accepts is unlikely to occur in any request, and
+// how to fix it. It returns "" for a plausible key. The text never contains the key.
 func (l *Limit) LikelyMistake(key string) string {
 	if HasFingerprintPrefix(key) {
 		return "it begins like a fingerprint, but is taken for the key itself; fix: write the key, or give the fingerprint to subak key"
@@ -44,7 +44,8 @@ func (l *Limit) LikelyMistake(key string) string {
 	return ""
 }
 
-// mistake finds what people copy together with a value.
+// mistake detects text that is often copied along with a value by accident, such as the header's
+// name or quotes.
 func (s Source) mistake(part string) string {
 	const valueAlone = "; fix: write the value alone"
 	words := strings.Fields(part)
@@ -79,11 +80,12 @@ func hasPrefixFold(text, prefix string) bool {
 	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
 }
 
-// excludes returns the condition that no request with this part of a key can meet, or "".
+// excludes returns the limit's match condition that rules out every request with this key part, or
+// "" if there is none.
 func (l *Limit) excludes(s Source, part string) string {
 	one := *l
 	one.Per = []Source{s}
-	part, _ = one.Canonical(part) // the caller has spelt the whole key
+	part, _ = one.Canonical(part) // cannot fail: the caller has already canonicalized the entire key
 	switch m := &l.Match; {
 	case s.From == Client && len(m.Networks) > 0:
 		client, err := netip.ParsePrefix(part)
@@ -91,8 +93,9 @@ func (l *Limit) excludes(s Source, part string) string {
 			client, err = netip.PrefixFrom(a, a.BitLen()), nil
 		}
 		if err == nil && !slices.ContainsFunc(m.Networks, func(text string) bool {
-			network, _ := netip.ParsePrefix(text) // the limit was checked
-			// A network of NAT64, for example, has IPv4 clients.
+			network, _ := netip.ParsePrefix(text) // the limit has been validated
+			// An IPv6 network with embedded IPv4 addresses, such as that of NAT64, has IPv4
+			// clients.
 			translated := network.Addr().Is6() && clientaddr.Unwrap(network.Addr()).Is4()
 			return network.Overlaps(client) || translated && client.Addr().Is4()
 		}) {

@@ -6,13 +6,13 @@ import (
 	"unicode"
 )
 
-// Normalize returns the one spelling of a part of a key, among those that a backend takes for the
-// same. It changes nothing when it is applied again.
+// Normalize maps all spellings of a key part that a backend treats as equal to one canonical
+// spelling. It is idempotent.
 func (s Source) Normalize(part string) string {
 	switch part = strings.TrimFunc(part, isBlank); {
 	case s.From == Path && len(part) > 1:
 		return strings.ToLower(strings.TrimSuffix(part, "/"))
-	case s.From == Query: // not every backend reads + as a blank
+	case s.From == Query: // backends disagree on whether + means a space
 		return strings.ReplaceAll(part, " ", "+")
 	case strings.EqualFold(s.Name, "Authorization"):
 		return credentials(part)
@@ -37,8 +37,8 @@ func credentials(value string) string {
 // isBlank covers what the trim functions of common languages remove.
 func isBlank(r rune) bool { return r <= ' ' || unicode.IsSpace(r) || r == '\ufeff' }
 
-// AppendPart appends a part of a key that another part follows. The escapes keep the parts "a,b"
-// and "c" apart from "a" and "b,c".
+// AppendPart appends a key part that is not the last, followed by the separator. Escaping
+// distinguishes the parts "a,b" and "c" from the parts "a" and "b,c".
 func AppendPart(to []byte, part string) []byte {
 	for i := range len(part) {
 		switch c := part[i]; c {
@@ -53,7 +53,7 @@ func AppendPart(to []byte, part string) []byte {
 	return append(to, Separator...)
 }
 
-// OnlyEnvoy reports whether the limit needs a descriptor, which the other doors do not have.
+// OnlyEnvoy reports whether the limit reads an Envoy descriptor, which other frontends do not have.
 func (l *Limit) OnlyEnvoy() bool {
 	return len(l.Match.Descriptor) > 0 || slices.ContainsFunc(l.Per, func(s Source) bool { return s.From == Descriptor })
 }

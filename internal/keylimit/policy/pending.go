@@ -6,12 +6,13 @@ import (
 	"slices"
 )
 
-// WhilePending returns the limits to apply while a change from inForce to adopted may still be abandoned.
-// What a key spends stays spent, so it may use only what both allow (rule "limit-rises-last").
+// WhilePending returns the limits to enforce while a configuration change from inForce to adopted
+// may still be rolled back. A rollback cannot undo a key's usage, so a request must pass both
+// versions (rule "limit-rises-last").
 //
-// Whether a change raises a limit can depend on the request, as when a plan or a match differs. So the two
-// versions are not combined here. limits has one version for each name, and outgoing has the version in
-// force of those that a request must pass in both versions.
+// Whether a change raises a limit can depend on the request, for example if plans or match
+// conditions differ. The two versions are therefore not merged here. limits has one version of each
+// limit, and outgoing has the old version of each limit that must be checked in both versions.
 func WhilePending(inForce, adopted []Limit) (limits, outgoing []Limit) {
 	limits = slices.Clone(adopted)
 	for _, old := range inForce {
@@ -30,7 +31,8 @@ func WhilePending(inForce, adopted []Limit) (limits, outgoing []Limit) {
 	return limits, outgoing
 }
 
-// Raises reports whether a lifts a block of before, or raises or drops one of its amounts.
+// Raises reports whether a is more permissive than before: it unblocks the key, or raises or drops
+// one of the amounts.
 func (a Allowed) Raises(before Allowed) bool {
 	if a.Blocked || before.Blocked {
 		return !a.Blocked

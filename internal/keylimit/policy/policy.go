@@ -1,6 +1,10 @@
-// Package policy is key limits as the operator wrote them, checked and in one spelling. The
-// configuration makes these values, the epoch carries them as JSON, and the doors follow them.
-// They are plain data, and are not changed once they are made.
+// Package policy represents the configured key limits as validated, normalized data.
+//
+// Package config creates these values, the config epoch distributes them as JSON (json.go), and
+// package keylimit and the frontends enforce them. They are immutable once created. policy.go has
+// the types, and validate.go their bounds. key.go, normalize.go, mistake.go and fingerprint.go
+// handle the text of keys. pending.go covers configuration changes in progress, and proxy.go serves
+// proxies that make their own decisions.
 package policy
 
 import (
@@ -13,7 +17,7 @@ import (
 type Limit struct {
 	Name  string   `json:"name"`
 	Match Match    `json:"match,omitzero"`
-	Per   []Source `json:"per"` // together they are the key
+	Per   []Source `json:"per"` // the parts of the key
 	// IPv6Prefix is how many bits of a client's IPv6 address count; 0 means 64. See json.go.
 	IPv6Prefix int `json:"-"`
 
@@ -22,27 +26,29 @@ type Limit struct {
 	Plans   map[string]Allowed `json:"plans,omitempty"`
 	Keys    map[string]Allowed `json:"keys,omitempty"` // by the key's text; several parts are joined by Separator
 
-	Burst   int64 `json:"burst,omitempty"` // makes the default's amount of the shortest period a token bucket; that of a plan or key scales with its rate
+	// Turns the default amount with the shortest period into a token bucket; for a plan or key, the
+	// burst scales with its rate.
+	Burst   int64 `json:"burst,omitempty"`
 	Sliding bool  `json:"sliding,omitempty"`
 	Strict  bool  `json:"strict,omitempty"`
 	Shadow  bool  `json:"shadow,omitempty"` // count and report, but refuse nothing
 
-	// CostOf names a budget. A request then costs what it is charged there, in that budget's unit,
-	// with the same correction afterwards. Without it a request costs 1.
+	// CostOf names a budget. A request then costs the same as in that budget, in the budget's unit,
+	// including any later correction. If CostOf is empty, each request costs 1.
 	CostOf string `json:"cost_of,omitempty"`
 	// Unit is what the amounts count, such as tokens or bytes. It is empty for requests, and
-	// money.Unit for microdollars.
+	// pricing.Unit for microdollars.
 	Unit string `json:"unit,omitempty"`
 }
 
 // Priced is the CostOf of a limit in dollars. No budget can have this name.
 const Priced = "$"
 
-// Separator stands between the parts of a key where a person writes one.
+// Separator separates the parts of a multi-part key in text.
 const Separator = ","
 
-// Match says which requests a limit applies to. The zero value matches all. The fields mean what
-// they mean in a listener's rule.
+// Match selects the requests that a limit applies to. The zero value matches all requests. The
+// fields have the same meaning as in a listener's rule.
 type Match struct {
 	Methods  []string          `json:"methods,omitempty"`
 	Host     string            `json:"host,omitempty"`
@@ -65,7 +71,7 @@ type From string
 // The kinds of sources.
 const (
 	Header     From = "header"
-	Client     From = "client" // its address; see Limit.AppendClient
+	Client     From = "client" // the client's address; see Limit.AppendClient
 	Query      From = "query"
 	Cookie     From = "cookie"
 	Path       From = "path"
@@ -73,15 +79,16 @@ const (
 	Descriptor From = "descriptor"
 )
 
-// Allowed is what a key may use. Without amounts it is unlimited, or else blocked.
+// Allowed is the set of amounts that a key may use. With no amounts, the key is unlimited, unless
+// Blocked is set.
 type Allowed struct {
 	Amounts []Amount `json:"amounts,omitempty"` // all apply; no two have the same period
 	Blocked bool     `json:"blocked,omitempty"`
 }
 
-// Amount is so many units in a period.
+// Amount is a number of units per period, such as 100/min.
 type Amount struct {
 	Units    int64           `json:"units"`
-	Period   time.Duration   `json:"period,omitempty"`   // 0 under a calendar
-	Calendar calendar.Period `json:"calendar,omitempty"` // a day or a month of the cluster's zone
+	Period   time.Duration   `json:"period,omitempty"`   // 0 if Calendar is set
+	Calendar calendar.Period `json:"calendar,omitempty"` // a day or a month in the cluster's time zone
 }

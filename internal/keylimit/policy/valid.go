@@ -12,15 +12,15 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// Bounds. A request is compared with every limit and pays every amount, and the written keys must
-// fit into an epoch even if they do not compress.
+// Size limits. Every request is matched against every limit and charged to every amount, and the
+// configured keys must fit in a config epoch even if they do not compress.
 const (
 	MaxLimits   = 100
 	MaxParts    = 8    // of a key
 	MaxAmounts  = 8    // for one key
 	MaxPlans    = 100  // of a limit
-	MaxKeys     = 1000 // written in all limits together
-	MaxKeyBytes = 200  // of a written key or a plan's name
+	MaxKeys     = 1000 // configured keys, summed over all limits
+	MaxKeyBytes = 200  // length of a configured key or a plan name
 
 	MinIPv6Prefix, MaxIPv6Prefix = 16, 128
 
@@ -28,12 +28,13 @@ const (
 	MaxPeriod = count.MaxPeriod
 )
 
-// Compare orders amounts by their periods, those of the calendar last.
+// Compare orders amounts by period, with calendar periods last.
 func (a Amount) Compare(b Amount) int {
 	return cmp.Or(cmp.Compare(a.Calendar, b.Calendar), cmp.Compare(a.Period, b.Period))
 }
 
-// Validate reports the first problem of limits that no local check has seen, such as a peer's.
+// Validate returns the first error in limits that did not come from the local configuration parser,
+// such as those received from a peer.
 func Validate(limits []Limit) error {
 	keys := 0
 	for i := range limits {
@@ -76,7 +77,8 @@ func (l *Limit) validate() error {
 	return nil
 }
 
-// All returns the default, and then what the plans and the written keys may use, in any order.
+// All returns the default amounts, followed by those of the plans and the configured keys in any
+// order.
 func (l *Limit) All() []Allowed {
 	all := []Allowed{l.Default}
 	for _, table := range []map[string]Allowed{l.Plans, l.Keys} {
@@ -97,7 +99,8 @@ func (s Source) valid() bool {
 	return false
 }
 
-// Validate reports whether the amounts can be counted. They must be in the order of Compare.
+// Validate returns an error if an amount is out of range, or if the amounts are not sorted by
+// Compare.
 func (a Allowed) Validate() error {
 	if len(a.Amounts) > MaxAmounts || a.Blocked && len(a.Amounts) > 0 {
 		return fmt.Errorf("%d amounts are too many", len(a.Amounts))

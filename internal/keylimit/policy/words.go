@@ -11,10 +11,10 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// String writes the amount as a file would, without its unit: 100/min, 5000000/month.
+// String formats the amount as in a configuration file, without its unit: 100/min, 5000000/month.
 func (a Amount) String() string { return a.Format("") }
 
-// Format is String with a limit's unit: 200000 tokens/min.
+// Format is like String, but includes the limit's unit: 200000 tokens/min.
 func (a Amount) Format(unit string) string {
 	number := strconv.FormatInt(a.Units, 10)
 	switch unit {
@@ -39,7 +39,7 @@ func (a Amount) formatPeriod() string {
 		return "min"
 	case p == time.Hour:
 		return "hour"
-	case p > 24*time.Hour && p%(24*time.Hour) == 0: // one day would look like the calendar's
+	case p > 24*time.Hour && p%(24*time.Hour) == 0: // "1d" could be mistaken for a calendar day
 		return fmt.Sprintf("%dd", p/(24*time.Hour))
 	case p%time.Hour == 0:
 		return fmt.Sprintf("%dh", p/time.Hour)
@@ -52,7 +52,7 @@ func (a Amount) formatPeriod() string {
 // String is "blocked", "unlimited" or the amounts, such as "10/s and 1000/hour".
 func (a Allowed) String() string { return a.Format("") }
 
-// Format is String with a limit's unit.
+// Format is like String, but includes the limit's unit.
 func (a Allowed) Format(unit string) string {
 	switch {
 	case a.Blocked:
@@ -67,10 +67,10 @@ func (a Allowed) Format(unit string) string {
 	return strings.Join(words, " and ")
 }
 
-// String is such as "header X-Api-Key" or "client", and empty for the zero value.
+// String returns text such as "header X-Api-Key" or "client", and "" for the zero value.
 func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " + s.Name) }
 
-// DescribeKey says what the key is made of, in the order of its parts.
+// DescribeKey lists the sources of the key's parts, in order.
 func (l *Limit) DescribeKey() string {
 	words := make([]string, len(l.Per))
 	for i, s := range l.Per {

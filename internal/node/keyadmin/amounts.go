@@ -10,14 +10,14 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// An override replaces all amounts of its key. This file finds the amounts that are lost by that,
-// and keeps them on request.
+// An override replaces all amounts of its key. This file finds the amounts that an override would
+// drop, and preserves them if the operator passes --keep.
 
-// noPlan stands for requests that name no plan, unless a plan has this name.
+// noPlan is the plan name that selects requests without a plan, unless a real plan has this name.
 const noPlan = "default"
 
-// currentAmounts returns the amounts that a key has under a plan. For a key that an override blocks, those
-// are the amounts that it would have without.
+// currentAmounts returns the amounts that apply to the key under a plan. If an override blocks the
+// key, it returns the amounts that would apply without the block.
 func (s *subject) currentAmounts(plan string) policy.Allowed {
 	if allowed, _ := s.entry.AllowedFor(s.key, plan); !allowed.Blocked {
 		return *allowed
@@ -25,8 +25,8 @@ func (s *subject) currentAmounts(plan string) policy.Allowed {
 	return *s.entry.Configured(s.key, plan)
 }
 
-// possiblePlans returns the plans that may decide a key's amounts, with "" for none. A node does not
-// know a key's plan, because each request names it.
+// possiblePlans returns the plans that the key may be on, with "" for no plan. A node does not
+// store a key's plan, because each request names it.
 func (s *subject) possiblePlans(given string) []string {
 	if given != "" {
 		return []string{given}
@@ -34,7 +34,7 @@ func (s *subject) possiblePlans(given string) []string {
 	return append([]string{""}, slices.Sorted(maps.Keys(s.entry.Plans))...)
 }
 
-// dropped names the amounts whose periods next lacks.
+// dropped describes the key's current amounts whose periods do not occur in next.
 func (s *subject) dropped(next policy.Allowed, given string) (text []string) {
 	usual := next.Dropped(s.currentAmounts(""))
 	for _, plan := range s.possiblePlans(given) {
@@ -49,7 +49,7 @@ func (s *subject) dropped(next policy.Allowed, given string) (text []string) {
 	return text
 }
 
-// keeping returns next with the key's amounts for the other periods.
+// keeping returns next extended by the key's current amounts for all other periods.
 func (s *subject) keeping(next policy.Allowed, given string) (policy.Allowed, error) {
 	plans := slices.Sorted(maps.Keys(s.entry.Plans))
 	whichPlan := "add --plan with " + yamlfile.OneOf(append(plans, noPlan))

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// confirmTimeout is how long a change waits for the other nodes and for the disk.
+	// confirmTimeout is how long a change waits to be confirmed by the peers and saved to disk.
 	confirmTimeout = time.Second
 	maxSeconds     = 10 * 366 * 24 * 3600
 
@@ -36,7 +36,8 @@ const (
 	formerUnknown = "the cluster has counts under an earlier secret, which a fingerprint leads to only at a node that has served the key lately; give the key itself"
 )
 
-// refusal is an error in our own words, which one of web's errors gives its status.
+// refusal is an error with a custom message. It wraps an error of package web, which determines the
+// HTTP status.
 type refusal struct {
 	status  error
 	message string
@@ -54,7 +55,7 @@ var (
 	errOutside  = errors.New("this node is not in the roster, so the others would not take a change from it; ask a node that subak members lists")
 )
 
-// addressOf returns the address behind a hash, if an override has it.
+// addressOf returns the plaintext key for a hash if an override has recorded it, or else "".
 func (d *Manager) addressOf(name string, hash uint64) string {
 	for _, r := range d.recordsOf(hash) {
 		if r.Limit == name && r.Address != "" {
@@ -125,7 +126,8 @@ func (d *Manager) describeKey(ctx context.Context, s *subject, plan string) api.
 	return k
 }
 
-// describeOverride describes a record. e is its limit, or nil if that is gone.
+// describeOverride converts a record for the admin API. e is the record's limit, or nil if that has
+// been removed.
 func describeOverride(e *keylimit.Entry, r *overrides.Record) api.Override {
 	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.Format(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
 	if o.Void = voidReason(e, r); r.Kind == overrides.Reset {
@@ -137,7 +139,8 @@ func describeOverride(e *keylimit.Entry, r *overrides.Record) api.Override {
 	return o
 }
 
-// voidReason returns why a record has no effect on its limit, which may be nil, or "" if it has one.
+// voidReason explains why a record has no effect, or returns "" if it is effective. e is nil if the
+// record's limit has been removed.
 func voidReason(e *keylimit.Entry, r *overrides.Record) string {
 	switch {
 	case e == nil:
@@ -155,7 +158,7 @@ func voidReason(e *keylimit.Entry, r *overrides.Record) string {
 	return ""
 }
 
-// rejectUnusedFields refuses a field that the action would ignore.
+// rejectUnusedFields returns an error if the request sets a field that the action would ignore.
 func rejectUnusedFields(action api.KeyAction, r *api.KeyRequest) error {
 	switch lasts := action == api.KeySet || action == api.KeyBlock; {
 	case len(r.Limit) > 0 && action != api.KeySet:
@@ -231,7 +234,7 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 	if action == api.KeySet {
 		dropped = s.dropped(rec.Allowed, r.Plan)
 	}
-	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s) // before the change hides the key's counts
+	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s) // checked first, since the change may hide the key's counts
 	if action == api.KeyReset && s.caller.Rule != nil {
 		done, err = d.resetCaller(ctx, &s)
 	} else {
@@ -248,8 +251,9 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 	return done, err
 }
 
-// keepScope gives a record the scope of the one that it replaces, if that is under a former secret or if it
-// is removed. The scope says which secret the cluster has to keep for the record.
+// keepScope copies the scope of the replaced record to rec, if the replaced record is under a
+// former hash secret or if rec is a removal. The scope determines which secret the cluster must
+// keep for the record.
 func (d *Manager) keepScope(s *subject, rec *overrides.Record) error {
 	for _, old := range d.recordsOf(rec.Key) {
 		former := s.entry != nil && s.entry.HasFormerScope(old.Scope)
@@ -263,7 +267,8 @@ func (d *Manager) keepScope(s *subject, rec *overrides.Record) error {
 	return nil
 }
 
-// write puts a record in force, and waits for the other nodes and the disk.
+// write applies a record, and waits until the peers have confirmed it and it is saved, or until
+// confirmTimeout.
 func (d *Manager) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
 	var push *overrides.Push
 	var change int64
@@ -305,7 +310,7 @@ func (d *Manager) List(name, after string) (api.Overrides, error) {
 		}
 	}
 	limits, page := d.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.MaxActive}
-	if !limits.empty() && !d.Ready() { // a part would pass for the whole list
+	if !limits.empty() && !d.Ready() { // an incomplete list would look like the complete one
 		return page, errStarting
 	}
 	d.mu.Lock()

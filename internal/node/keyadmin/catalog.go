@@ -10,16 +10,16 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// listedMax is how many limits of ratelimit a message or a list has without being asked for them.
+// listedMax is the maximum number of ratelimit rules that a message or a list shows by default.
 const listedMax = 10
 
-// catalog is all limits that have keys, for one request: the key limits, and then the rules of the
-// listeners that have ratelimit.
+// catalog lists, for one admin request, all limits that have keys: first the key limits, and then
+// the rules of the listeners that are configured with ratelimit.
 type catalog struct {
 	keyLimits *keylimit.Limits // nil if there are none
-	sums      *keylimit.Sums   // nil while ratelimit cannot count
+	sums      *keylimit.Sums   // nil while the ratelimit listeners cannot count
 	services  []*ratelimit.Service
-	found     map[string]*ratelimit.Rule // so that a list walks the rules once for each name
+	found     map[string]*ratelimit.Rule // cache, so that listing overrides scans the rules only once for each name
 }
 
 func (d *Manager) catalog() *catalog {
@@ -86,7 +86,8 @@ func entryOf(limits *keylimit.Limits, name string) *keylimit.Entry {
 	return nil
 }
 
-// noSuchLimit does not repeat the name, which may be a key in the wrong place.
+// noSuchLimit returns the error for an unknown limit. It omits the given name, which may be a
+// secret key passed as the wrong argument.
 func (c *catalog) noSuchLimit() error {
 	var names []string
 	for _, e := range c.entries() {

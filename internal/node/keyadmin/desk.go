@@ -1,9 +1,20 @@
-// Package keyadmin is the part of a node that support staff talk to about single keys: it runs
-// the overrides (desk.go), makes them durable (kind.go, file.go), ends resets (resets.go), moves those
-// of former secrets (moves.go), answers the admin interface (answers.go, with subject.go for the key that a request means) and gathers the most
-// refused keys (top.go). The limits of ratelimit are among its limits (catalog.go).
+// Package keyadmin implements the admin operations on individual keys: showing a key's usage,
+// overriding, blocking and resetting it, and listing the most refused keys.
 //
-// A key's text is hashed at once. It is kept, sent or shown only if it is known to be no secret.
+// The [Manager] runs the replication of package keylimit/overrides inside a node. Package keylimits
+// starts it together with the counter.
+//
+//   - manager.go: the exchange of overrides with peers
+//   - handlers.go, subject.go, amounts.go: the admin API, and resolving the key that a request
+//     names
+//   - catalog.go, ratelimit.go: the rules of ratelimit listeners, which are managed like key limits
+//   - kind.go, file.go: overrides on disk and in snapshots
+//   - resets.go, void.go: ending resets, and reporting overrides that have no effect
+//   - moves.go: moving overrides from former hash secrets to the current one
+//   - refused.go, top.go: the most refused keys, on one node and across the cluster
+//
+// A plaintext key is hashed immediately. It is stored, sent or shown only if it is known not to be
+// a secret.
 //
 // Everything is safe for concurrent use.
 package keyadmin
@@ -28,16 +39,18 @@ import (
 )
 
 const (
-	// maxInbox is how many packets may wait. It holds what a pull asks for at once, notes included.
+	// maxInbox is the maximum number of queued packets. It is enough for one batch of pulled
+	// records, even if they have notes.
 	maxInbox = 1024
-	// peersEvery is the time between two looks at the live nodes. One that joins asks by itself.
+	// peersEvery is the interval at which the list of live peers is refreshed. It can be slow,
+	// because a joining node pulls the records itself.
 	peersEvery = 250 * time.Millisecond
 )
 
-// Deps is what the desk needs of its node.
+// Deps holds the dependencies that the node provides to the Manager.
 type Deps struct {
 	Cluster, Name string
-	DataDir       string // "" without a disk
+	DataDir       string // "" if the node has no disk
 	Log           *slog.Logger
 	Gaps          durable.Gaps
 
@@ -45,7 +58,7 @@ type Deps struct {
 	Sums       func() *keylimit.Sums
 	RateLimits func() []*ratelimit.Service
 	Tenants    func() config.KnownTenants
-	Settled    func() bool     // whether the secret of the hash is the cluster's
+	Settled    func() bool     // whether the cluster has agreed on the secret of the key hash
 	InUse      func() bool     // whether the counter runs
 	Served     func() bool     // whether the node has been ready
 	Members    func() []string // the roster
@@ -55,7 +68,8 @@ type Deps struct {
 	RPC  *peer.RPC
 }
 
-// Manager has the overrides and the refusals of one node.
+// Manager holds the key overrides and the refusal statistics of one node, and serves the admin API
+// for keys.
 type Manager struct {
 	RefusalTracker
 	deps     Deps
@@ -64,21 +78,21 @@ type Manager struct {
 	dirty    chan struct{} // capacity 1
 	moves    chan move
 	topQuery topQuery
-	stored   atomic.Pointer[durable.Extent] // nil without a file
+	stored   atomic.Pointer[durable.Extent] // nil if there is no file
 	problem  atomic.Pointer[string]         // why overrides are not being saved, or nil
 	saving   sync.Mutex                     // guards file
 	file     file
-	// running keeps a new Run waiting until the one before has ended.
+	// running makes a new Run wait until the previous one has returned.
 	running sync.Mutex
 
-	mu       sync.Mutex // guards the rest, but for the methods of set that are safe for concurrent use
+	mu       sync.Mutex // guards the fields below, except for the methods of set that are safe for concurrent use
 	set      overrides.Set
-	node     *overrides.Node // nil unless Run runs
+	node     *overrides.Node // nil unless Run is active
 	unsaved  []*overrides.Record
-	changes  int64         // of the set, so far
-	tried    int64         // the changes that a save has tried to write
-	saved    int64         // and those that are on the disk
-	progress chan struct{} // closed and replaced when a waiter should look again
+	changes  int64         // the number of changes to the set so far
+	tried    int64         // the value of changes at the last attempt to save
+	saved    int64         // the value of changes at the last successful save
+	progress chan struct{} // closed and replaced to make waiters recheck their conditions
 }
 
 type inbound struct {
@@ -86,7 +100,7 @@ type inbound struct {
 	packet []byte
 }
 
-// New returns a desk without overrides. Its [Manager.Kind] loads them.
+// New returns a Manager without overrides. [Manager.Kind] loads the saved ones.
 func New(deps Deps) *Manager {
 	d := &Manager{
 		deps: deps, began: time.Now(), inbox: make(chan inbound, maxInbox), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
@@ -106,8 +120,8 @@ func (d *Manager) Find(key uint64) (keylimit.Override, bool) { return d.set.Find
 // HasOverrides implements keylimit.SumsAdmin.
 func (d *Manager) HasOverrides() bool { return d.set.HasAny() }
 
-// EachOverride calls visit with the amounts of each key that has its own under a limit. visit runs
-// under the desk's lock.
+// EachOverride calls visit with the amounts of each override of the named limit. visit runs under
+// the manager's lock.
 func (d *Manager) EachOverride(limit string, visit func(policy.Allowed)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -119,11 +133,11 @@ func (d *Manager) EachOverride(limit string, visit func(policy.Allowed)) {
 	}
 }
 
-// Receive takes a packet, and does not keep it.
+// Receive queues a packet from a peer. It does not retain the bytes.
 func (d *Manager) Receive(from string, packet []byte) {
 	select {
 	case d.inbox <- inbound{from, slices.Clone(packet)}:
-	default: // as if the network had lost it
+	default: // the inbox is full: drop the packet, as the network might
 	}
 }
 
@@ -134,7 +148,7 @@ func (d *Manager) Ready() bool {
 	return d.node != nil && d.node.CaughtUp()
 }
 
-// Run exchanges and saves overrides until ctx ends. It may be called again then.
+// Run exchanges and saves overrides until ctx is cancelled. It may be called again afterwards.
 func (d *Manager) Run(ctx context.Context) {
 	d.running.Lock()
 	defer d.running.Unlock()
@@ -150,7 +164,7 @@ func (d *Manager) Run(ctx context.Context) {
 	d.mu.Lock()
 	d.node = nil
 	d.mu.Unlock()
-	_ = d.save() // it has reported the failure
+	_ = d.save() // save logs its own errors
 }
 
 func (d *Manager) exchange(ctx context.Context) {
@@ -180,7 +194,8 @@ func (d *Manager) exchange(ctx context.Context) {
 			switch {
 			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:
 				d.receiveTop(in.from, in.packet)
-			case overrides.CarriesState(in.packet) && !d.inRoster(in.from): // a node that is joining may only fetch
+			// A node outside the membership roster may fetch records, but not supply any.
+			case overrides.CarriesState(in.packet) && !d.inRoster(in.from):
 			default:
 				d.withLock(func() { d.node.Receive(d.now(), in.from, in.packet) })
 			}
@@ -190,7 +205,7 @@ func (d *Manager) exchange(ctx context.Context) {
 
 func (d *Manager) inRoster(name string) bool { return slices.Contains(d.deps.Members(), name) }
 
-// withLock calls f under the lock, and lets those who wait look again.
+// withLock calls f under the lock, and then wakes the callers of await.
 func (d *Manager) withLock(f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -199,7 +214,8 @@ func (d *Manager) withLock(f func()) {
 	d.progress = make(chan struct{})
 }
 
-// await waits for a condition, which is called under the lock.
+// await blocks until holds returns true, the timeout passes, or ctx is cancelled. It calls holds
+// under the lock.
 func (d *Manager) await(ctx context.Context, timeout time.Duration, holds func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -229,7 +245,7 @@ func (d *Manager) changedLocked(r *overrides.Record) {
 	}
 }
 
-// missingNodes returns the members and live nodes that are not among those who have answered.
+// missingNodes returns the other members and live nodes that have not responded.
 func (d *Manager) missingNodes(responded []string) []string {
 	all := slices.Concat(d.deps.Members(), d.deps.Peers())
 	slices.Sort(all)

@@ -42,16 +42,16 @@ func testLimits() []policy.Limit {
 	}
 }
 
-// cluster is real desks and counters in virtual time.
+// cluster runs real managers and counters in virtual time.
 type cluster struct {
 	t     *testing.T
 	names []string
 
 	mu    sync.Mutex
 	nodes map[string]*node
-	cut   string       // a node that nothing reaches
-	older string       // a node that is called, and calls, as v0.3.0 does
-	sent  bytes.Buffer // by the desks
+	cut   string       // the name of a disconnected node
+	older string       // the name of a node that uses the datagram protocol of v0.3.0
+	sent  bytes.Buffer // all bytes that the managers have sent
 }
 
 type node struct {
@@ -97,7 +97,7 @@ func inCluster(t *testing.T, dirs []string, scenario func(c *cluster, a, b *node
 			for _, name := range c.names {
 				c.nodes[name].stop()
 			}
-			time.Sleep(time.Minute) // idle streams end
+			time.Sleep(time.Minute) // lets idle streams time out
 		}()
 		time.Sleep(10 * time.Second)
 		scenario(c, c.nodes["a"], c.nodes["b"])
@@ -185,7 +185,7 @@ func (c *cluster) alarmed(about string) (found bool) {
 	return found
 }
 
-// call sends requests as a door would, and returns how many the limit admits.
+// call sends requests as a frontend would, and returns how many the limit admits.
 func (n *node) call(limit, key, plan string, requests int) (admitted int) {
 	e := entryOf(n.limits, limit)
 	hash := e.Hash([]byte(key))
@@ -253,7 +253,7 @@ func TestShowGivesTheSameAtEveryNodeAndSpendsNothing(t *testing.T) {
 			}
 		}
 		c.want(a.call("api", "k", "", 9), 3)
-		time.Sleep(30 * time.Second) // a look has not opened the window of acme
+		time.Sleep(30 * time.Second) // showing the key acme must not have started its window
 		a.call("api", "acme", "", 1)
 		c.want(c.show(a, api.KeyRequest{Name: "api", Key: "acme"}), "7/min by keys, 6 of 7 for 60s")
 	})
@@ -265,7 +265,7 @@ func TestChangesHoldAtAllNodesAndOneThatIsCutOffGetsThemLater(t *testing.T) {
 		c.want(b.call("api", key.Key, "", 9), 5)
 		done := c.change(a, api.KeySet, api.KeyRequest{Name: "api", Key: key.Key, Limit: []string{"8/min"}})
 		c.want(fmt.Sprint(done.Nodes, done.Missing, done.Saved, done.Key.Source), "3 [] falseoverride")
-		c.want(b.call("api", key.Key, "pro", 9), 3) // what it had used still counts
+		c.want(b.call("api", key.Key, "pro", 9), 3) // the key's earlier usage still counts
 		c.change(b, api.KeyReset, key)
 		c.want(a.call("api", key.Key, "", 9), 8)
 		c.change(b, api.KeyUnset, api.KeyRequest{Name: "api", Fingerprint: done.Key.Fingerprint})
@@ -304,7 +304,7 @@ func TestRuleResetEndsEmpty_AResetEndsOnlyWhenThatNeitherFreesNorRevivesACount(t
 		c.want(c.listed(b), []string{"reset"})
 		c.want(b.call("api", "idle", "pro", 60), 50)
 
-		c.locked(func() { c.cut = "c" }) // which may be counting it
+		c.locked(func() { c.cut = "c" }) // the disconnected node may be counting the key
 		time.Sleep(70 * time.Second)
 		for _, n := range c.nodes {
 			c.want(c.listed(n), []string{"reset"})
@@ -359,7 +359,7 @@ func TestTheLossOfVoidOverridesCanBeAcceptedAndEndsWithThem(t *testing.T) {
 		n := c.restartAll(dir, keylimit.Secret{1})
 		c.want(len(n.gaps.Accept(nil)), 1)
 		time.Sleep(time.Minute)
-		c.want(len(n.gaps.Accept(nil)), 0) // it was not opened again
+		c.want(len(n.gaps.Accept(nil)), 0) // the accepted gap was not reopened
 		c.want(c.alarmed("have no effect"), true)
 		c.change(n, api.KeyUnset, api.KeyRequest{Name: "api", Key: fingerprint})
 		time.Sleep(3 * time.Second)
@@ -467,7 +467,7 @@ func sumMostRefused(t *testing.T, older string) {
 		login, trial := got.Limits[1].Keys[0], got.Limits[2]
 		c.want(fmt.Sprint(got.Nodes, login.Address, login.Refusals, trial.Shadow, trial.Keys[0].Refusals), "3ffff:ffff:ffff:ff39::/64130 true 2")
 		c.locked(func() { c.want(bytes.Contains(c.sent.Bytes(), []byte("secret")), false); c.cut = "b" })
-		time.Sleep(10 * time.Second) // the answers and the open streams expire
+		time.Sleep(10 * time.Second) // the cached responses and the open streams expire
 		got, _ = a.MostRefused(context.Background(), "trial", 3)
 		c.want(fmt.Sprint(got.Nodes, got.Missing, len(got.Limits), got.Limits[0].Refusals), "2 [b] 1 0")
 	})

@@ -18,28 +18,30 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 )
 
-// The file is lines of a checksum, a space and JSON: a header, and then records in any order. A
-// change is appended. Damage costs only the lines that it touches.
+// Each line of the overrides file is a checksum, a space and a JSON value. The first line is a
+// header, and the others are records in any order. Changes are appended. Corruption loses only the
+// affected lines.
 const (
 	fileName = "overrides.log"
 	format   = 1
-	// The file is written anew when it has this many lines more than twice the records.
+	// The file is compacted when its lines exceed twice the number of records by this margin.
 	spareLines = 1000
 )
 
 type header struct {
-	Format  int    `json:"format"`
-	Cluster string `json:"cluster"`             // empty at a replica of ratelimit, whose file any cluster may take over
+	Format int `json:"format"`
+	// Empty if a standalone ratelimit replica wrote the file, so that any cluster may adopt it.
+	Cluster string `json:"cluster"`
 	ID      uint64 `json:"id,omitempty,string"` // see durable.Extent; v0.3.0 writes none
 }
 
 type file struct {
-	path        string // "" if nothing is saved; fixed after load
+	path        string // "" if saving is disabled; constant after load
 	cluster     string
 	id          uint64
-	intactLines int  // the lines that are known to be whole
-	lines       int  // of records
-	appendable  bool // it may be appended to
+	intactLines int  // the number of records known to be stored intact
+	lines       int  // the number of lines after the header
+	appendable  bool // false if the next save must rewrite the file
 }
 
 func newFile(dir, cluster string) file {
@@ -59,7 +61,7 @@ func (f *file) extent() *durable.Extent {
 }
 
 func appendLine(to []byte, v any) []byte {
-	text, _ := json.Marshal(v) // numbers and strings
+	text, _ := json.Marshal(v) // encoding numbers and strings cannot fail
 	return fmt.Appendf(to, "%08x %s\n", crc32.ChecksumIEEE(text), text)
 }
 
@@ -68,8 +70,8 @@ func parseLine(line []byte, v any) bool {
 	return string(sum) == fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) && json.Unmarshal(text, v) == nil
 }
 
-// load hands over the records that are whole. A file that it cannot judge is left as it is, and
-// nothing is saved in this life.
+// load calls take for each intact record. If the file is unreadable, or belongs to another format
+// or cluster, load leaves it untouched and disables saving until the next restart.
 func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	path := f.path
 	data, err := os.ReadFile(path)
@@ -86,7 +88,7 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 		f.path = ""
 		return true, fmt.Errorf("the overrides of keys in %s are not read, and none are saved: %w; fix: move the file away, and restart", path, err)
 	}
-	left, _ := filepath.Glob(path + ".[0-9]*") // of saves that a crash interrupted
+	left, _ := filepath.Glob(path + ".[0-9]*") // temporary files of saves that a crash interrupted
 	for _, name := range left {
 		_ = os.Remove(name)
 	}
@@ -97,14 +99,14 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 		if f.lines++; parseLine(line, &r) && r.Valid() {
 			f.intactLines++
 			take(&r)
-		} else if bytes.HasSuffix(line, []byte("\n")) { // else a crash cut it, before anybody was told that it is saved
+		} else if bytes.HasSuffix(line, []byte("\n")) { // an unterminated last line was cut by a crash, and was never reported as saved
 			damaged++
 		}
 	}
 	if f.appendable = headed && h.Cluster == f.cluster && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
 		return true, nil
 	}
-	f.lines++ // so that even an empty file is replaced
+	f.lines++ // forces a rewrite even if the file has no records
 	return true, errors.Join(fmt.Errorf("%s is damaged, and is kept as %s.damaged", path, fileName),
 		atomicfile.Replace(atomicfile.File{Path: path + ".damaged", Data: data}))
 }
@@ -138,10 +140,10 @@ func appendLines(to []byte, records []*overrides.Record) []byte {
 	return to
 }
 
-// saveLoop writes each change at once, because its command waits for that.
+// saveLoop saves each change immediately, because the admin command waits for the save.
 func (d *Manager) saveLoop(ctx context.Context) {
 	for {
-		_ = d.save() // it has reported the failure
+		_ = d.save() // save logs its own errors
 		select {
 		case <-ctx.Done():
 			return

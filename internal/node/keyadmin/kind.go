@@ -15,10 +15,11 @@ import (
 // retrySaveEvery is how soon a save that has failed is repeated.
 const retrySaveEvery = 5 * time.Second
 
-// kind is the overrides as durable state. A chunk is lines of their file, without its header.
+// kind implements durable.Kind for the overrides. A chunk consists of lines in the format of the
+// overrides file, without the header.
 type kind struct{ manager *Manager }
 
-// Kind returns the overrides for the driver.
+// Kind returns the overrides as a kind of persisted state, for the durable.Driver.
 func (d *Manager) Kind() durable.Kind { return kind{d} }
 
 func (kind) Describe() durable.Description {
@@ -32,14 +33,15 @@ func (k kind) Load() (durable.Loaded, error) {
 	if found {
 		d.stored.Store(d.file.extent())
 	}
-	if found && !d.file.enabled() { // the peers cannot make up for a node that saves nothing
+	if found && !d.file.enabled() { // saving is disabled, which catching up from the peers does not fix
 		d.deps.Log.Error(damage.Error())
 		d.problem.Store(new(damage.Error()))
 	}
 	return durable.Loaded{Found: found, Damage: damage, Extent: *d.file.extent()}, nil
 }
 
-// Save does not fail the stop, since the peers have the overrides.
+// Save writes unsaved overrides. It ignores a failure of the final save, since the peers have the
+// overrides too.
 func (k kind) Save(final bool) error {
 	if err := k.manager.save(); !final {
 		return err
@@ -86,7 +88,8 @@ func (k kind) HandOver(ctx context.Context) error {
 	return durable.ErrNobodyStays
 }
 
-// Export includes removals, which keep an older snapshot from reviving a block.
+// Export streams all records. It includes removals, so that restoring an older snapshot cannot
+// revive a block.
 func (k kind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		d := k.manager

@@ -8,14 +8,16 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 )
 
-// An override that was made under a former secret is moved to its key's current hash as soon as a request or
-// an operator names the key. The fingerprints of subak top and the access log then lead to it, nodes of
-// v0.3.0 apply it, and the former secret is needed no longer.
+// An override that was created under a former hash secret is moved to its key's current hash as
+// soon as a request or an operator supplies the key. After that, the fingerprints in subak top and
+// the access log refer to the override, nodes of v0.3.0 apply it, and it does not depend on the
+// former secret.
 
-// movesMax is how many keys may wait to be moved. A key that finds no room is asked for by its next request.
+// movesMax is the capacity of the queue of moves. If the queue is full, the key's next request
+// schedules the move again.
 const movesMax = 256
 
-// move names the hashes of one key.
+// move identifies an override to move, by the key's current and former hashes.
 type move struct {
 	current uint64
 	scope   uint32
@@ -37,7 +39,7 @@ func (d *Manager) Move(e *keylimit.Entry, key keylimit.Key) {
 	}
 }
 
-// UsesSecret reports whether any override was made under a secret.
+// UsesSecret reports whether any override was created under the given hash secret.
 func (d *Manager) UsesSecret(s keylimit.Secret) bool { return d.set.HasScope(s.Scope) }
 
 func (d *Manager) moveLoop(ctx context.Context) {
@@ -55,9 +57,10 @@ func (d *Manager) moveLoop(ctx context.Context) {
 	}
 }
 
-// move removes the old records only after the peers have the copies, so that a block never lapses at any of them.
+// move copies overrides to their current hashes. It removes the old records only after the peers
+// have confirmed the copies, so that a block never lapses on any node.
 func (d *Manager) move(ctx context.Context, moves ...move) {
-	if !d.inRoster(d.deps.Name) { // the members would not take the records
+	if !d.inRoster(d.deps.Name) { // members ignore records from a node outside the roster
 		return
 	}
 	var copies []*overrides.Push

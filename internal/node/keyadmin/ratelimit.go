@@ -9,16 +9,17 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// The callers of ratelimit have overrides as other keys do, but their counts are sums in windows
-// of the wall clock. So they are shown and reset in another way.
+// The callers of a ratelimit listener have overrides like other keys, but their counts are plain
+// sums in wall-clock windows. This file shows and resets those counts.
 
 const (
 	callerUnknown = "a fingerprint leads to a count only at a node that has refused or logged the caller lately; give the key itself"
-	// ownLimit stands for the limit of a domain's own rule.
+	// ownLimit is displayed as the limit of a domain's own rule, where each request states its
+	// limit.
 	ownLimit = "the limit that its calls state"
 )
 
-// callerAmounts returns what is left of a caller's one amount, if it has one.
+// callerAmounts returns the remaining units of a ratelimit caller, which has at most one amount.
 func callerAmounts(ctx context.Context, s *subject, allowed *policy.Allowed) []api.KeyAmount {
 	amounts := []api.KeyAmount{}
 	for _, amount := range allowed.Amounts {
@@ -38,8 +39,9 @@ func callerAmounts(ctx context.Context, s *subject, allowed *policy.Allowed) []a
 	return amounts
 }
 
-// resetCaller needs no record: the count itself is lowered, and all nodes read that. The change
-// is not reported as saved: it reaches a disk with the next regular save, and only at the nodes that hold the count.
+// resetCaller resets a ratelimit caller by lowering the shared count itself, so it needs no
+// override record. The change is not reported as saved: it reaches the disk with the next periodic
+// save, and only on the nodes that hold the count.
 func (d *Manager) resetCaller(ctx context.Context, s *subject) (api.KeyChange, error) {
 	switch {
 	case !s.caller.Countable():

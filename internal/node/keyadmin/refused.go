@@ -11,30 +11,31 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// This part finds the keys that each limit has refused most at this node, in fixed memory.
+// This file tracks the most refused keys of each limit on this node, in fixed memory (a
+// heavy-hitters sketch).
 //
-// A limit has a small table. A key that finds no place wears down the weakest of the keys that it
-// competes with, and takes the place once that has no strength left. So a flood of keys that are
-// refused once each cannot push out a key that is refused often. A key is counted from when it got
-// its place, so a count is never too high.
+// Each limit has a small set-associative table. If a key's row is full, a refusal decrements the
+// lowest weight in that row, and the key replaces that entry once the weight reaches zero. So a
+// flood of keys that are each refused once cannot evict a key that is refused often. A key is
+// counted only from when it entered the table, so counts are never too high.
 //
-// A Tracker is safe for concurrent use.
+// A RefusalTracker is safe for concurrent use.
 
 const (
-	// RefusalMinutes is how far the counts go back. The present minute is one of them.
+	// RefusalMinutes is the number of minutes that the counts cover, including the current minute.
 	RefusalMinutes = 5
 
-	// A key may have any of the places in one row. A table takes 50 kB.
+	// A key hashes to one row, and may use any entry in that row. A table takes 50 kB.
 	rows, rowWidth = 64, 8
-	// MaxAddressBytes is the length of the longest address, with its prefix length.
+	// MaxAddressBytes is the length of the longest IP address in text, including a prefix length.
 	MaxAddressBytes = 43
-	// tablesMax bounds the memory, since ratelimit may have any number of limits.
+	// tablesMax bounds the memory, since a ratelimit listener may have any number of limits.
 	tablesMax = 3 * policy.MaxLimits
 )
 
 // RefusalTracker counts refusals. The zero value is ready.
 type RefusalTracker struct {
-	mu     sync.Mutex                               // for replacing tables
+	mu     sync.Mutex                               // serializes updates of tables
 	tables atomic.Pointer[map[string]*refusalTable] // by limit
 }
 
@@ -56,7 +57,7 @@ func (c *counts) sum() (sum int64) {
 
 type trackedKey struct {
 	key     uint64
-	weight  uint32 // 0 if the place is free
+	weight  uint32 // 0 if the entry is free
 	counts  counts
 	length  uint8
 	address [MaxAddressBytes]byte
@@ -69,7 +70,8 @@ type RefusedKey struct {
 	Address  string // "" if the key may be a secret
 }
 
-// Public reports whether the keys of a limit may be shown. Only an address is known to be no secret.
+// Public reports whether the keys of a limit may be displayed. Only a client address is known not
+// to be a secret.
 func Public(l *policy.Limit) bool { return len(l.Per) == 1 && l.Per[0].From == policy.Client }
 
 // Refused implements keylimit.Refusals.
@@ -135,7 +137,7 @@ func (t *RefusalTracker) add(e *keylimit.Entry) (tb *refusalTable) {
 	return tb
 }
 
-// NextMinute forgets the oldest minute, and the tables that have nothing left.
+// NextMinute drops the counts of the oldest minute, and deletes the tables that become empty.
 func (t *RefusalTracker) NextMinute() {
 	t.change(func(all map[string]*refusalTable) {
 		maps.DeleteFunc(all, func(_ string, tb *refusalTable) bool { return !tb.nextMinute() })
@@ -181,7 +183,7 @@ func (tb *refusalTable) has(key uint64) bool {
 	return slices.ContainsFunc(tb.rows[key%rows][:], func(p trackedKey) bool { return p.key == key && p.counts.sum() > 0 })
 }
 
-// Top returns all refusals of a limit, and up to n of the keys with the most.
+// Top returns the total number of refusals of a limit, and its n most refused keys.
 func (t *RefusalTracker) Top(limit string, n int) (all int64, top []RefusedKey) {
 	tb := t.find(limit)
 	if tb == nil {

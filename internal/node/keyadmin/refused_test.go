@@ -27,7 +27,7 @@ func TestKeysThatAreRefusedOftenStandOutOfAFlood(t *testing.T) {
 	const all = 1_000_000
 	for i := range all {
 		key := rng.Uint64()
-		if i > all/2 && rng.IntN(20) == 0 { // they begin late, and each is half a percent of the rest
+		if i > all/2 && rng.IntN(20) == 0 { // the frequent keys start late, and each has half a percent of the remaining refusals
 			key = list[rng.IntN(len(list))]
 			often[key]++
 		}

@@ -11,24 +11,25 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// A reset moves a key to new counts, and its end moves the key back. So it may end only while
-// both are empty: else the end would free what the key has used since, or revive what it had used
-// before. A key that never rests keeps its reset.
+// A reset switches a key to fresh count IDs, and ending the reset switches the key back. So a reset
+// may end only while both sets of counts are empty. Otherwise, ending it would discard the key's
+// usage since the reset, or revive its usage from before. A key that is never idle keeps its reset.
 
 const (
-	// Each second, so many records are looked at. All take at most five minutes.
+	// walkStep is the number of records scanned each second. A full scan takes at most five
+	// minutes.
 	walkStep = 1000
-	// minResetAge is the shortest life of a reset, whatever the key's windows. It is far above the
-	// time in which all nodes learn of it.
+	// minResetAge is the minimum lifetime of a reset, regardless of the key's windows. It is far
+	// longer than a reset takes to reach all nodes.
 	minResetAge = time.Minute
-	// secretDelay is above the round trip in which a node that joins tells its secrets.
+	// secretDelay is longer than the round trip in which a joining node sends its hash secrets.
 	secretDelay = 500 * time.Millisecond
 )
 
 func (d *Manager) endResetsLoop(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	unknownSince := map[uint32]time.Time{} // for each scope of which the node has lacked the secret
+	unknownSince := map[uint32]time.Time{} // when each scope with an unknown hash secret was first seen
 	void := voidOverrides{gaps: d.deps.Gaps, seen: map[string]bool{}}
 	for from := uint64(0); ; {
 		select {
@@ -62,7 +63,8 @@ func (d *Manager) endResetsLoop(ctx context.Context) {
 	}
 }
 
-// walk returns the records in force among the next few, and where to go on.
+// walk scans up to walkStep records, starting at the key from. It returns those in force, and the
+// key at which to continue, which is 0 at the end.
 func (d *Manager) walk(from uint64) (step []*overrides.Record, next uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -78,7 +80,8 @@ func (d *Manager) walk(from uint64) (step []*overrides.Record, next uint64) {
 	return step, 0
 }
 
-// canEndReset reports whether this node should end a reset now. e is nil if its limit is gone.
+// canEndReset reports whether this node should end a reset. e is nil if the reset's limit has been
+// removed.
 func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry, r *overrides.Record) bool {
 	age := time.Since(time.UnixMilli(r.Stamp))
 	var mayDecide bool
@@ -94,11 +97,12 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 	case e != nil && e.HasFormerScope(r.Scope):
 		return true
 	case e == nil || e.Scope() != r.Scope:
-		return age >= overrides.Retention // the limit may come back
+		return age >= overrides.Retention // the limit may be added again
 	}
 	key := keylimit.Key{ID: r.Key}
 	charges := append(e.PossibleCharges(key, 0), e.PossibleCharges(key, r.Number())...)
-	// Until the longest window is over, a disk may still bring back an old count.
+	// Until the longest window has ended, a node may still load a count from before the reset from
+	// its disk.
 	if slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
 		return false
 	}

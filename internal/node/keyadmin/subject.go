@@ -15,19 +15,20 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// inUseTimeout is how long the question whether a key is in use waits for the node that counts it.
+// inUseTimeout is how long inUse waits for the key's owner.
 const inUseTimeout = 700 * time.Millisecond
 
-// subject is one key of one limit.
+// subject is the key and the limit that an admin request refers to.
 type subject struct {
 	limits        *catalog
-	entry         *keylimit.Entry  // nil if the limit is gone
-	caller        ratelimit.Caller // has a Rule for a limit of ratelimit
+	entry         *keylimit.Entry  // nil if the limit has been removed
+	caller        ratelimit.Caller // its Rule is set only for a limit of a ratelimit listener
 	name, address string
 	key           keylimit.Key
 }
 
-// subjectOf finds the key that a request names, with its override under its current hash.
+// subjectOf resolves the key that an admin request names, and moves any override of the key to its
+// current hash.
 func (d *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
 	s, err := d.findSubject(ctx, action, r)
 	if err == nil && s.entry != nil && s.entry.FormerHashes(s.key) != nil {
@@ -36,12 +37,14 @@ func (d *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.Ke
 	return s, err
 }
 
-// lacksFormerCounts reports whether a key limit's key may have counts that its hash does not lead to.
+// lacksFormerCounts reports whether the key may have counts under former hash secrets that cannot
+// be found, because only its current hash is known.
 func (s *subject) lacksFormerCounts() bool {
 	return s.caller.Rule == nil && s.entry != nil && s.entry.HasFormerCounts() && s.entry.FormerHashes(s.key) == nil
 }
 
-// findSubject reads the key of a request. An override outlives its limit, so its fingerprint may be used then.
+// findSubject parses the key or fingerprint of an admin request. An override outlives its limit, so
+// a fingerprint is accepted even if the limit has been removed.
 func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
 	settled := d.deps.Settled()
 	s = subject{limits: d.catalog(), name: r.Name}
@@ -67,7 +70,7 @@ func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.
 	if why := d.deps.Tenants().TeamKey(text); why != "" {
 		return d.teamKey(ctx, action, s, text, why)
 	}
-	// A key may look like a hash. It is taken for one only if nothing speaks for the key itself.
+	// A plaintext key may look like a hash. Treat the text as a hash only if no such key is known.
 	asKey, err := d.withKey(ctx, action, s, text)
 	switch {
 	case !isFingerprint && !isID, err == nil && d.isKnown(ctx, &asKey):
@@ -81,8 +84,9 @@ func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.
 	return asKey, nil
 }
 
-// teamKey refuses the secret key of a team, unless requests without auth have it as their key too,
-// or an override of it is to be removed.
+// teamKey handles text that is a team's secret API key. It returns an error, unless requests
+// without team authentication also use that text as their key, or the action removes an existing
+// override for it.
 func (d *Manager) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
 	if spelt, err := s.entry.Canonical(text); err == nil && s.caller.Rule == nil {
 		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
@@ -105,7 +109,8 @@ func (d *Manager) withHash(s subject, hash uint64) subject {
 	return s
 }
 
-// withID is withHash for a key_id. That has no check digits, so it does not show its limit.
+// withID is like withHash, for a key_id from the access log. A key_id has no checksum, so only
+// recent refusals can reveal that it belongs to another limit.
 func (d *Manager) withID(s subject, id uint64) (subject, error) {
 	if other := d.LimitOf(id); other != "" && other != s.name {
 		return s, refuse(web.ErrInvalid, "that is a key_id of %s; fix: give that name, as key_limit in the access log has it", other)
@@ -113,8 +118,8 @@ func (d *Manager) withID(s subject, id uint64) (subject, error) {
 	return d.withHash(s, id), nil
 }
 
-// withKey takes a text for the key itself. One that looks like a mistake is refused, unless requests
-// have had it, or an override of it is to be shown or removed.
+// withKey treats text as a plaintext key. It rejects a key that looks like a mistake, unless
+// requests have used it, or the action shows or removes an existing override for it.
 func (d *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, text string) (_ subject, err error) {
 	var mistake string
 	if rule := s.caller.Rule; rule != nil {
@@ -145,7 +150,8 @@ func (d *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, 
 	return s, refuse(web.ErrInvalid, "no request has that key: %s (to insist on it as written, give %s)", mistake, api.Fingerprint(s.name, s.key.ID))
 }
 
-// isKnown reports whether requests, the file or an override have a key.
+// isKnown reports whether the key has an override, is listed in the configuration, or is used by
+// requests.
 func (d *Manager) isKnown(ctx context.Context, s *subject) bool {
 	return d.hasAnyOverride(s) || s.entry.Source(s.key, "") == keylimit.FromKeys || d.inUse(ctx, s)
 }

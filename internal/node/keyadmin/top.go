@@ -19,46 +19,51 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// Nodes tell each other their most refused keys only while somebody looks.
+// This file collects the most refused keys from all nodes. Nodes exchange them only on demand.
 
-// topMethod has an empty request. Its response is the parts of the answer, each encoded as a msgpack bin.
+// topMethod is the RPC that returns a node's most refused keys. The request is empty. The response
+// is a sequence of parts, each encoded as a msgpack bin.
 const topMethod = "keys.top"
 
-// v0.3.0 sends each part in a datagram. These are the first bytes, above those of package overrides.
-// msgpack follows.
+// v0.3.0 uses datagrams instead of the RPC, one for each part. These constants are their first
+// bytes, which are above the packet kinds of package overrides. msgpack follows.
 const (
-	kindTopRequest  = 64 // a number
-	kindTopResponse = 65 // a part, and then its keys
+	kindTopRequest  = 64 // followed by a request number
+	kindTopResponse = 65 // followed by a part and its keys
 )
 
 const (
-	// keysInPart fit a packet, with the longest addresses.
+	// keysInPart is the number of keys that fit in a packet, even with the longest addresses.
 	keysInPart = 15
 	maxParts   = policy.MaxLimits * (api.RefusedKeysMax/keysInPart + 1)
-	// topTimeout is how long the answers are waited for.
+	// topTimeout is how long a query waits for the peers' responses.
 	topTimeout = 1500 * time.Millisecond
-	// A silent peer of v0.3.0 is asked topAttempts times, topRetryInterval apart. That is above most round trips.
+	// A request to a peer of v0.3.0 is sent up to topAttempts times, topRetryInterval apart. That
+	// interval exceeds most round trips.
 	topAttempts      = 2
 	topRetryInterval = 400 * time.Millisecond
-	// topCacheTTL is how long the answers are used again, however many people look.
+	// topCacheTTL is how long the responses are cached, which bounds the traffic regardless of the
+	// number of viewers.
 	topCacheTTL = time.Second
 )
 
-// part is one packet of a node's answer.
+// part is one packet of a node's response. It lists refused keys of one limit.
 type part struct {
 	_msgpack     struct{} `msgpack:",as_array"` //nolint:unused // msgpack reads the tag
 	Number       uint64
 	Index, Parts uint16
-	Scope        uint32 // of the limit
-	Refusals     int64  // of all its keys; in its first part only
+	Scope        uint32 // identifies the limit
+	Refusals     int64  // the total over all keys; set only in the limit's first part
 	keys         []RefusedKey
 }
 
-// coversRateLimit is a part that says that its sender applies overrides to the limits of ratelimit.
-// Version 0.3.0 confirms such an override and ignores it. It also ignores this part, whose scope no limit has.
+// coversRateLimit returns a marker part, which announces that the sender applies overrides to
+// ratelimit rules. Version 0.3.0 confirms such an override but ignores it. That version also
+// ignores this part, since no limit has its scope.
 func coversRateLimit() part { return part{Refusals: 1} }
 
-// withoutRateLimit returns the nodes whose answers lack that part, sorted.
+// withoutRateLimit returns the sorted names of the nodes whose responses lack the coversRateLimit
+// marker.
 func withoutRateLimit(responses map[string][]part) (nodes []string) {
 	for node, parts := range responses {
 		if !slices.ContainsFunc(parts, func(p part) bool { return p.Scope == 0 && p.Refusals == coversRateLimit().Refusals }) {
@@ -69,19 +74,19 @@ func withoutRateLimit(responses map[string][]part) (nodes []string) {
 	return nodes
 }
 
-// topQuery gathers the answers of the peers.
+// topQuery collects and caches the peers' most refused keys.
 type topQuery struct {
 	call      peer.Fallback
-	running   chan struct{} // full while a caller asks; guards the two below
+	running   chan struct{} // a semaphore, held during a query; guards the two fields below
 	at        time.Time
 	responses map[string][]part // by node
 }
 
-// initTopQuery lets the desk ask and answer.
+// initTopQuery registers the RPC handler, and sets up the datagram fallback for v0.3.0.
 func (d *Manager) initTopQuery() {
 	d.topQuery.running = make(chan struct{}, 1)
 	d.topQuery.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
-		request, _ := msgpack.Marshal(number) // a number always fits
+		request, _ := msgpack.Marshal(number) // encoding a number cannot fail
 		d.deps.Send(to, append([]byte{kindTopRequest}, request...))
 	}}
 	d.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) (response []byte, _ error) {
@@ -92,7 +97,7 @@ func (d *Manager) initTopQuery() {
 	})
 }
 
-// parts returns this node's answer. It has a part even if nothing was refused.
+// parts returns this node's response. It has at least one part, even if nothing was refused.
 func (d *Manager) parts(limits *catalog) (parts []part) {
 	parts = append(parts, coversRateLimit())
 	for _, name := range d.Limits() {
@@ -108,14 +113,14 @@ func (d *Manager) parts(limits *catalog) (parts []part) {
 	return parts[:min(len(parts), maxParts)]
 }
 
-// encodedParts returns this node's answer to the request with a number.
+// encodedParts encodes this node's response to the request with the given number.
 func (d *Manager) encodedParts(number uint64) (encoded [][]byte) {
 	parts := d.parts(d.catalog())
 	for i, p := range parts {
 		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
 		var out bytes.Buffer
 		enc := msgpack.NewEncoder(&out)
-		_ = enc.Encode(&p) // a bytes.Buffer takes everything
+		_ = enc.Encode(&p) // writes to a bytes.Buffer cannot fail
 		for _, k := range p.keys {
 			_ = enc.EncodeMulti(k.Hash, k.Refusals, k.Address)
 		}
@@ -125,7 +130,7 @@ func (d *Manager) encodedParts(number uint64) (encoded [][]byte) {
 }
 
 func asBin(encoded []byte) []byte {
-	bin, _ := msgpack.Marshal(encoded) // bytes always fit
+	bin, _ := msgpack.Marshal(encoded) // encoding bytes cannot fail
 	return bin
 }
 
@@ -150,7 +155,7 @@ func decodeResponse(response []byte) (parts []part) {
 			return nil
 		}
 		encoded := make([]byte, size)
-		_ = dec.ReadFull(encoded) // that many bytes are there
+		_ = dec.ReadFull(encoded) // the size was checked above
 		p, ok := decodePart(encoded)
 		if !ok {
 			return nil
@@ -160,7 +165,7 @@ func decodeResponse(response []byte) (parts []part) {
 	return parts
 }
 
-// receiveTop takes a datagram of v0.3.0.
+// receiveTop handles a request or response datagram in the format of v0.3.0.
 func (d *Manager) receiveTop(from string, packet []byte) {
 	switch kind, body := packet[0], packet[1:]; kind {
 	case kindTopRequest:
@@ -178,7 +183,7 @@ func (d *Manager) receiveTop(from string, packet []byte) {
 	}
 }
 
-// queryPeers returns the answers of the live nodes.
+// queryPeers returns the responses of the live peers, from the cache if it is fresh.
 func (d *Manager) queryPeers(ctx context.Context) map[string][]part {
 	c := &d.topQuery
 	c.running <- struct{}{}
@@ -186,7 +191,7 @@ func (d *Manager) queryPeers(ctx context.Context) map[string][]part {
 	if time.Since(c.at) < topCacheTTL {
 		return c.responses
 	}
-	ctx = context.WithoutCancel(ctx) // others will use the result, so it must not end with this caller
+	ctx = context.WithoutCancel(ctx) // the result is shared, so one caller's cancellation must not truncate it
 	peers := d.deps.Peers()
 	responses := make([][]part, len(peers))
 	var calls sync.WaitGroup
@@ -235,8 +240,8 @@ func (d *Manager) MostRefused(ctx context.Context, name string, top int) (api.Re
 	return out, nil
 }
 
-// rulesToList returns the limits of ratelimit that have refusals, or the first few if none has. A name
-// selects one limit, or those of a domain.
+// rulesToList returns the ratelimit rules that have refusals, or the first few rules if none has
+// any. A non-empty name selects one rule, or all rules of a domain.
 func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit.Rule) {
 	refusing := map[uint32]bool{}
 	for _, p := range parts {
@@ -248,7 +253,7 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 			continue
 		}
 		if scope := limits.sums.Scope(path); refusing[scope] {
-			rules, refusing[scope] = append(rules, rule()), false // two listeners may have the same files
+			rules, refusing[scope] = append(rules, rule()), false // list a rule once, even if two listeners load the same files
 		} else if len(idle) < listedMax && !rule().IsDomain() {
 			idle = append(idle, rule())
 		}
@@ -259,7 +264,7 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 	return rules
 }
 
-// sumUp adds the parts of all nodes that are about one limit.
+// sumUp aggregates the parts from all nodes for one limit.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.Default.Format(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
 	sums, nodes, scope := map[uint64]RefusedKey{}, map[uint64]int{}, e.Scope()

@@ -15,10 +15,12 @@ const voidGapPrefix = durable.Overrides + "-void-"
 // IsVoidGap reports whether a gap stands for overrides that exist but have no effect.
 func IsVoidGap(id string) bool { return strings.HasPrefix(id, voidGapPrefix) }
 
-// voidOverrides keeps a gap open for each limit and cause while some overrides have no effect.
+// voidOverrides reports overrides that have no effect, as one open gap (a loss alarm) for each
+// limit and cause.
 type voidOverrides struct {
 	gaps durable.Gaps
-	// seen has the gaps whose overrides this node has found, and whether it has in the present walk.
+	// seen has the IDs of the gaps that this node has found. The value is true if it found the gap
+	// again in the current scan.
 	seen map[string]bool
 }
 
@@ -29,14 +31,14 @@ func (v *voidOverrides) found(limit, why string) {
 		return
 	}
 	v.seen[id] = true
-	// A second report would open a gap again that an operator has accepted.
+	// Reporting the gap again would reopen it after an operator has accepted it.
 	if !slices.ContainsFunc(v.gaps.List(durable.Overrides), func(g durable.Gap) bool { return g.ID == id }) {
 		v.gaps.Report(durable.Gap{ID: id, Kind: durable.Overrides, Cause: cause, Expires: durable.Forever})
 	}
 }
 
-// endWalk closes the gaps whose overrides work again or are gone. It leaves those alone that only other
-// nodes have found, because a canary has other limits than this node.
+// endWalk closes the gaps whose overrides are effective again or have been removed. It ignores gaps
+// that only other nodes have found, because a canary may have different limits than this node.
 func (v *voidOverrides) endWalk() {
 	for id, again := range v.seen {
 		if v.seen[id] = false; !again {

@@ -16,10 +16,11 @@ import (
 
 var errNoCounter = errors.New("this node has no key limits, so it cannot take counts of keys; fix: apply the configuration with the key limits first")
 
-// countsKind is the counts of keys as durable state. A chunk has the format of their file.
+// countsKind implements durable.Kind for the key counts. A chunk has the same format as the counts
+// file.
 type countsKind struct{ keys *Keys }
 
-// CountsKind returns the counts for the driver.
+// CountsKind returns the key counts as a kind of persisted state, for the durable.Driver.
 func (k *Keys) CountsKind() durable.Kind { return countsKind{k} }
 
 func (countsKind) Describe() durable.Description {
@@ -31,7 +32,8 @@ func (c countsKind) Load() (durable.Loaded, error) {
 	return durable.Loaded{Found: found, Damage: damage}, nil
 }
 
-// Save only logs a failure of the last save, since the peers have the counts.
+// Save writes the counts to disk. A failure of the final save is only logged, since the peers have
+// the counts too.
 func (c countsKind) Save(final bool) error {
 	k := c.keys
 	if r := k.running.Load(); r != nil {
@@ -91,7 +93,7 @@ func (c countsKind) HandOver(ctx context.Context) error {
 	return err
 }
 
-// Export holds the counter's lock for one slot at a time.
+// Export streams the counts in chunks. It holds the counter's lock for only one slot at a time.
 func (c countsKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[]byte, error] {
 	export := (*replication.Core).Export
 	if scope.Owned {
@@ -127,7 +129,7 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 	if r == nil {
 		return errNoCounter
 	}
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // it was read above
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // the chunk was validated above
 		r.counter.With(func(core *replication.Core, now int64) {
 			evicted := core.Stats().Evicted
 			for _, s := range saved {
@@ -146,13 +148,13 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 
 // Items implements [durable.Countable].
 func (countsKind) Items(chunk []byte) (n int) {
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { n += len(saved) }) // Export has written it
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { n += len(saved) }) // the chunk comes from Export, so it is valid
 	return n
 }
 
-// Digest implements [durable.Digester]. It leaves out the time that a count has left.
+// Digest implements [durable.Digester]. It ignores the remaining lifetimes of the counts.
 func (countsKind) Digest(chunk []byte) (sum uint64) {
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // Export has written it
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // the chunk comes from Export, so it is valid
 		for _, s := range saved {
 			sum += ((s.ID ^ uint64(s.Tag)<<32) | 1) * (2*uint64(s.Used) + 1) // IDs are hashes already
 		}

@@ -21,27 +21,28 @@ import (
 )
 
 const (
-	// saveEvery is what a crash of all nodes at once loses.
+	// saveEvery is the interval between saves. It bounds the counts that are lost if all nodes
+	// crash at once.
 	saveEvery = 10 * time.Second
 
 	countsFile = "counts"
 )
 
-// disk is the file of counts, in the directory keys inside cluster.data_dir, which is made when it is first needed. The
-// other nodes have what it holds, so no failure here stops the node.
+// disk manages the counts file in the directory "keys" under cluster.data_dir, which is created on
+// first use. The counts are also replicated to other nodes, so a disk failure never stops the node.
 type disk struct {
 	deps    Deps
-	failure atomic.Pointer[error] // of the last save
-	stored  atomic.Bool           // the file of counts exists
+	failure atomic.Pointer[error] // the error of the last save
+	stored  atomic.Bool           // the counts file exists
 
-	mu        sync.Mutex // guards the rest
-	hasCounts bool       // the file may have some
+	mu        sync.Mutex // guards the fields below
+	hasCounts bool       // the file may contain counts
 }
 
 func (d *disk) path(name string) string { return filepath.Join(d.deps.DataDir, "keys", name) }
 
-// checkCounts reads the file of counts without keeping them. The counter loads them when it starts,
-// which may be much later.
+// checkCounts validates the counts file without loading it. The counter loads the file when it
+// starts, which may be much later.
 func (d *disk) checkCounts() (found bool, damage error) {
 	if d.deps.DataDir == "" {
 		return false, nil
@@ -67,7 +68,7 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 	defer d.mu.Unlock()
 	entries, _ := os.ReadDir(d.path(""))
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), countsFile+".") { // a crash interrupted a save
+		if strings.HasPrefix(e.Name(), countsFile+".") { // a temporary file of a save that a crash interrupted
 			_ = os.Remove(d.path(e.Name()))
 		}
 	}
@@ -85,7 +86,8 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 	})
 }
 
-// saveCounts holds the counter's lock for one slot at a time. Short windows alone cost no write.
+// saveCounts writes the counts of long periods to the file, holding the counter's lock for one slot
+// at a time. It writes nothing if there are only short windows and the file has no counts.
 func (d *disk) saveCounts(counter *keylimit.Counter) {
 	if d.deps.DataDir == "" {
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// alone returns a function that starts the only node, always on the same disk.
+// alone returns a function that starts a single-node cluster, always with the same data directory.
 func (w *world) alone() (start func() *node, dir string) {
 	w.members = []string{"a"}
 	data := w.t.TempDir()
@@ -59,7 +59,7 @@ func TestDamagedFilesCostOnlyWhatIsDamaged(t *testing.T) {
 	for _, c := range []struct {
 		name, file      string
 		damage          func([]byte) []byte
-		atLeast, atMost int // keys that are still spent
+		atLeast, atMost int // bounds on the number of keys that are still exhausted
 	}{
 		{"one bit", countsFile, func(b []byte) []byte { b[len(firstLine)+20] ^= 1; return b }, keys - 3, keys - 1},
 		{"cut in half", countsFile, func(b []byte) []byte { return b[:len(b)/2] }, keys / 3, 2 * keys / 3},
@@ -96,7 +96,7 @@ func TestDamagedFilesCostOnlyWhatIsDamaged(t *testing.T) {
 func TestADiskThatFailsRaisesAnAlarmAndStopsNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		start, dir := w.alone()
-		if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file is in the directory's way
+		if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file at this path prevents the creation of the directory
 			t.Fatal(err)
 		}
 		a := start()
@@ -112,7 +112,7 @@ func TestADiskThatFailsRaisesAnAlarmAndStopsNothing(t *testing.T) {
 	})
 }
 
-// The bytes are those of the first version, which every later one must read.
+// The test data is in the first file format, which every later release must be able to read.
 func TestTheFirstFormatIsRead(t *testing.T) {
 	want := []replication.Saved{{Strict: true, Copy: count.Copy{ID: 7, Tag: 2, Used: 5, Left: time.Minute, Level: 3, Lasting: true}}}
 	for wall, left := range map[int64]time.Duration{1000: time.Minute, 31_000: 30 * time.Second, 0: time.Minute} {

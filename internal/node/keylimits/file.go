@@ -13,25 +13,26 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// The file of counts is its first line, a block for each slot that has counts, and an empty block.
-// Numbers are little-endian.
+// The counts file consists of a version line, one block for each slot that has counts, and a final
+// empty block. Numbers are little-endian, and the sizes below are in bytes.
 //
 //	block: length(4) CRC-32(4) of the rest; wall clock in ms(8); counts
 //	count: ID(8) tag(4) used(8) ms left(8) level(1) strict(1)
 //
-// Damage to a block's counts costs only that block.
+// Corruption within a block's counts loses only that block.
 const (
 	firstLine  = "subak key counts 1\n"
 	blockHead  = 4 + 4
 	clockBytes = 8
 	countBytes = 8 + 4 + 8 + 8 + 1 + 1
-	// maxRemainingMillis is beyond the end of any debt.
+	// maxRemainingMillis bounds the remaining lifetime of a saved count. It exceeds the lifetime of
+	// any debt.
 	maxRemainingMillis = uint64(32 * count.MaxPeriod / time.Millisecond)
 )
 
 var errDamaged = errors.New("it is damaged")
 
-// appendBlock appends counts whose times are from wall.
+// appendBlock appends a block of counts whose remaining lifetimes are relative to wall.
 func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	le, start := binary.LittleEndian, len(b)
 	b = le.AppendUint64(append(b, make([]byte, blockHead)...), uint64(wall.UnixMilli()))
@@ -48,7 +49,8 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	return b
 }
 
-// readCounts calls take with the counts of each whole block, less the time since it was saved.
+// readCounts calls take with the counts of each intact block. It reduces their remaining lifetimes
+// by the time since the block was saved.
 func readCounts(file io.Reader, wall func() time.Time, take func([]replication.Saved)) (err error) {
 	le, in := binary.LittleEndian, bufio.NewReader(file)
 	if line, _ := in.Peek(len(firstLine)); string(line) != firstLine {
@@ -64,7 +66,7 @@ func readCounts(file io.Reader, wall func() time.Time, take func([]replication.S
 		if length%countBytes != clockBytes {
 			return errDamaged
 		}
-		body, _ := io.ReadAll(io.LimitReader(in, length)) // it grows with the file, not with a false length
+		body, _ := io.ReadAll(io.LimitReader(in, length)) // allocates as it reads, so a corrupt length cannot exhaust memory
 		switch {
 		case int64(len(body)) != length || crc32.ChecksumIEEE(body) != le.Uint32(head[4:]):
 			err = errDamaged
@@ -79,7 +81,7 @@ func readCounts(file io.Reader, wall func() time.Time, take func([]replication.S
 
 func appendCounts(to []replication.Saved, body []byte, wall time.Time) []replication.Saved {
 	le := binary.LittleEndian
-	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back lengthens nothing
+	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back must not extend the counts
 	for b := body[clockBytes:]; len(b) > 0; b = b[countBytes:] {
 		if left := min(le.Uint64(b[20:]), maxRemainingMillis); left > passed {
 			to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{

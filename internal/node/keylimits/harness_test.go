@@ -19,7 +19,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// world is nodes in virtual time, on a network that takes a millisecond.
+// world simulates nodes in virtual time, on a network with a delay of one millisecond.
 type world struct {
 	t       *testing.T
 	began   time.Time
@@ -65,7 +65,7 @@ func inWorld(t *testing.T, scenario func(*world)) {
 			for _, n := range w.all() {
 				n.Close()
 			}
-			time.Sleep(time.Second) // for the packets on their way
+			time.Sleep(time.Second) // lets the packets in flight arrive
 		}()
 		scenario(w)
 	})
@@ -84,7 +84,7 @@ func (w *world) setting() Setting {
 	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{Lots: w.shards, Wait: 10 * time.Millisecond}}
 }
 
-// add makes a node that follows nothing yet.
+// add creates a node that has no setting yet.
 func (w *world) add(deps Deps) *node {
 	deps.Cluster, deps.Log, deps.Now = "c", slog.New(slog.NewTextHandler(&w.log, nil)), func() int64 { return int64(time.Since(w.began)) }
 	deps.Mux = &peer.Mux{}
@@ -135,7 +135,7 @@ func (w *world) awaitReady(nodes ...*node) {
 	}
 }
 
-// Apply starts the driver, which must not run before Attach.
+// Apply also starts the durable.Driver, which must not run before Attach.
 func (n *node) Apply(s Setting) {
 	n.begin()
 	n.Keys.Apply(s)
@@ -171,7 +171,7 @@ func (n *node) currentSecret() secret {
 func (n *node) Close()          { n.end() }
 func (n *node) Unready() string { return n.driver.Unready() }
 
-// send returns how many of a key's requests are admitted.
+// send makes the given number of requests with a key, and returns how many were admitted.
 func (n *node) send(key string, requests int) (admitted int) {
 	for range requests {
 		l := n.Service().Limits()
@@ -191,7 +191,8 @@ func (n *node) expect(what, key string, want int) {
 	}
 }
 
-// alarmsAfter watches the node for a while, as its loop does, and returns the last alarms.
+// alarmsAfter polls the node's status every second for the duration d, as the event loop does, and
+// returns the final alarms.
 func (n *node) alarmsAfter(d time.Duration) (kinds []api.AlarmKind) {
 	for range d / time.Second {
 		n.Status()

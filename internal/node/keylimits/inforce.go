@@ -13,28 +13,30 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// inForceFile exists only while a change of the key limits is not in force yet. A node stores only the
-// epoch that it has adopted, so a restart would otherwise apply the raised limits.
+// inForceFile stores the old key limits while a change to them is pending. A node persists only the
+// config epoch that it has adopted, so without this file a restart would apply raised limits too
+// early.
 const inForceFile = "key-limits-in-force.json"
 
-// Policy is what an epoch says about key limits.
+// Policy is the part of a config epoch that defines key limits.
 type Policy struct {
 	Limits   []policy.Limit `json:"key_limits"`
 	Calendar calendar.Spec  `json:"calendar"`
 }
 
-// InForce remembers the key limits that are in force on all nodes. It is not safe for concurrent use.
+// InForce tracks the key limits that are active on all nodes, across restarts. It is not safe for
+// concurrent use.
 type InForce struct {
 	deps   Deps
-	policy *Policy // nil if it is not known
+	policy *Policy // nil if unknown
 	loaded bool
-	saved  *Policy // what the file has, or nil without one
+	saved  *Policy // the file's content, or nil if there is no file
 }
 
-// NewInForce returns one that reads its file at the first use.
+// NewInForce returns an InForce that loads its file on first use.
 func NewInForce(deps Deps) *InForce { return &InForce{deps: deps} }
 
-// Active returns the setting for an epoch that is in force.
+// Active returns the Setting for a config epoch that is active on all nodes.
 func (f *InForce) Active(p Policy) Setting {
 	f.load()
 	f.policy = &p
@@ -42,9 +44,9 @@ func (f *InForce) Active(p Policy) Setting {
 	return Setting{Limits: p.Limits, Calendar: p.Calendar}
 }
 
-// Pending returns the setting for an epoch that this node has adopted, but that may still be abandoned.
-// parent is nil if the node does not have the epoch before it. The calendar waits too, because another
-// one could end a month early.
+// Pending returns the Setting for a config epoch that this node has adopted, but that may still be
+// rolled back. parent is the policy of the previous epoch, or nil if the node does not have it. A
+// calendar change is deferred too, because it could end a month early.
 func (f *InForce) Pending(adopted Policy, parent *Policy) Setting {
 	if f.load(); parent != nil {
 		f.policy = parent
@@ -97,7 +99,7 @@ func (f *InForce) save(p *Policy) {
 	if p == nil {
 		err = os.Remove(f.path())
 	} else {
-		data, _ := json.Marshal(p) // it has been in an epoch
+		data, _ := json.Marshal(p) // cannot fail: the same value was encoded in a config epoch
 		err = atomicfile.Replace(atomicfile.File{Path: f.path(), Data: data})
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

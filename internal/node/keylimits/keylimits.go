@@ -1,10 +1,17 @@
-// Package keylimits runs the counter of key limits inside a node: its packets, the secrets of its
-// hash (secret*.go), its counts as durable state (counts.go, disk.go) and its status (status.go).
+// Package keylimits runs the key limit counter of internal/keylimit inside a node.
 //
-// It starts nothing until the node has key limits, or a member has them. So a canary that tries the
-// first ones finds homes for its keys, and one that tries to do without them remains a home.
+//   - keylimits.go, run.go: starting, reconfiguring and stopping the counter, and its packets
+//   - inforce.go: which limits apply while a configuration change is pending
+//   - secret*.go: agreeing on the secrets of the key hash, and saving them
+//   - counts.go, disk.go, file.go: the counts on disk and in snapshots
+//   - voter.go, marker.go: this node's vote on strict counts after a restart
+//   - status.go: status, alarms and metrics
 //
-// Neither requests nor packets pass the node's loop. Everything is safe for concurrent use.
+// The counter starts only once this node or another member has key limits. So a canary that is the
+// first to get limits finds owners for its keys, and a canary that is the first to drop them
+// remains an owner. Package keyadmin adds the overrides.
+//
+// Requests and packets bypass the node's event loop. Everything is safe for concurrent use.
 package keylimits
 
 import (
@@ -24,11 +31,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Deps is what key limits need of their node.
+// Deps holds the dependencies that the node provides.
 type Deps struct {
 	Cluster, Name string
-	DataDir       string // "" without a disk
-	GossipKey     []byte // the first one at the start, or nil
+	DataDir       string // "" if the node has no disk
+	GossipKey     []byte // the first gossip key at startup, or nil
 	Log           *slog.Logger
 	Now           func() int64 // lease clock
 	Mux           *peer.Mux
@@ -36,73 +43,79 @@ type Deps struct {
 	Recovery      Recovery
 }
 
-// Setting is what the node has in force.
+// Setting is the node's current configuration and membership, as far as key limits depend on them.
 type Setting struct {
 	Limits []policy.Limit
-	// Outgoing has the versions in force of the limits whose change is pending. See [InForce].
+	// Outgoing has the old versions of the limits whose change is pending. See [InForce].
 	Outgoing []policy.Limit
 	Calendar calendar.Spec
-	// Sums says that a door of this node brings its own limits.
+	// Sums is set if a frontend of this node applies its own limits with keylimit.Sums.
 	Sums bool
-	// Members is nil while the node does not know its cluster. Whatever a limit applies to is then
-	// refused.
+	// Members is the membership roster, or nil while the node has not joined a cluster. Every
+	// request that a key limit applies to is then refused.
 	Members []string
-	// Lineage is that of the members. Regroups is how often this node has founded one without a majority.
+	// Lineage identifies the cluster that Members belongs to. Regroups is the number of times that
+	// this node has founded a new lineage without a majority.
 	Lineage  uint64
 	Regroups int
-	// Bootstrapped says that the operator has declared the cluster new at this node's start.
+	// Bootstrapped is set if the operator started this node with the confirmation that the cluster
+	// is new.
 	Bootstrapped bool
 	replication.Tuning
 }
 
 func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
 
-// Admin keeps what support staff have set for single keys.
+// Admin manages the overrides that operators set for individual keys. keyadmin.Manager implements
+// it.
 type Admin interface {
 	keylimit.SumsAdmin
 	keylimit.OverrideHistory
-	// UsesSecret reports whether any override was made under a secret. It must not call the Keys.
+	// UsesSecret reports whether any override was created under the given hash secret. It must not
+	// call Keys.
 	UsesSecret(keylimit.Secret) bool
-	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
+	// Receive handles a packet on the Overrides channel. It must return quickly, and must not
+	// retain the bytes.
 	Receive(from string, packet []byte)
-	// Run is called whenever the counter starts, and ctx ends when that stops.
+	// Run is called whenever the counter starts. ctx is cancelled when the counter stops.
 	Run(ctx context.Context)
-	// Ready reports whether a node that starts has the overrides.
+	// Ready reports whether a starting node has fetched the overrides from its peers.
 	Ready() bool
 	// DiskProblem says why the overrides are not being saved, or is empty. It must not call the Keys.
 	DiskProblem() string
-	// EachOverride calls visit with the amounts of each key that has its own under a limit.
+	// EachOverride calls visit with the amounts of each override of the named limit.
 	EachOverride(limit string, visit func(policy.Allowed))
 }
 
-// Keys is the key limits of one node.
+// Keys runs the key limits of one node.
 type Keys struct {
-	// InForce makes the limits of a Setting from the epochs. Only the node's loop uses it.
+	// InForce derives the limits of a Setting from config epochs. Only the node's event loop may
+	// use it.
 	InForce *InForce
 
 	deps     Deps
 	service  keylimit.Service
 	registry keylimit.Registry
 	admin    Admin               // may be nil
-	running  atomic.Pointer[run] // nil while nothing runs; written under mu
+	running  atomic.Pointer[run] // nil while the counter is stopped; written under mu
 	wg       sync.WaitGroup
 	disk     disk
 
 	secretFile secretFile
 
-	mu         sync.Mutex // guards the rest
+	mu         sync.Mutex // guards the fields below
 	setting    Setting
 	secrets    secretSet
-	published  []secretUse // of the secrets, as in force; it is replaced as a whole
-	neededAt   int64       // when this node or a member was last known to have limits
-	served     bool        // the node has been ready, and stays so
+	published  []secretUse // the snapshot of secrets that requests use; copy-on-write
+	neededAt   int64       // when this node or another member was last known to have key limits
+	served     bool        // set once the node has been ready, and never cleared
 	leaving    bool
 	closed     bool
 	suspended  bool // see Suspend
 	alarmState alarmState
 }
 
-// New returns key limits that do nothing until Follow.
+// New returns a Keys that is inactive until Apply is called.
 func New(deps Deps) *Keys {
 	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}, secretFile: secretFile{deps: deps}}
 	deps.Mux.Handle(peer.Counts, k.receiveCounts)
@@ -111,10 +124,10 @@ func New(deps Deps) *Keys {
 	return k
 }
 
-// Attach adds the overrides. Call it before Follow, and before packets arrive.
+// Attach sets the manager of overrides. Call it before Apply, and before any packet arrives.
 func (k *Keys) Attach(s Admin) { k.admin = s }
 
-// Service returns what the doors ask.
+// Service returns the handle through which frontends get the current limits.
 func (k *Keys) Service() *keylimit.Service { return &k.service }
 
 // InUse reports whether the counter runs.
@@ -127,15 +140,17 @@ func (k *Keys) Members() []string {
 	return k.setting.Members
 }
 
-// Secret returns the current secret of the hash, and whether the members have had their say on it. Even
-// then it may change if the node meets another one, as when two clusters merge.
+// Secret returns the current secret of the key hash, and whether it is settled, as opposed to being
+// this node's unconfirmed proposal. Even a settled secret may be replaced, for example when two
+// clusters merge.
 func (k *Keys) Secret() (s keylimit.Secret, settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.secrets.current().Value, k.secrets.current().settled()
 }
 
-// Apply puts a setting in force. The first one with limits reads the saved counts.
+// Apply activates a setting. The first setting with limits starts the counter and loads the saved
+// counts.
 func (k *Keys) Apply(s Setting) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -143,13 +158,13 @@ func (k *Keys) Apply(s Setting) {
 	if k.setting = s; before.needsCounter() {
 		k.neededAt = k.deps.Now()
 	}
-	// Limits that come to a running cluster must not make all its nodes unready at once.
+	// Adding the first limits to a running cluster must not make all its nodes unready at once.
 	k.served = k.served || !s.needsCounter() && slices.Contains(s.Members, k.deps.Name)
 	switch r := k.running.Load(); {
 	case s.Members == nil:
 	case r != nil:
 		if !slices.Equal(s.Members, before.Members) {
-			r.scheduleBroadcast() // counts that are handed to a new member are of no use without the secret
+			r.scheduleBroadcast() // a new member needs the hash secret in order to use the counts that it receives
 		}
 		r.counter.With(func(core *replication.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
 	case s.needsCounter():
@@ -161,8 +176,8 @@ func (k *Keys) Apply(s Setting) {
 	}
 }
 
-// CanCount reports whether the node knows its cluster, and can count for the limits that it has.
-// One that starts also needs the overrides, or a blocked key would pass.
+// CanCount reports whether the node has joined a cluster and can enforce its key limits. A starting
+// node must also have fetched the overrides, or it would admit blocked keys.
 func (k *Keys) CanCount() bool {
 	k.mu.Lock()
 	counts, starts := k.canCountLocked(), !k.served && len(k.setting.Limits) > 0
@@ -170,7 +185,8 @@ func (k *Keys) CanCount() bool {
 	return counts && (!starts || k.admin == nil || k.admin.Ready())
 }
 
-// Suspend makes the limits act as at a node that has not joined, while their state is being restored.
+// Suspend makes the key limits refuse requests, as on a node that has not joined a cluster, while
+// their state is being restored.
 func (k *Keys) Suspend(on bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -178,13 +194,14 @@ func (k *Keys) Suspend(on bool) {
 	k.publishLocked()
 }
 
-// canCountLocked trusts a proposal only at a node that has served without limits. The cluster then
-// has no counts yet. At one that starts, a spent key would pass as a new one.
+// canCountLocked reports whether the node may count keys. An unsettled hash secret is good enough
+// only if the node has already served without key limits, because the cluster then has no counts
+// yet. On a starting node, the wrong secret would make an exhausted key look new.
 func (k *Keys) canCountLocked() bool {
 	return !k.suspended && k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
 }
 
-// publishLocked gives the doors the limits.
+// publishLocked makes the current limits and sums visible to the frontends.
 func (k *Keys) publishLocked() {
 	var sums *keylimit.Sums
 	current, former := k.secrets.current().Value, k.formerLocked()
@@ -200,7 +217,7 @@ func (k *Keys) publishLocked() {
 	case len(k.setting.Limits) == 0:
 		k.service.Set(nil)
 		return
-	case r == nil || !k.canCountLocked(): // a counter without members refuses
+	case r == nil || !k.canCountLocked(): // a counter without members refuses every request
 		s.Counter = keylimit.NewCounter(keylimit.Config{Name: k.deps.Name, Now: k.deps.Now})
 	default:
 		s.Counter = r.counter
@@ -223,8 +240,9 @@ func (k *Keys) receiveOverrides(from string, packet []byte) {
 	}
 }
 
-// Served reports whether the node has been ready. From then on it catches up in the background, or
-// limits that come to a running cluster would make all its nodes unready at once.
+// Served reports whether the node has ever been ready. From then on it catches up in the
+// background. Otherwise, adding the first key limits to a running cluster would make all its nodes
+// unready at once.
 func (k *Keys) Served() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -137,7 +137,7 @@ func TestANodeThatLeavesJustAfterALateMeetingLeavesItsCountsAndTheirSecret(t *te
 		a.send("ada", 5)
 		w.members = []string{"b"}
 		b := w.start(Deps{Name: "b"})
-		time.Sleep(5*time.Second + 50*time.Millisecond) // both have just sent their notes
+		time.Sleep(5*time.Second + 50*time.Millisecond) // both nodes have just broadcast their secrets
 		w.members = []string{"a", "b"}
 		a.Apply(w.setting())
 		b.Apply(w.setting())
@@ -224,7 +224,7 @@ func TestANodeThatStartsCountsNothingUnderItsOwnProposal(t *testing.T) {
 	})
 }
 
-// lateAdmin has the overrides when it is told.
+// lateAdmin is an Admin that becomes ready only when the test sets ready.
 type lateAdmin struct {
 	Admin
 	ready atomic.Bool
@@ -258,7 +258,7 @@ func TestANodeOutsideTheRosterLearnsTheSecretAndCannotReplaceIt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.members = []string{"outsider"}
 		outsider := w.start(Deps{Name: "outsider"})
-		time.Sleep(time.Minute) // its secret is the oldest
+		time.Sleep(time.Minute) // makes this node's secret the oldest
 		w.members = []string{"a", "b", "c"}
 		a, _, _ := w.startAll()
 		a.send("ada", 5)

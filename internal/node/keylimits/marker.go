@@ -16,17 +16,18 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// markerFile has the clean-stop marker (see [replication.Marker]): a line of JSON, and then all strict
-// counts in the format of the file of counts. That file would not do, since it lacks short periods
-// and may be older. A release that knows no markers takes this name for a leftover of a save, and
-// removes it before it votes. So no marker survives a rollback.
+// markerFile stores the clean-stop marker (see [replication.Marker]): a line of JSON, followed by
+// all strict counts in the format of the counts file. The counts file itself is not enough, since
+// it omits short periods and may be older. A release without marker support treats this name as a
+// temporary file, and deletes it before it votes. So no marker survives a rollback.
 const markerFile = countsFile + ".vote"
 
 type markerHeader struct {
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
 	Lineage uint64 `json:"lineage"`
-	// Inode is that of the file itself. It exposes most copies even if no peer knows better.
+	// Inode is the inode of the marker file itself. It detects most restored copies, even if no
+	// peer has seen a later incarnation.
 	Inode uint64 `json:"inode"`
 	replication.Marker
 }
@@ -39,7 +40,8 @@ func inodeOf(file *os.File) (uint64, error) {
 	return info.Sys().(*syscall.Stat_t).Ino, nil
 }
 
-// saveMarker writes the marker, if the counter has a vote to pass on. The counter must have stopped.
+// saveMarker writes the clean-stop marker if this node is a caught-up voter. The counter must have
+// stopped.
 func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 	h, voted := markerHeader{Cluster: d.deps.Cluster, Node: d.deps.Name, Lineage: lineage}, false
 	counter.With(func(core *replication.Core, now int64) { h.Marker, voted = core.Marker(now) })
@@ -71,8 +73,9 @@ func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 	})
 }
 
-// consumeMarker removes the marker from the disk, and only then gives it to a counter that has not
-// run yet. After an error the node catches up from its peers, as it does after a crash.
+// consumeMarker deletes the clean-stop marker from the disk, and only then passes it to the
+// counter, which must not have run yet. After an error, the node catches up from its peers, as it
+// does after a crash.
 func (d *disk) consumeMarker(counter *keylimit.Counter, lineage uint64) error {
 	if d.deps.DataDir == "" {
 		return nil
@@ -94,7 +97,8 @@ func (d *disk) consumeMarker(counter *keylimit.Counter, lineage uint64) error {
 	return nil
 }
 
-// readMarker merges the marker's counts. They are facts, so that is safe even if the marker is not valid.
+// readMarker reads the marker file and merges its counts. Merging is safe even if the marker turns
+// out to be invalid, since the usage did occur.
 func (d *disk) readMarker(file *os.File, counter *keylimit.Counter) (h markerHeader, err error) {
 	in := bufio.NewReader(file)
 	if line, err := in.ReadBytes('\n'); err != nil || json.Unmarshal(line, &h) != nil {

@@ -11,33 +11,34 @@ import (
 )
 
 const (
-	// tickEvery is the time between two looks at the secret and at whether the counter is needed.
+	// tickEvery is the interval at which the node checks whether a broadcast of its hash secrets is
+	// due.
 	tickEvery = 100 * time.Millisecond
-	// lingerFor is how long the counter outlasts the limits. It covers lost notes, and requests that
-	// still wait for an answer.
+	// lingerFor is how long the counter keeps running after the last key limit is removed. It
+	// covers lost broadcasts, and requests that are still waiting for a response.
 	lingerFor = int64(10 * time.Second)
 )
 
-// run is one life of the counter.
+// run holds the state of the counter from one start to the next stop.
 type run struct {
 	counter      *keylimit.Counter
 	stop         context.CancelFunc
-	newSecret    chan struct{} // capacity 1; the secrets are to be saved
-	broadcastNow chan struct{} // capacity 1; they are to be told
+	newSecret    chan struct{} // capacity 1; signals that the secrets must be saved
+	broadcastNow chan struct{} // capacity 1; signals that the secrets must be broadcast
 	began        int64
 
 	vote voteWatch
 
 	// Guarded by Keys.mu.
 	lineage    uint64
-	members    []string // of that lineage
-	leftBehind []string // the members of the lineage before that this one began without
+	members    []string // the roster in that lineage
+	leftBehind []string // the members of the previous lineage that were missing when this lineage began
 
-	receivedFrom    map[string]bool // the nodes that have told their secret, until it is settled
-	nextBroadcastAt int64           // when the next notes are due
+	receivedFrom    map[string]bool // the nodes whose secrets have arrived; tracked until the secret is settled
+	nextBroadcastAt int64
 }
 
-// scheduleBroadcast makes the next notes due now. The caller holds Keys.mu.
+// scheduleBroadcast triggers an immediate broadcast of the secrets. The caller holds Keys.mu.
 func (r *run) scheduleBroadcast() {
 	r.nextBroadcastAt = 0
 	signal(r.broadcastNow)
@@ -58,7 +59,7 @@ func (k *Keys) startLocked() {
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
 		Send: func(to string, packet []byte) { k.deps.Mux.Send(to, peer.Counts, packet) },
 	})
-	if err := k.disk.consumeMarker(counter, k.setting.Lineage); err != nil { // loadCounts would remove it
+	if err := k.disk.consumeMarker(counter, k.setting.Lineage); err != nil { // must precede loadCounts, which would delete the marker file
 		k.deps.Log.Warn("cannot use this node's saved vote on strict counts; it catches up from the other nodes instead", "file", k.disk.path(markerFile), "err", err)
 	}
 	k.disk.loadCounts(counter)
@@ -79,7 +80,8 @@ func (k *Keys) startLocked() {
 	}
 }
 
-// maintenanceLoop saves a new secret at once, watches the vote on strict counts, and ends the run once no node has limits.
+// maintenanceLoop saves the secrets when they change, monitors this node's vote on strict counts,
+// and stops the counter once no node has key limits.
 func (k *Keys) maintenanceLoop(ctx context.Context, r *run) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -92,7 +94,7 @@ func (k *Keys) maintenanceLoop(ctx context.Context, r *run) {
 		case <-ticker.C:
 			k.watchVote(r)
 			if k.unneeded() {
-				k.save(r) // the limits may come back
+				k.save(r) // the limits may be added again later
 				k.endWait(&r.vote)
 				k.stopIfUnneeded(r)
 			}
@@ -129,8 +131,9 @@ func (k *Keys) stopIfUnneeded(r *run) {
 
 func leave(core *replication.Core, _ int64) { core.Leave() }
 
-// Leave begins to move this node's keys to their next homes. Requests are decided as before, so it
-// comes first in a stop: a process that is killed during a long drain has then lost nothing.
+// Leave starts handing this node's keys over to their next owners. The node continues to decide
+// requests, so call Leave at the start of a shutdown: nothing is then lost if the process is killed
+// during a long drain.
 func (k *Keys) Leave() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -140,7 +143,8 @@ func (k *Keys) Leave() {
 	}
 }
 
-// Stop ends the counter and the exchange of overrides. The counts remain for their last save.
+// Stop stops the counter and the exchange of overrides. The counts stay in memory for the final
+// save.
 func (k *Keys) Stop() {
 	k.mu.Lock()
 	k.closed = true

@@ -21,19 +21,21 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// All nodes must hash with the same secrets, so they tell each other theirs, and merge them (secretset.go).
-// One that a node has just made is only a proposal, which yields to any secret in use, whatever the node's
-// clock says.
+// All nodes must hash keys with the same secrets, so each node broadcasts its secrets and merges
+// those that it receives (secretset.go). A newly generated secret is only a proposal. Any secret
+// that is already in use takes precedence over a proposal, regardless of the nodes' clocks.
 
 const (
-	// broadcastInterval is the time between two notes to a member, once the secret is settled.
+	// broadcastInterval is the time between two broadcasts of the secrets, once the current secret
+	// is settled.
 	broadcastInterval = int64(time.Second)
-	// proposalTimeout is how long a proposal waits for members that are silent.
+	// proposalTimeout is how long a node waits for unresponsive members before it settles on a
+	// proposed secret.
 	proposalTimeout = int64(2 * time.Second)
 )
 
-// propose returns the secret of a node that has none. Nodes with the same gossip key propose the same, so
-// even their first requests are counted together.
+// propose generates a secret for a node that has none. Nodes with the same gossip key derive the
+// same secret, so even their first requests are counted together.
 func (k *Keys) propose() (s secret) {
 	if k.deps.GossipKey == nil {
 		_, _ = rand.Read(s.Value[:]) // it never fails
@@ -43,7 +45,8 @@ func (k *Keys) propose() (s secret) {
 	return secret{Value: keylimit.Secret(derived)}
 }
 
-// startSecretsLocked follows the loading of the counts, which show until when the saved secret has any.
+// startSecretsLocked initializes the secrets. Call it after the counts are loaded, since they
+// determine how long the saved secret stays in use.
 func (k *Keys) startSecretsLocked(r *run) {
 	if len(k.secrets.list) == 0 {
 		k.secrets.merge(secretEntry{secretUse: secretUse{secret: k.propose()}})
@@ -55,7 +58,8 @@ func (k *Keys) startSecretsLocked(r *run) {
 	k.updateSecretsLocked(r)
 }
 
-// tableUntil returns when the last lasting count at this node ends, in ms of the wall clock, or 0.
+// tableUntil returns when the last persistent count on this node expires, in Unix milliseconds, or
+// 0 if there is none.
 func tableUntil(counter *keylimit.Counter) (until int64) {
 	counter.With(func(core *replication.Core, now int64) {
 		if left := core.Horizon() - now; left > 0 {
@@ -65,7 +69,8 @@ func tableUntil(counter *keylimit.Counter) (until int64) {
 	return until
 }
 
-// observeSecretsLocked finds out what exists under each secret. r is nil while the counter does not run.
+// observeSecretsLocked updates, for each secret, whether overrides or counts exist under it. r is
+// nil while the counter is stopped.
 func (k *Keys) observeSecretsLocked(r *run) {
 	for i := range k.secrets.list {
 		h := &k.secrets.list[i]
@@ -78,7 +83,8 @@ func (k *Keys) observeSecretsLocked(r *run) {
 	}
 }
 
-// updateSecretsLocked brings the set up to date. If it has changed, it is put in force, saved and told.
+// updateSecretsLocked re-evaluates the set of secrets. If the set has changed, it is published to
+// the frontends, saved and broadcast.
 func (k *Keys) updateSecretsLocked(r *run) {
 	now := time.Now().UnixMilli()
 	k.observeSecretsLocked(r)
@@ -101,7 +107,8 @@ func (k *Keys) updateSecretsLocked(r *run) {
 	}
 }
 
-// maySettleLocked reports whether the node has only proposals, and every member has been heard or has had the time.
+// maySettleLocked reports whether the node may settle on a proposed secret: it knows no settled
+// secret, and either every member has sent its secrets or proposalTimeout has passed.
 func (k *Keys) maySettleLocked(r *run) bool {
 	if slices.ContainsFunc(k.secrets.list, func(h secretEntry) bool { return h.settled() }) {
 		return false
@@ -132,24 +139,26 @@ func (k *Keys) formerLocked() *keylimit.Former {
 	return keylimit.NewFormer(list, k.admin)
 }
 
-// secretsMessage is what nodes tell each other. Unknown fields are ignored. v0.3.0 knows the first four.
+// secretsMessage is the message in which nodes exchange their hash secrets. Unknown fields are
+// ignored. v0.3.0 reads only the first four fields.
 type secretsMessage struct {
 	Low    uint64 `msgpack:"l"`
 	High   uint64 `msgpack:"h"`
 	Born   uint64 `msgpack:"b"`
 	Limits bool   `msgpack:"k"` // the sender has key limits
-	// Set has the current secret again, and then the former ones.
+	// Set lists all secrets: the current one again, followed by the former ones.
 	Set   []wireSecret `msgpack:"s,omitempty"`
 	Reply bool         `msgpack:"r,omitempty"`
 }
 
-// wireSecret is a secretEntry on the wire. The end of its counts is relative, since clocks differ.
+// wireSecret is the wire form of a secretEntry. The expiry of its counts is a duration, since
+// clocks differ between nodes.
 type wireSecret struct {
 	Value      []byte `msgpack:"v"`
 	Born       uint64 `msgpack:"b"`
 	CountsLeft int64  `msgpack:"c,omitempty"` // ms
 	UsedAt     int64  `msgpack:"u,omitempty"`
-	Overrides  bool   `msgpack:"o,omitempty"` // the sender has some
+	Overrides  bool   `msgpack:"o,omitempty"` // the sender has overrides under this secret
 }
 
 func (n *secretsMessage) secret() secret {
@@ -163,13 +172,14 @@ func (n *secretsMessage) valid() bool {
 	return len(n.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
 }
 
-// secrets returns what a note tells. v0.3.0 does not say what exists under its secret, so that is assumed
-// to be anything, unless it is a proposal.
+// secrets returns the secrets in the message. v0.3.0 does not report what state exists under its
+// secret, so both counts and overrides are assumed, unless the secret is only a proposal.
 func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 	if len(n.Set) == 0 {
 		h := secretEntry{secretUse: secretUse{secret: n.secret()}}
 		if h.settled() {
-			h.CountsUntil, h.UsedAt = now+count.LastingPeriod.Milliseconds(), now // the table does not show the end of shorter counts
+			// The table does not track the expiry of counts with shorter periods.
+			h.CountsUntil, h.UsedAt = now+count.LastingPeriod.Milliseconds(), now
 			h.overridesUntil, h.opaqueUntil = now+peerStateTTL, now+peerStateTTL
 		}
 		return []secretEntry{h}
@@ -187,7 +197,8 @@ func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 	return list
 }
 
-// lacks reports whether the sender, of this release, has not told of one of these secrets.
+// lacks reports whether the message omits any of the given secrets. It is always false for a sender
+// of v0.3.0, which sends no list.
 func (n *secretsMessage) lacks(ours []wireSecret) bool {
 	return len(n.Set) > 0 && slices.ContainsFunc(ours, func(our wireSecret) bool {
 		return !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value) })
@@ -204,11 +215,11 @@ func (k *Keys) secretsMessageLocked() *secretsMessage {
 }
 
 func (n *secretsMessage) bytes() []byte {
-	b, _ := msgpack.Marshal(n) // numbers and bytes always fit
+	b, _ := msgpack.Marshal(n) // encoding numbers and bytes cannot fail
 	return b
 }
 
-// broadcastLoop sends notes to the members.
+// broadcastLoop sends this node's secrets to all members, periodically and after each change.
 func (k *Keys) broadcastLoop(ctx context.Context, r *run) {
 	for {
 		members, packet := k.dueBroadcast(r)
@@ -248,9 +259,10 @@ func (k *Keys) receiveSecrets(from string, packet []byte) {
 	}
 }
 
-// mergeSecretsMessage returns a reply if the sender's current secret is the worse one, or if it lacks one. A node outside
-// the roster gets that reply too, since it needs the secrets in order to join. But its own are not taken
-// until it is a member, like its overrides.
+// mergeSecretsMessage merges a peer's secrets. It returns a reply if this node's current secret
+// takes precedence over the sender's, or if the sender lacks a secret. A node outside the
+// membership roster gets that reply too, since it needs the secrets in order to join. Its own
+// secrets, like its overrides, are ignored until it is a member.
 func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secretsMessage) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

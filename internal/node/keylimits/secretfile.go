@@ -22,17 +22,18 @@ import (
 type secretFile struct {
 	deps    Deps
 	stored  atomic.Bool
-	failure atomic.Pointer[error] // of the last save
+	failure atomic.Pointer[error] // the error of the last save
 
-	mu           sync.Mutex // guards the rest
+	mu           sync.Mutex // guards the fields below
 	current, all *state.Dir // nil until needed
 	saved        []secretUse
 }
 
-// currentSecretFile is the content of the first file.
+// currentSecretFile is the content of keys/state.json.
 type currentSecretFile struct {
 	secret
-	// Others says that the second file exists, so that its absence is noticed. v0.3.0 ignores it.
+	// Others is set if keys/secrets/state.json exists, so that its deletion is detected. v0.3.0
+	// ignores the field.
 	Others bool `json:"others,omitempty"`
 }
 
@@ -49,8 +50,8 @@ func (f *secretFile) open(dir **state.Dir, name string) (err error) {
 	return err
 }
 
-// read takes the file of any node and cluster. Unlike a vote, a secret is valid wherever the counts and
-// overrides beside it go.
+// read loads one state file, even if another node or cluster wrote it. Unlike a saved vote, a
+// secret stays valid when it is copied elsewhere together with its counts and overrides.
 func (f *secretFile) read(dir **state.Dir, name string, v any) (found bool, damage error) {
 	if info, err := os.Stat(filepath.Join(f.deps.DataDir, "keys", name)); err != nil || !info.IsDir() {
 		return false, nil
@@ -90,8 +91,8 @@ func (f *secretFile) load() (list []secretUse, damage error) {
 	return list, errors.Join(currentErr, allErr)
 }
 
-// save writes the secrets that outline returns, unless they are saved already. It calls that under its lock,
-// so an older set never replaces a newer one.
+// save writes the secrets that snapshot returns, unless they are already saved. It calls snapshot
+// under the file's lock, so an older set never replaces a newer one.
 func (f *secretFile) save(snapshot func() []secretUse) {
 	if f.deps.DataDir == "" {
 		return
@@ -137,7 +138,7 @@ func (f *secretFile) close() {
 	defer f.mu.Unlock()
 	for _, dir := range []*state.Dir{f.current, f.all} {
 		if dir != nil {
-			_ = dir.Close() // it only gives up the lock
+			_ = dir.Close() // Close only releases the lock
 		}
 	}
 	f.current, f.all = nil, nil

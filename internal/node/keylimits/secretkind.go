@@ -14,14 +14,16 @@ import (
 )
 
 const (
-	// restoreFor is how long a restored secret waits for its overrides, in ms.
+	// restoreFor is how long a restored secret is kept while its overrides are still being
+	// restored, in milliseconds.
 	restoreFor = int64(15 * time.Minute / time.Millisecond)
-	// restoredBorn is beyond any clock. A restored secret is ranked from there, the last used one first. So it
-	// becomes the current one only in a cluster that has no state of its own.
+	// restoredBorn is later than any real timestamp. A restored secret gets a Born value near it,
+	// with the most recently used secret first. So it becomes the current secret only in a cluster
+	// that has no state of its own.
 	restoredBorn = 1 << 52
 )
 
-// secretsKind is the secrets of the key hash as durable state.
+// secretsKind implements durable.Kind for the secrets of the key hash.
 type secretsKind struct{ keys *Keys }
 
 // secretsChunk is the JSON of a chunk.
@@ -30,7 +32,7 @@ type secretsChunk struct {
 	Secrets []exportedSecret `json:"secrets"`
 }
 
-// exportedSecret is a secretUse without its Born, which means nothing in another cluster.
+// exportedSecret is a secretUse without Born, which is meaningless in another cluster.
 type exportedSecret struct {
 	Value       []byte `json:"value"`
 	CountsUntil int64  `json:"counts_until,omitempty"`
@@ -39,7 +41,8 @@ type exportedSecret struct {
 
 const secretsFormat = 1
 
-// SecretsKind returns the secrets for the driver. They come before overrides and counts.
+// SecretsKind returns the hash secrets as a kind of persisted state, for the durable.Driver. They
+// must come before overrides and counts.
 func (k *Keys) SecretsKind() durable.Kind { return secretsKind{k} }
 
 func (secretsKind) Describe() durable.Description {
@@ -53,8 +56,9 @@ func (s secretsKind) Load() (durable.Loaded, error) {
 	defer k.mu.Unlock()
 	for _, use := range saved {
 		h := secretEntry{secretUse: use}
-		// A former secret may have overrides that only the peers still have. It has no time of use if it was
-		// current until a crash or a rollback, and then any saved count may be its own.
+		// Keep a former secret for a while, because peers may still have overrides under it. UsedAt
+		// is 0 if the secret was current until a crash or a rollback. Any saved count may then
+		// belong to it.
 		if until := time.Now().UnixMilli() + peerStateTTL; use.Value != saved[0].Value {
 			if h.overridesUntil = until; use.UsedAt == 0 {
 				h.opaqueUntil = until
@@ -65,7 +69,8 @@ func (s secretsKind) Load() (durable.Loaded, error) {
 	return durable.Loaded{Found: len(saved) > 0 || damage != nil, Damage: damage}, nil
 }
 
-// Save repeats a save that has failed. A change is saved at once, and a failure raises the alarm key-disk.
+// Save retries a failed save. Changes are otherwise saved immediately, and a failure raises the
+// key-disk alarm.
 func (s secretsKind) Save(bool) error {
 	s.keys.saveSecrets()
 	return nil
@@ -79,7 +84,8 @@ func (k *Keys) saveSecrets() {
 	})
 }
 
-// Progress leaves the wait for the peers' secrets to the counts, which need them.
+// Progress never reports waiting. The wait for the peers' secrets is reported by countsKind, which
+// depends on them.
 func (s secretsKind) Progress() (p durable.Progress) {
 	k := s.keys
 	if k.admin != nil && k.admin.HasOverrides() {
@@ -95,7 +101,7 @@ func (s secretsKind) Progress() (p durable.Progress) {
 
 func (secretsKind) StopWaiting() {}
 
-// HandOver has nothing to wait for: each change was told at once, and again every second.
+// HandOver returns immediately, because every change is broadcast at once and then every second.
 func (secretsKind) HandOver(context.Context) error { return nil }
 
 // Export yields one chunk with all secrets, since every node has them all.
@@ -116,7 +122,8 @@ func (s secretsKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, er
 	}
 }
 
-// Merge returns when the secrets are in force and on the disk, so the state under them may follow.
+// Merge returns only after the secrets are active and saved, so that the counts and overrides under
+// them can be restored next.
 func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	var c secretsChunk
 	if json.Unmarshal(chunk, &c) != nil || c.Format != secretsFormat || slices.ContainsFunc(c.Secrets, func(x exportedSecret) bool {
@@ -145,6 +152,6 @@ func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 // Items implements [durable.Countable].
 func (secretsKind) Items(chunk []byte) int {
 	var c secretsChunk
-	_ = json.Unmarshal(chunk, &c) // Export has written it
+	_ = json.Unmarshal(chunk, &c) // the chunk comes from Export, so it is valid
 	return len(c.Secrets)
 }

@@ -20,16 +20,16 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// objection is how chaos/mutants recognizes a test that has caught a mutant.
+// objection is the prefix by which chaos/mutants recognizes that a test has caught a mutant.
 const objection = `checker "limit" objects at a peak of 0 ppm: `
 
-// fullNode has real overrides too.
+// fullNode is a test node with a real override manager.
 type fullNode struct {
 	*node
 	manager *keyadmin.Manager
 }
 
-// bootstrap starts a cluster with a secret of its own. Its nodes take no notice of other clusters.
+// bootstrap starts a cluster with its own hash secret. Its nodes ignore other clusters.
 func (w *world) bootstrap(names ...string) (nodes []fullNode) {
 	w.members, w.limits[0].Per = names, []policy.Source{{From: policy.Header, Name: "X-Key"}}
 	for _, name := range names {
@@ -84,7 +84,8 @@ func (w *world) join(nodes ...fullNode) {
 	time.Sleep(5 * time.Second)
 }
 
-// restoreInto merges all that one node has, with a pause after the secrets.
+// restoreInto copies this node's secrets, overrides and counts into other nodes, and pauses after
+// the secrets.
 func (n fullNode) restoreInto(nodes []fullNode, pause time.Duration) {
 	kinds := func(n fullNode) []durable.Kind {
 		return []durable.Kind{n.SecretsKind(), n.manager.Kind(), n.CountsKind()}
@@ -213,7 +214,7 @@ func TestRuleKeepSecrets_ClustersThatMergeKeepTheirCountsAndBlocks(t *testing.T)
 		for i, n := range all {
 			all[i] = w.startFull(Deps{Name: n.deps.Name, DataDir: n.deps.DataDir})
 		}
-		time.Sleep(70 * time.Second) // beyond the time for which a saved secret is kept in any case
+		time.Sleep(70 * time.Second) // longer than the time for which a saved secret is kept unconditionally
 		w.spend("after the merge and a restart", all, "both", perHour-8)
 		for _, n := range all {
 			if !n.blocks("thief0") || !n.blocks("thief1") {

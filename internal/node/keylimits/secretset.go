@@ -10,38 +10,45 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 )
 
-// The secrets of a cluster are a set, which nodes merge. New requests are counted under the current one,
-// and the former ones are kept while counts or overrides exist under them (see keylimit.Former).
+// The hash secrets of a cluster form a set, which nodes merge. New requests are counted under the
+// current secret. Former secrets are kept while counts or overrides exist under them (see
+// keylimit.Former).
 //
-// The current secret is the one with the lowest Born, which is the rule of v0.3.0 too. That release knows no
-// former secrets, so the current one should be the one whose state matters most. When it is not, a node gives
-// the better one a lower Born. All releases then follow, and so does a rollback. The better one is:
+// The current secret is the one with the lowest Born, as in v0.3.0. That release does not support
+// former secrets, so the current secret should be the one whose state matters most. If it is not, a
+// node promotes the preferred secret by lowering its Born. All releases then switch to it, even
+// after a rollback. The preferred secret is:
 //
-//   - one with state that a majority of the members is using, so that an old machine that boots does not
-//     replace the secret of a live cluster;
-//   - or else any with state, so that an empty node does not replace anything.
+//   - a secret that has state and that a majority of the members uses, so that booting an old
+//     machine does not replace the secret of a live cluster;
+//   - or else any secret that has state, so that an empty node never replaces it.
 //
-// Nodes of this release enforce the same limits whichever secret is current.
+// Nodes that support former secrets enforce the same limits whichever secret is current.
 
-// Times in this file are ms of the node's own wall clock.
+// Times in this file are milliseconds of the node's own wall clock.
 const (
-	// countsSlack is added to the end of a secret's counts, since copies end a little later than the
-	// original. Ends within countsStep are taken for the same, or each note's delay would extend them.
+	// countsSlack is added to the expiry of a secret's counts, since replicated counts expire
+	// slightly later than the original. Expiry times within countsStep are treated as equal, or the
+	// network delay of each broadcast would extend them.
 	countsSlack = int64(time.Minute / time.Millisecond)
 	countsStep  = countsSlack / 6
-	// peerStateTTL is how long a secret is kept for the overrides that a peer has under it. They are fetched meanwhile.
+	// peerStateTTL is how long a secret is kept after a peer reported overrides under it. This
+	// leaves time to fetch the overrides.
 	peerStateTTL = int64(time.Minute / time.Millisecond)
-	// A member is using a secret once it has named it for usingAfter, until it is silent for usingFor.
+	// A member counts as using a secret once it has announced that secret as current for
+	// usingAfter, and until it has sent nothing for usingFor.
 	usingAfter, usingFor = 1500, 5000
-	// promoteEvery bounds how often a node lowers a Born. So nodes that disagree on the majority stop competing.
+	// promoteEvery is the minimum interval at which a node lowers a secret's Born. It keeps nodes
+	// that disagree about the majority from continually overriding each other.
 	promoteEvery = int64(time.Minute / time.Millisecond)
 )
 
-// secret never appears in the status or the log.
+// secret is a secret of the key hash, with its rank. It must never appear in the status or the log.
 type secret struct {
 	Value keylimit.Secret `json:"value"`
-	// Born orders the secrets. It begins as the wall clock, in ms, of the node that settled it, and is 0 for
-	// a proposal. It is only compared with other such values, so all nodes find the same order.
+	// Born ranks the secrets, lowest first. It starts as the wall time in milliseconds at which a
+	// node settled on the secret, and is 0 for a proposal. It is compared only with other Born
+	// values, so all nodes compute the same order.
 	Born uint64 `json:"born"`
 }
 
@@ -54,22 +61,23 @@ func (s secret) compare(other secret) int {
 
 func (s secret) precedes(other secret) bool { return s.compare(other) < 0 }
 
-// secretUse is a secret and what was counted under it.
+// secretUse is a secret together with a summary of the counts under it.
 type secretUse struct {
 	secret
-	// CountsUntil is when the last count under it has ended, or 0. The ID of a count does not show its
-	// secret, so this follows from the requests that nodes have decided.
+	// CountsUntil is when the last count under this secret expires, or 0. A count's ID does not
+	// reveal its secret, so this is derived from the requests that nodes have decided.
 	CountsUntil int64 `json:"counts_until,omitempty"`
-	// UsedAt is when a node last decided a request under it.
+	// UsedAt is when any node last decided a request under this secret.
 	UsedAt int64 `json:"used_at,omitempty"`
 }
 
-// secretEntry is a member of the set.
+// secretEntry is an element of a secretSet.
 type secretEntry struct {
 	secretUse
 	hasOverrides   bool  // at this node
-	overridesUntil int64 // overrides under it may still arrive
-	// opaqueUntil is set while a node of v0.3.0 may count under it. Any count in the table may then be its own.
+	overridesUntil int64 // until this time, overrides under the secret may still arrive
+	// opaqueUntil is the time until which a node of v0.3.0 may be counting under this secret. Until
+	// then, any count in the table may belong to the secret.
 	opaqueUntil int64
 }
 
@@ -83,14 +91,14 @@ func (h *secretEntry) extend(until int64) {
 	}
 }
 
-// memberSecret is what one member has named as its current secret.
+// memberSecret tracks which secret one member announces as current.
 type memberSecret struct {
 	named           keylimit.Secret
 	since, lastSeen int64
-	using           *keylimit.Secret // the last one that it has named for long enough
+	using           *keylimit.Secret // the last secret that the member announced for at least usingAfter
 }
 
-// secretSet is the secrets that a node knows. It is pure.
+// secretSet holds the hash secrets that a node knows. It does no I/O.
 type secretSet struct {
 	list          []secretEntry // the current one first
 	memberSecrets map[string]memberSecret
@@ -112,7 +120,7 @@ func (s *secretSet) find(value keylimit.Secret) *secretEntry {
 	return nil
 }
 
-// merge takes in a secret. It does not change the order; update does.
+// merge adds a secret, or updates its entry. It does not reorder the list; update does.
 func (s *secretSet) merge(in secretEntry) {
 	h := s.find(in.Value)
 	if h == nil {
@@ -126,14 +134,14 @@ func (s *secretSet) merge(in secretEntry) {
 	h.UsedAt, h.overridesUntil, h.opaqueUntil = max(h.UsedAt, in.UsedAt), max(h.overridesUntil, in.overridesUntil), max(h.opaqueUntil, in.opaqueUntil)
 }
 
-// activity is what the node's counter has done since the last look.
+// activity summarizes the counter's work since it was last polled.
 type activity struct {
 	decided     bool
-	openedUntil int64 // when the counts end that this node's requests have opened, or 0
-	tableUntil  int64 // when the last lasting count in its table ends, under whichever secret
+	openedUntil int64 // when the counts that this node's requests created expire, or 0
+	tableUntil  int64 // when the last persistent count in the table expires, under any secret
 }
 
-// recordActivity notes activity, which was under the current secret.
+// recordActivity attributes the counter's recent activity to the current secret.
 func (s *secretSet) recordActivity(now int64, a activity) {
 	current := &s.list[0]
 	if a.decided {
@@ -142,8 +150,8 @@ func (s *secretSet) recordActivity(now int64, a activity) {
 	if a.openedUntil > now {
 		current.extend(a.openedUntil + countsSlack)
 	}
-	// Only the table shows debts. But it also has copies from other nodes, so it says nothing about a
-	// secret under which nobody has counted.
+	// Debts, which outlast their window, are visible only in the table. But the table also has
+	// copies from other nodes, so it must not extend a secret that has no counts.
 	for i := range s.list {
 		if h := &s.list[i]; a.tableUntil > now && (i == 0 && now < h.CountsUntil || now < h.opaqueUntil) {
 			h.extend(a.tableUntil + countsSlack)
@@ -151,7 +159,7 @@ func (s *secretSet) recordActivity(now int64, a activity) {
 	}
 }
 
-// recordMemberSecret notes the secret that a member has named as its current one.
+// recordMemberSecret records the secret that a member announced as its current one.
 func (s *secretSet) recordMemberSecret(now int64, member string, value keylimit.Secret) {
 	if s.memberSecrets == nil {
 		s.memberSecrets = map[string]memberSecret{}
@@ -166,8 +174,9 @@ func (s *secretSet) recordMemberSecret(now int64, member string, value keylimit.
 	s.memberSecrets[member] = u
 }
 
-// usedByMajority reports whether most members are using a secret. A node outside the roster has no say, and
-// follows any member at once: the members do not learn its secrets, so they would miss what it counts.
+// usedByMajority reports whether a majority of the members uses a secret. On a node outside the
+// membership roster, one member is enough: the members ignore that node's secrets, so they would
+// miss any count that it made under its own.
 func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members []string) bool {
 	outside, using := !slices.Contains(members, self), 0
 	for _, name := range members {
@@ -182,8 +191,8 @@ func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members [
 	return 2*using > len(members)
 }
 
-// update chooses the current secret, and drops those without state. It returns the ones that have state and
-// are beyond the bound.
+// update chooses the current secret, and drops former secrets that have no state. It returns the
+// secrets that still have state but had to be dropped because of keylimit.MaxSecrets.
 func (s *secretSet) update(now int64, self string, members []string) (lost []secretEntry) {
 	maps.DeleteFunc(s.memberSecrets, func(_ string, u memberSecret) bool { return now-u.lastSeen > usingFor })
 	s.recordMemberSecret(now, self, s.current().Value)
@@ -216,8 +225,9 @@ func (s *secretSet) sort() {
 	slices.SortFunc(s.list, func(a, b secretEntry) int { return a.compare(b.secret) })
 }
 
-// snapshot returns what requests and the disk need. The use of the current secret is left out: it changes all
-// the time, and after a restart it follows from the saved counts.
+// snapshot returns the secrets as they are published to requests and saved. It omits the usage
+// times of the current secret, which change constantly and can be recomputed from the saved counts
+// after a restart.
 func (s *secretSet) snapshot() []secretUse {
 	var list []secretUse
 	for i, h := range s.list {

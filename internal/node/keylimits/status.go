@@ -16,19 +16,23 @@ import (
 )
 
 const (
-	// alarmAfter is how long members must be missing. A start or a change of the roster takes less.
+	// alarmAfter is how long members must be missing before an alarm is raised. A startup or a
+	// roster change takes less time.
 	alarmAfter = int64(5 * time.Second)
-	// tableAlarmDuration is how long the alarm outlasts the last count that a full table lost.
+	// tableAlarmDuration is how long the key-table alarm stays active after a full table last
+	// evicted or dropped a count.
 	tableAlarmDuration = int64(5 * time.Minute)
 )
 
-// alarmState is what alarms must remember. Times are of the lease clock, and 0 is never.
+// alarmState tracks when the alarm conditions occurred. Times are on the lease clock, and 0 means
+// never.
 type alarmState struct {
 	minoritySince, strictSince int64
-	lost, lostAt               int64 // counts that were evicted or found no room
+	lost, lostAt               int64 // the number of counts evicted or dropped, and when that number last rose
 }
 
-// persists notes since when something holds, and reports whether that is long enough for an alarm.
+// persists tracks since when a condition has held, and reports whether that is long enough to raise
+// an alarm.
 func persists(since *int64, now int64, holds bool) bool {
 	if !holds {
 		*since = 0
@@ -38,7 +42,7 @@ func persists(since *int64, now int64, holds bool) bool {
 	return holds && now-*since > alarmAfter
 }
 
-// report is a status with the figures that only metrics show.
+// report extends the counter's status by the values that only metrics expose.
 type report struct {
 	api.KeyCounter
 	stats   replication.Stats

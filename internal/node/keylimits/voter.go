@@ -14,33 +14,36 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// This file decides what happens while the node cannot get its vote on strict counts. It reports a
-// gap, and goes on once the absent nodes return, their counts expire, or the loss is accepted.
+// This file handles a node that cannot catch up on strict counts, and therefore cannot vote. The
+// node reports a gap (a possible data loss), and resumes voting once the absent nodes return, their
+// counts expire, or the loss is accepted.
 
-// Recovery is membership.without_majority, if that lets nodes go on without an operator.
+// Recovery describes the membership.without_majority setting, which may let nodes resume without an
+// operator.
 type Recovery struct {
 	Mode string // "regroup", "witness", or "" to wait
-	// After is how long the node waits for its vote before it accepts the loss by itself.
+	// After is how long the node waits to catch up before it accepts the loss automatically.
 	After time.Duration
-	// Partitions says that the absent nodes may still be running.
+	// Partitions is set if the absent nodes may still be running behind a network partition.
 	Partitions bool
 }
 
 const (
-	// The IDs of gaps begin with one of these. A waiting node has given nothing up yet, so its gap
-	// ends with the wait. A loss stays until an operator accepts it.
+	// Prefixes of gap IDs. A waiting node has lost nothing yet, so its gap closes when the wait
+	// ends. The gap for an actual loss stays open until an operator accepts it.
 	waitPrefix = "strict-wait-"
 	lossPrefix = "strict-loss-"
-	// lossShownFor is the shortest life of the alarm for a loss, however short the periods are.
+	// lossShownFor is the minimum duration of a loss alarm, even if all limits have shorter
+	// periods.
 	lossShownFor = 10 * time.Minute
 )
 
-// voteWatch is what watchVote remembers. Only longest is for other goroutines.
+// voteWatch is the state of watchVote. Other goroutines may read only longest.
 type voteWatch struct {
 	blockedSince int64  // lease clock, or 0
-	gapID        string // of the present wait, once it is reported
+	gapID        string // the gap of the current wait, once it has been reported
 	firstStart   bool   // the cluster is new, so the absent nodes have no counts
-	regroups     int    // that have been dealt with
+	regroups     int    // the number of regroups already handled
 	longest      atomic.Int64
 }
 
@@ -48,8 +51,8 @@ func hasStrict(limits []policy.Limit) bool {
 	return slices.ContainsFunc(limits, func(l policy.Limit) bool { return l.Strict && !l.Shadow })
 }
 
-// longestStrictPeriod covers the limits in force, their plans and keys, and their overrides. It is 0
-// if no limit is strict.
+// longestStrictPeriod returns the longest period of any active strict limit, including its plans,
+// configured keys and overrides. It returns 0 if no limit is strict.
 func (k *Keys) longestStrictPeriod() (longest time.Duration) {
 	limits := k.service.Limits()
 	if limits == nil {
@@ -70,7 +73,8 @@ func (k *Keys) longestStrictPeriod() (longest time.Duration) {
 	return longest
 }
 
-// watchVote runs once a second. It must not hold k.mu, since the driver of the gaps calls Progress.
+// watchVote checks once a second whether this node can vote on strict counts. The caller must not
+// hold k.mu, because reporting a gap enters the durable.Driver, which calls Progress.
 func (k *Keys) watchVote(r *run) {
 	k.mu.Lock()
 	s, leftBehind := k.setting, r.leftBehind
@@ -148,7 +152,8 @@ func namesOf(absent []string) string {
 	return status.Names(absent)
 }
 
-// reportLoss records that this node went on by itself, without the counts of some nodes.
+// reportLoss reports a gap because this node resumed automatically without the counts of the absent
+// nodes.
 func (k *Keys) reportLoss(what string, absent []string) {
 	cause := fmt.Sprintf("strict key limits may be exceeded: node %s %s without the counts of %s (membership.without_majority: %s). Keys may use again what only those nodes had counted",
 		k.deps.Name, what, namesOf(absent), k.deps.Recovery.Mode)
@@ -166,8 +171,9 @@ func (k *Keys) endWait(w *voteWatch) {
 	}
 }
 
-// recoverAbandoned ends the gaps of waits whose process has ended: those of this node's earlier
-// processes and, once this node has its vote, those of nodes that have left the roster.
+// recoverAbandoned closes the gaps of waiting processes that have since exited: earlier
+// incarnations of this node and, once this node has caught up, nodes that have left the membership
+// roster.
 func (k *Keys) recoverAbandoned(w *voteWatch, members []string, caughtUp bool) {
 	for _, g := range k.deps.Gaps.List(durable.KeyCounts) {
 		if !strings.HasPrefix(g.ID, waitPrefix) || g.ID == w.gapID || !g.Open(time.Now()) {
@@ -180,19 +186,21 @@ func (k *Keys) recoverAbandoned(w *voteWatch, members []string, caughtUp bool) {
 	}
 }
 
-// gapID differs for each event, so that the acceptance of one never applies to the next.
+// gapID returns a unique ID for each event, so that accepting one loss never accepts a later one.
 func gapID(prefix, node string) string {
 	return fmt.Sprintf("%s%x", gapStem(prefix, node), time.Now().UnixMilli())
 }
 
-// gapStem has a hash of the node's name, which may be too long for an ID.
+// gapStem returns the prefix of a node's gap IDs. It hashes the node's name, which may be too long
+// for an ID.
 func gapStem(prefix, node string) string {
 	h := fnv.New32a()
 	h.Write([]byte(node))
 	return fmt.Sprintf("%s%08x-", prefix, h.Sum32())
 }
 
-// followRosterLocked gives a running counter the members, which may be those of another lineage.
+// followRosterLocked passes a new membership roster to the running counter. The roster may belong
+// to a different cluster lineage.
 func (r *run) followRosterLocked(core *replication.Core, now int64, s *Setting) {
 	if s.Lineage == r.lineage {
 		core.SetMembers(now, s.Members)
@@ -203,7 +211,8 @@ func (r *run) followRosterLocked(core *replication.Core, now int64, s *Setting) 
 	r.lineage, r.members = s.Lineage, s.Members
 }
 
-// saveStopMarker saves the vote for the next process. The counter must have stopped.
+// saveStopMarker saves the clean-stop marker, which lets the next process vote on strict counts
+// without catching up. The counter must have stopped.
 func (k *Keys) saveStopMarker(r *run) {
 	k.mu.Lock()
 	needed, lineage := k.closed && hasStrict(k.setting.Limits), r.lineage

@@ -32,7 +32,8 @@ func (n *node) expectGap(what string, words ...string) {
 	}
 }
 
-// blockSecond uses up a key, cuts a off, and restarts b without its memory.
+// blockSecond exhausts a key, disconnects node a, and restarts node b without its persisted state,
+// so that b cannot catch up.
 func (w *world) blockSecond(deps Deps) (a, b, c *node) {
 	a, b, c = w.startAll()
 	a.expect("at first", "spent", perHour)
@@ -72,7 +73,7 @@ func TestAnAcceptedLossEndsOneWaitButNotTheNext(t *testing.T) {
 		if gaps := b.driver.List(durable.KeyCounts); len(gaps) != 1 || gaps[0].Accepted.IsZero() {
 			t.Errorf("the gaps are %+v, want the accepted one", gaps)
 		}
-		for range 2 { // the second process also ends the gap of the first
+		for range 2 { // the second incarnation also closes the gap that the first one reported
 			b.Close()
 			os.Remove(filepath.Join(dir, "keys", markerFile))
 			b = w.start(Deps{Name: "b", DataDir: dir})
@@ -97,7 +98,7 @@ func TestShortPeriodsEndTheWaitWithoutALoss(t *testing.T) {
 	})
 }
 
-// monthlyOverride has one key with a month of its own.
+// monthlyOverride is an Admin with one override that has a monthly amount.
 type monthlyOverride struct{ lateAdmin }
 
 func (*monthlyOverride) EachOverride(_ string, visit func(policy.Allowed)) {
@@ -179,7 +180,7 @@ func TestABootstrappedMajorityNeedsNoOperator(t *testing.T) {
 
 		b.Close()
 		b = w.add(Deps{Name: "b"})
-		b.Apply(s) // the flag was left in its command line
+		b.Apply(s) // the bootstrap flag was left on the node's command line
 		time.Sleep(80 * time.Second)
 		b.expectGap("after a restart", "waits for the counts of c")
 	})
@@ -212,7 +213,7 @@ func TestOnlyAnIntactOriginalMarkerRestoresTheVoteAndOnlyOnce(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				w.limits = strictPer(10 * time.Minute) // such counts are saved only with the marker
+				w.limits = strictPer(10 * time.Minute) // counts with such a short period are saved only in the marker file
 				deps := Deps{Name: "b", DataDir: t.TempDir()}
 				a, b, c := w.start(Deps{Name: "a"}), w.start(deps), w.start(Deps{Name: "c"})
 				w.awaitReady(a, b, c)
