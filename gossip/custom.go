@@ -65,7 +65,7 @@ func (t *customTransport) Shutdown() error {
 }
 
 // sendDatagram sends bytes that bypass memberlist. It does not keep them.
-func (s *station) sendDatagram(b []byte, to *memberlist.Node) error {
+func (s *sharedState) sendDatagram(b []byte, to *memberlist.Node) error {
 	if socket := s.sockets.Load(); socket != nil {
 		return socket.send(b, to)
 	}

@@ -264,7 +264,7 @@ func (d delegate) NotifyPingComplete(other *memberlist.Node, rtt time.Duration, 
 	g.peers.setCoord(other.Name, c)
 }
 
-func (s *station) distance(c *coordinate.Coordinate) time.Duration { return s.coords.DistanceTo(c) }
+func (s *sharedState) distance(c *coordinate.Coordinate) time.Duration { return s.coords.DistanceTo(c) }
 
 // NotifyConflict is called when a node announces the name of another live node.
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {

@@ -54,7 +54,7 @@ type salt [saltBytes]byte
 
 // express sends and receives express packets, without allocating.
 type express struct {
-	*station
+	*sharedState
 	handler atomic.Pointer[func(from string, packet []byte)]
 	began   time.Time
 	checks  chan *pathCheck // new path checks, for checkLoop
@@ -75,9 +75,9 @@ type express struct {
 	in        []byte
 }
 
-func newExpress(s *station) *express {
+func newExpress(s *sharedState) *express {
 	e := &express{
-		station: s, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
+		sharedState: s, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
 		openers: map[salt]*sealKey{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
 	}
 	_, _ = rand.Read(e.salt[:sessionBytes]) // it never fails

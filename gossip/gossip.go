@@ -70,7 +70,7 @@ type Message struct {
 // Gossip is one node's membership and packet exchange. Create it with New, then
 // call Run; or Close it.
 type Gossip struct {
-	*station
+	*sharedState
 	joiner   *joiner
 	reach    *reach
 	express  *express
@@ -98,9 +98,9 @@ type Gossip struct {
 	announcing chan struct{} // a lock, held while metadata is announced
 }
 
-// station is the state that all components of a Gossip share: memberlist, the peer table, the keys,
+// sharedState is the state that all components of a Gossip share: memberlist, the peer table, the keys,
 // and the lifetime of the goroutines.
-type station struct {
+type sharedState struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
@@ -130,7 +130,7 @@ type station struct {
 // joiner contacts the nodes that memberlist would not: seeds, members marked dead, and nodes with
 // conflicting names.
 type joiner struct {
-	*station
+	*sharedState
 	seeds      seedTable
 	reconnects chan string
 	conflicts  chan nameConflict
@@ -153,13 +153,13 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 	}
 	seed := cmp.Or(cfg.Seed, rand.Uint64())
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &station{
+	s := &sharedState{
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
 		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
 	}
-	k := &joiner{station: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
+	k := &joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
 	g := &Gossip{
-		station: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
+		sharedState: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
 		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
 	}
 	g.express, g.shortcut = newExpress(s), newShortcut(s)

@@ -17,14 +17,14 @@ func offlineGossip(t testing.TB) *Gossip {
 		t.Fatal(err)
 	}
 	m := newMetrics()
-	s := &station{
+	s := &sharedState{
 		cfg: Config{Cluster: "c", Name: "self", Fingerprint: 42, Key: rowKey, QueueLen: 16}.withDefaults(),
 		log: discard(), ctx: t.Context(), metrics: m, limit: newLogLimit(), peers: newPeerTable(42), coords: coords,
 		rng:    rand.New(rand.NewPCG(1, 1)),
 		closed: true, // nothing is sent
 	}
-	k := &joiner{station: s, reconnects: make(chan string, 1)}
-	g := &Gossip{station: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(64), inbox: make(chan Message, 16)}
+	k := &joiner{sharedState: s, reconnects: make(chan string, 1)}
+	g := &Gossip{sharedState: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(64), inbox: make(chan Message, 16)}
 	g.relay = newRelayQueue(4, func() int { return 3 }, m)
 	return g
 }

@@ -162,7 +162,7 @@ func (l *logLimit) allow(key string, every time.Duration) (ok bool, suppressed i
 }
 
 // logEvery logs at most one line per key and period, with the number of those left out.
-func (s *station) logEvery(key string, every time.Duration, level slog.Level, text string, args ...any) {
+func (s *sharedState) logEvery(key string, every time.Duration, level slog.Level, text string, args ...any) {
 	if ok, suppressed := s.limit.allow(key, every); ok {
 		s.log.Log(s.ctx, level, text, append(args, "suppressed", suppressed)...)
 	}

@@ -30,24 +30,24 @@ const (
 )
 
 // jitter draws from 2/3 to 4/3 of mean.
-func (s *station) jitter(mean time.Duration) time.Duration {
+func (s *sharedState) jitter(mean time.Duration) time.Duration {
 	return mean*2/3 + s.random(mean*2/3)
 }
 
-func (s *station) random(below time.Duration) time.Duration {
+func (s *sharedState) random(below time.Duration) time.Duration {
 	s.rngMu.Lock()
 	defer s.rngMu.Unlock()
 	return time.Duration(s.rng.Int64N(int64(below) + 1))
 }
 
-func (s *station) shuffled(n int) []int {
+func (s *sharedState) shuffled(n int) []int {
 	s.rngMu.Lock()
 	defer s.rngMu.Unlock()
 	return s.rng.Perm(n)
 }
 
 // pause waits for d, and returns false if Gossip is closed first.
-func (s *station) pause(d time.Duration) bool {
+func (s *sharedState) pause(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true

@@ -18,7 +18,7 @@ const (
 
 // pingAt calls memberlist's Ping, and returns early when ctx ends. memberlist cannot cancel a ping,
 // so its goroutine stays idle until the probe timeout, at most 3 s.
-func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.Duration, error) {
+func (s *sharedState) pingAt(ctx context.Context, name string, addr net.Addr) (time.Duration, error) {
 	var rtt time.Duration
 	done, start := make(chan error, 1), time.Now()
 	go func() {
@@ -43,7 +43,7 @@ func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.
 
 // anyResponds pings each node the given number of times, and reports whether any node responds in
 // time.
-func (s *station) anyResponds(within time.Duration, times int, nodes ...*memberlist.Node) bool {
+func (s *sharedState) anyResponds(within time.Duration, times int, nodes ...*memberlist.Node) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, within)
 	defer cancel()
 	got := make(chan bool, times*len(nodes))

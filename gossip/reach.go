@@ -97,7 +97,7 @@ func parseReach(b []byte) (n reachMessage, ok bool) {
 
 // reach tracks this node's network test and those of its peers.
 type reach struct {
-	*station
+	*sharedState
 	joiner *joiner
 
 	testMu sync.Mutex // held while this node runs a test
@@ -111,9 +111,9 @@ type reach struct {
 	next   int
 }
 
-func newReach(s *station, k *joiner) *reach {
+func newReach(s *sharedState, k *joiner) *reach {
 	return &reach{
-		station: s, joiner: k, waiting: map[uint64]chan reachMessage{}, slots: make(chan struct{}, maxDialBacks),
+		sharedState: s, joiner: k, waiting: map[uint64]chan reachMessage{}, slots: make(chan struct{}, maxDialBacks),
 		pace: rate.NewLimiter(rate.Every(dialBackEvery), maxDialBacks),
 	}
 }
@@ -157,7 +157,7 @@ func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
 
 // background runs f on a goroutine that Close waits for. It returns false, without running f, once
 // Close has begun.
-func (s *station) background(group *sync.WaitGroup, f func()) bool {
+func (s *sharedState) background(group *sync.WaitGroup, f func()) bool {
 	if !s.shutdownMu.TryRLock() { // callbacks of memberlist must not wait
 		return false
 	}

@@ -29,7 +29,7 @@ const (
 )
 
 type shortcut struct {
-	*station
+	*sharedState
 	head   []byte // the bytes before the nonce
 	label  []byte
 	cipher atomic.Pointer[sealKey]
@@ -39,9 +39,9 @@ type shortcut struct {
 	in  []byte // belongs to the goroutine that reads the socket
 }
 
-func newShortcut(s *station) *shortcut {
+func newShortcut(s *sharedState) *shortcut {
 	label := []byte(s.cfg.Cluster)
-	return &shortcut{station: s, label: label, head: slices.Concat([]byte{labelMark, byte(len(label))}, label, []byte{sealVersion})}
+	return &shortcut{sharedState: s, label: label, head: slices.Concat([]byte{labelMark, byte(len(label))}, label, []byte{sealVersion})}
 }
 
 // aead returns the cipher of the key in use, or nil without encryption.

@@ -47,7 +47,7 @@ type Join struct {
 // Joined says whether this node has peers.
 func (g *Gossip) Joined() Join { return g.joined() }
 
-func (s *station) joined() Join {
+func (s *sharedState) joined() Join {
 	j := Join{Live: len(*s.peers.targets.Load()), Health: s.ml.Load().GetHealthScore()}
 	switch {
 	case j.Live > 0:

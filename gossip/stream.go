@@ -125,7 +125,7 @@ func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*sec
 }
 
 // introductionTo returns an introduction without the caller's name. Names contain no spaces.
-func (s *station) introductionTo(callee string, fingerprint uint64) []byte {
+func (s *sharedState) introductionTo(callee string, fingerprint uint64) []byte {
 	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, fingerprint), "%s %s ", s.cfg.Cluster, callee)
 }
 
@@ -201,7 +201,7 @@ func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason str
 // secureStream is a connection after the exchange of salts.
 type secureStream struct {
 	conn        io.ReadWriteCloser
-	station     *station
+	station     *sharedState
 	fingerprint uint64 // this node's fingerprint at the time of the handshake
 	in, out     direction
 	unread      []byte // the rest of the last record
@@ -214,7 +214,7 @@ type direction struct {
 	buffer  []byte
 }
 
-func (s *station) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs salt) *secureStream {
+func (s *sharedState) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs salt) *secureStream {
 	keyOf := func(sender, receiver salt) direction {
 		return direction{sealKey: deriveKey(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
 	}

@@ -168,7 +168,7 @@ func TestALatencySettingFindsAQueueThatWasThereFromTheStart(t *testing.T) {
 
 func TestFalseFeedbackHasABoundedEffect(t *testing.T) {
 	const year = 365 * 24 * time.Hour
-	for name, said := range map[string]adapt.Said{
+	for name, said := range map[string]adapt.Signals{
 		"refuses all, for a year": {RetryAfter: year},
 		"has nothing left":        {Requests: adapt.Quota{Known: true, Limit: 10, Reset: year, Fixed: true}},
 		"has an empty bucket":     {Requests: adapt.Quota{Known: true, Limit: math.MaxInt64}},

@@ -93,13 +93,13 @@ func (f *follower) onResponse(now float64, r *request) {
 	if f.blind() {
 		return
 	}
-	out := adapt.Outcome{Verdict: adapt.Served, Latency: seconds(now - r.sent), Cost: int64(r.cost), Said: r.said, Began: r.began}
+	out := adapt.Outcome{Verdict: adapt.Served, Latency: seconds(now - r.sent), Cost: int64(r.cost), Signals: r.said, Began: r.began}
 	if r.refused {
 		out.Verdict, out.OverQuota = adapt.Throttled, true
 	}
 	if f.w.Tenants > 0 {
 		tenant := "team-" + strconv.Itoa(r.tenant)
-		out.Who, out.Scope = adapt.Who(tenant, ""), (&adapt.Request{Tenant: tenant}).Scope()
+		out.CallerHash, out.Scope = adapt.HashCaller(tenant, ""), (&adapt.Request{Tenant: tenant}).Scope()
 	}
 	f.observer.End(out)
 }

@@ -38,7 +38,7 @@ type Origin struct {
 	// Refuses selects requests that get a 429 regardless of the request rate.
 	Refuses func(tenant int, r *rand.Rand) bool
 	// Feedback, if set, replaces the rate limit and load information of every response.
-	Feedback *adapt.Said
+	Feedback *adapt.Signals
 }
 
 // capacity returns the origin's maximum throughput in units per second, for requests of the given

@@ -94,7 +94,7 @@ type request struct {
 	sent, cost float64
 	tenant     int
 	refused    bool
-	said       adapt.Said
+	said       adapt.Signals
 	began      adapt.Mark
 }
 

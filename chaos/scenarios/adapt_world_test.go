@@ -95,7 +95,7 @@ func (w *adaptWorld) request(h *host, class int) {
 func (w *adaptWorld) answer() adapt.Outcome {
 	if w.level < 1 {
 		w.seen.throttled++
-		return adapt.Outcome{Verdict: adapt.Throttled, Latency: time.Millisecond, Said: adapt.Said{RetryAfter: w.retryAfter}}
+		return adapt.Outcome{Verdict: adapt.Throttled, Latency: time.Millisecond, Signals: adapt.Signals{RetryAfter: w.retryAfter}}
 	}
 	w.level--
 	w.seen.served++

@@ -27,13 +27,13 @@ func (p *smallProvider) answer(w *sharedBucketWorld, h *engine.Host, bill *cost.
 	charge := bill.Charges[1]
 	origin := charge.Limiter.Origin()
 	origin.Follow(first) // any other admitted tokens would count as calls whose responses were not observed
-	out := adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond, Cost: tokens, Who: adapt.Who(charge.Request.Name, "")}
+	out := adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond, Cost: tokens, CallerHash: adapt.HashCaller(charge.Request.Name, "")}
 	p.calls++
 	if over := p.missing + float64(tokens) - p.accepts; over <= 0 {
 		p.missing, p.tokens = p.missing+float64(tokens), p.tokens+float64(tokens)
 	} else {
 		if out.Verdict, p.refused = adapt.Throttled, p.refused+1; p.sendsRetryAfter {
-			out.Said.RetryAfter = time.Duration(over / p.accepts * float64(time.Minute))
+			out.Signals.RetryAfter = time.Duration(over / p.accepts * float64(time.Minute))
 		}
 		var kept int64
 		if origin.Lowered() {

@@ -21,7 +21,7 @@ import (
 // It runs in virtual time.
 type cold struct {
 	*gate.Gate
-	waitQueue         queue.Room
+	waitQueue         queue.Queue
 	limiter           *enforce.Limiter
 	began             time.Time
 	clients           sync.WaitGroup

@@ -124,14 +124,14 @@ func (w *backendSet) filterEligible(backends []int) []int {
 
 func (c *call) options(r *http.Request) proxy.Call {
 	o := proxy.Call{Seat: c.seat, Body: c.body, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
-	o.Repeatable = o.Failover && c.backends.several && llm.Repeatable(r, c.request.Ask, c.body.Bytes())
+	o.Repeatable = o.Failover && c.backends.several && llm.Repeatable(r, c.request.LLM, c.body.Bytes())
 	return o
 }
 
 // failsOver reports whether the request may be retried at another backend even after one has
 // responded.
 func (c *call) failsOver() bool {
-	ask := c.request.Ask
+	ask := c.request.LLM
 	return c.paysBackend() || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
 }
 

@@ -77,10 +77,10 @@ func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.R
 	if mayBeUnbounded(r) {
 		if llm.UsesNoTokens(r) { // for example, a file upload for the provider to store
 			if ask, _ := llm.Read(r, nil); ask.Free {
-				c.request.Ask = new(ask)
+				c.request.LLM = new(ask)
 			}
 		}
-		if c.request.Ask != nil || how != bodyRequired {
+		if c.request.LLM != nil || how != bodyRequired {
 			return true
 		}
 	}
@@ -89,7 +89,7 @@ func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.R
 	}
 	ask, err := llm.Read(r, c.body.Bytes())
 	if err == nil {
-		c.request.Ask = &ask
+		c.request.LLM = &ask
 	} else if how == bodyRequired {
 		c.request.Problem = err.Error()
 	}

@@ -279,7 +279,7 @@ type Deps struct {
 	Spending *spending.Store
 	// Room is the node's wait queue for proxied requests. nil means a new queue, shared by this
 	// gate and those that Renew derives from it.
-	Room *queue.Room
+	Room *queue.Queue
 }
 
 // Validate returns every error in the configuration that does not depend on

@@ -26,12 +26,12 @@ func (c *call) needs() []queue.Need {
 
 // addSupplies adds the available capacity of the request's limits to found, after a retry was
 // refused again.
-func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.Look, waited time.Duration) {
+func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.AttemptResult, waited time.Duration) {
 	if c.wait.limit == 0 {
 		return
 	}
 	if waited < settleTime && !c.keyHold.Empty() {
-		found.Rest = min(found.Rest, settleTime-waited)
+		found.RetryAfter = min(found.RetryAfter, settleTime-waited)
 		return
 	}
 	found.Supplies = c.keyHold.AppendSupplies(ctx, nil)

@@ -60,7 +60,7 @@ type counters struct {
 // New compiles a configuration against the limiters. It returns every error.
 func New(cfg Config, deps Deps) (*Gate, error) {
 	if deps.Room == nil {
-		deps.Room = new(queue.Room)
+		deps.Room = new(queue.Queue)
 	}
 	empty := &Gate{
 		deps: deps, counters: &counters{}, biller: charging.New(deps.Now, deps.Hash),

@@ -53,7 +53,7 @@ type waitCounters struct {
 	ended   [len(waitEndings)]atomic.Int64
 }
 
-// waitEndings holds the metric label for each queue.Ending, and for waitAdmitted. queue.Hopeless is
+// waitEndings holds the metric label for each queue.EndReason, and for waitAdmitted. queue.Hopeless is
 // counted as queue.Done.
 var waitEndings = [...]string{ //nolint:gochecknoglobals // never changes
 	queue.Done: "refused", queue.TimedOut: "late", queue.Full: "full", queue.Canceled: "gone", queue.Stopped: "stopped", waitAdmitted: "admitted",
@@ -72,7 +72,7 @@ func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
 	return limit
 }
 
-func (c *call) mayWait(waitQueue *queue.Room) bool {
+func (c *call) mayWait(waitQueue *queue.Queue) bool {
 	return c.wait.limit > 0 || waitQueue.Cold() || c.bill.HasSharedBucket()
 }
 
@@ -101,7 +101,7 @@ func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 // request's key limits have been matched. A request without Wait never yields, because it would be
 // refused instead of queued.
 func (g *Gate) yields(c *call) bool {
-	return c.wait.limit > 0 && c.wait.mayWait && !c.wait.retrying && !g.deps.Room.Empty() && g.deps.Room.Ahead(c.queueEntry().Line)
+	return c.wait.limit > 0 && c.wait.mayWait && !c.wait.retrying && !g.deps.Room.Empty() && g.deps.Room.Ahead(c.queueEntry().LaneKey)
 }
 
 func (c *call) queueEntry() queue.Call {
@@ -130,7 +130,7 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 
 	g.proxy.Depart() // a waiting request puts no load on the backends
 	g.counters.waits.current.Add(1)
-	ending, short := g.deps.Room.Wait(r.Context(), in, func(crowd queue.Crowd) queue.Look { return c.retryInQueue(g, r, crowd, began) })
+	ending, short := g.deps.Room.Wait(r.Context(), in, func(crowd queue.Depth) queue.AttemptResult { return c.retryInQueue(g, r, crowd, began) })
 	g.counters.waits.current.Add(-1)
 	c.wait.took = time.Since(began)
 	if !c.wait.inFlight {
@@ -152,29 +152,29 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 }
 
 // retryInQueue makes another admission attempt for a queued request whose turn has come.
-func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Crowd, began time.Time) queue.Look {
+func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Depth, began time.Time) queue.AttemptResult {
 	if !g.proxy.TryReturn() {
-		return queue.Look{Shared: true, Rest: minPollInterval}
+		return queue.AttemptResult{Shared: true, RetryAfter: minPollInterval}
 	}
 	if g.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
 		c.wait.inFlight = true
-		return queue.Look{Done: true}
+		return queue.AttemptResult{Done: true}
 	}
 	g.proxy.Depart()
 	waited := time.Since(began)
 	o := c.outlook(waited)
 	if c.remainingWait(g.deps.Room, o, waited) <= 0 {
-		return queue.Look{Done: true}
+		return queue.AttemptResult{Done: true}
 	}
-	found := queue.Look{Rest: min(o.Expected, maxKeyPollInterval)}
+	found := queue.AttemptResult{RetryAfter: min(o.Expected, maxKeyPollInterval)}
 	if !c.keyRefused {
-		found = queue.Look{Shared: !o.OwnLimit, Fair: o.Fair, Rest: min(o.Expected, max(waited/4, minPollInterval), maxPollInterval)}
+		found = queue.AttemptResult{Shared: !o.OwnLimit, Fair: o.Fair, RetryAfter: min(o.Expected, max(waited/4, minPollInterval), maxPollInterval)}
 		if o.FetchWait > waited {
-			found.Rest = min(found.Rest, minPollInterval)
+			found.RetryAfter = min(found.RetryAfter, minPollInterval)
 		}
 	}
 	if c.addSupplies(r.Context(), g, &found, waited); !c.keyRefused {
-		c.bill.ReportWaiting(o, found.Rest, crowd, g.deps.Room.Cold())
+		c.bill.ReportWaiting(o, found.RetryAfter, crowd, g.deps.Room.Cold())
 	}
 	return found
 }
@@ -200,7 +200,7 @@ func (c *call) outlook(waited time.Duration) charging.Forecast {
 }
 
 // remainingWait returns how much longer a refused request may wait, or 0 if waiting cannot help.
-func (c *call) remainingWait(waitQueue *queue.Room, o charging.Forecast, waited time.Duration) time.Duration {
+func (c *call) remainingWait(waitQueue *queue.Queue, o charging.Forecast, waited time.Duration) time.Duration {
 	limit := max(c.wait.limit, o.FetchWait)
 	if waitQueue.Cold() && !c.keyRefused {
 		limit = max(limit, maxColdWait)

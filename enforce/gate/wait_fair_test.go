@@ -25,7 +25,7 @@ func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *test
 			l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 		}
 		s := tokens.Savings()
-		s.SetRoom(0, &sharedbucket.Room{Own: capacity, Parts: []int64{capacity}})
+		s.SetRoom(0, &sharedbucket.Capacity{Own: capacity, Parts: []int64{capacity}})
 		s.Advise(0, sharedbucket.Advice{Whole: 3 * capacity, Period: time.Minute, Most: capacity, Rate: int64(rate), All: 3 * int64(rate), Dry: true})
 		s.Deposit(0, 0, capacity)
 		p.cfg.Charges = []gate.Charge{{Budget: "tokens", Class: "all", Rule: cost.Rule{Cost: each}}}

@@ -28,7 +28,7 @@ func newModelWaitingGate(t *testing.T, limiter enforce.LimiterConfig) *waitingGa
 func (p *waitingGate) join(tokens int64) {
 	const rate, capacity = 10 * int64(allocator.Unit), 600 * int64(allocator.Unit)
 	s := p.limiter.Savings()
-	s.SetRoom(p.now(), &sharedbucket.Room{Own: capacity, Parts: []int64{capacity}})
+	s.SetRoom(p.now(), &sharedbucket.Capacity{Own: capacity, Parts: []int64{capacity}})
 	s.Advise(0, sharedbucket.Advice{Whole: capacity, Period: time.Minute, Most: capacity, Rate: rate, All: rate})
 	s.Deposit(p.now(), 0, tokens*int64(allocator.Unit))
 }

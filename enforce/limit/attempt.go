@@ -62,7 +62,7 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)
-		a.class, a.began, a.caller = c, c.now(), adapt.Who(call.Tenant, call.Key)
+		a.class, a.began, a.caller = c, c.now(), adapt.HashCaller(call.Tenant, call.Key)
 		a.scope = (&adapt.Request{
 			Tenant: call.Tenant, Key: call.Key, Method: r.Method, Host: r.Host, Path: r.Path, Query: r.Query, Header: r.Header,
 		}).Scope()
@@ -73,7 +73,7 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 // End reports the origin's response. If the budget lacks the adapt setting, End only counts
 // throttled calls, so that the node can recommend that setting.
 func (a Attempt) End(answer Answer) {
-	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), Who: a.caller, Latency: answer.Latency}
+	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), CallerHash: a.caller, Latency: answer.Latency}
 	if timedOut(answer.Err) {
 		out.Verdict = adapt.Throttled
 	} else if answer.Status > 0 {
@@ -82,7 +82,7 @@ func (a Attempt) End(answer Answer) {
 	if a.class != nil {
 		const tooManyRequests = 429
 		out.Scope, out.OverQuota = a.scope, answer.Status == tooManyRequests
-		out.Said = adapt.ReadHeaders(answer.Header, time.Now())
+		out.Signals = adapt.ReadHeaders(answer.Header, time.Now())
 		out.Latency = cmp.Or(out.Latency, time.Duration(a.class.now()-a.began))
 	}
 	a.call.End(out)

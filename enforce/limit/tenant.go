@@ -17,19 +17,19 @@ type Tenant struct {
 	class *Class
 	key   uint64
 	place keyed.Place
-	*tenantRest
+	*tenantColdFields
 }
 
-// tenantRest holds the fields that most decisions do not read. It is separate so that more handles
+// tenantColdFields holds the fields that most decisions do not read. It is separate so that more handles
 // fit in the CPU cache.
-type tenantRest struct {
+type tenantColdFields struct {
 	name    string
 	waiters atomic.Pointer[waitQueue] // nil until a caller waits
 }
 
 // For returns a new handle for a tenant of this class. The name "" is an ordinary tenant.
 func (c *Class) For(name string) *Tenant {
-	return &Tenant{class: c, key: c.set.cfg.Tenant(name), tenantRest: &tenantRest{name: name}}
+	return &Tenant{class: c, key: c.set.cfg.Tenant(name), tenantColdFields: &tenantColdFields{name: name}}
 }
 
 // Class returns the class that the tenant belongs to.

@@ -31,7 +31,7 @@ func TestAWindowOfRequestsCountsForABudgetInBytes(t *testing.T) {
 		for now := testTick; now < 10*time.Second; now += testTick {
 			for range Scale(20, state.Factor) {
 				o.Begin()
-				o.End(Outcome{Verdict: Served, Latency: time.Millisecond, Cost: cost, Said: Said{Requests: half}})
+				o.End(Outcome{Verdict: Served, Latency: time.Millisecond, Cost: cost, Signals: Signals{Requests: half}})
 			}
 			state = f.Tick(int64(now), set)
 		}
@@ -56,7 +56,7 @@ func TestAmpleQuotaHeadersLowerNothingHoweverManyResponsesAStepHas(t *testing.T)
 		wantFactor(t, "with 100,000 responses in a step", f.Tick(int64(now), set), 100, 100)
 		for range 100_000 {
 			o.Begin()
-			o.End(Outcome{Verdict: Served, Latency: time.Millisecond, Said: Said{Requests: plenty}})
+			o.End(Outcome{Verdict: Served, Latency: time.Millisecond, Signals: Signals{Requests: plenty}})
 		}
 	}
 }

@@ -34,12 +34,12 @@ func (c *fleet) join() {
 }
 
 // accepting makes the origin serve n requests per tick, and throttle the rest.
-func (c *fleet) accepting(n int, refusal Said) *fleet {
+func (c *fleet) accepting(n int, refusal Signals) *fleet {
 	c.respond = func(nth int) Outcome {
 		if nth < n {
 			return Outcome{Verdict: Served, Latency: 10 * time.Millisecond}
 		}
-		return Outcome{Verdict: Throttled, Said: refusal}
+		return Outcome{Verdict: Throttled, Signals: refusal}
 	}
 	return c
 }
@@ -73,7 +73,7 @@ func wantFactor(t *testing.T, what string, s State, low, high int64) {
 }
 
 func TestNodesThatAreNewOrSeeNoResponsesFollowTheOthers(t *testing.T) {
-	c := newFleet(2).accepting(8, Said{})
+	c := newFleet(2).accepting(8, Signals{})
 	idle := c.run(10 * time.Second)[1]
 	wantFactor(t, "an idle node", idle, 39, 43)
 	c.join()
@@ -85,7 +85,7 @@ func TestNodesThatAreNewOrSeeNoResponsesFollowTheOthers(t *testing.T) {
 }
 
 func TestAnotherNodeStepsWhenTheAuthorStops(t *testing.T) {
-	c := newFleet(3).accepting(8, Said{})
+	c := newFleet(3).accepting(8, Signals{})
 	c.run(10 * time.Second)
 	for i, f := range c.followers {
 		if f.decision.author == f.self.to.incarnation {
@@ -93,20 +93,20 @@ func TestAnotherNodeStepsWhenTheAuthorStops(t *testing.T) {
 			break
 		}
 	}
-	for _, s := range c.accepting(100, Said{}).run(15 * time.Second) {
+	for _, s := range c.accepting(100, Signals{}).run(15 * time.Second) {
 		wantFactor(t, "after the recovery", s, 100, 100)
 	}
 }
 
 func TestALoweredRateOutlastsAChangeOfTheLimit(t *testing.T) {
-	c := newFleet(1).accepting(8, Said{})
+	c := newFleet(1).accepting(8, Signals{})
 	c.run(10 * time.Second)
 	c.set.Limit, c.set.Written = 400*One, 400*One
 	wantFactor(t, "of four times the limit", c.run(testTick)[0], 9, 11)
 }
 
 func TestARateThatIsNotUsedGrowsSlowlyAndNeverAboveTheLimit(t *testing.T) {
-	c := newFleet(1).accepting(8, Said{})
+	c := newFleet(1).accepting(8, Signals{})
 	c.run(10 * time.Second)
 	c.demand = 10 * percent
 	wantFactor(t, "after ten quiet seconds", c.run(10 * time.Second)[0], 42, 70)
@@ -114,7 +114,7 @@ func TestARateThatIsNotUsedGrowsSlowlyAndNeverAboveTheLimit(t *testing.T) {
 }
 
 func TestRetryAfterPausesAllNodesOnlyIfAllIsRefused(t *testing.T) {
-	refusal := Said{RetryAfter: 10 * time.Second}
+	refusal := Signals{RetryAfter: 10 * time.Second}
 	c := newFleet(2).accepting(8, refusal)
 	wantFactor(t, "while some is served", c.run(10 * time.Second)[1], 39, 43)
 	if s := c.accepting(0, refusal).run(6 * time.Second)[1]; s.Factor != 0 || s.Reason != Paused {
@@ -124,12 +124,12 @@ func TestRetryAfterPausesAllNodesOnlyIfAllIsRefused(t *testing.T) {
 }
 
 func TestARefusalForTokensLeavesTheBudgetOfRequestsAlone(t *testing.T) {
-	c := newFleet(1).accepting(8, Said{Requests: bucket(500, 490, 0), Tokens: bucket(9000, 3, 0)})
+	c := newFleet(1).accepting(8, Signals{Requests: bucket(500, 490, 0), Tokens: bucket(9000, 3, 0)})
 	wantFactor(t, "requests", c.run(10 * time.Second)[0], 100, 100)
 }
 
 func TestAStepWithoutResponsesShowsNoLatency(t *testing.T) {
-	c := newFleet(1).accepting(8, Said{})
+	c := newFleet(1).accepting(8, Signals{})
 	before := c.run(5 * time.Second)[0]
 	c.respond = func(int) Outcome { return Outcome{} }
 	if after := c.run(3 * time.Second)[0]; before.Latency == 0 || after.Latency != 0 {
@@ -138,7 +138,7 @@ func TestAStepWithoutResponsesShowsNoLatency(t *testing.T) {
 }
 
 func TestMinBoundsTheFactor(t *testing.T) {
-	c := newFleet(1).accepting(0, Said{})
+	c := newFleet(1).accepting(0, Signals{})
 	c.set.Min = 30 * percent
 	wantFactor(t, "while all is refused", c.run(20 * time.Second)[0], 30, 30)
 }
@@ -171,7 +171,7 @@ func TestLevelsKeepLatenciesWithinAFewPercent(t *testing.T) {
 
 // No report from a peer may have an effect that an origin's responses could not have.
 func FuzzReport(f *testing.F) {
-	c := newFleet(1).accepting(8, Said{})
+	c := newFleet(1).accepting(8, Signals{})
 	c.run(5 * time.Second)
 	f.Add(c.followers[0].Report().Append(nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -182,7 +182,7 @@ func FuzzReport(f *testing.F) {
 		if again, rest, ok := Parse(r.Append(nil)); !ok || len(rest) > 0 || again.decision != r.decision || again.counts != r.counts {
 			t.Fatalf("%+v became %+v", r, again)
 		}
-		c := newFleet(1).accepting(8, Said{})
+		c := newFleet(1).accepting(8, Signals{})
 		c.followers[0].Receive(0, 7, Report{incarnation: r.incarnation})
 		c.followers[0].Receive(0, 7, r)
 		for range 20 {

@@ -22,7 +22,7 @@ type family struct{ limit, remaining, reset string }
 // ReadHeaders parses the rate limit headers of a response, and ignores malformed values. Absolute
 // times are relative to wall, the current time, or to the response's Date header if that differs
 // much from wall.
-func ReadHeaders(h map[string][]string, wall time.Time) (s Said) {
+func ReadHeaders(h map[string][]string, wall time.Time) (s Signals) {
 	r := headers{h, wall}
 	s.RetryAfter = r.retryAfter()
 	s.Requests = r.tightest(

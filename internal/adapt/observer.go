@@ -80,7 +80,7 @@ func (o *Observer) Admitted(requests int64) {
 
 // End counts how a request ended.
 func (o *Observer) End(out Outcome) {
-	cost, ours, other := clamp(out.Cost, 1, maxStated), out.Said.Requests, out.Said.Tokens
+	cost, ours, other := clamp(out.Cost, 1, maxStated), out.Signals.Requests, out.Signals.Tokens
 	if o.tokens {
 		ours, other = other, ours
 	}
@@ -104,7 +104,7 @@ func (o *Observer) End(out Outcome) {
 		}
 		o.state(ours, cost)
 	}
-	if u := out.Said.Utilization; u > 0 {
+	if u := out.Signals.Utilization; u > 0 {
 		o.counts[loads]++
 		o.counts[load] += uint64(min(u, 2*One) / 1000)
 	}
@@ -136,13 +136,13 @@ func (o *Observer) serve(out *Outcome, cost int64) {
 	// Do not count small requests as evidence of spared callers: they slip through a token limit
 	// that stops large requests, whoever sends them.
 	if 2*cost >= o.refusedCost {
-		o.callers.add(out.Who, served)
+		o.callers.add(out.CallerHash, served)
 		o.refusals.Served(o.now, &out.Scope)
 	}
 }
 
 func (o *Observer) throttle(out *Outcome, cost int64) {
-	o.callers.add(out.Who, throttled)
+	o.callers.add(out.CallerHash, throttled)
 	if o.refusedCost == 0 {
 		o.refusedCost = cost
 	}
@@ -152,7 +152,7 @@ func (o *Observer) throttle(out *Outcome, cost int64) {
 		return
 	}
 	o.counts[throttled]++
-	if d := out.Said.RetryAfter; d > 0 {
+	if d := out.Signals.RetryAfter; d > 0 {
 		o.counts[pauses]++
 		o.counts[pauseMillis] += uint64(min(d, MaxPause).Milliseconds())
 	}

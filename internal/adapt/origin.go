@@ -28,7 +28,7 @@ type Origin struct {
 	usualCost   atomic.Int64 // average cost of a served request, in 1/costScale units; 0 before the first
 	unobserved  atomic.Bool  // requests are admitted, but no frontend reports their outcomes
 
-	owner
+	coreState
 }
 
 const (

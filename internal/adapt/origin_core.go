@@ -8,8 +8,8 @@ import (
 // Origin.unobserved.
 const unobservedWindow = int64(10 * time.Second)
 
-// owner holds the fields of an Origin that only the core's goroutine uses.
-type owner struct {
+// coreState holds the fields of an Origin that only the core's goroutine uses.
+type coreState struct {
 	admitted func() int64
 
 	counted              struct{ admitted, calls, paid int64 } // at the last Tally

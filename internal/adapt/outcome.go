@@ -48,19 +48,19 @@ type Outcome struct {
 	// Cost is the final charge to the budget, in whole units. For a throttled request it is the
 	// initial charge. 0 counts as 1.
 	Cost int64
-	// Who is the result of [Who], or 0 if the caller is unknown.
-	Who   uint64
-	Scope Scope
+	// CallerHash is the result of [HashCaller], or 0 if the caller is unknown.
+	CallerHash uint64
+	Scope      Scope
 	// OverQuota means that a throttled request got a 429 or RESOURCE_EXHAUSTED. Other rejections
 	// and timeouts always count as overload, even if they affect only one route.
 	OverQuota bool
 	Began     Mark
-	Said      Said
+	Signals   Signals
 }
 
-// Who hashes a tenant and a model, either of which may be empty. The result is the same on all
+// HashCaller hashes a tenant and a model, either of which may be empty. The result is the same on all
 // nodes.
-func Who(tenant, model string) uint64 {
+func HashCaller(tenant, model string) uint64 {
 	if tenant == "" && model == "" {
 		return 0
 	}
@@ -75,9 +75,9 @@ func Who(tenant, model string) uint64 {
 	return h ^ h>>32
 }
 
-// Said holds the rate limit and load information in an origin's response. The zero value means that
+// Signals holds the rate limit and load information in an origin's response. The zero value means that
 // there was none.
-type Said struct {
+type Signals struct {
 	Requests, Tokens Quota
 	RetryAfter       time.Duration
 	// Utilization comes from an ORCA load report, with One for full load. [ReadHeaders] does not

@@ -103,6 +103,6 @@ func hash(h uint32, s string) uint32 {
 	return h ^ h>>16
 }
 
-// WithCredentials refines a result of [Who] by the credentials of a request, for callers that have
+// WithCredentials refines a result of [HashCaller] by the credentials of a request, for callers that have
 // no tenant and may share an address.
 func WithCredentials(who uint64, s *Scope) uint64 { return who ^ uint64(s[byCredential]) }

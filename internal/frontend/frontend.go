@@ -86,7 +86,7 @@ type Deps struct {
 	access    *accesslog.Log
 	names     bool // usage.names
 	prices    *prices
-	waitQueue *queue.Room
+	waitQueue *queue.Queue
 }
 
 // Manager owns all frontends of a node.
@@ -112,7 +112,7 @@ type starter = func(func(context.Context) error)
 // New returns a manager with no open frontends. cfg is the configuration at startup. Its data
 // directory and gossip.term apply until the node stops.
 func New(cfg *config.Config, deps Deps) *Manager {
-	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Room)
+	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Queue)
 	deps.names = cfg.Usage.Names
 	deps.prices = &prices{log: deps.Log, fileNamed: make(chan struct{}, 1)}
 	return &Manager{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}

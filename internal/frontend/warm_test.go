@@ -17,7 +17,7 @@ func TestRequestsMayWaitForTwiceAsLongAsTheFirstShareTook(t *testing.T) {
 	for shareAt, want := range map[time.Duration]time.Duration{0: 0, 305 * time.Millisecond: 620 * time.Millisecond, time.Hour: warmMax} {
 		synctest.Test(t, func(t *testing.T) {
 			start, l := time.Now(), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-			m := &Manager{deps: Deps{Now: func() int64 { return 0 }, waitQueue: new(queue.Room), Budgets: func() gate.Budgets {
+			m := &Manager{deps: Deps{Now: func() int64 { return 0 }, waitQueue: new(queue.Queue), Budgets: func() gate.Budgets {
 				if time.Since(start) >= shareAt {
 					l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{allocator.Unit}}})
 				}

@@ -67,7 +67,7 @@ type SharedBuckets Limiter
 func (l *Limiter) SharedBuckets() sharedbucket.Buckets { return (*SharedBuckets)(l) }
 
 // SetRoom implements sharedbucket.Buckets.
-func (s *SharedBuckets) SetRoom(now int64, r *sharedbucket.Room) { s.buckets.SetCapacity(now, r) }
+func (s *SharedBuckets) SetRoom(now int64, r *sharedbucket.Capacity) { s.buckets.SetCapacity(now, r) }
 
 // Rate implements sharedbucket.Buckets.
 func (s *SharedBuckets) Rate(now int64, class int) int64 { return int64(s.buckets.At(now).Rate(class)) }
@@ -92,7 +92,7 @@ func (s *SharedBuckets) Level(now int64, class int) (tokens, size int64) {
 }
 
 // Want implements sharedbucket.Buckets.
-func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.Want) {
+func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.TokenDemand) {
 	w := &s.deficits[class]
 	if now < w.shortUntil.Load() {
 		out.Short = sizeFor(w.short.Load())

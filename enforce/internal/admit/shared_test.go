@@ -31,7 +31,7 @@ func TestACallWaitsBrieflyOnlyIfSharedTokensCanArrive(t *testing.T) {
 		g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1000}, now)
 		g.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
 		l := New(g, make([]*tenant.Table, 1), nil, false)
-		l.SharedBuckets().SetRoom(now, &sharedbucket.Room{Own: 57 * rate, Parts: []int64{57 * rate}})
+		l.SharedBuckets().SetRoom(now, &sharedbucket.Capacity{Own: 57 * rate, Parts: []int64{57 * rate}})
 		l.SharedBuckets().Advise(0, sharedbucket.Advice{
 			Whole: 180 * rate, Period: time.Minute, Most: 140 * rate, Rate: rate, All: 3 * rate, Dry: c.dry, Lasting: c.lasting,
 		})

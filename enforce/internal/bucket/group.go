@@ -43,7 +43,7 @@ type Group struct {
 	maxWait        atomic.Int64 // enforce.Leeway.Wait
 	successor      atomic.Pointer[succession]
 	written        atomic.Pointer[Written]
-	capacity       atomic.Pointer[sharedbucket.Room] // nil unless the budget has a shared bucket
+	capacity       atomic.Pointer[sharedbucket.Capacity] // nil unless the budget has a shared bucket
 
 	_       [64]byte
 	changes atomic.Uint64 // incremented to invalidate cached refusals; see refusal_cache.go

@@ -17,7 +17,7 @@ import (
 func (g *Group) Shared() bool { return g.capacity.Load() != nil }
 
 // SetCapacity implements SetRoom of sharedbucket.Buckets.
-func (g *Group) SetCapacity(now int64, r *sharedbucket.Room) {
+func (g *Group) SetCapacity(now int64, r *sharedbucket.Capacity) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
 	g.capacity.Store(r)
@@ -26,7 +26,7 @@ func (g *Group) SetCapacity(now int64, r *sharedbucket.Room) {
 
 // renumberedCapacity returns a copy of r in which class k has the capacity of the former class
 // from[k].
-func renumberedCapacity(r *sharedbucket.Room, from []int) *sharedbucket.Room {
+func renumberedCapacity(r *sharedbucket.Capacity, from []int) *sharedbucket.Capacity {
 	next := *r
 	next.Parts = make([]int64, len(from))
 	for k, old := range from {
@@ -39,11 +39,11 @@ func renumberedCapacity(r *sharedbucket.Room, from []int) *sharedbucket.Room {
 
 // splitAtBorrowedExpiry splits the steps at each time when bucket capacity borrowed from a peer
 // expires.
-func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Room, t0 int64) []Step {
+func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Capacity, t0 int64) []Step {
 	if r == nil {
 		return steps
 	}
-	for _, h := range r.Held {
+	for _, h := range r.Borrowed {
 		i := slices.IndexFunc(steps, func(st Step) bool { return st.Until >= h.Until })
 		if h.Until > t0 && i >= 0 && steps[i].Until > h.Until {
 			first := steps[i]
@@ -56,26 +56,26 @@ func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Room, t0 int64) []Step 
 
 // sizeByCapacity sizes the buckets of a new segment from the node's shared-bucket capacity. A node
 // without a rate stores no tokens.
-func (s *segment) sizeByCapacity(r *sharedbucket.Room) {
+func (s *segment) sizeByCapacity(r *sharedbucket.Capacity) {
 	if r == nil || s.lines[0].rate <= 0 {
 		return
 	}
 	var held, parts int64
-	for _, h := range r.Held {
+	for _, h := range r.Borrowed {
 		//mutant:room-expires set true
 		if h.Until > s.t0 {
-			held += h.Room
+			held += h.Amount
 		}
 	}
 	for _, part := range r.Parts {
 		parts += part
 	}
-	all := min(max(r.Own+held, r.Least), capMax)
+	all := min(max(r.Own+held, r.MinSize), capMax)
 	for b := range s.lines {
 		ln, size := &s.lines[b], all
 		if b > 0 {
 			byRate := wide.MulDiv(parts, int64(ln.rate), int64(s.lines[0].rate), parts)
-			size = min(max(max(r.Parts[b-1], byRate)+held, r.Least), all)
+			size = min(max(max(r.Parts[b-1], byRate)+held, r.MinSize), all)
 		}
 		ln.cap, ln.kept = uint64(size), uint64(size-size/2)
 	}

@@ -46,14 +46,14 @@ var queueSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
 // names, so it stays valid when the limiters are replaced.
 func (bill *Bill) QueueCall() (c queue.Call) {
 	c.Tenant, c.Class, _ = bill.Rank()
-	c.Apart = !bill.Free()
+	c.PoolIsFair = !bill.Free()
 	for i, charge := range bill.charges {
 		to := charge.To
 		// Exclude the backend's charges, because each attempt may choose another backend.
 		if i < len(bill.charges)-bill.backendCharges {
 			c.Pool += maphash.Comparable(queueSeed, [2]string{to.Budget, to.Name})
 		}
-		c.Apart = c.Apart && to.limiter.Fair(to.index)
+		c.PoolIsFair = c.PoolIsFair && to.limiter.Fair(to.index)
 		weight := bill.weight(i)
 		c.Cost, c.Large = c.Cost+weight, c.Large || to.limiter.AccumulatesSlowly(to.index, weight)
 	}
@@ -126,11 +126,11 @@ func (bill *Bill) Forecast() (o Forecast) {
 // ReportWaiting reports the requests that wait with a refused bill as demand, until the bill's next
 // admission attempt. Requests that are blocked by their own tenant's limit add no demand to the
 // shared limits.
-func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, crowd queue.Crowd, cold bool) {
+func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, crowd queue.Depth, cold bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
 		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.OwnLimit {
-			if t.ReportWaiting(bill.Decided, rest, crowd.InLine, crowd.InPool); cold {
+			if t.ReportWaiting(bill.Decided, rest, crowd.InLane, crowd.InPool); cold {
 				t.ReportWaitingCold(bill.Decided)
 			}
 		}

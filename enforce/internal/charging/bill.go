@@ -89,7 +89,7 @@ func (bill *Bill) tickets() []admit.Ticket {
 // ticket's Client to the hash that identifies repeats, which are refused requests that the client
 // retries too early.
 func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
-	bill.llmRequest, charges = f.Ask, payable(f, charges)
+	bill.llmRequest, charges = f.LLM, payable(f, charges)
 	if bill.charges = charges; len(charges) > 1 {
 		bill.several = make([]admit.Ticket, len(charges))
 	}
@@ -104,7 +104,7 @@ func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 // payable drops the token charges of a request that uses no tokens, so that the request is admitted
 // even if the token budget is exhausted.
 func payable(f *match.Request, charges []Charge) []Charge {
-	if f.Ask != nil && f.Ask.Free && slices.ContainsFunc(charges, Charge.byModel) {
+	if f.LLM != nil && f.LLM.Free && slices.ContainsFunc(charges, Charge.byModel) {
 		return slices.DeleteFunc(slices.Clone(charges), Charge.byModel)
 	}
 	return charges

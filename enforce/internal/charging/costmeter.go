@@ -30,8 +30,8 @@ type CostMeter struct {
 // configured and the model has none, it returns an error that is meant for the client.
 func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (t *CostMeter, err error) {
 	t = &CostMeter{store: store, list: list, team: f.Team}
-	if f.Ask != nil {
-		t.llmRequest = *f.Ask
+	if f.LLM != nil {
+		t.llmRequest = *f.LLM
 	}
 	if t.llmRequest.Free {
 		return nil, nil

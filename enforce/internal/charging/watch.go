@@ -64,10 +64,10 @@ func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved boo
 // throttling of one caller does not slow down the others.
 func callerID(tenant string, f *match.Request) uint64 {
 	model := ""
-	if f.Ask != nil {
-		model = f.Ask.Model
+	if f.LLM != nil {
+		model = f.LLM.Model
 	}
-	return adapt.Who(cmp.Or(tenant, f.ClientName()), model)
+	return adapt.HashCaller(cmp.Or(tenant, f.ClientName()), model)
 }
 
 // OnBackendResponse reports a backend's response status and headers to that backend's own budgets.
@@ -112,7 +112,7 @@ func (w *Watch) onResponse(res *http.Response, own bool) {
 		return
 	}
 	w.out, w.res = w.x.Outcome(), res
-	if w.out.Who, w.out.Scope = w.caller, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy rejected the response
+	if w.out.CallerHash, w.out.Scope = w.caller, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy rejected the response
 		w.out.Verdict = adapt.Nothing
 	}
 	out, served := w.out, w.out.Verdict == adapt.Served

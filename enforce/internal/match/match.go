@@ -30,8 +30,8 @@ type Request struct {
 	// Team is the team whose API key the request presented, and KeyID distinguishes that key from
 	// the team's others. Neither is a secret. Both are empty at a listener that requires no key.
 	Team, KeyID string
-	// Ask is the parsed language model request, or nil if the body was not read.
-	Ask *llm.Request
+	// LLM is the parsed language model request, or nil if the body was not read.
+	LLM *llm.Request
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // the peer is trusted to set the values in Header

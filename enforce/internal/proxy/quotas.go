@@ -82,7 +82,7 @@ type request struct {
 }
 
 func requestOf(r *http.Request, f *match.Request) request {
-	return request{in: r, path: f.Path, client: f.Client, team: f.Team, ask: f.Ask}
+	return request{in: r, path: f.Path, client: f.Client, team: f.Team, ask: f.LLM}
 }
 
 func (r *request) scope(tenant string) adapt.Scope {

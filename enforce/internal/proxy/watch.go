@@ -70,7 +70,7 @@ func (x *Exchange) watchResponse(res *http.Response, err error) {
 		if x.steered != nil {
 			metric = x.steered.Metric
 		}
-		w.outcome.Verdict, w.outcome.Said = VerdictOf(res), capacitySignals(res.Header, metric)
+		w.outcome.Verdict, w.outcome.Signals = VerdictOf(res), capacitySignals(res.Header, metric)
 		w.outcome.OverQuota = OverQuota(res)
 	case x.sent && timedOut(err) && x.in.Context().Err() == nil && !x.idle.expired() && x.body.failure() == nil:
 		w.outcome.Verdict = adapt.Throttled
@@ -83,7 +83,7 @@ func (p *Probe) report(res *http.Response, late bool, latency time.Duration) {
 	switch {
 	case p.Saw == nil:
 	case res != nil:
-		p.Saw(adapt.Outcome{Verdict: VerdictOf(res), Latency: latency, Said: capacitySignals(res.Header, cmp.Or(p.Metric, orca.Auto))})
+		p.Saw(adapt.Outcome{Verdict: VerdictOf(res), Latency: latency, Signals: capacitySignals(res.Header, cmp.Or(p.Metric, orca.Auto))})
 	case late:
 		p.Saw(adapt.Outcome{Verdict: adapt.Throttled})
 	}
@@ -109,7 +109,7 @@ func OverQuota(res *http.Response) bool {
 	return effectiveStatus(res) == http.StatusTooManyRequests || res.Trailer.Get("Grpc-Status") == "8"
 }
 
-func capacitySignals(h http.Header, metric orca.Metric) adapt.Said {
+func capacitySignals(h http.Header, metric orca.Metric) adapt.Signals {
 	s := adapt.ReadHeaders(h, time.Now())
 	if report := metric.Read(h); report != (orca.Report{}) {
 		u, _ := metric.Utilization(report) // 0 if it cannot be read

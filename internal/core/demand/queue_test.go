@@ -21,7 +21,7 @@ func TestANodeDemandsItsBaseWhileARequestWaitsForTheFirstShare(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		began, room, l := time.Now(), new(queue.Room), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, 0)
+		began, room, l := time.Now(), new(queue.Queue), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, 0)
 		now := func() int64 { return int64(time.Since(began)) }
 		g, err := gate.New(
 			gate.Config{Name: "edge", Backends: []gate.Backend{{URL: &url.URL{Scheme: "http", Host: "127.0.0.1:1"}}}, Default: gate.Target{Budget: "b", Class: "c"}},

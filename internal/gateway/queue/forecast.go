@@ -101,7 +101,7 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 // forecastLocked stores the supplies that a lane's first call reported, and removes the calls that
 // cannot be admitted in time, possibly including the first. If the lane was checked too recently,
 // it returns the delay after which the first call should report again.
-func (r *Room) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
+func (r *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
 	f, now := &l.forecast, time.Now()
 	if f.supplies, f.at = supplies, now; len(supplies) == 0 {
 		return 0

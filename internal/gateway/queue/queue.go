@@ -1,10 +1,10 @@
-// Package queue is the wait queue ([Room]) in which a reverse proxy's requests wait for their
+// Package queue is the wait queue ([Queue]) in which a reverse proxy's requests wait for their
 // limits. It contains no limit logic. It only decides which call may attempt admission next, and
 // which call is evicted when the queue is full.
 //
 // # Model
 //
-// Calls that are charged to the same limits form one FIFO lane, identified by a [Line], and only
+// Calls that are charged to the same limits form one FIFO lane, identified by a [LaneKey], and only
 // the lane's first call (its head) attempts admission. A head that is refused by a limit of its
 // own, such as its key's, sleeps until that limit has capacity, and delays no other lane. Heads
 // that are refused by a shared limit take turns (turn.go), and a head keeps its turn until it is
@@ -38,26 +38,26 @@ const (
 	retryPerLane = 50 * time.Microsecond
 )
 
-// Room is the wait queue of a node. The zero value is empty and not cold (see SetCold).
-type Room struct {
+// Queue is the wait queue of a node. The zero value is empty and not cold (see SetCold).
+type Queue struct {
 	cold    atomic.Bool
 	waiting atomic.Int64
 
 	mu        sync.Mutex // guards the fields below, and all lanes and turns
-	lanes     map[Line]*lane
-	turns     map[Line]*turn
+	lanes     map[LaneKey]*lane
+	turns     map[LaneKey]*turn
 	short     map[uint64]int // by Line.Pool: the number of calls in lanes that wait for the pool's shared limits
 	occupancy occupancy
 }
 
-// Line identifies a FIFO lane by the limits that its calls are charged to.
-type Line struct {
+// LaneKey identifies a FIFO lane by the limits that its calls are charged to.
+type LaneKey struct {
 	// Pool identifies the limits that the call shares with other tenants, and Keys identifies its
 	// key limits.
 	Pool, Tenant, Keys uint64
-	// Apart means that the pool's limits already enforce fairness, so its tenants need not take
+	// PoolIsFair means that the pool's limits already enforce fairness, so its tenants need not take
 	// turns.
-	Apart bool
+	PoolIsFair bool
 	// Large means that the limit earmarks tokens for this call, so smaller calls need not queue
 	// behind it.
 	Large bool
@@ -65,7 +65,7 @@ type Line struct {
 
 // Call is a request that may wait.
 type Call struct {
-	Line
+	LaneKey
 	// Class is the call's priority for eviction from a full queue: 0 is the highest.
 	Class int
 	// Cost is the call's size for fair queueing among tenants.
@@ -77,8 +77,8 @@ type Call struct {
 	Needs []Need
 }
 
-// Look is the result of one admission attempt.
-type Look struct {
+// AttemptResult is the result of one admission attempt.
+type AttemptResult struct {
 	// Done ends the wait: the call is admitted, or waiting cannot help.
 	Done bool
 	// Shared means that the call was refused by a limit that other lanes also use.
@@ -86,31 +86,31 @@ type Look struct {
 	// Fair means that all limits that refused the call enforce fairness themselves, and may be
 	// reserving tokens for other tenants.
 	Fair bool
-	// Rest is the delay until the next attempt.
-	Rest time.Duration
+	// RetryAfter is the delay until the next attempt.
+	RetryAfter time.Duration
 	// Supplies holds upper bounds on the future admissions of the call's limits. The queue keeps
 	// the slice.
 	Supplies []Supply
 }
 
-// Crowd counts the waiting calls at the time of an admission attempt, including the call that makes
+// Depth counts the waiting calls at the time of an admission attempt, including the call that makes
 // the attempt.
-type Crowd struct {
-	InLine int // calls in the same lane
-	InPool int // InLine, plus the calls of other lanes that wait for the same pool of shared limits
+type Depth struct {
+	InLane int // calls in the same lane
+	InPool int // InLane, plus the calls of other lanes that wait for the same pool of shared limits
 }
 
-// Ending is the reason why a wait ended.
-type Ending uint8
+// EndReason is the reason why a wait ended.
+type EndReason uint8
 
 // The reasons why a wait ends.
 const (
-	Done       Ending = iota // an attempt returned Look.Done
-	TimedOut                 // Call.Most has passed
-	Full                     // the queue was full, or the call was evicted for another call
-	Canceled                 // the context has ended
-	Stopped                  // Call.Stop was closed
-	Infeasible               // the call could not have been admitted before its deadline
+	Done       EndReason = iota // an attempt returned Look.Done
+	TimedOut                    // Call.Most has passed
+	Full                        // the queue was full, or the call was evicted for another call
+	Canceled                    // the context has ended
+	Stopped                     // Call.Stop was closed
+	Infeasible                  // the call could not have been admitted before its deadline
 )
 
 // waiter is a queued call. Room.mu guards all fields except Call, wake and deadline.
@@ -144,17 +144,17 @@ func (w *waiter) signal() {
 }
 
 // SetCold records whether the node is still waiting for its first share.
-func (r *Room) SetCold(cold bool) { r.cold.Store(cold) }
+func (r *Queue) SetCold(cold bool) { r.cold.Store(cold) }
 
 // Cold reports whether the node is still waiting for its first share, as last set by SetCold. r may
 // be nil.
-func (r *Room) Cold() bool { return r != nil && r.cold.Load() }
+func (r *Queue) Cold() bool { return r != nil && r.cold.Load() }
 
 // Empty reports whether nobody waits. It takes no lock.
-func (r *Room) Empty() bool { return r.waiting.Load() == 0 }
+func (r *Queue) Empty() bool { return r.waiting.Load() == 0 }
 
 // Ahead reports whether a new call in the given lane must queue behind waiting calls.
-func (r *Room) Ahead(of Line) bool {
+func (r *Queue) Ahead(of LaneKey) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.turns[of.turnKey()]
@@ -163,7 +163,7 @@ func (r *Room) Ahead(of Line) bool {
 
 // Wait queues a call, and runs try in the caller's goroutine whenever the call may attempt
 // admission. The Shortfall is set only if the result is Infeasible.
-func (r *Room) Wait(ctx context.Context, c Call, try func(Crowd) Look) (Ending, Shortfall) {
+func (r *Queue) Wait(ctx context.Context, c Call, try func(Depth) AttemptResult) (EndReason, Shortfall) {
 	w := &waiter{Call: c, wake: make(chan struct{}, 1), deadline: time.Now().Add(c.Most)}
 	outcome := Full
 	if r.enter(w) {
@@ -176,7 +176,7 @@ func (r *Room) Wait(ctx context.Context, c Call, try func(Crowd) Look) (Ending, 
 }
 
 // stay runs the wait loop of a queued call. It returns Full if the queue has removed the call.
-func (r *Room) stay(ctx context.Context, w *waiter, try func(Crowd) Look) Ending {
+func (r *Queue) stay(ctx context.Context, w *waiter, try func(Depth) AttemptResult) EndReason {
 	defer r.leave(w)
 	late, rest := time.NewTimer(w.Most), time.NewTimer(w.Most)
 	defer late.Stop()
@@ -209,13 +209,13 @@ func (r *Room) stay(ctx context.Context, w *waiter, try func(Crowd) Look) Ending
 	}
 }
 
-func (r *Room) enter(w *waiter) bool {
+func (r *Queue) enter(w *waiter) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.lanes == nil {
-		r.lanes, r.turns, r.short, r.occupancy = map[Line]*lane{}, map[Line]*turn{}, map[uint64]int{}, occupancy{}
+		r.lanes, r.turns, r.short, r.occupancy = map[LaneKey]*lane{}, map[LaneKey]*turn{}, map[uint64]int{}, occupancy{}
 	}
-	if l := r.lanes[w.Line]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
+	if l := r.lanes[w.LaneKey]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
 		return false
 	}
 	if r.waiting.Load() >= MaxWaiters {
@@ -226,10 +226,10 @@ func (r *Room) enter(w *waiter) bool {
 		r.removeLocked(other)
 		other.signal()
 	}
-	l := r.lanes[w.Line]
+	l := r.lanes[w.LaneKey]
 	if l == nil {
-		l = &lane{turn: r.joinTurnLocked(w.Line), forecast: forecast{needed: needs{}}}
-		r.lanes[w.Line] = l
+		l = &lane{turn: r.joinTurnLocked(w.LaneKey), forecast: forecast{needed: needs{}}}
+		r.lanes[w.LaneKey] = l
 		w.signal()
 	}
 	w.lane, w.inLane = l, l.calls.PushBack(w)
@@ -244,7 +244,7 @@ func (r *Room) enter(w *waiter) bool {
 
 // mayTry reports whether a call may attempt admission now. If another lane holds the turn, the
 // call's lane joins the contention for it.
-func (r *Room) mayTry(w *waiter) (c Crowd, inside, may bool) {
+func (r *Queue) mayTry(w *waiter) (c Depth, inside, may bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := w.lane
@@ -254,26 +254,26 @@ func (r *Room) mayTry(w *waiter) (c Crowd, inside, may bool) {
 	if l.turn.holder != nil {
 		r.contendLocked(l)
 	}
-	c = Crowd{InLine: l.calls.Len(), InPool: r.short[w.Pool]}
+	c = Depth{InLane: l.calls.Len(), InPool: r.short[w.Pool]}
 	if !l.short {
-		c.InPool += c.InLine
+		c.InPool += c.InLane
 	}
 	return c, true, !l.contends || l.turn.holder == l
 }
 
 // refused records the refused attempt of a lane's first call, and returns the delay until its next
 // attempt.
-func (r *Room) refused(w *waiter, found Look) time.Duration {
+func (r *Queue) refused(w *waiter, found AttemptResult) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w.lane != nil {
 		if again := r.forecastLocked(w.lane, found.Supplies); again > 0 {
-			found.Rest = min(found.Rest, again)
+			found.RetryAfter = min(found.RetryAfter, again)
 		}
 	}
 	switch l := w.lane; {
 	case l == nil: // the call was removed from the queue, and has been signalled
-	case found.Shared && found.Fair && !w.Apart: // holding the turn would block the tenants for which the tokens are reserved
+	case found.Shared && found.Fair && !w.PoolIsFair: // holding the turn would block the tenants for which the tokens are reserved
 		r.withdrawLocked(l)
 		r.setShortLocked(l, true)
 	case found.Shared:
@@ -281,10 +281,10 @@ func (r *Room) refused(w *waiter, found Look) time.Duration {
 	default:
 		r.withdrawLocked(l)
 	}
-	return max(found.Rest, retryMin+time.Duration(len(r.lanes))*retryPerLane)
+	return max(found.RetryAfter, retryMin+time.Duration(len(r.lanes))*retryPerLane)
 }
 
-func (r *Room) leave(w *waiter) {
+func (r *Queue) leave(w *waiter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w.lane != nil {
@@ -294,12 +294,12 @@ func (r *Room) leave(w *waiter) {
 
 // removeLocked removes a call from any position in its lane. If it was the first, the lane's next
 // call takes over.
-func (r *Room) removeLocked(w *waiter) {
+func (r *Queue) removeLocked(w *waiter) {
 	l, wasHead := w.lane, w.lane.head() == w
 	if l.calls.Len() == 1 {
 		r.withdrawLocked(l)
-		delete(r.lanes, w.Line)
-		r.leaveTurnLocked(w.Line)
+		delete(r.lanes, w.LaneKey)
+		r.leaveTurnLocked(w.LaneKey)
 	} else if l.short {
 		r.short[w.Pool]--
 	}

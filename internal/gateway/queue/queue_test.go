@@ -14,31 +14,31 @@ import (
 // fixture is a wait queue in front of one bucket that earns a token each millisecond, in virtual
 // time.
 type fixture struct {
-	Room
+	Queue
 	calls sync.WaitGroup
 
 	mu       sync.Mutex
 	emptyAt  time.Time // when the bucket had, or will have, no tokens
 	served   []string
-	outcomes map[Ending]int
+	outcomes map[EndReason]int
 	looks    int
 }
 
-func newFixture() *fixture { return &fixture{emptyAt: time.Now(), outcomes: map[Ending]int{}} }
+func newFixture() *fixture { return &fixture{emptyAt: time.Now(), outcomes: map[EndReason]int{}} }
 
-func (s *fixture) take(name string, cost int64) Look {
+func (s *fixture) take(name string, cost int64) AttemptResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.looks++
 	due := s.emptyAt.Add(time.Duration(cost) * time.Millisecond)
 	if wait := time.Until(due); wait > 0 {
-		return Look{Shared: true, Rest: wait}
+		return AttemptResult{Shared: true, RetryAfter: wait}
 	}
 	s.emptyAt, s.served = due, append(s.served, name)
-	return Look{Done: true}
+	return AttemptResult{Done: true}
 }
 
-func (s *fixture) start(ctx context.Context, c Call, try func(Crowd) Look) {
+func (s *fixture) start(ctx context.Context, c Call, try func(Depth) AttemptResult) {
 	s.calls.Go(func() {
 		outcome, _ := s.Wait(ctx, c, try)
 		s.mu.Lock()
@@ -49,11 +49,11 @@ func (s *fixture) start(ctx context.Context, c Call, try func(Crowd) Look) {
 }
 
 func (s *fixture) send(ctx context.Context, name string, c Call) {
-	s.start(ctx, c, func(Crowd) Look { return s.take(name, c.Cost) })
+	s.start(ctx, c, func(Depth) AttemptResult { return s.take(name, c.Cost) })
 }
 
 func of(tenant uint64, cost int64) Call {
-	return Call{Line: Line{Tenant: tenant}, Cost: cost, Most: time.Hour}
+	return Call{LaneKey: LaneKey{Tenant: tenant}, Cost: cost, Most: time.Hour}
 }
 
 func (s *fixture) end(t *testing.T) {
@@ -108,17 +108,17 @@ func TestLanesRefusedByAFairLimitHoldNoTurnButCountAsBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFixture()
 		ctx, cancel := context.WithCancel(t.Context())
-		var crowds [2]Crowd
+		var crowds [2]Depth
 		for i := range 6 {
-			s.start(ctx, of(uint64(i%2), 1), func(c Crowd) Look {
+			s.start(ctx, of(uint64(i%2), 1), func(c Depth) AttemptResult {
 				crowds[i%2] = c
-				return Look{Shared: true, Fair: true, Rest: time.Second}
+				return AttemptResult{Shared: true, Fair: true, RetryAfter: time.Second}
 			})
 		}
-		ahead := s.Ahead(Line{Tenant: 2})
+		ahead := s.Ahead(LaneKey{Tenant: 2})
 		time.Sleep(2 * time.Second)
 		cancel()
-		if s.end(t); ahead || crowds != [2]Crowd{{3, 6}, {3, 6}} {
+		if s.end(t); ahead || crowds != [2]Depth{{3, 6}, {3, 6}} {
 			t.Errorf("a new tenant must queue: %v; the heads saw %v", ahead, crowds)
 		}
 	})
@@ -142,16 +142,16 @@ func TestALargeCallIsServedDespiteAStreamOfNewTenants(t *testing.T) {
 func TestALaneBlockedByItsOwnLimitDelaysNoOtherAndIsNoBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := newFixture(), time.Now()
-		held := Call{Line: Line{Tenant: 1, Keys: 1}, Most: time.Minute}
+		held := Call{LaneKey: LaneKey{Tenant: 1, Keys: 1}, Most: time.Minute}
 		for range 5 {
-			s.start(t.Context(), held, func(Crowd) Look { return Look{Rest: time.Second} })
+			s.start(t.Context(), held, func(Depth) AttemptResult { return AttemptResult{RetryAfter: time.Second} })
 		}
-		if s.Ahead(Line{Tenant: 1, Keys: 2}) || !s.Ahead(held.Line) {
+		if s.Ahead(LaneKey{Tenant: 1, Keys: 2}) || !s.Ahead(held.LaneKey) {
 			t.Error("only a call with the same key must go behind them")
 		}
-		var backlog Crowd
-		s.Wait(t.Context(), of(1, 10), func(c Crowd) Look { backlog = c; return s.take("free", 10) })
-		if took := time.Since(began); took != 10*time.Millisecond || backlog != (Crowd{1, 1}) {
+		var backlog Depth
+		s.Wait(t.Context(), of(1, 10), func(c Depth) AttemptResult { backlog = c; return s.take("free", 10) })
+		if took := time.Since(began); took != 10*time.Millisecond || backlog != (Depth{1, 1}) {
 			t.Errorf("it took %v, and saw %+v", took, backlog)
 		}
 		if s.end(t); s.outcomes[TimedOut] != 5 {
@@ -163,21 +163,21 @@ func TestALaneBlockedByItsOwnLimitDelaysNoOtherAndIsNoBacklog(t *testing.T) {
 func TestAFullQueueEvictsForASmallTenantAndAHigherClass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, stop := newFixture(), make(chan struct{})
-		send := func(tenant uint64, class int) Ending {
-			c := Call{Line: Line{Tenant: tenant}, Class: class, Most: time.Second}
-			outcome, _ := s.Wait(t.Context(), c, func(Crowd) Look { return Look{Done: true} })
+		send := func(tenant uint64, class int) EndReason {
+			c := Call{LaneKey: LaneKey{Tenant: tenant}, Class: class, Most: time.Second}
+			outcome, _ := s.Wait(t.Context(), c, func(Depth) AttemptResult { return AttemptResult{Done: true} })
 			return outcome
 		}
 		fill := func(n int) {
 			for range n {
-				s.start(t.Context(), Call{Line: Line{Tenant: 1, Keys: 1}, Class: 1, Most: time.Hour, Stop: stop}, func(Crowd) Look { return Look{Rest: time.Hour} })
+				s.start(t.Context(), Call{LaneKey: LaneKey{Tenant: 1, Keys: 1}, Class: 1, Most: time.Hour, Stop: stop}, func(Depth) AttemptResult { return AttemptResult{RetryAfter: time.Hour} })
 			}
 		}
 		fill(MaxWaiters)
 		for _, tc := range []struct {
 			tenant uint64
 			class  int
-			want   Ending
+			want   EndReason
 		}{{1, 1, Full}, {2, 2, Full}, {2, 1, Done}, {1, 0, Done}} {
 			if got := send(tc.tenant, tc.class); got != tc.want {
 				t.Errorf("%+v: %v", tc, got)
@@ -198,18 +198,18 @@ func TestNoWaitingCallIsLostAsOthersArriveAndLeave(t *testing.T) {
 			for range 200 {
 				c, name := of(random.Uint64N(4), 1+random.Int64N(20)), "patient"
 				c.Keys, c.Pool = random.Uint64N(3), random.Uint64N(2)
-				if c.Apart = c.Pool == 0; random.IntN(2) == 0 {
+				if c.PoolIsFair = c.Pool == 0; random.IntN(2) == 0 {
 					c.Most, name = time.Duration(random.IntN(300))*time.Millisecond, "hasty"
 				} else {
 					patient++
 				}
 				own := random.IntN(3)
-				s.start(t.Context(), c, func(backlog Crowd) Look {
-					if backlog.InLine < 1 || backlog.InPool < backlog.InLine {
+				s.start(t.Context(), c, func(backlog Depth) AttemptResult {
+					if backlog.InLane < 1 || backlog.InPool < backlog.InLane {
 						t.Errorf("seed %d: %+v", seed, backlog)
 					}
 					if own--; own >= 0 {
-						return Look{Rest: 7 * time.Millisecond}
+						return AttemptResult{RetryAfter: 7 * time.Millisecond}
 					}
 					return s.take(name, c.Cost)
 				})

@@ -18,14 +18,14 @@ type turn struct {
 }
 
 // turnKey returns the key that is common to all lanes that contend for the same turn.
-func (l Line) turnKey() Line {
-	if l.Apart {
-		return Line{Pool: l.Pool, Tenant: l.Tenant, Apart: true, Large: l.Large}
+func (l LaneKey) turnKey() LaneKey {
+	if l.PoolIsFair {
+		return LaneKey{Pool: l.Pool, Tenant: l.Tenant, PoolIsFair: true, Large: l.Large}
 	}
-	return Line{Pool: l.Pool, Large: l.Large}
+	return LaneKey{Pool: l.Pool, Large: l.Large}
 }
 
-func (r *Room) joinTurnLocked(of Line) *turn {
+func (r *Queue) joinTurnLocked(of LaneKey) *turn {
 	t := r.turns[of.turnKey()]
 	if t == nil {
 		t = &turn{last: map[uint64]int64{}}
@@ -35,7 +35,7 @@ func (r *Room) joinTurnLocked(of Line) *turn {
 	return t
 }
 
-func (r *Room) leaveTurnLocked(of Line) {
+func (r *Queue) leaveTurnLocked(of LaneKey) {
 	t := r.turns[of.turnKey()]
 	if t.lanes--; t.lanes == 0 {
 		delete(r.turns, of.turnKey())
@@ -43,7 +43,7 @@ func (r *Room) leaveTurnLocked(of Line) {
 }
 
 // setShortLocked sets whether a lane's calls count as waiting for their pool's shared limits.
-func (r *Room) setShortLocked(l *lane, short bool) {
+func (r *Queue) setShortLocked(l *lane, short bool) {
 	if l.short == short {
 		return
 	}
@@ -56,7 +56,7 @@ func (r *Room) setShortLocked(l *lane, short bool) {
 }
 
 // contendLocked queues a lane for the turn, or gives it the turn if no lane holds it.
-func (r *Room) contendLocked(l *lane) {
+func (r *Queue) contendLocked(l *lane) {
 	if l.contends {
 		return
 	}
@@ -71,7 +71,7 @@ func (r *Room) contendLocked(l *lane) {
 }
 
 // withdrawLocked removes a lane from contention, and passes the turn on if the lane holds it.
-func (r *Room) withdrawLocked(l *lane) {
+func (r *Queue) withdrawLocked(l *lane) {
 	if r.setShortLocked(l, false); !l.contends {
 		return
 	}

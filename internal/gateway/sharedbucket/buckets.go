@@ -23,7 +23,7 @@ type Buckets interface {
 	// SetRoom sets the buckets' capacity, and returns once every later decision obeys it. Tokens
 	// above the new size are dropped. r must not change afterwards; nil sizes the buckets by their
 	// rate again.
-	SetRoom(now int64, r *Room)
+	SetRoom(now int64, r *Capacity)
 	// Level returns the tokens and the size of a class's bucket, or of the budget's for class -1.
 	// Tokens are negative in debt.
 	Level(now int64, class int) (tokens, size int64)
@@ -38,34 +38,34 @@ type Buckets interface {
 	// Spilled returns the refunds of a class that did not fit, since the last call.
 	Spilled(class int) int64
 	// Want returns the tokens that the refused requests of a class need.
-	Want(now int64, class int) Want
+	Want(now int64, class int) TokenDemand
 	// Advise passes the state of the cluster to the admission decisions of a class.
 	Advise(class int, a Advice)
 }
 
-// Room is a node's capacity in a shared bucket: the size of its local buckets.
-type Room struct {
-	Own   int64   // the node's own capacity, minus the capacity that it has lent; may be negative
-	Parts []int64 // by class: the class's part of the node's own capacity, regardless of its current rate
-	Held  []Held  // capacity borrowed from peers
-	Least int64   // the minimum size of a bucket with a positive rate
+// Capacity is a node's capacity in a shared bucket: the size of its local buckets.
+type Capacity struct {
+	Own      int64              // the node's own capacity, minus the capacity that it has lent; may be negative
+	Parts    []int64            // by class: the class's part of the node's own capacity, regardless of its current rate
+	Borrowed []BorrowedCapacity // capacity borrowed from peers
+	MinSize  int64              // the minimum size of a bucket with a positive rate
 }
 
-// Held is bucket capacity borrowed from a peer. It expires at Until, even if the control loop is
+// BorrowedCapacity is bucket capacity borrowed from a peer. It expires at Until, even if the control loop is
 // paused.
-type Held struct{ Room, Until int64 }
+type BorrowedCapacity struct{ Amount, Until int64 }
 
 // Equal reports whether both are the same. Either may be nil.
-func (r *Room) Equal(o *Room) bool {
+func (r *Capacity) Equal(o *Capacity) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r.Own == o.Own && r.Least == o.Least && slices.Equal(r.Parts, o.Parts) && slices.Equal(r.Held, o.Held)
+	return r.Own == o.Own && r.MinSize == o.MinSize && slices.Equal(r.Parts, o.Parts) && slices.Equal(r.Borrowed, o.Borrowed)
 }
 
-// Want is the tokens that the refused requests of a class need in the bucket. The zero value means
+// TokenDemand is the tokens that the refused requests of a class need in the bucket. The zero value means
 // no shortage.
-type Want struct {
+type TokenDemand struct {
 	Short int64 // needed by a request that was just refused
 	// Claim is the amount needed by the largest refused call that is expected to retry. Claims
 	// counts such calls, so that a new claim can be detected.

@@ -29,7 +29,7 @@ type peerState struct {
 	pending                 bool
 	request                 Message
 	repeatAt, due           int64
-	borrowed                Held
+	borrowed                BorrowedCapacity
 	needsAck                bool // the peer withholds capacity for its last grant until another request acknowledges it
 	unresponsive, offered   bool
 	offeredClass            int
@@ -59,7 +59,7 @@ func (d *peerState) inUse(now int64) int64 {
 	if now >= d.borrowed.Until {
 		return 0
 	}
-	return d.borrowed.Room
+	return d.borrowed.Amount
 }
 
 // expire abandons a request that has been pending for a Term, and reports whether nothing is
@@ -106,9 +106,9 @@ func (a *Account) sendRequests(now int64, send func(to string, n Message)) {
 			continue
 		}
 		back := min(surplus, d.inUse(now))
-		surplus, d.borrowed.Room = surplus-back, d.inUse(now)-back
+		surplus, d.borrowed.Amount = surplus-back, d.inUse(now)-back
 		a.lastRequestID = max(now, a.lastRequestID+1)
-		n.Kind, n.Budget, n.ID, n.InUse, n.Since = Request, a.Budget, ID{a.Incarnation, a.lastRequestID}, d.borrowed.Room, a.since
+		n.Kind, n.Budget, n.ID, n.InUse, n.Since = Request, a.Budget, ID{a.Incarnation, a.lastRequestID}, d.borrowed.Amount, a.since
 		d.request, d.pending, d.offered, d.repeatAt, d.requestedAt = n, true, false, now, now
 	}
 	a.resize(now)
@@ -194,7 +194,7 @@ func (a *Account) handleGrant(now int64, from string, class int, grant *Message)
 	}
 	request := &d.request
 	d.pending, d.unresponsive, d.needsAck = false, false, grant.Tokens > 0 || grant.Capacity > request.InUse
-	d.borrowed = Held{Room: min(grant.Capacity, request.InUse+request.Capacity), Until: request.ID.At + Term}
+	d.borrowed = BorrowedCapacity{Amount: min(grant.Capacity, request.InUse+request.Capacity), Until: request.ID.At + Term}
 	a.resize(now)
 	a.Buckets.Deposit(now, class, min(grant.Tokens, request.Tokens+request.Capacity))
 	if request.Urgency != NoShortage && grant.Tokens < request.Tokens+request.Capacity {

@@ -118,8 +118,8 @@ type Account struct {
 	filled       int64 // the part of own that Fill has filled
 	checkpointed bool  // see Checkpoint
 	parts        []int64
-	capacity     *Room   // the capacity last passed to SetRoom
-	capacityOf   Buckets // the buckets on which it was set
+	capacity     *Capacity // the capacity last passed to SetRoom
+	capacityOf   Buckets   // the buckets on which it was set
 	peerStates   []*peerState
 	classes      []class
 	overflow     overflowBuffer
@@ -135,7 +135,7 @@ type Account struct {
 
 // class holds the token deficit of one class, and the tokens earmarked for its waiting large call.
 type class struct {
-	Want
+	TokenDemand
 	earmark int64
 }
 
@@ -238,10 +238,10 @@ func (a *Account) size(now int64) int64 {
 
 // resize applies the current capacity to the buckets.
 func (a *Account) resize(now int64) {
-	r := Room{Own: a.own - a.withheld(now), Parts: a.parts, Least: a.MinSize}
+	r := Capacity{Own: a.own - a.withheld(now), Parts: a.parts, MinSize: a.MinSize}
 	for _, d := range a.peerStates {
 		if d.inUse(now) > 0 {
-			r.Held = append(r.Held, d.borrowed)
+			r.Borrowed = append(r.Borrowed, d.borrowed)
 		}
 	}
 	if !r.Equal(a.capacity) || a.capacityOf != a.Buckets {
@@ -280,7 +280,7 @@ func (a *Account) readDeficits(now int64, wallMillis uint64) (short bool) {
 			rate := min(a.ClusterRate/earmarkParts, a.Buckets.Rate(now, k)/2)
 			c.earmark = min(c.earmark+Amount(rate, time.Duration(passed)), w.Claim)
 		}
-		c.Want = w
+		c.TokenDemand = w
 		goal, short = max(goal, c.goal()), short || a.lacks(now, k)
 		small = small || c.Short > 0 && a.small(c.Short)
 	}
