@@ -56,7 +56,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, pop: ams}
             exp_annotations:
-              summary: "ams hears none of its peers"
+              summary: "ams receives nothing from its peers"
               description: "It serves at most its own base, and cannot lend or borrow. Check the path to gossip port 7946, UDP and TCP."
   - name: nodes that count on fewer than there are say so
     interval: 2s
@@ -213,7 +213,7 @@ tests:
           - exp_labels: {severity: page, pop: sin, budget: origin}
             exp_annotations:
               summary: "sin has given up 500 units/s of budget origin"
-              description: "No majority hears it, so the others may be using that part. Check its network; subak members on it shows whom it hears."
+              description: "It does not reach a majority, so the others may be using that part. Check its network; subak members on it shows which peers it receives data from."
       - eval_time: 11m
         alertname: SubakRosterStuck
         exp_alerts:
@@ -234,7 +234,7 @@ tests:
           - exp_labels: {severity: ticket, pop: sin}
             exp_annotations:
               summary: "sin was cut off for longer than membership.remove_after"
-              description: "It admits nothing until most members hear it again. Check its network and its CPU."
+              description: "It admits nothing until it reaches most members again. Check its network and its CPU."
   - name: without a label pop, nodes are named and told apart by their addresses
     interval: 2s
     input_series:
@@ -256,7 +256,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: subak, instance: "n2:7947"}
             exp_annotations:
-              summary: "n2:7947 hears none of its peers"
+              summary: "n2:7947 receives nothing from its peers"
               description: "It serves at most its own base, and cannot lend or borrow. Check the path to gossip port 7946, UDP and TCP."
   - name: a job with another name is reported, because it silences other alerts
     interval: 1m

@@ -95,8 +95,8 @@ func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 		reason    string // why the node is not ready
 	}{
 		{"the memory is whole", completed, true, "quarantine"},
-		{"the state file is truncated", completed[:len(completed)/2], false, "this node remembers none"},
-		{"a bit of the state file is flipped", flipped, false, "this node remembers none"},
+		{"the state file is truncated", completed[:len(completed)/2], false, "this node has none stored"},
+		{"a bit of the state file is flipped", flipped, false, "this node has none stored"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -118,7 +118,7 @@ func TestEditsGoThroughOrAreRefusedWithTheFix(t *testing.T) {
 		{"no content", api.ChangeRequest{Name: "f.yaml", File: "\n"}, 400, []string{"f.yaml:1"}},
 		{"a foreign file", api.ChangeRequest{Name: "f.yaml", File: "cluster: {name: prod}\n" + budgetFile(1500, 60)}, 409, []string{`"prod"`, `"test"`}},
 		{"another epoch", api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Expect: "7-00000000000000aa"}, 409, []string{"7-00000000000000aa"}},
-		{"a live node", api.ChangeRequest{Forget: []string{"b"}}, 409, []string{"b was heard"}},
+		{"a live node", api.ChangeRequest{Forget: []string{"b"}}, 409, []string{"b sent data"}},
 		{"itself", api.ChangeRequest{Forget: []string{"a"}}, 409, []string{"a is this node"}},
 		{"nobody", api.ChangeRequest{Forget: []string{"z"}}, 409, []string{`"z"`}},
 		{"a long trial", api.ChangeRequest{Name: "f.yaml", File: budgetFile(1500, 60), Canary: "b", CanarySeconds: 1e300}, 400, []string{"1h"}},
@@ -283,7 +283,7 @@ func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 	cut := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(600, 60), Replace: true})
 	eventually(t, "it waits for b alone", func() bool {
 		p := c.progress("")
-		return p.Epoch == cut.Epoch && p.State == api.ChangeSpreading && p.Reason == "waits for b" && strings.Contains(p.Nodes[1].Waits, "not heard for") &&
+		return p.Epoch == cut.Epoch && p.State == api.ChangeSpreading && p.Reason == "waits for b" && strings.Contains(p.Nodes[1].Waits, "silent for") &&
 			strings.Contains(c.status().Change, "waits for b")
 	})
 	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(500, 60)}, 409, "under way", "waits for b", "subak forget")

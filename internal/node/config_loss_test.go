@@ -39,6 +39,6 @@ func TestTheLossOfTheConfigurationEndsWhenThePeersSupplyIt(t *testing.T) {
 	tearState(t, dirs["c"])
 	c := begin(t, setup{name: "c", dir: dirs["c"], seed: nodes[0].node.gossip.Addr(), existing: true})
 	eventually(t, "c has reported the loss, and is ready without an alarm", func() bool {
-		return strings.Contains(c.logged.String(), "has forgotten the configuration") && c.status().Ready && !c.reportsLoss()
+		return strings.Contains(c.logged.String(), "has lost the configuration") && c.status().Ready && !c.reportsLoss()
 	})
 }

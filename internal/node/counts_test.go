@@ -45,7 +45,7 @@ func TestANodeOnItsOwnIsNotReadyWhileItCannotSaveItsCounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "it is not ready, and refuses", func() bool { return a.requestAs("", "/high") == 429 && !a.status().Ready })
-	mustLog(t, a.status().Reason, "cannot save what it spends")
+	mustLog(t, a.status().Reason, "cannot save its usage")
 	if err := os.Rename(away, counts); err != nil {
 		t.Fatal(err)
 	}

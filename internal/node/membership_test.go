@@ -126,9 +126,9 @@ func TestAFencedNodeExplainsWhyItRefusesAForget(t *testing.T) {
 	before := a.status().Epoch.Version
 	eventually(t, "a has not heard b lately", func() bool { // a muted node still sends occasional packets
 		_, err = a.client().Change(t.Context(), api.ChangeRequest{Forget: []string{"b"}})
-		return err == nil || !strings.Contains(err.Error(), "b was heard")
+		return err == nil || !strings.Contains(err.Error(), "b sent data")
 	})
-	mustLog(t, fmt.Sprint(err), "(409)", "most members do not hear this node", "; fix: ", "subak status says what to do")
+	mustLog(t, fmt.Sprint(err), "(409)", "most members receive no messages from this node", "; fix: ", "subak status says what to do")
 	if after := a.status().Epoch.Version; after != before {
 		t.Errorf("epoch %d, was %d", after, before)
 	}

@@ -56,14 +56,14 @@ func (n *Node) reportStateDamage() {
 		id := fmt.Sprintf("%s-%08x", durable.Configuration, rand.Uint32())
 		n.durable.Report(durable.Gap{
 			ID: id, Kind: durable.Configuration, Expires: time.Now().Add(time.Hour),
-			Cause: fmt.Sprintf("at %s, %v, and no spare is left: the node has forgotten the configuration in force. "+
-				"Without peers that remember it, what `subak apply` had changed is undone", n.cfg.Node.Name, fault.Err),
+			Cause: fmt.Sprintf("at %s, %v, and no intact backup copy is left: the node has lost the configuration in force. "+
+				"Unless a peer still has it, the changes made with `subak apply` are undone", n.cfg.Node.Name, fault.Err),
 		})
 		if n.joining.Provisional() {
 			n.configGap = id
 		}
 	case fault.Err != nil:
-		n.log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in", "err", fault.Err)
+		n.log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its backup copy was used", "err", fault.Err)
 	}
 }
 
@@ -74,7 +74,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 		return nil, false, nil
 	}
 	if n.cfg.Cluster.DataDir == "" {
-		n.log.Warn("no cluster.data_dir: a restart of this node will not remember its base")
+		n.log.Warn("no cluster.data_dir: this node's base will not survive a restart")
 		return nil, false, nil
 	}
 	dir, err := state.Open(n.cfg.Cluster.DataDir, n.cfg.Cluster.Name, n.cfg.Node.Name)

@@ -106,7 +106,7 @@ func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
 	old = r.nodes()
 	r.crash(old...)
 	awaitReady(old, 3)
-	r.expectBill(calls, "could save at their end")
+	r.expectBill(calls, "saved when they stopped")
 	if admitted := r.callModel("customer0", limit) + r.callModel("customer19", limit); admitted != limit-used {
 		t.Fatalf("after a crash, two keys had %d calls left, want %d", admitted, limit-used)
 	}

@@ -387,7 +387,7 @@ func statePage(now *api.Change) *page {
 		rows = append(rows, []string{n.Name, yesNo(n.Adopted), yesNo(n.Acked), yesNo(n.InForce), millis(n.AgeMillis), n.Waits})
 	}
 	if len(rows) > 0 {
-		p.table("  ", []string{"node", "adopted", "acknowledged", "in force", ">heard", "waits for"}, rows)
+		p.table("  ", []string{"node", "adopted", "acknowledged", "in force", ">age", "waits for"}, rows)
 	}
 	return p
 }

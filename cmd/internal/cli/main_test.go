@@ -112,7 +112,7 @@ func troubled() api.Status {
 // joining returns the status of a node that has just started without persisted state.
 func joining() api.Status {
 	s := healthy()
-	s.Provisional, s.Ready, s.Reason = true, false, "no epoch yet: this node remembers none, and peers are being asked"
+	s.Provisional, s.Ready, s.Reason = true, false, "no epoch yet: this node has none stored, and peers are being asked"
 	s.Join, s.Proved, s.Quarantine, s.Epoch = api.NeverJoined, false, 3, api.Epoch{}
 	for i := range s.Members[1:] {
 		s.Members[1+i].Live, s.Members[1+i].AgeMillis = false, -1

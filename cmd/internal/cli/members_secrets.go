@@ -34,7 +34,7 @@ func groupBySecret(what string, members []api.Member, secret func(*api.Member) s
 		case running:
 			has = cmp.Or(has, "none, or an older release")
 		case m.Listed:
-			has = "unknown, not heard"
+			has = "unknown, unreachable"
 		default:
 			continue
 		}

@@ -288,7 +288,7 @@ func reloadWords(s *api.Status) string {
 
 func epochWords(s *api.Status) string {
 	if s.Provisional {
-		return "this node has not learned the cluster's configuration yet"
+		return "this node has not received the cluster's configuration yet"
 	}
 	e := &s.Epoch
 	words := fmt.Sprintf("epoch %d %s, ", e.Version, shortHash(e.Hash))

@@ -117,7 +117,7 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 	}
 	page := newPage("%s: budget %s, %s of %s and %s", r.out, sum.Budget, count(sum.Times, "time", "times"), count(len(names.Nodes), "location", "locations"), count(len(names.Classes), "class", "classes"))
 	if sum.Missed+sum.Unheard > 0 {
-		page.line("%s without an answer, %s not heard", count(sum.Missed, "reading", "readings"), count(sum.Unheard, "location", "locations"))
+		page.line("%s without an answer, %s unreachable", count(sum.Missed, "reading", "readings"), count(sum.Unheard, "location", "locations"))
 	}
 	return r.show(sum, page)
 }

@@ -52,14 +52,14 @@ func (x *examination) checkMembership(s *api.Status) {
 	for i := range s.Budgets {
 		if b := &s.Budgets[i]; b.Takeover != nil {
 			for _, words := range b.Takeover.Words {
-				x.warn("takeover", "see subak members for the nodes that are not heard", "%s (budget %s)", words, b.Name)
+				x.warn("takeover", "see subak members for the unreachable nodes", "%s (budget %s)", words, b.Name)
 			}
 		}
 	}
 	switch m := s.Membership; {
 	case m == nil:
 	case !m.Majority:
-		x.fail("roster", "repair the network if they are running; subak status says what to do if they are gone", "half of the %d members or more are not heard, so no node can join or leave", m.Nodes)
+		x.fail("roster", "repair the network if they are running; subak status says what to do if they are gone", "half of the %d members or more are unreachable, so no node can join or leave", m.Nodes)
 	case m.NeedForget != nil:
 		x.fail("roster", "run the subak forget that subak status prints", "the members cannot remove a silent node, so no node can join or leave")
 	case m.Nodes < 3:

@@ -103,7 +103,7 @@ func (v *view) nonAdaptingWords(b *core.Budget) (words string) {
 			names = append(names, v.Core.NodeName(v.ledger.Members[i].Node))
 		}
 		if names != nil {
-			words += fmt.Sprintf("; nothing is lowered at %s (%s), so the other nodes give way further", Names(names), why)
+			words += fmt.Sprintf("; nothing is lowered at %s (%s), so the other nodes lower their rates further", Names(names), why)
 		}
 	}
 	older, otherEpoch := v.nonAdaptingPeers(b)
@@ -198,7 +198,7 @@ func (v *view) originWords(b *core.Budget, k, i int, node string) (words []strin
 	} else if s.ShedTo > 0 && !slices.Contains(slices.Concat(v.nonAdaptingPeers(b)), i) {
 		words = append(words, fmt.Sprintf("So %s enforces at most %s over all classes, whatever its target.", node, api.RateWords(Units(b.ShedTarget(i)), unit)))
 		if b.Classes() > 1 && !b.Paused() {
-			words = append(words, fmt.Sprintf("The lowest class gives way first, which leaves this one about %s.", api.RateWords(Units(b.ShedTargets()[k*len(b.Total)+i]), unit)))
+			words = append(words, fmt.Sprintf("The lowest class is reduced first, which leaves this class about %s.", api.RateWords(Units(b.ShedTargets()[k*len(b.Total)+i]), unit)))
 		}
 	}
 	if throttled := v.throttledWords(b); throttled != "" {

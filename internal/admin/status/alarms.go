@@ -47,9 +47,9 @@ func (v *view) duplicateWords() string {
 	seen := fmt.Sprintf("another process uses the name %s, last seen %s ago; %s",
 		v.Config.Node.Name, time.Duration(v.Now-t.Last).Round(time.Second), where)
 	if t.Yielded {
-		return seen + ". This one gave way: it admits nothing and sends nothing; fix: stop the process that should not run, then restart the one that should"
+		return seen + ". This process has deactivated itself: it admits nothing and sends nothing; fix: stop the process that should not run, then restart the one that should"
 	}
-	return seen + ". This one has taken the name over; fix: stop one of the two, or give it another node.name"
+	return seen + ". This process has taken the name over; fix: stop one of the two, or give it another node.name"
 }
 
 // staleStateWords returns the alarm text if the data directory held an outdated copy of the node's
@@ -58,7 +58,7 @@ func (v *view) staleStateWords() string {
 	if !v.Core.StateOutdated(v.Now) {
 		return ""
 	}
-	return fmt.Sprintf("the durable state in %s was an old copy: peers know of a later start of this node. The copy is ignored; the node has its part of the limit again once most other nodes have heard from it; fix: do not restore backups of cluster.data_dir", v.Config.Cluster.DataDir)
+	return fmt.Sprintf("the durable state in %s was an old copy: peers know of a later start of this node. The copy is ignored; the node has its part of the limit again once most other nodes have seen its restart; fix: do not restore backups of cluster.data_dir", v.Config.Cluster.DataDir)
 }
 
 // clockAlarms returns an alarm for each peer whose clock provably drifts from this node's by more

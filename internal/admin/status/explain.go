@@ -54,9 +54,9 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	}
 	switch {
 	case i == c.Position() && v.Fenced():
-		e.Words = []string{"This node is fenced: most members do not hear it and may have removed it, so it admits nothing."}
+		e.Words = []string{"This node is fenced: most members receive no messages from it and may have removed it, so it admits nothing."}
 	case v.inMinority() && slices.Max(b.View.Ceilings) == 0 && !c.Frozen():
-		e.Words = []string{"Neither this node nor any that it hears has capacity to share."}
+		e.Words = []string{"Neither this node nor any reachable peer has capacity to share."}
 	case i == c.Position() && c.Frozen():
 		e.Words = append(e.Words, "This node is frozen: it keeps to its own base and takes no part in the allocation.")
 	case b.View.Live[i] && b.View.Ceilings[i] == 0 && !v.lacksVotes(&ledger.MemberStatus{Node: c.Epoch().Roster[i].ID, Self: i == c.Position()}):

@@ -87,7 +87,7 @@ func (v *view) describeMembership(s *api.Status) {
 	}
 	m.Words = []string{fmt.Sprintf("automatic, %d of at most %d nodes; %s", m.Nodes, m.MaxNodes, crash)}
 	if !m.Majority && s.Uptime > 2*v.Config.LiveFor().Seconds() {
-		m.Words = append(m.Words, "half of the members or more are not heard here, and no node can join or leave without them. "+api.RepairWords+v.remedyWords())
+		m.Words = append(m.Words, "half of the members or more are unreachable from this node, and no node can join or leave without them. "+api.RepairWords+v.remedyWords())
 	}
 	if m.NeedForget = state.NeedForget; m.NeedForget != nil {
 		m.Words = append(m.Words, "all members restarted during a change, so they cannot remove silent nodes by themselves. "+

@@ -42,5 +42,5 @@ func (b *Reporter) logLoss(peer string, cause api.Cause, silent time.Duration) {
 		b.log.Info("a peer has stopped", "peer", peer)
 		return
 	}
-	b.log.Warn("a peer is lost; subak status shows what that costs", "peer", peer, "cause", string(cause), "silent_for", silent.Round(100*time.Millisecond))
+	b.log.Warn("a peer is lost; subak status shows the effect on capacity", "peer", peer, "cause", string(cause), "silent_for", silent.Round(100*time.Millisecond))
 }

@@ -39,7 +39,7 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 	case core.Leaving:
 		return "leaving: requests under way are drained, new ones should go elsewhere"
 	case core.CountsUnsaved:
-		return "cannot save what it spends of the allowances, so it will refuse their requests; fix: free or replace the disk of cluster.data_dir"
+		return "cannot save its usage of the allowances, so it will refuse their requests; fix: free or replace the disk of cluster.data_dir"
 	case core.CountsMissing:
 		return "waiting for the members to confirm what is left of the allowances; if this lasts, check that all members run and have the same date"
 	case core.Yielded:
@@ -47,9 +47,9 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 	case core.Superseded:
 		return "another process of this name was seen; this one is joining the cluster again"
 	case core.Aside:
-		return "a second cluster of this name serves, and this one has lost its majority, so this node admits nothing" + v.silentWords()
+		return "a second cluster with this name is serving, and this node's cluster has lost its majority, so this node admits nothing" + v.silentWords()
 	case core.Fenced:
-		return fmt.Sprintf("fenced: most members have not heard this node for %v, and may have removed it, so it admits nothing", v.removeAfter()) + v.silentWords()
+		return fmt.Sprintf("fenced: most members have received nothing from this node for %v, and may have removed it, so it admits nothing", v.removeAfter()) + v.silentWords()
 	case core.Outside:
 		return v.outsideWords()
 	case core.StateOutdated:
@@ -81,10 +81,10 @@ func (v *view) unprovedWords() string {
 	case !v.ledger.Recovering && len(v.ledger.Members) == 2 && v.ledger.Active == v.ledger.Epoch:
 		return prefix + "one node of two waits four terms for the other, in case its state is an old copy" + v.silentWords() + v.Lineage.Duplicate
 	case v.ledger.Recovering:
-		return prefix + "this node has no saved state, so more than half of all nodes must hear of it first, and other nodes without state do not count" +
+		return prefix + "this node has no saved state, so more than half of all nodes must confirm the restart first, and other nodes without state do not count" +
 			v.silentWords() + v.Lineage.Duplicate
 	}
-	return prefix + "about half of the other nodes must hear of it first" + v.silentWords() + v.Lineage.Duplicate
+	return prefix + "about half of the other nodes must confirm the restart first" + v.silentWords() + v.Lineage.Duplicate
 }
 
 // outsideWords explains why this node is not a member of the cluster.
@@ -102,7 +102,7 @@ func (v *view) outsideWords() string {
 	case v.Core.Position() < 0 && nodes >= v.Core.Document().Auto.MaxNodes:
 		return prefix + fmt.Sprintf("the cluster has %d nodes; raise membership.max_nodes, or stop another node", nodes)
 	case v.Core.Progress(v.Now).Canary != "":
-		return prefix + "nobody joins during a trial, and " + v.Change.Words
+		return prefix + "no node can join during a canary trial, and " + v.Change.Words
 	case v.diskWords() != "":
 		return prefix + v.diskWords()
 	case state.Unready != nil:
@@ -123,7 +123,7 @@ func (v *view) silentWords() string {
 	if names == nil {
 		return ""
 	}
-	return ". Not heard here: " + Names(names) + ". " + api.RepairWords + v.remedyWords()
+	return ". Unreachable from this node: " + Names(names) + ". " + api.RepairWords + v.remedyWords()
 }
 
 // remedyWords returns the advice for the case that the unresponsive nodes are permanently gone, or
@@ -134,7 +134,7 @@ func (v *view) remedyWords() string {
 	case core.NobodySilent:
 		return ""
 	case core.Removal:
-		return fmt.Sprintf("The members remove a node that most of them have not heard for %v, and use its part about two terms later", v.removeAfter())
+		return fmt.Sprintf("The members remove a node that has not reached most of them for %v, and use its part about two terms later", v.removeAfter())
 	case core.Forgetting:
 		return "If permanently gone: subak forget " + strings.Join(names, " ")
 	case core.Return:
@@ -159,7 +159,7 @@ func (v *view) servingWords(join api.JoinState) string {
 	case v.Replica:
 		return "counting alone: it knows no other replica"
 	case tenure.On && !tenure.Held:
-		return noTenureWords(tenure) + "it serves only what takeover leaves to it and to the nodes that it hears"
+		return noTenureWords(tenure) + "it serves only what takeover leaves to it and to its reachable peers"
 	case v.diskWords() != "":
 		return v.diskWords()
 	case v.ledger.Active != v.ledger.Epoch:
@@ -177,5 +177,5 @@ func (v *view) servingWords(join api.JoinState) string {
 }
 
 func noTenureWords(t ledger.Tenure) string {
-	return fmt.Sprintf("no majority hears this node (%d of %d votes): ", t.Votes, t.Needed)
+	return fmt.Sprintf("this node does not reach a majority (%d of %d votes): ", t.Votes, t.Needed)
 }

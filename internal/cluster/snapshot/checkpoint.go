@@ -245,7 +245,7 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 			continue
 		default:
 			g.From = s.Taken
-			g.Cause = fmt.Sprintf("not all of those could save at their end; %s has what they knew at %s", secret, s.Taken.UTC().Format(time.RFC3339))
+			g.Cause = fmt.Sprintf("not all of those nodes saved when they stopped; %s has their data as of %s", secret, s.Taken.UTC().Format(time.RFC3339))
 		}
 		g.Cause = k.Noun + " may be incomplete: no earlier node is left, and " + g.Cause
 		gaps = append(gaps, g)

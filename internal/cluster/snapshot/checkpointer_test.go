@@ -175,7 +175,7 @@ func TestNodesThatStopTogetherLoseNothing(t *testing.T) {
 		p.expect([]int{7, 10, 11, 12}, 13, "")
 
 		// This cluster crashes before its first regular save.
-		p.replace("i").expect([]int{7, 10, 11, 12}, 13, "could save at their end")
+		p.replace("i").expect([]int{7, 10, 11, 12}, 13, "saved when they stopped")
 	})
 }
 
@@ -187,10 +187,10 @@ func TestRuleWitnessFinal_ANodeThatCouldNotSaveLeavesAGap(t *testing.T) {
 			p.addUnshared("c", 20)
 			p.stop(stopped...)
 			p = p.replace("a", "b", "c")
-			p.expect([]int{7}, 10, "could save at their end")
+			p.expect([]int{7}, 10, "saved when they stopped")
 
 			p.stop("a", "b", "c")
-			p.replace("d").expect([]int{7}, 10, "could save at their end")
+			p.replace("d").expect([]int{7}, 10, "saved when they stopped")
 		})
 	}
 }
@@ -215,7 +215,7 @@ func TestAnUnusableSecretIsALoss(t *testing.T) {
 		"truncated":               func(e *entry, _, last []byte) { e.set(last[:len(last)/2], nil) },
 		"damaged":                 func(e *entry, _, _ []byte) { e.set([]byte("something else"), nil) },
 		"bind a Role":             func(e *entry, _, last []byte) { e.set(last, forbidden) },
-		"could save at their end": func(e *entry, older, _ []byte) { e.set(older, nil) },
+		"saved when they stopped": func(e *entry, older, _ []byte) { e.set(older, nil) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPods(t)

@@ -121,7 +121,7 @@ func kindsToSkip(info *Info, o RestoreOptions, now time.Time) ([]string, error) 
 		return []string{durable.Overrides}, nil
 	}
 	const day = 24 * time.Hour
-	return nil, Refusal(fmt.Sprintf("the snapshot is %d days old, and the removal of an override is remembered for only %d days, so it could bring back "+
+	return nil, Refusal(fmt.Sprintf("the snapshot is %d days old, and the removal of an override is recorded for only %d days, so it could bring back "+
 		"blocks and limits that were removed since; choose --old-overrides restore or --old-overrides skip (old_overrides in the API)", age.Round(day)/day, overrides.Retention/day))
 }
 

@@ -104,7 +104,7 @@ func (s *saver) checkCopies(k kind, before survey) {
 	behind = slices.DeleteFunc(behind, func(node string) bool { return s.absent[node] != "" })
 	older := slices.DeleteFunc(slices.Clone(absent), func(node string) bool { return s.absent[node] != olderRelease })
 	if _, inUse := s.trailer.Until[k.Name]; k.Name == durable.Usage && inUse && len(older) > 0 {
-		s.lack(k, "the release at "+strings.Join(older, ", ")+" gives no other node a copy")
+		s.lack(k, "the release at "+strings.Join(older, ", ")+" does not replicate to other nodes")
 		return
 	}
 	copies := len(s.members)

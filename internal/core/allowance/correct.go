@@ -14,7 +14,7 @@ import (
 var (
 	ErrUnknown    = errors.New("no such allowance")
 	ErrOutOfRange = errors.New("the count must be 0 to 10^18")
-	ErrNoMajority = errors.New("this node does not hear enough members to know the count")
+	ErrNoMajority = errors.New("too few members are reachable to determine the count")
 	ErrMixed      = errors.New("a count cannot be lowered until all members are upgraded")
 	ErrUnreported = errors.New("a count cannot be lowered until every member has reported what it spent; try again, or remove the members that are down")
 )

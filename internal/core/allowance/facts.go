@@ -33,7 +33,7 @@ const (
 // Errors of [Tracker.MergeFacts].
 var (
 	ErrNotFacts = errors.New("these counts of an allowance are damaged, or of a later version")
-	ErrUnsynced = errors.New("this node does not hear enough members to tell which counts of the allowances it has already; start them, and try again")
+	ErrUnsynced = errors.New("too few members are reachable to determine which allowance counts the cluster already has; start them, and try again")
 )
 
 // writeOrigin adds the origin claim to a table, once a majority agrees that the table has none.

@@ -97,7 +97,7 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 		case id == c.node.ID:
 			return nil, fmt.Errorf("%w: %s is this node", ErrAlive, name)
 		case age >= 0 && age <= c.node.Live.Nanoseconds():
-			return nil, fmt.Errorf("%w: %s was heard %s ago", ErrAlive, name, rounded(age))
+			return nil, fmt.Errorf("%w: %s sent data %s ago", ErrAlive, name, rounded(age))
 		case inc != 0 && inc < high:
 			return nil, fmt.Errorf("%w: %s was seen in a later incarnation (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)
 		}
@@ -143,7 +143,7 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	case cur.Epoch.Parent == active && !cur.IsRoot(): // after a restart, the active epoch's record is not cached
 		r, err = cur.Sibling(e, c.node.Dir)
 	default:
-		return nil, fmt.Errorf("%w: the change to epoch %v does not follow what is in force here", ErrNotReady, top.Epoch.ID)
+		return nil, fmt.Errorf("%w: the change to epoch %v does not follow the epoch in force at this node", ErrNotReady, top.Epoch.ID)
 	}
 	if err == nil {
 		err = r.Epoch.Validate(c.node.Dir)

@@ -76,7 +76,7 @@ var (
 	// ErrForeign means that the configuration names another cluster.
 	ErrForeign = errors.New("this configuration is for another cluster")
 	// ErrConflict means that the newest epoch is not the one in [Change].Expect.
-	ErrConflict = errors.New("the cluster has moved on")
+	ErrConflict = errors.New("the cluster's configuration has changed in the meantime")
 	// ErrNotMember means that this node is not in the roster. Apply the change at a member.
 	ErrNotMember = errors.New("this node is not a member")
 	// ErrNotReady means that this node cannot be sure which epoch is in force.

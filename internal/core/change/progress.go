@@ -122,7 +122,7 @@ func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n *NodeProgress) string {
 	silent := ""
 	if n.Heard > c.node.Live {
-		silent = "; not heard for " + rounded(int64(n.Heard))
+		silent = "; silent for " + rounded(int64(n.Heard))
 	}
 	switch {
 	case n.Forced && r == c.lineage.cur && c.node.Ledger.ForceWait(now, id) > 0:
@@ -130,7 +130,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case n.Forced:
 		return "declared dead"
 	case n.Heard < 0:
-		return "never heard"
+		return "never seen"
 	case !n.Adopted && r.Canary != "" && r.Canary != n.Node:
 		return "waits for the end of the trial" + silent
 	case !n.Adopted:
@@ -145,7 +145,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case c.unconfirmed(id):
 		return "started without saved state, and waits until more than half of the nodes confirm it; other new nodes cannot" + silent
 	case n.Self && !c.node.Ledger.LivesClosed():
-		return "waits to hear from a restarted node"
+		return "waits for a message from a restarted node"
 	case n.Self && c.node.Ledger.Active() == r.Epoch.ID:
 		return "is starting"
 	}

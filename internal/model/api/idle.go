@@ -57,7 +57,7 @@ func (c Cause) phrases() (state, fix string) {
 	case CauseUnheard:
 		return "missing", "Start NODE, or run subak doctor there: no data has come since this node started. " + forget
 	case CauseOneWay:
-		return "not hearing this node", "Open the gossip port of NODE for UDP and TCP; then run subak doctor there"
+		return "not receiving from this node", "Open the gossip port of NODE for UDP and TCP; then run subak doctor there"
 	case CauseRefused:
 		return "not accepted by this node", "To see why: subak members"
 	case CauseStarting:
@@ -68,7 +68,7 @@ func (c Cause) phrases() (state, fix string) {
 		return "not confirmed", "A node without saved state needs more than half of all nodes to confirm it, and other such nodes cannot. " +
 			"Start the missing nodes. If half or more are new, leave them running and apply the old file, then the new one, both with --revert"
 	case CauseNoMajority:
-		return "not heard by a majority", "The majority, if there is one, uses the part that is given up. It comes back about a term after most nodes hear NODE again"
+		return "cut off from a majority", "The majority, if there is one, uses the part that is given up. It comes back about a term after NODE reaches most nodes again"
 	case CauseChange:
 		return "delaying a change", "To see what it waits for: subak change"
 	}

@@ -48,7 +48,7 @@ func (t *Takeover) Describe(unit string) {
 	case t.HandedOver:
 		t.Words = append(t.Words, "This node is stopping, and has handed over its "+gave)
 	default:
-		t.Words = append(t.Words, fmt.Sprintf("This node gives up %s and keeps %s until a majority hears it: it has %d of the %d votes needed",
+		t.Words = append(t.Words, fmt.Sprintf("This node gives up %s and keeps %s until it reaches a majority: it has %d of the %d votes needed",
 			gave, RateWords(max(t.Hard+t.Soft-t.GivenUp, 0), unit), t.Votes, t.VotesNeeded))
 	}
 	var users []string
@@ -64,7 +64,7 @@ func (t *Takeover) Describe(unit string) {
 
 // UnheardHere replaces "down" for a silent peer when this node lacks a majority, and so may itself
 // be the partitioned one.
-const UnheardHere = "not heard here"
+const UnheardHere = "unreachable from this node"
 
 // Silent reports whether the cause is indistinguishable from a network partition.
 func (c Cause) Silent() bool { return c == CauseDown || c == CauseUnheard }

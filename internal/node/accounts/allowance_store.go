@@ -64,11 +64,11 @@ func (c *allowanceStore) load(log *slog.Logger) (found durable.Loaded, err error
 	}
 	switch fault := c.dir.Fault().Err; {
 	case c.stored != nil && c.stored.Outdated:
-		found.Damage = errors.New("the node could not save them before it stopped, and has forgotten what was spent since")
+		found.Damage = errors.New("the node could not save them before it stopped, and has lost the count of what was spent since")
 	case c.stored == nil && fault != nil:
-		found.Damage = fmt.Errorf("%w, and no spare is left", fault)
+		found.Damage = fmt.Errorf("%w, and no intact backup copy is left", fault)
 	case fault != nil:
-		log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in", "err", fault)
+		log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its backup copy was used", "err", fault)
 	}
 	found.Found = c.stored != nil
 	c.onDisk.Store(found.Found)

@@ -89,7 +89,7 @@ func (k allowanceKind) HandOver(ctx context.Context) error {
 			return durable.ErrNobodyStays
 		}
 		if err := pause(ctx, loop.HandoverPoll); err != nil {
-			return fmt.Errorf("most members have not confirmed what it spent: %w", err)
+			return fmt.Errorf("most members have not confirmed this node's usage: %w", err)
 		}
 	}
 	return nil

@@ -119,7 +119,7 @@ func (b *Bills) log() {
 		sum, _ := b.Spending.Sum(month) // on an error, log the lines that could be read
 		bill := usageOf(month, sum.Lines)
 		for rows := range slices.Chunk(bill.CSV()[1:], loggedEach) {
-			b.deps.Log.Warn("no node that stays has confirmed this bill; it is that of all nodes, so keep one node's and add no other to it", "csv", strings.Join(rows, " "))
+			b.deps.Log.Warn("no remaining node has confirmed this bill; it covers all nodes, so keep one node's copy and do not add the others to it", "csv", strings.Join(rows, " "))
 		}
 	}
 }

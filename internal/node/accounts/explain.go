@@ -98,7 +98,7 @@ func describeAllowance(a *api.Allowance) string {
 	case "waiting":
 		return words + "; this node can admit " + api.AmountWords(a.Here, a.Unit) + " more until enough nodes answer; fix: see subak health for the missing nodes, and compare the nodes' dates"
 	case "unsaved":
-		return words + "; this node cannot save what it spends; it goes on like a node without a disk if it can, and else is not ready; fix: free or replace the disk of cluster.data_dir"
+		return words + "; this node cannot save its usage; it continues like a node without a disk if it can, and otherwise is not ready; fix: free or replace the disk of cluster.data_dir"
 	}
 	return words
 }

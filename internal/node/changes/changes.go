@@ -108,7 +108,7 @@ const changeTries = 5
 const rosterChangeTimeout = 3 * time.Second
 
 // errEpochChanged means that another epoch was adopted while a file was being parsed.
-var errEpochChanged = errors.New("what is in force has changed meanwhile")
+var errEpochChanged = errors.New("the configuration in force has changed in the meantime")
 
 // change parses the request's file, with defaults from the current configuration. It submits the
 // result to the core, unless the configuration has changed meanwhile.
@@ -161,7 +161,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	plan, err := t.Core.Apply(t.Now, loop.WallMillis(), ch)
 	if errors.Is(err, change.ErrNothingToChange) {
 		return api.Change{
-			Epoch: plan.Parent.String(), State: api.ChangeNone, Reason: "the file says what is in force",
+			Epoch: plan.Parent.String(), State: api.ChangeNone, Reason: "the file matches the configuration in force",
 			Plan: []string{}, Nodes: []api.ChangeNode{},
 		}, nil
 	}
@@ -206,7 +206,7 @@ func (d *Manager) checkAuto(doc *epoch.Document) error {
 
 // errFenced wraps [change.ErrNotReady] with the specific cause that the node is cut off from the
 // majority.
-var errFenced = fmt.Errorf("most members do not hear this node and may have removed it, so %w", change.ErrNotReady)
+var errFenced = fmt.Errorf("most members receive no messages from this node and may have removed it, so %w", change.ErrNotReady)
 
 // changeError adds a suggested fix and an admin API error class to the error of a rejected change.
 func changeError(err error) error {

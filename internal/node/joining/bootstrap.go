@@ -108,7 +108,7 @@ func (l *Manager) majorityMet() bool {
 
 // bootstrapAdvice returns the readiness message of a node that is waiting for its bootstrap file.
 func bootstrapAdvice(file string) string {
-	return "no epoch yet: neither this node nor its peers remember one; if the cluster is new, start most of its nodes and write true to " +
+	return "no epoch yet: neither this node nor its peers have one stored; if the cluster is new, start most of its nodes and write true to " +
 		file + " on each (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
 }
 

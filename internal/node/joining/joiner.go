@@ -207,7 +207,7 @@ func (j *joiner) state() joinerState { return joinerState{j.stage, j.err != nil,
 
 // reason explains to the operator what the joiner is waiting for, and suggests a fix.
 func (j *joiner) reason() string {
-	const none = "no epoch yet: this node remembers none, and "
+	const none = "no epoch yet: this node has none stored, and "
 	switch j.stage {
 	case noPeers:
 		return none + "it has not reached a peer to ask; check gossip.seeds and that a peer runs (only the first start of a whole cluster takes --bootstrap)"
@@ -215,7 +215,7 @@ func (j *joiner) reason() string {
 		if j.bootstrapFile != "" {
 			return bootstrapAdvice(j.bootstrapFile)
 		}
-		return none + "neither does any peer that it has reached; if the whole cluster lost its persisted state, start all nodes with --bootstrap once"
+		return none + "neither has any peer that it has reached; if the whole cluster lost its persisted state, start all nodes with --bootstrap once"
 	case severalLineages:
 		return none + "peers of several lineages answer, so two clusters share this name and key: " + j.describeLineages() + "; separate them, or stop the wrong one"
 	}

@@ -137,7 +137,7 @@ func (l *Manager) adopt(s lineage.Start) error {
 	case s.Bootstrap:
 		what = "founding a new cluster: no other was found"
 	case s.Stored != nil:
-		what = "continuing with what this node remembers of its lineage"
+		what = "continuing with the stored state of this node's cluster (lineage)"
 	}
 	l.gossip.SetFingerprint(e.Root)
 	l.deps.Log.Info(what, "epoch", e.ID.String(), "lineage", fmt.Sprintf("%016x", e.Root))

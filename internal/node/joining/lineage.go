@@ -83,7 +83,7 @@ func (l process) Stop(now int64) {
 		return
 	}
 	l.gossip.SetFingerprint(0)
-	l.deps.Log.Warn("leaving the lineage: this node admits nothing until it is in another", "lineage", fmt.Sprintf("%016x", before.Epoch().Root))
+	l.deps.Log.Warn("leaving the cluster (lineage): this node admits nothing until it has joined another", "lineage", fmt.Sprintf("%016x", before.Epoch().Root))
 }
 
 func (l process) Begin(_ int64, s lineage.Start) error { return l.adopt(s) }

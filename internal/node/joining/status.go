@@ -24,10 +24,10 @@ func (l *Manager) logEvents(now int64) {
 		log.Warn("two clusters of this name have met: this node has left its own, and brought its counts to the other")
 	}
 	if e.Regroups > l.logged.Regroups {
-		log.Warn("no majority was running: the nodes that hear each other have begun a new lineage", "from_the_file", e.FromFile)
+		log.Warn("no majority was running: the nodes that reach each other have formed a new cluster (lineage)", "from_the_file", e.FromFile)
 	}
 	if e.RecordsLost > 0 && l.logged.RecordsLost == 0 {
-		log.Error("the record at the witness is damaged, and is replaced by what the running nodes know")
+		log.Error("the record at the witness is damaged, and is rebuilt from the state of the running nodes")
 	}
 	if e.Err != nil && l.logged.Err == nil {
 		log.Error("cannot begin a new lineage", "err", e.Err)
@@ -54,7 +54,7 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 			what = "no node here had an epoch, so they began from the file. Unless this is the first start, changes since the file and the allowances' counts are lost"
 		}
 		list = append(list, api.Alarm{Kind: api.AlarmRegrouped, Words: fmt.Sprintf(
-			"%s ago %s. If other nodes still run behind a partition, they have a second limit until they are heard again; fix: check that they are gone", status.Seconds(now-s.RegroupedAt), what)})
+			"%s ago %s. If other nodes still run behind a partition, they have a second limit until the partition heals; fix: check that they are gone", status.Seconds(now-s.RegroupedAt), what)})
 	}
 	if s.WitnessErr != nil && s.WitnessFor >= witnessAlarmAfter {
 		list = append(list, api.Alarm{Kind: api.AlarmWitness, Words: fmt.Sprintf(
@@ -67,7 +67,7 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 // lineage.
 func (l *Manager) regroupReason(now int64) string {
 	s := l.agent.Status(now)
-	const begin = "the nodes that hear each other begin anew "
+	const begin = "the nodes that reach each other form a new cluster "
 	switch names := status.Names(s.Obstacle.Names); {
 	case s.WitnessErr != nil:
 		return begin + "once the witness works: " + s.WitnessErr.Error()
@@ -78,15 +78,15 @@ func (l *Manager) regroupReason(now int64) string {
 	case s.Obstacle.Kind == lineage.Absent:
 		return begin + "once all listed nodes run; start these: " + names
 	case s.Obstacle.Kind == lineage.Outnumbered:
-		return begin + "once they are more than half of the addresses of gossip.seeds; not heard: " + names
+		return begin + "once they are more than half of the addresses of gossip.seeds; unreachable: " + names
 	case s.Obstacle.Kind == lineage.NoWitness:
 		return begin + "once the witness answers " + s.Leader
 	case s.Obstacle.Kind == lineage.PodsRun:
 		return begin + "once these pods answer or have ended: " + names + "; delete them if they cannot run"
 	case s.Pledged:
-		return "this node begins anew after a term, with all that it hears"
+		return "this node forms a new cluster after a term, with all reachable nodes"
 	}
-	return begin + fmt.Sprintf("when no majority has been heard for %v", l.deps.Config.Membership.RemoveAfter)
+	return begin + fmt.Sprintf("when no majority has been reachable for %v", l.deps.Config.Membership.RemoveAfter)
 }
 
 // provisionalReason explains why a provisional node is not ready.

@@ -34,7 +34,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ or $labels.pop $labels.instance }} hears none of its peers"
+          summary: "{{ or $labels.pop $labels.instance }} receives nothing from its peers"
           description: "It serves at most its own base, and cannot lend or borrow. Check the path to gossip port 7946, UDP and TCP."
       - alert: SubakNoMajority
         expr: budget_given_up_rate > 0
@@ -42,7 +42,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} has given up {{ $value | humanize }} units/s of budget {{ $labels.budget }}"
-          description: "No majority hears it, so the others may be using that part. Check its network; subak members on it shows whom it hears."
+          description: "It does not reach a majority, so the others may be using that part. Check its network; subak members on it shows which peers it receives data from."
       - alert: SubakRosterStuck
         expr: budget_node_roster_stuck == 1
         for: 30s
@@ -93,7 +93,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} was cut off for longer than membership.remove_after"
-          description: "It admits nothing until most members hear it again. Check its network and its CPU."
+          description: "It admits nothing until it reaches most members again. Check its network and its CPU."
       - alert: SubakReloadFailed
         expr: budget_config_last_reload_successful == 0
         for: 2m
@@ -120,7 +120,7 @@ groups:
         for: 30s
         labels: {severity: ticket}
         annotations:
-          summary: "{{ or $labels.pop $labels.instance }} has not heard from {{ $labels.peer }} for {{ $value | humanizeDuration }}"
+          summary: "{{ or $labels.pop $labels.instance }} has received nothing from {{ $labels.peer }} for {{ $value | humanizeDuration }}"
           description: "Nothing can be borrowed between them. If both are up, it is the network between them, perhaps one way only."
       - alert: SubakOtherJobName
         expr: count by (job) (budget_node_info{job!="subak"})

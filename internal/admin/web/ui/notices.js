@@ -13,7 +13,7 @@ export function show(status, b) {
   if (problems) all.push({ key: 'reload', level: 'bad', title: 'The configuration file is not in force', lines: problems });
   if (restart) all.push({ key: 'restart', level: 'warn', title: 'These changes need a restart', lines: [restart.join(', ')] });
   const stuck = status.membership?.words.slice(1);
-  if (stuck?.length) all.push({ key: 'roster', level: 'bad', title: status.membership.majority ? 'The roster is stuck' : 'This node hears no majority', lines: stuck });
+  if (stuck?.length) all.push({ key: 'roster', level: 'bad', title: status.membership.majority ? 'The roster is stuck' : 'This node does not reach a majority', lines: stuck });
   if (b?.adapt?.factor < 1) all.push({ key: 'adapt', level: 'warn', title: 'The limit follows the origin', lines: [b.adapt.words, b.adapt.seen].filter(Boolean) });
   if (b?.takeover?.words) all.push({ key: 'takeover', level: 'warn', title: 'Takeover', lines: b.takeover.words });
   for (const idle of b?.idle ?? []) all.push({ key: `idle ${idle.cause}`, level: 'warn', title: idle.words, lines: [idle.fix] });
